@@ -144,7 +144,7 @@ pub(crate) struct Global {
     /// True if the command can connect to something. [`parsed`] fills this.
     #[arg(skip)]
     pub(crate) connects: bool,
-    /// How results are written, if not as text or JSON. `sql --format` fills this.
+    /// How results are written, if as a file. `sql --format` fills this.
     #[cfg(feature = "products")]
     #[arg(skip)]
     pub(crate) file_format: Option<mainstem_sql::export::FileFormat>,

@@ -10,7 +10,7 @@ use mainstem_monitor::alerts::parse_quantity;
 pub(crate) enum ResultFormat {
     /// With a header. NULL is an empty cell, and empty text is "".
     Csv,
-    /// One object per line, as with --json.
+    /// One object per line. Arrays and rows are always JSON.
     Json,
     /// One result, with its types.
     Parquet,

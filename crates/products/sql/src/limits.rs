@@ -101,6 +101,10 @@ pub const CHEAP_PATTERN_STATES: u64 = 32;
 pub const REGEX_STATES_MAX: u64 = 500_000;
 /// Bytes of a pattern of `LIKE`, or of a regular expression.
 pub const PATTERN_BYTES_MAX: usize = 16 * 1024;
+/// The same for a `regexp_` function, which had no limit in release 6ac3f61d.
+pub const CALL_PATTERN_BYTES_MAX: usize = 1024 * 1024;
+/// Bytes that the `regexp_` functions and `encode` in one operator may add to one batch. No column of a batch can hold more.
+pub const MEASURED_GROWTH_BYTES_MAX: usize = 2 << 30;
 /// Different regular expressions that one operator compiles for one batch. Each can take 10 MiB.
 pub const REGEXES_MAX: usize = 32;
 /// Centroids of `approx_percentile_cont`, which allocates all of them at once.

@@ -14,11 +14,13 @@ use datafusion::execution::runtime_env::RuntimeEnv;
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_plan::coop::CooperativeExec;
 use datafusion::physical_plan::execute_stream;
-use datafusion::physical_plan::stream::RecordBatchReceiverStreamBuilder;
+use datafusion::physical_plan::stream::{
+    RecordBatchReceiverStreamBuilder, RecordBatchStreamAdapter,
+};
 use datafusion::physical_plan::streaming::PartitionStream as _;
 use datafusion::prelude::{DataFrame, SessionConfig, SessionContext};
 use datafusion::sql::sqlparser::ast;
-use futures::StreamExt;
+use futures::{StreamExt, TryStreamExt};
 use mainstem_access::Rights;
 use mainstem_client::ClusterOptions;
 use mainstem_jobs::background;
@@ -26,6 +28,7 @@ use mainstem_registry::Registry;
 use mainstem_sinks::LakeTable;
 
 use crate::broken::Broken;
+use crate::encode::NESTED_AS_TEXT;
 use crate::error::SqlError;
 use crate::exact;
 use crate::hash;
@@ -55,6 +58,8 @@ pub struct Rows {
     /// True for `EMIT CHANGES`. The reader should pass on each batch at once, and then [`Self::new_warnings`].
     pub is_endless: bool,
     pub(crate) told: usize,
+    /// True for a finite query over topics without nested columns.
+    pub(crate) has_flat_input: bool,
 }
 
 impl Rows {
@@ -66,7 +71,24 @@ impl Rows {
             warnings: Vec::new(),
             is_endless: false,
             told: 0,
+            has_flat_input: false,
         }
+    }
+
+    /// For the outputs of release 6ac3f61d: [`crate::Cells`] then writes arrays and rows as text, unless the query reads nested data.
+    #[must_use]
+    pub fn in_default_format(mut self) -> Self {
+        if self.has_flat_input {
+            let schema = self.batches.schema();
+            let marked = self.batches.map_ok(|mut batch| {
+                batch
+                    .schema_metadata_mut()
+                    .insert(NESTED_AS_TEXT.into(), String::new());
+                batch
+            });
+            self.batches = Box::pin(RecordBatchStreamAdapter::new(schema, marked));
+        }
+        self
     }
 
     /// The warnings of an endless query since the last call. Other queries have none before their end.
@@ -81,7 +103,8 @@ impl Rows {
 
     /// Why the rows may be wrong or old. Complete after the last batch.
     pub fn all_warnings(&self) -> Vec<String> {
-        [self.broken.doubts(), self.warnings.clone()].concat()
+        let untold = self.broken.doubts().split_off(self.told);
+        [untold, self.warnings.clone()].concat()
     }
 }
 
@@ -135,11 +158,13 @@ pub(crate) async fn start(
     }
     let frame = frame(&context, &query).await?;
     let schema = Arc::new(frame.schema().as_arrow().clone());
+    let has_flat_input = !crate::nested::reads_nested(frame.logical_plan())?;
     let noted = broken.clone();
     let work = async move |batches: &Batches| send_all(frame, batches, &noted).await;
     let batches = on_own_thread(schema, lease, work)?;
     Ok(Rows {
         scanned,
+        has_flat_input,
         ..Rows::new(batches, broken)
     })
 }
@@ -314,26 +339,53 @@ mod tests {
         }
     }
 
+    async fn started(sql: &str) -> Rows {
+        let mut topics = BTreeMap::new();
+        for parsed in crate::parse(&format!("CREATE SOURCE n (a ARRAY<INT>); {sql}")).unwrap() {
+            match parsed.statement {
+                crate::Statement::CreateTopic { name, schema } => topics.insert(name.text, schema),
+                crate::Statement::Query(query) => {
+                    let user = (&ClusterOptions::default(), &Rights::UNRESTRICTED);
+                    let rows = start(query, &topics, Vec::new(), user, (Arc::new(()), false));
+                    return rows.await.expect(sql);
+                }
+                _ => break,
+            };
+        }
+        panic!("not a query");
+    }
+
+    async fn printed(mut rows: Rows) -> String {
+        let mut lines = Vec::new();
+        while let Some(batch) = rows.batches.try_next().await.unwrap() {
+            let cells = crate::Cells::new(&batch).unwrap();
+            lines.extend((0..batch.num_rows()).map(|row| cells.json(row).unwrap()));
+        }
+        lines.join("\n")
+    }
+
     #[tokio::test]
     async fn queries_of_a_release_keep_their_results() {
-        for (sql, wanted) in [
-            (
-                "SELECT s.a FROM (SELECT named_struct('a', 1) AS s)",
-                r#"{"s[a]":1}"#,
-            ),
-            (
-                "SELECT count(*) AS n FROM range(99) WHERE regexp_like('a12', 'a' || value)",
-                r#"{"n":2}"#,
-            ),
-        ] {
-            let crate::Statement::Query(query) = crate::parse(sql).unwrap().remove(0).statement
-            else {
-                panic!("not a query");
-            };
-            let frame = frame(&planner(), &query).await.unwrap();
-            let mut rows = execute(frame, &Budget::of_queries()).await.unwrap();
-            let batch = rows.next().await.unwrap().unwrap();
-            assert_eq!(crate::Cells::new(&batch).unwrap().json(0).unwrap(), wanted);
+        for case in include_str!("../testdata/released.txt")
+            .trim()
+            .split("\n\n")
+        {
+            let (sql, wanted) = case.split_once('\n').unwrap();
+            assert_eq!(
+                printed(started(sql).await.in_default_format()).await,
+                wanted,
+                "{sql}"
+            );
+        }
+    }
+
+    #[tokio::test]
+    async fn files_and_queries_of_nested_topics_have_json() {
+        let file = started("SELECT {'a': 1} AS s").await;
+        // The optimizer removes the scan, so this needs no cluster.
+        let nested = started("SELECT {'a': count(*) + 1} AS s FROM n WHERE false").await;
+        for rows in [file, nested.in_default_format()] {
+            assert_eq!(printed(rows).await, r#"{"s":{"a":1}}"#);
         }
     }
 

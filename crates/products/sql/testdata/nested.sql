@@ -26,3 +26,4 @@ SELECT name, items FROM (SELECT *, row_number() OVER (PARTITION BY name ORDER BY
 SELECT k, count(*) AS c FROM (SELECT id % 2 AS k, array_agg(id) AS ids FROM n GROUP BY 1) g, UNNEST(ids) AS u (i) GROUP BY k
 SELECT k, count(*) AS c FROM (SELECT DISTINCT k, i FROM (SELECT id % 2 AS k, array_agg(id % 3) AS ids FROM n GROUP BY 1) g, UNNEST(ids) AS u (i)) GROUP BY k
 SELECT DISTINCT k FROM (SELECT k, unnest(ids) AS i FROM (SELECT id % 2 AS k, array_agg(id) AS ids FROM n GROUP BY 1))
+SELECT k, a[1] + b[1] AS five FROM (SELECT id % 2 AS k, array_agg(id) AS a, array_agg(5 - id) AS b FROM n GROUP BY 1)

@@ -28,7 +28,10 @@ pub(super) fn choose(global: &Global, options: &SqlOptions) -> Result<Global, Fa
     }
     match options.format {
         None => {}
-        Some(ResultFormat::Json) => global.json = true,
+        Some(ResultFormat::Json) => {
+            global.json = true;
+            global.file_format = Some(FileFormat::JsonLines);
+        }
         Some(_) if global.json => {
             return Err(Failure::usage(
                 "--json and --format name different formats",
@@ -102,7 +105,7 @@ pub(super) async fn download(
     let warnings = warnings.ok_or_else(|| {
         Failure::with_hint(
             "the console ran the statements, but sent no file",
-            "upgrade its node, or use --format json",
+            "upgrade its node, or use --json",
         )
     })?;
     if response.content_length() == Some(0) {

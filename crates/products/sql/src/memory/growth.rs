@@ -15,7 +15,8 @@ use datafusion::prelude::SessionContext;
 
 use super::{extent, slices, work};
 use crate::limits::{
-    COMPARISONS_MAX, FOLDED_COMPARISONS_MAX, FOLDED_GROWTH_BYTES_MAX, TEXT_GROWTH_BYTES_MAX,
+    COMPARISONS_MAX, FOLDED_COMPARISONS_MAX, FOLDED_GROWTH_BYTES_MAX, MEASURED_GROWTH_BYTES_MAX,
+    TEXT_GROWTH_BYTES_MAX,
 };
 
 /// The longest text for a field of a time's format: `%+`.
@@ -24,29 +25,41 @@ const FIELD_BYTES: usize = 40;
 thread_local! {
     /// Bytes that calls may still add. An operator evaluates a batch on the thread that gave it the batch, without a pause.
     static ALLOWANCE: Cell<usize> = const { Cell::new(TEXT_GROWTH_BYTES_MAX) };
+    /// The same for [`Limited::measured`].
+    static MEASURED: Cell<usize> = const { Cell::new(MEASURED_GROWTH_BYTES_MAX) };
 }
 
 /// Starts the next batch.
 pub(super) fn refill() {
     ALLOWANCE.set(TEXT_GROWTH_BYTES_MAX);
+    MEASURED.set(MEASURED_GROWTH_BYTES_MAX);
     work::ALLOWANCE.set(COMPARISONS_MAX);
 }
 
 /// Charges a function for the bytes that it adds.
 pub(crate) fn grow(function: &str, bytes: usize) -> Result<()> {
-    let Some(left) = ALLOWANCE.get().checked_sub(bytes) else {
-        return exec_err!(
-            "{function} would add more than {} MiB of text to one batch of rows; make its result shorter",
-            TEXT_GROWTH_BYTES_MAX >> 20
-        );
-    };
-    ALLOWANCE.set(left);
+    ALLOWANCE.set(rest(
+        function,
+        ALLOWANCE.get().checked_sub(bytes),
+        TEXT_GROWTH_BYTES_MAX,
+    )?);
     Ok(())
+}
+
+fn rest(function: &str, left: Option<usize>, limit: usize) -> Result<usize> {
+    match left {
+        Some(left) => Ok(left),
+        None => exec_err!(
+            "{function} would add more than {} MiB of text to one batch of rows; make its result shorter",
+            limit >> 20
+        ),
+    }
 }
 
 /// Runs the optimizer. It leaves a call in the plan if the call fails.
 pub(super) fn folding<T>(optimize: impl FnOnce() -> T) -> T {
     ALLOWANCE.set(FOLDED_GROWTH_BYTES_MAX);
+    MEASURED.set(FOLDED_GROWTH_BYTES_MAX);
     work::ALLOWANCE.set(FOLDED_COMPARISONS_MAX);
     let optimized = optimize();
     refill();
@@ -174,19 +187,25 @@ struct Limited {
 impl Limited {
     /// Runs a call that usually adds far less than `worst`: in halves until that fits. Only the real result is charged.
     fn measured(&self, call: ScalarFunctionArgs, worst: usize) -> Result<ColumnarValue> {
-        let (rows, before) = (call.number_rows, ALLOWANCE.get());
+        let (rows, before) = (call.number_rows, MEASURED.get());
         if worst > before && rows > 1 {
             return slices::in_halves(self, &call);
         }
-        grow(self.name(), worst)?;
-        ALLOWANCE.set(before);
+        let after = |bytes| {
+            rest(
+                self.name(),
+                before.checked_sub(bytes),
+                MEASURED_GROWTH_BYTES_MAX,
+            )
+        };
+        after(worst)?;
         let size = |value: &ColumnarValue| match value {
             ColumnarValue::Array(all) => extent::bytes(all),
             ColumnarValue::Scalar(one) => one.size().saturating_mul(rows.max(1)),
         };
         let given = call.args.first().map_or(0, size);
         let result = self.usual.invoke_with_args(call)?;
-        grow(self.name(), size(&result).saturating_sub(given))?;
+        MEASURED.set(after(size(&result).saturating_sub(given))?);
         Ok(result)
     }
 }

@@ -22,7 +22,7 @@ use datafusion::optimizer::AnalyzerRule;
 
 use super::slices::{is_sliced, pattern_of};
 use super::work::{self, Syntax};
-use crate::limits::{PATTERN_BYTES_MAX, REGEXES_MAX};
+use crate::limits::{CALL_PATTERN_BYTES_MAX, PATTERN_BYTES_MAX, REGEXES_MAX};
 
 /// Passes each pattern through [`Checked`]. The optimizer removes that again from a constant that passes. Also adds the limits of [`work`].
 #[derive(Debug)]
@@ -75,7 +75,10 @@ fn limit(mut expr: Expr) -> Result<Transformed<Expr>> {
         }
         _ => return Ok(Transformed::no(expr)),
     };
-    work::limit_search(text, pattern, syntax)?;
+    // The functions were released without this limit, and its estimate refuses searches that are quick.
+    if !is_in_call {
+        work::limit_search(text, pattern, syntax)?;
+    }
     let checked = ScalarUDF::new_from_impl(Checked {
         is_regex: syntax == Syntax::Regex && !is_sliced,
         is_in_call,
@@ -125,8 +128,13 @@ impl ScalarUDFImpl for Checked {
         let [patterns] = take_function_args(self.name(), call.args)?;
         let texts = cast(&patterns.to_array(1)?, &DataType::Utf8)?;
         let texts = || texts.as_string::<i32>().iter().flatten();
-        if texts().any(|text| text.len() > PATTERN_BYTES_MAX) {
-            let limit = PATTERN_BYTES_MAX >> 10;
+        let bytes_max = if self.is_in_call {
+            CALL_PATTERN_BYTES_MAX
+        } else {
+            PATTERN_BYTES_MAX
+        };
+        if texts().any(|text| text.len() > bytes_max) {
+            let limit = bytes_max >> 10;
             return exec_err!("a pattern has more than {limit} KiB; make it shorter");
         }
         if self.is_regex && texts().collect::<HashSet<_>>().len() > REGEXES_MAX {

@@ -6,14 +6,12 @@ use datafusion::common::{Column, DFSchema, Result, TableReference, plan_err};
 use datafusion::logical_expr::planner::{
     ExprPlanner, PlannerResult, RawBinaryExpr, RawFieldAccessExpr,
 };
-use datafusion::logical_expr::{
-    Cast, Expr, ExprSchemable, GetFieldAccess, Operator, TryCast, cast,
-};
+use datafusion::logical_expr::{Cast, Expr, ExprSchemable, GetFieldAccess, Operator, TryCast};
 use datafusion::sql::sqlparser::ast::BinaryOperator;
 
 use super::kernels::Comparison;
 use super::operation::{Operation, field};
-use crate::shape::{element_type, map_parts};
+use crate::shape::map_parts;
 
 /// Plans fields, subscripts, `ARRAY[...]`, and the operators that [`super::syntax`] writes.
 #[derive(Debug)]
@@ -100,7 +98,7 @@ impl ExprPlanner for Accessor {
     }
 }
 
-/// Casts between TEXT and nested types by way of JSON. Arrow would make a text the only element of an array, and can't write a ROW.
+/// Casts a nested value to its JSON, if Arrow can't write it as TEXT.
 pub(crate) fn correct_cast(expr: &Expr, schema: &DFSchema) -> Result<Option<Expr>> {
     let (Expr::Cast(Cast { expr: value, .. }) | Expr::TryCast(TryCast { expr: value, .. })) = expr
     else {
@@ -109,18 +107,8 @@ pub(crate) fn correct_cast(expr: &Expr, schema: &DFSchema) -> Result<Option<Expr
     let (Ok(from), Ok(to)) = (value.get_type(schema), expr.get_type(schema)) else {
         return Ok(None);
     };
-    if from.is_nested() && to.is_string() && !can_cast_types(&from, &to) {
-        return Ok(Some(Operation::ToJson.call([(**value).clone()])));
-    }
-    if !(from.is_string() && to.is_nested()) {
-        return Ok(None);
-    }
-    match (expr, element_type(&to).is_some_and(|it| !it.is_nested())) {
-        (Expr::Cast(_), true) => Ok(Some(cast(as_list((**value).clone(), schema)?, to))),
-        _ => plan_err!(
-            "this cast from TEXT isn't supported; declare the column with the nested type"
-        ),
-    }
+    let needs_json = from.is_nested() && to.is_string() && !can_cast_types(&from, &to);
+    Ok(needs_json.then(|| Operation::ToJson.call([(**value).clone()])))
 }
 
 /// Reads a text as a JSON array.

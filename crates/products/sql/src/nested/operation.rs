@@ -8,8 +8,8 @@ use datafusion::arrow::datatypes::{DataType, Fields};
 use datafusion::common::{Result, ScalarValue, plan_datafusion_err, plan_err};
 use datafusion::logical_expr::type_coercion::binary::comparison_coercion;
 use datafusion::logical_expr::{
-    ColumnarValue, Expr, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, TypeSignature,
-    Volatility, lit,
+    ColumnarValue, Expr, Operator, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
+    TypeSignature, Volatility, lit,
 };
 
 use super::kernels::{self, Comparison};
@@ -217,6 +217,12 @@ impl ScalarUDFImpl for Function {
         Ok(match (&self.operation, &names[..]) {
             (Operation::Field(name), [of, _]) => format!("{of}[{name}]"),
             (Operation::Element, [of, key]) => format!("{of}[{key}]"),
+            // The released name.
+            (Operation::Quantified(it), [value, all])
+                if it.operator == Operator::Eq && !it.is_all =>
+            {
+                format!("array_has({all},{value})")
+            }
             (Operation::Quantified(it), [value, all]) => {
                 format!("{value} {} {}({all})", it.operator, self.name())
             }

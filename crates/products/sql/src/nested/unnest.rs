@@ -1,5 +1,7 @@
 //! Plans UNNEST in a FROM clause. It isn't a join: each row is copied for the elements of its own array, so a view stores nothing for it.
 
+use std::ops::ControlFlow;
+
 use datafusion::arrow::datatypes::{DataType, Fields};
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{Column, Result, TableReference, UnnestOptions, plan_err};
@@ -13,6 +15,7 @@ use datafusion::sql::sqlparser::ast::{
 };
 
 use super::access::as_list;
+use super::built::is_released;
 use super::operation::{Operation, field, place};
 use super::syntax::{enclosed, is_unnest};
 use crate::schema::type_name;
@@ -21,6 +24,9 @@ use crate::statement::normal;
 
 /// The column of WITH ORDINALITY, before it gets its name.
 pub(crate) const POSITION: &str = "$position";
+
+/// Values with their names.
+type Columns = Vec<(String, Expr)>;
 
 #[derive(Debug)]
 pub(crate) struct Unnester;
@@ -35,7 +41,11 @@ impl RelationPlanner for Unnester {
             TableFactor::NestedJoin {
                 table_with_joins: mut tables,
                 alias,
-            } if tables.joins.last().is_none_or(|it| is_unnest(&it.relation)) => {
+            } if tables
+                .joins
+                .last()
+                .is_none_or(|it| is_unnest(&it.relation) && !is_plain_join(it)) =>
+            {
                 // Brackets around one table hold the input of an `unnest` in the SELECT list.
                 let last = tables.joins.pop();
                 let left = if tables.joins.is_empty() {
@@ -61,6 +71,32 @@ impl RelationPlanner for Unnester {
             plan, alias,
         ))))
     }
+}
+
+/// True if the UNNEST reads no column before it, and [`joined`] refuses its form. DataFusion then joins it like any table.
+fn is_plain_join(join: &Join) -> bool {
+    let TableFactor::UNNEST { array_exprs, .. } = &join.relation else {
+        return false;
+    };
+    let is_alone = |argument: &ast::Expr| {
+        let first = ast::visit_expressions(argument, |part| match part {
+            ast::Expr::Subquery(_) => ControlFlow::Break(true),
+            ast::Expr::Identifier(_) | ast::Expr::CompoundIdentifier(_) => {
+                ControlFlow::Break(false)
+            }
+            _ => ControlFlow::Continue(()),
+        });
+        first.break_value().unwrap_or(true)
+    };
+    let is_supported = match &join.join_operator {
+        JoinOperator::CrossJoin(_) => true,
+        JoinOperator::Join(on) | JoinOperator::Inner(on) => matches!(on, JoinConstraint::On(_)),
+        JoinOperator::Left(on) | JoinOperator::LeftOuter(on) => {
+            matches!(on, JoinConstraint::On(ast::Expr::Value(it)) if it.value == Value::Boolean(true))
+        }
+        _ => false,
+    };
+    (!is_supported || array_exprs.len() > 1) && array_exprs.iter().all(is_alone)
 }
 
 fn joined(
@@ -114,17 +150,19 @@ fn unnested(
         );
     }
     let of = argument.get_type(&schema)?;
-    let mut list = as_list(argument, &schema)?;
-    if is_outer {
-        list = Operation::Filled.call([list]);
-    }
     let (table, names) = alias.map_or(("unnest".to_owned(), Vec::new()), |it| {
         (normal(it.name), it.columns)
     });
     let mut names = Vec::from_iter(names.into_iter().map(|it| normal(it.name)));
     let has_position = with_ordinality && !names_only_values(&of, &names);
     let position = names.pop_if(|_| has_position);
-    let mut added = columns(&of, &table, names)?;
+    let (mut list, mut added) = match released(&argument, &of, &names)? {
+        Some(found) if !with_ordinality => found,
+        _ => (as_list(argument, &schema)?, columns(&of, &table, names)?),
+    };
+    if is_outer {
+        list = Operation::Filled.call([list]);
+    }
     let mut lists = match map_parts(&of) {
         Some(_) => vec![
             (KEY, Operation::Keys.call([list.clone()])),
@@ -155,6 +193,29 @@ fn unnested(
         .build()
 }
 
+/// The list and its columns, if release 6ac3f61d could run this UNNEST. An element stays whole, and a ROW gives its fields.
+fn released(argument: &Expr, of: &DataType, names: &[String]) -> Result<Option<(Expr, Columns)>> {
+    if !of.is_nested() || !is_released(argument)? {
+        return Ok(None);
+    }
+    let name = argument.schema_name();
+    let (list, mut all): (Expr, Columns) = match of {
+        DataType::Struct(fields) => {
+            let column = |it: &String| (format!("{name}.{it}"), field(ident(VALUE), it));
+            let all = fields.iter().map(|it| column(it.name()));
+            (Operation::Array.call([argument.clone()]), all.collect())
+        }
+        _ => (
+            argument.clone(),
+            vec![(format!("UNNEST({name})"), ident(VALUE))],
+        ),
+    };
+    for (column, name) in all.iter_mut().zip(names) {
+        column.0.clone_from(name);
+    }
+    Ok((names.is_empty() || names.len() == all.len()).then_some((list, all)))
+}
+
 /// True if the names leave out the column of WITH ORDINALITY.
 fn names_only_values(of: &DataType, names: &[String]) -> bool {
     match element_type(of) {
@@ -170,7 +231,7 @@ fn are_fields(fields: &Fields, names: &[String]) -> bool {
 }
 
 /// The columns for an element, with their names.
-fn columns(of: &DataType, table: &str, names: Vec<String>) -> Result<Vec<(String, Expr)>> {
+fn columns(of: &DataType, table: &str, names: Vec<String>) -> Result<Columns> {
     let part = |name: &str| field(ident(VALUE), name);
     let by_name = || {
         names

@@ -134,7 +134,7 @@ pub(super) fn aggregated(aggregate: &Aggregate, input: Fragment) -> Result<Fragm
         missing: Vec::new(),
         ambiguous: Vec::new(),
         ..over(
-            &LogicalPlan::Aggregate(with_settled_arrays(aggregate)),
+            &LogicalPlan::Aggregate(with_settled_arrays(aggregate, &input.plan)),
             input,
         )?
     };
@@ -144,10 +144,20 @@ pub(super) fn aggregated(aggregate: &Aggregate, input: Fragment) -> Result<Fragm
     Ok(result)
 }
 
-/// Sorts the elements of `array_agg` by their values, after any order of its own. Otherwise a later step could remove another array than an earlier
-/// one added.
-fn with_settled_arrays(aggregate: &Aggregate) -> Aggregate {
+/// A sort or a hash set leaves the order of `array_agg` to chance, so a later step could remove another array than an earlier one added. Then
+/// this sorts the elements by value, after any order of their own. Otherwise they keep the order of the stored rows, and two arrays line up.
+fn with_settled_arrays(aggregate: &Aggregate, input: &LogicalPlan) -> Aggregate {
     let mut settled = aggregate.clone();
+    let reorders = |expr: &Expr| match expr.clone().unalias_nested().data {
+        Expr::AggregateFunction(call) => {
+            !call.params.order_by.is_empty()
+                || (call.params.distinct && call.func.name() == "array_agg")
+        }
+        _ => false,
+    };
+    if !aggregate.aggr_expr.iter().any(reorders) && !has_sort(input) {
+        return settled;
+    }
     let names = aggregate.schema.iter().skip(aggregate.group_expr.len());
     for (expr, (table, field)) in settled.aggr_expr.iter_mut().zip(names) {
         if let Expr::AggregateFunction(mut call) = expr.clone().unalias_nested().data
@@ -159,6 +169,11 @@ fn with_settled_arrays(aggregate: &Aggregate) -> Aggregate {
         }
     }
     settled
+}
+
+fn has_sort(plan: &LogicalPlan) -> bool {
+    matches!(plan, LogicalPlan::Sort(_) | LogicalPlan::Window(_))
+        || plan.inputs().into_iter().any(has_sort)
 }
 
 /// Puts window functions on top of a fragment that has all rows of each partition.

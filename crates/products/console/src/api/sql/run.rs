@@ -150,7 +150,8 @@ impl<Part> Run<Part> {
                 Outcome::Rows(rows) if rows.is_endless && request.is_for_file => {
                     return Err(mainstem_sql::export::endless());
                 }
-                Outcome::Rows(rows) => self.rows(rows).await?,
+                Outcome::Rows(rows) if request.is_for_file => self.rows(rows).await?,
+                Outcome::Rows(rows) => self.rows(rows.in_default_format()).await?,
             }
             for warning in self.session.take_warnings() {
                 self.send(Step::Warning(warning)).await?;
