@@ -8,11 +8,14 @@ mod drivers;
 mod jobs;
 mod lakes;
 mod lookup;
+mod output;
 mod propose;
 mod replace;
 mod retention;
 mod sample;
 mod show;
+mod start;
+mod store;
 mod undeclared;
 mod write;
 

@@ -9,8 +9,9 @@ use mainstem_access::{Operation, Rights};
 use mainstem_client::{Cluster, ConfigChange, NewTopic, OffsetSpec};
 use mainstem_jobs::Job;
 
-use super::create::{check_empty, has_records, new_sources};
 use super::jobs::STOP;
+use super::output::{check_empty, has_records};
+use super::store::new_sources;
 use super::undeclared::{Inferred, Inputs};
 use super::{GLANCE, Outcome, Session, places, retention};
 use crate::definitions::{Catalog, Change, Definition};

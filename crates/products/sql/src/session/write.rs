@@ -12,7 +12,7 @@ use mainstem_registry::Latest;
 use mainstem_schema::wire;
 use serde_json::Value;
 
-use super::create::create_output;
+use super::output::create_output;
 use super::sample::Sample;
 use super::undeclared::Inputs;
 use super::{Outcome, Session, retention};

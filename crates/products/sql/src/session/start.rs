@@ -1,0 +1,119 @@
+//! Waits until a worker runs a job, and starts a worker if the cluster lacks one.
+
+use std::time::{Duration, Instant};
+
+use mainstem_jobs::team::WORKERS;
+
+use super::{GLANCE, Outcome, Session};
+use crate::abilities::{check_name, is_lacking};
+use crate::definitions::Definition;
+use crate::error::SqlError;
+use crate::report::{JobState, Report};
+use crate::statement::Name;
+
+/// How long a worker may take to start a new job. After that, the session starts a worker.
+const START: Duration = Duration::from_secs(3);
+/// How long to wait for a worker at all. The cluster notices after a few seconds that one has died.
+const START_MAX: Duration = Duration::from_secs(20);
+
+impl Session {
+    /// Waits until a worker runs a job. If that fails at once, a new job is removed again, so that its statement can be corrected.
+    pub(super) async fn started(&mut self, name: &Name, is_new: bool) -> Result<Outcome, SqlError> {
+        self.jobs.insert(name.text.clone());
+        if !self.awaits_start {
+            return Ok(Outcome::Done(format!("{} is defined", name.text)));
+        }
+        if is_new {
+            let catalog = self.catalog().await?;
+            let reads = catalog
+                .get(&name.text)
+                .into_iter()
+                .flat_map(|job| &job.reads)
+                .map(String::as_str)
+                .collect::<Vec<_>>();
+            let lost = self.lost_rows(&catalog, &reads).await?;
+            self.warnings.extend(lost);
+        }
+        let report = self.first_report(&name.text).await?;
+        if let Some(cause) = report.failure() {
+            let error = SqlError::new(format!("{} has failed: {cause}", name.text)).at(name.place);
+            if is_new {
+                self.jobs.remove(&name.text);
+                self.remove(name).await?;
+            }
+            return Err(error);
+        }
+        if let Some(topic) = self.missing_input(&name.text).await? {
+            let line = format!(
+                "{} waits for topic {topic}, which doesn't exist yet",
+                name.text
+            );
+            return Ok(Outcome::Done(line));
+        }
+        let done = if is_new {
+            "runs on"
+        } else {
+            "is unchanged, on"
+        };
+        let mut line = format!("{} {done} {}", name.text, report.worker);
+        if let Some(problem) = &report.problem {
+            line += &format!(", but has a problem: {problem}");
+        }
+        Ok(Outcome::Done(line))
+    }
+
+    /// Waits for a report about the current run of a job. Starts a worker if the cluster has none, or if none may use the job's file.
+    pub(super) async fn first_report(&mut self, name: &str) -> Result<Report, SqlError> {
+        let began = Instant::now();
+        loop {
+            let catalog = self.catalog().await?;
+            let run = catalog.get(name).map(Definition::run);
+            let file = catalog.get(name).and_then(|found| found.file.clone());
+            let found = self.reports().await?.remove(name);
+            let cluster = self.connected().await?.cluster.clone();
+            let group = cluster.describe_group(WORKERS).await?;
+            let workers = group.map(|group| group.members).unwrap_or_default();
+            // The last report of a dead worker stays.
+            let is_current = |report: &Report| {
+                let mut workers = workers.iter();
+                Some(report.run) == run
+                    && workers.any(|worker| worker.client_id == report.worker_id)
+            };
+            let is_settled = |report: &Report| {
+                report.state != JobState::Starting
+                    || report.problem.is_some()
+                    || began.elapsed() > START
+            };
+            match found.filter(is_current) {
+                Some(report) if is_settled(&report) => return Ok(report),
+                Some(_) => {
+                    tokio::time::sleep(GLANCE).await;
+                    continue;
+                }
+                None => {}
+            }
+            if began.elapsed() > START && is_lacking(&workers, file.as_deref()) {
+                let own = file.map_or(Ok(()), |file| check_name(&self.files(), &file));
+                match own {
+                    Ok(()) if self.may_work && self.worker.is_none() => {
+                        self.worker = Some(self.start_worker()?);
+                    }
+                    // If the cluster has no worker yet, a suitable one may still start.
+                    Err(cause) if self.may_work || !workers.is_empty() => {
+                        return Ok(Report {
+                            state: JobState::Failed,
+                            problem: Some(cause),
+                            ..Report::default()
+                        });
+                    }
+                    _ => {}
+                }
+            }
+            if began.elapsed() > START_MAX {
+                let message = format!("{name} is created, but no worker has started it yet");
+                return Err(SqlError::new(message).hint("see how it is doing: SHOW JOBS"));
+            }
+            tokio::time::sleep(GLANCE).await;
+        }
+    }
+}

@@ -1,0 +1,140 @@
+//! Stores a new definition with its inferred sources, if its name is free and the user has the rights.
+
+use mainstem_access::Rights;
+
+use super::Session;
+use super::undeclared::{Inferred, Inputs};
+use crate::define::{Draft, Query, check_dead_letters};
+use crate::definitions::{Catalog, Change, Definition, Definitions};
+use crate::error::SqlError;
+use crate::meaning::cautions;
+use crate::permission::{Refusal, check_new, visible};
+use crate::statement::{Kind, Name};
+
+impl Session {
+    /// Stores a definition unless the same one exists. Returns false if it does.
+    pub(super) async fn create(
+        &mut self,
+        name: &Name,
+        (statement, inputs): (&str, Inputs<'_>),
+        same: impl Fn(&Definition) -> bool,
+        new: impl Fn(Draft<'_>) -> Result<(Definition, Option<Query>), SqlError>,
+    ) -> Result<bool, SqlError> {
+        let cluster = self.connected().await?.cluster.clone();
+        let mut definitions = Definitions::new(cluster.clone());
+        let all = definitions.catalog().await?;
+        let shown = visible(&self.rights, all.clone());
+        if exists(name, &same, (&all, &shown))? {
+            return Ok(false);
+        }
+        if let Inputs::Query(query) = inputs {
+            self.warnings.extend(cautions(query));
+        }
+        let inferred = self.infer(inputs, &shown).await?;
+        if inferred
+            .sources
+            .iter()
+            .any(|(source, _)| *source == name.text)
+        {
+            let error = SqlError::new(format!(
+                "{} is the name of the topic that it reads",
+                name.text
+            ));
+            return Err(error.hint("choose another name").at(name.place));
+        }
+        let shown = inferred.added_to(shown);
+        // Errors of the planner name tables and columns, so it first sees only what the user may.
+        if self.rights.caller().is_some() {
+            let (definition, _) = new(self.draft(statement, &shown))?;
+            let mut all = all;
+            new_sources(&self.rights, &inferred, &mut all)?;
+            check_new(&self.rights, (&name.text, &definition), &all)?;
+        }
+        let decide = async |all: &Catalog| -> Result<Vec<Change>, SqlError> {
+            if exists(name, &same, (all, &visible(&self.rights, all.clone())))? {
+                return Ok(Vec::new());
+            }
+            let all = &mut all.clone();
+            let mut changes = new_sources(&self.rights, &inferred, all)?;
+            let (mut definition, query) = new(self.draft(statement, all))?;
+            definition.number = all.next_number();
+            definition.owner = self.rights.caller().map(ToString::to_string);
+            check_new(&self.rights, (&name.text, &definition), all)?;
+            check_dead_letters(&definition, all).map_err(|error| error.at(name.place))?;
+            if let Some(query) = query {
+                self.prepare(&cluster, query).await?;
+            }
+            changes.push((name.text.clone(), Some(definition)));
+            Ok(changes)
+        };
+        definitions.change(decide).await?;
+        for (name, source) in &inferred.sources {
+            self.audit("sql.create", name, None, Some(&source.statement));
+        }
+        self.warnings.extend(inferred.warnings);
+        self.audit("sql.create", &name.text, None, Some(statement));
+        Ok(true)
+    }
+
+    pub(super) fn draft<'a>(&'a self, statement: &'a str, catalog: &'a Catalog) -> Draft<'a> {
+        Draft {
+            statement,
+            directory: &self.directory,
+            catalog,
+        }
+    }
+}
+
+/// Adds the inferred sources that the catalog lacks, and returns the changes that store them.
+pub(super) fn new_sources(
+    rights: &Rights,
+    inferred: &Inferred,
+    all: &mut Catalog,
+) -> Result<Vec<Change>, SqlError> {
+    let mut changes = Vec::new();
+    for (name, source) in &inferred.sources {
+        if all.get(name).is_none() {
+            check_new(rights, (name, source), all)?;
+            let owner = rights.caller().map(ToString::to_string);
+            all.append(
+                name.clone(),
+                Definition {
+                    owner,
+                    ..source.clone()
+                },
+            );
+            changes.push((name.clone(), all.get(name).cloned()));
+        } else if all.topic_of(name) != Some(name) {
+            return Err(Refusal::Taken { name: name.clone() }.into());
+        }
+    }
+    Ok(changes)
+}
+
+/// Whether the same definition exists. Fails if another one has its name.
+fn exists(
+    name: &Name,
+    same: impl Fn(&Definition) -> bool,
+    (all, shown): (&Catalog, &Catalog),
+) -> Result<bool, SqlError> {
+    let readable = shown.check_readable(&name.text);
+    readable.map_err(|error| error.at(name.place))?;
+    match shown.get(&name.text) {
+        Some(old) if same(old) => Ok(true),
+        Some(old) => {
+            let message = format!("\"{}\" exists with another definition", name.text);
+            let mut hint = format!("DROP {} {} first", old.kind, name.text);
+            if !matches!(old.kind, Kind::Sink | Kind::Insert) {
+                hint += ", or write CREATE OR REPLACE";
+            }
+            Err(SqlError::new(message).hint(hint).at(name.place))
+        }
+        None if all.get(&name.text).is_some() => {
+            let taken = Refusal::Taken {
+                name: name.text.clone(),
+            };
+            Err(SqlError::from(taken).at(name.place))
+        }
+        None => Ok(false),
+    }
+}
