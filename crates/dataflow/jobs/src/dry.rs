@@ -7,6 +7,7 @@ use mainstem_client::{NewRecord, NewTopic, Record};
 use mainstem_protocol::Str;
 
 use crate::job::Job;
+use crate::limits::DRY_FINDS_MAX;
 use crate::log::{ClusterLog, Log, LogError, Place, Topic};
 
 pub(crate) struct DryLog<'a, F> {
@@ -37,7 +38,7 @@ impl<F: AsyncFnMut()> Log for DryLog<'_, F> {
         let job = self.job;
         match [&job.state_topic(), &job.late_topic(), &job.dead_letters].contains(&topic) {
             true => Ok(None),
-            false => self.cluster.find(topic).await,
+            false => patiently(async || self.cluster.find(topic).await).await,
         }
     }
 
@@ -84,5 +85,30 @@ impl<F: AsyncFnMut()> Log for DryLog<'_, F> {
 
     async fn publish(&mut self, _: &Str, _: &BTreeMap<Place, i64>) -> Result<(), LogError> {
         Ok(())
+    }
+}
+
+/// Asks again after a timeout, such as during an election. A stored job would start again instead.
+async fn patiently<T>(mut find: impl AsyncFnMut() -> Result<T, LogError>) -> Result<T, LogError> {
+    for _ in 1..DRY_FINDS_MAX {
+        match find().await {
+            Err(LogError::NoOffsets { .. }) => {}
+            found => return found,
+        }
+    }
+    find().await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{DRY_FINDS_MAX, LogError, patiently};
+
+    #[tokio::test]
+    async fn only_a_lasting_timeout_is_an_error() {
+        for (timeouts, is_found) in [(0, true), (DRY_FINDS_MAX - 1, true), (DRY_FINDS_MAX, false)] {
+            let mut errors = (0..timeouts).map(|_| LogError::NoOffsets { topic: "t".into() });
+            let found = patiently(async || errors.next().map_or(Ok(()), Err)).await;
+            assert_eq!(found.is_ok(), is_found, "{timeouts}");
+        }
     }
 }

@@ -44,6 +44,8 @@ pub const FEW_PARTITIONS: usize = 64;
 pub const ALL_OFFSETS_AGE: Duration = Duration::from_secs(60);
 /// How long to wait for the offsets of a topic before the job starts again.
 pub const FIND_TIME: Duration = Duration::from_secs(3);
+/// How often a job that can't start again waits that long before it fails.
+pub const DRY_FINDS_MAX: usize = 20;
 /// The shortest time between two commits of the consumer group's offsets.
 pub const OFFSETS_PAUSE: Duration = Duration::from_millis(100);
 /// Offsets that don't change are committed again after this time, because groups without members expire.
