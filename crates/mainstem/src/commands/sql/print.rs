@@ -33,6 +33,8 @@ pub(super) struct Printer {
     /// True for columns with numbers, which are aligned to the right.
     numbers: Vec<bool>,
     is_listing: bool,
+    /// True if the console has announced `EMIT CHANGES`, whose rows must not wait for later ones.
+    pub(super) is_endless: bool,
     /// With `--format`, this takes the batches.
     file: Option<File>,
 }
@@ -60,6 +62,7 @@ impl Printer {
             rows: Vec::new(),
             numbers,
             is_listing: false,
+            is_endless: false,
             file: None,
         }
     }
@@ -125,11 +128,6 @@ impl Printer {
             return file.finish();
         }
         self.flush()
-    }
-
-    /// True if the columns look like those of `EMIT CHANGES`.
-    pub(super) fn has_changes(&self) -> bool {
-        (self.names.first()).is_some_and(|name| name.trim_start_matches('_') == "op")
     }
 
     /// Ends the current table, so that its rows don't wait for later ones.

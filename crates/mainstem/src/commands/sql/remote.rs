@@ -148,6 +148,7 @@ fn show(global: &Global, line: &Value, printer: &mut Option<Printer>) -> Result<
                 items("columns").map(name).collect(),
                 numbers.collect(),
             ));
+            printer.is_endless = line["is_endless"] == true;
             if line["is_listing"] == true {
                 printer.use_headings();
             }
@@ -157,7 +158,7 @@ fn show(global: &Global, line: &Value, printer: &mut Option<Printer>) -> Result<
                 items("rows")
                     .filter_map(Value::as_array)
                     .try_for_each(|row| printer.texts(row))?;
-                if printer.has_changes() {
+                if printer.is_endless {
                     printer.flush()?;
                 }
             }
