@@ -1,6 +1,7 @@
 //! The flow of records as a graph, and its connected parts: the pipelines.
 
 mod applied;
+mod bystanders;
 mod edges;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -137,6 +138,7 @@ pub fn pipelines(mut edges: Vec<FlowEdge>, applied: &[AppliedPipeline]) -> Vec<P
         .iter()
         .filter_map(|it| it.take(&mut edges))
         .collect();
+    bystanders::take(&mut edges, &mut found);
     let taken = found.iter().map(|it| it.name.clone()).collect();
     for part in connected_parts(&edges, taken) {
         // The producers of a topic that only an applied pipeline reads are no pipeline of their own.
