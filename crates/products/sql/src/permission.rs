@@ -163,6 +163,10 @@ pub(crate) fn check_write(rights: &Rights, topic: &str) -> Result<(), Refusal> {
 /// A job creates its topics when it needs them, and adds partitions.
 fn check_output(rights: &Rights, topic: &str) -> Result<(), Refusal> {
     check_write(rights, topic)?;
+    check_create(rights, topic)
+}
+
+fn check_create(rights: &Rights, topic: &str) -> Result<(), Refusal> {
     match rights.allows(Operation::Create, Resource::CLUSTER) {
         true => Ok(()),
         false => require_topic(rights, Operation::Create, topic),
@@ -181,6 +185,10 @@ pub(crate) fn check_new(
     }
     if is_admin(rights) {
         return Ok(());
+    }
+    // It would hide a later topic of its name from all who can see it.
+    if new.kind == Kind::PlainView {
+        check_create(rights, name)?;
     }
     if new.is_job() && OWN_WRITERS.contains(&Job::new(name, &[]).id().as_str()) {
         let name = name.to_owned();
