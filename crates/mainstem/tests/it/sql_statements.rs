@@ -42,6 +42,12 @@ fn topics_need_no_declaration() {
 }
 
 #[test]
+fn queries_take_quoted_capitals_and_a_limit_of_changes() {
+    let dir = tempfile::tempdir().unwrap();
+    play(dir.path(), include_str!("sql_statements/queries.txt"));
+}
+
+#[test]
 fn rows_are_inserted_and_deleted_under_the_keys_of_their_topic() {
     let dir = tempfile::tempdir().unwrap();
     play(dir.path(), include_str!("sql_statements/writes.txt"));
@@ -130,6 +136,14 @@ fn each_statement_needs_the_rights_for_what_it_does() {
     refused("SELECT * FROM hidden", "there is no source");
     refused("CREATE OR REPLACE VIEW hidden AS SELECT 1", "is taken");
     refused("CREATE OR REPLACE VIEW shown AS SELECT 1", "only its owner");
+    for start in ["CREATE", "CREATE OR REPLACE"] {
+        refused(
+            &format!("{start} VIEW later AS SELECT 1"),
+            "CREATE on topic later",
+        );
+    }
+    secured.must("acl allow ann create later");
+    out("CREATE VIEW later AS SELECT 1");
     for grant in [
         "read v",
         "write v",

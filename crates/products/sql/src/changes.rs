@@ -1,6 +1,6 @@
 //! Endless queries: `SELECT ... EMIT CHANGES` runs as a view that stores nothing in the cluster.
 //!
-//! Invariant: after each step, the rows with `+` minus those with `-` are the query's result.
+//! Invariant: after each step, the rows with `+` minus those with `-` are the query's result. A `LIMIT` can cut the last step short.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,11 +26,12 @@ use crate::memory;
 use crate::owners::view_grants;
 use crate::query::{Lease, Rows, on_own_thread};
 use crate::schema::{Format, TopicSchema};
+use crate::statement::Emit;
 
 /// No stored job has this name, because no topic can.
 const JOB: &str = "the query";
 
-/// Starts a query that ends only when its result is dropped, or with an error.
+/// Starts a query that ends only when its result is dropped, at its `LIMIT`, or with an error.
 pub(crate) fn start(
     query: &ast::Query,
     topics: &BTreeMap<String, TopicSchema>,
@@ -52,17 +53,26 @@ pub(crate) fn start(
         schema: schema.clone(),
         broken: broken.clone(),
         warnings: Vec::new(),
+        left: Emit::limit(query),
         state: MemoryConsumer::new("changes").register(&memory::for_query()?.memory_pool),
     };
     let batches = on_own_thread(schema, lease, async move |batches: &Batches| {
+        if feed.is_done() {
+            return Ok(());
+        }
         let on_commit = async || {
             if let Err(error) = feed.send(tap.take(), &status, batches).await {
                 let _ = batches.send(Err(error)).await;
                 status.stop();
+            } else if feed.is_done() {
+                status.stop();
             }
         };
         let ended = mainstem_jobs::run_dry(cluster, &job, body, &status, on_commit).await;
-        ended.map_err(|error| refusal(SqlError::new(error.to_string())))
+        match ended {
+            Err(error) if !feed.is_done() => Err(refusal(SqlError::new(error.to_string()))),
+            _ => Ok(()),
+        }
     })?;
     Ok(Rows {
         is_endless: true,
@@ -87,10 +97,16 @@ struct Feed {
     schema: SchemaRef,
     broken: Arc<Broken>,
     warnings: Vec<String>,
+    /// Changes that the `LIMIT` still allows.
+    left: Option<usize>,
     state: MemoryReservation,
 }
 
 impl Feed {
+    fn is_done(&self) -> bool {
+        self.left == Some(0)
+    }
+
     async fn send(&mut self, step: Tapped, status: &Status, batches: &Batches) -> Result<()> {
         let bytes = usize::try_from(status.state_bytes()).unwrap_or(usize::MAX);
         self.state.try_resize(bytes).map_err(|_| {
@@ -111,7 +127,11 @@ impl Feed {
             self.marked("-", &changes.removed)?,
             self.marked("+", &changes.added)?,
         ];
-        let rows = concat_batches(&self.schema, &sides)?;
+        let mut rows = concat_batches(&self.schema, &sides)?;
+        if let Some(left) = &mut self.left {
+            rows = rows.slice(0, rows.num_rows().min(*left));
+            *left -= rows.num_rows();
+        }
         for start in (0..rows.num_rows()).step_by(BATCH_ROWS) {
             let part = rows.slice(start, BATCH_ROWS.min(rows.num_rows() - start));
             let _ = batches.send(Ok(part)).await;

@@ -93,7 +93,9 @@ fn unknown_column(error: &SchemaError) -> SqlError {
             let names: BTreeSet<&str> = valid_fields.iter().map(Column::name).collect();
             let name = field.name();
             let error = SqlError::new(format!("there is no column \"{name}\"")).at(at);
-            match mainstem_stdx::nearest(name, names.iter().copied()) {
+            let same = names.iter().find(|it| it.eq_ignore_ascii_case(name));
+            let nearest = || mainstem_stdx::nearest(name, names.iter().copied());
+            match same.copied().or_else(nearest) {
                 Some(meant) => error.hint(format!("did you mean \"{meant}\"?")),
                 // Without double quotes, the name would be lower case.
                 None if name.chars().any(char::is_uppercase) => {

@@ -87,6 +87,7 @@ pub(crate) async fn plan(
         syntax::correct(&mut corrected).map_err(refusal)?;
     }
     let is_respelled = *corrected != *query;
+    crate::statement::fold_capitals(state, &mut corrected).await;
     crate::nested::prepare(&mut corrected).map_err(refusal)?;
     let statement = Statement::Statement(Box::new(ast::Statement::Query(corrected)));
     let written = state.statement_to_plan(statement).await;

@@ -99,6 +99,7 @@ impl Session {
             crate::statement::hide_system_columns(&mut query);
         }
         query.settings = None;
+        crate::statement::fold_capitals(&planner.state(), &mut query).await;
         crate::nested::prepare(&mut query)?;
         let found = plan(&planner, query)
             .await

@@ -9,7 +9,9 @@ use super::options::Options;
 use super::type_names::column_type;
 use super::{Name, Parsed, Statement, WatermarkClause};
 use crate::error::{Place, SqlError};
-use crate::schema::{Column, ColumnType, Format, SYSTEM_COLUMNS, TimestampUnit, TopicSchema};
+use crate::schema::{
+    Column, ColumnType, Format, SYSTEM_COLUMNS, TimestampUnit, TopicSchema, identifier,
+};
 
 /// What a source or table declares in parentheses.
 #[derive(Default)]
@@ -107,6 +109,7 @@ fn sink(input: &mut Input<'_>) -> Result<Statement, SqlError> {
 
 fn topic(input: &mut Input<'_>, is_table: bool) -> Result<Statement, SqlError> {
     let name = new_name(input)?;
+    refuse_query(input, &name, input.place())?;
     let has_list = !(input.is_next("WITH") || input.is_next(";") || input.is_at_end());
     let List {
         columns,
@@ -127,7 +130,9 @@ fn topic(input: &mut Input<'_>, is_table: bool) -> Result<Statement, SqlError> {
         let error = SqlError::new("a SOURCE has no PRIMARY KEY");
         return Err(error.hint(hint).at(name.place));
     }
+    let with = input.place();
     let mut options = Options::parse(input, name.place)?;
+    refuse_query(input, &name, with)?;
     let topic = options.take("topic");
     let topic = topic.map_or_else(|| name.text.clone(), |(topic, _)| topic);
     let format = format(&mut options, &columns, &name)?;
@@ -177,6 +182,19 @@ fn topic(input: &mut Input<'_>, is_table: bool) -> Result<Statement, SqlError> {
         watermark.apply(&mut schema)?;
     }
     Ok(Statement::CreateTopic { name, schema })
+}
+
+/// Refuses `CREATE TABLE ... AS`. The hint repeats the statement from `rest` on.
+fn refuse_query(input: &mut Input<'_>, name: &Name, rest: Option<Place>) -> Result<(), SqlError> {
+    if !input.is_next("AS") {
+        return Ok(());
+    }
+    let error =
+        SqlError::new("a TABLE or SOURCE describes a topic, so it has no query").at(input.place());
+    let (name, rest) = (identifier(&name.text), input.rest_from(rest));
+    Err(error.hint(format!(
+        "to store the result and keep it up to date: CREATE MATERIALIZED VIEW {name} {rest}"
+    )))
 }
 
 fn without_columns(name: Name, schema: TopicSchema, is_table: bool) -> Result<Statement, SqlError> {
@@ -271,12 +289,6 @@ fn format(options: &mut Options, columns: &[Column], name: &Name) -> Result<Form
 fn columns(input: &mut Input<'_>) -> Result<List, SqlError> {
     let (mut columns, mut primary_key) = (Vec::<Column>::new(), Vec::new());
     let mut watermark = None;
-    if input.is_next("AS") {
-        let error = SqlError::new("a TABLE or SOURCE describes a topic, so it has no query")
-            .at(input.place());
-        return Err(error
-            .hint("to store the result of a query: CREATE MATERIALIZED VIEW name AS SELECT ..."));
-    }
     input.expect("(")?;
     while !input.take(")") {
         let place = input.place();

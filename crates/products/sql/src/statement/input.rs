@@ -18,6 +18,7 @@ pub(super) struct Input<'a> {
     pub(super) parser: Parser<'a>,
     /// The place after the last character.
     end: Place,
+    text: &'a str,
 }
 
 pub(crate) fn place(span: Span) -> Option<Place> {
@@ -59,8 +60,8 @@ fn refuse_system_time(tokens: &[TokenWithSpan]) -> Result<(), SqlError> {
     })
 }
 
-impl Input<'_> {
-    pub(super) fn new(text: &str, dialect: &'static Mainstem) -> Result<Self, SqlError> {
+impl<'a> Input<'a> {
+    pub(super) fn new(text: &'a str, dialect: &'static Mainstem) -> Result<Self, SqlError> {
         let tokens = Tokenizer::new(dialect, text).tokenize_with_location();
         let mut tokens = tokens.map_err(|error| {
             let at = Span::new(error.location, error.location);
@@ -88,17 +89,18 @@ impl Input<'_> {
         };
         Ok(Self {
             end,
+            text,
             parser: parser.with_tokens_with_locations(tokens),
         })
     }
 
     /// For a text that the user doesn't see. Each text in one query needs its own `number`.
     pub(super) fn elsewhere(
-        text: &str,
+        text: &'a str,
         dialect: &'static Mainstem,
         number: u64,
     ) -> Result<Self, SqlError> {
-        let Self { parser, end } = Self::new(text, dialect)?;
+        let Self { parser, end, text } = Self::new(text, dialect)?;
         let mut tokens = parser.into_tokens();
         for TokenWithSpan { span, .. } in &mut tokens {
             span.start.line += (number + 1) * ELSEWHERE;
@@ -108,11 +110,22 @@ impl Input<'_> {
         Ok(Self {
             parser: parser.with_tokens_with_locations(tokens),
             end,
+            text,
         })
     }
 
     pub(super) fn is_at_end(&self) -> bool {
         self.parser.peek_token_ref().token == Token::EOF
+    }
+
+    /// Skips to the end of the statement, and returns its text from a place on.
+    pub(super) fn rest_from(&mut self, start: Option<Place>) -> &'a str {
+        while !self.is_at_end() && !self.is_next(";") {
+            self.parser.next_token();
+        }
+        let lines = super::line_starts(self.text);
+        let [start, end] = [start, self.place()].map(|at| super::offset(self.text, &lines, at));
+        self.text.get(start..end).unwrap_or_default().trim_end()
     }
 
     /// The next token as written.
@@ -180,7 +193,37 @@ impl Input<'_> {
         }
     }
 
+    /// A query inside another statement.
     pub(super) fn query(&mut self) -> Result<Box<Query>, SqlError> {
+        let query = self.query_with_emit()?;
+        if let Some(emit) = Emit::of(&query).filter(|_| self.is_next("LIMIT")) {
+            let message = format!(
+                "only a SELECT by itself can have a LIMIT after {}",
+                emit.clause()
+            );
+            return Err(SqlError::new(message)
+                .hint("leave out the LIMIT")
+                .at(self.place()));
+        }
+        Ok(query)
+    }
+
+    /// A query that is a statement. It may end with `EMIT CHANGES LIMIT n`.
+    pub(super) fn select(&mut self) -> Result<Box<Query>, SqlError> {
+        let mut query = self.query_with_emit()?;
+        if Emit::of(&query).is_some() && self.take("LIMIT") {
+            let rows = self.next_text().parse::<usize>();
+            let rows = rows.map_err(|_| self.unexpected("a number of changes"))?;
+            self.parser.next_token();
+            query
+                .settings
+                .get_or_insert_default()
+                .push(Emit::limit_setting(rows));
+        }
+        Ok(query)
+    }
+
+    fn query_with_emit(&mut self) -> Result<Box<Query>, SqlError> {
         let place = self.place();
         let query = self.parser.parse_query();
         let mut query = query.map_err(|error| self.syntax(error))?;

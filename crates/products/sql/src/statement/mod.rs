@@ -1,5 +1,6 @@
 //! Parses statements. Queries are parsed by sqlparser, and everything around them here.
 
+mod capitals;
 mod columns;
 mod create;
 mod dialect;
@@ -25,6 +26,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::{Place, SqlError};
 use crate::schema::{Format, TopicSchema};
+pub(crate) use capitals::fold_capitals;
 pub(crate) use columns::{hide_system_columns, names_column, names_system_column};
 pub(crate) use create::missing_columns;
 pub(crate) use inline::inline;
@@ -256,8 +258,7 @@ fn advise_quotes(error: SqlError, text: &str) -> SqlError {
 
 fn parse_in(text: &str, dialect: &'static dialect::Mainstem) -> Result<Vec<Parsed>, SqlError> {
     let mut input = Input::new(text, dialect)?;
-    let line_ends = text.match_indices('\n').map(|(at, _)| at + 1);
-    let lines: Vec<usize> = std::iter::once(0).chain(line_ends).collect();
+    let lines = line_starts(text);
     let mut statements = Vec::new();
     loop {
         while input.take(";") {}
@@ -285,6 +286,11 @@ fn parse_in(text: &str, dialect: &'static dialect::Mainstem) -> Result<Vec<Parse
     }
 }
 
+fn line_starts(text: &str) -> Vec<usize> {
+    let line_ends = text.match_indices('\n').map(|(at, _)| at + 1);
+    std::iter::once(0).chain(line_ends).collect()
+}
+
 /// The byte at which a place begins. After the text if there is no place. `lines` has the first byte of each line.
 fn offset(text: &str, lines: &[usize], place: Option<Place>) -> usize {
     let Some(place) = place else {
@@ -305,7 +311,7 @@ fn statement(input: &mut Input<'_>) -> Result<Statement, SqlError> {
         || input.is_next("VALUES")
         || input.is_next("(")
     {
-        return Ok(Statement::Query(input.query()?));
+        return Ok(Statement::Query(input.select()?));
     }
     if input.take("SHOW") {
         return show(input);

@@ -13,6 +13,8 @@ use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan, Whitespace};
 use super::{names_column, place};
 use crate::error::SqlError;
 
+const LIMIT: &str = "EMIT LIMIT";
+
 /// When a view writes the rows of a window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Emit {
@@ -38,6 +40,21 @@ impl Emit {
             key: Ident::new(self.clause()),
             value: Expr::value(ast::Value::Boolean(true)),
         }
+    }
+
+    /// Carries the `LIMIT` that follows the clause.
+    pub(super) fn limit_setting(rows: usize) -> ast::Setting {
+        ast::Setting {
+            key: Ident::new(LIMIT),
+            value: Expr::value(ast::Value::Number(rows.to_string(), false)),
+        }
+    }
+
+    /// The number of changes after which a query ends.
+    pub(crate) fn limit(query: &Query) -> Option<usize> {
+        let mut settings = query.settings.iter().flatten();
+        let found = settings.find(|it| it.key.value == LIMIT)?;
+        found.value.to_string().parse().ok()
     }
 
     /// The clause that a query ends with.
@@ -104,7 +121,7 @@ pub(super) fn prepare(tokens: &mut [TokenWithSpan]) {
             [function, "(", "TABLE"] if FUNCTIONS.contains(&function) => {
                 *tokens[at + 2] = Token::Whitespace(Whitespace::Space);
             }
-            ["EMIT", when @ ("FINAL" | "CHANGES"), ";"] => {
+            ["EMIT", when @ ("FINAL" | "CHANGES"), ";" | "LIMIT"] => {
                 *tokens[at] = Token::Placeholder(format!("EMIT {when}"));
                 *tokens[at + 1] = Token::Whitespace(Whitespace::Space);
             }
