@@ -10,7 +10,7 @@ use crate::node::Node;
 const EXCHANGES: &[(&[u8], &str)] = &[
     (b"Q -- nothing;\0", "I ZI"),
     (b"QBEGIN; /* ; */ SELECT ';\xc3\xa9'; SHOW TIME ZONE\0", "C T D;é C T DUTC C ZT"),
-    (b"QINSERT INTO t VALUES (1, -0.5), (2, NULL); ROLLBACK\0", "C E0A000 ZI"),
+    (b"QINSERT INTO t VALUES (1, -0.5); INSERT INTO t VALUES (2, NULL); ROLLBACK\0", "N C C E0A000 ZI"),
     (b"QDELETE FROM t WHERE id = 1; SELEC\0", "E42601 ZI"),
     (b"QBEGIN READ ONLY; DROP TABLE t\0", "C E25006 ZT"),
     (b"QEND; SET TimeZone = 'CET'\0", "C N C ZI"),

@@ -261,8 +261,13 @@ impl Connection<'_> {
             _ => ("CREATE".to_owned(), false),
         };
         let outcome = self.session.run(parsed).await?;
-        if let Some(transaction) = &mut self.transaction {
+        if let Some(transaction) = &mut self.transaction
+            && !transaction.has_changes
+        {
             transaction.has_changes = true;
+            // Only once, because a driver can send thousands of rows one by one.
+            let warning = "this change has taken effect already, as will each later one in this transaction: ROLLBACK can't undo them";
+            self.output.warn([warning.to_owned()])?;
         }
         self.output.warn(self.session.take_warnings())?;
         match outcome {
