@@ -3,6 +3,7 @@
 //! The state machines are pure: no clock, no I/O, no randomness of their own. Today there are two: the classic group with its
 //! offsets ([`group`]), and transactions ([`transaction`]). See `docs/adr/0005-one-version-of-state.md`.
 
+mod cluster;
 pub mod group;
 pub mod limits;
 mod marker;
@@ -10,6 +11,7 @@ mod shard;
 mod timers;
 pub mod transaction;
 
+pub use cluster::{Cluster, FixedCluster, TopicView};
 pub use marker::Marker;
 pub use shard::{
     AppendError, Context, Decision, LostLeadership, Offset, Origin, Outcome, RecordAppender,

@@ -34,3 +34,7 @@ pub const MARKER_RETRY_MAX_MS: i64 = 5_000;
 /// Replies of a shard that wait for a commit. Beyond this, requests are rejected. Members of a group that were waiting already may
 /// still add theirs.
 pub const PARKED_REPLIES_MAX: usize = 10_000;
+/// Size of the records of one decision of a modern group, which are one batch. A request that needs more is rejected.
+pub const DECISION_BYTES_MAX: usize = 1_000_000;
+/// Most bytes of a modern group's record besides its key and value.
+pub const MODERN_RECORD_BYTES: usize = 16;

@@ -13,6 +13,7 @@ use std::collections::VecDeque;
 
 use mainstem_protocol::ErrorCode;
 
+use crate::Cluster;
 use crate::limits::{PARKED_REPLIES_MAX, RETRIES_MAX, RETRY_MS};
 use crate::timers::{Timers, Timestamp};
 
@@ -76,6 +77,7 @@ pub enum Origin<K> {
 pub struct Context<'a> {
     /// The current time.
     pub now: Timestamp,
+    pub cluster: &'a dyn Cluster,
     pub random: &'a mut dyn FnMut() -> u64,
     /// Takes one of the driver's spare producer ids. `None` if there are none at the moment.
     pub next_producer_id: &'a mut dyn FnMut() -> Option<i64>,

@@ -6,7 +6,8 @@ use mainstem_coordinator::transaction::{
     TransactionSettings, Transactions,
 };
 use mainstem_coordinator::{
-    AppendError, Context, LostLeadership, Offset, RecordAppender, RequestId, Shard, Timestamp,
+    AppendError, Context, FixedCluster, LostLeadership, Offset, RecordAppender, RequestId, Shard,
+    Timestamp,
 };
 use mainstem_protocol::Str;
 use mainstem_protocol::batch::{BatchBuilder, BatchOptions, records};
@@ -56,6 +57,7 @@ impl Coordinator {
             },
         };
         let mut context = Context {
+            cluster: &FixedCluster::default(),
             now: Timestamp(0),
             random: &mut || number,
             next_producer_id: &mut || Some(number.cast_signed()),

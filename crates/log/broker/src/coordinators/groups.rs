@@ -3,8 +3,11 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use mainstem_coordinator::group::consumer::{ConsumerReply, ConsumerRequest};
+use mainstem_coordinator::group::share::{ShareReply, ShareRequest};
+use mainstem_coordinator::group::streams::{StreamsReply, StreamsRequest};
 use mainstem_coordinator::group::{
-    CommitRequest, GroupInput, GroupRecord, GroupReply, GroupSettings, Groups, RecordError,
+    CommitRequest, GroupInput, GroupRecord, GroupReply, GroupSettings, Groups, RecordError, Refusal,
 };
 use mainstem_coordinator::transaction::{Outcome, Producer};
 use mainstem_metadata::MetadataImage;
@@ -38,6 +41,48 @@ pub(super) fn group_settings(properties: &Properties) -> GroupSettings {
 }
 
 impl GroupCoordinator {
+    pub(crate) async fn consumer(
+        &self,
+        group: &str,
+        request: ConsumerRequest,
+    ) -> Result<ConsumerReply, Refusal> {
+        match self
+            .ask(group, |id| GroupInput::Consumer(id, Box::new(request)))
+            .await?
+        {
+            GroupReply::Consumer(reply) => Ok(*reply),
+            other => Err(refusal(other)),
+        }
+    }
+
+    pub(crate) async fn share(
+        &self,
+        group: &str,
+        request: ShareRequest,
+    ) -> Result<ShareReply, Refusal> {
+        match self
+            .ask(group, |id| GroupInput::Share(id, Box::new(request)))
+            .await?
+        {
+            GroupReply::Share(reply) => Ok(*reply),
+            other => Err(refusal(other)),
+        }
+    }
+
+    pub(crate) async fn streams(
+        &self,
+        group: &str,
+        request: StreamsRequest,
+    ) -> Result<StreamsReply, Refusal> {
+        match self
+            .ask(group, |id| GroupInput::Streams(id, Box::new(request)))
+            .await?
+        {
+            GroupReply::Streams(reply) => Ok(*reply),
+            other => Err(refusal(other)),
+        }
+    }
+
     /// Commits offsets in a transaction. `index` is the group's partition, and `verification` says whether the transaction may begin there.
     pub(crate) async fn commit_in_transaction(
         &self,
@@ -102,6 +147,13 @@ impl GroupCoordinator {
                 names: names.clone(),
             });
         }
+    }
+}
+
+fn refusal(reply: GroupReply) -> Refusal {
+    match reply {
+        GroupReply::Refused(refusal) => refusal,
+        _ => ErrorCode::UnknownServerError.into(),
     }
 }
 

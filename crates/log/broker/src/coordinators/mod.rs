@@ -10,6 +10,7 @@
 //!
 //! The driver is the same for every state machine. [`Machine`] is what a machine adds: its topic, its record format, and its jobs.
 
+mod cluster;
 mod groups;
 mod load;
 mod marker_queues;
@@ -298,6 +299,7 @@ impl<M: Machine> Coordinator<M> {
             loading: self.loading.clone(),
             settings: self.settings.clone(),
             image,
+            metadata: self.context.metadata.clone(),
             is_member: self.context.leaders.is_some(),
             producer_ids: self.context.producer_ids.clone(),
             tools: self.tools.clone(),

@@ -29,7 +29,8 @@ pub(crate) async fn handle(
             };
             let mut entry = match asked {
                 Ok(GroupReply::Described(Some(description))) => described(group, description),
-                Ok(GroupReply::Described(None)) => missing(cx.version, group),
+                Ok(GroupReply::Described(None)) => missing(cx.version, group, None),
+                Ok(GroupReply::Refused(refusal)) => missing(cx.version, group, refusal.message),
                 other => DescribedGroup {
                     error_code: other.err().unwrap_or(ErrorCode::UnknownServerError).code(),
                     group_id: group,
@@ -62,14 +63,15 @@ fn entry_bytes(entry: &DescribedGroup) -> usize {
 }
 
 /// Before version 6, a group that doesn't exist has the state "Dead" and no error (KIP-1043).
-fn missing(version: i16, group: Str) -> DescribedGroup {
+fn missing(version: i16, group: Str, message: Option<Str>) -> DescribedGroup {
     let mut entry = DescribedGroup {
         group_state: Str::from_static("Dead"),
         ..DescribedGroup::default()
     };
     if version >= 6 {
         entry.error_code = ErrorCode::GroupIdNotFound.code();
-        entry.error_message = Some(Str::from(format!("Group {group} not found.")));
+        entry.error_message =
+            message.or_else(|| Some(Str::from(format!("Group {group} not found."))));
     }
     entry.group_id = group;
     entry

@@ -11,8 +11,6 @@ use mainstem_protocol::messages::{ListGroupsRequest, ListGroupsResponse};
 
 use crate::context::{RequestContext, Staged};
 
-const CLASSIC: &str = "classic";
-
 /// The requested values in lower case. If there are none, everything is accepted.
 struct Filter(HashSet<String>);
 
@@ -42,9 +40,7 @@ pub(crate) async fn handle(
             }
         };
         let mut response = ListGroupsResponse::default();
-        if !Filter::new(request.types_filter.iter().map(Str::as_str)).admits(CLASSIC) {
-            return response;
-        }
+        let types = Filter::new(request.types_filter.iter().map(Str::as_str));
         // Java trims the states but not the types.
         let states = request.states_filter.iter();
         let states = states.map(|state| state.trim_matches(|c: char| c <= ' '));
@@ -55,13 +51,13 @@ pub(crate) async fn handle(
             };
             let wanted = groups
                 .into_iter()
-                .filter(|group| states.admits(group.state))
+                .filter(|group| states.admits(group.state) && types.admits(group.group_type.name()))
                 .filter(|group| may_describe.allows(Resource::group(&group.group)));
             response.groups.extend(wanted.map(|group| ListedGroup {
                 group_id: group.group,
                 protocol_type: group.protocol_type,
                 group_state: Str::from_static(group.state),
-                group_type: Str::from_static(CLASSIC),
+                group_type: Str::from_static(group.group_type.name()),
             }));
         }
         response

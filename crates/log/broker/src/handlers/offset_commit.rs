@@ -32,6 +32,7 @@ pub(crate) async fn handle(
                 member: request.member_id,
                 instance: request.group_instance_id,
                 generation: request.generation_id_or_member_epoch,
+                has_member_epoch: cx.version >= 9,
                 retention_ms: request.retention_time_ms,
                 producer: None,
                 partitions,

@@ -106,6 +106,7 @@ async fn ask(
     let name = group.clone();
     let is_all = wanted.is_none();
     let input = move |id| GroupInput::FetchOffsets {
+        member: None,
         id,
         group: name,
         wanted,

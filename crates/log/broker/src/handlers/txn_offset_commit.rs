@@ -51,6 +51,7 @@ pub(crate) async fn handle(
     let commit = async |partitions: Vec<_>| {
         let asked_for = partitions.len();
         let commit = CommitRequest {
+            has_member_epoch: true,
             group: request.group_id,
             member: request.member_id,
             instance: request.group_instance_id,

@@ -162,6 +162,7 @@ async fn of_group(
     };
     let name = group.clone();
     let input = move |id| GroupInput::FetchOffsets {
+        member: None,
         id,
         group: name,
         wanted: None,

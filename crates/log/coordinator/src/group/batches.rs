@@ -29,7 +29,12 @@ pub(super) fn len(records: &[GroupRecord]) -> usize {
     }
     let same = records.iter();
     let same = same.take_while(|record| record.batch_options() == options);
-    if first.tombstone_bytes().is_none() {
+    // A member that leaves and a group that changes its type begin with tombstones, and end with a value.
+    let ends_with_value = records
+        .last()
+        .is_some_and(|last| last.tombstone_bytes().is_none());
+    let is_membership = !matches!(first, GroupRecord::Offset { .. });
+    if first.tombstone_bytes().is_none() || is_membership && ends_with_value {
         return same.count(); // the size of records with values was checked in `decide`
     }
     let mut bytes = 0usize;
@@ -51,7 +56,7 @@ impl GroupRecord {
             ..BatchOptions::default()
         };
         match self {
-            Self::Group { .. } | Self::Offset { .. } => BatchOptions::default(),
+            Self::Group { .. } | Self::Modern(_) | Self::Offset { .. } => BatchOptions::default(),
             Self::PendingOffset { producer, .. } => of(producer),
             Self::Marker(marker) => BatchOptions {
                 control: true,

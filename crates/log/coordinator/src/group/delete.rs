@@ -4,15 +4,14 @@ use std::collections::BTreeSet;
 
 use mainstem_protocol::{ErrorCode, Str, Uuid};
 
-use super::soft::{Phase, Soft};
-use super::{GroupRecord, GroupReply, Groups, Turn};
+use super::{GroupRecord, GroupReply, Groups, Soft, Turn};
 use crate::RequestId;
 
 impl Groups {
     pub(super) fn delete(&self, soft: &mut Soft, turn: &mut Turn<'_>, id: RequestId, group: &Str) {
-        let code = match soft.get(group) {
+        let code = match self.membership(soft, group) {
             None => ErrorCode::GroupIdNotFound,
-            Some(round) if round.phase != Phase::Empty => ErrorCode::NonEmptyGroup,
+            Some(membership) if !membership.is_empty() => ErrorCode::NonEmptyGroup,
             Some(_) => {
                 self.forget(soft, turn, &group.detached());
                 ErrorCode::None
@@ -32,13 +31,7 @@ impl Groups {
                 value: None,
             });
         }
-        if self.group(group).is_some() {
-            turn.record(GroupRecord::Group {
-                group: group.clone(),
-                value: None,
-            });
-        }
-        soft.remove(group);
+        self.remove_group(soft, turn, group);
     }
 
     /// Removes the offsets of deleted topics, so that a new topic with the same name starts without them.

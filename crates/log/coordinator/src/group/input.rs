@@ -10,7 +10,10 @@ use mainstem_protocol::messages::{
 };
 use mainstem_protocol::{ErrorCode, Str, Uuid};
 
-use super::CommittedOffset;
+use super::consumer::{ConsumerReply, ConsumerRequest};
+use super::share::{ShareReply, ShareRequest};
+use super::streams::{StreamsReply, StreamsRequest};
+use super::{CommittedOffset, Deadline, GroupType, Refusal};
 use crate::transaction::Producer;
 use crate::{Marker, Origin, RequestId};
 
@@ -94,8 +97,10 @@ pub struct CommitRequest {
     pub member: Str,
     /// Instance id of a static member.
     pub instance: Option<Str>,
-    /// Generation; negative for a consumer outside a group.
+    /// Generation or member epoch; negative for a consumer outside a group.
     pub generation: i32,
+    /// False for OffsetCommit before version 9, which has no member epochs.
+    pub has_member_epoch: bool,
     /// How long to keep the offsets; -1 for the configured retention.
     pub retention_ms: i64,
     /// The producer whose transaction the commit belongs to. `None` outside of transactions.
@@ -113,6 +118,12 @@ pub enum TimerKey {
     Joins { group: Str },
     /// The time to ask for assignments is over.
     Syncs { group: Str },
+    /// A member of a modern group missed a deadline.
+    Member {
+        group: Str,
+        member: Str,
+        deadline: Deadline,
+    },
     /// Next check for expired offsets.
     Expiry,
 }
@@ -141,6 +152,9 @@ pub enum GroupInput {
         group: Str,
         members: Vec<MemberIdentity>,
     },
+    Consumer(RequestId, Box<ConsumerRequest>),
+    Share(RequestId, Box<ShareRequest>),
+    Streams(RequestId, Box<StreamsRequest>),
     /// OffsetCommit and TxnOffsetCommit.
     Commit {
         id: RequestId,
@@ -155,6 +169,8 @@ pub enum GroupInput {
     FetchOffsets {
         id: RequestId,
         group: Str,
+        /// The id and the member epoch of the sender, if it has named either.
+        member: Option<(Str, i32)>,
         /// Topics and partitions.
         wanted: Option<Vec<(Str, Vec<i32>)>>,
         /// If true, partitions with pending offsets get an error (UNSTABLE_OFFSET_COMMIT).
@@ -196,6 +212,9 @@ impl GroupInput {
             | Self::Sync { id, .. }
             | Self::Heartbeat { id, .. }
             | Self::Leave { id, .. }
+            | Self::Consumer(id, _)
+            | Self::Share(id, _)
+            | Self::Streams(id, _)
             | Self::Commit { id, .. }
             | Self::EndTransaction { id, .. }
             | Self::FetchOffsets { id, .. }
@@ -233,6 +252,7 @@ impl From<TimerKey> for GroupInput {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupOverview {
     pub group: Str,
+    pub group_type: GroupType,
     /// `consumer`, `connect`, …; empty for a group that only commits.
     pub protocol_type: Str,
     /// State, as Kafka names it.
@@ -276,6 +296,11 @@ pub enum GroupReply {
     Heartbeat(ErrorCode),
     /// To Leave: an error for the whole request, and a result for each member.
     Leave(ErrorCode, Vec<MemberResponse>),
+    Consumer(Box<ConsumerReply>),
+    Share(Box<ShareReply>),
+    Streams(Box<StreamsReply>),
+    /// To the requests of modern groups, and to FetchOffsets and Describe for such a group.
+    Refused(Refusal),
     /// To Commit: a result for each partition, in order.
     Commit(Vec<ErrorCode>),
     TransactionEnded,

@@ -1,52 +1,63 @@
-//! Groups of the classic protocol, and the offsets that groups commit. There is one file per operation.
+//! Groups of all types, and the offsets that they commit.
 //!
-//! - Hard state ([`state`]) is what the log has: the last `GroupMetadataValue` of each group, and its offsets. Offsets that were
-//!   committed in an open transaction are kept apart ([`pending`]).
-//! - Soft state ([`soft`]) is the current round: who has joined, which requests are parked, and the generation until it has its
-//!   assignment. Apache Kafka doesn't log it either.
+//! - Hard state ([`state`]) is what the log has. Soft state ([`soft`]) is lost with the shard.
+//! - [`classic`] groups let a member assign. In [`consumer`], [`share`] and [`streams`] groups the coordinator does; [`modern`] has their common part.
+//! - [`offsets`] work for every type, through [`membership`].
 //!
-//! The behaviour is that of `GroupMetadataManager` and `OffsetMetadataManager` in Apache Kafka 4.4, classic parts.
+//! The behaviour is that of `GroupMetadataManager` and `OffsetMetadataManager` in Apache Kafka 4.4.
 
 mod batches;
-mod commit;
+mod classic;
+pub mod consumer;
 mod delete;
-mod describe;
-mod expire;
-mod heartbeat;
 mod input;
-mod join;
-mod leave;
-mod members;
+mod membership;
+mod modern;
 mod offsets;
-mod pending;
-mod rebalance;
 mod records;
+pub mod share;
 mod soft;
 mod state;
-mod sync;
+pub mod streams;
 
+pub use classic::round::Phase;
 pub use input::{
     Client, CommitPartition, CommitRequest, GroupDescription, GroupInput, GroupOverview,
     GroupReply, GroupSettings, MemberDescription, PartitionOffset, TimerKey, TopicOffsets,
 };
+pub use membership::GroupType;
+pub use modern::{Deadline, ModernRecord, ModernSettings, Refusal};
 pub use records::{GroupRecord, RecordError};
-pub use soft::{Phase, Soft};
+pub use soft::Soft;
 pub use state::{CommittedOffset, Groups};
 
 use std::convert::Infallible;
 
-use crate::{Context, Decision, Origin, RequestId, StateMachine, TimerChange, Timestamp};
+use crate::{Cluster, Context, Decision, Origin, RequestId, StateMachine, TimerChange, Timestamp};
 
 /// The context of a decision, which collects its records, replies and timers.
 pub(crate) struct Turn<'a> {
     pub(crate) now_ms: i64,
     pub(crate) random: &'a mut dyn FnMut() -> u64,
+    pub(crate) cluster: &'a dyn Cluster,
     pub(crate) decision: Decision<Groups>,
 }
 
 impl Turn<'_> {
     pub(crate) fn reply(&mut self, id: RequestId, reply: GroupReply) {
         self.decision.replies.push((id, reply));
+    }
+
+    /// Replies with the result of [`Self::attempt`].
+    fn respond<T>(
+        &mut self,
+        soft: &mut Soft,
+        id: RequestId,
+        reply: fn(Box<T>) -> GroupReply,
+        steps: impl FnOnce(&mut Soft, &mut Self) -> Result<T, Refusal>,
+    ) {
+        let result = self.attempt(soft, steps).map(Box::new);
+        self.reply(id, result.map_or_else(GroupReply::Refused, reply));
     }
 
     pub(crate) fn record(&mut self, record: GroupRecord) {
@@ -69,7 +80,7 @@ impl StateMachine for Groups {
     type Record = GroupRecord;
     type TimerKey = TimerKey;
     type Soft = Soft;
-    /// Groups need no work outside the shard.
+    /// Work outside the shard needs the rights of a client, so the handler of its request does it.
     type Job = Infallible;
 
     fn origin(input: &GroupInput) -> Origin<TimerKey> {
@@ -80,50 +91,10 @@ impl StateMachine for Groups {
         let mut turn = Turn {
             now_ms: cx.now.0,
             random: cx.random,
+            cluster: cx.cluster,
             decision: Decision::default(),
         };
-        match input {
-            GroupInput::Loaded => self.loaded(soft, &mut turn),
-            GroupInput::Join {
-                id,
-                version,
-                client,
-                request,
-            } => self.join(soft, &mut turn, (id, version, client), request),
-            GroupInput::Sync { id, request } => self.sync(soft, &mut turn, id, request),
-            GroupInput::Heartbeat { id, request } => self.heartbeat(soft, &mut turn, id, &request),
-            GroupInput::Leave { id, group, members } => {
-                self.leave(soft, &mut turn, id, &group, members);
-            }
-            GroupInput::Commit { id, request } => self.commit(soft, &mut turn, id, request),
-            GroupInput::FetchOffsets {
-                id,
-                group,
-                wanted,
-                require_stable,
-            } => {
-                let found = self.fetch_offsets(&group, wanted, require_stable);
-                turn.reply(id, GroupReply::Offsets(found));
-            }
-            GroupInput::DeleteOffsets {
-                id,
-                group,
-                partitions,
-            } => {
-                self.delete_offsets(soft, &mut turn, id, &group, partitions);
-            }
-            GroupInput::Delete { id, group } => self.delete(soft, &mut turn, id, &group),
-            GroupInput::List { id } => self.list(soft, &mut turn, id),
-            GroupInput::Describe { id, group } => self.describe(soft, &mut turn, id, &group),
-            GroupInput::TopicsRemoved { ids, names } => {
-                self.topics_removed(&mut turn, &ids, &names);
-            }
-            GroupInput::EndTransaction { id, marker } => {
-                turn.record(GroupRecord::Marker(marker));
-                turn.reply(id, GroupReply::TransactionEnded);
-            }
-            GroupInput::Timer(key) => self.timer(soft, &mut turn, key),
-        }
+        self.route(soft, &mut turn, input);
         turn.decision
     }
 
@@ -137,10 +108,74 @@ impl StateMachine for Groups {
 }
 
 impl Groups {
+    fn route(&self, soft: &mut Soft, turn: &mut Turn<'_>, input: GroupInput) {
+        match input {
+            GroupInput::Loaded => self.loaded(soft, turn),
+            GroupInput::Join {
+                id,
+                version,
+                client,
+                request,
+            } => self.join(soft, turn, (id, version, client), request),
+            GroupInput::Sync { id, request } => self.sync(soft, turn, id, request),
+            GroupInput::Heartbeat { id, request } => self.heartbeat(soft, turn, id, &request),
+            GroupInput::Leave { id, group, members } => {
+                self.leave(soft, turn, id, &group, members);
+            }
+            GroupInput::Consumer(id, request) => {
+                turn.respond(soft, id, GroupReply::Consumer, |soft, turn| {
+                    self.decide_consumer(soft, turn, *request)
+                })
+            }
+            GroupInput::Share(id, request) => {
+                turn.respond(soft, id, GroupReply::Share, |soft, turn| {
+                    self.decide_share(soft, turn, *request)
+                })
+            }
+            GroupInput::Streams(id, request) => {
+                turn.respond(soft, id, GroupReply::Streams, |soft, turn| {
+                    self.decide_streams(soft, turn, *request)
+                })
+            }
+            GroupInput::Commit { id, request } => self.commit(soft, turn, id, request),
+            GroupInput::FetchOffsets {
+                id,
+                group,
+                member,
+                wanted,
+                require_stable,
+            } => {
+                let reply = self.fetch_offsets(soft, &group, member, wanted, require_stable);
+                turn.reply(id, reply);
+            }
+            GroupInput::DeleteOffsets {
+                id,
+                group,
+                partitions,
+            } => {
+                self.delete_offsets(soft, turn, id, &group, partitions);
+            }
+            GroupInput::Delete { id, group } => self.delete(soft, turn, id, &group),
+            GroupInput::List { id } => turn.reply(id, GroupReply::List(self.list(soft))),
+            GroupInput::Describe { id, group } => self.describe(soft, turn, id, &group),
+            GroupInput::TopicsRemoved { ids, names } => {
+                self.topics_removed(turn, &ids, &names);
+            }
+            GroupInput::EndTransaction { id, marker } => {
+                turn.record(GroupRecord::Marker(marker));
+                turn.reply(id, GroupReply::TransactionEnded);
+            }
+            GroupInput::Timer(key) => self.timer(soft, turn, key),
+        }
+    }
+
     /// Called after loading. Restores the round of each group from its record, and restarts the sessions of its members.
     fn loaded(&self, soft: &mut Soft, turn: &mut Turn<'_>) {
+        self.modern().loaded(turn);
         for (name, group) in self.groups() {
-            let round = soft::Round::from_record(group);
+            // Format version 2 skips the records of modern groups, so it may have started a classic group beside them.
+            self.modern().remove(turn, name);
+            let round = classic::round::Round::from_record(group);
             for member in round.members.iter() {
                 let key = TimerKey::Session {
                     group: name.clone(),
@@ -151,7 +186,9 @@ impl Groups {
             soft.insert(name.clone(), round);
         }
         for name in self.groups_with_offsets() {
-            soft.get_or_create(name); // groups that only commit
+            if self.modern().membership(name).is_none() {
+                soft.get_or_create(name); // groups that only commit
+            }
         }
         turn.arm(TimerKey::Expiry, self.settings().expiry_check_ms);
     }
@@ -164,6 +201,9 @@ impl Groups {
             TimerKey::InitialDelay { group } => self.initial_delay_over(soft, turn, &group),
             TimerKey::Joins { group } => self.joins_over(soft, turn, &group),
             TimerKey::Syncs { group } => self.syncs_over(soft, turn, &group),
+            TimerKey::Member { group, member, .. } => {
+                self.deadline_missed(soft, turn, &group, &member)
+            }
             TimerKey::Expiry => {
                 self.expire_offsets(soft, turn);
                 turn.arm(TimerKey::Expiry, self.settings().expiry_check_ms);

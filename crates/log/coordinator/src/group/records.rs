@@ -10,7 +10,7 @@ use mainstem_protocol::messages::{
 use mainstem_protocol::records::encode_versioned;
 use mainstem_protocol::{DecodeError, EncodeError, Str};
 
-use super::CommittedOffset;
+use super::{CommittedOffset, ModernRecord};
 use crate::Marker;
 use crate::limits::OFFSET_RECORD_BYTES;
 use crate::transaction::{Outcome, Producer};
@@ -29,6 +29,8 @@ pub enum GroupRecord {
         group: Str,
         value: Option<GroupMetadataValue>,
     },
+    /// A record of a consumer, share or streams group.
+    Modern(ModernRecord),
     Offset {
         group: Str,
         topic: Str,
@@ -69,6 +71,7 @@ impl GroupRecord {
                 value: None,
                 ..
             } => Some(OFFSET_RECORD_BYTES + group.len() + topic.len()),
+            Self::Modern(record) if record.is_tombstone() => Some(record.bytes()),
             _ => None,
         }
     }
@@ -105,6 +108,7 @@ impl GroupRecord {
                 let key = offset_key(group, topic, *partition)?;
                 Ok((key, Some(encode_offset(value)?)))
             }
+            Self::Modern(record) => Ok(record.encoded()),
             Self::Marker(marker) => {
                 let kind = match marker.outcome {
                     Outcome::Commit => ControlKind::Commit,
@@ -118,9 +122,12 @@ impl GroupRecord {
         }
     }
 
-    /// Decodes a record. `None` for types of other group protocols, which this state machine ignores.
-    pub(super) fn decode(key: Bytes, value: Option<Bytes>) -> Result<Option<Self>, RecordError> {
-        let key = match GroupKey::decode_key(key) {
+    /// Decodes a record. `None` for types that this state machine ignores.
+    pub(super) fn decode(
+        encoded: Bytes,
+        value: Option<Bytes>,
+    ) -> Result<Option<Self>, RecordError> {
+        let key = match GroupKey::decode_key(encoded.clone()) {
             // The type is newer than this build. Apache Kafka skips such records, too.
             Err(DecodeError::RecordType { .. }) => return Ok(None),
             key => key?,
@@ -157,7 +164,7 @@ impl GroupRecord {
                     value,
                 })
             }
-            _ => None,
+            _ => ModernRecord::decode(&encoded, value.as_deref())?.map(Self::Modern),
         })
     }
 }

@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use mainstem_protocol::messages::GroupMetadataValue;
 use mainstem_protocol::{Str, Uuid};
 
-use super::pending::PendingOffsets;
+use super::modern::ModernGroups;
+use super::offsets::pending::PendingOffsets;
 use super::{GroupRecord, GroupSettings};
 use crate::transaction::TopicPartition;
 
@@ -44,6 +45,7 @@ pub(crate) type Offsets = BTreeMap<TopicPartition, CommittedOffset>;
 pub struct Groups {
     settings: GroupSettings,
     groups: BTreeMap<Str, GroupMetadataValue>,
+    modern: ModernGroups,
     offsets: BTreeMap<Str, Offsets>,
     pending: PendingOffsets,
 }
@@ -60,14 +62,18 @@ impl Groups {
         &self.settings
     }
 
-    /// The last record of each group.
+    /// The last record of each classic group.
     pub fn groups(&self) -> impl Iterator<Item = (&Str, &GroupMetadataValue)> {
         self.groups.iter()
     }
 
-    /// The last record of a group.
+    /// The last record of a classic group.
     pub fn group(&self, name: &str) -> Option<&GroupMetadataValue> {
         self.groups.get(name)
+    }
+
+    pub(crate) fn modern(&self) -> &ModernGroups {
+        &self.modern
     }
 
     pub(crate) fn offsets_of(&self, group: &str) -> Option<&Offsets> {
@@ -146,6 +152,7 @@ impl Groups {
                 self.pending
                     .add(producer.id, &group, &partition, value.detached());
             }
+            GroupRecord::Modern(record) => self.modern.apply(record),
             GroupRecord::Marker(marker) => {
                 for (group, partition, value) in
                     self.pending.end(marker.producer.id, marker.outcome)

@@ -93,6 +93,7 @@ impl Fixture {
 
     fn handle(&mut self, input: Input) -> Result<(), LostLeadership> {
         let mut cx = Context {
+            cluster: &crate::FixedCluster::default(),
             now: Timestamp(self.now),
             random: &mut || 4,
             next_producer_id: &mut || None,

@@ -10,10 +10,7 @@ use mainstem_coordinator::group::{
     Groups, TimerKey,
 };
 use mainstem_coordinator::transaction::{Outcome, Producer};
-use mainstem_coordinator::{
-    AppendError, Context, Marker, Offset, RecordAppender, RequestId, Shard, Timestamp, Unwritten,
-};
-use mainstem_protocol::batch::{BatchHeader, records as batch_records};
+use mainstem_coordinator::{Context, FixedCluster, Marker, Offset, RequestId, Shard, Timestamp};
 use mainstem_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use mainstem_protocol::messages::leave_group_request::MemberIdentity;
 use mainstem_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
@@ -24,36 +21,7 @@ use mainstem_protocol::records::encode_versioned;
 use mainstem_protocol::{ErrorCode, Str, Uuid};
 use mainstem_stdx::transcript::word;
 
-/// All records so far. Each batch is encoded and decoded, so that every transcript also tests the codec.
-#[derive(Default)]
-struct Log {
-    records: Vec<GroupRecord>,
-    is_full: bool,
-    /// The log rejects the next batch with this error.
-    refuses: Option<ErrorCode>,
-}
-
-impl RecordAppender<GroupRecord> for Log {
-    fn append(&mut self, records: &[GroupRecord]) -> Result<Offset, AppendError> {
-        if self.is_full {
-            return Err(Unwritten::NoRoom.into());
-        }
-        if let Some(code) = self.refuses.take() {
-            return Err(Unwritten::Refused(code).into());
-        }
-        let batch = GroupRecord::encode_batch(records, 0, 0).unwrap();
-        let header = BatchHeader::parse(&batch).unwrap();
-        let batch = batch_records(&header, &batch, batch.len()).unwrap();
-        let read = batch.iter().map(|record| {
-            let record = GroupRecord::decode_from(&batch, &record.unwrap());
-            record.unwrap().unwrap()
-        });
-        let read: Vec<GroupRecord> = read.collect();
-        assert_eq!(read, records, "records read back as they were written");
-        self.records.extend(read);
-        Ok(Offset(i64::try_from(self.records.len()).unwrap()))
-    }
-}
+use crate::rig::Log;
 
 pub(crate) struct Machine {
     shard: Shard<Groups>,
@@ -129,6 +97,7 @@ impl Machine {
             self.random
         };
         let mut cx = Context {
+            cluster: &FixedCluster::default(),
             now: Timestamp(self.now_ms),
             random: &mut random,
             next_producer_id: &mut || None,
@@ -310,6 +279,7 @@ fn parse(command: &str) -> GroupInput {
                 metadata: Str::from("x".repeat(number(command, "metadata", 0))),
             };
             let request = CommitRequest {
+                has_member_epoch: true,
                 group,
                 member: text(command, "member"),
                 instance,
@@ -332,6 +302,7 @@ fn parse(command: &str) -> GroupInput {
             },
         },
         "offsets" => GroupInput::FetchOffsets {
+            member: None,
             id,
             group,
             wanted: word(command, "of").map(|topic| vec![(Str::from(topic), vec![0, 1])]),
@@ -393,6 +364,7 @@ fn show_record(record: &GroupRecord) -> String {
             let offset = value.offset;
             format!("offset {group} {topic}-{partition} = {offset} pending for {producer}")
         }
+        GroupRecord::Modern(record) => format!("{:?}", record.fields()),
         GroupRecord::Marker(marker) => {
             let producer = show_producer(&marker.producer);
             format!("marker {:?} producer={producer}", marker.outcome)
@@ -430,6 +402,10 @@ fn show_reply(reply: &GroupReply) -> String {
         }
         GroupReply::Sync(sync) if sync.error_code != 0 => show_code(sync.error_code).to_owned(),
         GroupReply::Sync(sync) => format!("assigned {}", String::from_utf8_lossy(&sync.assignment)),
+        GroupReply::Consumer(_)
+        | GroupReply::Share(_)
+        | GroupReply::Streams(_)
+        | GroupReply::Refused(_) => format!("{reply:?}"),
         GroupReply::TransactionEnded => "ended".to_owned(),
         GroupReply::Heartbeat(code) | GroupReply::Deleted(code) => code.name().to_owned(),
         GroupReply::Leave(code, members) => {
@@ -492,6 +468,7 @@ fn show_timer(key: &TimerKey) -> String {
     match key {
         TimerKey::Session { group, member } => format!("session {group}/{member}"),
         TimerKey::InitialDelay { group } => format!("initial-delay {group}"),
+        TimerKey::Member { .. } => format!("{key:?}"),
         TimerKey::Joins { group } => format!("joins {group}"),
         TimerKey::Syncs { group } => format!("syncs {group}"),
         TimerKey::Expiry => "expiry".to_owned(),

@@ -12,6 +12,7 @@
 
 mod batches;
 mod machine;
+mod rig;
 mod tombstones;
 mod transactions;
 

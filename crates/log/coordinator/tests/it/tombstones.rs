@@ -5,7 +5,7 @@ use mainstem_coordinator::group::{
     CommitPartition, CommitRequest, GroupInput, GroupRecord, GroupSettings, Groups,
 };
 use mainstem_coordinator::{
-    AppendError, Context, Offset, RecordAppender, RequestId, Shard, Timestamp,
+    AppendError, Context, FixedCluster, Offset, RecordAppender, RequestId, Shard, Timestamp,
 };
 use mainstem_protocol::{Str, Uuid};
 
@@ -30,6 +30,7 @@ impl RecordAppender<GroupRecord> for Log {
 fn give(shard: &mut Shard<Groups>, log: &mut Log, now_ms: i64, input: GroupInput) {
     let mut random = || 4;
     let mut cx = Context {
+        cluster: &FixedCluster::default(),
         now: Timestamp(now_ms),
         random: &mut random,
         next_producer_id: &mut || None,
@@ -55,6 +56,7 @@ fn committed() -> (Shard<Groups>, Log) {
             metadata: Str::default(),
         });
         let request = CommitRequest {
+            has_member_epoch: true,
             group: Str::from("g"),
             member: Str::default(),
             instance: None,

@@ -5,7 +5,8 @@ use mainstem_coordinator::transaction::{
     TransactionVersion, Transactions,
 };
 use mainstem_coordinator::{
-    AppendError, Context, Offset, RecordAppender, RequestId, Shard, Timestamp, Unwritten,
+    AppendError, Context, FixedCluster, Offset, RecordAppender, RequestId, Shard, Timestamp,
+    Unwritten,
 };
 use mainstem_protocol::ErrorCode;
 
@@ -111,6 +112,7 @@ impl Driver {
             self.has_producer_ids.then_some(id)
         };
         let mut cx = Context {
+            cluster: &FixedCluster::default(),
             now: Timestamp(self.now_ms),
             random: &mut random,
             next_producer_id: &mut next_producer_id,

@@ -6,12 +6,12 @@ use bytes::Bytes;
 use mainstem_protocol::messages::JoinGroupRequest;
 use mainstem_protocol::{ErrorCode, Str};
 
-use super::input::check_name;
 use super::members::Member;
 use super::rebalance::{joined, refused_join, refused_sync, session, touch};
-use super::soft::{Phase, Round, Soft};
-use super::{Client, GroupRecord, GroupReply, Groups, Turn};
+use super::round::{Phase, Round};
 use crate::RequestId;
+use crate::group::input::check_name;
+use crate::group::{Client, GroupRecord, GroupReply, Groups, Soft, Turn};
 use crate::limits::{GROUP_VALUE_BYTES_MAX, STRING_BYTES_MAX};
 
 /// A JoinGroup request, as needed to decide on it.
@@ -123,7 +123,7 @@ fn random_suffix(random: &mut dyn FnMut() -> u64) -> String {
 }
 
 impl Groups {
-    pub(super) fn join(
+    pub(crate) fn join(
         &self,
         soft: &mut Soft,
         turn: &mut Turn<'_>,
@@ -401,7 +401,7 @@ impl Groups {
 }
 
 /// Checks that a member is in the group. A static member must use the current id of its instance.
-pub(super) fn check_member(
+pub(crate) fn check_member(
     round: &Round,
     member: &Str,
     instance: Option<&Str>,

@@ -8,11 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_protocol::Str;
 
-use super::CommittedOffset;
+use crate::group::CommittedOffset;
 use crate::transaction::{Outcome, TopicPartition};
 
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct PendingOffsets {
+pub(crate) struct PendingOffsets {
     groups: BTreeMap<Str, BTreeMap<TopicPartition, PartitionOffsets>>,
     /// The partitions of each producer id, with their groups.
     producers: BTreeMap<i64, BTreeSet<(Str, TopicPartition)>>,
@@ -46,7 +46,7 @@ impl PartitionOffsets {
 
 impl PendingOffsets {
     /// Adds an offset. It replaces an earlier one of the same producer.
-    pub(super) fn add(
+    pub(crate) fn add(
         &mut self,
         producer_id: i64,
         group: &Str,
@@ -62,7 +62,7 @@ impl PendingOffsets {
     }
 
     /// Notes a commit outside of transactions. It is valid at once, and the pending offsets are older.
-    pub(super) fn note_commit(&mut self, group: &Str, partition: &TopicPartition) {
+    pub(crate) fn note_commit(&mut self, group: &Str, partition: &TopicPartition) {
         let partitions = self.groups.get_mut(group);
         if let Some(offsets) = partitions.and_then(|all| all.get_mut(partition)) {
             offsets.last += 1;
@@ -71,7 +71,7 @@ impl PendingOffsets {
     }
 
     /// Ends the transaction of a producer. Returns the offsets that become valid, each with its group and partition.
-    pub(super) fn end(
+    pub(crate) fn end(
         &mut self,
         producer_id: i64,
         outcome: Outcome,
@@ -92,7 +92,7 @@ impl PendingOffsets {
     }
 
     /// Removes all pending offsets of a partition.
-    pub(super) fn remove(&mut self, group: &Str, partition: &TopicPartition) {
+    pub(crate) fn remove(&mut self, group: &Str, partition: &TopicPartition) {
         let Some(partitions) = self.groups.get_mut(group) else {
             return;
         };
@@ -111,24 +111,24 @@ impl PendingOffsets {
     }
 
     /// True if a partition has a pending offset.
-    pub(super) fn contains(&self, group: &str, partition: &TopicPartition) -> bool {
+    pub(crate) fn contains(&self, group: &str, partition: &TopicPartition) -> bool {
         let partitions = self.groups.get(group);
         partitions.is_some_and(|all| all.contains_key(partition))
     }
 
     /// The groups with pending offsets.
-    pub(super) fn groups(&self) -> impl Iterator<Item = &Str> {
+    pub(crate) fn groups(&self) -> impl Iterator<Item = &Str> {
         self.groups.keys()
     }
 
     /// The partitions of a group that have pending offsets.
-    pub(super) fn partitions(&self, group: &str) -> impl Iterator<Item = &TopicPartition> {
+    pub(crate) fn partitions(&self, group: &str) -> impl Iterator<Item = &TopicPartition> {
         let partitions = self.groups.get(group);
         partitions.into_iter().flat_map(BTreeMap::keys)
     }
 
     /// All pending offsets.
-    pub(super) fn iter(&self) -> impl Iterator<Item = (&Str, &TopicPartition, &CommittedOffset)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&Str, &TopicPartition, &CommittedOffset)> {
         self.groups.iter().flat_map(|(group, partitions)| {
             partitions.iter().flat_map(move |(partition, offsets)| {
                 let values = offsets.pending.values();

@@ -1,25 +1,32 @@
-//! OffsetFetch (key 9) and OffsetDelete (key 47).
+//! The committed offsets of groups. They reach a group only through its `Membership`. This file has OffsetFetch (key 9) and OffsetDelete (key 47).
 
-use std::collections::BTreeSet;
+mod commit;
+mod expire;
+pub(super) mod pending;
 
-use mainstem_protocol::messages::ConsumerProtocolSubscription;
-use mainstem_protocol::records::decode_versioned;
 use mainstem_protocol::{ErrorCode, Str};
 
-use super::input::check_name;
-use super::soft::{Phase, Round, Soft};
-use super::state::Offsets;
-use super::{GroupRecord, GroupReply, Groups, PartitionOffset, TopicOffsets, Turn};
 use crate::RequestId;
+use crate::group::input::check_name;
+use crate::group::state::Offsets;
+use crate::group::{GroupRecord, GroupReply, Groups, PartitionOffset, Soft, TopicOffsets, Turn};
 use crate::transaction::TopicPartition;
 
 impl Groups {
-    pub(super) fn fetch_offsets(
+    pub(crate) fn fetch_offsets(
         &self,
+        soft: &Soft,
         group: &str,
+        member: Option<(Str, i32)>,
         wanted: Option<Vec<(Str, Vec<i32>)>>,
         require_stable: bool,
-    ) -> Vec<TopicOffsets> {
+    ) -> GroupReply {
+        let member = member.as_ref().map(|(id, epoch)| (id.as_str(), *epoch));
+        if let Some(membership) = self.membership(soft, group)
+            && let Err(code) = membership.may_fetch_offsets(member)
+        {
+            return GroupReply::Refused(code.into());
+        }
         let offsets = self.offsets_of(group);
         let find = |partition: &TopicPartition| {
             if require_stable && self.pending().contains(group, partition) {
@@ -28,7 +35,8 @@ impl Groups {
             Ok(offsets.and_then(|all| all.get(partition)).cloned())
         };
         let Some(wanted) = wanted else {
-            return by_topic(offsets.into_iter().flat_map(Offsets::keys), find);
+            let all = offsets.into_iter().flat_map(Offsets::keys);
+            return GroupReply::Offsets(by_topic(all, find));
         };
         let topics = wanted.into_iter().map(|(topic, partitions)| {
             let found = partitions.into_iter().map(|partition| {
@@ -38,10 +46,10 @@ impl Groups {
             let found = found.collect();
             (topic, found)
         });
-        topics.collect()
+        GroupReply::Offsets(topics.collect())
     }
 
-    pub(super) fn delete_offsets(
+    pub(crate) fn delete_offsets(
         &self,
         soft: &Soft,
         turn: &mut Turn<'_>,
@@ -54,16 +62,15 @@ impl Groups {
             turn.reply(id, refuse(code));
             return;
         }
-        let Some(round) = soft.get(group) else {
+        let Some(membership) = self.membership(soft, group) else {
             turn.reply(id, refuse(ErrorCode::GroupIdNotFound));
             return;
         };
-        let is_consumer = round.protocol_type.as_deref() == Some("consumer");
-        if round.phase != Phase::Empty && !is_consumer {
-            turn.reply(id, refuse(ErrorCode::NonEmptyGroup));
+        if let Err(code) = membership.may_delete_offsets() {
+            turn.reply(id, refuse(code));
             return;
         }
-        let subscribed = subscribed_topics(round);
+        let subscribed = membership.subscribed_topics();
         let stored = self.partitions_of(group);
         let mut codes = Vec::with_capacity(partitions.len());
         for (topic, partition) in partitions {
@@ -104,24 +111,4 @@ fn by_topic<'a>(
         }
     }
     topics
-}
-
-/// The topics that the members of a group read. `None` if this is unknown, so that every topic may be in use.
-pub(super) fn subscribed_topics(round: &Round) -> Option<BTreeSet<Str>> {
-    let mut topics = BTreeSet::new();
-    if round.members.is_empty() {
-        return Some(topics);
-    }
-    if round.protocol_type.as_deref() != Some("consumer") {
-        return None;
-    }
-    for member in round.members.iter() {
-        let metadata = match &round.protocol {
-            Some(chosen) => member.metadata(chosen),
-            None => member.protocols.first()?.1.clone(),
-        };
-        let subscription: ConsumerProtocolSubscription = decode_versioned(metadata).ok()?;
-        topics.extend(subscription.topics);
-    }
-    Some(topics)
 }

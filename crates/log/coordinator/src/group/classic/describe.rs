@@ -1,21 +1,20 @@
-//! ListGroups (key 16) and DescribeGroups (key 15).
+//! DescribeGroups (key 15).
 
-use super::soft::{Phase, Soft};
-use super::{GroupDescription, GroupOverview, GroupReply, Groups, MemberDescription, Turn};
+use mainstem_protocol::ErrorCode;
+
+use super::round::Phase;
 use crate::RequestId;
+use crate::group::{GroupDescription, GroupReply, Groups, MemberDescription, Refusal, Soft, Turn};
 
 impl Groups {
-    pub(super) fn list(&self, soft: &Soft, turn: &mut Turn<'_>, id: RequestId) {
-        let groups = soft.iter().map(|(group, round)| GroupOverview {
-            group: group.clone(),
-            protocol_type: round.protocol_type.clone().unwrap_or_default(),
-            state: round.phase.name(),
-        });
-        let groups: Vec<GroupOverview> = groups.collect();
-        turn.reply(id, GroupReply::List(groups));
-    }
-
-    pub(super) fn describe(&self, soft: &Soft, turn: &mut Turn<'_>, id: RequestId, group: &str) {
+    pub(crate) fn describe(&self, soft: &Soft, turn: &mut Turn<'_>, id: RequestId, group: &str) {
+        if self.modern().membership(group).is_some() {
+            let message = format!("Group {group} is not a classic group.");
+            return turn.reply(
+                id,
+                GroupReply::Refused(Refusal::new(ErrorCode::GroupIdNotFound, message)),
+            );
+        }
         let described = soft.get(group).map(|round| {
             let is_stable = round.phase == Phase::Stable;
             let protocol = round

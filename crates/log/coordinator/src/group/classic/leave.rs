@@ -4,14 +4,14 @@ use mainstem_protocol::messages::leave_group_request::MemberIdentity;
 use mainstem_protocol::messages::leave_group_response::MemberResponse;
 use mainstem_protocol::{ErrorCode, Str};
 
-use super::input::check_name;
 use super::rebalance::session;
-use super::soft::{Round, Soft};
-use super::{GroupReply, Groups, Turn};
+use super::round::Round;
 use crate::RequestId;
+use crate::group::input::check_name;
+use crate::group::{GroupReply, Groups, Soft, Turn};
 
 impl Groups {
-    pub(super) fn leave(
+    pub(crate) fn leave(
         &self,
         soft: &mut Soft,
         turn: &mut Turn<'_>,

@@ -6,16 +6,16 @@ use bytes::Bytes;
 use mainstem_protocol::messages::{SyncGroupRequest, SyncGroupResponse};
 use mainstem_protocol::{ErrorCode, Str};
 
-use super::input::check_name;
 use super::join::check_member;
 use super::rebalance::{refused_sync, syncs, touch};
-use super::soft::{Phase, Round, Soft};
-use super::{GroupRecord, GroupReply, Groups, Turn};
+use super::round::{Phase, Round};
 use crate::RequestId;
+use crate::group::input::check_name;
+use crate::group::{GroupRecord, GroupReply, Groups, Soft, Turn};
 use crate::limits::GROUP_VALUE_BYTES_MAX;
 
 impl Groups {
-    pub(super) fn sync(
+    pub(crate) fn sync(
         &self,
         soft: &mut Soft,
         turn: &mut Turn<'_>,

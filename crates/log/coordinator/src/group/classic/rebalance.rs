@@ -5,23 +5,23 @@ use mainstem_protocol::messages::{JoinGroupResponse, SyncGroupResponse};
 use mainstem_protocol::{ErrorCode, Str};
 
 use super::members::Member;
-use super::soft::{InitialDelay, Phase, Round, Soft};
-use super::{GroupRecord, GroupReply, Groups, TimerKey, Turn};
+use super::round::{InitialDelay, Phase, Round};
+use crate::group::{GroupRecord, GroupReply, Groups, Soft, TimerKey, Turn};
 use crate::limits::NEW_MEMBER_JOIN_TIMEOUT_MS;
 
-pub(super) fn joins(group: &Str) -> TimerKey {
+pub(crate) fn joins(group: &Str) -> TimerKey {
     TimerKey::Joins {
         group: group.clone(),
     }
 }
 
-pub(super) fn syncs(group: &Str) -> TimerKey {
+pub(crate) fn syncs(group: &Str) -> TimerKey {
     TimerKey::Syncs {
         group: group.clone(),
     }
 }
 
-pub(super) fn session(group: &Str, member: &Str) -> TimerKey {
+pub(crate) fn session(group: &Str, member: &Str) -> TimerKey {
     TimerKey::Session {
         group: group.clone(),
         member: member.clone(),
@@ -29,14 +29,14 @@ pub(super) fn session(group: &Str, member: &Str) -> TimerKey {
 }
 
 /// Restarts a member's session timeout.
-pub(super) fn touch(turn: &mut Turn<'_>, group: &Str, member: &Member) {
+pub(crate) fn touch(turn: &mut Turn<'_>, group: &Str, member: &Member) {
     turn.arm(
         session(group, &member.id),
         i64::from(member.session_timeout_ms),
     );
 }
 
-pub(super) fn refused_join(code: ErrorCode, member: &Str) -> GroupReply {
+pub(crate) fn refused_join(code: ErrorCode, member: &Str) -> GroupReply {
     GroupReply::Join(JoinGroupResponse {
         error_code: code.code(),
         member_id: member.clone(),
@@ -45,7 +45,7 @@ pub(super) fn refused_join(code: ErrorCode, member: &Str) -> GroupReply {
     })
 }
 
-pub(super) fn refused_sync(code: ErrorCode) -> GroupReply {
+pub(crate) fn refused_sync(code: ErrorCode) -> GroupReply {
     GroupReply::Sync(SyncGroupResponse {
         error_code: code.code(),
         ..SyncGroupResponse::default()
@@ -54,7 +54,7 @@ pub(super) fn refused_sync(code: ErrorCode) -> GroupReply {
 
 impl Groups {
     /// Starts a round. If one is running, completes it if all members have joined.
-    pub(super) fn rebalance_or_complete(
+    pub(crate) fn rebalance_or_complete(
         &self,
         turn: &mut Turn<'_>,
         group: &Str,
@@ -69,7 +69,7 @@ impl Groups {
 
     /// Starts a round. Members that wait for an assignment of the old one must join again. An empty group first waits a little
     /// for more members, so that a service with many processes doesn't rebalance once per process when it starts.
-    pub(super) fn begin_rebalance(&self, turn: &mut Turn<'_>, group: &Str, round: &mut Round) {
+    pub(crate) fn begin_rebalance(&self, turn: &mut Turn<'_>, group: &Str, round: &mut Round) {
         if round.phase == Phase::CompletingRebalance {
             turn.cancel(syncs(group));
             round.unsynced.clear();
@@ -108,7 +108,7 @@ impl Groups {
     }
 
     /// The delay of an empty group is over. Extends it if members joined meanwhile and time is left. Otherwise, completes the round.
-    pub(super) fn initial_delay_over(&self, soft: &mut Soft, turn: &mut Turn<'_>, group: &Str) {
+    pub(crate) fn initial_delay_over(&self, soft: &mut Soft, turn: &mut Turn<'_>, group: &Str) {
         let Some(round) = soft.get_mut(group) else {
             return;
         };
@@ -132,7 +132,7 @@ impl Groups {
     }
 
     /// The time to join is over. The members that joined form the next generation.
-    pub(super) fn joins_over(&self, soft: &mut Soft, turn: &mut Turn<'_>, group: &Str) {
+    pub(crate) fn joins_over(&self, soft: &mut Soft, turn: &mut Turn<'_>, group: &Str) {
         if let Some(round) = soft.get_mut(group)
             && round.phase == Phase::PreparingRebalance
         {
@@ -141,7 +141,7 @@ impl Groups {
     }
 
     /// Completes the round if all members have joined and there is no initial delay.
-    pub(super) fn complete_if_all_joined(
+    pub(crate) fn complete_if_all_joined(
         &self,
         turn: &mut Turn<'_>,
         group: &Str,
@@ -207,7 +207,7 @@ impl Groups {
     }
 
     /// The time to ask for assignments is over. Removes the members that didn't ask, and starts a new round for the others.
-    pub(super) fn syncs_over(&self, soft: &mut Soft, turn: &mut Turn<'_>, group: &Str) {
+    pub(crate) fn syncs_over(&self, soft: &mut Soft, turn: &mut Turn<'_>, group: &Str) {
         let Some(round) = soft.get_mut(group) else {
             return;
         };
@@ -225,7 +225,7 @@ impl Groups {
     }
 
     /// A member sent nothing for its session timeout, or an id that was handed out was never used.
-    pub(super) fn session_expired(
+    pub(crate) fn session_expired(
         &self,
         soft: &mut Soft,
         turn: &mut Turn<'_>,
@@ -250,7 +250,7 @@ impl Groups {
     }
 
     /// Removes a member and lets the others continue without it.
-    pub(super) fn drop_member(
+    pub(crate) fn drop_member(
         &self,
         turn: &mut Turn<'_>,
         group: &Str,
@@ -275,7 +275,7 @@ impl Groups {
     }
 
     /// Limits how long a new member may send nothing while its first join is parked.
-    pub(super) fn touch_new(&self, turn: &mut Turn<'_>, group: &Str, member: &Str) {
+    pub(crate) fn touch_new(&self, turn: &mut Turn<'_>, group: &Str, member: &Str) {
         turn.arm(session(group, member), NEW_MEMBER_JOIN_TIMEOUT_MS);
     }
 }
@@ -308,7 +308,7 @@ fn elect(round: &mut Round) -> bool {
 }
 
 /// The response to a join in the current generation. Only the leader gets the subscriptions of all members.
-pub(super) fn joined(round: &Round, id: &Str, skip_assignment: bool) -> JoinGroupResponse {
+pub(crate) fn joined(round: &Round, id: &Str, skip_assignment: bool) -> JoinGroupResponse {
     let protocol = round.protocol.clone().unwrap_or_default();
     let is_leader = round.leader.as_ref() == Some(id);
     let members =

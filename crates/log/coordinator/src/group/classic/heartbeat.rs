@@ -3,15 +3,15 @@
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::messages::HeartbeatRequest;
 
-use super::input::check_name;
 use super::join::check_member;
 use super::rebalance::touch;
-use super::soft::{Phase, Soft};
-use super::{GroupReply, Groups, Turn};
+use super::round::Phase;
 use crate::RequestId;
+use crate::group::input::check_name;
+use crate::group::{GroupReply, Groups, Soft, Turn};
 
 impl Groups {
-    pub(super) fn heartbeat(
+    pub(crate) fn heartbeat(
         &self,
         soft: &mut Soft,
         turn: &mut Turn<'_>,

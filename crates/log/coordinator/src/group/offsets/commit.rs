@@ -2,13 +2,10 @@
 
 use mainstem_protocol::{ErrorCode, Str};
 
-use super::join::check_member;
-use super::rebalance::touch;
-use super::soft::{Phase, Soft};
-use super::{
-    CommitPartition, CommitRequest, CommittedOffset, GroupRecord, GroupReply, Groups, Turn,
-};
 use crate::RequestId;
+use crate::group::{
+    CommitPartition, CommitRequest, CommittedOffset, GroupRecord, GroupReply, Groups, Soft, Turn,
+};
 use crate::limits::{COMMIT_BYTES_MAX, OFFSET_RECORD_BYTES, STRING_BYTES_MAX};
 
 /// Approximate size of the records of a commit. Each record repeats the names.
@@ -21,7 +18,7 @@ fn record_bytes(request: &CommitRequest) -> usize {
 }
 
 impl Groups {
-    pub(super) fn commit(
+    pub(crate) fn commit(
         &self,
         soft: &mut Soft,
         turn: &mut Turn<'_>,
@@ -53,7 +50,7 @@ impl Groups {
             codes.push(ErrorCode::None);
             turn.record(record(&group, partition, &request, turn.now_ms));
         }
-        if codes.iter().any(|code| !code.is_error()) {
+        if codes.iter().any(|code| !code.is_error()) && self.membership(soft, &group).is_none() {
             // The first commit creates a group that only commits. Only its offsets are stored: Apache Kafka writes no group
             // record for it either.
             soft.get_or_create(&group);
@@ -86,38 +83,11 @@ impl Groups {
         request: &CommitRequest,
     ) -> Result<(), ErrorCode> {
         // The empty group name is valid here, since old clients commit under it.
-        let Some((group, round)) = soft.get_key_value(&request.group) else {
-            if request.generation >= 0 {
-                return Err(ErrorCode::GroupIdNotFound);
-            }
-            return Ok(());
-        };
-        if request.generation < 0 && round.phase == Phase::Empty {
-            return Ok(());
+        match self.membership(soft, &request.group) {
+            Some(group) => group.may_commit(turn, request),
+            None if request.generation >= 0 => Err(ErrorCode::GroupIdNotFound),
+            None => Ok(()),
         }
-        let in_transaction = request.producer.is_some();
-        if request.generation < 0 && request.member.is_empty() && request.instance.is_none() {
-            // Old versions of TxnOffsetCommit name no member.
-            return match in_transaction {
-                true => Ok(()),
-                false => Err(ErrorCode::UnknownMemberId),
-            };
-        }
-        check_member(round, &request.member, request.instance.as_ref())?;
-        if request.generation != round.generation {
-            return Err(ErrorCode::IllegalGeneration);
-        }
-        if in_transaction {
-            return Ok(()); // even during a rebalance, and without an effect on the member's session
-        }
-        if round.phase == Phase::CompletingRebalance {
-            return Err(ErrorCode::RebalanceInProgress);
-        }
-        // A commit extends the member's session.
-        if let Some(member) = round.members.get(&request.member) {
-            touch(turn, group, member);
-        }
-        Ok(())
     }
 }
 
