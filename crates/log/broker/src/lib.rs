@@ -50,6 +50,7 @@ mod space;
 mod strangers;
 mod sync;
 mod threads;
+mod topic_pattern;
 mod wakeups;
 mod warnings;
 

@@ -278,3 +278,7 @@ pub(crate) const THROTTLED_FETCH_WAIT: Duration = Duration::from_millis(100);
 pub(crate) const AUDIT_RETRY: Duration = Duration::from_millis(200);
 /// How long a stop waits for the last audit events to be committed.
 pub(crate) const AUDIT_STOP: Duration = Duration::from_secs(2);
+/// Longest regular expression of a subscription.
+pub(crate) const PATTERN_BYTES_MAX: usize = 32_767;
+/// Memory for its compiled form.
+pub(crate) const PATTERN_PROGRAM_BYTES_MAX: usize = 4 * 1024 * 1024;
