@@ -116,20 +116,9 @@ fn topic(input: &mut Input<'_>, is_table: bool) -> Result<Statement, SqlError> {
         key,
         watermark,
     } = match has_list {
-        true => columns(input)?,
+        true => check_list(columns(input)?, &name, is_table)?,
         false => List::default(),
     };
-    if let Some(watermark) = watermark.as_ref().filter(|_| is_table) {
-        let error =
-            SqlError::new("a TABLE has no WATERMARK, because its rows can change at any time");
-        let hint = "declare a SOURCE over the same topic for its events";
-        return Err(error.hint(hint).at(watermark.column.place));
-    }
-    if !is_table && !key.is_empty() {
-        let hint = "use CREATE TABLE if a later record replaces an earlier one with the same key";
-        let error = SqlError::new("a SOURCE has no PRIMARY KEY");
-        return Err(error.hint(hint).at(name.place));
-    }
     let with = input.place();
     let mut options = Options::parse(input, name.place)?;
     refuse_query(input, &name, with)?;
@@ -182,6 +171,22 @@ fn topic(input: &mut Input<'_>, is_table: bool) -> Result<Statement, SqlError> {
         watermark.apply(&mut schema)?;
     }
     Ok(Statement::CreateTopic { name, schema })
+}
+
+/// Only a SOURCE has a watermark, and only a TABLE has a key.
+fn check_list(list: List, name: &Name, is_table: bool) -> Result<List, SqlError> {
+    if let Some(watermark) = list.watermark.as_ref().filter(|_| is_table) {
+        let error =
+            SqlError::new("a TABLE has no WATERMARK, because its rows can change at any time");
+        let hint = "declare a SOURCE over the same topic for its events";
+        return Err(error.hint(hint).at(watermark.column.place));
+    }
+    if !is_table && !list.key.is_empty() {
+        let hint = "use CREATE TABLE if a later record replaces an earlier one with the same key";
+        let error = SqlError::new("a SOURCE has no PRIMARY KEY");
+        return Err(error.hint(hint).at(name.place));
+    }
+    Ok(list)
 }
 
 /// Refuses `CREATE TABLE ... AS`. The hint repeats the statement from `rest` on.
