@@ -5,9 +5,10 @@ use mainstem_access::Resource;
 use mainstem_metadata::ConfigResource;
 use mainstem_metadata::control::create_topics;
 use mainstem_metadata::limits::PARTITIONS_PER_REQUEST_MAX;
+use mainstem_protocol::messages::create_topics_request::CreatableTopic;
 use mainstem_protocol::messages::create_topics_response::CreatableTopicResult;
 use mainstem_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse};
-use mainstem_protocol::{ErrorCode, Str};
+use mainstem_protocol::{ErrorCode, Message, Str};
 
 use crate::clock::random_uuid;
 use crate::config::{ValueSource, changed_source, topic_value};
@@ -23,19 +24,10 @@ pub(crate) async fn handle(
     mut request: CreateTopicsRequest,
 ) -> Staged<CreateTopicsResponse> {
     Staged::pending(async move {
-        let may_create = cx.access.to(Create).or_cluster(Create);
         let denied = cx
             .access
             .to(Create)
-            .take_denied(&mut request.topics, |_, topic| {
-                may_create.topic(&topic.name)?;
-                let properties = topic
-                    .configs
-                    .iter()
-                    .map(|it| (&it.name, it.value.as_deref()));
-                cx.access
-                    .may_set(ConfigResource::TOPIC, &topic.name, properties)
-            });
+            .take_denied(&mut request.topics, |_, topic| may_create(&cx, topic));
         let mut response = change(&cx, request, denied.len()).await;
         response.topics.extend(
             denied
@@ -49,6 +41,27 @@ pub(crate) async fn handle(
         );
         response
     })
+}
+
+pub(super) fn may_create(cx: &RequestContext, topic: &CreatableTopic) -> Result<(), ErrorCode> {
+    cx.access.to(Create).or_cluster(Create).topic(&topic.name)?;
+    let configs = topic.configs.iter();
+    let properties = configs.map(|it| (&it.name, it.value.as_deref()));
+    cx.access
+        .may_set(ConfigResource::TOPIC, &topic.name, properties)
+}
+
+/// Creates the topics that another request needs, in the client's name and within its quota. The caller has checked the rights.
+pub(super) async fn on_demand(
+    cx: &RequestContext,
+    request: CreateTopicsRequest,
+) -> Result<CreateTopicsResponse, ErrorCode> {
+    if cx.must_forward() {
+        return cx.forward(&request, CreateTopicsRequest::MAX_VERSION).await;
+    }
+    let (defaults, quota) = (cx.node.topic_defaults(), cx.mutation_quota(true));
+    cx.change(move |image| create_topics(image, &request, defaults, &mut random_uuid, &quota))
+        .await
 }
 
 /// Carries out the allowed entries. The `denials` need memory in the response, too.

@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 
 use mainstem_access::Operation::{Create, Describe};
 use mainstem_access::Resource;
-use mainstem_metadata::control::{check_topic_name, create_topics};
+use mainstem_metadata::control::check_topic_name;
 use mainstem_metadata::{
     AUDIT_TOPIC, METADATA_TOPIC, MetadataImage, PartitionState, Topic, is_internal,
 };
@@ -14,10 +14,10 @@ use mainstem_protocol::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
 use mainstem_protocol::messages::{CreateTopicsRequest, MetadataRequest, MetadataResponse};
-use mainstem_protocol::{ErrorCode, Message, Str, Uuid};
+use mainstem_protocol::{ErrorCode, Str, Uuid};
 
+use super::create_topics;
 use crate::authorization::{Check, NOT_REQUESTED};
-use crate::clock::random_uuid;
 use crate::context::{RequestContext, Staged};
 
 /// Memory for one topic or partition of the response, besides its name.
@@ -103,7 +103,6 @@ async fn create(cx: &RequestContext, names: Vec<Str>) -> HashMap<Str, ErrorCode>
     {
         return HashMap::new();
     }
-    let defaults = cx.node.topic_defaults();
     let topics = names.iter().map(|name| {
         cx.node
             .internal_topic(name)
@@ -118,17 +117,7 @@ async fn create(cx: &RequestContext, names: Vec<Str>) -> HashMap<Str, ErrorCode>
         topics: topics.collect(),
         ..CreateTopicsRequest::default()
     };
-    let quota = cx.mutation_quota(true);
-    let decide = |request| {
-        move |image: &MetadataImage| {
-            create_topics(image, &request, defaults, &mut random_uuid, &quota)
-        }
-    };
-    let decided = match cx.must_forward() {
-        true => cx.forward(&request, CreateTopicsRequest::MAX_VERSION).await,
-        false => cx.change(decide(request)).await,
-    };
-    match decided {
+    match create_topics::on_demand(cx, request).await {
         Ok(response) => {
             let failed = response.topics.into_iter().filter_map(|topic| {
                 let code = ErrorCode::from_code(topic.error_code);

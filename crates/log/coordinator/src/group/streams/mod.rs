@@ -1,71 +1,114 @@
-//! The records of streams groups. No request is served.
+//! Streams groups (KIP-1071): the coordinator assigns the tasks of a Kafka Streams application.
+//!
+//! A member is one thread of a *process*. The first member brings the [`topology`]. With the cluster's topics it gives the [`layout`]: the tasks, and
+//! the internal topics to create. The [`assignor`] spreads the [`tasks`].
+//!
+//! Invariants:
+//! - At most one member holds a task as active.
+//! - A process holds a task at most once, in any role: its threads share the task's state directory.
 
-use std::collections::BTreeSet;
+mod assignor;
+mod checks;
+mod describe;
+mod endpoints;
+mod heartbeat;
+mod layout;
+mod members;
+mod settings;
+mod soft;
+mod state;
+mod status;
+mod tasks;
+mod topology;
 
-use mainstem_protocol::messages::{GroupKey, GroupValue};
-use mainstem_protocol::{ErrorCode, Str};
+pub use settings::StreamsSettings;
+pub(super) use soft::StreamsSoft;
+pub(crate) use state::Streams;
+pub use status::{StatusCode, summarize};
+pub use topology::check_topology_size;
 
-use super::modern::{Change, Group, Kind, records_of};
-use super::{CommitRequest, Groups, Soft, Turn};
+use std::sync::Arc;
+
+use mainstem_protocol::Str;
+use mainstem_protocol::messages::create_topics_request::CreatableTopic;
+use mainstem_protocol::messages::streams_group_describe_response::DescribedGroup;
+use mainstem_protocol::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
+
+use super::{Client, GroupType, Groups, Refusal, Soft, Turn};
 
 #[derive(Clone, Debug)]
-pub enum StreamsRequest {}
-#[derive(Clone, Debug, PartialEq)]
-pub enum StreamsReply {}
-#[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Streams;
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Other {}
-impl Other {
-    fn into_record(self, _: Str) -> (GroupKey, Option<GroupValue>) {
-        match self {}
-    }
-    fn from_record(_: &GroupKey, _: &mut Option<GroupValue>) -> Option<(Str, Self)> {
-        None
-    }
+pub enum StreamsRequest {
+    Heartbeat {
+        version: i16,
+        client: Client,
+        request: Box<StreamsGroupHeartbeatRequest>,
+    },
+    Describe {
+        group: Str,
+    },
+    /// Asks for the turn to create the missing topics. Only a caller with the rights asks, so one without them can't keep the others waiting.
+    BeginCreation {
+        group: Str,
+    },
+    EndCreation {
+        group: Str,
+        failure: Option<Str>,
+    },
 }
-records_of!(Streams {
-    header: StreamsGroupMetadataKey => StreamsGroupMetadataValue,
-    target_epoch: StreamsGroupTargetAssignmentMetadataKey => StreamsGroupTargetAssignmentMetadataValue,
-    other: Other,
-    Member: StreamsGroupMemberMetadataKey => StreamsGroupMemberMetadataValue,
-    Target: StreamsGroupTargetAssignmentMemberKey => StreamsGroupTargetAssignmentMemberValue,
-    Current: StreamsGroupCurrentMemberAssignmentKey => StreamsGroupCurrentMemberAssignmentValue,
-});
-impl Kind for Streams {
-    fn apply(&mut self, _: &Group<Self>, _: &Change<Self>) {}
-    fn tombstones(&self) -> Vec<Other> {
-        Vec::new()
-    }
-    fn state(_: &Group<Self>) -> &'static str {
-        "Empty"
-    }
-    fn subscribed_topics(_: &Group<Self>) -> BTreeSet<Str> {
-        BTreeSet::new()
-    }
-    fn may_commit(_: &Group<Self>, _: &CommitRequest) -> Result<(), ErrorCode> {
-        Ok(())
-    }
-    fn may_fetch_offsets(_: &Group<Self>, _: &str, _: i32) -> Result<(), ErrorCode> {
-        Ok(())
-    }
-    fn loaded(_: &Group<Self>, _: &mut Turn<'_>) {}
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum StreamsReply {
+    Heartbeat {
+        response: StreamsGroupHeartbeatResponse,
+        /// The internal topics that don't exist.
+        missing: Arc<[CreatableTopic]>,
+    },
+    Described(DescribedGroup),
+    /// To `BeginCreation`. False while another attempt runs, or soon after one has failed.
+    MayCreate(bool),
+    CreationEnded,
 }
+
 impl Groups {
     pub(super) fn decide_streams(
         &self,
-        _: &mut Soft,
-        _: &mut Turn<'_>,
+        soft: &mut Soft,
+        turn: &mut Turn<'_>,
         request: StreamsRequest,
-    ) -> Result<StreamsReply, super::Refusal> {
-        match request {}
-    }
-    pub(super) fn expel_streams_member(
-        &self,
-        _: &mut Soft,
-        _: &mut Turn<'_>,
-        _: &Group<Streams>,
-        _: &Str,
-    ) {
+    ) -> Result<StreamsReply, Refusal> {
+        match request {
+            StreamsRequest::Heartbeat {
+                version,
+                client,
+                request,
+            } => {
+                checks::check(&request)?;
+                match request.member_epoch < 0 {
+                    true => self.leave_streams(soft, turn, &request),
+                    false => self.streams_heartbeat(soft, turn, (version, client), &request),
+                }
+            }
+            StreamsRequest::Describe { group } => {
+                let group = self.find(&self.modern().streams, soft, &group)?;
+                Ok(StreamsReply::Described(describe::describe(
+                    group,
+                    soft.streams.get(&group.id),
+                )))
+            }
+            StreamsRequest::BeginCreation { group } => {
+                let settings = turn.cluster.group_settings(GroupType::Streams, &group);
+                let pause_ms = settings.heartbeat_interval_ms.saturating_mul(2);
+                let group = soft.streams.get_mut(&group);
+                Ok(StreamsReply::MayCreate(group.is_some_and(|it| {
+                    it.begin_creation(turn.now_ms, pause_ms)
+                })))
+            }
+            StreamsRequest::EndCreation { group, failure } => {
+                if let Some(group) = soft.streams.get_mut(&group) {
+                    group.end_creation(failure);
+                }
+                Ok(StreamsReply::CreationEnded)
+            }
+        }
     }
 }
