@@ -37,6 +37,11 @@ impl FetchWait {
     pub(crate) async fn moved(&self) {
         self.moved.notified().await;
     }
+
+    /// Ends the wait for another reason than a sync.
+    pub(crate) fn wake(&self) {
+        self.moved.notify_one();
+    }
 }
 
 /// A completed wait.

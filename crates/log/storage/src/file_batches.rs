@@ -3,6 +3,7 @@
 
 use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::os::fd::AsFd;
 
 use mainstem_protocol::batch::BatchHeader;
@@ -46,6 +47,18 @@ impl StoredBatches {
     /// The header of the first batch.
     pub fn first_header(&self) -> BatchHeader {
         self.first_header
+    }
+
+    /// Some of the batches. The caller has found their bytes by reading their headers.
+    pub fn part(&self, bytes: Range<usize>, first_header: BatchHeader, next_offset: i64) -> Self {
+        assert!(bytes.end <= self.length, "the part lies within the batches");
+        Self {
+            file: self.file.clone(),
+            position: self.position + to_u64(bytes.start),
+            length: bytes.len(),
+            next_offset,
+            first_header,
+        }
     }
 
     /// True if there are no bytes.

@@ -23,7 +23,9 @@ use crate::context::{RequestContext, Staged};
 use crate::fetch_sessions::{OpenSession, SessionError, Wanted, named};
 use crate::partition::Isolation;
 use crate::wakeups::FetchWait;
+pub(super) use delivery::Delivery;
 use read::{Found, available, failed, read_all};
+pub(super) use read::{is_missing, read_batches, turn};
 use response::{build, failure, push};
 use source::{Reader, Source};
 

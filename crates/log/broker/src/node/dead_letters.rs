@@ -1,4 +1,4 @@
-//! The topics for records that contracts divert. They are created when they are first needed.
+//! The topics for records that contracts divert and that queues give up. They are created when they are first needed.
 
 use mainstem_metadata::ConfigResource;
 use mainstem_metadata::config::Contract;
@@ -20,12 +20,17 @@ const CONFIGS: [(&str, &str); 2] = [("cleanup.policy", "delete"), ("retention.ms
 
 impl Node {
     /// Creates a dead-letter topic if it doesn't exist.
-    pub(crate) async fn ensure_dead_letter_topic(&self, topic: &Str) -> Result<(), ErrorCode> {
+    pub(crate) async fn ensure_dead_letter_topic(
+        &self,
+        topic: &Str,
+        more_configs: &[(&'static str, &'static str)],
+    ) -> Result<(), ErrorCode> {
         let exists = || self.metadata.load().topic(topic).is_some();
         if exists() {
             return Ok(());
         }
-        let configs = CONFIGS.map(|(name, value)| CreatableTopicConfig {
+        let configs = CONFIGS.iter().chain(more_configs);
+        let configs = configs.map(|(name, value)| CreatableTopicConfig {
             name: Str::from_static(name),
             value: Some(Str::from_static(value)),
         });
@@ -34,7 +39,7 @@ impl Node {
                 name: topic.clone(),
                 num_partitions: 1,
                 replication_factor: -1,
-                configs: configs.into(),
+                configs: configs.collect(),
                 ..CreatableTopic::default()
             }],
             ..CreateTopicsRequest::default()
@@ -58,22 +63,22 @@ impl Node {
             && own.is_none_or(|own| Contract::of(topic, own).is_none())
     }
 
-    /// Writes letters to the first partition of their topic, and waits until they are committed.
+    /// Writes letters to a partition of their topic, and waits until they are committed.
     ///
     /// A member tries again while the leader changes, so the caller must limit the time. After such a change, a letter may be there twice.
     pub(crate) async fn commit_dead_letters(
         &self,
-        topic: &Str,
+        (topic, index): (&Str, i32),
         letters: &[ValidBatch],
         runtime: RuntimeId,
     ) -> Result<(), ErrorCode> {
         let Some(leaders) = self.leaders() else {
-            return append(&self.led(topic, 0)?, letters, runtime).await;
+            return append(&self.led(topic, index)?, letters, runtime).await;
         };
         loop {
-            let written = match (self.led(topic, 0), leaders.elsewhere(topic, 0)) {
+            let written = match (self.led(topic, index), leaders.elsewhere(topic, index)) {
                 (Ok(target), _) => append(&target, letters, runtime).await,
-                (Err(_), Some(leader)) => produce(&leaders, leader, topic, letters).await,
+                (Err(_), Some(leader)) => produce(&leaders, leader, (topic, index), letters).await,
                 (Err(code), None) => Err(code),
             };
             match written {
@@ -106,13 +111,11 @@ async fn append(
 async fn produce(
     leaders: &Leaders,
     leader: i32,
-    topic: &Str,
+    partition: (&str, i32),
     letters: &[ValidBatch],
 ) -> Result<(), ErrorCode> {
     for batch in letters {
-        leaders
-            .produce(leader, (topic, 0), batch.to_bytes())
-            .await?;
+        leaders.produce(leader, partition, batch.to_bytes()).await?;
     }
     Ok(())
 }

@@ -9,7 +9,7 @@ use crate::partition::{FetchedBatches, Isolation, Partition};
 
 /// What a response has of one partition.
 #[derive(Debug)]
-pub(super) struct Delivery {
+pub(crate) struct Delivery {
     partition: Arc<Partition>,
     volume: Volume,
     /// The timestamp of the first record, if the consumer follows the end of the log. The age of replayed records is lag, not latency.
@@ -17,7 +17,7 @@ pub(super) struct Delivery {
 }
 
 impl Delivery {
-    pub(super) fn new(
+    pub(crate) fn new(
         partition: Arc<Partition>,
         from: i64,
         isolation: Isolation,
@@ -32,7 +32,7 @@ impl Delivery {
         }
     }
 
-    pub(super) fn count(&self, cx: &RequestContext) {
+    pub(crate) fn count(&self, cx: &RequestContext) {
         if is_observer(cx.client_id()) {
             return;
         }

@@ -142,7 +142,7 @@ pub(super) async fn available(
 }
 
 /// Yields to the other tasks of this core once in a while, because a fetch may have very many partitions.
-pub(super) async fn turn(at: usize) {
+pub(crate) async fn turn(at: usize) {
     if at % TURN_ENTRIES == TURN_ENTRIES - 1 {
         tokio::task::yield_now().await;
     }
@@ -161,12 +161,7 @@ async fn read_one(
         Some(_) => (isolation, wanted.offset, 0, false),
         None => (isolation, wanted.offset, budget, min_one_batch),
     };
-    let cached = partition.batches(what, ForDisk::Never);
-    let fetched = match cached {
-        Ok(Some(fetched)) => Ok(fetched),
-        Ok(None) => read_cold(cx, partition.clone(), what).await,
-        Err(error) => Err(error.code()),
-    };
+    let fetched = read_batches(cx, &partition, what).await;
     let fetched = fetched.map_err(|code| partition.explain(code))?;
     let delivery = Delivery::new(partition.clone(), wanted.offset, isolation, &fetched);
     let aborted = fetched.aborted.map(|aborted| {
@@ -193,12 +188,17 @@ async fn read_one(
     })
 }
 
-/// Reads data that is no longer in the page cache, on a blocking thread.
-async fn read_cold(
+/// Data that is no longer in the page cache is read on a blocking thread.
+pub(crate) async fn read_batches(
     cx: &RequestContext,
-    partition: Arc<Partition>,
+    partition: &Arc<Partition>,
     what: (Isolation, i64, usize, bool),
 ) -> Result<FetchedBatches, ErrorCode> {
+    let cached = partition.batches(what, ForDisk::Never);
+    if let Some(fetched) = cached.map_err(|error| error.code())? {
+        return Ok(fetched);
+    }
+    let partition = partition.clone();
     let read = move || partition.batches(what, ForDisk::Waits);
     let fetched = cx.node.offloads.cold_reads.run(read).await?;
     let fetched = fetched.map_err(|error| error.code())?;
@@ -206,7 +206,7 @@ async fn read_cold(
 }
 
 /// A forbidden partition counts as missing, so the timing of the response reveals nothing about it.
-fn is_missing(code: ErrorCode) -> bool {
+pub(crate) fn is_missing(code: ErrorCode) -> bool {
     matches!(
         code,
         ErrorCode::UnknownTopicOrPartition

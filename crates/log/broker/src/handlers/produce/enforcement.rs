@@ -106,7 +106,7 @@ async fn divert(
         cause,
     };
     cx.node
-        .ensure_dead_letter_topic(&topic)
+        .ensure_dead_letter_topic(&topic, &[])
         .await
         .map_err(failed)?;
     if !cx.node.takes_dead_letters(&topic) {
@@ -117,7 +117,7 @@ async fn divert(
             .space
             .take(letters.iter().map(ValidBatch::len).sum())?;
     }
-    let committed = cx.node.commit_dead_letters(&topic, &letters, cx.core);
+    let committed = cx.node.commit_dead_letters((&topic, 0), &letters, cx.core);
     let committed = timeout(CONTRACT_WAIT, committed).await;
     committed
         .unwrap_or(Err(ErrorCode::RequestTimedOut))

@@ -19,6 +19,7 @@ use mainstem_coordinator::transaction::{
 use mainstem_protocol::{ErrorCode, Str};
 
 use super::driver::{Driver, Step};
+use crate::random::Random;
 
 const WALKS: u64 = 600;
 const STEPS: u32 = 300;
@@ -26,26 +27,6 @@ const PARTITIONS: u64 = 3;
 const IDS: [&str; 2] = ["a", "b"];
 /// Steps after which every transaction must have ended.
 const LAST_STEPS: u32 = 10_000;
-
-/// xorshift64.
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, limit: u64) -> u64 {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        (self.0 >> 11) % limit
-    }
-
-    fn one_in(&mut self, count: u64) -> bool {
-        self.below(count) == 0
-    }
-
-    fn index(&mut self, len: usize) -> usize {
-        usize::try_from(self.below(u64::try_from(len).unwrap())).unwrap()
-    }
-}
 
 type Reply = Result<TransactionReply, ErrorCode>;
 
