@@ -7,7 +7,7 @@ use std::sync::Arc;
 use mainstem_protocol::ErrorCode;
 use tokio::sync::Semaphore;
 
-use crate::limits::{COLD_READS, TIME_SEARCHES};
+use crate::limits::{COLD_READS, PATTERN_THREADS, TIME_SEARCHES};
 use crate::threads::core_count;
 
 /// Blocking threads for one kind of work. If all are busy, more work waits without blocking its core.
@@ -25,6 +25,10 @@ pub(crate) struct Offloads {
     pub(crate) contracts: Offload,
     /// Searches for records by time.
     pub(crate) time_searches: Offload,
+    /// Checks of the regular expressions in heartbeats.
+    pub(crate) pattern_checks: Offload,
+    /// Searches for the topics that match one. No heartbeat waits for these.
+    pub(crate) pattern_searches: Offload,
 }
 
 impl Default for Offloads {
@@ -34,6 +38,8 @@ impl Default for Offloads {
             unpacking: Offload::new(core_count()),
             contracts: Offload::new(core_count()),
             time_searches: Offload::new(TIME_SEARCHES),
+            pattern_checks: Offload::new(PATTERN_THREADS),
+            pattern_searches: Offload::new(PATTERN_THREADS),
         }
     }
 }

@@ -38,3 +38,42 @@ pub const PARKED_REPLIES_MAX: usize = 10_000;
 pub const DECISION_BYTES_MAX: usize = 1_000_000;
 /// Most bytes of a modern group's record besides its key and value.
 pub const MODERN_RECORD_BYTES: usize = 16;
+/// Size of the targets that one heartbeat of a consumer group writes. The next heartbeats write the rest.
+pub const TARGETS_BYTES_MAX: usize = 400_000;
+/// Partitions that a member of a consumer group may report. No record can assign that many.
+pub const OWNED_PARTITIONS_MAX: usize = 250_000;
+/// Passes over all topics that the assignor `uniform` makes to balance members with different subscriptions.
+pub const BALANCE_ROUNDS_MAX: usize = 16;
+/// A regular expression is matched again after this many milliseconds if the metadata has changed, or the result was lost.
+pub const PATTERN_REFRESH_MIN_MS: i64 = 10_000;
+/// It is matched again after this many milliseconds in any case, because the rights of its members may have changed.
+pub const PATTERN_REFRESH_MAX_MS: i64 = 600_000;
+/// Characters in the id of a share group's member.
+pub const SHARE_MEMBER_ID_MAX: usize = 36;
+/// The shortest heartbeat interval for a member of a share group that waits for partitions.
+pub const SHARE_HEARTBEAT_MIN_MS: i64 = 100;
+/// How long a share group waits for its states to be created, reset or deleted. After that, the work counts as lost.
+pub const STATE_WORK_MS: i64 = 30_000;
+/// Batches in the state of one share-partition. Its snapshot must fit in a batch of the log.
+pub const STATE_BATCHES_MAX: usize = 40_000;
+/// The encoded size of one of them.
+pub const STATE_BATCH_BYTES: usize = 20;
+/// Most bytes of a share-partition's record besides its group and its batches.
+pub const STATE_RECORD_BYTES: usize = 128;
+/// The share coordinator deletes its old records this long after a write.
+pub const STATE_PRUNE_MS: i64 = 300_000;
+/// Subtopologies of a streams group.
+pub const SUBTOPOLOGIES_MAX: usize = 1_000;
+/// Longest id of a subtopology. Kafka Streams uses numbers.
+pub const SUBTOPOLOGY_ID_BYTES_MAX: usize = 64;
+/// References to topics in a topology.
+pub const TOPOLOGY_ENTRIES_MAX: usize = 10_000;
+/// Partitions that a topology reads, and so its tasks. With two standbys each, their assignment still fits in a decision.
+pub const TOPOLOGY_PARTITIONS_MAX: usize = 50_000;
+/// Longest member, instance or process id in a streams group.
+pub const STREAMS_ID_BYTES_MAX: usize = 255;
+/// Passes over the standby tasks that even out the loads of one assignment.
+pub const STANDBY_ROUNDS_MAX: usize = 16;
+
+/// No record this far after a share-partition's start offset is delivered, even if its batch begins inside the group's window.
+pub const IN_FLIGHT_OFFSETS_MAX: i64 = 20_000;

@@ -49,7 +49,15 @@ pub(crate) async fn handle(
         });
         // Before version 2, the response has no error code of its own, so each partition has it.
         let said_by_each = wanted.clone().filter(|_| cx.version < 2);
-        let asked = ask(&cx, may_describe, request.group_id, wanted, require_stable).await;
+        let asked = ask(
+            &cx,
+            may_describe,
+            request.group_id,
+            None,
+            wanted,
+            require_stable,
+        )
+        .await;
         let found = match (asked, said_by_each) {
             (Ok(found), _) => found,
             (Err(code), Some(wanted)) => refused(wanted, code),
@@ -96,6 +104,7 @@ async fn ask(
     cx: &RequestContext,
     may_describe: Check<'_>,
     group: Str,
+    member: Option<(Str, i32)>,
     mut wanted: Wanted,
     require_stable: bool,
 ) -> Result<Vec<TopicOffsets>, ErrorCode> {
@@ -106,7 +115,7 @@ async fn ask(
     let name = group.clone();
     let is_all = wanted.is_none();
     let input = move |id| GroupInput::FetchOffsets {
-        member: None,
+        member,
         id,
         group: name,
         wanted,
@@ -126,6 +135,7 @@ async fn ask(
             }
             Ok(found)
         }
+        GroupReply::Refused(refusal) => Err(refusal.code),
         _ => Err(ErrorCode::UnknownServerError),
     }
 }
@@ -205,10 +215,14 @@ async fn fetch_group(
         });
         named.collect()
     });
+    // Administrators and classic members send neither an id nor an epoch.
+    let member = Some((group.member_id.unwrap_or_default(), group.member_epoch));
+    let member = member.filter(|(id, epoch)| !id.is_empty() || *epoch >= 0);
     let fetched = match ask(
         cx,
         may_describe,
         group.group_id.clone(),
+        member,
         wanted,
         require_stable,
     )

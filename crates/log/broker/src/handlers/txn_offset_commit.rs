@@ -143,7 +143,9 @@ fn code_for_version(version: i16, code: ErrorCode) -> ErrorCode {
     match code {
         ErrorCode::ProducerFenced => ErrorCode::InvalidProducerEpoch,
         ErrorCode::TransactionAbortable if version < 4 => ErrorCode::InvalidTxnState,
-        ErrorCode::GroupIdNotFound if version < BY_ID => ErrorCode::IllegalGeneration,
+        ErrorCode::GroupIdNotFound | ErrorCode::StaleMemberEpoch if version < BY_ID => {
+            ErrorCode::IllegalGeneration
+        }
         // The first producers with transactions fail on COORDINATOR_LOAD_IN_PROGRESS (KAFKA-7296).
         ErrorCode::CoordinatorLoadInProgress if version < 2 => ErrorCode::CoordinatorNotAvailable,
         // Errors of the partition that stores the group.

@@ -20,13 +20,13 @@ mod soft;
 mod state;
 pub mod streams;
 
+pub use crate::settings::{GroupType, ModernSettings};
 pub use classic::round::Phase;
 pub use input::{
     Client, CommitPartition, CommitRequest, GroupDescription, GroupInput, GroupOverview,
     GroupReply, GroupSettings, MemberDescription, PartitionOffset, TimerKey, TopicOffsets,
 };
-pub use membership::GroupType;
-pub use modern::{Deadline, ModernRecord, ModernSettings, Refusal};
+pub use modern::{Deadline, ModernRecord, Refusal};
 pub use records::{GroupRecord, RecordError};
 pub use soft::Soft;
 pub use state::{CommittedOffset, Groups};
@@ -125,17 +125,17 @@ impl Groups {
             GroupInput::Consumer(id, request) => {
                 turn.respond(soft, id, GroupReply::Consumer, |soft, turn| {
                     self.decide_consumer(soft, turn, *request)
-                })
+                });
             }
             GroupInput::Share(id, request) => {
                 turn.respond(soft, id, GroupReply::Share, |soft, turn| {
                     self.decide_share(soft, turn, *request)
-                })
+                });
             }
             GroupInput::Streams(id, request) => {
                 turn.respond(soft, id, GroupReply::Streams, |soft, turn| {
                     self.decide_streams(soft, turn, *request)
-                })
+                });
             }
             GroupInput::Commit { id, request } => self.commit(soft, turn, id, request),
             GroupInput::FetchOffsets {
@@ -172,16 +172,21 @@ impl Groups {
     /// Called after loading. Restores the round of each group from its record, and restarts the sessions of its members.
     fn loaded(&self, soft: &mut Soft, turn: &mut Turn<'_>) {
         self.modern().loaded(turn);
+        self.await_share_deletions(soft, turn);
         for (name, group) in self.groups() {
             // Format version 2 skips the records of modern groups, so it may have started a classic group beside them.
             self.modern().remove(turn, name);
-            let round = classic::round::Round::from_record(group);
+            let mut round = classic::round::Round::from_record(group);
             for member in round.members.iter() {
                 let key = TimerKey::Session {
                     group: name.clone(),
                     member: member.id.clone(),
                 };
                 turn.arm(key, i64::from(member.session_timeout_ms));
+            }
+            if round.leader.is_none() && !round.members.is_empty() {
+                // A downgrade wrote this record, and its rebalance didn't finish.
+                self.begin_rebalance(turn, name, &mut round);
             }
             soft.insert(name.clone(), round);
         }
@@ -202,7 +207,7 @@ impl Groups {
             TimerKey::Joins { group } => self.joins_over(soft, turn, &group),
             TimerKey::Syncs { group } => self.syncs_over(soft, turn, &group),
             TimerKey::Member { group, member, .. } => {
-                self.deadline_missed(soft, turn, &group, &member)
+                self.deadline_missed(soft, turn, &group, &member);
             }
             TimerKey::Expiry => {
                 self.expire_offsets(soft, turn);

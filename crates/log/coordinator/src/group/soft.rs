@@ -6,6 +6,9 @@ use imbl::OrdMap;
 use mainstem_protocol::Str;
 
 use super::classic::round::Round;
+use super::consumer::ConsumerSoft;
+use super::share::Lease;
+use super::streams::StreamsSoft;
 
 /// Cloning takes constant time.
 #[derive(Clone, Debug, Default)]
@@ -14,6 +17,9 @@ pub struct Soft {
     rounds: OrdMap<Str, Arc<Round>>,
     /// The version of the metadata at which each modern group last looked at its topics.
     pub(super) seen_versions: OrdMap<Str, i64>,
+    pub(super) streams: OrdMap<Str, StreamsSoft>,
+    pub(super) share_leases: OrdMap<Str, Lease>,
+    pub(super) consumers: OrdMap<Str, ConsumerSoft>,
 }
 
 impl Soft {
@@ -43,6 +49,8 @@ impl Soft {
     pub(crate) fn remove(&mut self, group: &str) {
         self.rounds.remove(group);
         self.seen_versions.remove(group);
+        self.streams.remove(group);
+        self.consumers.remove(group);
     }
 
     /// All classic groups, sorted by name.

@@ -18,7 +18,11 @@ impl Groups {
         id: RequestId,
         request: &HeartbeatRequest,
     ) {
-        let code = beat(soft, turn, request).err().unwrap_or(ErrorCode::None);
+        let result = match self.modern().consumer.get(&request.group_id) {
+            Some(group) => group.classic_heartbeat(soft, turn, request),
+            None => beat(soft, turn, request),
+        };
+        let code = result.err().unwrap_or(ErrorCode::None);
         turn.reply(id, GroupReply::Heartbeat(code));
     }
 }

@@ -11,7 +11,7 @@ use super::rebalance::{joined, refused_join, refused_sync, session, touch};
 use super::round::{Phase, Round};
 use crate::RequestId;
 use crate::group::input::check_name;
-use crate::group::{Client, GroupRecord, GroupReply, Groups, Soft, Turn};
+use crate::group::{Client, GroupRecord, GroupReply, GroupType, Groups, Soft, Turn};
 use crate::limits::{GROUP_VALUE_BYTES_MAX, STRING_BYTES_MAX};
 
 /// A JoinGroup request, as needed to decide on it.
@@ -132,7 +132,13 @@ impl Groups {
     ) {
         let join = Joining::new(who, &request);
         drop(request);
-        if let Err(code) = self.admit(soft, &join) {
+        let consumers = self.modern().consumer.get(&join.group);
+        let consumers = consumers.filter(|group| !group.members.is_empty());
+        let admitted = self.check_join(&join).and_then(|()| match consumers {
+            Some(_) => Ok(()),
+            None => self.admit(soft, &join),
+        });
+        if let Err(code) = admitted {
             // A response can't hold a long name either.
             let member = if join.is_writable() {
                 &join.member
@@ -142,6 +148,14 @@ impl Groups {
             turn.reply(join.id, refused_join(code, member));
             return;
         }
+        if let Some(group) = consumers {
+            let joiner = join.to_member(&join.member);
+            let reply = turn.attempt(soft, |soft, turn| {
+                self.classic_join(soft, turn, group, &joiner, &join.protocol_type)
+            });
+            let reply = reply.unwrap_or_else(|it| refused_join(it.code, &Str::EMPTY));
+            return turn.reply(join.id, reply);
+        }
         if !self.has_place(soft, &join) {
             // Other members have taken all places, so this one is removed from the group, or from the pending ids.
             self.forget_member(soft, turn, &join);
@@ -150,6 +164,9 @@ impl Groups {
             return;
         }
         let exists = soft.get(&join.group).is_some();
+        if !exists {
+            self.remove_group(soft, turn, &join.group); // an empty consumer or streams group
+        }
         let round = soft.get_or_create(&join.group);
         if !exists {
             // Apache Kafka logs an empty group first, so that it exists after a failover.
@@ -169,12 +186,21 @@ impl Groups {
         }
     }
 
-    /// Checks the request before the group is created or changed.
-    fn admit(&self, soft: &Soft, join: &Joining) -> Result<(), ErrorCode> {
+    /// The checks that need no group.
+    fn check_join(&self, join: &Joining) -> Result<(), ErrorCode> {
         check_name(&join.group)?;
         self.settings().check_session(join.session_timeout_ms)?;
-        if !join.is_writable() {
+        if !join.is_writable() || join.bytes() > GROUP_VALUE_BYTES_MAX {
             return Err(ErrorCode::UnknownServerError);
+        }
+        Ok(())
+    }
+
+    /// Checks the request before the classic group is created or changed.
+    fn admit(&self, soft: &Soft, join: &Joining) -> Result<(), ErrorCode> {
+        let other = self.modern().membership(&join.group);
+        if other.is_some_and(|it| !it.is_empty() || it.group_type() == GroupType::Share) {
+            return Err(ErrorCode::InconsistentGroupProtocol);
         }
         let Some(round) = soft.get(&join.group) else {
             if !join.member.is_empty() {

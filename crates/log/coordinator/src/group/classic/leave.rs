@@ -23,6 +23,10 @@ impl Groups {
             turn.reply(id, GroupReply::Leave(code, Vec::new()));
             return;
         }
+        if let Some(group) = self.modern().consumer.get(group) {
+            let reply = self.classic_leave(soft, turn, group, members);
+            return turn.reply(id, reply);
+        }
         let group = group.detached();
         let mut round = soft.get_mut(&group);
         let responses = members.into_iter().map(|identity| {

@@ -22,7 +22,10 @@ impl Groups {
         id: RequestId,
         request: SyncGroupRequest,
     ) {
-        if let Err(code) = self.try_sync(soft, turn, id, &request) {
+        if let Some(group) = self.modern().consumer.get(&request.group_id) {
+            let reply = group.classic_sync(soft, turn, &request);
+            turn.reply(id, reply.unwrap_or_else(refused_sync));
+        } else if let Err(code) = self.try_sync(soft, turn, id, &request) {
             turn.reply(id, refused_sync(code));
         }
     }

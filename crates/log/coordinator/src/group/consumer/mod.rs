@@ -1,71 +1,93 @@
-//! The records of consumer groups. No request is served.
+//! Consumer groups (KIP-848): the coordinator assigns partitions, and only the partitions that move are paused.
+//!
+//! A [`heartbeat`] updates its member, and then takes the [`steps`] that are due. Members of the classic protocol can take part
+//! ([`classic_members`]), so a group can change its protocol while it runs ([`migrate`]).
 
-use std::collections::BTreeSet;
+mod assign;
+mod classic_members;
+mod describe;
+mod embedded;
+mod heartbeat;
+mod members;
+mod migrate;
+mod patterns;
+mod records;
+mod state;
+mod steps;
 
-use mainstem_protocol::messages::{GroupKey, GroupValue};
-use mainstem_protocol::{ErrorCode, Str};
+pub use crate::settings::{Assignor, ConsumerSettings};
+pub use patterns::Matches;
+pub(crate) use state::Consumer;
 
-use super::modern::{Change, Group, Kind, records_of};
-use super::{CommitRequest, Groups, Soft, Turn};
+use imbl::{OrdMap, OrdSet};
+use mainstem_protocol::Str;
+use mainstem_protocol::messages::consumer_group_describe_response::DescribedGroup;
+use mainstem_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
+
+use super::{Client, Groups, Refusal, Soft, Turn};
 
 #[derive(Clone, Debug)]
-pub enum ConsumerRequest {}
-#[derive(Clone, Debug, PartialEq)]
-pub enum ConsumerReply {}
-#[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Consumer;
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Other {}
-impl Other {
-    fn into_record(self, _: Str) -> (GroupKey, Option<GroupValue>) {
-        match self {}
-    }
-    fn from_record(_: &GroupKey, _: &mut Option<GroupValue>) -> Option<(Str, Self)> {
-        None
-    }
+#[allow(clippy::large_enum_variant, reason = "requests are boxed as a whole")]
+pub enum ConsumerRequest {
+    Heartbeat {
+        version: i16,
+        client: Client,
+        request: ConsumerGroupHeartbeatRequest,
+        /// Why the regular expression of the request is invalid.
+        pattern_error: Option<String>,
+    },
+    Describe {
+        group: Str,
+    },
+    Resolved(Matches),
 }
-records_of!(Consumer {
-    header: ConsumerGroupMetadataKey => ConsumerGroupMetadataValue,
-    target_epoch: ConsumerGroupTargetAssignmentMetadataKey => ConsumerGroupTargetAssignmentMetadataValue,
-    other: Other,
-    Member: ConsumerGroupMemberMetadataKey => ConsumerGroupMemberMetadataValue,
-    Target: ConsumerGroupTargetAssignmentMemberKey => ConsumerGroupTargetAssignmentMemberValue,
-    Current: ConsumerGroupCurrentMemberAssignmentKey => ConsumerGroupCurrentMemberAssignmentValue,
-});
-impl Kind for Consumer {
-    fn apply(&mut self, _: &Group<Self>, _: &Change<Self>) {}
-    fn tombstones(&self) -> Vec<Other> {
-        Vec::new()
-    }
-    fn state(_: &Group<Self>) -> &'static str {
-        "Empty"
-    }
-    fn subscribed_topics(_: &Group<Self>) -> BTreeSet<Str> {
-        BTreeSet::new()
-    }
-    fn may_commit(_: &Group<Self>, _: &CommitRequest) -> Result<(), ErrorCode> {
-        Ok(())
-    }
-    fn may_fetch_offsets(_: &Group<Self>, _: &str, _: i32) -> Result<(), ErrorCode> {
-        Ok(())
-    }
-    fn loaded(_: &Group<Self>, _: &mut Turn<'_>) {}
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum ConsumerReply {
+    Heartbeat {
+        response: ConsumerGroupHeartbeatResponse,
+        /// A regular expression. The handler matches it against the topics, and sends [`ConsumerRequest::Resolved`].
+        resolve: Option<Str>,
+    },
+    Described(DescribedGroup),
+    Resolved,
 }
+
+/// The soft state of one group.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ConsumerSoft {
+    matchings: OrdMap<Str, patterns::Matching>,
+    /// The classic members whose deadline for JoinGroup is running.
+    rejoining: OrdSet<Str>,
+}
+
 impl Groups {
     pub(super) fn decide_consumer(
         &self,
-        _: &mut Soft,
-        _: &mut Turn<'_>,
+        soft: &mut Soft,
+        turn: &mut Turn<'_>,
         request: ConsumerRequest,
-    ) -> Result<ConsumerReply, super::Refusal> {
-        match request {}
-    }
-    pub(super) fn expel_consumer_member(
-        &self,
-        _: &mut Soft,
-        _: &mut Turn<'_>,
-        _: &Group<Consumer>,
-        _: &Str,
-    ) {
+    ) -> Result<ConsumerReply, Refusal> {
+        match request {
+            ConsumerRequest::Heartbeat {
+                version,
+                client,
+                request,
+                pattern_error,
+            } => {
+                heartbeat::check(version, &request)?;
+                self.consumer_heartbeat(soft, turn, client, &request, pattern_error)
+            }
+            ConsumerRequest::Describe { group } => {
+                let group = self.find(&self.modern().consumer, soft, &group)?;
+                Ok(ConsumerReply::Described(group.describe(turn.cluster)))
+            }
+            ConsumerRequest::Resolved(matches) => {
+                if let Some(group) = self.modern().consumer.get(&matches.group) {
+                    group.store_matches(soft, turn, matches)?;
+                }
+                Ok(ConsumerReply::Resolved)
+            }
+        }
     }
 }

@@ -8,7 +8,7 @@ use mainstem_protocol::{ErrorCode, Str};
 
 use super::{Change, Group, Kind, ModernRecord, TargetEpoch};
 use crate::group::{GroupRecord, GroupType, Groups, RecordError, Soft, Turn};
-use crate::limits::DECISION_BYTES_MAX;
+use crate::limits::{DECISION_BYTES_MAX, STRING_BYTES_MAX};
 
 /// The error code and the message of a response. Clients and their tests compare the messages with Apache Kafka's.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,7 +19,10 @@ pub struct Refusal {
 
 impl Refusal {
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
-        let message = Some(Str::from(message.into()));
+        // The message may quote a name that is as long as a string can be.
+        let mut message: String = message.into();
+        message.truncate(message.floor_char_boundary(STRING_BYTES_MAX));
+        let message = Some(Str::from(message));
         Self { code, message }
     }
 }

@@ -5,19 +5,21 @@
 //!
 //! A type of group is a [`Kind`]. It decides on a [`Draft`]. See `docs/adr/0041-modern-groups.md`.
 
+mod admission;
 mod draft;
 mod group;
+mod reconcile;
 mod record;
-mod settings;
 mod timers;
 mod topic_hash;
 
+pub(crate) use admission::{AWAY, Instances};
 pub(crate) use draft::Draft;
 pub use draft::Refusal;
 pub(crate) use group::{Change, Counts, Group, Kind, TargetEpoch};
+pub(crate) use reconcile::{Holding, Progress};
 pub use record::ModernRecord;
 pub(crate) use record::{AnyChange, Codec, records_of};
-pub use settings::ModernSettings;
 pub use timers::Deadline;
 pub(crate) use topic_hash::topics_hash;
 
