@@ -15,7 +15,7 @@ use mainstem_storage::{Repair, in_parallel};
 
 use crate::config::{Properties, effective, log_config, warn_of_idle_values};
 use crate::connection_limits::Connections;
-use crate::coordinators::{GroupCoordinator, TransactionCoordinator};
+use crate::coordinators::{GroupCoordinator, ShareStates, TransactionCoordinator};
 use crate::housekeeping::Housekeeping;
 use crate::limits::SYNC_THREADS;
 use crate::listeners::Listeners;
@@ -40,6 +40,7 @@ pub(crate) struct Applier {
     pub(crate) log_dirs: Arc<LogDirs>,
     pub(crate) sync: Arc<SyncQueue>,
     pub(crate) groups: Arc<GroupCoordinator>,
+    pub(crate) share_states: ShareStates,
     pub(crate) transactions: Arc<TransactionCoordinator>,
     pub(crate) connections: Arc<Connections>,
     pub(crate) listeners: Listeners,
@@ -93,6 +94,10 @@ impl Applier {
         }
         self.groups.follow();
         self.transactions.follow();
+        self.share_states.shards.follow();
+        if !changed.removed_topics.is_empty() {
+            self.share_states.topics_removed();
+        }
         self.groups.topics_removed(&changed.removed_topics, &names);
         if changed.features {
             self.transactions.level_changed(image);

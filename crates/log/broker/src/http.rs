@@ -12,7 +12,6 @@ mod kafka_names;
 mod lag;
 mod logs;
 mod metrics_page;
-mod remote_offsets;
 mod replicas;
 mod topics;
 

@@ -1,5 +1,9 @@
 //! Finds the leader of a partition in the image, and sends it the requests that a member makes on its own behalf.
 
+mod offsets;
+
+pub(crate) use offsets::{Readable, remote_offsets};
+
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -10,11 +10,13 @@ use tokio::sync::SetOnce;
 use super::{NodeConfig, address_text};
 
 /// A member's defaults, where they differ from a lone node's.
-const DEFAULTS: [(&str, &str); 5] = [
+const DEFAULTS: [(&str, &str); 7] = [
     ("default.replication.factor", "3"),
     ("offsets.topic.replication.factor", "3"),
     ("transaction.state.log.replication.factor", "3"),
     ("transaction.state.log.min.isr", "2"),
+    ("share.coordinator.state.topic.replication.factor", "3"),
+    ("share.coordinator.state.topic.min.isr", "2"),
     ("min.insync.replicas", "2"),
 ];
 

@@ -280,6 +280,10 @@ impl Properties {
                 "transaction.state.log.replication.factor",
                 "transactions and SQL",
             ),
+            (
+                "share.coordinator.state.topic.replication.factor",
+                "share groups",
+            ),
         ];
         let above_one =
             |(name, _): &(&str, &str)| self.given(name).is_some() && self.number(name) > 1;

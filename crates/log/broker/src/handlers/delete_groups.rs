@@ -36,11 +36,16 @@ pub(crate) async fn handle(
             let attempt = auditor.map(|auditor| auditor.attempt("group.delete", &group));
             let input = move |id| GroupInput::Delete { id, group: name };
             let asked = match allowed {
-                Ok(()) => cx.node.groups.ask(&group, input).await,
+                Ok(()) => cx
+                    .node
+                    .change_group(&group, input)
+                    .await
+                    .map_err(|refusal| refusal.code),
                 Err(code) => Err(code),
             };
             let code = match asked {
                 Ok(GroupReply::Deleted(code)) => code,
+                Ok(GroupReply::Share(_)) => ErrorCode::None,
                 other => other.err().unwrap_or(ErrorCode::UnknownServerError),
             };
             if let Some(attempt) = attempt {

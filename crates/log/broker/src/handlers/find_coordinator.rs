@@ -1,7 +1,8 @@
-//! FindCoordinator (key 10): the coordinator of a group or of a transactional id, which is the leader of its partition. It creates the coordinator's
-//! topic on demand.
+//! FindCoordinator (key 10): the coordinator of a group, a transactional id or a share-partition, which is the leader of its partition. It creates
+//! the coordinator's topic on demand.
 
 use mainstem_access::Operation::{ClusterAction, Describe};
+use mainstem_coordinator::share::SharePartition;
 use mainstem_metadata::MetadataImage;
 use mainstem_protocol::hash::partition_of_coordinator;
 use mainstem_protocol::messages::find_coordinator_response::Coordinator;
@@ -10,18 +11,19 @@ use mainstem_protocol::{ErrorCode, Str};
 
 use crate::authorization::{Access, denial_message};
 use crate::context::{RequestContext, Staged};
-use crate::coordinators::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use crate::coordinators::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 
 /// The types of keys.
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
 const SHARE: i8 = 2;
 
-/// The topic in which the coordinators for a key type keep their state. `None` for types that aren't served, such as share groups.
-fn topic_of(key_type: i8) -> Option<&'static str> {
+/// The topic in which the coordinators for a key type keep their state. `None` for types that this version lacks.
+fn topic_of(key_type: i8, version: i16) -> Option<&'static str> {
     match key_type {
         GROUP => Some(OFFSETS_TOPIC),
         TRANSACTION => Some(TRANSACTIONS_TOPIC),
+        SHARE if version >= 6 => Some(SHARE_STATE_TOPIC),
         _ => None,
     }
 }
@@ -43,7 +45,7 @@ pub(crate) async fn handle(
             return FindCoordinatorResponse::default();
         }
         let denied = take_denied(&cx.access, cx.version, request.key_type, &mut keys);
-        let topic = topic_of(request.key_type);
+        let topic = topic_of(request.key_type, cx.version);
         let available = match topic.filter(|_| !keys.is_empty()) {
             Some(topic) => {
                 if cx.node.metadata.load().topic(topic).is_none() {
@@ -58,7 +60,7 @@ pub(crate) async fn handle(
             let found = match topic {
                 None => Err((
                     ErrorCode::InvalidRequest,
-                    "only groups and transactions have a coordinator",
+                    "this version has no such type of key",
                 )),
                 Some(topic) if available => leader(&cx, &image, topic, &key).ok_or((
                     ErrorCode::CoordinatorNotAvailable,
@@ -142,6 +144,7 @@ fn refused(key: Str, code: ErrorCode, error_message: Option<Str>) -> Coordinator
     }
 }
 
+/// Removes the keys that the caller may not look up, and malformed ones.
 fn take_denied(
     access: &Access,
     version: i16,
@@ -153,7 +156,11 @@ fn take_denied(
         .take_denied(keys, |may, key| match key_type {
             GROUP => may.group(key),
             TRANSACTION => may.transactional_id(key),
-            SHARE if version >= 6 => access.to(ClusterAction).cluster(),
+            SHARE if version >= 6 => {
+                access.to(ClusterAction).cluster()?;
+                let key = SharePartition::from_coordinator_key(key);
+                key.map(drop).ok_or(ErrorCode::InvalidRequest)
+            }
             // The request is invalid.
             _ => Ok(()),
         })

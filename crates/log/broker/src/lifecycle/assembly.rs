@@ -12,7 +12,7 @@ use crate::audit::Audit;
 use crate::authorization::Authorizer;
 use crate::config::NodeConfig;
 use crate::controller::Controller;
-use crate::coordinators::{ShardContext, coordinators};
+use crate::coordinators::{ShardContext, ShareStates, coordinators};
 use crate::housekeeping::{self, Chores};
 use crate::leaders::Leaders;
 use crate::listeners::Listeners;
@@ -54,16 +54,8 @@ pub(super) struct Assembly {
 
 impl Assembly {
     pub(super) fn new(found: Found, descriptors: u64) -> std::io::Result<Self> {
-        let Found {
-            config,
-            log_dirs,
-            metadata,
-            listeners,
-            audit,
-            controller,
-            peers,
-            broker_epoch,
-        } = found;
+        let (config, log_dirs, metadata) = (found.config, found.log_dirs, found.metadata);
+        let (audit, peers) = (found.audit, found.peers);
         let journal = log_dirs.new_journal(&config.properties)?;
         let (housekeeping, chores) = housekeeping::mailbox();
         let wakes = Arc::new(Wakeups::new(core_count()));
@@ -76,21 +68,24 @@ impl Assembly {
         let leaders = Leaders::of(peers.as_ref(), &metadata, &published);
         let shards = ShardContext::new(
             &control.handle,
+            (&config.properties, log_dirs.meta.node_id),
             &metadata,
             &partitions,
             &producer_ids,
             leaders,
         );
+        let share_states = ShareStates::new(&config.properties, shards.clone());
         let (groups, transactions) = coordinators(&config.properties, shards);
         let node = Arc::new(Node {
             authorizer: Authorizer::new(config.properties.policy(), &metadata, &audit),
             node_id: log_dirs.meta.node_id,
             cluster_id: Str::from(&log_dirs.meta.cluster_id),
-            listeners,
+            listeners: found.listeners,
             passwords: Arc::new(
                 Passwords::new(log_dirs.meta.directory_id).in_cluster(config.cluster_key()),
             ),
             groups,
+            share_states,
             transactions,
             fetch_sessions: fetch_sessions(&config),
             connections: connections(&config, &image, descriptors),
@@ -98,22 +93,25 @@ impl Assembly {
             published,
             partitions,
             sync: Arc::new(sync.with_tails(config.properties.tail_bytes())),
-            controller,
+            controller: found.controller,
             producer_ids,
             housekeeping,
             space: Arc::new(DiskSpace::new(log_dirs.disk.clone(), log_dirs.dir.clone())),
             compaction: Arc::default(),
+            queues: Arc::default(),
             memory: Arc::new(Memory::of(&config.properties)),
             arriving: Arc::new(Memory::arriving()),
             offloads: Offloads::default(),
             checker: SetOnce::new(),
+            telemetry: Arc::default(),
+            disabled_protocols: Warnings::default(),
             rejections: Warnings::default(),
             audit,
             copying: CopyThrottles::default(),
             quotas: Arc::new(Quotas::new(&config.properties, &image)),
             metrics: Arc::new(Metrics::new(core_count())),
             peers,
-            broker_epoch,
+            broker_epoch: found.broker_epoch,
             config,
             log_dirs: Arc::new(log_dirs),
         });

@@ -245,6 +245,7 @@ fn start_coordinators(node: &Arc<Node>, control: &Core) {
         crate::replicas::start(node, peers);
     }
     node.groups.start();
+    node.share_states.shards.start();
     node.transactions.start();
     control.handle.spawn(refill_producer_ids(node.clone()));
     control.handle.spawn(restart_transactions(node.clone()));
@@ -426,6 +427,7 @@ impl RunningNode {
         }
         self.node.transactions.stop();
         self.node.groups.stop();
+        self.node.share_states.shards.stop();
         self.control.stop();
         self.node.controller.stop();
         self.disk_threads.stop(&self.node);

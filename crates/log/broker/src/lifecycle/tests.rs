@@ -1,5 +1,7 @@
 //! Tests the shards of a node, and its background tasks.
 
+mod share_states;
+
 use std::pin::{Pin, pin};
 use std::sync::mpsc::channel;
 use std::task::{Context, Poll, Waker};

@@ -6,7 +6,7 @@ use mainstem_protocol::messages::create_topics_request::{CreatableTopic, Creatab
 
 use super::Node;
 use crate::config::Properties;
-use crate::coordinators::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use crate::coordinators::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 
 impl Node {
     /// The definition of an internal topic. `None` for any other name.
@@ -53,10 +53,29 @@ fn definition(properties: &Properties, name: &str) -> Option<CreatableTopic> {
                 ("unclean.leader.election.enable", "false".to_owned()),
             ],
         ),
+        SHARE_STATE_TOPIC => (
+            number("share.coordinator.state.topic.num.partitions"),
+            number("share.coordinator.state.topic.replication.factor"),
+            number("share.coordinator.state.topic.segment.bytes"),
+            vec![
+                ("compression.type", "producer".to_owned()),
+                (
+                    "min.insync.replicas",
+                    number("share.coordinator.state.topic.min.isr").to_string(),
+                ),
+                ("retention.ms", "-1".to_owned()),
+                ("retention.bytes", "-1".to_owned()),
+            ],
+        ),
         _ => return None,
     };
+    // The share coordinator needs all updates of a key, and deletes old records itself.
+    let cleanup = match name {
+        SHARE_STATE_TOPIC => "delete",
+        _ => "compact",
+    };
     let shared = [
-        ("cleanup.policy", "compact".to_owned()),
+        ("cleanup.policy", cleanup.to_owned()),
         ("segment.bytes", segment_bytes.to_string()),
     ];
     let configs = shared.into_iter().chain(others);

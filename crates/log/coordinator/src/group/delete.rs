@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use mainstem_protocol::{ErrorCode, Str, Uuid};
 
-use super::{GroupRecord, GroupReply, Groups, Soft, Turn};
+use super::{GroupRecord, GroupReply, GroupType, Groups, Soft, Turn};
 use crate::RequestId;
 
 impl Groups {
@@ -12,6 +12,11 @@ impl Groups {
         let code = match self.membership(soft, group) {
             None => ErrorCode::GroupIdNotFound,
             Some(membership) if !membership.is_empty() => ErrorCode::NonEmptyGroup,
+            Some(membership) if membership.group_type() == GroupType::Share => {
+                return turn.respond(soft, id, GroupReply::Share, |soft, turn| {
+                    self.delete_share_group(soft, turn, group)
+                });
+            }
             Some(_) => {
                 self.forget(soft, turn, &group.detached());
                 ErrorCode::None

@@ -8,8 +8,10 @@ mod forming;
 mod growing;
 mod load;
 mod moving;
+mod queues;
 mod replication;
 mod routing;
+mod share_offsets;
 mod transactions;
 
 use std::net::{Ipv4Addr, SocketAddr};

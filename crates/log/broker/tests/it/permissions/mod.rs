@@ -1,8 +1,11 @@
 //! Tests ACLs: how they are stored, and that no request gets around them.
 
 mod callers;
+mod consumer_groups;
 mod escalation;
 mod requests;
+mod share_offsets;
+mod streams;
 mod table;
 
 use std::sync::Arc;

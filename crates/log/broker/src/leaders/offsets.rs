@@ -8,7 +8,7 @@ use mainstem_protocol::messages::ListOffsetsRequest;
 use mainstem_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use tokio::task::JoinSet;
 
-use crate::leaders::Leaders;
+use super::Leaders;
 use crate::limits::METRICS_OFFSETS_WAIT;
 
 const VERSION: i16 = 6;
@@ -18,10 +18,10 @@ const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 
 /// From the log start offset to the high watermark.
-pub(super) type Readable = Range<i64>;
+pub(crate) type Readable = Range<i64>;
 
 /// Leaves out the partitions that this node leads, and those whose leader doesn't respond in time.
-pub(super) async fn remote_offsets(
+pub(crate) async fn remote_offsets(
     leaders: &Leaders,
     wanted: BTreeSet<TopicPartition>,
 ) -> BTreeMap<TopicPartition, Readable> {
