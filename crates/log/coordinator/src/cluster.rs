@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use mainstem_protocol::{Str, Uuid};
 
-use crate::group::{GroupType, ModernSettings};
+use crate::settings::{GroupType, ModernSettings};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicView {

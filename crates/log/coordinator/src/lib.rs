@@ -1,13 +1,15 @@
 //! Coordinators: the shard that all of them run on, and their state machines.
 //!
-//! The state machines are pure: no clock, no I/O, no randomness of their own. Today there are two: the classic group with its
-//! offsets ([`group`]), and transactions ([`transaction`]). See `docs/adr/0005-one-version-of-state.md`.
+//! The state machines are pure: no clock, no I/O, no randomness of their own. There are three: groups with their offsets
+//! ([`group`]), transactions ([`transaction`]), and the states of share-partitions ([`share`]). See `docs/adr/0005-one-version-of-state.md`.
 
 mod cluster;
 pub mod group;
 pub mod limits;
 mod marker;
+mod settings;
 mod shard;
+pub mod share;
 mod timers;
 pub mod transaction;
 

@@ -4,30 +4,7 @@ use std::collections::BTreeSet;
 
 use mainstem_protocol::{ErrorCode, Str};
 
-use super::{CommitRequest, GroupOverview, GroupRecord, Groups, Soft, Turn};
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum GroupType {
-    Classic,
-    /// KIP-848.
-    Consumer,
-    /// KIP-932.
-    Share,
-    /// KIP-1071.
-    Streams,
-}
-
-impl GroupType {
-    /// The type's name in ListGroups.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Classic => "classic",
-            Self::Consumer => "consumer",
-            Self::Share => "share",
-            Self::Streams => "streams",
-        }
-    }
-}
+use super::{CommitRequest, GroupOverview, GroupRecord, GroupType, Groups, Soft, Turn};
 
 pub(crate) trait Membership {
     fn group_type(&self) -> GroupType;
@@ -36,6 +13,8 @@ pub(crate) trait Membership {
 
     /// The state, as Kafka names it.
     fn state(&self) -> &'static str;
+
+    fn member_count(&self) -> usize;
 
     fn is_empty(&self) -> bool;
 
@@ -86,6 +65,7 @@ impl Groups {
             group_type: group.group_type(),
             protocol_type: group.protocol_type(),
             state: group.state(),
+            members: group.member_count(),
         });
         groups.collect()
     }

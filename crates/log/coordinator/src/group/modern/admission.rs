@@ -3,7 +3,8 @@
 use imbl::OrdSet;
 use mainstem_protocol::{ErrorCode, Str};
 
-use super::{Group, Kind, ModernSettings, Refusal};
+use super::{Group, Kind, Refusal};
+use crate::settings::ModernSettings;
 
 /// The member epoch of a static member that has left and will return. It keeps its assignment until its session ends.
 pub(crate) const AWAY: i32 = -2;

@@ -154,6 +154,10 @@ impl<K: Kind> Membership for Group<K> {
         K::state(self)
     }
 
+    fn member_count(&self) -> usize {
+        self.members.len()
+    }
+
     fn is_empty(&self) -> bool {
         self.members.is_empty()
     }
