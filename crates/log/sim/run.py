@@ -17,7 +17,11 @@ HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[2]
 TARGET = ROOT / "target/simulation"
 COPY = TARGET / "source"
-TESTS = {"cluster": "a_cluster_keeps_its_invariants_and_heals", "journal": "journal::acknowledged_records_survive_a_power_cut_after_every_step"}
+TESTS = {
+    "cluster": "a_cluster_keeps_its_invariants_and_heals",
+    "groups": "groups_and_queues_survive_their_coordinators",
+    "journal": "journal::acknowledged_records_survive_a_power_cut_after_every_step",
+}
 SEEDS_PER_PROCESS = 1_000
 # A variable chooses the mistake, so that one build serves for all of them.
 SWITCH = """(if {{

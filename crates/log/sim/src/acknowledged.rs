@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use crate::coordinator::{Members, Queue};
+
 #[derive(Debug, Default)]
 pub(crate) struct Acknowledged {
     /// The idempotent producer's first sequence without a response.
@@ -10,4 +12,8 @@ pub(crate) struct Acknowledged {
     pub(crate) duplicates: u64,
     /// The producer ids and epochs of the transactional id.
     pub(crate) producers: BTreeSet<(i64, i16)>,
+    pub(crate) members: Members,
+    pub(crate) queue: Queue,
+    /// The replies of coordinators.
+    pub(crate) replies: i64,
 }

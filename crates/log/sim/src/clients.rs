@@ -8,7 +8,7 @@ use mainstem_protocol::batch::{BatchBuilder, BatchOptions};
 use mainstem_storage::{AppendError, Log, ValidBatch, validate_produced};
 
 use crate::acknowledged::Acknowledged;
-use crate::coordinator::Coordinator;
+use crate::coordinator::{Coordinator, Workload};
 use crate::limits::BATCHES_IN_FLIGHT_MAX;
 use crate::partition::Partition;
 use crate::schedule::Schedule;
@@ -20,16 +20,16 @@ pub(crate) enum Client {
     /// It deletes records, also from the middle of a batch.
     Admin,
     Producer(Connection),
-    /// It asks the partition's transaction coordinator for producer epochs.
-    Transactional(Box<Coordinator>),
+    /// It sends requests to the coordinator shard on the partition.
+    Coordinated(Box<dyn Coordinator>),
 }
 
 impl Client {
-    pub(crate) fn of(partition: i32, log: &Log) -> Result<Self, Stop> {
+    pub(crate) fn of(partition: i32, workload: Workload, log: &Log) -> Result<Self, Stop> {
         Ok(match partition {
             0 => Self::Admin,
             1 => Self::Producer(Connection::default()),
-            _ => Self::Transactional(Box::new(Coordinator::load(log)?)),
+            _ => Self::Coordinated(workload.load(log)?),
         })
     }
 }

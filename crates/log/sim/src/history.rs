@@ -20,6 +20,7 @@ use mainstem_stdx::lock;
 use mainstem_storage::Log;
 
 use crate::acknowledged::Acknowledged;
+use crate::coordinator::Workload;
 use crate::limits::{PARTITIONS, TOPIC};
 use crate::partition::Partition;
 use crate::stop::{Stop, ensure};
@@ -46,6 +47,7 @@ pub(crate) struct History {
     pub(crate) departures: u64,
     pub(crate) restored: u64,
     pub(crate) partitions: [Partition; PARTITIONS as usize],
+    pub(crate) workload: Workload,
     pub(crate) acknowledged: Acknowledged,
     batches: BTreeMap<i64, Bytes>,
     /// By the last applied offset.
@@ -58,6 +60,13 @@ pub(crate) struct History {
 }
 
 impl History {
+    pub(crate) fn new(workload: Workload) -> Self {
+        Self {
+            workload,
+            ..Self::default()
+        }
+    }
+
     pub(crate) fn elections(&self) -> usize {
         self.leaders.len()
     }
@@ -75,7 +84,7 @@ impl History {
         let mut counts = Vec::from_iter(self.partitions.iter().map(|it| it.end));
         counts.push(self.changes.cast_signed());
         counts.push(self.acknowledged.sequence.into());
-        counts.push(self.acknowledged.producers.len() as i64);
+        counts.push(self.acknowledged.replies);
         counts
     }
 

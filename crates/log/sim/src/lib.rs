@@ -4,7 +4,7 @@
 //! stop, and all copies must become equal. The invariants in `history.rs` and `partition.rs` are checked after every step.
 //! `run.py` plants mistakes in the cores, to show that these checks can fail.
 //!
-//! It doesn't cover sockets, threads, locks, groups or the markers of transactions.
+//! It doesn't cover sockets, threads, locks, classic groups, the delivery of queues or the markers of transactions.
 //!
 //! Invariant: a seed decides everything, so a run can be repeated.
 
@@ -25,4 +25,5 @@ mod shared;
 mod stop;
 mod world;
 
+pub use coordinator::Workload;
 pub use world::{Failure, Report, run};

@@ -73,7 +73,8 @@ impl Local {
                     .partition(self.index)
                     .note_leader(epoch, incarnation)?;
                 self.log.begin_epoch(epoch);
-                (self.leader, self.client) = (None, Some(Client::of(self.index, &self.log)?));
+                let client = Client::of(self.index, history.workload, &self.log)?;
+                (self.leader, self.client) = (None, Some(client));
             }
             Some(Change::Follow { leader }) => {
                 (self.leader, self.client, self.next_fetch_ms) = (leader, None, 0);
@@ -121,8 +122,8 @@ impl Local {
         };
         match self.client.as_mut().filter(|_| waits_for_all) {
             Some(Client::Producer(it)) => it.send(log, epoch, &mut history.acknowledged),
-            Some(Client::Transactional(it)) if schedule.happens(3) => {
-                it.init(log, epoch, schedule.number())
+            Some(Client::Coordinated(it)) if schedule.happens(3) => {
+                it.send(log, epoch, &mut history.acknowledged, schedule)
             }
             Some(Client::Admin) if schedule.happens(12) => {
                 let offset = self.replica.high_watermark() - schedule.below(12);
@@ -218,7 +219,7 @@ impl Local {
                 (committed, acknowledged),
                 &mut shared.schedule,
             ),
-            Some(Client::Transactional(it)) => it.respond(high_watermark, acknowledged),
+            Some(Client::Coordinated(it)) => it.respond(high_watermark, acknowledged),
             Some(Client::Admin) | None => Ok(()),
         }
     }

@@ -9,6 +9,7 @@ use mainstem_metadata::control::cluster_records;
 use mainstem_quorum::{Founding, Input, Seat, Status, Store};
 use mainstem_storage::disk::{Disk, MemDisk};
 
+use crate::coordinator::Workload;
 use crate::faults::{self, Strike};
 use crate::history::History;
 use crate::limits::{
@@ -45,6 +46,10 @@ pub struct Report {
     pub duplicates: u64,
     /// Producer epochs that coordinators gave out.
     pub producer_epochs: u64,
+    /// Times that a member of a group got other partitions.
+    pub assignments: u64,
+    /// Records of a queue that were confirmed as accepted.
+    pub accepted: u64,
     pub power_cuts: u64,
     pub wipes: u64,
     /// True if a partition stayed offline, because the last replica that was known to be complete was wiped.
@@ -60,8 +65,8 @@ pub struct Failure {
 }
 
 /// Simulates one cluster.
-pub fn run(seed: u64) -> Result<Report, Failure> {
-    let mut world = World::new(seed);
+pub fn run(seed: u64, workload: Workload) -> Result<Report, Failure> {
+    let mut world = World::new(seed, workload);
     let what = match catch_unwind(AssertUnwindSafe(|| world.run())) {
         Ok(Ok(())) => return Ok(world.report()),
         Ok(Err(stop)) => stop.to_string(),
@@ -102,7 +107,7 @@ struct World {
 }
 
 impl World {
-    fn new(seed: u64) -> Self {
+    fn new(seed: u64, workload: Workload) -> Self {
         let mut schedule = Schedule::new(seed);
         let count = [3, 3, 3, 4, NODES_MAX][schedule.pick(5)];
         let machines = (0..count)
@@ -112,7 +117,7 @@ impl World {
             shared: Shared {
                 snapshot_entries: [3, 10, 40, 1_000][schedule.pick(4)],
                 schedule,
-                history: History::default(),
+                history: History::new(workload),
                 has_load: true,
             },
             machines,
@@ -137,6 +142,8 @@ impl World {
             departures: history.departures,
             duplicates: history.acknowledged.duplicates,
             producer_epochs: history.acknowledged.producers.len() as u64,
+            assignments: history.acknowledged.members.assignments,
+            accepted: history.acknowledged.queue.accepted.len() as u64,
             ..self.report.clone()
         }
     }

@@ -6,7 +6,7 @@ mod journal;
 
 use std::ops::Range;
 
-use mainstem_sim::{Report, run};
+use mainstem_sim::{Report, Workload, run};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -24,11 +24,10 @@ fn seeds(default: u64) -> Range<u64> {
     first..first + count.parse::<u64>().unwrap()
 }
 
-#[test]
-fn a_cluster_keeps_its_invariants_and_heals() {
+fn simulate(workload: Workload, count: u64) -> Vec<Report> {
     let (mut reports, mut failures) = (Vec::new(), Vec::new());
-    for seed in seeds(SEEDS) {
-        match run(seed) {
+    for seed in seeds(count) {
+        match run(seed, workload) {
             Ok(report) => reports.push(report),
             Err(failure) => failures.push(failure),
         }
@@ -46,6 +45,22 @@ fn a_cluster_keeps_its_invariants_and_heals() {
         }
     }
     assert!(failures.is_empty(), "{} seeds passed", reports.len());
+    reports
+}
+
+#[test]
+fn groups_and_queues_survive_their_coordinators() {
+    let groups = simulate(Workload::Groups, SEEDS / 5);
+    let queues = simulate(Workload::ShareState, SEEDS / 10);
+    let assignments: u64 = groups.iter().map(|it| it.assignments).sum();
+    let accepted: u64 = queues.iter().map(|it| it.accepted).sum();
+    println!("{assignments} assignments\n{accepted} accepted records");
+    assert!(assignments > groups.len() as u64 && accepted > queues.len() as u64);
+}
+
+#[test]
+fn a_cluster_keeps_its_invariants_and_heals() {
+    let reports = simulate(Workload::Transactions, SEEDS);
     let total = |name: &str, count: fn(&Report) -> u64| {
         let total: u64 = reports.iter().map(count).sum();
         println!("{total} {name}");
@@ -75,9 +90,9 @@ fn a_cluster_keeps_its_invariants_and_heals() {
 
 #[test]
 fn a_seed_repeats_its_trace() {
-    let reports = Vec::from_iter((0..5).map(|seed| run(seed).ok()));
+    let reports = Vec::from_iter((0..5).map(|seed| run(seed, Workload::Transactions).ok()));
     for (seed, report) in (0..).zip(&reports) {
-        assert_eq!(&run(seed).ok(), report);
+        assert_eq!(&run(seed, Workload::Transactions).ok(), report);
     }
     assert_ne!(reports[0], reports[1]);
 }
