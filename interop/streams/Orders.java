@@ -16,13 +16,14 @@ import org.apache.kafka.streams.kstream.*;
  *
  * <ul>
  * <li>{@code Orders BOOTSTRAP fill} creates the topics, and writes the orders and payments.
- * <li>{@code Orders BOOTSTRAP join STATE} joins them, prints {@code JOINED} after every hundred pairs, and checks the results at the end. It can
- * be killed at any time: the next start continues.
+ * <li>{@code Orders BOOTSTRAP join STATE PROTOCOL} joins them, prints {@code JOINED} after every hundred pairs, and checks the results at the end. It can
+ * be killed at any time: the next start continues. With the group protocol {@code streams}, it first prints the group's {@code COORDINATOR}.
  * </ul>
  */
 public class Orders {
     static final int ORDERS = 40_000, CUSTOMERS = 50, BLOCK = 1_000, PARTITIONS = 3;
     static final List<String> INPUT = List.of("orders", "payments"), OUTPUT = List.of("paid", "totals");
+    static final String APPLICATION = "paid-orders";
     static final Duration LIMIT = Duration.ofSeconds(180);
 
     static String customer(int order) {
@@ -50,7 +51,7 @@ public class Orders {
     static void fill(String bootstrap) throws Exception {
         try (Admin admin = Admin.create(Map.of("bootstrap.servers", bootstrap))) {
             List<NewTopic> topics = new ArrayList<>();
-            for (List<String> names : List.of(INPUT, OUTPUT)) for (String name : names) topics.add(new NewTopic(name, PARTITIONS, (short) 1));
+            for (List<String> names : List.of(INPUT, OUTPUT)) for (String name : names) topics.add(new NewTopic(name, PARTITIONS, (short) -1));
             admin.createTopics(topics).all().get(30, TimeUnit.SECONDS);
         }
         Map<String, Object> config = Map.of("bootstrap.servers", bootstrap, "transactional.id", "fill", "linger.ms", "5");
@@ -71,7 +72,7 @@ public class Orders {
     }
 
     /** Writes each paid order to `paid`, and the new total of its customer to `totals`. */
-    static Topology topology() {
+    static Topology topology(Runnable atFirstPair) {
         StreamsBuilder builder = new StreamsBuilder();
         KStream<String, String> orders = builder.stream("orders"), payments = builder.stream("payments");
         int[] joined = {0};
@@ -79,6 +80,7 @@ public class Orders {
             JoinWindows.ofTimeDifferenceWithNoGrace(Duration.ofDays(1)), StreamJoined.with(Serdes.String(), Serdes.String(), Serdes.String()));
         paid.peek((order, value) -> {
             synchronized (joined) {
+                if (joined[0] == 0) atFirstPair.run();
                 if (++joined[0] % 100 == 0) System.out.println("JOINED");
             }
         }).to("paid");
@@ -88,17 +90,27 @@ public class Orders {
         return builder.build();
     }
 
-    static KafkaStreams streams(String bootstrap, String state) {
+    /** Fails unless the group is a streams group. */
+    static void printCoordinator(String bootstrap) {
+        try (Admin admin = Admin.create(Map.of("bootstrap.servers", bootstrap))) {
+            var groups = admin.describeStreamsGroups(List.of(APPLICATION)).all().toCompletionStage().toCompletableFuture().join();
+            System.out.println("COORDINATOR " + groups.get(APPLICATION).coordinator().port());
+        }
+    }
+
+    static KafkaStreams streams(String bootstrap, String state, String protocol) {
         Properties config = new Properties();
-        config.putAll(Map.of("application.id", "paid-orders", "bootstrap.servers", bootstrap, "state.dir", state,
+        config.putAll(Map.of("application.id", APPLICATION, "bootstrap.servers", bootstrap, "state.dir", state,
             "processing.guarantee", "exactly_once_v2", "num.stream.threads", "2",
             // Every update is written, so a record that is processed twice shows.
             "statestore.cache.max.bytes", "0",
-            // A static member: after a kill, the next start replaces it at once.
-            "group.instance.id", "one", "auto.offset.reset", "earliest"));
+            "group.protocol", protocol, "auto.offset.reset", "earliest"));
+        boolean isClassic = protocol.equals("classic");
+        // After a kill, the next start replaces a static member at once. A streams group would refuse it until the old session ends.
+        if (isClassic) config.put("group.instance.id", "one");
         config.put("default.key.serde", Serdes.StringSerde.class);
         config.put("default.value.serde", Serdes.StringSerde.class);
-        KafkaStreams streams = new KafkaStreams(topology(), config);
+        KafkaStreams streams = new KafkaStreams(topology(isClassic ? () -> { } : () -> printCoordinator(bootstrap)), config);
         streams.setUncaughtExceptionHandler(error -> {
             error.printStackTrace();
             return StreamThreadExceptionResponse.SHUTDOWN_CLIENT;
@@ -138,10 +150,10 @@ public class Orders {
         return expected;
     }
 
-    static void join(String bootstrap, String state) {
+    static void join(String bootstrap, String state, String protocol) {
         Results expected = expected(), results = new Results();
         Map<String, Object> config = Map.of("bootstrap.servers", bootstrap, "isolation.level", "read_committed", "auto.offset.reset", "earliest");
-        KafkaStreams streams = streams(bootstrap, state);
+        KafkaStreams streams = streams(bootstrap, state, protocol);
         try (Consumer<String, String> consumer = new KafkaConsumer<>(config, new StringDeserializer(), new StringDeserializer())) {
             List<TopicPartition> partitions = new ArrayList<>();
             for (String topic : OUTPUT) for (int at = 0; at < PARTITIONS; at++) partitions.add(new TopicPartition(topic, at));
@@ -174,7 +186,7 @@ public class Orders {
     public static void main(String[] args) {
         try {
             if (args[1].equals("fill")) fill(args[0]);
-            else join(args[0], args[2]);
+            else join(args[0], args[2], args[3]);
             System.exit(0);
         } catch (Throwable error) {
             error.printStackTrace();

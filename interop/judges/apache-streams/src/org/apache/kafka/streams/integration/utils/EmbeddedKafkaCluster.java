@@ -13,6 +13,7 @@ import java.util.concurrent.ExecutionException;
 
 import judges.OneNode;
 import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.clients.admin.AlterConfigOp;
 import org.apache.kafka.clients.admin.ConfigEntry;
 import org.apache.kafka.clients.admin.ListTopicsOptions;
 import org.apache.kafka.clients.admin.NewTopic;
@@ -39,6 +40,8 @@ public class EmbeddedKafkaCluster {
     private static final Map<String, String> DEFAULTS = Map.of(
         "group.min.session.timeout.ms", "0",
         "group.initial.rebalance.delay.ms", "0",
+        "group.streams.min.session.timeout.ms", "100",
+        "group.streams.min.heartbeat.interval.ms", "100",
         "log.cleaner.dedupe.buffer.size", "2097152",
         "offsets.topic.num.partitions", "5",
         "transaction.state.log.num.partitions", "5");
@@ -151,18 +154,28 @@ public class EmbeddedKafkaCluster {
         return own;
     }
 
-    // Settings of the streams protocol, which no test uses here: see ClassicProtocol.
+    // Streams groups
 
     public void setGroupSessionTimeout(String group, int timeoutMs) {
+        configure(group, "streams.session.timeout.ms", timeoutMs);
     }
 
     public void setGroupHeartbeatTimeout(String group, int intervalMs) {
+        configure(group, "streams.heartbeat.interval.ms", intervalMs);
     }
 
     public void setGroupStandbyReplicas(String group, int replicas) {
+        configure(group, "streams.num.standby.replicas", replicas);
     }
 
     public void setGroupStreamsInitialRebalanceDelay(String group, int delayMs) {
+        configure(group, "streams.initial.rebalance.delay.ms", delayMs);
+    }
+
+    private void configure(String group, String name, int value) {
+        ConfigResource resource = new ConfigResource(ConfigResource.Type.GROUP, group);
+        AlterConfigOp change = new AlterConfigOp(new ConfigEntry(name, "" + value), AlterConfigOp.OpType.SET);
+        admin(admin -> admin.incrementalAlterConfigs(Map.of(resource, List.of(change))).all().get());
     }
 
     // Clients
