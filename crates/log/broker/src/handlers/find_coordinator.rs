@@ -44,7 +44,8 @@ pub(crate) async fn handle(
         if !cx.budget.take_each(keys.len(), ENTRY_BYTES).await {
             return FindCoordinatorResponse::default();
         }
-        let denied = take_denied(&cx.access, cx.version, request.key_type, &mut keys);
+        let mut denied = take_denied(&cx.access, cx.version, request.key_type, &mut keys);
+        denied.extend(take_malformed(request.key_type, &mut keys));
         let topic = topic_of(request.key_type, cx.version);
         let available = match topic.filter(|_| !keys.is_empty()) {
             Some(topic) => {
@@ -144,7 +145,6 @@ fn refused(key: Str, code: ErrorCode, error_message: Option<Str>) -> Coordinator
     }
 }
 
-/// Removes the keys that the caller may not look up, and malformed ones.
 fn take_denied(
     access: &Access,
     version: i16,
@@ -156,12 +156,17 @@ fn take_denied(
         .take_denied(keys, |may, key| match key_type {
             GROUP => may.group(key),
             TRANSACTION => may.transactional_id(key),
-            SHARE if version >= 6 => {
-                access.to(ClusterAction).cluster()?;
-                let key = SharePartition::from_coordinator_key(key);
-                key.map(drop).ok_or(ErrorCode::InvalidRequest)
-            }
+            SHARE if version >= 6 => access.to(ClusterAction).cluster(),
             // The request is invalid.
             _ => Ok(()),
         })
+}
+
+fn take_malformed(key_type: i8, keys: &mut Vec<Str>) -> Vec<(Str, ErrorCode)> {
+    let malformed = keys.extract_if(.., |key| {
+        key_type == SHARE && SharePartition::from_coordinator_key(key).is_none()
+    });
+    malformed
+        .map(|key| (key, ErrorCode::InvalidRequest))
+        .collect()
 }
