@@ -1,7 +1,6 @@
 //! Properties that aren't supported yet. If one protects data or decides where it is stored, the node refuses to start, because ignoring it would be
 //! dangerous. The others are listed in a warning.
 
-use mainstem_coordinator::group::consumer::Assignor;
 use mainstem_metadata::config::{Served, broker_doc};
 
 use super::listeners::words;
@@ -54,10 +53,6 @@ pub(super) fn refuse(properties: &Properties) -> Result<(), PropertyError> {
             let why = "Java plug-ins aren't supported, so other users could log in; use mainstem user create";
             return refuse(name, why.to_owned());
         }
-    }
-    if words("group.consumer.assignors").any(|entry| Assignor::from_property(entry).is_none()) {
-        let why = "Java plug-ins aren't supported; use uniform and range";
-        return refuse("group.consumer.assignors", why.to_owned());
     }
     let own = properties.number("node.id").to_string();
     for voter in words("controller.quorum.voters") {
