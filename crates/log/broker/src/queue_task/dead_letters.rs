@@ -4,7 +4,7 @@
 //! letter after five failures. Here it waits, and holds the start offset.
 
 use mainstem_coordinator::share::in_flight::{DeadLetters, InFlight};
-use mainstem_metadata::config::group::{DEAD_LETTER_COPY, DEAD_LETTER_TOPIC, takes_dead_letters};
+use mainstem_metadata::config::group::{DEAD_LETTER_COPY, DEAD_LETTER_TOPIC};
 use mainstem_metadata::control::SHARE_FEATURE;
 use mainstem_metadata::{ConfigResource, MetadataImage};
 use mainstem_protocol::{ErrorCode, Str};
@@ -129,13 +129,14 @@ impl Task {
         let Ok(partitions @ 1..) = i32::try_from(partitions) else {
             return Err(LetterError::Missing(topic));
         };
-        if !takes_dead_letters(&image, &topic) {
+        let own = image.config(&ConfigResource::topic(&topic));
+        let opt_in = own.and_then(|own| own.get(OPT_IN));
+        if !opt_in.is_some_and(|it| it.trim().eq_ignore_ascii_case("true")) {
             return Err(LetterError::NotEnabled(topic));
         }
         if !node.takes_dead_letters(&topic) {
             return Err(LetterError::Unfit(topic));
         }
-        let own = image.config(&ConfigResource::topic(&topic));
         let log = log_config(&node.effective(&image), own.map(|own| &**own));
         Ok(Some(Target {
             topic,

@@ -28,7 +28,8 @@ pub(super) struct Taker {
     owner: Owner,
     demand: Demand,
     bytes_left: usize,
-    has_records: bool,
+    /// The first batch may exceed the limit (KIP-74). As in Apache Kafka, a limit of 0 gets nothing.
+    min_one_batch: bool,
     held: Charge,
 }
 
@@ -55,7 +56,7 @@ impl Taker {
                 range_records: request.batch_size.into(),
             },
             bytes_left: usize::try_from(max_bytes).unwrap_or(0).min(FETCH_BYTES_MAX),
-            has_records: false,
+            min_one_batch: request.max_bytes > 0,
             held: cx.node.memory.charge(0),
         }
     }
@@ -95,7 +96,7 @@ impl Taker {
             self.isolation,
             from,
             self.read_bytes(queue, &window),
-            !self.has_records,
+            self.min_one_batch,
         );
         let mut fetched = match read_batches(cx, &queue.led, wanted).await {
             Err(ErrorCode::OffsetOutOfRange) => return Ok(Taken::Moved),
@@ -110,7 +111,7 @@ impl Taker {
         let acquire = |records: &mut InFlight| self.acquire(cx, records, from, &batches);
         let taken = queue.change_for(owner, acquire);
         if let Some(Taken::Records(records, acquired)) = &taken {
-            self.has_records = true;
+            self.min_one_batch = false;
             self.bytes_left = self.bytes_left.saturating_sub(records.len());
             self.held.add(batches.memory_bytes());
             fetched.records = records.clone();

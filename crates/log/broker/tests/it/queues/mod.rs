@@ -144,6 +144,25 @@ fn a_record_is_archived_after_five_releases() {
 }
 
 #[test]
+fn a_batch_exceeds_every_byte_limit_except_zero() {
+    let mut scene = Scene::new(&[]);
+    (0..3).for_each(|_| send(&mut scene.admin, &["x"]));
+    let mut a = scene.consumer("a");
+    for (max_bytes, wait_ms, expected) in [
+        (1, 60_000, &[(0, 0, 1)][..]),
+        (0, 0, &[]),
+        (1, 0, &[(1, 1, 1)]),
+    ] {
+        let request = ShareFetchRequest {
+            max_bytes,
+            ..a.request(wait_ms)
+        };
+        assert_eq!(ranges(&a.wire.ask(2, &request)), expected);
+    }
+    scene.stop();
+}
+
+#[test]
 fn an_expired_lock_wakes_a_parked_fetch() {
     let mut scene = Scene::new(&SHORT_LOCKS);
     send(&mut scene.admin, &["x"]);
