@@ -401,6 +401,11 @@ fn the_page_about_groups_works() {
 }
 
 #[test]
+fn the_page_about_queues_works() {
+    check("docs/how-to/queues.md", 0);
+}
+
+#[test]
 fn the_introduction_to_sql_works() {
     check("docs/sql/README.md", 0);
 }
