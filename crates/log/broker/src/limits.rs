@@ -30,6 +30,10 @@ pub const RESPONSE_ENTRY_WORK: usize = 512;
 pub const TURN_BYTES: usize = TURN_ENTRIES * RESPONSE_ENTRY_WORK;
 /// Searches for records by time that run at the same time, on blocking threads.
 pub const TIME_SEARCHES: usize = 2;
+/// Blocking threads that check the regular expressions of consumers. As many again match them against the topics.
+pub const PATTERN_THREADS: usize = 2;
+/// A search for matching topics is dropped after this time, so that searches can't pile up. A later heartbeat repeats it.
+pub const PATTERN_WAIT_MAX: Duration = Duration::from_secs(60);
 /// How long one such search may take in a partition.
 pub const TIME_SEARCH_MAX: Duration = Duration::from_secs(30);
 /// Memory for partly received small frames that are larger than an idle buffer. Beyond this, they don't grow.
@@ -258,6 +262,12 @@ pub(crate) const AUDITED_DENIALS_MAX: usize = 32;
 pub const METRICS_CLIENT_ID_BYTES_MAX: usize = 128;
 /// A client leaves `/metrics` after this time without traffic.
 pub const METRICS_CLIENT_IDLE: Duration = Duration::from_secs(15 * 60);
+/// Most clients whose telemetry a node keeps. Others are told to try later.
+pub const TELEMETRY_CLIENTS_MAX: usize = 2_000;
+/// A client's report is kept for three of its intervals, and at least this long.
+pub const TELEMETRY_KEPT_MS_MIN: i64 = 60_000;
+/// Most memory for a compiled pattern of a subscription to client metrics.
+pub const TELEMETRY_PATTERN_BYTES_MAX: usize = 512 << 10;
 /// Topics whose traffic `/metrics` shows.
 pub const METRICS_TOPICS_MAX: usize = 10_000;
 /// Partitions that `/metrics` shows.
@@ -282,3 +292,30 @@ pub(crate) const AUDIT_STOP: Duration = Duration::from_secs(2);
 pub(crate) const PATTERN_BYTES_MAX: usize = 32_767;
 /// Memory for its compiled form.
 pub(crate) const PATTERN_PROGRAM_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// Topics that one member of a share group subscribes to.
+pub const SHARE_SUBSCRIPTIONS_MAX: usize = 10_000;
+/// How long an operation looks for its share coordinator, while that moves or loads.
+pub const SHARE_STATE_SEARCH: Duration = Duration::from_secs(5);
+/// Requests in flight to the share coordinator of one other node.
+pub const SHARE_STATE_CALLS: usize = 8;
+/// Share-partitions in one such request, and those that a request works on at a time.
+pub const SHARE_STATE_OPERATIONS: usize = 256;
+/// How long the states of a share group may take to be created, reset or deleted. The group waits longer, so the work ends before the next begins.
+pub const SHARE_STATE_WORK: Duration = Duration::from_secs(20);
+
+/// Partitions in one share session, and in one of its requests.
+pub const SHARE_SESSION_PARTITIONS_MAX: usize = 20_000;
+/// Partitions in all share sessions of a node.
+pub const SHARE_PARTITIONS_MAX: usize = 1_000_000;
+/// Pairs of a share group and a topic in `/metrics`.
+pub(crate) const QUEUE_SERIES_MAX: usize = 10_000;
+/// A queue that is fetched but not written asks this often whether its state was reset.
+pub(crate) const QUEUE_CHECK_MS: i64 = 10_000;
+/// The pause after a queue has failed to store its state or its dead letters.
+pub(crate) const QUEUE_RETRY: Duration = Duration::from_millis(200);
+/// The time for one attempt to commit a queue's dead letters, and the longest pause between two.
+pub(crate) const QUEUE_LETTER_WAIT: Duration = Duration::from_secs(10);
+/// The first read of a queue, when the size of its records is unknown.
+pub(crate) const QUEUE_READ_BYTES_FIRST: usize = 2 * 1024 * 1024;
+/// Later reads are at least this large, if the client allows it.
+pub(crate) const QUEUE_READ_BYTES_MIN: usize = 16 * 1024;

@@ -5,11 +5,13 @@
 mod dead_letters;
 pub(crate) mod forwarding;
 mod internal_topics;
+mod share_work;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use mainstem_coordinator::group::{GroupType, Refusal};
 use mainstem_metadata::control::{BrokerConfigError, TopicDefaults, allocate_producer_ids};
 use mainstem_metadata::{ConfigResource, MetadataImage, Topic};
 use mainstem_protocol::messages::AllocateProducerIdsRequest;
@@ -19,11 +21,13 @@ use tokio::sync::{SetOnce, watch};
 use crate::audit::Audit;
 use crate::authorization::Authorizer;
 use crate::compaction::CompactionState;
-use crate::config::{NodeConfig, Properties, check_change, effective};
+use crate::config::{
+    GroupConfig, NodeConfig, Properties, check_change, check_group_type, effective,
+};
 use crate::connection_limits::Connections;
 use crate::contract::ContractChecker;
 use crate::controller::Controller;
-use crate::coordinators::{GroupCoordinator, TransactionCoordinator};
+use crate::coordinators::{GroupCoordinator, ShareStates, TransactionCoordinator};
 use crate::fetch_sessions::FetchSessions;
 use crate::housekeeping::Housekeeping;
 use crate::leaders::Leaders;
@@ -37,9 +41,11 @@ use crate::partition::Leadership;
 use crate::partitions::{Partitions, TopicKey};
 use crate::peers::Peers;
 use crate::producer_ids::ProducerIds;
+use crate::queues::Queues;
 use crate::quota::{CopyThrottles, Quotas};
 use crate::space::DiskSpace;
 use crate::sync::SyncQueue;
+use crate::telemetry::{Subscription, Telemetry};
 use crate::warnings::Warnings;
 
 #[derive(Debug)]
@@ -59,8 +65,10 @@ pub(crate) struct Node {
     pub(crate) authorizer: Option<Arc<Authorizer>>,
     pub(crate) controller: Controller,
     pub(crate) groups: Arc<GroupCoordinator>,
+    pub(crate) share_states: ShareStates,
     pub(crate) transactions: Arc<TransactionCoordinator>,
     pub(crate) fetch_sessions: FetchSessions,
+    pub(crate) queues: Arc<Queues>,
     pub(crate) producer_ids: Arc<ProducerIds>,
     pub(crate) housekeeping: Housekeeping,
     pub(crate) space: Arc<DiskSpace>,
@@ -78,6 +86,9 @@ pub(crate) struct Node {
     pub(crate) quotas: Arc<Quotas>,
     pub(crate) copying: CopyThrottles,
     pub(crate) metrics: Arc<Metrics>,
+    pub(crate) telemetry: Arc<Telemetry>,
+    /// Limits the log lines about clients of a group protocol that is off.
+    pub(crate) disabled_protocols: Warnings,
     /// `None` on a lone node.
     pub(crate) peers: Option<Arc<Peers>>,
     /// The epoch of a lone node's registration.
@@ -161,13 +172,48 @@ impl Node {
         }
     }
 
-    /// Checks the new values of this broker, or of all brokers. This reads any keystore that they name.
+    pub(crate) fn group_config<'a>(
+        &'a self,
+        image: &'a MetadataImage,
+        group: &str,
+    ) -> GroupConfig<'a> {
+        GroupConfig::new(&self.config.properties, self.node_id, image, group)
+    }
+
+    /// Refuses a type of group that is off.
+    pub(crate) fn check_group_type(&self, group_type: GroupType) -> Result<(), Refusal> {
+        check_group_type(&self.config.properties, &self.metadata.load(), group_type)
+    }
+
+    /// The same for a heartbeat. It logs the refusal, because some clients replace the message with their own.
+    pub(crate) fn check_member_type(&self, group_type: GroupType) -> Result<(), Refusal> {
+        let checked = self.check_group_type(group_type);
+        if let Err(Refusal {
+            message: Some(why), ..
+        }) = &checked
+            && let Some(left_out) = self.disabled_protocols.permit(std::time::Instant::now())
+        {
+            tracing::info!(left_out, "refused a group member: {why}");
+        }
+        checked
+    }
+
+    /// Checks the new values of a group, a subscription, this broker or all brokers. This reads any keystore that they name.
     pub(crate) fn check_change(
         &self,
         image: &MetadataImage,
         resource: &ConfigResource,
         after: &BTreeMap<Str, Str>,
     ) -> Result<(), BrokerConfigError> {
+        match resource.resource_type {
+            ConfigResource::GROUP => {
+                return Ok(self
+                    .group_config(image, &resource.name)
+                    .check_change(after)?);
+            }
+            ConfigResource::CLIENT_METRICS => return Ok(Subscription::parse(after).map(drop)?),
+            _ => {}
+        }
         let new = check_change(
             &self.config.properties,
             self.node_id,

@@ -16,9 +16,11 @@ mod load;
 mod marker_queues;
 mod markers;
 mod shard;
+mod share_states;
 mod transactions;
 
 pub(crate) use groups::{GroupCoordinator, OFFSETS_TOPIC};
+pub(crate) use share_states::{SHARE_STATE_TOPIC, ShareStates, StateRequest};
 pub(crate) use transactions::{TRANSACTIONS_TOPIC, TransactionCoordinator};
 
 use std::collections::BTreeMap;
@@ -158,18 +160,25 @@ impl<M: Machine> Drop for Started<M> {
 }
 
 /// Sends inputs to a shard for as long as it runs. Doesn't keep it running.
-pub(crate) struct ShardInputs<M: Machine>(mpsc::WeakUnboundedSender<Message<M>>);
+pub(crate) struct ShardInputs<M: Machine> {
+    messages: mpsc::WeakUnboundedSender<Message<M>>,
+    /// The shard's own partition.
+    partition: Leadership,
+}
 
 impl<M: Machine> Clone for ShardInputs<M> {
     fn clone(&self) -> Self {
-        Self(self.0.clone())
+        Self {
+            messages: self.messages.clone(),
+            partition: self.partition.clone(),
+        }
     }
 }
 
 impl<M: Machine> ShardInputs<M> {
     /// Drops the input if the shard has ended.
     pub(crate) fn send(&self, input: M::Input) {
-        if let Some(shard) = self.0.upgrade() {
+        if let Some(shard) = self.messages.upgrade() {
             let _ = shard.send(Message::Tell(Box::new(input)));
         }
     }
@@ -180,6 +189,7 @@ impl<M: Machine> ShardInputs<M> {
 pub(crate) struct ShardContext {
     /// The runtime that runs the shards.
     control: Handle,
+    source: Arc<cluster::ClusterSource>,
     metadata: Arc<ArcSwap<MetadataImage>>,
     partitions: Arc<Partitions>,
     producer_ids: Arc<ProducerIds>,
@@ -190,6 +200,7 @@ pub(crate) struct ShardContext {
 impl ShardContext {
     pub(crate) fn new(
         control: &Handle,
+        (properties, node_id): (&Properties, i32),
         metadata: &Arc<ArcSwap<MetadataImage>>,
         partitions: &Arc<Partitions>,
         producer_ids: &Arc<ProducerIds>,
@@ -197,6 +208,11 @@ impl ShardContext {
     ) -> Self {
         Self {
             control: control.clone(),
+            source: Arc::new(cluster::ClusterSource {
+                metadata: metadata.clone(),
+                properties: properties.clone(),
+                node_id,
+            }),
             metadata: metadata.clone(),
             partitions: partitions.clone(),
             producer_ids: producer_ids.clone(),
@@ -295,15 +311,18 @@ impl<M: Machine> Coordinator<M> {
         // it has synced. They gather only while the shard loads.
         let (messages, receiver) = mpsc::unbounded_channel();
         let start = shard::Start {
-            partition,
+            partition: partition.clone(),
             loading: self.loading.clone(),
             settings: self.settings.clone(),
             image,
-            metadata: self.context.metadata.clone(),
+            source: self.context.source.clone(),
             is_member: self.context.leaders.is_some(),
             producer_ids: self.context.producer_ids.clone(),
             tools: self.tools.clone(),
-            inputs: ShardInputs(messages.downgrade()),
+            inputs: ShardInputs {
+                messages: messages.downgrade(),
+                partition,
+            },
         };
         let task = self.context.control.spawn(shard::run(start, receiver));
         let room = Arc::new(Semaphore::new(SHARD_MAILBOX));

@@ -112,12 +112,12 @@ impl<Q: Request> Permission<Q> {
 }
 
 macro_rules! apis {
-    (served { $($api:ident $handler:ident $permission:ident $(($operation:ident))?,)* } not_served { $($reason:literal: $($other:ident)*;)* }) => {
+    (served { $($api:ident $handler:ident $(<$request:ident>)? $permission:ident $(($operation:ident))?,)* } not_served { $($reason:literal: $($other:ident)*;)* }) => {
         const SERVED: &[ApiKey] = &[$(ApiKey::$api,)*];
 
         async fn route(cx: RequestContext, api: ApiKey, correlation_id: i32, decoder: Decoder, charge: &mut Charge) -> Result<Staged<EncodedResponse>, RequestError> {
             match api {
-                $(ApiKey::$api => run(cx, correlation_id, decoder, charge, Permission::$permission($(Operation::$operation)?), super::$handler::handle).await,)*
+                $(ApiKey::$api => run(cx, correlation_id, decoder, charge, Permission::$permission($(Operation::$operation)?), super::$handler::handle$(::<mainstem_protocol::messages::$request>)?).await,)*
                 $($(ApiKey::$other)|* => Err(RequestError::Api { key: api.code() }),)*
             }
         }
@@ -133,7 +133,7 @@ macro_rules! apis {
 }
 
 // Every API of the schema must be listed exactly once. The compiler rejects missing and duplicate ones.
-// A served API has its handler and its `Permission`.
+// A served API has its handler and its `Permission`. A handler for several APIs also gets the type of the request.
 apis! {
     served {
         Produce                      produce                         each,
@@ -186,20 +186,32 @@ apis! {
         DescribeProducers            describe_producers              each,
         DescribeTransactions         describe_transactions           each,
         ListTransactions             list_transactions               each,
+        ConsumerGroupHeartbeat       consumer_group_heartbeat        each,
+        ConsumerGroupDescribe        consumer_group_describe         each,
+        GetTelemetrySubscriptions    get_telemetry_subscriptions     open,
+        PushTelemetry                push_telemetry                  open,
         ListConfigResources          list_config_resources           cluster(DescribeConfigs),
         DescribeTopicPartitions      describe_topic_partitions       each,
+        ShareGroupHeartbeat          share_group_heartbeat           each,
+        ShareGroupDescribe           share_group_describe            each,
+        ShareFetch                   share_fetch                     each,
+        ShareAcknowledge             share_acknowledge               each,
+        InitializeShareGroupState    share_group_state<InitializeShareGroupStateRequest> cluster(ClusterAction),
+        ReadShareGroupState          share_group_state<ReadShareGroupStateRequest> cluster(ClusterAction),
+        WriteShareGroupState         share_group_state<WriteShareGroupStateRequest> cluster(ClusterAction),
+        DeleteShareGroupState        share_group_state<DeleteShareGroupStateRequest> cluster(ClusterAction),
+        ReadShareGroupStateSummary   share_group_state<ReadShareGroupStateSummaryRequest> cluster(ClusterAction),
+        StreamsGroupHeartbeat        streams_group_heartbeat         each,
+        StreamsGroupDescribe         streams_group_describe          each,
+        DescribeShareGroupOffsets    describe_share_group_offsets    each,
+        AlterShareGroupOffsets       alter_share_group_offsets       each,
+        DeleteShareGroupOffsets      delete_share_group_offsets      each,
+        StreamsGroupTopologyDescriptionUpdate streams_topology_description each,
     }
     not_served {
         "Apache Kafka no longer has them": LeaderAndIsr StopReplica UpdateMetadata ControlledShutdown;
-        "client metrics are not collected": GetTelemetrySubscriptions PushTelemetry;
         "delegation tokens are not supported yet": CreateDelegationToken RenewDelegationToken ExpireDelegationToken
             DescribeDelegationToken;
-        "the new consumer group protocol (KIP-848) is not supported yet": ConsumerGroupHeartbeat ConsumerGroupDescribe;
-        "share groups are not supported yet": ShareGroupHeartbeat ShareGroupDescribe ShareFetch ShareAcknowledge
-            DescribeShareGroupOffsets AlterShareGroupOffsets DeleteShareGroupOffsets InitializeShareGroupState
-            ReadShareGroupState WriteShareGroupState DeleteShareGroupState ReadShareGroupStateSummary;
-        "streams groups are not supported yet": StreamsGroupHeartbeat StreamsGroupDescribe
-            StreamsGroupTopologyDescriptionUpdate;
         "only the cluster listener serves them, to other nodes": AlterPartition Envelope FetchSnapshot BrokerRegistration
             BrokerHeartbeat AllocateProducerIds;
         "the quorum has its own protocol and chooses its voters": Vote BeginQuorumEpoch EndQuorumEpoch ControllerRegistration

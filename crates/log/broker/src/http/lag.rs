@@ -2,20 +2,25 @@
 //!
 //! For a partition that another node leads, the end comes from that node. A replica on this node still tells markers from records, and has the
 //! timestamps. Without one, every offset counts as a record, and a lag has no age.
+//!
+//! The start offset of a share group counts as its committed offset. The records after it that are done are no lag.
 
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use mainstem_coordinator::group::{GroupInput, GroupReply};
+use futures::future::join_all;
+use mainstem_coordinator::group::share::{ShareReply, ShareRequest};
+use mainstem_coordinator::group::{GroupInput, GroupOverview, GroupReply, GroupType};
+use mainstem_coordinator::share::SharePartition;
 use mainstem_metadata::MetadataImage;
 use mainstem_protocol::Str;
 use mainstem_protocol::batch::BatchHeader;
+use tokio::time::{Instant, timeout_at};
 
-use super::remote_offsets::{Readable, remote_offsets};
 use crate::clock::age_of;
-use crate::coordinators::GroupCoordinator;
-use crate::leaders::Leaders;
-use crate::limits::METRICS_LAGS_MAX;
+use crate::coordinators::{GroupCoordinator, ShareStates};
+use crate::leaders::{Leaders, Readable, remote_offsets};
+use crate::limits::{METRICS_LAGS_MAX, METRICS_OFFSETS_WAIT};
 use crate::metrics::Text;
 use crate::partition::{Partition, written_ms};
 use crate::partitions::Partitions;
@@ -62,9 +67,18 @@ pub(super) struct GroupLag {
 struct Commits {
     name: Str,
     members: usize,
-    /// Topic, partition and offset.
-    offsets: Vec<(Str, i32, i64)>,
+    offsets: Vec<Commit>,
     is_complete: bool,
+    /// True if a share coordinator didn't respond.
+    has_unknown: bool,
+}
+
+struct Commit {
+    topic: Str,
+    index: i32,
+    offset: i64,
+    /// The later offsets that a share group has finished.
+    done: i64,
 }
 
 pub(super) fn write(text: &mut Text, groups: &[GroupLag]) {
@@ -93,15 +107,16 @@ pub(super) fn write(text: &mut Text, groups: &[GroupLag]) {
 /// The lags of all groups. Shards that can't list their groups are left out, and so are groups whose offsets can't be read.
 pub(super) async fn lags(
     groups: &GroupCoordinator,
+    share_states: &ShareStates,
     partitions: &Arc<Partitions>,
     metadata: &ArcSwap<MetadataImage>,
     leaders: Option<&Leaders>,
 ) -> Vec<GroupLag> {
-    let commits = commits(groups, metadata).await;
+    let commits = commits(groups, share_states, metadata).await;
     let wanted = commits.iter().flat_map(|group| &group.offsets);
     let remote = match leaders {
         Some(leaders) => {
-            let wanted = wanted.map(|(topic, index, _)| (topic.clone(), *index));
+            let wanted = wanted.map(|it| (it.topic.clone(), it.index));
             remote_offsets(leaders, wanted.collect()).await
         }
         None => Default::default(),
@@ -110,14 +125,14 @@ pub(super) async fn lags(
     let (partitions, is_member) = (partitions.clone(), leaders.is_some());
     let count = move |group: Commits| {
         let lags = group.offsets.iter().filter_map(|commit| {
-            let (topic, index, _) = commit;
+            let Commit { topic, index, .. } = commit;
             let replica = partitions.by_name(topic, *index);
             let of_leader = remote.get(&(topic.clone(), *index)).cloned();
             of_partition(&group.name, commit, replica.as_deref(), of_leader)
         });
         let lags: Vec<_> = lags.collect();
         GroupLag {
-            has_unknown: is_member && lags.len() < group.offsets.len(),
+            has_unknown: group.has_unknown || (is_member && lags.len() < group.offsets.len()),
             name: group.name,
             members: group.members,
             is_complete: group.is_complete,
@@ -128,15 +143,24 @@ pub(super) async fn lags(
     counted.await.unwrap_or_default()
 }
 
-async fn commits(groups: &GroupCoordinator, metadata: &ArcSwap<MetadataImage>) -> Vec<Commits> {
+async fn commits(
+    groups: &GroupCoordinator,
+    share_states: &ShareStates,
+    metadata: &ArcSwap<MetadataImage>,
+) -> Vec<Commits> {
     let (mut found, mut room) = (Vec::new(), METRICS_LAGS_MAX);
+    let deadline = Instant::now() + METRICS_OFFSETS_WAIT;
     for index in groups.led_indexes() {
         let listed = groups.ask_shard(index, |id| GroupInput::List { id });
         let Ok(GroupReply::List(listed)) = listed.await else {
             continue;
         };
         for group in listed {
-            let Some(group) = of_group(groups, metadata, &group.group, room).await else {
+            let commits = match group.group_type {
+                GroupType::Share => of_queue(groups, share_states, &group, room, deadline).await,
+                _ => of_group(groups, metadata, &group, room).await,
+            };
+            let Some(group) = commits else {
                 continue;
             };
             room -= group.offsets.len().max(1);
@@ -152,14 +176,9 @@ async fn commits(groups: &GroupCoordinator, metadata: &ArcSwap<MetadataImage>) -
 async fn of_group(
     groups: &GroupCoordinator,
     metadata: &ArcSwap<MetadataImage>,
-    group: &Str,
+    GroupOverview { group, members, .. }: &GroupOverview,
     room: usize,
 ) -> Option<Commits> {
-    let name = group.clone();
-    let input = move |id| GroupInput::Describe { id, group: name };
-    let Ok(GroupReply::Described(Some(description))) = groups.ask(group, input).await else {
-        return None;
-    };
     let name = group.clone();
     let input = move |id| GroupInput::FetchOffsets {
         member: None,
@@ -180,20 +199,78 @@ async fn of_group(
         let (topic, committed) = (image.topic(&name)?, committed.ok()??);
         // Another id belongs to a topic that was deleted.
         let is_same = committed.topic_id.is_zero() || committed.topic_id == topic.id;
-        (is_same && topic.partition(index).is_some()).then_some((name, index, committed.offset))
+        (is_same && topic.partition(index).is_some()).then_some(Commit {
+            topic: name,
+            index,
+            offset: committed.offset,
+            done: 0,
+        })
     });
     let offsets: Vec<_> = existing.take(room).collect();
     Some(Commits {
         name: group.clone(),
-        members: description.members.len(),
+        members: *members,
+        has_unknown: false,
         is_complete: offsets.len().max(1) < room,
         offsets,
     })
 }
 
+async fn of_queue(
+    groups: &GroupCoordinator,
+    share_states: &ShareStates,
+    GroupOverview { group, members, .. }: &GroupOverview,
+    room: usize,
+    deadline: Instant,
+) -> Option<Commits> {
+    let request = ShareRequest::Partitions(group.clone());
+    let Ok(ShareReply::Partitions(topics)) = groups.share(group, request).await else {
+        return None;
+    };
+    let mut asked = Vec::new();
+    for (topic, indexes) in &topics {
+        for &index in indexes.iter().take(room - asked.len()) {
+            asked.push(async move {
+                let key = SharePartition {
+                    group: group.clone(),
+                    topic_id: topic.id,
+                    partition: index,
+                };
+                let summary = timeout_at(deadline, share_states.summary(&key))
+                    .await
+                    .ok()?
+                    .ok()?;
+                Some(Commit {
+                    topic: topic.name.clone(),
+                    index,
+                    offset: summary.start_offset,
+                    done: summary.delivery_complete_count.max(0).into(),
+                })
+            });
+        }
+    }
+    let found = join_all(asked).await;
+    Some(Commits {
+        name: group.clone(),
+        members: *members,
+        is_complete: found.len().max(1) < room,
+        has_unknown: found.iter().any(Option::is_none),
+        offsets: found
+            .into_iter()
+            .flatten()
+            .filter(|it| it.offset >= 0)
+            .collect(),
+    })
+}
+
 fn of_partition(
     group: &Str,
-    (topic, index, committed): &(Str, i32, i64),
+    Commit {
+        topic,
+        index,
+        offset: committed,
+        done,
+    }: &Commit,
     replica: Option<&Partition>,
     of_leader: Option<Readable>,
 ) -> Option<Lag> {
@@ -222,14 +299,15 @@ fn of_partition(
         )
     };
     let (records, seconds) = counted.unwrap_or_else(uncounted);
+    let offsets = end.saturating_sub(*committed).saturating_sub(*done).max(0);
     Some(Lag {
         group: group.clone(),
         topic: topic.clone(),
         index: index.to_string(),
         committed: *committed,
-        offsets: end.saturating_sub(*committed).max(0),
-        records,
-        seconds,
+        offsets,
+        records: records.min(offsets),
+        seconds: if offsets == 0 { Some(0.0) } else { seconds },
     })
 }
 

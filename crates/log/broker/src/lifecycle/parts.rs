@@ -25,6 +25,7 @@ pub(super) fn applier(node: &Node) -> Applier {
         log_dirs: node.log_dirs.clone(),
         sync: node.sync.clone(),
         groups: node.groups.clone(),
+        share_states: node.share_states.clone(),
         transactions: node.transactions.clone(),
         connections: node.connections.clone(),
         listeners: node.listeners.clone(),
@@ -59,8 +60,11 @@ pub(super) fn compactor(node: &Node) -> Compactor {
 /// The parts that `/metrics` shows.
 pub(super) fn metrics_page(node: &Node) -> MetricsPage {
     MetricsPage {
+        share_states: node.share_states.clone(),
+        queues: node.queues.clone(),
         cluster_id: node.cluster_id.clone(),
         node_id: node.node_id,
+        telemetry: node.telemetry.clone(),
         metrics: node.metrics.clone(),
         connections: node.connections.clone(),
         memory: node.memory.clone(),

@@ -30,6 +30,7 @@ responses! {
     with {
         AddOffsetsToTxnResponse AddPartitionsToTxnResponse AlterClientQuotasResponse AlterConfigsResponse
         AlterPartitionReassignmentsResponse AlterReplicaLogDirsResponse AlterUserScramCredentialsResponse ApiVersionsResponse
+        ConsumerGroupDescribeResponse ConsumerGroupHeartbeatResponse
         CreateAclsResponse CreatePartitionsResponse CreateTopicsResponse DeleteAclsResponse DeleteGroupsResponse
         DeleteRecordsResponse DeleteTopicsResponse DescribeAclsResponse DescribeClientQuotasResponse DescribeClusterResponse
         DescribeConfigsResponse DescribeGroupsResponse DescribeLogDirsResponse DescribeProducersResponse
@@ -38,7 +39,14 @@ responses! {
         InitProducerIdResponse JoinGroupResponse LeaveGroupResponse ListConfigResourcesResponse ListGroupsResponse
         ListOffsetsResponse ListPartitionReassignmentsResponse ListTransactionsResponse MetadataResponse OffsetCommitResponse
         OffsetDeleteResponse OffsetFetchResponse OffsetForLeaderEpochResponse ProduceResponse SyncGroupResponse
-        TxnOffsetCommitResponse UpdateFeaturesResponse
+        StreamsGroupDescribeResponse StreamsGroupHeartbeatResponse StreamsGroupTopologyDescriptionUpdateResponse
+        ShareAcknowledgeResponse ShareFetchResponse TxnOffsetCommitResponse UpdateFeaturesResponse GetTelemetrySubscriptionsResponse PushTelemetryResponse
+        ShareGroupHeartbeatResponse ShareGroupDescribeResponse
+        DescribeShareGroupOffsetsResponse AlterShareGroupOffsetsResponse DeleteShareGroupOffsetsResponse
     }
-    without { DescribeQuorumResponse SaslAuthenticateResponse SaslHandshakeResponse WriteTxnMarkersResponse }
+    without {
+        DescribeQuorumResponse SaslAuthenticateResponse SaslHandshakeResponse WriteTxnMarkersResponse
+        InitializeShareGroupStateResponse ReadShareGroupStateResponse WriteShareGroupStateResponse
+        DeleteShareGroupStateResponse ReadShareGroupStateSummaryResponse
+    }
 }

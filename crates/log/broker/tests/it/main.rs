@@ -29,6 +29,7 @@ mod edge_cases;
 mod epochs;
 mod faulty_disk;
 mod features;
+mod group_configurations;
 mod groups;
 #[allow(dead_code, reason = "the tests of the codec use all of it")]
 #[path = "../../../../kafka/protocol/tests/it/hex.rs"]
@@ -51,6 +52,7 @@ mod offsets;
 mod permissions;
 mod power_failure;
 mod properties;
+mod queues;
 mod quotas;
 mod records;
 mod runtime_settings;
@@ -62,10 +64,12 @@ mod samples;
 mod sasl;
 mod security_import;
 mod serving;
+mod share_offsets;
 mod slow_work;
 mod snapshots;
 mod special_timestamps;
 mod tails;
+mod telemetry;
 mod tls;
 mod topic_configurations;
 mod topic_deletion;

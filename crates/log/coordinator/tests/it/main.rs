@@ -11,8 +11,14 @@
 )]
 
 mod batches;
+mod consumers;
+mod in_flight;
 mod machine;
+mod random;
 mod rig;
+mod share_groups;
+mod share_states;
+mod streams;
 mod tombstones;
 mod transactions;
 

@@ -18,6 +18,7 @@ use super::{Coordinator, ShardContext};
 use crate::config::Properties;
 use crate::limits::SHARE_STATE_SEARCH;
 use crate::peers::Backoff;
+use crate::warnings::Warnings;
 use remote::Remote;
 
 type StateResult = Result<StateReply, ErrorCode>;
@@ -27,12 +28,14 @@ pub(crate) struct ShareStates {
     pub(crate) shards: Arc<Coordinator<StoredStates>>,
     /// `None` on a lone node.
     remote: Option<Arc<Remote>>,
+    missing_states: Arc<Warnings>,
 }
 
 impl ShareStates {
     pub(crate) fn new(properties: &Properties, context: ShardContext) -> Self {
         let updates = properties.number("share.coordinator.snapshot.update.records.per.snapshot");
         Self {
+            missing_states: Arc::default(),
             remote: context.leaders.clone().map(Remote::new),
             shards: Arc::new(Coordinator::new(
                 context,
@@ -48,7 +51,14 @@ impl ShareStates {
         key: &SharePartition,
         leader_epoch: i32,
     ) -> Result<ShareState, ErrorCode> {
-        match self.ask(key, Operation::Read { leader_epoch }).await? {
+        let result = self.ask(key, Operation::Read { leader_epoch }).await;
+        // Only a person can choose the new start offset: any guess repeats or skips records.
+        if result == Err(ErrorCode::InvalidRequest)
+            && let Some(left_out) = self.missing_states.permit(Instant::now().into_std())
+        {
+            tracing::warn!(group = ?key.group, topic_id = %key.topic_id, partition = key.partition, left_out, "a queue has no state for a partition; if {SHARE_STATE_TOPIC} was deleted, stop the queue's consumers and run `mainstem group reset`");
+        }
+        match result? {
             StateReply::State(state) => Ok(state),
             _ => Err(ErrorCode::UnknownServerError),
         }

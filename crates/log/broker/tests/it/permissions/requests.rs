@@ -125,10 +125,44 @@ pub(super) fn send(wire: &mut Wire, case: &str, version: i16, names: &Names) -> 
         }
         // The session timeout is invalid, so nobody joins.
         ("JoinGroup", _) => to.send(with!(JoinGroupRequest { group_id, session_timeout_ms: 1 })),
+        ("ShareFetch", _) => {
+            let topics = vec![share_fetch_request::FetchTopic { topic_id, partitions: vec![Default::default()] }];
+            to.send(with!(ShareFetchRequest { group_id: Some(group_id), member_id: Some(other), max_records: 1, topics }))
+        }
+        ("ShareAcknowledge", _) => {
+            let (group_id, member_id) = (Some(group_id), Some(other));
+            to.0.ask(version, &with!(ShareFetchRequest { group_id: group_id.clone(), member_id: member_id.clone() }));
+            let topics = vec![share_acknowledge_request::AcknowledgeTopic { topic_id, partitions: vec![Default::default()] }];
+            to.send(with!(ShareAcknowledgeRequest { group_id, member_id, share_session_epoch: 1, topics }))
+        }
         ("Heartbeat", _) => to.send(with!(HeartbeatRequest { group_id })),
         ("LeaveGroup", _) => to.send(with!(LeaveGroupRequest { group_id, members: vec![Default::default(); usize::from(version >= 3)] })),
         ("SyncGroup", _) => to.send(with!(SyncGroupRequest { group_id, protocol_type: Some(Str::EMPTY), protocol_name: Some(Str::EMPTY) })),
         ("DescribeGroups", _) => to.send(DescribeGroupsRequest { groups: vec![group_id], include_authorized_operations: version >= 3 }),
+        // The epoch isn't 0, so nobody joins.
+        ("ConsumerGroupHeartbeat", _) => to.send(with!(ConsumerGroupHeartbeatRequest { group_id, member_id: other, member_epoch: 1, subscribed_topic_names: Some(vec![name]) })),
+        ("ConsumerGroupDescribe", _) => to.send(ConsumerGroupDescribeRequest { group_ids: vec![group_id], include_authorized_operations: true }),
+        // The epoch isn't 0, so nobody joins.
+        ("StreamsGroupHeartbeat", _) => {
+            let subtopologies = vec![with!(streams_group_heartbeat_request::Subtopology { source_topics: vec![name] })];
+            let topology = Some(with!(streams_group_heartbeat_request::Topology { subtopologies }));
+            to.send(with!(StreamsGroupHeartbeatRequest { group_id, member_id: other, member_epoch: 1, topology }))
+        }
+        ("StreamsGroupDescribe", _) => to.send(with!(StreamsGroupDescribeRequest { group_ids: vec![group_id] })),
+        ("StreamsGroupTopologyDescriptionUpdate", _) => to.send(with!(StreamsGroupTopologyDescriptionUpdateRequest { group_id })),
+        ("ShareGroupHeartbeat", _) => to.send(with!(ShareGroupHeartbeatRequest { group_id, member_id: other, member_epoch: 1, subscribed_topic_names: Some(vec![name]) })),
+        ("ShareGroupDescribe", _) => to.send(ShareGroupDescribeRequest { group_ids: vec![group_id], include_authorized_operations: true }),
+        ("DescribeShareGroupOffsets", _) => {
+            let topics = Some(vec![describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestTopic { topic_name: name, partitions: vec![0] }]);
+            to.send(DescribeShareGroupOffsetsRequest { groups: vec![describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup { group_id, topics }] })
+        }
+        ("AlterShareGroupOffsets", _) => to.send(with!(AlterShareGroupOffsetsRequest { group_id })),
+        ("DeleteShareGroupOffsets", _) => to.send(with!(DeleteShareGroupOffsetsRequest { group_id })),
+        ("InitializeShareGroupState", _) => to.send(InitializeShareGroupStateRequest { group_id, topics: vec![initialize_share_group_state_request::InitializeStateData { topic_id, partitions: vec![Default::default()] }] }),
+        ("ReadShareGroupState", _) => to.send(ReadShareGroupStateRequest { group_id, topics: vec![read_share_group_state_request::ReadStateData { topic_id, partitions: vec![Default::default()] }] }),
+        ("WriteShareGroupState", _) => to.send(WriteShareGroupStateRequest { group_id, topics: vec![write_share_group_state_request::WriteStateData { topic_id, partitions: vec![Default::default()] }] }),
+        ("DeleteShareGroupState", _) => to.send(DeleteShareGroupStateRequest { group_id, topics: vec![delete_share_group_state_request::DeleteStateData { topic_id, partitions: vec![Default::default()] }] }),
+        ("ReadShareGroupStateSummary", _) => to.send(ReadShareGroupStateSummaryRequest { group_id, topics: vec![read_share_group_state_summary_request::ReadStateSummaryData { topic_id, partitions: vec![Default::default()] }] }),
         ("ListGroups", _) => to.send(ListGroupsRequest::default()),
         ("SaslHandshake", _) => to.send(SaslHandshakeRequest::default()),
         ("SaslAuthenticate", _) => to.send(SaslAuthenticateRequest::default()),
@@ -218,6 +252,8 @@ pub(super) fn send(wire: &mut Wire, case: &str, version: i16, names: &Names) -> 
         ("DescribeProducers", _) => to.send(DescribeProducersRequest { topics: vec![describe_producers_request::TopicRequest { name, partition_indexes: vec![0] }] }),
         ("DescribeTransactions", _) => to.send(DescribeTransactionsRequest { transactional_ids: vec![transactional_id] }),
         ("ListTransactions", _) => to.send(ListTransactionsRequest::default()),
+        ("GetTelemetrySubscriptions", _) => to.send(GetTelemetrySubscriptionsRequest::default()),
+        ("PushTelemetry", _) => to.send(PushTelemetryRequest::default()),
         ("ListConfigResources", _) => to.send(with!(ListConfigResourcesRequest { resource_types: vec![TOPIC; usize::from(version >= 1)] })),
         ("DescribeTopicPartitions", _) => {
             let topics = vec![describe_topic_partitions_request::TopicRequest { name }; usize::from(variant.is_empty())];
