@@ -20,7 +20,7 @@ use mainstem_stdx::lock;
 use mainstem_storage::Log;
 
 use crate::acknowledged::Acknowledged;
-use crate::coordinator::Workload;
+use crate::coordinator::{Told, Workload};
 use crate::limits::{PARTITIONS, TOPIC};
 use crate::partition::Partition;
 use crate::stop::{Stop, ensure};
@@ -48,6 +48,7 @@ pub(crate) struct History {
     pub(crate) restored: u64,
     pub(crate) partitions: [Partition; PARTITIONS as usize],
     pub(crate) workload: Workload,
+    pub(crate) told: Told,
     pub(crate) acknowledged: Acknowledged,
     batches: BTreeMap<i64, Bytes>,
     /// By the last applied offset.
@@ -84,7 +85,7 @@ impl History {
         let mut counts = Vec::from_iter(self.partitions.iter().map(|it| it.end));
         counts.push(self.changes.cast_signed());
         counts.push(self.acknowledged.sequence.into());
-        counts.push(self.acknowledged.replies);
+        counts.push(self.told.replies);
         counts
     }
 

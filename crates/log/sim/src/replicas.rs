@@ -123,7 +123,7 @@ impl Local {
         match self.client.as_mut().filter(|_| waits_for_all) {
             Some(Client::Producer(it)) => it.send(log, epoch, &mut history.acknowledged),
             Some(Client::Coordinated(it)) if schedule.happens(3) => {
-                it.send(log, epoch, &mut history.acknowledged, schedule)
+                it.send(log, epoch, &mut history.told, schedule)
             }
             Some(Client::Admin) if schedule.happens(12) => {
                 let offset = self.replica.high_watermark() - schedule.below(12);
@@ -219,7 +219,7 @@ impl Local {
                 (committed, acknowledged),
                 &mut shared.schedule,
             ),
-            Some(Client::Coordinated(it)) => it.respond(high_watermark, acknowledged),
+            Some(Client::Coordinated(it)) => it.respond(high_watermark, &mut history.told),
             Some(Client::Admin) | None => Ok(()),
         }
     }

@@ -141,9 +141,9 @@ impl World {
             restarts: history.restarts,
             departures: history.departures,
             duplicates: history.acknowledged.duplicates,
-            producer_epochs: history.acknowledged.producers.len() as u64,
-            assignments: history.acknowledged.members.assignments,
-            accepted: history.acknowledged.queue.accepted.len() as u64,
+            producer_epochs: history.told.producers.len() as u64,
+            assignments: history.told.members.assignments,
+            accepted: history.told.queue.accepted.len() as u64,
             ..self.report.clone()
         }
     }

@@ -9,9 +9,8 @@ use mainstem_coordinator::group::{GroupInput, GroupRecord, GroupReply, GroupSett
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::batch::{RecordRef, Records};
 
-use super::Simulated;
 use super::heartbeats::{Heartbeat, PROTOCOLS, Protocol, Response};
-use crate::acknowledged::Acknowledged;
+use super::{Simulated, Told};
 use crate::schedule::Schedule;
 use crate::stop::{Stop, ensure};
 
@@ -52,7 +51,7 @@ impl Simulated for Groups {
     fn request(
         id: RequestId,
         epoch: i32,
-        told: &mut Acknowledged,
+        told: &mut Told,
         schedule: &mut Schedule,
     ) -> Option<GroupInput> {
         let members = &mut told.members;
@@ -81,7 +80,7 @@ impl Simulated for Groups {
         Some(heartbeat.input(id, protocol))
     }
 
-    fn check(id: RequestId, reply: GroupReply, told: &mut Acknowledged) -> Result<(), Stop> {
+    fn check(id: RequestId, reply: GroupReply, told: &mut Told) -> Result<(), Stop> {
         let members = &mut told.members;
         let mut response = Response::of(reply);
         if let Some(work) = response.as_mut().ok().and_then(|it| it.work.take()) {
@@ -94,7 +93,7 @@ impl Simulated for Groups {
             Ok(_) | Err(ErrorCode::UnknownMemberId) if member.epoch < 0 => member.epoch = 0,
             // The member has missed a response.
             Err(ErrorCode::FencedMemberEpoch) if member.missed > 0 => {
-                (member.epoch, member.owned) = (0, Vec::new())
+                (member.epoch, member.owned) = (0, Vec::new());
             }
             Err(code) => return Err(Stop::Violation(format!("{member:?} got {code}"))),
             Ok(Response {

@@ -5,8 +5,7 @@ mod heartbeats;
 mod queue;
 mod transactions;
 
-pub(crate) use groups::Members;
-pub(crate) use queue::Queue;
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use mainstem_coordinator::group::Groups;
@@ -20,7 +19,6 @@ use mainstem_protocol::Uuid;
 use mainstem_protocol::batch::{BatchBuilder, BatchOptions, RecordRef, Records, records};
 use mainstem_storage::{Log, validate_internal};
 
-use crate::acknowledged::Acknowledged;
 use crate::log_files;
 use crate::schedule::Schedule;
 use crate::stop::Stop;
@@ -39,6 +37,16 @@ pub enum Workload {
     ShareState,
 }
 
+/// What the clients were told, by all coordinators.
+#[derive(Debug, Default)]
+pub(crate) struct Told {
+    /// The producer ids and epochs of the transactional id.
+    pub(crate) producers: BTreeSet<(i64, i16)>,
+    pub(crate) members: groups::Members,
+    pub(crate) queue: queue::Queue,
+    pub(crate) replies: i64,
+}
+
 /// A state machine with its clients.
 trait Simulated: StateMachine + Sized + 'static {
     fn empty() -> Self;
@@ -51,11 +59,11 @@ trait Simulated: StateMachine + Sized + 'static {
     fn request(
         id: RequestId,
         epoch: i32,
-        told: &mut Acknowledged,
+        told: &mut Told,
         schedule: &mut Schedule,
     ) -> Option<Self::Input>;
 
-    fn check(id: RequestId, reply: Self::Reply, told: &mut Acknowledged) -> Result<(), Stop>;
+    fn check(id: RequestId, reply: Self::Reply, told: &mut Told) -> Result<(), Stop>;
 }
 
 pub(crate) trait Coordinator {
@@ -63,11 +71,11 @@ pub(crate) trait Coordinator {
         &mut self,
         log: &mut Log,
         epoch: i32,
-        told: &mut Acknowledged,
+        told: &mut Told,
         schedule: &mut Schedule,
     ) -> Result<(), Stop>;
 
-    fn respond(&mut self, high_watermark: i64, told: &mut Acknowledged) -> Result<(), Stop>;
+    fn respond(&mut self, high_watermark: i64, told: &mut Told) -> Result<(), Stop>;
 }
 
 impl std::fmt::Debug for dyn Coordinator {
@@ -108,7 +116,7 @@ impl<M: Simulated> Coordinator for Shard<M> {
         &mut self,
         log: &mut Log,
         epoch: i32,
-        told: &mut Acknowledged,
+        told: &mut Told,
         schedule: &mut Schedule,
     ) -> Result<(), Stop> {
         let number = schedule.number();
@@ -134,7 +142,7 @@ impl<M: Simulated> Coordinator for Shard<M> {
             .map_err(Stop::disk)
     }
 
-    fn respond(&mut self, high_watermark: i64, told: &mut Acknowledged) -> Result<(), Stop> {
+    fn respond(&mut self, high_watermark: i64, told: &mut Told) -> Result<(), Stop> {
         for (id, reply) in self.committed(Offset(high_watermark)).replies {
             M::check(id, reply.map_err(Stop::violation)?, told)?;
             told.replies += 1;

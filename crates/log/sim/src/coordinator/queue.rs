@@ -15,8 +15,7 @@ use mainstem_coordinator::share::{
 use mainstem_protocol::batch::{RecordRef, Records};
 use mainstem_protocol::{ErrorCode, Str};
 
-use super::{Simulated, TOPIC_ID, batch_of, key_and_value};
-use crate::acknowledged::Acknowledged;
+use super::{Simulated, TOPIC_ID, Told, batch_of, key_and_value};
 use crate::schedule::Schedule;
 use crate::stop::{Stop, ensure};
 
@@ -53,7 +52,7 @@ impl Simulated for StoredStates {
     fn request(
         id: RequestId,
         _: i32,
-        told: &mut Acknowledged,
+        told: &mut Told,
         schedule: &mut Schedule,
     ) -> Option<StateInput> {
         let queue = &mut told.queue;
@@ -69,7 +68,7 @@ impl Simulated for StoredStates {
         Some(StateInput::Request(id, key, operation))
     }
 
-    fn check(id: RequestId, reply: Self::Reply, told: &mut Acknowledged) -> Result<(), Stop> {
+    fn check(id: RequestId, reply: Self::Reply, told: &mut Told) -> Result<(), Stop> {
         let queue = &mut told.queue;
         let (operation, confirmed) = queue
             .in_flight

@@ -9,8 +9,7 @@ use mainstem_coordinator::transaction::{
 use mainstem_protocol::Str;
 use mainstem_protocol::batch::{RecordRef, Records};
 
-use super::{Simulated, batch_of, key_and_value};
-use crate::acknowledged::Acknowledged;
+use super::{Simulated, Told, batch_of, key_and_value};
 use crate::schedule::Schedule;
 use crate::stop::{Stop, ensure};
 
@@ -32,12 +31,7 @@ impl Simulated for Transactions {
         TransactionRecord::decode(key, value).map_err(Stop::violation)
     }
 
-    fn request(
-        id: RequestId,
-        _: i32,
-        _: &mut Acknowledged,
-        _: &mut Schedule,
-    ) -> Option<TransactionInput> {
+    fn request(id: RequestId, _: i32, _: &mut Told, _: &mut Schedule) -> Option<TransactionInput> {
         let request = InitRequest {
             transactional_id: Str::from_static("payments"),
             timeout_ms: 60_000,
@@ -46,7 +40,7 @@ impl Simulated for Transactions {
         Some(TransactionInput::InitProducerId { id, request })
     }
 
-    fn check(_: RequestId, reply: TransactionReply, told: &mut Acknowledged) -> Result<(), Stop> {
+    fn check(_: RequestId, reply: TransactionReply, told: &mut Told) -> Result<(), Stop> {
         let TransactionReply::Initialized(Ok(Producer { id, epoch })) = reply else {
             return Err(Stop::Violation(format!("InitProducerId got {reply:?}")));
         };

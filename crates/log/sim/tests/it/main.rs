@@ -24,6 +24,7 @@ fn seeds(default: u64) -> Range<u64> {
     first..first + count.parse::<u64>().unwrap()
 }
 
+#[allow(clippy::print_stdout, reason = "run.py reads the failures")]
 fn simulate(workload: Workload, count: u64) -> Vec<Report> {
     let (mut reports, mut failures) = (Vec::new(), Vec::new());
     for seed in seeds(count) {
