@@ -137,10 +137,8 @@ fn each_statement_needs_the_rights_for_what_it_does() {
     refused("CREATE OR REPLACE VIEW hidden AS SELECT 1", "is taken");
     refused("CREATE OR REPLACE VIEW shown AS SELECT 1", "only its owner");
     for start in ["CREATE", "CREATE OR REPLACE"] {
-        refused(
-            &format!("{start} VIEW later AS SELECT 1"),
-            "CREATE on topic later",
-        );
+        let statement = format!("{start} VIEW later AS SELECT 1");
+        refused(&statement, "CREATE on topic later");
     }
     secured.must("acl allow ann create later");
     out("CREATE VIEW later AS SELECT 1");

@@ -121,7 +121,7 @@ fn a_bad_join_names_its_fault_and_changes_nothing() {
         (
             |it| {
                 part(it, 1).repartition_sink_topics =
-                    std::mem::take(&mut part(it, 0).repartition_sink_topics)
+                    std::mem::take(&mut part(it, 0).repartition_sink_topics);
             },
             130,
             "loops",
