@@ -3,19 +3,13 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use mainstem_protocol::messages::consumer_protocol_assignment::TopicPartition;
-use mainstem_protocol::messages::{ConsumerProtocolAssignment, ConsumerProtocolSubscription};
+use mainstem_protocol::messages::ConsumerProtocolSubscription;
 use mainstem_protocol::records::{decode_versioned, encode_versioned};
 use mainstem_protocol::{ApiKey, Str};
 
+use crate::assignment::{Assignment, VERSION, encode};
 use crate::membership::{Assigning, Assignments, Assignor, GroupMember, GroupProtocol};
 use crate::{ClientError, Cluster};
-
-/// The version of the messages inside the group protocol.
-const VERSION: i16 = 1;
-
-/// Partitions by topic.
-pub(crate) type Assignment = BTreeMap<Str, Vec<i32>>;
 
 /// Assigns each topic's partitions in equal runs to the members that read it, in the order of member ids.
 ///
@@ -77,37 +71,10 @@ async fn assign(cluster: &Cluster, members: &[GroupMember]) -> Result<Assignment
         }
         subscriptions.insert(member.id.clone(), subscription.topics);
     }
-    let mut assignments = Assignments::new();
-    for (member, topics) in range(&subscriptions, &counts) {
-        let topics = topics.into_iter();
-        let topics = topics.map(|(topic, partitions)| TopicPartition { topic, partitions });
-        let message = ConsumerProtocolAssignment {
-            assigned_partitions: topics.collect(),
-            ..Default::default()
-        };
-        let api = ApiKey::SyncGroup;
-        let assignment = encode_versioned(&message, VERSION);
-        let assignment = assignment.map_err(|cause| ClientError::Encode { api, cause })?;
-        assignments.insert(member, assignment);
-    }
-    Ok(assignments)
-}
-
-/// The partitions in an assignment.
-pub(crate) fn assigned(assignment: &Bytes) -> Result<Vec<(Str, i32)>, ClientError> {
-    if assignment.is_empty() {
-        return Ok(Vec::new());
-    }
-    let api = ApiKey::SyncGroup;
-    let assigned: ConsumerProtocolAssignment =
-        decode_versioned(assignment.clone()).map_err(|cause| ClientError::Decode { api, cause })?;
-    let topics = assigned.assigned_partitions.into_iter();
-    let partitions = topics.flat_map(|topic| {
-        let name = topic.topic.detached();
-        let partitions = topic.partitions.into_iter();
-        partitions.map(move |partition| (name.clone(), partition))
-    });
-    Ok(partitions.collect())
+    let assigned = range(&subscriptions, &counts).into_iter();
+    assigned
+        .map(|(member, topics)| Ok((member, encode(topics)?)))
+        .collect()
 }
 
 /// `subscriptions` are the topics of each member, `counts` the partition counts of the topics.

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use mainstem_protocol::messages::metadata_request::MetadataRequestTopic;
 use mainstem_protocol::messages::metadata_response::MetadataResponseTopic;
 use mainstem_protocol::messages::{MetadataRequest, MetadataResponse};
-use mainstem_protocol::{ErrorCode, Request, Str};
+use mainstem_protocol::{ErrorCode, Request, Str, Uuid};
 use mainstem_stdx::lock;
 use tokio::runtime::Handle;
 
@@ -218,6 +218,10 @@ impl Cluster {
             Some(topic) => Ok(topic),
             None => self.fetch_topic(name, false).await,
         }
+    }
+
+    pub(crate) async fn topic_id(&self, name: &str) -> Result<Uuid, ClientError> {
+        Ok(self.topic(name).await?.topic_id)
     }
 
     /// Fetches a topic's metadata. With `create`, the broker may create the topic.

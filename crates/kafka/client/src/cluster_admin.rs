@@ -13,7 +13,8 @@ use mainstem_protocol::messages::incremental_alter_configs_request::{
 };
 use mainstem_protocol::messages::{
     ApiVersionsRequest, DescribeClusterRequest, DescribeConfigsRequest, DescribeQuorumRequest,
-    IncrementalAlterConfigsRequest, describe_quorum_request,
+    IncrementalAlterConfigsRequest, UpdateFeaturesRequest, describe_quorum_request,
+    update_features_request,
 };
 
 use crate::admin::{ConfigChange, check};
@@ -29,7 +30,7 @@ const WITH_FENCED: i16 = 2;
 /// How long a node may take to accept a connection while no quorum can fence it.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The topic or broker that a configuration belongs to.
+/// What a configuration belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ConfigTarget {
     /// One topic.
@@ -38,6 +39,10 @@ pub enum ConfigTarget {
     Broker(i32),
     /// The defaults for all brokers.
     AllBrokers,
+    /// One group, which need not exist.
+    Group(String),
+    /// One subscription to client metrics (KIP-714).
+    Telemetry(String),
 }
 
 /// A value and where it comes from.
@@ -149,6 +154,8 @@ impl ConfigTarget {
             Self::Topic(name) => (2, Str::from(name)),
             Self::Broker(id) => (4, Str::from(&id.to_string())),
             Self::AllBrokers => (4, Str::default()),
+            Self::Telemetry(name) => (16, Str::from(name)),
+            Self::Group(name) => (32, Str::from(name)),
         }
     }
 
@@ -157,6 +164,8 @@ impl ConfigTarget {
             Self::Topic(name) => format!("topic {name}"),
             Self::Broker(id) => format!("broker {id}"),
             Self::AllBrokers => "all brokers".to_owned(),
+            Self::Group(name) => format!("group {name}"),
+            Self::Telemetry(name) => format!("subscription {name}"),
         }
     }
 }
@@ -168,6 +177,8 @@ fn source(code: i8) -> &'static str {
         3 => "all brokers",
         4 => "start of the node",
         SOURCE_DEFAULT => "default",
+        7 => "subscription",
+        8 => "group",
         _ => "other",
     }
 }
@@ -211,7 +222,9 @@ impl Cluster {
         let response = match target {
             ConfigTarget::Broker(id) => self.ask_broker(*id, request).await?,
             ConfigTarget::Topic(topic) => self.ask_topic_config(topic, request).await?,
-            ConfigTarget::AllBrokers => self.ask_any(request).await?,
+            ConfigTarget::AllBrokers | ConfigTarget::Group(_) | ConfigTarget::Telemetry(_) => {
+                self.ask_any(request).await?
+            }
         };
         let Some(result) = response.results.into_iter().next() else {
             return Ok(Vec::new());
@@ -297,6 +310,36 @@ impl Cluster {
             let message = result.error_message.as_ref();
             check(&target.words(), result.error_code, message)
         })
+    }
+
+    /// Raises features to these levels: all of them, or none.
+    pub async fn raise_features(
+        &self,
+        levels: &[(&str, i16)],
+        validate_only: bool,
+    ) -> Result<(), ClientError> {
+        let updates =
+            levels
+                .iter()
+                .map(|&(name, level)| update_features_request::FeatureUpdateKey {
+                    feature: Str::from(name),
+                    max_version_level: level,
+                    upgrade_type: 1,
+                    ..Default::default()
+                });
+        let request = UpdateFeaturesRequest {
+            feature_updates: updates.collect(),
+            validate_only,
+            ..UpdateFeaturesRequest::default()
+        };
+        let (response, _) = self.ask_controller(request, |it| it.error_code).await?;
+        check(
+            "the features",
+            response.error_code,
+            response.error_message.as_ref(),
+        )?;
+        let mut results = response.results.iter();
+        results.try_for_each(|it| check(&it.feature, it.error_code, it.error_message.as_ref()))
     }
 
     /// Describes the cluster.

@@ -20,7 +20,7 @@ use crate::admin::check;
 use crate::cluster::retry;
 use crate::connection::Terms;
 use crate::coordinator::{Coordinator, KeyType};
-use crate::{ClientError, Cluster, GroupIdentity};
+use crate::{ClientError, Cluster, GroupIdentity, GroupKind};
 
 /// A group in a list.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,7 +46,7 @@ pub struct Member {
     pub host: String,
     /// What it reads.
     pub partitions: Vec<(String, i32)>,
-    /// Its assignment as the leader wrote it. Empty while the group rebalances, and with the new consumer protocol.
+    /// Its assignment as the leader wrote it. Empty while the group rebalances, and unless the group is classic.
     pub assignment: Bytes,
 }
 
@@ -55,6 +55,8 @@ pub struct Member {
 pub struct GroupDetail {
     /// Its name.
     pub group: String,
+    /// Its type.
+    pub kind: GroupKind,
     /// Its state.
     pub state: String,
     /// Its members.
@@ -152,12 +154,13 @@ impl Cluster {
         if ErrorCode::from_code(found.error_code) == ErrorCode::GroupIdNotFound
             || found.group_state == "Dead"
         {
-            return self.describe_consumer_group(group).await;
+            return Box::pin(self.describe_newer_group(group)).await;
         }
         let message = found.error_message.as_ref();
         check(&format!("group {group}"), found.error_code, message)?;
         Ok(Some(GroupDetail {
             group: group.to_owned(),
+            kind: GroupKind::Classic,
             state: found.group_state.to_string(),
             members: found.members.into_iter().map(member).collect(),
             coordinator,

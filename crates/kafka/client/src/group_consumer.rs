@@ -7,11 +7,13 @@ use std::time::Duration;
 use mainstem_protocol::Str;
 use tokio::task::{JoinError, JoinHandle};
 
-use crate::assign::{RangeAssignor, assigned};
+use crate::assign::RangeAssignor;
+use crate::assignment::assigned;
 use crate::consumer::{Place, resolve};
-use crate::membership::{GroupError, GroupEvent, MemberOptions, Membership};
+use crate::membership::{GroupError, GroupEvent, MemberOptions, Membership, new_member_id};
 use crate::{
-    ClientError, Cluster, Consumer, ConsumerOptions, GroupIdentity, ReadError, Record, Start,
+    ClientError, Cluster, Consumer, ConsumerOptions, GroupIdentity, GroupKind, ReadError, Record,
+    Start,
 };
 
 /// How to read as a member of a group.
@@ -21,6 +23,8 @@ pub struct GroupOptions {
     pub member: MemberOptions,
     /// Where to start if the group has committed nothing for a partition.
     pub start: Start,
+    /// Whether the coordinator assigns the partitions (KIP-848), rather than a member. Then the group sets the session timeout.
+    pub is_consumer_protocol: bool,
     /// How to read.
     pub consumer: ConsumerOptions,
 }
@@ -31,6 +35,7 @@ impl GroupOptions {
         Self {
             member: MemberOptions::new(group),
             start: Start::Earliest,
+            is_consumer_protocol: false,
             consumer: ConsumerOptions::default(),
         }
     }
@@ -103,10 +108,19 @@ impl GroupConsumer {
         options: GroupOptions,
         topics: &[Str],
     ) -> Result<Self, ClientError> {
-        let assignor = Arc::new(RangeAssignor::new(topics)?);
+        let member = options.member.clone();
+        let membership = if options.is_consumer_protocol {
+            Membership::subscribe(
+                cluster,
+                member,
+                (GroupKind::Consumer, new_member_id(), topics),
+            )
+        } else {
+            Membership::join(cluster, member, Arc::new(RangeAssignor::new(topics)?))
+        };
         Ok(Self {
             cluster: cluster.clone(),
-            membership: Membership::join(cluster, options.member.clone(), assignor),
+            membership,
             consumer: Consumer::new(cluster, options.consumer),
             options,
             phase: Phase::Joining,

@@ -1,7 +1,8 @@
 //! A Kafka client for programs with hundreds of tasks.
 //!
 //! Everything starts with a [`Cluster`]. A [`Producer`] sends records, a [`Consumer`] reads partitions, and a [`GroupConsumer`] shares them
-//! with others. A [`TransactionalWriter`] commits records and positions together, and a [`LogTable`] keeps a compacted topic in memory. Tasks
+//! with others. A [`ShareConsumer`] reads them as a queue.
+//! A [`TransactionalWriter`] commits records and positions together, and a [`LogTable`] keeps a compacted topic in memory. Tasks
 //! can share all of them that can be cloned, and the caller of any function may stop waiting at any point.
 //!
 //! It works with Mainstem and Apache Kafka, and knows the insides of neither. Topics are created only on request.
@@ -15,19 +16,21 @@ mod acl_admin;
 mod acl_settings;
 mod admin;
 mod assign;
+mod assignment;
 mod cluster;
 mod cluster_admin;
 mod connection;
 mod consumer;
-mod consumer_groups;
 mod coordinator;
 mod error;
 mod group_admin;
 mod group_consumer;
+mod group_kind;
 pub mod limits;
 mod log_dirs;
 mod membership;
 mod moves;
+mod newer_groups;
 mod offsets;
 mod options;
 mod pauses;
@@ -36,6 +39,7 @@ mod producer;
 mod quota_admin;
 mod reset;
 mod security;
+mod share;
 mod shared;
 mod state;
 pub mod stored;
@@ -57,6 +61,7 @@ pub use consumer::{Consumer, ConsumerOptions, Isolation, ReadError, Record, Star
 pub use error::ClientError;
 pub use group_admin::{GroupDetail, GroupListing, Member};
 pub use group_consumer::{GroupConsumer, GroupOptions, GroupReadError};
+pub use group_kind::GroupKind;
 pub use log_dirs::{DiskUsage, LogUsage};
 pub use membership::{
     Assigning, Assignments, Assignor, GroupError, GroupEvent, GroupIdentity, GroupMember,
@@ -71,6 +76,7 @@ pub use producer::{
 pub use quota_admin::{Quota, QuotaEntity};
 pub use reset::{OffsetMove, ResetTo};
 pub use security::{Security, SecurityError, SettingsError};
+pub use share::{Acknowledgement, Acquired, ShareConsumer, ShareOffset, Unconfirmed};
 pub use shared::SharedConnections;
 pub use state::state_word;
 pub use table::{LogTable, TableError, TableWriter};

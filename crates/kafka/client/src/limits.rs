@@ -59,6 +59,12 @@ pub const PRODUCE_BYTES: usize = 4 * 1024 * 1024;
 pub const POLL_BYTES: usize = 4 * 1024 * 1024;
 /// Fetched responses of one partition that the caller hasn't taken yet.
 pub const CHUNKS_QUEUED: usize = 2;
+/// Bytes of one response to a share consumer. A larger batch still arrives whole.
+pub const SHARE_FETCH_BYTES: i32 = 1024 * 1024;
+/// How long a share consumer waits at its only leader, before it looks for a new assignment.
+pub const SHARE_WAIT: Duration = Duration::from_millis(500);
+/// How long it waits at each of several leaders, once none of them has records.
+pub const SHARE_TURN: Duration = Duration::from_millis(50);
 /// Events of a group that its member hasn't taken yet.
 pub const GROUP_EVENTS: usize = 4;
 /// How long leaving a group may take after its member was dropped.

@@ -1,10 +1,10 @@
-//! Plans where a group continues after a reset. A plan changes nothing; [`Cluster::set_committed`] applies it.
+//! Plans where a group continues after a reset. A plan changes nothing; [`Cluster::set_group_offsets`] applies it.
 
 use std::collections::BTreeMap;
 
 use mainstem_protocol::Str;
 
-use crate::{ClientError, Cluster, OffsetSpec, TopicDetail};
+use crate::{ClientError, Cluster, GroupKind, OffsetSpec, TopicDetail};
 
 /// Where a reset moves committed offsets. The result always lies within the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,16 +39,20 @@ impl Cluster {
     pub async fn plan_reset(
         &self,
         group: &str,
+        kind: GroupKind,
         topic: Option<&TopicDetail>,
         target: ResetTo,
     ) -> Result<Vec<OffsetMove>, ClientError> {
-        let committed = self.committed(group).await?;
+        let committed = self.group_offsets(group, kind).await?;
         let places: Vec<(Str, i32)> = match topic {
             Some(topic) => topic
                 .partitions
                 .iter()
                 .map(|partition| (Str::from(&topic.name), partition.index))
                 .collect(),
+            None if kind == GroupKind::Share => {
+                self.share_offsets(group).await?.into_keys().collect()
+            }
             None => committed.keys().cloned().collect(),
         };
         let starts = self.offsets(&places, OffsetSpec::Earliest).await?;

@@ -17,10 +17,10 @@ use crate::limits::UNPACK_BYTES_MAX;
 
 /// Fetched batches that aren't handed out yet.
 #[derive(Debug)]
-pub(super) struct Chunk {
+pub(crate) struct Chunk {
     pub(super) place: Place,
     /// The next offset to hand out.
-    pub(super) position: i64,
+    pub(crate) position: i64,
     bytes: Bytes,
     /// Aborted transactions that start later, in the order of their first offsets.
     aborted: Vec<AbortedTransaction>,
@@ -30,7 +30,7 @@ pub(super) struct Chunk {
 }
 
 impl Chunk {
-    pub(super) fn new(
+    pub(crate) fn new(
         place: Place,
         position: i64,
         bytes: Bytes,
@@ -54,7 +54,7 @@ impl Chunk {
     }
 
     /// Decodes the next batch. Returns its header, or `None` if there is no batch.
-    pub(super) fn next_batch(
+    pub(crate) fn next_batch(
         &mut self,
         found: &mut Vec<Record>,
         bytes_max: usize,

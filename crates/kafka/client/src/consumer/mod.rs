@@ -24,7 +24,7 @@ use crate::limits::{METADATA_LAG, POLL_BYTES, UNPACK_BYTES_MAX};
 use crate::pool::Connections;
 use crate::{ClientError, Cluster, OffsetSpec};
 use boundary::Boundary;
-use chunk::Chunk;
+pub(crate) use chunk::Chunk;
 use state::{State, Taken};
 
 pub use error::ReadError;

@@ -22,7 +22,7 @@ use crate::limits::LEAVE_WAIT;
 use crate::pauses::Pauses;
 use crate::{ClientError, Cluster};
 
-type Events = mpsc::Sender<Result<GroupEvent, GroupError>>;
+pub(super) type Events = mpsc::Sender<Result<GroupEvent, GroupError>>;
 
 pub(super) struct Member {
     cluster: Cluster,
@@ -36,7 +36,7 @@ pub(super) struct Member {
     id: Str,
 }
 
-fn millis(duration: Duration) -> i32 {
+pub(super) fn millis(duration: Duration) -> i32 {
     i32::try_from(duration.as_millis()).unwrap_or(i32::MAX)
 }
 

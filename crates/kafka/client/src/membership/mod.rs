@@ -2,7 +2,9 @@
 //!
 //! A [`member`] task joins, sends heartbeats and joins again. The caller learns of assignments and revocations as [`GroupEvent`]s. Joining
 //! waits for other members, so each member has a connection of its own: two members of a group can share a process and a [`Cluster`].
+//! For groups whose coordinator assigns the partitions, a [`heartbeats`] task produces the same events.
 
+mod heartbeats;
 mod member;
 mod owner;
 
@@ -18,8 +20,10 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::JoinHandle;
 
 use crate::limits::GROUP_EVENTS;
-use crate::{ClientError, Cluster};
-use member::Member;
+use crate::{ClientError, Cluster, GroupKind};
+use heartbeats::Heartbeats;
+pub(crate) use heartbeats::new_member_id;
+use member::{Events, Member};
 use owner::Owner;
 
 /// How to be a member.
@@ -187,6 +191,8 @@ struct Shared {
     owner: Owner,
 }
 
+type Task = JoinHandle<Result<(), ClientError>>;
+
 /// A member of a group. It leaves the group when it is dropped, unless it is static.
 #[derive(Debug)]
 pub struct Membership {
@@ -196,18 +202,38 @@ pub struct Membership {
     /// True after a revocation, until the next event is asked for.
     owes_release: bool,
     leave: Option<oneshot::Sender<()>>,
-    task: Option<JoinHandle<Result<(), ClientError>>>,
+    task: Option<Task>,
 }
 
 impl Membership {
     /// Joins a group.
     pub fn join(cluster: &Cluster, options: MemberOptions, assignor: Arc<dyn Assignor>) -> Self {
+        Self::start(options.group.clone(), |ends, left| {
+            let member = Member::new(cluster, options, assignor, ends);
+            cluster.runtime().spawn(member.run(left))
+        })
+    }
+
+    /// Joins a consumer or share group with this member id, to read these topics.
+    pub(crate) fn subscribe(
+        cluster: &Cluster,
+        options: MemberOptions,
+        subscription: (GroupKind, Str, &[Str]),
+    ) -> Self {
+        Self::start(options.group.clone(), |ends, left| {
+            let member = Heartbeats::new(cluster, options, subscription, ends);
+            cluster.runtime().spawn(member.run(left))
+        })
+    }
+
+    fn start(
+        group: String,
+        spawn: impl FnOnce((Arc<Shared>, Events), oneshot::Receiver<()>) -> Task,
+    ) -> Self {
         let shared = Arc::new(Shared::default());
         let (sender, events) = mpsc::channel(GROUP_EVENTS);
         let (leave, left) = oneshot::channel();
-        let group = options.group.clone();
-        let member = Member::new(cluster, options, assignor, (shared.clone(), sender));
-        let task = cluster.runtime().spawn(member.run(left));
+        let task = spawn((shared.clone(), sender), left);
         Self {
             group,
             shared,
