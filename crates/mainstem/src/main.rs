@@ -107,7 +107,7 @@ fn run_client(global: &cli::Global, command: Command) -> Result<(), Failure> {
         .map_err(Failure::system)?;
     // A member leaves its group before it ends, so it handles the signal itself. In the SQL shell, Ctrl-C only ends a query.
     let ends_itself = match &command {
-        Command::Consume(options) => options.group.is_some(),
+        Command::Consume(options) => options.group.is_some() || options.share.is_some(),
         #[cfg(feature = "products")]
         Command::Sql(options) => options.files.is_empty() && options.execute.is_empty(),
         _ => false,

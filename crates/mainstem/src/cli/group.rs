@@ -10,7 +10,8 @@ use super::complete;
   mainstem group list
   mainstem group describe billing
   mainstem group reset billing --to-earliest --dry-run
-  mainstem group delete billing")]
+  mainstem group delete billing
+  mainstem config list --group billing")]
 pub(crate) enum GroupCommand {
     /// List groups.
     List,
@@ -43,6 +44,9 @@ pub(crate) struct ResetOptions {
     pub(crate) topic: Option<String>,
     #[command(flatten)]
     pub(crate) target: ResetTarget,
+    /// If the group doesn't exist yet, create it as a queue (share group).
+    #[arg(long)]
+    pub(crate) queue: bool,
     /// Only show the new offsets.
     #[arg(long)]
     pub(crate) dry_run: bool,

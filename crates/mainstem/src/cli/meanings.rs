@@ -7,11 +7,12 @@ use clap::{Arg, Command};
 use super::{parsed_from, proposed};
 
 /// These options take another kind of value than their namesakes.
-const EXCEPTIONS: [(&str, &str); 5] = [
+const EXCEPTIONS: [(&str, &str); 6] = [
     // A switch like the others, but `=TIME` may follow.
     ("cluster may-stop", "wait"),
     ("config docs", "topic"),
     ("config docs", "broker"),
+    ("config docs", "group"),
     ("connector offsets", "set"),
     ("pipeline test", "name"),
 ];

@@ -149,11 +149,13 @@ pub(crate) struct ProduceOptions {
     before_help = "Examples:
   mainstem consume greetings --from-beginning
   mainstem consume orders --last 5 --layout '%k:%s\\n'
-  mainstem consume orders --group billing",
+  mainstem consume orders --group billing
+  mainstem consume tasks --share workers",
     after_long_help = "Where it starts:
   Without --group at the end, so it prints new records. With --until-end at the beginning.
   A group continues where it stopped. A new group starts at the beginning, so that it
   misses nothing. Another start can be given for it, such as --offset end.
+  A new queue starts where its share.auto.offset.reset says, by default at the end.
 
 Fields of --layout:
   %t topic   %p partition   %o offset   %T timestamp in milliseconds   %h headers
@@ -170,6 +172,9 @@ pub(crate) struct ConsumeOptions {
     /// Read as a member of this group, and commit what was printed.
     #[arg(long, short = 'G', conflicts_with = "partition", add = ArgValueCandidates::new(complete::groups))]
     pub(crate) group: Option<String>,
+    /// Read as a worker of this queue (share group), and accept each record once it is printed.
+    #[arg(long, value_name = "GROUP", conflicts_with_all = ["group", "partition", "last"], add = ArgValueCandidates::new(complete::groups))]
+    pub(crate) share: Option<String>,
     /// Start at the first record.
     #[arg(long, conflicts_with_all = ["offset", "from_time", "last"])]
     pub(crate) from_beginning: bool,

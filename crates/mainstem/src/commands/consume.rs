@@ -4,12 +4,13 @@
 mod decoder;
 mod last;
 mod printer;
+mod queue;
 mod source;
 
 use std::time::{Duration, Instant};
 
 use mainstem_client::when::rfc3339;
-use mainstem_client::{Consumer, GroupConsumer, GroupOptions, Record, Start};
+use mainstem_client::{Consumer, GroupConsumer, GroupKind, GroupOptions, Record, Start};
 
 use super::connect;
 use crate::cli::{ConsumeOptions, Global};
@@ -28,7 +29,7 @@ const LOOK: Duration = Duration::from_secs(1);
 
 pub(crate) async fn run(global: &Global, options: &ConsumeOptions) -> Result<(), Failure> {
     let mut printer = Printer::new(global, options)?;
-    if options.group.is_some() {
+    if options.group.is_some() || options.share.is_some() {
         check_group_start(options)?;
     }
     let cluster = connect(global).await?;
@@ -44,6 +45,9 @@ pub(crate) async fn run(global: &Global, options: &ConsumeOptions) -> Result<(),
         true => Some(source.ends().await?),
         false => None,
     };
+    if let Some(group) = &options.share {
+        return queue::run(global, options, (&source, group), ends, printer).await;
+    }
     match &options.group {
         Some(group) => {
             say_start(global, options, &source, group).await?;
@@ -55,9 +59,10 @@ pub(crate) async fn run(global: &Global, options: &ConsumeOptions) -> Result<(),
 
 /// Rejects a number as `--offset` for a group: each partition has its own offsets.
 fn check_group_start(options: &ConsumeOptions) -> Result<(), Failure> {
+    let flag = options.share.as_ref().map_or("--group", |_| "--share");
     match options.offset {
         Some(Place::At(_) | Place::Last(_)) => Err(Failure::usage(
-            "with --group, --offset must be beginning or end",
+            format!("with {flag}, --offset must be beginning or end"),
             "to move a group to other offsets: mainstem group reset --help",
         )),
         _ => Ok(()),
@@ -73,6 +78,10 @@ fn group_start(options: &ConsumeOptions) -> Start {
     }
 }
 
+fn is_start_given(options: &ConsumeOptions) -> bool {
+    options.from_beginning || options.offset.is_some() || options.from_time.is_some()
+}
+
 /// Tells the user where a new group starts. If the group already has offsets, warns that the given start has no effect.
 async fn say_start(
     global: &Global,
@@ -80,12 +89,16 @@ async fn say_start(
     source: &Source,
     group: &str,
 ) -> Result<(), Failure> {
+    let found = source.cluster.describe_group(group).await;
+    if matches!(found, Ok(Some(found)) if found.kind == GroupKind::Share) {
+        let message = format!("group {group} is a queue");
+        return Err(Failure::with_hint(message, "read it with --share"));
+    }
     let committed = source.cluster.committed(group).await?;
     let is_new = committed.keys().all(|(topic, _)| *topic != source.topic);
     let topic = &source.topic;
     let start = group_start(options);
-    let is_given =
-        options.from_beginning || options.offset.is_some() || options.from_time.is_some();
+    let is_given = is_start_given(options);
     let text = match start {
         _ if !is_new && !is_given && options.until_end => return Ok(()),
         _ if !is_new && !is_given => format!("group {group} continues where it stopped"),

@@ -5,17 +5,19 @@ use std::ops::Range;
 
 use mainstem_client::when::{now_ms, span};
 use mainstem_client::{
-    Cluster, GroupDetail, Member, OffsetMove, OffsetSpec, ResetTo, Unread, state_word,
+    Cluster, ConfigTarget, GroupDetail, GroupKind, Member, OffsetMove, OffsetSpec, ResetTo, Unread,
+    state_word,
 };
 use mainstem_protocol::Str;
 use mainstem_stdx::nearest;
 use serde_json::{Value, json};
 
+use super::config::dead_letters;
 use super::{connect, existing_topic};
 use crate::cli::{Global, GroupCommand, ResetOptions, ResetTarget};
 use crate::confirm::confirm;
 use crate::failure::Failure;
-use crate::output::{Column, counted, rows, say};
+use crate::output::{Column, counted, rows, say, warn};
 
 pub(crate) async fn run(global: &Global, command: GroupCommand) -> Result<(), Failure> {
     let cluster = connect(global).await?;
@@ -24,15 +26,19 @@ pub(crate) async fn run(global: &Global, command: GroupCommand) -> Result<(), Fa
         GroupCommand::Describe { name } => describe(global, &cluster, &name).await,
         GroupCommand::Reset(options) => reset(global, &cluster, &options).await,
         GroupCommand::Delete { name } => {
-            existing(&cluster, &name).await?;
-            let committed = cluster.committed(&name).await?;
+            let kind = existing(&cluster, &name).await?.kind;
+            let committed = cluster.group_offsets(&name, kind).await?;
             confirm(
                 global,
                 &format!(
                     "delete group {name} and its {}",
                     counted(
                         i64::try_from(committed.len()).unwrap_or(i64::MAX),
-                        "committed offset"
+                        if kind == GroupKind::Share {
+                            "start offset"
+                        } else {
+                            "committed offset"
+                        }
                     )
                 ),
             )
@@ -98,12 +104,16 @@ struct Line {
     end: i64,
     unread: Option<Unread>,
     behind_ms: Option<i64>,
-    member: Option<Member>,
+    /// For a queue, the offsets that aren't done. Those after its start may be.
+    open: Option<i64>,
+    /// Only a queue has several.
+    members: Vec<Member>,
 }
 
 impl Line {
     fn lag(&self) -> Option<i64> {
-        self.unread.map(|unread| unread.records.cast_signed())
+        let unread = self.unread?.records.cast_signed();
+        Some(self.open.map_or(unread, |open| open.min(unread)))
     }
 
     /// True if the lag has gaps, and is too long to find them all.
@@ -125,6 +135,14 @@ impl Line {
             behind => json!(behind.map(|behind| behind as f64 / 1000.0)),
         };
         let name = |member: &Member| format!("{} ({})", member.client_id, member.host);
+        let member = match self.members.as_slice() {
+            [first, _, ..] if !json => Some(format!(
+                "{} and {} more",
+                name(first),
+                self.members.len() - 1
+            )),
+            members => members.first().map(name),
+        };
         let mut row = vec![
             json!(self.topic.as_str()),
             json!(self.partition),
@@ -132,10 +150,10 @@ impl Line {
             json!(self.end),
             json!(lag),
             behind,
-            json!(self.member.as_ref().map(name)),
+            json!(member),
         ];
         if json {
-            row.push(json!(self.member.map(|member| member.id)));
+            row.push(json!(self.members.first().map(|member| &member.id)));
             row.push(json!(deleted));
             row.push(json!(self.behind_ms));
             row.push(json!(is_upper_bound));
@@ -145,20 +163,31 @@ impl Line {
 }
 
 async fn lines(cluster: &Cluster, group: &GroupDetail) -> Result<Vec<Line>, Failure> {
-    let committed = cluster.committed(&group.group).await?;
-    let mut readers: BTreeMap<(Str, i32), &Member> = BTreeMap::new();
+    let (mut committed, mut open) = (BTreeMap::new(), BTreeMap::new());
+    if group.kind == GroupKind::Share {
+        for (place, offset) in cluster.share_offsets(&group.group).await? {
+            committed.extend(offset.start.map(|start| (place.clone(), start)));
+            open.extend(offset.lag.map(|lag| (place, lag)));
+        }
+    } else {
+        committed = cluster.committed(&group.group).await?;
+    }
+    let mut readers: BTreeMap<(Str, i32), Vec<Member>> = BTreeMap::new();
     for member in &group.members {
         for (topic, partition) in &member.partitions {
-            readers.insert((Str::from(topic), *partition), member);
+            readers
+                .entry((Str::from(topic), *partition))
+                .or_default()
+                .push(member.clone());
         }
     }
-    let there = cluster.topics().await?.into_iter().map(|topic| topic.name);
-    let there: BTreeSet<String> = there.collect();
-    // Skip offsets of deleted topics.
+    let there = cluster.topics().await?.into_iter();
+    let there: BTreeMap<_, _> = there.map(|it| (it.name, it.partitions.len())).collect();
+    // Skip offsets of deleted topics, and tasks of Kafka Streams whose number a source lacks.
     let places: BTreeSet<(Str, i32)> = committed
         .keys()
         .chain(readers.keys())
-        .filter(|(topic, _)| there.contains(topic.as_str()))
+        .filter(|(topic, index)| usize::try_from(*index).ok() < there.get(topic.as_str()).copied())
         .cloned()
         .collect();
     let places: Vec<(Str, i32)> = places.into_iter().collect();
@@ -167,7 +196,9 @@ async fn lines(cluster: &Cluster, group: &GroupDetail) -> Result<Vec<Line>, Fail
     for (place, end) in cluster.offsets(&places, OffsetSpec::Latest).await? {
         let start = starts.get(&place).copied().unwrap_or(0);
         let committed = committed.get(&place).copied();
+        let open = open.get(&place).copied();
         let unread = match committed {
+            Some(_) if open == Some(0) => Some(Unread::default()),
             Some(committed) => Some(count(cluster, &place, committed.max(start)..end).await?),
             None => None,
         };
@@ -179,7 +210,8 @@ async fn lines(cluster: &Cluster, group: &GroupDetail) -> Result<Vec<Line>, Fail
             end,
             unread,
             behind_ms: unread.map(|unread| unread.oldest.map_or(0, age)),
-            member: readers.get(&place).copied().cloned(),
+            open,
+            members: readers.remove(&place).unwrap_or_default(),
             topic: place.0,
         });
     }
@@ -217,7 +249,8 @@ async fn describe(global: &Global, cluster: &Cluster, name: &str) -> Result<(), 
         say(
             global,
             &format!(
-                "{name} · classic, {} · coordinator {} · {} · lag {bound}{}, {}",
+                "{name} · {}, {} · coordinator {} · {} · lag {bound}{}, {}",
+                group.kind.name(),
                 state_word(&group.state),
                 group.coordinator,
                 counted(members, "member"),
@@ -225,11 +258,16 @@ async fn describe(global: &Global, cluster: &Cluster, name: &str) -> Result<(), 
                 span(worst.unwrap_or(0))
             ),
         );
+        if group.kind == GroupKind::Share
+            && let Some(text) = queue_settings(cluster, name).await
+        {
+            say(global, &text);
+        }
     }
     let mut columns = vec![
         Column("TOPIC", "topic", false),
         Column("PART", "partition", true),
-        Column("COMMITTED", "committed", true),
+        offset_column(group.kind),
         Column("END", "end", true),
         Column("LAG", "lag", true),
         Column("BEHIND", "behind_seconds", true),
@@ -257,6 +295,35 @@ async fn describe(global: &Global, cluster: &Cluster, name: &str) -> Result<(), 
     Ok(())
 }
 
+/// Scripts find the offset under one key for all types.
+fn offset_column(kind: GroupKind) -> Column {
+    match kind {
+        GroupKind::Share => Column("START", "committed", true),
+        _ => Column("COMMITTED", "committed", true),
+    }
+}
+
+/// `None` if the user may not see the group's configuration, or the broker lacks a part of it.
+async fn queue_settings(cluster: &Cluster, name: &str) -> Option<String> {
+    let target = ConfigTarget::Group(name.to_owned());
+    let entries = cluster.configs(&target, None).await.ok()?;
+    let value = |key: &str| entries.iter().find(|it| it.name == key)?.value.as_deref();
+    let lock = span(value("share.record.lock.duration.ms")?.parse().ok()?);
+    let limit = value("share.delivery.count.limit")?;
+    let end = match value(dead_letters::TOPIC).map(str::trim) {
+        None | Some("") => "discarded".to_owned(),
+        Some(topic) => {
+            if let Some(why) = dead_letters::obstacle(cluster, topic).await {
+                warn(&format!("topic {topic} can't take dead letters: {why}"));
+            }
+            format!("sent to {topic}")
+        }
+    };
+    Some(format!(
+        "records are locked for {lock}, and {end} after {limit} deliveries · settings: mainstem config list --group {name}"
+    ))
+}
+
 fn target(target: &ResetTarget) -> ResetTo {
     if target.to_earliest {
         ResetTo::Earliest
@@ -271,11 +338,21 @@ fn target(target: &ResetTarget) -> ResetTo {
     }
 }
 
-async fn reset(global: &Global, cluster: &Cluster, options: &ResetOptions) -> Result<(), Failure> {
+/// The type of the group to reset. Fails if it has members.
+async fn idle_kind(cluster: &Cluster, options: &ResetOptions) -> Result<GroupKind, Failure> {
     let name = &options.name;
-    if let Some(group) = cluster.describe_group(name).await?
-        && !group.members.is_empty()
-    {
+    let Some(group) = cluster.describe_group(name).await? else {
+        return Ok(if options.queue {
+            GroupKind::Share
+        } else {
+            GroupKind::Classic
+        });
+    };
+    if options.queue && group.kind != GroupKind::Share {
+        let message = format!("group {name} is a {} group, not a queue", group.kind.name());
+        return Err(Failure::with_hint(message, "leave out --queue"));
+    }
+    if !group.members.is_empty() {
         let members = i64::try_from(group.members.len()).unwrap_or(i64::MAX);
         let message = format!(
             "group {name} has {}, so its offsets can't be changed",
@@ -283,15 +360,20 @@ async fn reset(global: &Global, cluster: &Cluster, options: &ResetOptions) -> Re
         );
         return Err(Failure::with_hint(
             message,
-            "stop its consumers, then try again",
+            "stop its consumers, then try again; a static or crashed member stays until its session times out",
         ));
     }
+    Ok(group.kind)
+}
+
+async fn reset(global: &Global, cluster: &Cluster, options: &ResetOptions) -> Result<(), Failure> {
+    let (name, kind) = (&options.name, idle_kind(cluster, options).await?);
     let topic = match &options.topic {
         Some(topic) => Some(existing_topic(cluster, topic).await?),
         None => None,
     };
     let plan = cluster
-        .plan_reset(name, topic.as_ref(), target(&options.target))
+        .plan_reset(name, kind, topic.as_ref(), target(&options.target))
         .await?;
     if plan.is_empty() {
         return Err(Failure::with_hint(
@@ -316,7 +398,7 @@ async fn reset(global: &Global, cluster: &Cluster, options: &ResetOptions) -> Re
     let columns = [
         Column("TOPIC", "topic", false),
         Column("PART", "partition", true),
-        Column("COMMITTED", "committed", true),
+        offset_column(kind),
         Column("NEW", "new", true),
     ];
     rows(global, &columns, &table)?;
@@ -329,7 +411,7 @@ async fn reset(global: &Global, cluster: &Cluster, options: &ResetOptions) -> Re
         &format!("make group {name} continue at the offsets in NEW"),
     )
     .await?;
-    cluster.set_committed(name, &wanted).await?;
+    cluster.set_group_offsets(name, kind, &wanted).await?;
     say(global, &format!("group {name} continues there"));
     Ok(())
 }

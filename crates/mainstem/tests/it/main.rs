@@ -28,6 +28,8 @@ mod examples;
 mod files;
 #[cfg(feature = "products")]
 mod formats;
+#[cfg(feature = "products")]
+mod group_types;
 mod help;
 #[cfg(feature = "products")]
 mod homes;

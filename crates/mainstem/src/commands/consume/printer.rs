@@ -19,6 +19,8 @@ pub(super) struct Printer {
     null: &'static [u8],
     /// The number of records that may still be printed.
     pub(super) left: u64,
+    /// That of the next record, if it comes from a queue.
+    pub(super) delivery_count: Option<i16>,
     #[cfg(feature = "products")]
     decoder: super::decoder::Decoder,
     out: Escaping<BufWriter<std::io::Stdout>>,
@@ -46,6 +48,7 @@ impl Printer {
             layout: (!global.json).then_some(layout),
             null: if options.show_null { b"NULL" } else { b"" },
             left: options.max.unwrap_or(u64::MAX),
+            delivery_count: None,
             #[cfg(feature = "products")]
             decoder: super::decoder::Decoder::new(global, options)?,
             out,
@@ -87,7 +90,7 @@ impl Printer {
             .iter()
             .map(|(key, value)| json!({"key": String::from_utf8_lossy(key), "value": text(value.as_ref())}))
             .collect();
-        let object = json!({
+        let mut object = json!({
             "topic": record.topic.as_str(),
             "partition": record.partition,
             "offset": record.offset,
@@ -96,6 +99,9 @@ impl Printer {
             "value": text(record.value.as_ref()),
             "headers": headers,
         });
+        if let Some(count) = self.delivery_count {
+            object["delivery_count"] = json!(count);
+        }
         writeln!(self.out, "{object}")
     }
 }
