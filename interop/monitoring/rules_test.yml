@@ -40,6 +40,12 @@ tests:
       - { series: 'mainstem_topic_idle_seconds{instance="sick",topic="stopped"}', values: 0+0x19 60+60x10 }
       - { series: 'mainstem_topic_idle_seconds{instance="well",topic="busy"}', values: 0+0x30 }
       - { series: 'mainstem_topic_idle_seconds{instance="well",topic="rare"}', values: 0+60x30 }
+      - { series: 'mainstem_share_dead_letters_total{instance="sick"}', values: 0+0x30 }
+      - { series: 'mainstem_share_dead_letters_total{instance="well"}', values: 7+0x30 }
+      - { series: 'mainstem_share_records_discarded_total{instance="sick"}', values: 0+600x30 }
+      - { series: 'mainstem_share_records_discarded_total{instance="well"}', values: 7+0x30 }
+      - { series: 'mainstem_share_dead_letters_waiting{instance="sick"}', values: 1+0x30 }
+      - { series: 'mainstem_share_dead_letters_waiting{instance="well"}', values: 0+0x30 }
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 30m
@@ -59,3 +65,5 @@ tests:
           - { labels: '{alertname="RetentionDanger",instance="sick"}', value: 1 }
           - { labels: '{alertname="TopicStale",instance="sick"}', value: 1 }
           - { labels: '{alertname="PartitionsUnderReplicated",instance="sick"}', value: 1 }
+          - { labels: '{alertname="QueueFailures",instance="sick"}', value: 1 }
+          - { labels: '{alertname="QueueBlocked",instance="sick"}', value: 1 }

@@ -80,6 +80,17 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Job {{ $labels.exported_job }} writes dead letters."
+      - alert: QueueFailures
+        expr: sum by (instance, group) (rate(mainstem_share_dead_letters_total[2m]) + rate(mainstem_share_records_discarded_total[2m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Queue {{ $labels.group }} gives up records."
+      - alert: QueueBlocked
+        expr: sum by (instance, group) (mainstem_share_dead_letters_waiting) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "Queue {{ $labels.group }} can't write its dead letters."
       - alert: ConnectorDown
         expr: min by (instance, connector) (mainstem_connector_up) == 0
         for: 1m

@@ -164,6 +164,10 @@ impl Visible<'_> {
         let mut shown = health.clone();
         shown.topics.retain(|it| self.topic(Describe, &it.topic));
         shown.clients.retain(|it| self.topic(Describe, &it.topic));
+        // Java's consumers put the name of their group into their client id, and their lag may be that of any topic.
+        if !self.group("*") || !self.topic(Describe, "*") {
+            shown.reports.clear();
+        }
         shown
     }
 }

@@ -134,6 +134,10 @@ impl Collector {
             snapshot.health = failures.attempt(Part::Health, scraper.scrape()).await;
         }
         snapshot.failures = failures.0;
+        groups::add_queues(&mut snapshot);
+        if let Some(health) = &mut snapshot.health {
+            crate::scrape::rank_reports(&mut health.reports, &snapshot.groups);
+        }
         add_readers(&mut snapshot);
         add_traffic(&mut snapshot);
         add_lag_of_jobs(&mut snapshot);

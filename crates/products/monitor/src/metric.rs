@@ -118,4 +118,8 @@ metrics! {
     ConnectorIn "connector_in" Connector PerSecond "Records that a connector reads.";
     ConnectorOut "connector_out" Connector PerSecond "Records that a connector writes.";
     ConnectorDeadLetters "connector_dead_letters" Connector PerSecond "New dead letters of a connector.";
+    QueueInFlight "queue_in_flight" Group Count "Records of a queue that are acquired and not yet acknowledged.";
+    QueueRedeliveries "queue_redeliveries" Group PerSecond "Deliveries of a queue's records after their first one.";
+    QueueFailures "queue_failures" Group PerSecond "Records that a queue gives up: dead letters, and discarded ones.";
+    QueueLettersWaiting "queue_letters_waiting" Group Count "Dead letters of a queue that aren't written yet.";
 }

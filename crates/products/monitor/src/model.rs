@@ -12,9 +12,9 @@ mod topic;
 
 pub use applied::{AppliedPipeline, Claim};
 pub use connector::{Connector, ConnectorKind, ConnectorState, ConnectorTask};
-pub use group::{Group, GroupMember, GroupPartition, GroupTopic, Lag};
+pub use group::{Group, GroupMember, GroupPartition, GroupTopic, Lag, QueueFigures};
 pub use health::{
-    ApiLoad, ClientTraffic, ErrorCount, Latency, NodeHealth, Throughput, TopicTraffic,
+    ApiLoad, ClientReport, ClientTraffic, ErrorCount, Latency, NodeHealth, Throughput, TopicTraffic,
 };
 pub use int64::Int64;
 pub use job::{

@@ -1,6 +1,7 @@
 //! Reads a node's `/metrics` and turns its counters into a [`NodeHealth`].
 
 mod page;
+mod reports;
 #[cfg(test)]
 mod tests;
 mod window;
@@ -10,6 +11,7 @@ use mainstem_schema::client::HttpSecurity;
 use crate::limits::{SCRAPE_BYTES_MAX, SCRAPE_TIMEOUT};
 use crate::model::NodeHealth;
 use page::Page;
+pub(crate) use reports::rank_reports;
 use window::History;
 
 /// Why a scrape failed.

@@ -17,9 +17,10 @@ use super::lag::{self, GroupLag};
 use super::topics::{self, TopicTotals};
 use super::{cluster, logs};
 use crate::audit::Audit;
+use crate::clock::uptime_ms;
 use crate::compaction::CompactionState;
 use crate::connection_limits::Connections;
-use crate::coordinators::GroupCoordinator;
+use crate::coordinators::{GroupCoordinator, ShareStates};
 use crate::leaders::Leaders;
 use crate::log_dirs::LogDirs;
 use crate::memory::Memory;
@@ -27,9 +28,11 @@ use crate::metrics::{Added, Metrics, Text, is_routine, of, process};
 use crate::pages::MoreMetrics;
 use crate::partition::Partition;
 use crate::partitions::Partitions;
+use crate::queues::Queues;
 use crate::quota::Quotas;
 use crate::space::DiskSpace;
 use crate::sync::SyncQueue;
+use crate::telemetry::Telemetry;
 
 /// The parts of the node that the page shows.
 #[derive(Debug)]
@@ -37,6 +40,7 @@ pub(crate) struct MetricsPage {
     pub(crate) cluster_id: Str,
     pub(crate) node_id: i32,
     pub(crate) metrics: Arc<Metrics>,
+    pub(crate) telemetry: Arc<Telemetry>,
     pub(crate) connections: Arc<Connections>,
     pub(crate) memory: Arc<Memory>,
     /// Memory of small frames that are still arriving.
@@ -49,6 +53,8 @@ pub(crate) struct MetricsPage {
     /// `None` on a lone node.
     pub(crate) leaders: Option<Leaders>,
     pub(crate) groups: Arc<GroupCoordinator>,
+    pub(crate) share_states: ShareStates,
+    pub(crate) queues: Arc<Queues>,
     pub(crate) quotas: Arc<Quotas>,
     pub(crate) audit: Arc<Audit>,
     pub(crate) log_dirs: Arc<LogDirs>,
@@ -88,6 +94,7 @@ impl MetricsPage {
         let permit = self.full_pages.clone().acquire_owned().await.ok()?;
         let groups = lag::lags(
             &self.groups,
+            &self.share_states,
             &self.partitions,
             &self.metadata,
             self.leaders.as_ref(),
@@ -105,6 +112,7 @@ impl MetricsPage {
         let partitions = self.partitions.all();
         let used = TopicTotals::of(&partitions).filter(TopicTotals::is_used);
         topics::write(&mut text, used);
+        self.queues.write_metrics(&mut text, &self.metadata.load());
         finish(text)
     }
 
@@ -138,6 +146,7 @@ impl MetricsPage {
         compaction(&mut text, &self.compaction, &partitions);
         self.quotas.write_metrics(&mut text);
         self.audit.write_metrics(&mut text);
+        self.queues.write_metrics(&mut text, &image);
         if let Some(more) = &self.more {
             more.0(&mut text);
         }
@@ -163,6 +172,7 @@ impl MetricsPage {
             cluster::write(&mut text, &leaders.peers, &self.metadata.load());
         }
         topics::write_clients(&mut text, &self.metrics.clients());
+        self.telemetry.reports.write_metrics(&mut text, uptime_ms());
         text
     }
 }

@@ -257,6 +257,7 @@ pub struct GroupOverview {
     pub protocol_type: Str,
     /// State, as Kafka names it.
     pub state: &'static str,
+    pub members: usize,
 }
 
 /// A member in DescribeGroups.

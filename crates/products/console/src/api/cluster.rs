@@ -117,9 +117,16 @@ fn report(snapshot: &Snapshot) -> ClusterReport {
         disks_failure: snapshot.failure(Part::Disks).map(str::to_owned),
         health: snapshot.health.as_ref().map(|health| NodeHealth {
             apis: health.apis.clone(),
+            queues: Default::default(),
             errors: health.errors.clone(),
             topics: busiest(&health.topics, |it| it.rates),
             clients: busiest(&health.clients, |it| it.rates),
+            reports: health
+                .reports
+                .iter()
+                .take(CLUSTER_ROWS_MAX)
+                .cloned()
+                .collect(),
             ..*health
         }),
         health_failure: snapshot.failure(Part::Health).map(str::to_owned),

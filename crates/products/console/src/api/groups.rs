@@ -5,7 +5,9 @@ mod row;
 
 use std::collections::BTreeMap;
 
-use mainstem_access::Operation::{Delete, Describe};
+use mainstem_access::Operation::{Delete, Describe, DescribeConfigs};
+use mainstem_access::Resource;
+use mainstem_client::{ConfigTarget, GroupKind};
 use mainstem_monitor::alerts::Severity;
 use mainstem_monitor::model::{Group, GroupTopic, Part, TopicSettings};
 use mainstem_monitor::{Snapshot, SubjectKind};
@@ -91,6 +93,10 @@ struct GroupView {
     /// The retention and the kind of timestamps, by topic.
     settings: BTreeMap<String, TopicSettings>,
     owner: Option<GroupOwner>,
+    /// True if other nodes may lead partitions of a queue. Their deliveries aren't in its figures.
+    has_other_nodes: bool,
+    /// Null if the queue has none, or if the caller may not see its configuration.
+    dead_letter_topic: Option<String>,
 }
 
 /// The job or connector that reports its progress in a group.
@@ -137,6 +143,7 @@ async fn describe(
 ) -> Result<Json<GroupView>, ApiError> {
     let snapshot = console.snapshot().await?;
     let group = find(&snapshot, &name)?;
+    let dead_letter_topic = dead_letter_topic(&console, group).await;
     let alerts = console.active_alerts();
     let settings = |read: &GroupTopic| {
         Some((
@@ -150,8 +157,26 @@ async fn describe(
         worst_topic: worst_topic(group).map(|read| read.topic.clone()),
         settings: group.topics.iter().filter_map(settings).collect(),
         owner: owner(&snapshot, &name),
+        has_other_nodes: snapshot.nodes.len() > 1,
+        dead_letter_topic,
         group: group.clone(),
     }))
+}
+
+async fn dead_letter_topic(console: &UserConsole, group: &Group) -> Option<String> {
+    // The page asks every second, and each refusal would be audited.
+    let may_see = console
+        .rights()
+        .allows(DescribeConfigs, Resource::group(&group.name));
+    if group.kind != GroupKind::Share.name() || !may_see {
+        return None;
+    }
+    let (cluster, target) = (
+        console.cluster().await.ok()?,
+        ConfigTarget::Group(group.name.clone()),
+    );
+    let found = cluster.configs(&target, Some("errors.deadletterqueue.topic.name"));
+    found.await.ok()?.pop()?.value.filter(|it| !it.is_empty())
 }
 
 pub(super) fn worst_topic(group: &Group) -> Option<&GroupTopic> {

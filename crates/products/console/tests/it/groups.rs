@@ -1,6 +1,7 @@
 //! Groups. These tests also check the monitor's lag against real logs.
 
 mod lag;
+mod queue;
 mod reset;
 
 use mainstem_client::{NewRecord, Producer, ProducerOptions};

@@ -38,6 +38,9 @@ describe("the cluster page", () => {
     ];
     report.nodes[0].disk.full_in_seconds = 7200;
     report.health.clients = [{ client_id: HOSTILE.markup, topic: "orders", rates: {} }];
+    report.health.reports = [
+      { client_id: "shop", instance_id: "i", software: "java 4", address: "::1", queue_seconds: 3, is_slow: true },
+    ];
     await visit(site, "/cluster", async (page) => {
       await page.route("**/api/cluster", (route) => route.fulfill({ json: report }));
       // With a broken stream, the page falls back to plain calls.
@@ -48,6 +51,8 @@ describe("the cluster page", () => {
       await audit(page, "cluster-at-risk");
       await page.getByRole("link", { name: "Clients" }).click();
       await page.getByText(HOSTILE.markup).waitFor();
+      await page.getByRole("table", { name: "Reported by clients" }).getByText("slow").waitFor();
+      await audit(page, "cluster-reports");
     });
   });
 

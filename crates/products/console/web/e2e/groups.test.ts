@@ -60,6 +60,22 @@ describe("groups", () => {
     });
   });
 
+  test("a queue shows its deliveries, and is reset", async () => {
+    await site.run(["config", "set", "--group", "workers", "errors.deadletterqueue.topic.name=dlq.payments"]);
+    await site.run(["consume", "payments", "--share", "workers", "--from-beginning", "--max", "3"]);
+    await until("the queue", async () => (await site.api("/api/groups?q=is:queue")).rows[0]?.lag.records === 1);
+    await visit(site, "/groups/workers", async (page) => {
+      await page.getByText(/Accepted\s*3/).waitFor();
+      await page.getByRole("link", { name: "dlq.payments" }).waitFor();
+      await audit(page, "group-queue");
+      await page.keyboard.press("r");
+      await page.getByText("3 replayed").waitFor();
+      await page.getByRole("button", { name: "Reset 1 partition" }).click();
+      await page.getByText("The offsets are reset").waitFor();
+      assert.equal(await site.run(["consume", "payments", "--share", "workers", "--max", "1"]), "a\n");
+    });
+  });
+
   test("a typo leads to its near match, whose command runs", async () => {
     await commit("--loader", "orders");
     // The page searches once, so the group must be in a snapshot by then.

@@ -148,3 +148,18 @@ rules:
     severity: warning
     summary: "Connector {subject} writes dead letters at {value}."
     remedy: "Fix their cause, then run `mainstem connector redrive {subject}`"
+
+  - name: queue-failures
+    metric: queue_failures
+    above: 0
+    severity: warning
+    summary: "Queue {subject} gives up records at {value}."
+    remedy: "Fix its workers. See where the records go: `mainstem group describe {subject}`"
+
+  - name: queue-blocked
+    metric: queue_letters_waiting
+    above: 0
+    for: 2m
+    severity: critical
+    summary: "Queue {subject} can't write {value} of its dead letters."
+    remedy: "The node's log has the cause. Repair the dead-letter topic that this names: `mainstem group describe {subject}`"

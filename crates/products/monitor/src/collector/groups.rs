@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use futures::{StreamExt, stream};
-use mainstem_client::{ClientError, Cluster, GroupListing, Member};
+use mainstem_client::{ClientError, Cluster, GroupKind, GroupListing, Member, ShareOffset};
 use mainstem_protocol::Str;
 
 use super::Failures;
@@ -43,14 +43,53 @@ impl GroupCollector {
                 let Some(topic) = snapshot.topic(&read.topic) else {
                     continue;
                 };
+                read.partitions.iter_mut().for_each(without_done);
                 let key = (group.name.clone(), read.topic.clone());
                 let mut history = before.remove(&key).unwrap_or_default();
                 read.lag = history.add(snapshot.at_ms, &read.partitions, topic);
                 self.histories.insert(key, history);
             }
-            group.lag = Lag::total(&group.topics);
+            group.add_up();
         }
         groups
+    }
+}
+
+/// Takes the records that a share group has finished out of its lag.
+fn without_done(read: &mut GroupPartition) {
+    if let Some((lag, open)) = read.lag.zip(read.open) {
+        read.lag = Some(lag.min(open));
+        if open == 0 {
+            (read.behind_seconds, read.lost, read.is_lower_bound) = (Some(0.0), 0, false);
+        }
+    }
+}
+
+/// Moves the node's figures of deliveries to the share groups.
+pub(super) fn add_queues(snapshot: &mut Snapshot) {
+    let Some(health) = &mut snapshot.health else {
+        return;
+    };
+    let (mut queues, groups) = (
+        std::mem::take(&mut health.queues),
+        snapshot.groups.iter_mut(),
+    );
+    for group in groups.filter(|group| group.kind == GroupKind::Share.name()) {
+        for read in &mut group.topics {
+            let key = (group.name.clone(), read.topic.clone());
+            // Zeros would claim that nothing happens in the partitions of other nodes.
+            let none_yet = (snapshot.nodes.len() == 1).then(Default::default);
+            let at = snapshot
+                .topics
+                .binary_search_by_key(&&read.topic, |it| &it.name);
+            let mut partitions = at
+                .into_iter()
+                .flat_map(|at| &snapshot.topics[at].partitions);
+            let leads =
+                snapshot.own_node.is_none() || partitions.any(|it| it.leader == snapshot.own_node);
+            read.queue = queues.remove(&key).filter(|_| leads).or(none_yet);
+        }
+        group.add_up();
     }
 }
 
@@ -62,8 +101,12 @@ async fn read_all(
 ) -> Result<(), ClientError> {
     let mut listings = cluster.groups().await?;
     // Workers use groups to share their tasks. Those read no topics.
-    listings
-        .retain(|listing| matches!(listing.protocol_type.as_str(), "" | "consumer" | "streams"));
+    listings.retain(|listing| {
+        matches!(
+            listing.protocol_type.as_str(),
+            "" | "consumer" | "share" | "streams"
+        )
+    });
     let mut results = stream::iter(listings)
         .map(|listing| read(cluster, snapshot, listing))
         .buffer_unordered(REQUESTS_IN_FLIGHT);
@@ -79,7 +122,16 @@ async fn read(
     snapshot: &Snapshot,
     listing: GroupListing,
 ) -> Result<Group, ClientError> {
-    let committed = cluster.committed(&listing.group).await?;
+    let kind = GroupKind::named(&listing.kind);
+    let committed = if kind == GroupKind::Share {
+        cluster.share_offsets(&listing.group).await?
+    } else {
+        let offsets = cluster.committed(&listing.group).await?.into_iter();
+        let at = |start| ShareOffset { start, lag: None };
+        offsets
+            .map(|(place, offset)| (place, at(Some(offset))))
+            .collect()
+    };
     let members = match listing.state.as_str() {
         "Empty" => Vec::new(),
         _ => cluster
@@ -96,6 +148,8 @@ async fn read(
     };
     Ok(Group {
         name: listing.group,
+        kind: kind.name().to_owned(),
+        queue: None,
         state: mainstem_client::state_word(&listing.state),
         topics: positions(snapshot, &committed, &members),
         members: members.into_iter().map(member).collect(),
@@ -105,17 +159,14 @@ async fn read(
 
 fn positions(
     snapshot: &Snapshot,
-    committed: &BTreeMap<(Str, i32), i64>,
+    committed: &BTreeMap<(Str, i32), ShareOffset>,
     members: &[Member],
 ) -> Vec<GroupTopic> {
     let mut topics: BTreeMap<&str, BTreeMap<i32, GroupPartition>> = BTreeMap::new();
     for ((topic, index), offset) in committed {
-        topics
-            .entry(topic)
-            .or_default()
-            .entry(*index)
-            .or_default()
-            .committed = Some(Int64(*offset));
+        let read = topics.entry(topic).or_default().entry(*index).or_default();
+        read.committed = offset.start.map(Int64);
+        read.open = offset.lag.map(i64::unsigned_abs);
     }
     for member in members {
         for (topic, index) in &member.partitions {
@@ -136,6 +187,7 @@ fn positions(
             topic: name.to_owned(),
             lag: Lag::default(),
             partitions: partitions.collect(),
+            queue: None,
         })
     });
     existing.collect()

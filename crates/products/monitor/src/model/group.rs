@@ -9,12 +9,48 @@ use crate::Metric;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, JsonSchema)]
 pub struct Group {
     pub name: String,
+    /// `classic`, `consumer`, `share` or `streams`.
+    pub kind: String,
     /// Such as `stable`, `preparing-rebalance` or `empty`.
     pub state: String,
     pub members: Vec<GroupMember>,
     /// Over all topics: sums of records, and the worst of the times.
     pub lag: Lag,
     pub topics: Vec<GroupTopic>,
+    /// The sum over its topics.
+    pub queue: Option<QueueFigures>,
+}
+
+/// The deliveries of a share group, in the partitions that the watched node leads. Totals count from the start of that node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, JsonSchema)]
+pub struct QueueFigures {
+    /// Records that are acquired and not yet acknowledged.
+    pub in_flight: f64,
+    pub accepted: f64,
+    pub redeliveries: f64,
+    pub redelivery_rate: f64,
+    pub dead_letters: f64,
+    /// Dead letters that are due, but not written yet.
+    pub waiting: f64,
+    /// Records that were given up without a dead-letter topic.
+    pub discarded: f64,
+    /// New dead letters and discarded records per second.
+    pub failure_rate: f64,
+}
+
+impl QueueFigures {
+    fn plus(self, other: Self) -> Self {
+        Self {
+            in_flight: self.in_flight + other.in_flight,
+            accepted: self.accepted + other.accepted,
+            redeliveries: self.redeliveries + other.redeliveries,
+            redelivery_rate: self.redelivery_rate + other.redelivery_rate,
+            dead_letters: self.dead_letters + other.dead_letters,
+            waiting: self.waiting + other.waiting,
+            discarded: self.discarded + other.discarded,
+            failure_rate: self.failure_rate + other.failure_rate,
+        }
+    }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, JsonSchema)]
@@ -31,11 +67,14 @@ pub struct GroupTopic {
     pub topic: String,
     pub lag: Lag,
     pub partitions: Vec<GroupPartition>,
+    /// Null unless this is a share group, and a node's metrics are known.
+    pub queue: Option<QueueFigures>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, JsonSchema)]
 pub struct GroupPartition {
     pub index: i32,
+    /// For a share group, its start offset.
     pub committed: Option<Int64>,
     pub end: Option<Int64>,
     /// Unread records, without deleted and aborted ones, and without transaction markers. For a long lag, this is an upper bound.
@@ -46,7 +85,10 @@ pub struct GroupPartition {
     pub is_lower_bound: bool,
     /// Offsets that were deleted unread.
     pub lost: u64,
-    /// The id of the member that reads it.
+    /// For a share group, the offsets that aren't done. They limit the lag.
+    #[serde(skip)]
+    pub open: Option<u64>,
+    /// The id of the member that reads it. In a share group, others may read it too.
     pub member: Option<String>,
 }
 
@@ -116,7 +158,16 @@ impl Group {
     /// Drops the other topics, and their share of the lag.
     pub fn retain_topics(&mut self, keeps: impl Fn(&str) -> bool) {
         self.topics.retain(|read| keeps(&read.topic));
+        self.add_up();
+    }
+
+    pub(crate) fn add_up(&mut self) {
         self.lag = Lag::total(&self.topics);
+        self.queue = self
+            .topics
+            .iter()
+            .filter_map(|read| read.queue)
+            .reduce(QueueFigures::plus);
     }
 
     pub(super) fn samples(&self) -> impl Iterator<Item = Sample<'_>> {
@@ -131,6 +182,13 @@ impl Group {
                 (Metric::ReadRate, self.lag.read_rate),
                 (Metric::CatchUpSeconds, self.lag.catch_up_seconds),
                 (Metric::LostInSeconds, self.lag.lost_in_seconds),
+                (Metric::QueueInFlight, self.queue.map(|it| it.in_flight)),
+                (
+                    Metric::QueueRedeliveries,
+                    self.queue.map(|it| it.redelivery_rate),
+                ),
+                (Metric::QueueFailures, self.queue.map(|it| it.failure_rate)),
+                (Metric::QueueLettersWaiting, self.queue.map(|it| it.waiting)),
             ],
         )
     }

@@ -2,9 +2,12 @@
 //!
 //! Rates and percentiles are differences between two scrapes. Totals count from the start of the node.
 
+use std::collections::BTreeMap;
+
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use super::QueueFigures;
 use crate::Metric;
 
 /// The load and the resources of a node.
@@ -40,6 +43,36 @@ pub struct NodeHealth {
     pub topics: Vec<TopicTraffic>,
     /// Traffic by client id and topic, sorted by both.
     pub clients: Vec<ClientTraffic>,
+    /// What clients report about themselves (KIP-714), the slowest first.
+    pub reports: Vec<ClientReport>,
+    /// By group and topic. A snapshot moves them to its groups.
+    #[serde(skip)]
+    pub queues: BTreeMap<(String, String), QueueFigures>,
+}
+
+/// The latest telemetry of one client. A figure is null if the client doesn't report it.
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
+pub struct ClientReport {
+    pub client_id: String,
+    /// Tells apart the clients that share an id.
+    pub instance_id: String,
+    /// The name and version of its library.
+    pub software: String,
+    pub address: String,
+    /// Average time of a producer's requests, or of a consumer's offset commits.
+    pub request_seconds: Option<f64>,
+    /// Average time that records wait in a producer.
+    pub queue_seconds: Option<f64>,
+    /// Average delay by quotas.
+    pub throttle_seconds: Option<f64>,
+    /// Longest recent time between two polls of a consumer.
+    pub poll_interval_seconds: Option<f64>,
+    /// Between 0 and 1: how much of an average round of its loop a consumer waits in poll.
+    pub poll_idle: Option<f64>,
+    /// The age of the oldest unread record of the group members with this client id and address.
+    pub behind_seconds: Option<f64>,
+    /// A request, queue or throttle time is at least a second. Or the client is 15 seconds behind, and waits in poll for less than 10%.
+    pub is_slow: bool,
 }
 
 /// Percentiles, estimated from the buckets of a histogram.

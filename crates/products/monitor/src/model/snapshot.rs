@@ -61,6 +61,10 @@ impl Part {
             (M::NodeUp | M::QuorumUp, _) => &[],
             (M::UnderMinIsr, _) => &[Self::Configs],
             (M::LostInSeconds, _) => &[Self::Groups, Self::Offsets, Self::Configs],
+            (
+                M::QueueInFlight | M::QueueRedeliveries | M::QueueFailures | M::QueueLettersWaiting,
+                _,
+            ) => &[Self::Groups, Self::Health],
             (M::TotalDeadLetters, _) => &[Self::Jobs, Self::Connectors],
             (M::MaxBehindSeconds, _) | (_, SubjectKind::Group) => &[Self::Groups, Self::Offsets],
             (M::MaxDiskUsed | M::TopicBytes, _) | (_, SubjectKind::Node) => &[Self::Disks],

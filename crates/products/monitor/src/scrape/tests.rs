@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::Metric;
+use crate::model::{Group, GroupMember, GroupPartition, GroupTopic};
 
 fn add(history: &mut History, uptime: u32, samples: &str) -> NodeHealth {
     let text = format!("mainstem_uptime_seconds {uptime}\n{samples}");
@@ -63,4 +64,52 @@ mainstem_client_fetched_bytes_total{client_id="a\"} 1\n\\",topic="t"} 50"#;
         ("a\"} 1\n\\", false, true)
     );
     assert_eq!(History::default().add(Page::parse("<html>")), None);
+}
+
+#[test]
+fn slow_clients_come_first() {
+    let rows = [
+        ("a", "poll_idle_ratio", 0.5),
+        ("b", "poll_idle_ratio", 0.02),
+        ("c", "queue_seconds", 3.0),
+        ("d", "poll_idle_ratio", 0.02),
+    ];
+    let samples = rows.map(|(id, figure, value)| {
+        let labels = format!(r#"client_id="{id}",instance_id="i""#);
+        let info =
+            format!(r#"mainstem_telemetry_client_info{{{labels},software="s",address="a"}} 1"#);
+        format!("{info}\nmainstem_telemetry_{figure}{{{labels}}} {value}\n")
+    });
+    let groups = [("a", 60.0), ("b", 20.0), ("d", 4.0)].map(|(id, seconds)| {
+        let member = GroupMember {
+            id: "m".to_owned(),
+            client_id: id.to_owned(),
+            host: "/a".to_owned(),
+            partitions: 1,
+        };
+        let partitions = vec![GroupPartition {
+            member: Some(member.id.clone()),
+            behind_seconds: Some(seconds),
+            ..Default::default()
+        }];
+        let topics = vec![GroupTopic {
+            partitions,
+            ..Default::default()
+        }];
+        Group {
+            members: vec![member],
+            topics,
+            ..Default::default()
+        }
+    });
+    let mut reports = add(&mut History::default(), 1, &samples.concat()).reports;
+    rank_reports(&mut reports, &groups);
+    let found: Vec<_> = reports
+        .iter()
+        .map(|it| (&*it.client_id, it.is_slow))
+        .collect();
+    assert_eq!(
+        found,
+        [("c", true), ("b", true), ("d", false), ("a", false)]
+    );
 }

@@ -1,11 +1,12 @@
 //! Rates and percentiles from the difference of two pages. The node's uptime is the clock, so a slow scrape doesn't distort a rate.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::page::Page;
+use super::reports::reports;
 use crate::limits::SCRAPE_WINDOW_SECONDS;
 use crate::model::{
-    ApiLoad, ClientTraffic, ErrorCount, Latency, NodeHealth, Throughput, TopicTraffic,
+    ApiLoad, ClientTraffic, ErrorCount, Latency, NodeHealth, QueueFigures, Throughput, TopicTraffic,
 };
 
 /// Earlier pages with their uptimes, the oldest first. They are at least half a window apart, so there are at most four.
@@ -76,6 +77,8 @@ impl Window<'_> {
             connections: gauge("mainstem_connections"),
             topics: self.topics(),
             clients: self.clients(),
+            queues: self.queues(),
+            reports: reports(self.now),
         }
     }
 
@@ -160,6 +163,28 @@ impl Window<'_> {
             })
         });
         topics.collect()
+    }
+
+    fn queues(&self) -> BTreeMap<(String, String), QueueFigures> {
+        let redeliveries = "mainstem_share_redeliveries_total";
+        let letters = "mainstem_share_dead_letters_total";
+        let discarded = "mainstem_share_records_discarded_total";
+        let series = self.now.series("mainstem_share_records_in_flight");
+        let queues = series.filter_map(|(labels, in_flight)| {
+            let value = |name| self.now.value(name, labels).unwrap_or(0.0);
+            let figures = QueueFigures {
+                in_flight,
+                accepted: value("mainstem_share_records_acknowledged_total"),
+                redeliveries: value(redeliveries),
+                redelivery_rate: self.rate(redeliveries, labels),
+                dead_letters: value(letters),
+                waiting: value("mainstem_share_dead_letters_waiting"),
+                discarded: value(discarded),
+                failure_rate: self.rate(letters, labels) + self.rate(discarded, labels),
+            };
+            Some(((labels.first()?.clone(), labels.get(1)?.clone()), figures))
+        });
+        queues.collect()
     }
 
     fn clients(&self) -> Vec<ClientTraffic> {

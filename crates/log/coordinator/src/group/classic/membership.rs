@@ -25,6 +25,10 @@ impl Membership for Round {
         self.phase.name()
     }
 
+    fn member_count(&self) -> usize {
+        self.members.len()
+    }
+
     fn is_empty(&self) -> bool {
         self.phase == Phase::Empty
     }

@@ -1,6 +1,7 @@
 //! Plans the deletion of a group.
 
 use mainstem_access::{Operation, Resource};
+use mainstem_client::GroupKind;
 
 use super::step::{Premise, Step};
 use super::{Plan, counted};
@@ -24,7 +25,12 @@ pub(super) async fn delete(console: &UserConsole, name: String) -> Result<Plan, 
         let what = format!("The group has {}.", counted(group.members.len(), "member"));
         return Err(ApiError::conflict(what).remedy("Stop its consumers, then try again."));
     }
-    let committed = console.cluster().await?.committed(&name).await?;
+    let kind = GroupKind::named(&group.kind);
+    let committed = console.cluster().await?.group_offsets(&name, kind).await?;
+    let start = match kind {
+        GroupKind::Share => "the group's share.auto.offset.reset",
+        _ => "its auto.offset.reset",
+    };
     let losses = group.topics.iter().map(|read| {
         let unread = read
             .lag
@@ -39,7 +45,16 @@ pub(super) async fn delete(console: &UserConsole, name: String) -> Result<Plan, 
     });
     Ok(Plan {
         losses: losses.collect(),
-        effects: vec!["The records stay. A consumer that returns starts at its auto.offset.reset, so it skips or repeats records.".to_owned()],
-        steps: vec![Step::Expect(Premise::Group { name: name.clone(), committed }), Step::DeleteGroup(name)],
+        effects: vec![format!(
+            "The records stay. A consumer that returns starts at {start}, so it skips or repeats records."
+        )],
+        steps: vec![
+            Step::Expect(Premise::Group {
+                name: name.clone(),
+                kind,
+                committed,
+            }),
+            Step::DeleteGroup(name),
+        ],
     })
 }

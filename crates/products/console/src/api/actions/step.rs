@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use mainstem_access::Acl;
-use mainstem_client::{Cluster, ConfigChange, ConfigTarget, QuotaEntity, UserDetail};
+use mainstem_client::{Cluster, ConfigChange, ConfigTarget, GroupKind, QuotaEntity, UserDetail};
 use mainstem_protocol::Str;
 use mainstem_security::sasl::random_password;
 use mainstem_stdx::Secret;
@@ -37,6 +37,7 @@ pub(super) enum Premise {
     },
     Group {
         name: String,
+        kind: GroupKind,
         committed: Offsets,
     },
     Subject {
@@ -99,8 +100,12 @@ impl Premise {
                     .is_some_and(|it| it.id == *id),
                 "The topic was deleted or replaced",
             ),
-            Self::Group { name, committed } => (
-                cluster.committed(name).await? == *committed,
+            Self::Group {
+                name,
+                kind,
+                committed,
+            } => (
+                cluster.group_offsets(name, *kind).await? == *committed,
                 "The group has committed other offsets",
             ),
             Self::Subject { name, versions } => (

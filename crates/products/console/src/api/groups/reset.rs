@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use mainstem_client::{Cluster, OffsetMove, ResetTo, when};
+use mainstem_client::{Cluster, GroupKind, OffsetMove, ResetTo, when};
 use mainstem_monitor::{Int64, Snapshot, SubjectKind};
 use mainstem_protocol::Str;
 use schemars::JsonSchema;
@@ -73,13 +73,15 @@ pub(super) async fn preview(
         }
         None => None,
     };
-    let moves = cluster.plan_reset(&group, topic.as_ref(), target).await?;
+    let (kind, is_idle) = inspect(&cluster, &group).await?;
+    let moves = cluster
+        .plan_reset(&group, kind, topic.as_ref(), target)
+        .await?;
     if moves.is_empty() {
         return Err(
             ApiError::conflict("The group has no committed offsets.").remedy("Choose a topic.")
         );
     }
-    let is_idle = !has_members(&cluster, &group).await?;
     let plan = Plan {
         group,
         from: moves
@@ -108,13 +110,14 @@ pub(super) async fn apply(
         return Err(stale("The token belongs to another group."));
     }
     let cluster = console.cluster().await?;
-    if has_members(&cluster, &group).await? {
+    let (kind, is_idle) = inspect(&cluster, &group).await?;
+    if !is_idle {
         return Err(
             ApiError::conflict("The group has members, so its offsets can't change.")
                 .remedy("Stop its consumers, then try again."),
         );
     }
-    let committed = cluster.committed(&group).await?;
+    let committed = cluster.group_offsets(&group, kind).await?;
     if to
         .keys()
         .any(|place| committed.get(place) != from.get(place))
@@ -123,7 +126,7 @@ pub(super) async fn apply(
             "The group has committed other offsets in the meantime.",
         ));
     }
-    cluster.set_committed(&group, &to).await?;
+    cluster.set_group_offsets(&group, kind, &to).await?;
     console.audit(
         "group.reset",
         &group,
@@ -158,11 +161,12 @@ fn check_group(snapshot: &Snapshot, group: &str) -> Result<(), ApiError> {
     }))
 }
 
-async fn has_members(cluster: &Cluster, group: &str) -> Result<bool, ApiError> {
-    Ok(cluster
-        .describe_group(group)
-        .await?
-        .is_some_and(|group| !group.members.is_empty()))
+/// The type of a group, and whether it is without members.
+async fn inspect(cluster: &Cluster, group: &str) -> Result<(GroupKind, bool), ApiError> {
+    let found = cluster.describe_group(group).await?;
+    Ok(found.map_or((GroupKind::Classic, true), |group| {
+        (group.kind, group.members.is_empty())
+    }))
 }
 
 fn target(text: &str) -> Result<ResetTo, ApiError> {

@@ -12,6 +12,8 @@ use crate::api::list::{COUNT, Field, Row, TIME, Tag};
 #[derive(Clone, Serialize, JsonSchema)]
 pub(super) struct GroupRow {
     name: String,
+    /// `classic`, `consumer`, `share` or `streams`.
+    kind: String,
     /// Such as `stable`, `preparing-rebalance` or `empty`.
     state: String,
     /// Its worst alert.
@@ -27,6 +29,7 @@ impl GroupRow {
     pub(super) fn new(group: &Group, problem: Option<Severity>) -> Self {
         Self {
             name: group.name.clone(),
+            kind: group.kind.clone(),
             state: group.state.clone(),
             problem,
             is_internal: group.is_internal(),
@@ -47,7 +50,10 @@ impl Row for GroupRow {
         ("members", COUNT, |row| Some(row.members as f64)),
         ("topics", COUNT, |row| Some(row.topics as f64)),
     ];
-    const TAGS: &[Tag<Self>] = &[("is:problem", |row| row.problem.is_some())];
+    const TAGS: &[Tag<Self>] = &[
+        ("is:problem", |row| row.problem.is_some()),
+        ("is:queue", |row| row.kind == "share"),
+    ];
 
     fn name(&self) -> &str {
         &self.name

@@ -18,6 +18,7 @@ import { Clients } from "./clients";
 import { NodeConfig, chosenNode } from "./config";
 import { Health } from "./health";
 import { AtRisk, Nodes } from "./nodes";
+import { Reports } from "./reports";
 import { Requests } from "./requests";
 
 type Report = Api["ClusterReport"];
@@ -97,7 +98,10 @@ function View({ view, report }: { view: string; report: Report }) {
   return view === "requests" ? (
     <Requests health={report.health} />
   ) : (
-    <Clients clients={report.health.clients} omitted={report.clients_omitted} />
+    <>
+      <Reports reports={report.health.reports} />
+      <Clients clients={report.health.clients} omitted={report.clients_omitted} />
+    </>
   );
 }
 

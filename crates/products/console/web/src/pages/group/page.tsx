@@ -24,6 +24,7 @@ import {
 import { outlook, position } from "../groups/lag";
 import "./group.css";
 import { History } from "./history";
+import { Queue } from "./queue";
 import { Reset } from "./reset";
 import { Members, Partitions, Topics } from "./tables";
 
@@ -73,6 +74,7 @@ export default function Group({ name, tab }: PageProps) {
             <Members {...view} />
           ) : (
             <div class="body group-lag">
+              {view.group.kind === "share" && <Queue {...view} />}
               <History {...view} />
               {view.group.topics.length > 1 && <Topics {...view} />}
               <Partitions {...view} />
@@ -101,6 +103,7 @@ function Badges({ group, problem, owner }: View) {
   return (
     <>
       {problem && <Severity of={problem} />}
+      {group.kind !== "classic" && <span class="chip">{group.kind} group</span>}
       {owner ? (
         <a class="link" href={subjectHref(owner.kind, owner.name)}>
           {owner.kind} {safe(owner.name, 40)}

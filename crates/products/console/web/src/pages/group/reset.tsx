@@ -84,6 +84,11 @@ function Form({ group, onClose, onApplied }: Props & { onApplied: (applied: Appl
       }
     >
       <Fields topics={group.topics.map((read) => read.topic)} />
+      {group.kind === "share" && (
+        <p class="dim small">
+          A queue delivers all records from the new start on, even those that it has finished. So it does after an undo.
+        </p>
+      )}
       <h3>Preview: nothing has changed yet</h3>
       <ErrorNote error={error} />
       {!request && <p class="dim">Enter a value to see its effect.</p>}

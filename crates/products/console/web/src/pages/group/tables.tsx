@@ -88,6 +88,11 @@ const PARTITION_COLUMNS: Column<Partition>[] = [
   },
 ];
 
+/** A queue has start offsets, and its members share partitions. */
+const QUEUE_COLUMNS = PARTITION_COLUMNS.filter(({ id }) => id !== "member").map((column) =>
+  column.id === "committed" ? { ...column, title: "Start" } : column,
+);
+
 /** Opens the oldest unread record, which is often the one that a consumer is stuck on. */
 function recordsHref({ topic, index, committed, lag, lost }: Partition) {
   return withQuery(path`/topics/${topic}/messages`, { part: index, m: lag && !lost ? `${index}:${committed}` : null });
@@ -110,7 +115,7 @@ export function Partitions({ group, settings, problem }: View) {
       <Table
         label="Partitions"
         rows={rows}
-        columns={PARTITION_COLUMNS}
+        columns={group.kind === "share" ? QUEUE_COLUMNS : PARTITION_COLUMNS}
         sort={problem ? "-behind" : "topic"}
         rowKey={(row) => `${row.topic}:${row.index}`}
         href={recordsHref}

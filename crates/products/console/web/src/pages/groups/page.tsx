@@ -108,6 +108,7 @@ function GroupTable({ rows, part }: { rows: List["rows"]; part: TablePart }) {
       }
       columns={[
         { id: "name", title: "Group", minWidth: 220, sortBy: (row) => row.name, cell: (row) => row.name },
+        { id: "kind", title: "Type", width: 84, wide: true, cell: (row) => row.kind },
         ...LAG_COLUMNS,
         {
           id: "history",
