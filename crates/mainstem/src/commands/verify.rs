@@ -103,6 +103,7 @@ async fn run_rounds(
             screen.show(&verdict.including(progress), nodes.and_then(Nodes::states));
         };
         let recording = mainstem_verify::run(&subject.cluster, &workload, &mut each_second).await?;
+        verdict.support = Some(recording.support);
         verdict.add(
             mainstem_verify::check(&recording.history),
             recording.sent_for,

@@ -26,6 +26,8 @@ fn check(nodes: &str) {
     assert_eq!(done.code, Some(0), "{done:?}");
     let verdict: Value = serde_json::from_str(&done.out).unwrap();
     assert_eq!(verdict["verdict"], "ok", "{verdict}");
+    assert!(verdict["accepted"].as_u64() > Some(0), "{verdict}");
+    assert_eq!(verdict["unchecked"], serde_json::json!([]));
     assert!(verdict["kills"].as_u64() >= Some(1), "{verdict}");
     assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0);
 }

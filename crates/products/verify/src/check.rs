@@ -12,14 +12,16 @@ mod index;
 mod isolation;
 mod loss;
 mod order;
+mod owners;
 mod positions;
 mod processing;
+mod queues;
 mod smallest;
 
 use std::collections::BTreeMap;
 use std::ops::Add;
 
-use crate::event::Event;
+use crate::event::{Event, QueueStep};
 use crate::history::History;
 use index::Index;
 
@@ -66,10 +68,16 @@ pub enum Anomaly {
     Skipped,
     /// A producer wrote or committed after another one had claimed its transactional id.
     ZombieWrite,
+    /// Two members of a group owned a partition at the same time.
+    TwoOwners,
+    /// A queue never delivered a record, or not again after its release.
+    Undelivered,
+    /// A queue delivered a record again after it had confirmed its acceptance.
+    Redelivered,
 }
 
 impl Anomaly {
-    pub const ALL: [Self; 20] = [
+    pub const ALL: [Self; 23] = [
         Self::Lost,
         Self::Unseen,
         Self::Stuck,
@@ -90,6 +98,9 @@ impl Anomaly {
         Self::ProcessedTwice,
         Self::Skipped,
         Self::ZombieWrite,
+        Self::TwoOwners,
+        Self::Undelivered,
+        Self::Redelivered,
     ];
 
     pub fn name(self) -> &'static str {
@@ -114,6 +125,9 @@ impl Anomaly {
             Self::ProcessedTwice => "processed-twice",
             Self::Skipped => "skipped",
             Self::ZombieWrite => "zombie-write",
+            Self::TwoOwners => "two-owners",
+            Self::Undelivered => "undelivered",
+            Self::Redelivered => "redelivered",
         }
     }
 }
@@ -128,6 +142,8 @@ pub struct Counts {
     pub committed: u64,
     pub aborted: u64,
     pub read: u64,
+    /// Confirmed acceptances in the queue.
+    pub accepted: u64,
 }
 
 impl Counts {
@@ -139,6 +155,10 @@ impl Counts {
             Event::Committed { .. } => &mut self.committed,
             Event::Aborted { .. } => &mut self.aborted,
             Event::Read { .. } => &mut self.read,
+            Event::Queue {
+                step: QueueStep::Accepted,
+                ..
+            } => &mut self.accepted,
             _ => return,
         };
         *count += 1;
@@ -156,6 +176,7 @@ impl Add for Counts {
             committed: self.committed + other.committed,
             aborted: self.aborted + other.aborted,
             read: self.read + other.read,
+            accepted: self.accepted + other.accepted,
         }
     }
 }
@@ -202,6 +223,8 @@ fn suspicions(history: &History) -> Suspicions {
     isolation::check(&index, &mut suspicions);
     positions::check(&index, &mut suspicions);
     processing::check(&index, &mut suspicions);
+    owners::check(&index, &mut suspicions);
+    queues::check(history, &index, &mut suspicions);
     fencing::check(&index, &mut suspicions);
     suspicions
 }

@@ -7,22 +7,25 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use mainstem_client::{
-    ClientError, Cluster, Consumer, ConsumerOptions, Delivered, GroupConsumer, GroupIdentity,
-    GroupOptions, Isolation, NewRecord, NewTopic, OffsetSpec, Outcome, ProducerOptions, Record,
-    SendError, TransactionError, TransactionalWriter, WriterOptions,
+    Acknowledgement, ClientError, Cluster, Consumer, ConsumerOptions, Delivered, GroupConsumer,
+    GroupIdentity, GroupKind, GroupOptions, Isolation, MemberOptions, NewRecord, NewTopic,
+    OffsetSpec, Outcome, ProducerOptions, Record, SendError, ShareConsumer, Start,
+    TransactionError, TransactionalWriter, WriterOptions,
 };
-use mainstem_protocol::Str;
+use mainstem_protocol::{ErrorCode, Str};
 
 use crate::event::{GroupNumber, Partition, View, WriterId};
 use crate::limits::{DELIVERY_MAX, SESSION_MAX, TRANSACTION_MAX};
 use crate::payload::Payload;
 use crate::workload::{
-    self, Ending, Fate, Found, Log, Member, Options, Positions, Producer, Progress, Reader,
-    Recording, TOPICS, VerifyError, Writer,
+    self, CONSUMERS, Ending, Fate, Found, Log, Member, Options, PLAIN, Positions, Producer,
+    Progress, QUEUE, Reader, Recording, Support, TOPICS, VerifyError, Worker, Writer,
 };
 
 /// How long a poll waits for records.
 const POLL: Duration = Duration::from_millis(100);
+/// Records that a worker of the queue locks at a time.
+const ACQUIRED_MAX: u32 = 500;
 const HEARTBEAT: Duration = Duration::from_millis(500);
 
 /// Runs the workload on a cluster. Its topics and groups are deleted in the end.
@@ -31,9 +34,10 @@ pub async fn run(
     options: &Options,
     progress: &mut dyn FnMut(Progress),
 ) -> Result<Recording, VerifyError> {
-    let log = ClusterLog {
+    let mut log = ClusterLog {
         cluster: cluster.clone(),
         names: Names::new(options.seed),
+        support: Support::default(),
     };
     let result = match log.prepare(options).await {
         Ok(()) => workload::run(&log, options, progress).await,
@@ -107,11 +111,12 @@ impl Names {
 struct ClusterLog {
     cluster: Cluster,
     names: Names,
+    support: Support,
 }
 
 impl ClusterLog {
-    /// Creates the topics, and checks that the cluster has transactions.
-    async fn prepare(&self, options: &Options) -> Result<(), VerifyError> {
+    /// Creates the topics, checks that the cluster has transactions, and finds out which groups it has.
+    async fn prepare(&mut self, options: &Options) -> Result<(), VerifyError> {
         for letter in TOPICS {
             let topic = NewTopic {
                 name: self.names.topic(letter).to_string(),
@@ -122,7 +127,45 @@ impl ClusterLog {
             self.cluster.create_topic(&topic, false).await?;
         }
         let claimed = self.writer(WriterId(0)).await;
-        claimed.map(drop).map_err(VerifyError::Transactions)
+        claimed.map_err(VerifyError::Transactions)?;
+        let places = (0..options.partitions).map(|index| (self.names.topic(PLAIN), index.into()));
+        let (queue, starts) = (self.names.group(QUEUE), places.map(|it| (it, 0)).collect());
+        let started = self
+            .cluster
+            .set_group_offsets(&queue, GroupKind::Share, &starts);
+        self.support = Support {
+            queues: is_supported(started.await)?,
+            consumer_protocol: is_supported(self.try_consumer_protocol().await)?,
+        };
+        Ok(())
+    }
+
+    /// A broker advertises the protocol even while it is disabled, so only joining tells.
+    async fn try_consumer_protocol(&self) -> Result<(), ClientError> {
+        let mut member = self.member(CONSUMERS, PLAIN)?;
+        while member.identity().is_none() {
+            member.poll(POLL).await?;
+        }
+        member.leave().await
+    }
+
+    fn member(&self, group: GroupNumber, topic: char) -> Result<GroupConsumer, ClientError> {
+        let options = GroupOptions {
+            member: self.member_options(group),
+            is_consumer_protocol: group == CONSUMERS,
+            consumer: consumer_options(View::Everything),
+            start: Start::Earliest,
+        };
+        GroupConsumer::join(&self.cluster, options, &[self.names.topic(topic)])
+    }
+
+    fn member_options(&self, group: GroupNumber) -> MemberOptions {
+        MemberOptions {
+            session_timeout: SESSION_MAX,
+            rebalance_timeout: SESSION_MAX,
+            heartbeat: HEARTBEAT,
+            ..MemberOptions::new(&self.names.group(group))
+        }
     }
 
     async fn writer(&self, id: WriterId) -> Result<TransactionalWriter, TransactionError> {
@@ -138,10 +181,18 @@ impl ClusterLog {
             let deleted = self.cluster.delete_topic(&self.names.topic(letter)).await;
             noted("deleting a topic", deleted);
         }
-        for group in workload::GROUPS {
+        for group in workload::GROUPS.into_iter().chain([CONSUMERS, QUEUE]) {
             let deleted = self.cluster.delete_group(&self.names.group(group)).await;
             noted("deleting a group", deleted);
         }
+    }
+}
+
+fn is_supported(attempt: Result<(), ClientError>) -> Result<bool, ClientError> {
+    match attempt {
+        Err(ClientError::Unsupported { .. }) => Ok(false),
+        Err(error) if error.code() == Some(ErrorCode::UnsupportedVersion) => Ok(false),
+        attempt => attempt.map(|()| true),
     }
 }
 
@@ -189,6 +240,19 @@ impl Log for ClusterLog {
     type Writer = ClusterWriter;
     type Reader = ClusterReader;
     type Member = ClusterMember;
+    type Worker = ClusterWorker;
+
+    fn support(&self) -> Support {
+        self.support
+    }
+
+    fn worker(&self, topic: char) -> ClusterWorker {
+        let topics = [self.names.topic(topic)];
+        ClusterWorker {
+            consumer: ShareConsumer::join(&self.cluster, self.member_options(QUEUE), &topics),
+            names: self.names.clone(),
+        }
+    }
 
     fn producer(&self) -> ClusterProducer {
         ClusterProducer {
@@ -217,15 +281,8 @@ impl Log for ClusterLog {
     }
 
     fn join(&self, group: GroupNumber, topic: char) -> Option<ClusterMember> {
-        let mut options = GroupOptions::new(&self.names.group(group));
-        options.member.session_timeout = SESSION_MAX;
-        options.member.rebalance_timeout = SESSION_MAX;
-        options.member.heartbeat = HEARTBEAT;
-        options.consumer = consumer_options(View::Everything);
-        let topics = [self.names.topic(topic)];
-        let joined = GroupConsumer::join(&self.cluster, options, &topics);
         Some(ClusterMember {
-            consumer: noted("joining a group", joined)?,
+            consumer: noted("joining a group", self.member(group, topic))?,
             names: self.names.clone(),
         })
     }
@@ -371,5 +428,49 @@ impl Member for ClusterMember {
 
     async fn leave(&mut self) {
         noted("leaving a group", self.consumer.leave().await);
+    }
+}
+
+struct ClusterWorker {
+    consumer: ShareConsumer,
+    names: Names,
+}
+
+impl Worker for ClusterWorker {
+    async fn poll(&mut self) -> Option<Vec<(Found, i16)>> {
+        let acquired = self.consumer.poll(POLL, ACQUIRED_MAX).await;
+        let counts: Vec<_> = acquired
+            .iter()
+            .flatten()
+            .map(|it| it.delivery_count)
+            .collect();
+        if acquired.is_err() {
+            tokio::time::sleep(POLL).await;
+        }
+        let records = acquired.map(|all| all.into_iter().map(|it| it.record).collect());
+        Some(
+            polled(&self.names, records)?
+                .into_iter()
+                .zip(counts)
+                .collect(),
+        )
+    }
+
+    async fn acknowledge(&mut self, accepts: &[bool]) -> Vec<Partition> {
+        let each = accepts.iter().map(|is_accepted| match is_accepted {
+            true => Acknowledgement::Accept,
+            false => Acknowledgement::Release,
+        });
+        let acknowledged = self.consumer.acknowledge(&each.collect::<Vec<_>>()).await;
+        let unconfirmed = acknowledged.err().unwrap_or_default().into_iter();
+        let partitions = unconfirmed.filter_map(|((topic, index), error)| {
+            tracing::debug!(%error, "an acknowledgement wasn't confirmed");
+            self.names.partition(&topic, index)
+        });
+        partitions.collect()
+    }
+
+    async fn leave(&mut self) {
+        noted("leaving the queue", self.consumer.leave().await);
     }
 }

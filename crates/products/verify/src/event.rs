@@ -42,6 +42,19 @@ pub enum View {
     Committed,
 }
 
+/// What happens at an offset of the queue.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum QueueStep {
+    /// A worker got this record, and is about to accept it.
+    Accepts(Option<RecordId>),
+    /// A worker got the record, and is about to release it.
+    Releases,
+    /// The acceptance is confirmed.
+    Accepted,
+    /// The workers have stopped. They had time for everything below the offset.
+    Ends,
+}
+
 /// One event. Requests are recorded before they are sent, results after they arrive. A request without a result has an unknown outcome.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Event {
@@ -96,6 +109,17 @@ pub enum Event {
         partition: Partition,
         offset: i64,
     },
+    /// The group confirmed a commit of this reader, so it owned the partition during its reads so far.
+    Owned {
+        reader: ReaderNumber,
+        partition: Partition,
+        offset: i64,
+    },
+    Queue {
+        partition: Partition,
+        offset: i64,
+        step: QueueStep,
+    },
     /// The log ends here, and all producers have stopped.
     End {
         partition: Partition,
@@ -145,6 +169,7 @@ impl Display for Partition {
 }
 
 impl Display for Event {
+    #[allow(clippy::too_many_lines, reason = "one arm for each event")]
     fn fmt(&self, out: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Self::Claimed { id, producer } => write!(out, "claimed id{} by {producer}", id.0),
@@ -196,6 +221,16 @@ impl Display for Event {
                 partition,
                 offset,
             } => write!(out, "r{} reached {partition}:{offset}", reader.0),
+            Self::Owned {
+                reader,
+                partition,
+                offset,
+            } => write!(out, "r{} owned {partition}:{offset}", reader.0),
+            Self::Queue {
+                partition,
+                offset,
+                step,
+            } => step.write(out, &format!("{partition}:{offset}")),
             Self::End { partition, offset } => write!(out, "end {partition}:{offset}"),
             Self::Move {
                 group,
@@ -211,6 +246,18 @@ impl Display for Event {
                 partition,
                 offset,
             } => write!(out, "moved g{} to {partition}:{offset}", group.0),
+        }
+    }
+}
+
+impl QueueStep {
+    fn write(self, out: &mut Formatter<'_>, place: &str) -> fmt::Result {
+        match self {
+            Self::Accepts(Some(record)) => write!(out, "queue accepts {place} {record}"),
+            Self::Accepts(None) => write!(out, "queue accepts {place} ?"),
+            Self::Releases => write!(out, "queue releases {place}"),
+            Self::Accepted => write!(out, "queue accepted {place}"),
+            Self::Ends => write!(out, "queue ends {place}"),
         }
     }
 }

@@ -11,7 +11,8 @@ mod workload;
 pub use check::{Anomaly, Counts, Finding, Report, check};
 pub use cluster::run;
 pub use event::{
-    Event, GroupNumber, Partition, ReaderNumber, RecordId, TransactionNumber, View, WriterId,
+    Event, GroupNumber, Partition, QueueStep, ReaderNumber, RecordId, TransactionNumber, View,
+    WriterId,
 };
 pub use history::{Entry, History};
-pub use workload::{Options, Phase, Progress, Recording, VerifyError};
+pub use workload::{Options, Phase, Progress, Recording, Support, VerifyError};

@@ -7,6 +7,7 @@ mod copy;
 mod follow;
 mod log;
 mod produce;
+mod queue;
 mod read;
 mod run;
 mod transact;
@@ -21,13 +22,16 @@ use crate::check::Counts;
 use crate::event::{Event, GroupNumber, Partition, View, WriterId};
 use crate::history::History;
 use crate::limits::PHASE_MAX;
+pub use log::Support;
 use log::first;
-pub(crate) use log::{Ending, Fate, Found, Log, Member, Positions, Producer, Reader, Writer};
+pub(crate) use log::{
+    Ending, Fate, Found, Log, Member, Positions, Producer, Reader, Worker, Writer,
+};
 use mainstem_stdx::Dice;
 use run::Run;
 
-/// The topic of the idempotent producers. A consumer group reads it.
-const PLAIN: char = 'a';
+/// The topic of the idempotent producers. Two consumer groups and a queue read it.
+pub(crate) const PLAIN: char = 'a';
 /// The topic of the transactional writers.
 const TRANSACTIONAL: char = 'b';
 /// Copies of everything that was committed there, made by read-process-write loops.
@@ -39,6 +43,9 @@ const WRITERS: u32 = 4;
 const MEMBERS: u32 = 2;
 /// The group of the plain consumers, and those of the loops.
 pub(crate) const GROUPS: [GroupNumber; 3] = [GroupNumber(0), GroupNumber(1), GroupNumber(2)];
+/// A group with the consumer protocol (KIP-848), and a share group.
+pub(crate) const CONSUMERS: GroupNumber = GroupNumber(3);
+pub(crate) const QUEUE: GroupNumber = GroupNumber(4);
 const KEYS: u32 = 10_000;
 
 /// How much a run does.
@@ -78,6 +85,8 @@ pub struct Recording {
     pub history: History,
     /// How long producers sent. They stop early if the history gets too long.
     pub sent_for: Duration,
+    /// Groups of other types weren't checked.
+    pub support: Support,
 }
 
 /// Why a run ended without a verdict.
@@ -116,6 +125,7 @@ pub(crate) async fn run<L: Log>(
     drop(work);
     Ok(Recording {
         history: run.finish(),
+        support: log.support(),
         sent_for,
     })
 }
@@ -182,7 +192,25 @@ async fn send_and_process<L: Log>(run: &Run<'_, L>) -> Duration {
     });
     run.start_group(&run.partitions(PLAIN), View::Everything, followers);
     let members = (0..MEMBERS).map(|task| follow::follow(run, followers, dice.fork(400 + task)));
-    let (sent_for, _, _) = tokio::join!(sending, join_all(loops), join_all(members));
+    let consumers = async {
+        if run.log.support().consumer_protocol {
+            run.start_group(&run.partitions(PLAIN), View::Everything, CONSUMERS);
+            let member = |task| follow::follow(run, CONSUMERS, dice.fork(500 + task));
+            join_all((0..MEMBERS).map(member)).await;
+        }
+    };
+    let workers = async {
+        if run.log.support().queues {
+            queue::drain(run, &dice).await;
+        }
+    };
+    let (sent_for, ..) = tokio::join!(
+        sending,
+        join_all(loops),
+        join_all(members),
+        consumers,
+        workers
+    );
     run.extend();
     let copiers: Vec<WriterId> = copiers.into_iter().map(|(id, _)| id).collect();
     end_transactions(run, &copiers).await;

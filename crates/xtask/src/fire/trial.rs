@@ -16,7 +16,7 @@ use super::schedule::{Action, Schedule, Step};
 use crate::interop::running::wait;
 
 /// About as many as a history of `verify` holds. After that, it would pause to check.
-const ROUND_RECORDS: u32 = 120_000;
+const ROUND_RECORDS: u32 = 90_000;
 const ROUND_MAX: Duration = Duration::from_secs(180);
 /// The default of `verify`.
 const RATE: u32 = 2000;

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 use std::time::Duration;
 
-use mainstem_verify::{Anomaly, Entry, Finding, Progress, Report};
+use mainstem_verify::{Anomaly, Entry, Finding, Progress, Report, Support};
 use serde_json::{Map, Value, json};
 
 use crate::failure::Failure;
@@ -23,6 +23,7 @@ pub(super) struct Verdict {
     sent_for: Duration,
     /// How often a node was killed.
     pub(super) kills: u64,
+    pub(super) support: Option<Support>,
 }
 
 impl Verdict {
@@ -70,7 +71,7 @@ impl Verdict {
             )),
             0 => Ok(()),
             broken => Err(Failure::with_hint(
-                format!("{broken} of {} checks failed", Anomaly::ALL.len()),
+                format!("{broken} of {} checks failed", self.checks()),
                 "docs/verify.md explains how to read the histories",
             )),
         }
@@ -89,6 +90,22 @@ impl Verdict {
         }
     }
 
+    /// The types of groups that the cluster lacks.
+    fn unchecked(&self) -> Vec<&'static str> {
+        let support = self.support.iter();
+        let all = support.flat_map(|it| [("consumer", it.consumer_protocol), ("share", it.queues)]);
+        all.filter_map(|(name, has)| (!has).then_some(name))
+            .collect()
+    }
+
+    /// How many checks could fail on this cluster.
+    fn checks(&self) -> usize {
+        let has_queues = self.support.is_none_or(|it| it.queues);
+        let needs_queue = |it| matches!(it, Anomaly::Undelivered | Anomaly::Redelivered);
+        let all = Anomaly::ALL.into_iter();
+        all.filter(|it| has_queues || !needs_queue(*it)).count()
+    }
+
     /// How often any of these was found.
     fn count(&self, anomalies: &[Anomaly]) -> u64 {
         let findings = self.report.findings.iter();
@@ -104,8 +121,12 @@ impl Verdict {
             "{}: {} acknowledged, {} lost, {} duplicated, {} out of order",
             self.name(),
             thousands(number(counts.acknowledged)),
-            count(&[Anomaly::Lost, Anomaly::Unseen]),
-            count(&[Anomaly::Duplicate, Anomaly::ProcessedTwice]),
+            count(&[Anomaly::Lost, Anomaly::Unseen, Anomaly::Undelivered]),
+            count(&[
+                Anomaly::Duplicate,
+                Anomaly::ProcessedTwice,
+                Anomaly::Redelivered
+            ]),
             count(&[Anomaly::Reordered, Anomaly::Backwards]),
         );
         if self.kills > 0 {
@@ -117,9 +138,15 @@ impl Verdict {
             counted(number(counts.committed), "transaction"),
             thousands(number(counts.aborted)),
             counted(number(counts.read), "record"),
-            Anomaly::ALL.len() - self.report.findings.len(),
-            Anomaly::ALL.len(),
+            self.checks() - self.report.findings.len(),
+            self.checks(),
         );
+        for name in self.unchecked() {
+            let _ = writeln!(
+                out,
+                "not checked: groups of the type {name}, which the cluster lacks"
+            );
+        }
         for finding in &self.report.findings {
             let (name, times) = (finding.anomaly.name(), number(finding.count));
             let _ = writeln!(out, "\n{name}, {}", counted(times, "time"));
@@ -151,6 +178,8 @@ impl Verdict {
             "committed": counts.committed,
             "aborted": counts.aborted,
             "read": counts.read,
+            "accepted": counts.accepted,
+            "unchecked": self.unchecked(),
             "kills": self.kills,
             "anomalies": anomalies.collect::<Map<_, _>>(),
             "examples": examples.collect::<Map<_, _>>(),
@@ -189,6 +218,9 @@ fn meaning(anomaly: Anomaly) -> &'static str {
         Anomaly::PositionPhantom => "A group continued at an offset that it never committed.",
         Anomaly::ProcessedTwice => "A read-process-write loop has two results of one record.",
         Anomaly::Skipped => "A group's committed offset is past a record that it never processed.",
+        Anomaly::TwoOwners => "Two members of a group owned a partition at the same time.",
+        Anomaly::Undelivered => "A queue never delivered a record, or not again after its release.",
+        Anomaly::Redelivered => "A queue delivered a record again after a confirmed accept.",
         Anomaly::ZombieWrite => {
             "A producer wrote after another one had claimed its transactional id."
         }
@@ -214,6 +246,7 @@ mod tests {
             has_stalled: false,
             sent_for: Duration::from_secs(20),
             kills: 1,
+            support: None,
         }
     }
 
@@ -241,7 +274,7 @@ mod tests {
         assert_eq!(
             failed.text(false),
             "failed: 1 acknowledged, 1 lost, 0 duplicated, 0 out of order, 1 kill\n\
-             0 transactions committed, 0 aborted · 0 records read · 19 of 20 checks passed\n\
+             0 transactions committed, 0 aborted · 0 records read · 22 of 23 checks passed\n\
              \n\
              unseen, 1 time\n\
              No reader got to an acknowledged record.\n     1.000 s  send 1.1 to a0\n     2.000 s  stored 1.1 at 0\n"
@@ -276,6 +309,14 @@ mod tests {
         verdict.add(Report::default(), seconds(60));
         assert_eq!(verdict.next_round(seconds(1000)), None);
         assert!(verdict.result().is_err());
+    }
+
+    #[test]
+    fn groups_that_the_cluster_lacks_pass_no_check() {
+        let mut old = verdict(&[]);
+        old.support = Some(Support::default());
+        assert_eq!(old.json()["unchecked"], json!(["consumer", "share"]));
+        assert!(old.words().contains("21 of 21 checks passed\nnot checked"));
     }
 
     #[test]

@@ -56,6 +56,8 @@ pub(super) struct Session {
     pub(super) from: i64,
     pub(super) reads: Vec<Read>,
     pub(super) reached: Option<(i64, usize)>,
+    /// The last confirmation of a commit of this reader.
+    pub(super) owned: Option<usize>,
     /// The offset after the last one that this session says anything about. Known once all events are added.
     pub(super) end: i64,
 }
@@ -237,9 +239,13 @@ impl Builder {
             Event::Aborted { transaction } => {
                 index.transactions.entry(transaction).or_default().aborted = Some(at);
             }
-            Event::Start { .. } | Event::Read { .. } | Event::Reached { .. } => {
+            Event::Start { .. }
+            | Event::Read { .. }
+            | Event::Reached { .. }
+            | Event::Owned { .. } => {
                 self.add_read(at, event);
             }
+            Event::Queue { .. } => {}
             Event::End { partition, offset } => {
                 index.ends.insert(partition, (offset, at));
             }
@@ -264,6 +270,7 @@ impl Builder {
                     from: offset,
                     reads: Vec::new(),
                     reached: None,
+                    owned: None,
                     end: offset,
                 };
                 self.open
@@ -287,6 +294,11 @@ impl Builder {
                 partition,
                 offset,
             } => self.session(reader, partition, offset).reached = Some((offset, at)),
+            Event::Owned {
+                reader,
+                partition,
+                offset,
+            } => self.session(reader, partition, offset).owned = Some(at),
             _ => {}
         }
     }
@@ -303,6 +315,7 @@ impl Builder {
                 from: offset,
                 reads: Vec::new(),
                 reached: None,
+                owned: None,
                 end: offset,
             });
             sessions.len() - 1

@@ -12,10 +12,11 @@ use crate::event::{Event, Partition, ReaderNumber, RecordId};
 use crate::history::History;
 use parse::history;
 
-const TRANSCRIPTS: [&str; 3] = [
+const TRANSCRIPTS: [&str; 4] = [
     include_str!("../../testdata/records.txt"),
     include_str!("../../testdata/transactions.txt"),
     include_str!("../../testdata/groups.txt"),
+    include_str!("../../testdata/queues.txt"),
 ];
 
 fn names(history: &History) -> Vec<&'static str> {

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::PLAIN;
-use super::log::{Log, Member, Positions};
+use super::log::{Log, Member, Positions, first};
 use super::run::Run;
+use super::{CONSUMERS, PLAIN};
 use crate::event::{Event, GroupNumber, Partition, ReaderNumber, View};
 use mainstem_stdx::Dice;
 
@@ -45,17 +45,37 @@ async fn read<L: Log>(
         }
         let positions = member.positions();
         if positions != committed && commit(run, member, group, &positions).await.is_some() {
+            for (&partition, &offset) in &positions {
+                if let Some(&reader) = sessions.get(&partition) {
+                    run.record(Event::Owned {
+                        reader,
+                        partition,
+                        offset,
+                    });
+                }
+            }
             committed = positions;
         }
         if !member.is_stable() {
             sessions.clear();
-        } else if run.is_drained(&committed) {
+        } else if is_done(run, group, &committed).await {
             return Some(());
         } else if !found.is_empty() && dice.is_one_in(POLLS) {
             return None;
         }
     }
     None
+}
+
+/// With the consumer protocol, a partition may be between two owners while all members are stable. So they wait for the whole group.
+async fn is_done<L: Log>(run: &Run<'_, L>, group: GroupNumber, own: &Positions) -> bool {
+    let is_drained = run.is_drained(own);
+    if group != CONSUMERS || !is_drained {
+        return is_drained;
+    }
+    let mut all = first(&run.partitions(PLAIN));
+    all.extend(run.log.committed(group).await.unwrap_or_default());
+    run.is_drained(&all)
 }
 
 async fn commit<L: Log>(

@@ -43,18 +43,29 @@ pub(crate) struct Found {
     pub(crate) value: Option<Bytes>,
 }
 
+/// The types of groups that a log has, apart from classic ones.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Support {
+    pub consumer_protocol: bool,
+    pub queues: bool,
+}
+
 pub(crate) trait Log {
     type Producer: Producer;
     type Writer: Writer;
     type Reader: Reader;
     type Member: Member;
+    type Worker: Worker;
 
+    fn support(&self) -> Support;
     fn producer(&self) -> Self::Producer;
     /// Claims a transactional id, which fences its previous owner and aborts that owner's transaction.
     async fn claim(&self, id: WriterId) -> Option<Self::Writer>;
     fn reader(&self, view: View, from: &Positions) -> Self::Reader;
     /// Joins a group that reads all partitions of a topic.
     fn join(&self, group: GroupNumber, topic: char) -> Option<Self::Member>;
+    /// Joins the queue, which starts at the first records of the topic.
+    fn worker(&self, topic: char) -> Self::Worker;
     /// The committed offsets of a group, after all transactions that move it.
     async fn committed(&self, group: GroupNumber) -> Option<Positions>;
     /// The ends of partitions.
@@ -99,5 +110,15 @@ pub(crate) trait Member {
     fn is_stable(&self) -> bool;
     fn positions(&self) -> Positions;
     async fn commit(&mut self) -> Option<()>;
+    async fn leave(&mut self);
+}
+
+/// A consumer of the queue.
+pub(crate) trait Worker {
+    /// Waits a moment for records. Each comes with its delivery count.
+    async fn poll(&mut self) -> Option<Vec<(Found, i16)>>;
+    /// Accepts or releases each record of the last poll. Returns the partitions where the outcome is unknown.
+    async fn acknowledge(&mut self, accepts: &[bool]) -> Vec<Partition>;
+    /// Releases the records that it holds.
     async fn leave(&mut self);
 }

@@ -2,6 +2,7 @@
 
 mod clients;
 mod model;
+mod queue;
 
 use std::time::Duration;
 
@@ -33,12 +34,13 @@ async fn a_correct_log_has_no_anomalies() {
         assert_eq!(report.findings, [], "seed {seed}");
         assert!(report.counts.acknowledged > 1_000, "{:?}", report.counts);
         assert!(report.counts.committed > 100, "{:?}", report.counts);
+        assert!(report.counts.accepted > 500, "{:?}", report.counts);
         assert!(report.counts.aborted > 10, "{:?}", report.counts);
     }
 }
 
 /// What must be found for each fault. It may cause other anomalies too.
-const FAULTS: [(Fault, Anomaly); 21] = [
+const FAULTS: [(Fault, Anomaly); 24] = [
     (Fault::ForgetSequence, Anomaly::Duplicate),
     (Fault::AcceptGaps, Anomaly::Reordered),
     (Fault::AcknowledgeBeforeSync, Anomaly::Lost),
@@ -60,6 +62,9 @@ const FAULTS: [(Fault, Anomaly); 21] = [
     (Fault::KeepAbortedPositions, Anomaly::PositionAborted),
     (Fault::DropCommit, Anomaly::PositionLost),
     (Fault::StartTooLate, Anomaly::Skipped),
+    (Fault::AssignTwice, Anomaly::TwoOwners),
+    (Fault::DropReleased, Anomaly::Undelivered),
+    (Fault::ForgetAccept, Anomaly::Redelivered),
 ];
 
 #[tokio::test(start_paused = true)]

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use crate::event::{
-    Event, GroupNumber, Partition, ReaderNumber, RecordId, TransactionNumber, View, WriterId,
+    Event, GroupNumber, Partition, QueueStep, ReaderNumber, RecordId, TransactionNumber, View,
+    WriterId,
 };
 use crate::history::History;
 
@@ -61,6 +62,17 @@ fn event(words: &[&str]) -> Option<Event> {
             partition: place(at)?.0,
             offset: place(at)?.1,
         },
+        ["queue", verb, at, rest @ ..] => Event::Queue {
+            partition: place(at)?.0,
+            offset: place(at)?.1,
+            step: match (*verb, rest) {
+                ("accepts", [id]) => QueueStep::Accepts(record(id)),
+                ("releases", []) => QueueStep::Releases,
+                ("accepted", []) => QueueStep::Accepted,
+                ("ends", []) => QueueStep::Ends,
+                _ => return None,
+            },
+        },
         [reader, verb, at, rest @ ..] => {
             let (partition, offset) = place(at)?;
             read(
@@ -96,6 +108,11 @@ fn read(
             partition,
             offset,
             record: record(id),
+        },
+        ("owned", []) => Event::Owned {
+            reader,
+            partition,
+            offset,
         },
         ("reached", []) => Event::Reached {
             reader,

@@ -4,8 +4,11 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::pin::Pin;
 
-use super::super::log::{Ending, Fate, Found, Log, Member, Positions, Producer, Reader, Writer};
+use super::super::log::{
+    Ending, Fate, Found, Log, Member, Positions, Producer, Reader, Support, Writer,
+};
 use super::model::{Fault, Model};
+use super::queue::ModelWorker;
 use crate::event::{GroupNumber, Partition, View, WriterId};
 use crate::payload::Payload;
 
@@ -48,6 +51,22 @@ impl Log for Model {
     type Writer = ModelWriter;
     type Reader = ModelReader;
     type Member = ModelMember;
+    type Worker = ModelWorker;
+
+    fn support(&self) -> Support {
+        Support {
+            consumer_protocol: true,
+            queues: true,
+        }
+    }
+
+    fn worker(&self, topic: char) -> ModelWorker {
+        ModelWorker {
+            model: self.clone(),
+            topic,
+            held: Vec::new(),
+        }
+    }
 
     fn producer(&self) -> ModelProducer {
         ModelProducer {
@@ -244,6 +263,7 @@ impl ModelMember {
     /// Takes over this member's share of the partitions.
     fn start(&mut self) {
         let mut broker = self.model.broker();
+        let takes_all = broker.has(Fault::AssignTwice);
         let skips = i64::from(broker.has(Fault::StartTooLate));
         let group = broker.groups.entry(self.group).or_default();
         self.generation = group.generation;
@@ -252,8 +272,8 @@ impl ModelMember {
             .iter()
             .position(|member| *member == self.number);
         let (position, members) = (position.unwrap(), group.members.len());
-        let partitions =
-            (0..self.model.partitions).filter(|index| usize::from(*index) % members == position);
+        let partitions = (0..self.model.partitions)
+            .filter(|index| takes_all || usize::from(*index) % members == position);
         let positions = partitions.map(|index| {
             let partition = Partition {
                 topic: self.topic,

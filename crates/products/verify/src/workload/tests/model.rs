@@ -8,6 +8,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use super::super::log::Positions;
+use super::queue::Queue;
 use crate::event::{GroupNumber, Partition, View, WriterId};
 use crate::payload::Payload;
 use mainstem_stdx::Dice;
@@ -51,6 +52,12 @@ pub(super) enum Fault {
     DropCommit,
     /// A group starts one record after its committed offset.
     StartTooLate,
+    /// A member gets the partitions of the others too.
+    AssignTwice,
+    /// The queue archives a released record.
+    DropReleased,
+    /// The queue confirms an acceptance, but doesn't store it.
+    ForgetAccept,
 }
 
 #[derive(Clone)]
@@ -97,6 +104,7 @@ pub(super) struct Broker {
     transactions: Vec<Transaction>,
     owners: BTreeMap<WriterId, Owner>,
     pub(super) groups: BTreeMap<GroupNumber, Group>,
+    pub(super) queue: Queue,
     numbers: u32,
 }
 
@@ -115,6 +123,7 @@ impl Model {
             transactions: Vec::new(),
             owners: BTreeMap::new(),
             groups: BTreeMap::new(),
+            queue: Queue::default(),
             numbers: 0,
         };
         Self {
@@ -151,7 +160,10 @@ impl Broker {
     pub(super) fn has(&mut self, fault: Fault) -> bool {
         // Groups rarely start again.
         let odds = match fault {
-            Fault::KeepAbortedPositions | Fault::DropCommit | Fault::StartTooLate => 2,
+            Fault::KeepAbortedPositions
+            | Fault::DropCommit
+            | Fault::StartTooLate
+            | Fault::AssignTwice => 2,
             _ => 20,
         };
         self.fault == fault && self.dice.is_one_in(odds)
