@@ -4,7 +4,7 @@
 //! the advice works for both.
 
 use mainstem_broker::limits::{PARTITIONS_PER_REQUEST_MAX, RECORDS_PER_REQUEST_MAX};
-use mainstem_broker::property_docs;
+use mainstem_broker::{Scope, property_docs};
 use mainstem_client::SecurityError;
 use mainstem_protocol::ErrorCode;
 use mainstem_stdx::nearest;
@@ -23,7 +23,8 @@ pub(crate) const NODES_DOWN: &str =
 pub(crate) struct Asked<'a> {
     /// `None` if the command isn't about one topic.
     topic: Option<&'a str>,
-    /// Names and new values of the topic's properties. Without a topic, they are properties of brokers.
+    scope: Scope,
+    /// Names and new values of properties.
     properties: Vec<(&'a str, &'a str)>,
 }
 
@@ -31,7 +32,15 @@ impl<'a> Asked<'a> {
     pub(crate) fn topic(topic: &'a str) -> Self {
         Self {
             topic: Some(topic),
+            scope: Scope::Topic,
             properties: Vec::new(),
+        }
+    }
+
+    pub(crate) fn of(scope: Scope) -> Self {
+        Self {
+            scope,
+            ..Self::default()
         }
     }
 
@@ -69,7 +78,9 @@ impl<'a> Asked<'a> {
             ErrorCode::PolicyViolation => return of_policy(message, self.topic),
             ErrorCode::InvalidConfig => return self.of_property(message),
             // Brokers use this code for their own properties, but not for those of topics.
-            ErrorCode::InvalidRequest if self.topic.is_none() => return self.of_property(message),
+            ErrorCode::InvalidRequest if self.scope == Scope::Broker => {
+                return self.of_property(message);
+            }
             ErrorCode::NonEmptyGroup => "stop its consumers, then try again".to_owned(),
             ErrorCode::GroupIdNotFound => "list the groups: mainstem group list".to_owned(),
             ErrorCode::InvalidRegularExpression => {
@@ -105,10 +116,9 @@ impl<'a> Asked<'a> {
 
     fn of_property(&self, message: &str) -> Option<String> {
         let (name, value) = self.rejected(message)?;
-        let of_topics = self.topic.is_some();
-        let mut docs = property_docs().filter(|doc| doc.of_topics == of_topics);
+        let mut docs = property_docs().filter(|doc| doc.scope == self.scope);
         Some(match docs.find(|doc| doc.name == name) {
-            None => unknown_property(name, of_topics),
+            None => unknown_property(name, self.scope),
             Some(doc) if !doc.dynamic => {
                 format!("set it when the node starts: mainstem server -o {name}=VALUE")
             }
@@ -197,12 +207,11 @@ fn of_policy(message: &str, topic: Option<&str>) -> Option<String> {
 }
 
 /// What to do about a property that doesn't exist.
-pub(crate) fn unknown_property(name: &str, of_topics: bool) -> String {
-    let known = property_docs().filter(|doc| doc.of_topics == of_topics);
+pub(crate) fn unknown_property(name: &str, scope: Scope) -> String {
+    let known = property_docs().filter(|doc| doc.scope == scope);
     match nearest(name, known.map(|doc| doc.name)) {
         Some(near) => format!("did you mean \"{near}\"?"),
-        None if of_topics => "see all: mainstem config docs --topic".to_owned(),
-        None => "see all: mainstem config docs --broker".to_owned(),
+        None => format!("see all: mainstem config docs --{}", scope.name()),
     }
 }
 

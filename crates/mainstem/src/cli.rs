@@ -43,7 +43,7 @@ use crate::profile::Profile;
 
 #[cfg(feature = "products")]
 pub(crate) use alert::{AlertCommand, AlertOptions, DoctorOptions, StatusOptions};
-pub(crate) use cluster::ClusterCommand;
+pub(crate) use cluster::{ClusterCommand, TelemetryCommand};
 #[cfg(feature = "products")]
 pub(crate) use connector::{
     ConnectorCommand, ConnectorConfig, ConnectorOptions, Named, ServiceOptions,
@@ -265,6 +265,7 @@ pub(crate) enum Command {
   mainstem config list --topic orders --changed
   mainstem config get --broker 1 log.retention.ms
   mainstem config set --topic orders retention.ms=86400000
+  mainstem config set --group workers share.auto.offset.reset=earliest
   mainstem config unset --brokers log.retention.ms
   mainstem config docs retention.ms")]
 pub(crate) enum ConfigCommand {
@@ -328,6 +329,9 @@ pub(crate) struct TargetOptions {
     /// Use the defaults for all brokers.
     #[arg(long)]
     pub(crate) brokers: bool,
+    /// Use the configuration of this group. It needn't exist yet.
+    #[arg(long, add = ArgValueCandidates::new(complete::groups))]
+    pub(crate) group: Option<String>,
 }
 
 #[derive(Debug, Args)]
@@ -345,8 +349,11 @@ pub(crate) struct DocsOptions {
     /// Show only broker properties.
     #[arg(long)]
     pub(crate) broker: bool,
+    /// Show only group properties.
+    #[arg(long, conflicts_with_all = ["topic", "broker"])]
+    pub(crate) group: bool,
     /// Print the reference page in Markdown.
-    #[arg(long, conflicts_with_all = ["name", "topic", "broker"])]
+    #[arg(long, conflicts_with_all = ["name", "topic", "broker", "group"])]
     pub(crate) markdown: bool,
 }
 

@@ -28,3 +28,5 @@ pub const MOVES_PER_NODE_MAX: usize = 8;
 pub const LOST_CHANGES_MAX: i32 = 100_000;
 /// Most moves that one plan considers. It runs within a tick of the controller.
 pub const MOVES_PER_PLAN_MAX: usize = 1_000;
+/// Most subscriptions to client metrics. Each report of a client is matched against all of them.
+pub const SUBSCRIPTIONS_MAX: usize = 32;

@@ -20,14 +20,17 @@ use crate::logins::UsedCredential;
 use crate::metrics::{Account, CoreCounters};
 use crate::node::Node;
 use crate::node::forwarding::{Sender, forward};
+use crate::queues::ConnectionId;
 use crate::quota::Usage;
 use crate::response_budget::ResponseBudget;
+use crate::telemetry::Origin;
 
 #[derive(Clone, Debug)]
 pub(crate) struct RequestContext {
     pub(crate) node: Arc<Node>,
     /// The core that serves the connection.
     pub(crate) core: usize,
+    pub(crate) connection: ConnectionId,
     pub(crate) version: i16,
     pub(crate) caller: Caller,
     /// The SCRAM credential that the caller logged in with.
@@ -36,6 +39,7 @@ pub(crate) struct RequestContext {
     pub(crate) client_id: Option<Str>,
     /// The client's address in Kafka's form, such as `/127.0.0.1`.
     pub(crate) client_host: Str,
+    pub(crate) origin: Arc<Origin>,
     /// The listener that the client connected to.
     pub(crate) listener: Arc<OpenListener>,
     /// The host that the client is told for this node.

@@ -43,12 +43,15 @@ mod partition;
 mod partitions;
 mod peers;
 mod producer_ids;
+mod queue_task;
+mod queues;
 mod quota;
 mod replicas;
 mod response_budget;
 mod space;
 mod strangers;
 mod sync;
+mod telemetry;
 mod threads;
 mod topic_pattern;
 mod wakeups;
@@ -69,9 +72,9 @@ pub use log_dirs::{DataDirError, Replay};
 pub use logins::OwnLogin;
 pub use mainstem_metadata::config::cluster::LEAVING;
 pub use mainstem_metadata::config::{
-    ConfigError, Contract, PropertyDoc, Served, markdown, property_docs,
+    ConfigError, Contract, PropertyDoc, Scope, Served, markdown, property_docs,
 };
-pub use mainstem_metadata::control::METADATA_VERSION;
+pub use mainstem_metadata::control::{METADATA_FEATURE, METADATA_VERSION, SUPPORTED_FEATURES};
 pub use mainstem_metadata::redacted;
 pub use mainstem_storage::Repair;
 pub use mainstem_storage::disk;
@@ -79,3 +82,4 @@ pub use mainstem_storage::log_dir::file::JOURNAL;
 pub use mainstem_storage::log_dir::{LogDirError, MetaProperties, read_meta};
 pub use metrics::Text as MetricsText;
 pub use pages::{MoreMetrics, Pages};
+pub use telemetry::kept_client_metrics;

@@ -41,4 +41,38 @@ pub(crate) enum ClusterCommand {
         #[arg(long)]
         cancel: bool,
     },
+    /// Raise the feature levels to those of a new cluster. Run it once every node has this release.
+    #[command(before_help = "Examples:
+  mainstem cluster upgrade --dry-run
+  mainstem cluster upgrade")]
+    Upgrade {
+        /// Only check whether this would work.
+        #[arg(long)]
+        dry_run: bool,
+    },
+    /// Have clients report their latencies, for the console and /metrics.
+    #[command(
+        subcommand,
+        before_help = "Examples:
+  mainstem cluster telemetry on
+  mainstem cluster telemetry off"
+    )]
+    Telemetry(TelemetryCommand),
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum TelemetryCommand {
+    /// Ask clients for reports. Those that started while telemetry was off need a restart.
+    On {
+        /// The time between two reports of a client.
+        #[arg(long, value_name = "TIME", default_value = "10s", value_parser = mainstem_client::when::duration)]
+        interval: Duration,
+        /// Ask only clients whose whole id matches this regular expression.
+        #[arg(long, value_name = "REGEX")]
+        clients: Option<String>,
+    },
+    /// Stop asking.
+    Off,
+    /// Show what was asked for.
+    Status,
 }

@@ -3,6 +3,8 @@
 mod may_stop;
 mod remove;
 mod survey;
+mod telemetry;
+mod upgrade;
 
 use std::time::SystemTime;
 
@@ -48,6 +50,8 @@ pub(crate) async fn run(global: &Global, command: Option<ClusterCommand>) -> Res
             may_stop::run(global, id, wait.unwrap_or_default()).await
         }
         Some(ClusterCommand::Remove { id, cancel }) => remove::run(global, id, cancel).await,
+        Some(ClusterCommand::Upgrade { dry_run }) => upgrade::run(global, dry_run).await,
+        Some(ClusterCommand::Telemetry(command)) => telemetry::run(global, command).await,
     }
 }
 
@@ -109,7 +113,14 @@ async fn show(global: &Global) -> Result<(), Failure> {
             json!(feature.max),
         ]
     });
-    Ok(rows(global, &columns, &features.collect::<Vec<_>>())?)
+    rows(global, &columns, &features.collect::<Vec<_>>())?;
+    if cluster.features.iter().any(upgrade::would_raise) {
+        say(
+            global,
+            "some features are below their highest level; raise them: mainstem cluster upgrade",
+        );
+    }
+    Ok(())
 }
 
 async fn replication(client: &Cluster, survey: &Survey) -> Replication {

@@ -1,6 +1,8 @@
 //! `mainstem config …`
 
-use mainstem_broker::{PropertyDoc, Served, markdown, property_docs};
+pub(super) mod dead_letters;
+
+use mainstem_broker::{PropertyDoc, Scope, Served, markdown, property_docs};
 use mainstem_client::{Cluster, ConfigChange, ConfigEntry, ConfigTarget};
 use mainstem_stdx::nearest;
 use serde_json::{Value, json};
@@ -58,17 +60,19 @@ async fn reach(
             }
             ConfigTarget::Broker(id)
         }
-        (None, None) => ConfigTarget::AllBrokers,
+        (None, None) => options
+            .group
+            .map_or(ConfigTarget::AllBrokers, ConfigTarget::Group),
     };
     Ok((cluster, target))
 }
 
 /// The built-in default. Brokers don't report it for properties such as `retention.ms`, which three broker properties can set (in milliseconds,
 /// minutes or hours). In that case, this uses the reference.
-fn default_of(entry: &ConfigEntry, of_topics: bool) -> Option<String> {
+fn default_of(entry: &ConfigEntry, scope: Scope) -> Option<String> {
     let documented = || {
         let mut docs = property_docs();
-        let doc = docs.find(|doc| doc.of_topics == of_topics && doc.name == entry.name)?;
+        let doc = docs.find(|doc| doc.scope == scope && doc.name == entry.name)?;
         doc.default.map(str::to_owned)
     };
     let stands = || entry.is_default.then(|| entry.value.clone()).flatten();
@@ -83,7 +87,7 @@ fn values(global: &Global, target: &ConfigTarget, entries: &[ConfigEntry]) -> Re
         Column("DEFAULT", "default", false),
         Column("", "change", false),
     ];
-    let of_topics = matches!(target, ConfigTarget::Topic(_));
+    let scope = scope_of(target);
     let is_table = !global.json && stdout_is_terminal();
     let table = entries.iter().map(|entry| {
         let change = if entry.read_only {
@@ -91,7 +95,7 @@ fn values(global: &Global, target: &ConfigTarget, entries: &[ConfigEntry]) -> Re
         } else {
             "any time"
         };
-        let default = default_of(entry, of_topics);
+        let default = default_of(entry, scope);
         // On a terminal, show the default only if it differs.
         let default = default.filter(|default| !is_table || entry.value.as_ref() != Some(default));
         vec![
@@ -164,17 +168,25 @@ async fn alter(
     let (cluster, target) = reach(global, target).await?;
     let asked = match &target {
         ConfigTarget::Topic(name) => Asked::topic(name),
-        ConfigTarget::Broker(_) | ConfigTarget::AllBrokers => Asked::default(),
+        other => Asked::of(scope_of(other)),
     };
     let asked = asked.with_properties(values_of(&changes));
     let altered = cluster.alter_configs(&target, &changes, dry_run).await;
     altered.map_err(|error| Failure::of_request(&error, &asked))?;
     for change in &changes {
+        if let ConfigChange::Set(name, topic) = change
+            && name == dead_letters::TOPIC
+            && !topic.trim().is_empty()
+            && let Some(why) = dead_letters::obstacle(&cluster, topic.trim()).await
+        {
+            warn(&format!("topic {topic} can't take dead letters: {why}"));
+        }
         if let ConfigChange::Set(name, _) = change
+            && scope_of(&target) == Scope::Broker
             && !is_documented(&target, name)
         {
             // Brokers accept unknown properties, because plug-ins may read them.
-            let hint = unknown_property(name, false);
+            let hint = unknown_property(name, Scope::Broker);
             warn(&format!("no broker reads the property \"{name}\"; {hint}"));
         }
     }
@@ -182,10 +194,18 @@ async fn alter(
     Ok(())
 }
 
+fn scope_of(target: &ConfigTarget) -> Scope {
+    match target {
+        ConfigTarget::Topic(_) => Scope::Topic,
+        ConfigTarget::Group(_) => Scope::Group,
+        _ => Scope::Broker,
+    }
+}
+
 /// Whether the property exists for this kind of target.
 fn is_documented(target: &ConfigTarget, name: &str) -> bool {
-    let of_topics = matches!(target, ConfigTarget::Topic(_));
-    property_docs().any(|doc| doc.of_topics == of_topics && doc.name == name)
+    let scope = scope_of(target);
+    property_docs().any(|doc| doc.scope == scope && doc.name == name)
 }
 
 /// Resets properties that are set for the target itself. Reports those that aren't, and rejects unknown ones.
@@ -201,6 +221,8 @@ async fn unset(
         ConfigTarget::Topic(_) => "topic",
         ConfigTarget::Broker(_) => "broker",
         ConfigTarget::AllBrokers => "all brokers",
+        ConfigTarget::Group(_) => "group",
+        ConfigTarget::Telemetry(_) => "subscription",
     };
     let mut changes = Vec::new();
     for name in names {
@@ -216,7 +238,7 @@ async fn unset(
             }
             None if is_documented(&target, &name) => say(global, &format!("{name} isn't set here")),
             None => {
-                let hint = unknown_property(&name, own == "topic");
+                let hint = unknown_property(&name, scope_of(&target));
                 let what = format!("there is no property \"{name}\" here");
                 return Err(Failure::with_hint(what, hint));
             }
@@ -281,7 +303,7 @@ fn docs(global: &Global, options: &DocsOptions) -> Result<(), Failure> {
 
 /// Explains a property on a terminal.
 fn paragraph(doc: &PropertyDoc) -> String {
-    let kind = if doc.of_topics { "topic" } else { "broker" };
+    let kind = doc.scope.name();
     let default = match doc.default {
         Some("") => "default empty".to_owned(),
         Some(default) => format!("default {default}"),
@@ -308,7 +330,11 @@ fn paragraph(doc: &PropertyDoc) -> String {
 /// The property with this name. If there is none, those whose names start with it.
 fn wanted(options: &DocsOptions) -> Result<Vec<PropertyDoc>, Failure> {
     let all: Vec<PropertyDoc> = property_docs()
-        .filter(|doc| !(options.topic && !doc.of_topics || options.broker && doc.of_topics))
+        .filter(|doc| match doc.scope {
+            Scope::Topic => !options.broker && !options.group,
+            Scope::Broker => !options.topic && !options.group,
+            Scope::Group => !options.topic && !options.broker,
+        })
         .collect();
     let Some(name) = options.name.as_deref() else {
         return Ok(all);
@@ -339,7 +365,7 @@ fn cells(doc: &PropertyDoc) -> Vec<Value> {
         Served::NotYet(why) => format!("not yet: {why}"),
     };
     vec![
-        json!(if doc.of_topics { "topic" } else { "broker" }),
+        json!(doc.scope.name()),
         json!(doc.name),
         json!(doc.value_type.to_ascii_lowercase()),
         json!(doc.default),

@@ -198,7 +198,7 @@ fn summary(imported: &ImportedSecurity) -> String {
 
 fn supported_levels() -> String {
     format!(
-        "leave it out: new clusters use release {RELEASE}, metadata.version {METADATA_VERSION} and the latest transaction.version"
+        "leave it out: new clusters use release {RELEASE}, metadata.version {METADATA_VERSION} and the highest levels of the other features"
     )
 }
 

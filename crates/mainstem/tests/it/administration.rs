@@ -258,6 +258,54 @@ fn a_brokers_own_configuration_overrides_the_cluster_default() {
 }
 
 #[test]
+fn a_group_is_configured_before_it_exists() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    let limit = "--group workers share.delivery.count.limit";
+    node.must(&format!("config set {limit}=3"));
+    assert_eq!(node.must(&format!("config get {limit}")).out, "3\n");
+    let typo = node.run(&format!("config set {limit}s=3"));
+    assert!(
+        typo.err.contains("did you mean \"share.delivery"),
+        "{typo:?}"
+    );
+    node.must(&format!("config unset {limit}"));
+    assert_eq!(node.must(&format!("config get {limit}")).out, "5\n");
+}
+
+#[test]
+fn a_useless_dead_letter_topic_gets_a_warning() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    let set = |topic: &str| {
+        node.must(&format!(
+            "config set --group g errors.deadletterqueue.topic.name={topic}"
+        ))
+        .err
+    };
+    assert!(set("tasks").contains("must begin with"));
+    assert!(set("dlq.a").contains("doesn't exist"));
+    node.must("topic create dlq.a");
+    assert!(set("dlq.a").contains("it needs"));
+    node.must("config set --topic dlq.a errors.deadletterqueue.group.enable=true");
+    assert!(!set("dlq.a").contains("can't take"));
+}
+
+#[test]
+fn telemetry_is_turned_on_and_off() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    for (command, status) in [
+        ("on --interval 1m --clients a", "on\t60000\tclient_id=a"),
+        ("on", "on\t10000"),
+        ("off", "off"),
+    ] {
+        node.must(&format!("cluster telemetry {command}"));
+        assert_eq!(node.must("cluster telemetry status").out.trim(), status);
+    }
+}
+
+#[test]
 fn cluster_shows_id_nodes_and_features() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path());

@@ -115,7 +115,7 @@ fn options_of_apache_kafka_are_accepted_or_rejected() {
         2,
         "transaction.version=3 isn't supported",
     );
-    check("-f group.version=1", 2, "group.version=1 isn't supported");
+    check("-f group.version=2", 2, "group.version=2 isn't supported");
     check("-f metadata.version", 2, "is not NAME=LEVEL");
     check("-S SCRAM-SHA-256=[name=a,password=b]", 0, "formatted");
     check("-S SCRAM-SHA-256=[name=a,password=b,c]", 2, "part 3");
@@ -183,6 +183,21 @@ fn a_new_cluster_has_the_feature_levels_it_was_formatted_with() {
             .find(|row| row["name"] == "transaction.version");
         assert_eq!(found.unwrap()["level"], level, "{options}");
     }
+}
+
+#[test]
+fn one_command_raises_the_feature_levels() {
+    let dir = tempfile::tempdir().unwrap();
+    storage(dir.path(), "format -f group.version=0 -f share.version=1");
+    let node = Node::start(dir.path());
+    for command in ["cluster upgrade --dry-run", "cluster upgrade"] {
+        assert!(node.must("cluster").err.contains("cluster upgrade"));
+        assert_eq!(
+            node.must(command).out,
+            "group.version\t0\t1\nshare.version\t1\t2\n"
+        );
+    }
+    assert_eq!(node.must("cluster upgrade").out, "");
 }
 
 #[test]

@@ -5,12 +5,12 @@ use super::rules::check_alone;
 use super::{BrokerConfig, ConfigError, ValueType, topic_config};
 
 /// The requirements on a value.
-struct Wanted<'a> {
-    name: &'a str,
-    value_type: ValueType,
-    min: Option<i64>,
-    max: Option<i64>,
-    choices: &'static [&'static str],
+pub(super) struct Wanted<'a> {
+    pub(super) name: &'a str,
+    pub(super) value_type: ValueType,
+    pub(super) min: Option<i64>,
+    pub(super) max: Option<i64>,
+    pub(super) choices: &'static [&'static str],
 }
 
 /// Checks that `value` has the type.
@@ -113,7 +113,7 @@ fn check_replicas(name: &str, value: &str) -> Result<(), ConfigError> {
     })
 }
 
-fn check_wanted(wanted: &Wanted<'_>, value: &str) -> Result<(), ConfigError> {
+pub(super) fn check_wanted(wanted: &Wanted<'_>, value: &str) -> Result<(), ConfigError> {
     let is_gzip = wanted.name == "compression.gzip.level";
     if is_gzip && value.trim() == "-1" {
         return Ok(());

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{ConfigError, PropertyDoc, Served, ValueType, check_type};
+use super::{ConfigError, PropertyDoc, Scope, Served, ValueType, check_type};
 
 pub const BALANCE: &str = "cluster.balance";
 pub const GROWN_FROM: &str = "cluster.grown.from";
@@ -33,7 +33,7 @@ const ROWS: [(&str, ValueType, Option<&str>, &str); 8] = [
 pub(super) fn docs() -> impl Iterator<Item = PropertyDoc> {
     ROWS.into_iter()
         .map(|(name, kind, default, text)| PropertyDoc {
-            of_topics: false,
+            scope: Scope::Broker,
             name,
             value_type: kind.kafka_name(),
             default,

@@ -32,10 +32,28 @@ pub fn topic_doc(name: &str) -> Option<&'static str> {
     TOPIC_DOCS.get(at).map(|(_, text)| *text)
 }
 
+/// What a property is set on.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Scope {
+    Topic,
+    #[default]
+    Broker,
+    Group,
+}
+
+impl Scope {
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Topic => "topic",
+            Self::Broker => "broker",
+            Self::Group => "group",
+        }
+    }
+}
+
 #[derive(Clone, Copy, Debug)]
 pub struct PropertyDoc {
-    /// True for a topic property, false for a broker property.
-    pub of_topics: bool,
+    pub scope: Scope,
     pub name: &'static str,
     /// Type of its value, as Apache Kafka names it.
     pub value_type: &'static str,
@@ -49,7 +67,7 @@ pub struct PropertyDoc {
 
 const OWN: &[PropertyDoc] = &[
     PropertyDoc {
-        of_topics: false,
+        scope: Scope::Broker,
         name: "audit.enable",
         value_type: "BOOLEAN",
         default: None,
@@ -58,7 +76,7 @@ const OWN: &[PropertyDoc] = &[
         served: Served::Yes,
     },
     PropertyDoc {
-        of_topics: false,
+        scope: Scope::Broker,
         name: "audit.retention.bytes",
         value_type: "LONG",
         default: Some("268435456"),
@@ -67,7 +85,7 @@ const OWN: &[PropertyDoc] = &[
         served: Served::Yes,
     },
     PropertyDoc {
-        of_topics: false,
+        scope: Scope::Broker,
         name: "audit.retention.ms",
         value_type: "LONG",
         default: Some("7776000000"),
@@ -76,7 +94,7 @@ const OWN: &[PropertyDoc] = &[
         served: Served::Yes,
     },
     PropertyDoc {
-        of_topics: false,
+        scope: Scope::Broker,
         name: "durability",
         value_type: "STRING",
         default: Some("disk"),
@@ -85,7 +103,7 @@ const OWN: &[PropertyDoc] = &[
         served: Served::Yes,
     },
     PropertyDoc {
-        of_topics: false,
+        scope: Scope::Broker,
         name: "journal.bytes",
         value_type: "LONG",
         default: Some("1073741824"),
@@ -94,7 +112,7 @@ const OWN: &[PropertyDoc] = &[
         served: Served::Yes,
     },
     PropertyDoc {
-        of_topics: false,
+        scope: Scope::Broker,
         name: "tail.bytes",
         value_type: "LONG",
         default: Some("134217728"),
@@ -103,7 +121,7 @@ const OWN: &[PropertyDoc] = &[
         served: Served::Yes,
     },
     PropertyDoc {
-        of_topics: false,
+        scope: Scope::Broker,
         name: "record.validation",
         value_type: "STRING",
         default: Some("uncompressed"),
@@ -112,7 +130,7 @@ const OWN: &[PropertyDoc] = &[
         served: Served::Yes,
     },
     PropertyDoc {
-        of_topics: false,
+        scope: Scope::Broker,
         name: "allow.everyone.if.no.acl.found",
         value_type: "BOOLEAN",
         default: Some("false"),
@@ -121,7 +139,7 @@ const OWN: &[PropertyDoc] = &[
         served: Served::Yes,
     },
     PropertyDoc {
-        of_topics: false,
+        scope: Scope::Broker,
         name: "ssl.crl.location",
         value_type: "STRING",
         default: None,
@@ -130,7 +148,7 @@ const OWN: &[PropertyDoc] = &[
         served: Served::Yes,
     },
     PropertyDoc {
-        of_topics: false,
+        scope: Scope::Broker,
         name: "super.users",
         value_type: "STRING",
         default: None,
@@ -146,10 +164,10 @@ pub fn own_properties() -> impl Iterator<Item = PropertyDoc> {
     own.chain(super::cluster::docs())
 }
 
-/// All properties: those of topics, those of brokers, and our own.
+/// All properties: those of topics, those of brokers, our own, and those of groups.
 pub fn property_docs() -> impl Iterator<Item = PropertyDoc> {
     let topics = listed_topic_configs(|_| true).map(|row| PropertyDoc {
-        of_topics: true,
+        scope: Scope::Topic,
         name: row.name,
         value_type: row.value_type.kafka_name(),
         default: Some(row.default),
@@ -160,7 +178,7 @@ pub fn property_docs() -> impl Iterator<Item = PropertyDoc> {
     let brokers = BROKER_CONFIGS.iter().filter_map(|row| {
         let doc = broker_doc(row.name)?;
         Some(PropertyDoc {
-            of_topics: false,
+            scope: Scope::Broker,
             name: row.name,
             value_type: row.value_type.kafka_name(),
             default: row.default,
@@ -169,5 +187,8 @@ pub fn property_docs() -> impl Iterator<Item = PropertyDoc> {
             served: doc.served,
         })
     });
-    topics.chain(brokers).chain(own_properties())
+    topics
+        .chain(brokers)
+        .chain(own_properties())
+        .chain(super::group::docs())
 }

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::fmt::Write as _;
 
 use super::{
-    BrokerConfig, BrokerDoc, Served, TOPIC_CONFIGS, broker_areas, broker_config,
+    BrokerConfig, BrokerDoc, PropertyDoc, Served, TOPIC_CONFIGS, broker_areas, broker_config,
     listed_topic_configs, own_properties, topic_doc,
 };
 
@@ -16,6 +16,7 @@ Mainstem knows every property of Apache Kafka 4.4 and adds a few of its own. Thi
 - Set broker properties in a file (`mainstem server --config FILE`) or on the command line (`mainstem server -o NAME=VALUE`).
 - Change *dynamic* broker properties while brokers run: `mainstem config set --brokers NAME=VALUE`.
 - Set topic properties at any time: `mainstem config set --topic TOPIC NAME=VALUE`.
+- Set group properties at any time: `mainstem config set --group GROUP NAME=VALUE`.
 - Look up any property: `mainstem config docs NAME`.
 
 This page is generated from the source code.
@@ -38,6 +39,7 @@ pub fn markdown() -> String {
     let mut out = HEAD.to_owned();
     own(&mut out);
     topics(&mut out);
+    groups(&mut out);
     brokers(&mut out);
     out.push_str(WITHOUT_EFFECT);
     for (why, names) in without_effect() {
@@ -49,9 +51,16 @@ pub fn markdown() -> String {
 
 fn own(out: &mut String) {
     out.push_str("\n## Mainstem's own properties\n\nThese are broker properties.\n\n");
+    table(out, own_properties());
+}
+
+fn table(out: &mut String, docs: impl Iterator<Item = PropertyDoc>) {
     out.push_str("| property | type | default | description |\n|---|---|---|---|\n");
-    for doc in own_properties() {
-        let (name, text) = (doc.name, doc.text);
+    for doc in docs {
+        let (name, text) = (
+            doc.name,
+            description(doc.text, doc.served).unwrap_or_default(),
+        );
         let value_type = doc.value_type.to_ascii_lowercase();
         let default = default(doc.default);
         let _ = writeln!(out, "| `{name}` | {value_type} | {default} | {text} |");
@@ -74,6 +83,14 @@ fn topics(out: &mut String) {
             row.name
         );
     }
+}
+
+fn groups(out: &mut String) {
+    out.push_str("\n## Group properties\n\n");
+    out.push_str("They apply to consumer, share and streams groups, not to classic ones. They can be set before a group exists, and stay when it is deleted.\n");
+    out.push_str("Broker properties set the default and the range of a number: for `share.session.timeout.ms`, these are `group.share.session.timeout.ms`,\n");
+    out.push_str("`group.share.min.session.timeout.ms` and `group.share.max.session.timeout.ms`. If the range later excludes a group's value, the nearest bound applies.\n\n");
+    table(out, super::group::docs());
 }
 
 fn brokers(out: &mut String) {

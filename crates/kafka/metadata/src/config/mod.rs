@@ -7,16 +7,19 @@ pub mod cluster;
 mod contract;
 mod definitions;
 mod docs;
+pub mod group;
 mod markdown;
 mod oidc;
 mod rules;
+pub mod telemetry;
 
 pub use check::{check_broker_value, check_topic_value, check_type};
 pub use contract::{
     Contract, DIVERT_AUTHOR, DIVERT_TOPIC, Demand, VIOLATION, default_divert_topic,
 };
 pub use docs::{
-    BrokerDoc, PropertyDoc, broker_areas, broker_doc, own_properties, property_docs, topic_doc,
+    BrokerDoc, PropertyDoc, Scope, broker_areas, broker_doc, own_properties, property_docs,
+    topic_doc,
 };
 pub use markdown::markdown;
 pub use rules::{check_broker_change, check_broker_together};

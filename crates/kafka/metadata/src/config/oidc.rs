@@ -1,6 +1,6 @@
 //! Descriptions of the properties of single sign-on.
 
-use super::{PropertyDoc, Served};
+use super::{PropertyDoc, Scope, Served};
 
 /// Each row: the name, the type, the default and the description.
 #[rustfmt::skip]
@@ -19,7 +19,7 @@ const ROWS: [(&str, &str, Option<&str>, &str); 9] = [
 pub(super) fn docs() -> impl Iterator<Item = PropertyDoc> {
     let rows = ROWS.into_iter();
     rows.map(|(name, value_type, default, text)| PropertyDoc {
-        of_topics: false,
+        scope: Scope::Broker,
         name,
         value_type,
         default,

@@ -195,3 +195,36 @@ fn conflicting_broker_properties_get_kafkas_messages() {
     }
     check_broker_value(broker_config("log.retention.ms").unwrap(), "-1").unwrap();
 }
+
+#[test]
+fn group_properties_are_sorted_and_name_real_broker_properties() {
+    assert!(group::GROUP_PROPERTIES.is_sorted_by_key(|row| row.name));
+    for row in group::GROUP_PROPERTIES {
+        row.check(row.built_in()).unwrap();
+        for name in row.range.into_iter().flatten().chain(row.synonym) {
+            assert!(broker_config(name).is_some(), "{name}");
+        }
+    }
+}
+
+#[test]
+fn a_share_group_starts_a_duration_ago() {
+    let parse = |text: &str| group::ShareStart::parse(&format!("by_duration:{text}"));
+    for (text, ms) in [
+        ("P1DT2H3M4.5S", 93_784_500),
+        ("pt1m", 60_000),
+        ("P2D", 172_800_000),
+        ("PT0,0019S", 1),
+    ] {
+        assert_eq!(
+            parse(text),
+            Some(group::ShareStart::Before { ms }),
+            "{text}"
+        );
+    }
+    for text in " P PT P1DT P1M P1H PT1D PT1S1M PT-1S -PT1S PT.5S PT1.5H PT1 PT1.éS P999999999999D"
+        .split(' ')
+    {
+        assert_eq!(parse(text), None, "{text}");
+    }
+}

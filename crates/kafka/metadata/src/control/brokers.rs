@@ -90,14 +90,17 @@ fn is_reserved(directory: Uuid) -> bool {
     u128::from_be_bytes(directory.0) < 100
 }
 
-/// A broker needn't list a feature that this build doesn't serve either. Metadata that came from Apache Kafka has such levels.
+/// Metadata that came from Apache Kafka has levels that older releases don't list. Such a broker can register again until it is upgraded.
 fn supports_levels(image: &MetadataImage, request: &BrokerRegistrationRequest) -> bool {
     let is_listed = |name: &str| request.features.iter().any(|row| row.name == name);
     let is_in_range = |row: &Feature| {
         let level = cluster_level(image, &row.name);
         level == 0 || (row.min_supported_version..=row.max_supported_version).contains(&level)
     };
-    let mut served = supported_features(true);
+    let old = image.broker(request.broker_id);
+    let was_unlisted =
+        |name: &str| old.is_some_and(|old| old.features.iter().all(|row| row.0 != name));
+    let mut served = supported_features(true).filter(|row| !was_unlisted(row.name));
     served.all(|row| cluster_level(image, row.name) == 0 || is_listed(row.name))
         && request.features.iter().all(is_in_range)
 }

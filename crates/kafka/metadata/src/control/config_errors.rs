@@ -7,6 +7,8 @@ use mainstem_protocol::{ErrorCode, Str};
 use super::errors::TopicNameError;
 use crate::AUDIT_TOPIC;
 use crate::config::ConfigError;
+use crate::config::group::{DEAD_LETTER_TOPIC, SHARE_START, STREAMS_ASSIGNOR};
+use crate::limits::SUBSCRIPTIONS_MAX;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum TopicConfigError {
@@ -22,9 +24,79 @@ pub(super) enum TopicConfigError {
     RemoteStorage,
 }
 
-/// Why a broker can't run with its new properties.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum GroupConfigError {
+    #[error("Unknown group config name: {name}")]
+    Unknown { name: String },
+    #[error("{}", .0.kafka_message())]
+    Value(#[from] ConfigError),
+    #[error("{DEAD_LETTER_TOPIC}: DLQ topic name must not start with '__'")]
+    InternalTopic,
+    #[error("{DEAD_LETTER_TOPIC}: {0}")]
+    TopicName(#[from] TopicNameError),
+    #[error(
+        "Invalid value {value} for configuration {SHARE_START}: Invalid value `{value}` for configuration {SHARE_START}. The value must be either 'earliest', 'latest' or of the format 'by_duration:<PnDTnHnMn.nS>'."
+    )]
+    ShareStart { value: String },
+    #[error(
+        "{STREAMS_ASSIGNOR} '{value}' is not a registered task assignor. Registered assignors are: [sticky]."
+    )]
+    Assignor { value: String },
+    #[error("{name} must not contain duplicate tag keys.")]
+    RepeatedTag { name: &'static str },
+    #[error("{name} must be in the range {min} to {max} inclusive.")]
+    Range {
+        name: &'static str,
+        min: i32,
+        max: i32,
+    },
+    #[error("{name} must be less than or equal to {max}")]
+    Above { name: &'static str, max: i32 },
+    #[error("{session} must be greater than {heartbeat}")]
+    Session {
+        session: &'static str,
+        heartbeat: &'static str,
+    },
+}
+
+/// Why a subscription to client metrics is invalid.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum SubscriptionError {
+    #[error("Subscription name can't be empty")]
+    NoName,
+    #[error("Unknown client metrics configuration: {name}")]
+    Unknown { name: String },
+    #[error("{}", .0.kafka_message())]
+    Value(#[from] ConfigError),
+    #[error(
+        "Invalid value {ms} for interval.ms, interval must be between 100 and 3600000 (1 hour)"
+    )]
+    Interval { ms: i32 },
+    #[error("Illegal client matching pattern: {pattern}")]
+    Pattern { pattern: String },
+    #[error("A cluster can have at most {SUBSCRIPTIONS_MAX} client metrics subscriptions.")]
+    TooMany,
+}
+
+impl SubscriptionError {
+    fn code(&self) -> ErrorCode {
+        match self {
+            Self::NoName | Self::Unknown { .. } | Self::Interval { .. } => {
+                ErrorCode::InvalidRequest
+            }
+            Self::Value(_) | Self::Pattern { .. } => ErrorCode::InvalidConfig,
+            Self::TooMany => ErrorCode::PolicyViolation,
+        }
+    }
+}
+
+/// Why a broker can't run with new properties: its own, a group's or a subscription's.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BrokerConfigError {
+    #[error(transparent)]
+    Group(#[from] GroupConfigError),
+    #[error(transparent)]
+    Subscription(#[from] SubscriptionError),
     #[error("{}", .0.kafka_message())]
     Value(#[from] ConfigError),
     #[error("Cannot update these configs dynamically: [{name}]")]
@@ -122,8 +194,6 @@ pub(super) enum AlterConfigsError {
     AuditTopic,
     #[error("Unknown resource type {resource_type}")]
     ResourceType { resource_type: i8 },
-    #[error("Configs of {whose} are not served yet.")]
-    NotServed { whose: &'static str },
     /// A topic or a group without a name.
     #[error("Default {kind} resources are not allowed.")]
     NoName { kind: &'static str },
@@ -159,12 +229,19 @@ pub(super) enum AlterConfigsError {
     Broker(#[from] BrokerConfigError),
 }
 
+impl From<SubscriptionError> for AlterConfigsError {
+    fn from(error: SubscriptionError) -> Self {
+        Self::Broker(error.into())
+    }
+}
+
 impl AlterConfigsError {
     pub(super) fn code(&self) -> ErrorCode {
         match self {
+            Self::Broker(BrokerConfigError::Group(_)) => ErrorCode::InvalidConfig,
+            Self::Broker(BrokerConfigError::Subscription(error)) => error.code(),
             Self::RepeatedResource
             | Self::ResourceType { .. }
-            | Self::NotServed { .. }
             | Self::NoName { .. }
             | Self::NodeId { .. }
             | Self::UnknownBroker { .. }

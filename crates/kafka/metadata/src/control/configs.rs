@@ -12,10 +12,15 @@ use mainstem_protocol::messages::{
 };
 
 use super::Decision;
-use super::config_errors::{AlterConfigsError, BrokerConfigError, TopicConfigError};
+use super::client_configs::{SubscriptionCount, check_group_value, check_subscription_value};
+use super::config_errors::{
+    AlterConfigsError, BrokerConfigError, SubscriptionError, TopicConfigError,
+};
 use super::create_topics::check_topic_name;
 use super::errors::fields;
 use super::min_isr::prepare_min_isr;
+use crate::config::group::group_property;
+use crate::config::telemetry::subscription_property;
 use crate::config::{
     Contract, ValueType, broker_config, check_broker_value, check_topic_value, cluster,
     topic_config,
@@ -50,14 +55,14 @@ fn check_resource(
                 name: name.clone(),
             })
         }
-        ConfigResource::BROKER | ConfigResource::BROKER_LOGGER => Ok(()),
-        ConfigResource::CLIENT_METRICS => Err(AlterConfigsError::NotServed {
-            whose: "client metrics",
-        }),
+        ConfigResource::CLIENT_METRICS if name.is_empty() => Err(SubscriptionError::NoName.into()),
         ConfigResource::GROUP if name.is_empty() => {
             Err(AlterConfigsError::NoName { kind: "group" })
         }
-        ConfigResource::GROUP => Err(AlterConfigsError::NotServed { whose: "groups" }),
+        ConfigResource::BROKER
+        | ConfigResource::BROKER_LOGGER
+        | ConfigResource::CLIENT_METRICS
+        | ConfigResource::GROUP => Ok(()),
         resource_type => Err(AlterConfigsError::ResourceType { resource_type }),
     }
 }
@@ -80,6 +85,8 @@ fn check_value(
         ConfigResource::TOPIC => {
             check_topic_value(name, value).map_err(TopicConfigError::from)?;
         }
+        ConfigResource::GROUP => check_group_value(name, value).map_err(BrokerConfigError::from)?,
+        ConfigResource::CLIENT_METRICS => check_subscription_value(name, value)?,
         // A node has no loggers that can be set individually.
         ConfigResource::BROKER_LOGGER => {
             let name = name.to_owned();
@@ -109,6 +116,8 @@ fn check_broker_property(name: &str, value: &str) -> Result<(), BrokerConfigErro
 fn value_type(resource: &ConfigResource, name: &str) -> Option<ValueType> {
     match resource.resource_type {
         ConfigResource::TOPIC => topic_config(name).map(|row| row.value_type),
+        ConfigResource::GROUP => group_property(name).map(|row| row.value_type),
+        ConfigResource::CLIENT_METRICS => subscription_property(name).map(|row| row.value_type),
         _ => (broker_config(name).map(|row| row.value_type)).or(cluster::value_type(name)),
     }
 }
@@ -160,7 +169,7 @@ const TEXT_BYTES_MAX: usize = 32_767;
 const SET: i8 = 0;
 const DELETE: i8 = 1;
 
-/// Checks the values of a broker together, after they were checked one by one. Only the broker can do this, because it depends on
+/// Checks the values of a broker, a group or a subscription together, after they were checked one by one. Only the broker can do this, because it depends on
 /// the values that it was started with.
 pub type CheckBroker<'a> = &'a dyn Fn(
     &MetadataImage,
@@ -176,9 +185,10 @@ fn check_all(
     check_broker: CheckBroker<'_>,
 ) -> Result<(), AlterConfigsError> {
     let is_long = |text: &Str| text.len() > TEXT_BYTES_MAX;
-    if after
-        .iter()
-        .any(|(name, value)| is_long(name) || is_long(value))
+    if is_long(&resource.name)
+        || after
+            .iter()
+            .any(|(name, value)| is_long(name) || is_long(value))
     {
         let limit = TEXT_BYTES_MAX;
         return Err(AlterConfigsError::TooLong { limit });
@@ -190,6 +200,9 @@ fn check_all(
         }
         ConfigResource::BROKER => {
             check_leaving(image, after)?;
+            Ok(check_broker(image, resource, after)?)
+        }
+        ConfigResource::GROUP | ConfigResource::CLIENT_METRICS => {
             Ok(check_broker(image, resource, after)?)
         }
         _ => Ok(()),
@@ -383,6 +396,7 @@ pub fn incremental_alter_configs(
     check_broker: CheckBroker<'_>,
 ) -> Decision<IncrementalAlterConfigsResponse> {
     let mut records = Vec::new();
+    let mut subscriptions = SubscriptionCount::of(image);
     let mut responses = Vec::with_capacity(request.resources.len());
     let key = |asked: &AlterConfigsResource| (asked.resource_type, asked.resource_name.clone());
     let duplicates = duplicate_resources(request.resources.iter().map(key));
@@ -392,6 +406,7 @@ pub fn incremental_alter_configs(
         } else {
             plan_incremental(image, resource, check_broker)
         };
+        let planned = planned.and_then(|planned| Ok(subscriptions.admit(image, planned)?));
         let (error_code, error_message) = match planned {
             Ok(planned) => {
                 if !request.validate_only {
@@ -422,6 +437,7 @@ pub fn alter_configs(
     check_broker: CheckBroker<'_>,
 ) -> Decision<AlterConfigsResponse> {
     let mut records = Vec::new();
+    let mut subscriptions = SubscriptionCount::of(image);
     let mut responses = Vec::with_capacity(request.resources.len());
     let keys = request.resources.iter();
     let keys = keys.map(|asked| (asked.resource_type, asked.resource_name.clone()));
@@ -453,7 +469,8 @@ pub fn alter_configs(
             check_all(image, &resource, &after, check_broker)?;
             change_records(image, &resource, &after)
         };
-        let (error_code, error_message) = match plan() {
+        let planned = plan().and_then(|planned| Ok(subscriptions.admit(image, planned)?));
+        let (error_code, error_message) = match planned {
             Ok(planned) => {
                 if !request.validate_only {
                     records.extend(planned);

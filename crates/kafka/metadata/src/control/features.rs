@@ -18,6 +18,12 @@ pub(super) const METADATA_VERSION_MIN: i16 = 7;
 pub const METADATA_FEATURE: &str = "metadata.version";
 /// The feature that determines how clients and coordinators handle transactions (KIP-890). At level 2, each transaction has its own producer epoch.
 pub const TRANSACTION_FEATURE: &str = "transaction.version";
+/// The feature that turns on the consumer group protocol (KIP-848).
+pub const GROUP_FEATURE: &str = "group.version";
+/// The feature that turns on share groups (KIP-932). Level 2 adds dead-letter queues (KIP-1191).
+pub const SHARE_FEATURE: &str = "share.version";
+/// The feature that turns on streams groups (KIP-1071).
+pub const STREAMS_FEATURE: &str = "streams.version";
 
 /// A feature that this build supports. A new cluster starts at the highest level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,6 +43,21 @@ pub const SUPPORTED_FEATURES: &[Feature] = &[
         name: TRANSACTION_FEATURE,
         min: 0,
         max: 2,
+    },
+    Feature {
+        name: GROUP_FEATURE,
+        min: 0,
+        max: 1,
+    },
+    Feature {
+        name: SHARE_FEATURE,
+        min: 0,
+        max: 2,
+    },
+    Feature {
+        name: STREAMS_FEATURE,
+        min: 0,
+        max: 1,
     },
 ];
 
@@ -81,15 +102,6 @@ pub(super) fn cluster_level(image: &MetadataImage, feature: &str) -> i16 {
     }
 }
 
-/// The other features of Apache Kafka 4.4, with their highest levels. Their data stays as it is, so a directory can move here and back.
-const KEPT_FEATURES: &[(&str, i16)] = &[
-    (ELR_FEATURE, 1),
-    ("group.version", 1),
-    (KRAFT_FEATURE, 1),
-    ("share.version", 2),
-    ("streams.version", 1),
-];
-
 /// A stored level is newer than this build.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
@@ -103,9 +115,9 @@ pub struct StoredLevelError {
 
 /// Checks that this build can read the data of a cluster with this level. An unknown feature must be off.
 pub fn check_stored_level(feature: &str, level: i16) -> Result<(), StoredLevelError> {
-    let supported = SUPPORTED_FEATURES.iter().map(|row| (row.name, row.max));
-    let mut known = supported.chain(KEPT_FEATURES.iter().copied());
-    let max = known.find(|row| row.0 == feature).map_or(0, |row| row.1);
+    // A lone node keeps the levels of a member's features, so a directory can move here from Apache Kafka and back.
+    let known = supported_features(true).find(|row| row.name == feature);
+    let max = known.map_or(0, |row| row.max);
     if level <= max {
         return Ok(());
     }

@@ -9,6 +9,7 @@ mod audit_topic;
 mod balance;
 mod bootstrap;
 mod brokers;
+mod client_configs;
 mod config_errors;
 mod configs;
 mod create_partitions;
@@ -42,7 +43,7 @@ pub use bootstrap::{
     unfence_broker,
 };
 pub use brokers::registration_request;
-pub use config_errors::{BrokerConfigError, ThreadLimit};
+pub use config_errors::{BrokerConfigError, GroupConfigError, SubscriptionError, ThreadLimit};
 pub use configs::{CheckBroker, alter_configs, incremental_alter_configs};
 pub use create_partitions::create_partitions;
 pub use create_topics::{TopicDefaults, check_topic_name, create_topics};
@@ -50,9 +51,9 @@ pub use delete_topics::delete_topics;
 pub use elections::elect_leaders;
 pub use errors::TopicNameError;
 pub use features::{
-    ELR_FEATURE, Feature, FirstLevelError, KRAFT_FEATURE, METADATA_FEATURE, METADATA_VERSION,
-    SUPPORTED_FEATURES, StoredLevelError, TRANSACTION_FEATURE, check_first_levels,
-    check_stored_level, first_levels, supported_features,
+    ELR_FEATURE, Feature, FirstLevelError, GROUP_FEATURE, KRAFT_FEATURE, METADATA_FEATURE,
+    METADATA_VERSION, SHARE_FEATURE, STREAMS_FEATURE, SUPPORTED_FEATURES, StoredLevelError,
+    TRANSACTION_FEATURE, check_first_levels, check_stored_level, first_levels, supported_features,
 };
 pub use min_isr::min_isr;
 pub use producer_ids::{allocate_producer_ids, grant_producer_ids};

@@ -194,6 +194,13 @@ impl ConfigResource {
         }
     }
 
+    pub fn group(name: &str) -> Self {
+        Self {
+            resource_type: Self::GROUP,
+            name: Str::from(name),
+        }
+    }
+
     pub fn topic(name: &Str) -> Self {
         Self {
             resource_type: Self::TOPIC,
@@ -330,6 +337,18 @@ impl MetadataImage {
     /// Resources with properties that were set.
     pub fn config_resources(&self) -> impl Iterator<Item = &ConfigResource> {
         self.configs.keys()
+    }
+
+    /// The subscriptions to client metrics (KIP-714), each with its name and its properties.
+    pub fn subscriptions(&self) -> impl Iterator<Item = (&Str, &Arc<BTreeMap<Str, Str>>)> {
+        let first = |resource_type| ConfigResource {
+            resource_type,
+            name: Str::EMPTY,
+        };
+        let all = first(ConfigResource::CLIENT_METRICS)..first(ConfigResource::CLIENT_METRICS + 1);
+        self.configs
+            .range(all)
+            .map(|(resource, values)| (&resource.name, values))
     }
 
     pub fn quotas(&self) -> &ClientQuotas {

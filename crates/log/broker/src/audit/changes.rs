@@ -164,6 +164,8 @@ fn of_config(before: &MetadataImage, record: &ConfigRecord) -> Option<AuditActio
         ConfigResource::TOPIC => before
             .topic(&resource.name)
             .map(|_| ("topic.config", true))?,
+        ConfigResource::GROUP => ("group.config", true),
+        ConfigResource::CLIENT_METRICS => ("telemetry.config", true),
         _ => (
             "broker.config",
             broker_config(&record.name).is_some_and(|row| !row.secret)

@@ -6,7 +6,6 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use arc_swap::ArcSwap;
 use mainstem_coordinator::{
     AppendError, Context, LostLeadership, Offset, Outcome, RecordAppender, RequestId, Shard,
     Timestamp, Unwritten,
@@ -16,7 +15,7 @@ use mainstem_protocol::ErrorCode;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
-use super::cluster::ImageView;
+use super::cluster::{ClusterSource, ImageView};
 use super::load::{LoadError, load};
 use super::{Commit, Machine, Message, ShardInputs};
 use crate::clock::{now_ms, random_bytes};
@@ -36,7 +35,7 @@ pub(super) struct Start<M: Machine> {
     pub(super) loading: Offload,
     pub(super) settings: M::Settings,
     pub(super) image: Arc<MetadataImage>,
-    pub(super) metadata: Arc<ArcSwap<MetadataImage>>,
+    pub(super) source: Arc<ClusterSource>,
     /// A member's commits depend on other nodes, so its requests wait only for a limited time.
     pub(super) is_member: bool,
     pub(super) producer_ids: Arc<ProducerIds>,
@@ -92,7 +91,7 @@ struct Driver<M: Machine> {
     partition: Leadership,
     is_member: bool,
     shard: Shard<M>,
-    metadata: Arc<ArcSwap<MetadataImage>>,
+    source: Arc<ClusterSource>,
     producer_ids: Arc<ProducerIds>,
     tools: M::Tools,
     inputs: ShardInputs<M>,
@@ -133,7 +132,7 @@ pub(super) async fn run<M: Machine>(
         partition,
         is_member: start.is_member,
         shard,
-        metadata: start.metadata,
+        source: start.source,
         producer_ids: start.producer_ids,
         tools: start.tools,
         inputs: start.inputs,
@@ -261,9 +260,12 @@ impl<M: Machine> Driver<M> {
             let [a, b, c, d, e, f, g, h, ..] = random_bytes();
             u64::from_be_bytes([a, b, c, d, e, f, g, h])
         };
-        let image = self.metadata.load();
+        let image = self.source.metadata.load();
         let mut cx = Context {
-            cluster: &ImageView { image: &image },
+            cluster: &ImageView {
+                image: &image,
+                source: &self.source,
+            },
             now: Timestamp(now_ms()),
             random: &mut random,
             next_producer_id: &mut || self.producer_ids.take(),

@@ -64,7 +64,11 @@ pub(crate) async fn handle(
         });
     }
     let image = cx.node.metadata.load();
-    let api_keys = api_ranges().map(|range| ApiVersion {
+    // Clients ask for subscriptions only if these APIs are listed. Apache Kafka hides them too while nothing collects reports.
+    let has_telemetry = image.subscriptions().next().is_some();
+    let telemetry = [ApiKey::GetTelemetrySubscriptions, ApiKey::PushTelemetry];
+    let listed = api_ranges().filter(|range| has_telemetry || !telemetry.contains(&range.api));
+    let api_keys = listed.map(|range| ApiVersion {
         api_key: range.api.code(),
         min_version: range.advertised_min,
         max_version: range.max,
@@ -74,6 +78,10 @@ pub(crate) async fn handle(
         ..ApiVersionsResponse::default()
     };
     if cx.version >= 3 {
+        cx.origin.set_software(
+            &request.client_software_name,
+            &request.client_software_version,
+        );
         let is_member = cx.node.peers.is_some();
         // Old clients can't read a lowest level of 0, so versions below 4 omit such features (KAFKA-17492).
         let supported = supported_features(is_member)

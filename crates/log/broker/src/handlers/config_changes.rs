@@ -1,7 +1,9 @@
 //! The handler that AlterConfigs and IncrementalAlterConfigs share. Their messages have the same fields, but different types.
 
-use mainstem_metadata::MetadataImage;
+use mainstem_access::Operation;
+use mainstem_metadata::config::group::{DEAD_LETTER_COPY, DEAD_LETTER_TOPIC};
 use mainstem_metadata::control::{CheckBroker, Decision};
+use mainstem_metadata::{ConfigResource, MetadataImage};
 use mainstem_protocol::{ErrorCode, Str};
 
 use crate::context::RequestContext;
@@ -45,6 +47,34 @@ pub(super) async fn change<Q: Send + 'static, R: Default + Send + 'static>(
     }
 }
 
+/// Checks what properties need besides the right to configure their resource.
+///
+/// The node writes a group's dead letters with its own rights. So choosing their topic, or their content, needs WRITE on that topic.
+pub(super) fn may_set<'a>(
+    cx: &RequestContext,
+    kind: i8,
+    name: &str,
+    values: impl Iterator<Item = (&'a Str, Option<&'a str>)>,
+) -> Result<(), ErrorCode> {
+    if kind != ConfigResource::GROUP {
+        return cx.access.may_set(kind, name, values);
+    }
+    let image = cx.node.metadata.load();
+    let mut topic = None;
+    for (property, value) in values {
+        let value = value.unwrap_or_default().trim();
+        match property.as_str() {
+            DEAD_LETTER_TOPIC => topic = Some(value),
+            DEAD_LETTER_COPY if topic.is_none() && value.eq_ignore_ascii_case("true") => {
+                topic = Some(cx.node.group_config(&image, name).text(DEAD_LETTER_TOPIC));
+            }
+            _ => {}
+        }
+    }
+    let topic = topic.filter(|topic| !topic.is_empty());
+    topic.map_or(Ok(()), |topic| cx.access.to(Operation::Write).topic(topic))
+}
+
 /// Defines `handle` for a request, its response, the response's entry, and the controller's decision.
 macro_rules! handler {
     ($request:ty, $response:ty, $entry:ident, $decide:path) => {
@@ -57,14 +87,9 @@ macro_rules! handler {
                 let denied = may_alter.take_denied(&mut request.resources, |may, resource| {
                     let (kind, name) = (resource.resource_type, &resource.resource_name);
                     may.configuration(kind, name)?;
-                    cx.access.may_set(
-                        kind,
-                        name,
-                        resource
-                            .configs
-                            .iter()
-                            .map(|it| (&it.name, it.value.as_deref())),
-                    )
+                    let values = resource.configs.iter();
+                    let values = values.map(|it| (&it.name, it.value.as_deref()));
+                    super::config_changes::may_set(&cx, kind, name, values)
                 });
                 let denied = denied
                     .into_iter()

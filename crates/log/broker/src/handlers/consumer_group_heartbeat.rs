@@ -34,7 +34,7 @@ async fn heartbeat(
     request: ConsumerGroupHeartbeatRequest,
 ) -> Result<ConsumerGroupHeartbeatResponse, Refusal> {
     let may_read = cx.access.to(Read);
-    cx.node.check_group_type(GroupType::Consumer)?;
+    cx.node.check_member_type(GroupType::Consumer)?;
     let group = request.group_id.clone();
     may_read.group(&group)?;
     for topic in request.subscribed_topic_names.iter().flatten() {

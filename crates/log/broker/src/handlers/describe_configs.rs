@@ -1,6 +1,7 @@
-//! DescribeConfigs (key 32): the values of topics and of this broker, and where each comes from.
+//! DescribeConfigs (key 32): the values of topics, groups, subscriptions and this broker, and where each comes from.
 
 mod brokers;
+mod clients;
 mod sources;
 mod topics;
 
@@ -8,6 +9,8 @@ use std::collections::HashSet;
 
 use mainstem_access::Operation::DescribeConfigs;
 use mainstem_metadata::ConfigResource;
+use mainstem_metadata::config::group::group_property;
+use mainstem_metadata::config::telemetry::subscription_property;
 use mainstem_metadata::config::{broker_doc, topic_doc};
 use mainstem_metadata::control::TopicNameError;
 use mainstem_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -20,6 +23,7 @@ use mainstem_protocol::{ErrorCode, Str};
 use crate::authorization::denial_message;
 use crate::context::{RequestContext, Staged};
 use brokers::broker;
+use clients::{group, subscription};
 use sources::Sources;
 use topics::topic;
 
@@ -45,8 +49,8 @@ enum DescribeError {
     OtherLogger { expected: i32, name: Str },
     #[error("Group name must not be empty")]
     NoGroupName,
-    #[error("Configs of client metrics are not served yet.")]
-    ClientMetrics,
+    #[error("Client metrics subscription name must not be empty")]
+    NoSubscriptionName,
 }
 
 impl DescribeError {
@@ -59,7 +63,7 @@ impl DescribeError {
             | Self::OtherBroker { .. }
             | Self::OtherLogger { .. }
             | Self::NoGroupName
-            | Self::ClientMetrics => ErrorCode::InvalidRequest,
+            | Self::NoSubscriptionName => ErrorCode::InvalidRequest,
         }
     }
 }
@@ -137,8 +141,8 @@ fn describe(
         ConfigResource::TOPIC => topic(sources, asked, request.include_synonyms),
         ConfigResource::BROKER => broker(sources, asked, request.include_synonyms),
         ConfigResource::BROKER_LOGGER => logger(sources, asked),
-        ConfigResource::GROUP => group(asked),
-        ConfigResource::CLIENT_METRICS => Err(DescribeError::ClientMetrics),
+        ConfigResource::GROUP => group(sources, asked, request.include_synonyms),
+        ConfigResource::CLIENT_METRICS => subscription(sources, asked, request.include_synonyms),
         _ => return malformed(asked.resource),
     };
     let (code, message, mut configs) = match described {
@@ -197,19 +201,15 @@ impl<'a> Asked<'a> {
     }
 }
 
-/// No group settings are supported yet, so there are none to return.
-fn group(asked: &Asked<'_>) -> Described {
-    match asked.resource.resource_name.is_empty() {
-        true => Err(DescribeError::NoGroupName),
-        false => Ok(Vec::new()),
-    }
-}
-
 /// Adds the documentation of each property.
 fn document(resource_type: i8, configs: &mut [DescribeConfigsResourceResult]) {
     for config in configs {
         let text = match resource_type {
             ConfigResource::TOPIC => topic_doc(&config.name),
+            ConfigResource::GROUP => group_property(&config.name).map(|row| row.text),
+            ConfigResource::CLIENT_METRICS => {
+                subscription_property(&config.name).map(|row| row.text)
+            }
             _ => broker_doc(&config.name).map(|doc| doc.text),
         };
         config.documentation = text.map(Str::from_static);

@@ -29,7 +29,7 @@ async fn heartbeat(
     request: ShareGroupHeartbeatRequest,
 ) -> Result<ShareGroupHeartbeatResponse, Refusal> {
     let (may_read, group) = (cx.access.to(Read), request.group_id.clone());
-    cx.node.check_group_type(GroupType::Share)?;
+    cx.node.check_member_type(GroupType::Share)?;
     may_read.group(&group)?;
     let topics = request
         .subscribed_topic_names

@@ -43,7 +43,7 @@ async fn heartbeat(
     request: StreamsGroupHeartbeatRequest,
 ) -> Result<StreamsGroupHeartbeatResponse, Refusal> {
     let (may_read, group) = (cx.access.to(Read), request.group_id.clone());
-    cx.node.check_group_type(GroupType::Streams)?;
+    cx.node.check_member_type(GroupType::Streams)?;
     may_read.group(&group)?;
     if let Some(topology) = &request.topology {
         check_topics(&cx, topology)?;

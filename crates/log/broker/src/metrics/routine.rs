@@ -12,6 +12,7 @@ pub(crate) fn is_routine(api: ApiKey, code: ErrorCode) -> bool {
         | ErrorCode::UnstableOffsetCommit
         | ErrorCode::FetchSessionIdNotFound
         | ErrorCode::TopicAlreadyExists
+        | ErrorCode::UnknownSubscriptionId
         | ErrorCode::GroupIdNotFound => true,
         // The client checks whether a topic exists, or the node is still creating it.
         ErrorCode::UnknownTopicOrPartition | ErrorCode::LeaderNotAvailable => matches!(

@@ -35,9 +35,11 @@ use crate::listeners::OpenListener;
 use crate::memory::{Charge, FrameClass, Memory, OverLimitPermit};
 use crate::metrics::Account;
 use crate::node::Node;
+use crate::queues::SessionScope;
 use crate::quota::{Throttle, measure};
 use crate::response_budget::ResponseBudget;
 use crate::strangers::{Eviction, Stranger};
+use crate::telemetry::Origin;
 
 struct Connection {
     node: Arc<Node>,
@@ -52,6 +54,7 @@ struct Connection {
     /// `None` once the client has logged in.
     stranger: Option<Stranger>,
     client_host: Str,
+    origin: Arc<Origin>,
     told_host: Str,
     access: ConnectionAccess,
     idle_max: Duration,
@@ -60,6 +63,7 @@ struct Connection {
     frames: FrameReader,
     responses: ResponseQueue,
     throttle: Throttle,
+    share_sessions: SessionScope,
 }
 
 /// The memory that a connection's frames and responses count against.
@@ -206,6 +210,7 @@ impl Connection {
         let accounts = Accounts::of(&node, &listener);
         Self {
             caller: established.caller,
+            origin: Arc::new(Origin::new(peer.port())),
             client_host: Str::from(format!("/{}", peer.ip())),
             told_host: established.told_host,
             idle_max,
@@ -218,6 +223,7 @@ impl Connection {
             ),
             accounts,
             responses: ResponseQueue::default(),
+            share_sessions: node.queues.sessions.scope(),
             throttle: Throttle::new(&node.quotas, peer.ip()),
             access: ConnectionAccess::default(),
             node,
@@ -293,10 +299,12 @@ impl Connection {
         let cx = RequestContext {
             node: self.node.clone(),
             core: self.core,
+            connection: self.share_sessions.id,
             version: header.api_version,
             caller: self.caller.clone(),
             credential: self.login.as_ref().and_then(|login| login.credential()),
             client_id: header.client_id.clone(),
+            origin: self.origin.clone(),
             client_host: self.client_host.clone(),
             listener: self.listener.clone(),
             told_host: self.told_host.clone(),

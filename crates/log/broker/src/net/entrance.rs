@@ -22,6 +22,7 @@ use crate::limits::DECODE_BYTES_MAX;
 use crate::listeners::OpenListener;
 use crate::node::Node;
 use crate::node::forwarding::{LENGTH_BYTES, caller_of};
+use crate::queues::ConnectionId;
 use crate::quota::Throttle;
 use crate::response_budget::ResponseBudget;
 
@@ -121,9 +122,11 @@ async fn handle(
     let cx = RequestContext {
         core,
         version: header.api_version,
+        connection: ConnectionId::default(),
         credential: None,
         access: ConnectionAccess::new(grants).for_request(node.authorizer.as_ref(), &caller),
         client_id: header.client_id.clone(),
+        origin: Arc::default(),
         client_host: Str::from(format!("/{}", caller.address)),
         told_host: listener.endpoint.host.clone(),
         listener,

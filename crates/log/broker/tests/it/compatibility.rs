@@ -41,9 +41,24 @@ const DIFFERENCES: &str = "
 | `max.connections` | never exceeds the limit on open files | can exhaust open files |
 | `queued.max.request.bytes` below `socket.request.max.bytes` | accepted | rejected |
 | thread counts (except `log.cleaner.threads`) and `listeners`, changed while the node runs | checked and stored, without effect | take effect |
-| configuration of groups, client metrics and loggers | not available | available |
-| feature levels | `metadata.version` and `transaction.version`; others set by Apache Kafka are kept | several more features |
+| configuration of loggers | not available | available |
+| a group's dead-letter topic | setting it, or turning on copies, needs WRITE on it; its name must be valid | needs no right on the topic |
+| [client telemetry](how-to/find-a-slow-client.md) | listed in ApiVersions while a subscription exists; keeps a few figures per client; at most 32 subscriptions, without look-around in patterns | needs a Java plug-in, which gets every metric |
+| `kraft.version` and `eligible.leader.replicas.version` | only in a cluster; a lone node keeps the levels that Apache Kafka has set | also on one node |
 | `metadata.version` of a new cluster | only the newest | any since 3.3 |
+| assignors of consumer groups | `uniform` and `range`; a member that asks for another is refused | also Java plug-ins |
+| a consumer group's assignment that exceeds one batch | is written over several heartbeats | fails every heartbeat |
+| a running group with librdkafka's `cooperative-sticky` | can switch to the new consumer protocol | can't once its assignments have user data |
+| a consumer's regular expression | is matched at once if it is new, with the rights of a member that uses it | waits up to 10 s, and is matched with the rights of any member |
+| the first start offset of a [queue](how-to/queues.md) | is stored before any record is delivered | is stored with the first acknowledgement; a restart before that resolves `latest` again, and skips records |
+| a queue's acknowledgement that can't be stored | gets an error, stays in force, and is written again | gets an error, and is undone |
+| acknowledging offsets that were never delivered | `INVALID_RECORD_STATE` | that, or `INVALID_REQUEST` |
+| a throttled ShareFetch | acquires nothing | acquires records without sending them, which uses up a delivery |
+| a queue's dead letter that can't be written | waits and is retried; [the queue stops](how-to/queues.md#dead-letters) once its window is full | is dropped after at most five attempts |
+| a queue's dead-letter topic | must not be compacted; keeps its letters for ever if the node creates it | may be compacted; has the default retention |
+| [streams groups](kafka-streams.md) | have the `sticky` assignor and [size limits](kafka-streams.md#limits); topology descriptions (API 93) are refused | Java plug-ins can assign tasks and store descriptions |
+| a streams member that reports other tasks than it was assigned | gets its assignment again | gets it only when it changes |
+| a streams group's endpoints for interactive queries | are listed once each; their epoch is a hash, which a new coordinator keeps | are listed for each member; the epoch is a counter in memory |
 | names longer than 32,767 bytes in JoinGroup | rejected at once | accepted, but SyncGroup and ListGroups then fail |
 
 ## Schema registry and Kafka Connect

@@ -3,6 +3,7 @@
 
 use std::path::Path;
 
+use mainstem_metadata::config::group::GROUP_PROPERTIES;
 use mainstem_metadata::config::{Served, TOPIC_CONFIGS, broker_areas, markdown};
 
 #[test]
@@ -59,9 +60,14 @@ fn broker_properties_have_an_effect_if_and_only_if_the_code_reads_them() {
         let gives_default = TOPIC_CONFIGS.iter().any(|topic| {
             !matches!(topic.served, Served::NotYet(_)) && topic.synonyms.contains(&row.name)
         });
+        let serves_group = GROUP_PROPERTIES.iter().any(|group| {
+            (group.synonym == Some(row.name) || group.range.contains(&Some(row.name)))
+                && text.contains(&format!("\"{}\"", group.name))
+        });
         let quoted = format!("\"{}\"", row.name);
         let is_topic_config = TOPIC_CONFIGS.iter().any(|topic| topic.name == row.name);
         let is_read = gives_default
+            || serves_group
             || text.contains(&quoted)
             || (!is_topic_config && internal_topics.contains(&quoted));
         let has_effect = !matches!(row.served, Served::NotYet(_));

@@ -14,14 +14,17 @@ use crate::wire::{Wire, batch, code, config, node, produce};
 pub(crate) const TOPIC: i8 = 2;
 pub(crate) const BROKER: i8 = 4;
 pub(crate) const SET: i8 = 0;
-const DELETE: i8 = 1;
+pub(crate) const DELETE: i8 = 1;
 const APPEND: i8 = 2;
 const SUBTRACT: i8 = 3;
 
 /// An operation: property, kind and value.
 type Operation<'a> = (&'a str, i8, Option<&'a str>);
 
-fn request(resource: (i8, &str), operations: &[Operation<'_>]) -> IncrementalAlterConfigsRequest {
+pub(crate) fn request(
+    resource: (i8, &str),
+    operations: &[Operation<'_>],
+) -> IncrementalAlterConfigsRequest {
     let configs = operations
         .iter()
         .map(|(name, kind, value)| single::AlterableConfig {

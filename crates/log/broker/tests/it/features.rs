@@ -1,11 +1,12 @@
 //! Tests the levels of features. The expected responses were observed on Apache Kafka 4.4.
 
 use mainstem_protocol::messages::{
-    ApiVersionsRequest, UpdateFeaturesRequest, update_features_request,
+    ApiVersionsRequest, ConsumerGroupHeartbeatRequest, ShareGroupHeartbeatRequest,
+    StreamsGroupHeartbeatRequest, UpdateFeaturesRequest, update_features_request,
 };
 use mainstem_protocol::{ErrorCode, Str};
 
-use crate::wire::{Wire, node};
+use crate::wire::{Wire, config, node};
 
 /// Changes the level of a feature. Returns the error.
 pub(crate) fn features(
@@ -53,13 +54,29 @@ fn levels(wire: &mut Wire, version: i16) -> (i64, Vec<(String, i16)>, Vec<String
 #[test]
 fn feature_levels_change_and_stay_after_a_restart() {
     const TRANSACTIONS: &str = "transaction.version";
-    let metadata = ("metadata.version".to_owned(), 33);
+    let others = [
+        ("group.version", 1),
+        ("metadata.version", 33),
+        ("share.version", 2),
+        ("streams.version", 1),
+    ];
+    let others = others.map(|(name, level)| (name.to_owned(), level));
+    let with = |level| [&others[..], &[(TRANSACTIONS.to_owned(), level)]].concat();
     let dir = tempfile::tempdir().unwrap();
     let first = node(dir.path());
     let mut wire = Wire::to(&first);
     let (epoch, new, supported) = levels(&mut wire, 4);
-    assert_eq!(new, [metadata.clone(), (TRANSACTIONS.to_owned(), 2)]);
-    assert_eq!(supported, ["metadata.version", TRANSACTIONS]);
+    assert_eq!(new, with(2));
+    assert_eq!(
+        supported,
+        [
+            "metadata.version",
+            TRANSACTIONS,
+            "group.version",
+            "share.version",
+            "streams.version"
+        ]
+    );
     let (_, _, to_old_clients) = levels(&mut wire, 3);
     assert_eq!(to_old_clients, ["metadata.version"]);
 
@@ -71,15 +88,46 @@ fn feature_levels_change_and_stay_after_a_restart() {
     let done = (0, String::new());
     assert_eq!(features(&mut wire, 2, TRANSACTIONS, 0, 2), done);
     let (later, lowered, _) = levels(&mut wire, 4);
-    assert_eq!(lowered, std::slice::from_ref(&metadata));
+    assert_eq!(lowered, others);
     assert!(later > epoch, "{later} > {epoch}");
     first.stop().unwrap();
 
     let second = node(dir.path());
     let mut wire = Wire::to(&second);
-    assert_eq!(levels(&mut wire, 4).1, std::slice::from_ref(&metadata));
+    assert_eq!(levels(&mut wire, 4).1, others);
     assert_eq!(features(&mut wire, 2, TRANSACTIONS, 1, 1), done);
     let raised = levels(&mut wire, 4).1;
-    assert_eq!(raised, [metadata, (TRANSACTIONS.to_owned(), 1)]);
+    assert_eq!(raised, with(1));
     second.stop().unwrap();
+}
+
+#[test]
+fn the_refusal_of_a_group_protocol_says_how_to_turn_it_on() {
+    let dir = tempfile::tempdir().unwrap();
+    let only_classic = ["group.coordinator.rebalance.protocols=classic"];
+    let node = mainstem_broker::start(config(dir.path(), &only_classic)).unwrap();
+    let mut wire = Wire::to(&node);
+    let refused = |wire: &mut Wire, words: &str| {
+        let consumer = wire.ask(1, &ConsumerGroupHeartbeatRequest::default());
+        let share = wire.ask(1, &ShareGroupHeartbeatRequest::default());
+        let streams = wire.ask(0, &StreamsGroupHeartbeatRequest::default());
+        [
+            (consumer.error_code, consumer.error_message),
+            (share.error_code, share.error_message),
+            (streams.error_code, streams.error_message),
+        ]
+        .map(|(code, message)| {
+            code == ErrorCode::UnsupportedVersion.code()
+                && message.is_some_and(|it| it.contains(words))
+        })
+    };
+    assert_eq!(
+        refused(&mut wire, "rebalance.protocols"),
+        [true, false, true]
+    );
+    for name in ["group.version", "share.version", "streams.version"] {
+        assert_eq!(features(&mut wire, 2, name, 0, 2).0, 0);
+    }
+    assert_eq!(refused(&mut wire, "mainstem cluster upgrade"), [true; 3]);
+    node.stop().unwrap();
 }

@@ -202,7 +202,7 @@ fn a_log_continues_after_its_snapshot() {
         .iter()
         .map(|feature| feature.name.as_str())
         .collect();
-    assert_eq!(names, ["metadata.version"]);
+    assert_eq!(names, ["group.version", "metadata.version"]);
     first.stop().unwrap();
     let logged = logged(dir.path());
     assert!(

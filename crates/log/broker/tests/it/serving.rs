@@ -255,7 +255,8 @@ fn the_node_describes_itself_as_broker_and_coordinator() {
         .find(|key| key.api_key == 0)
         .unwrap();
     assert_eq!((produce.min_version, produce.max_version), (0, 13));
-    assert_eq!(versions.finalized_features[0].max_version_level, 33);
+    let mut levels = versions.finalized_features.iter();
+    assert!(levels.any(|it| it.name == "metadata.version" && it.max_version_level == 33));
     let elsewhere = ApiVersionsRequest {
         cluster_id: Some(Str::from("another")),
         node_id: 1,

@@ -38,9 +38,6 @@ describe("the cluster page", () => {
     ];
     report.nodes[0].disk.full_in_seconds = 7200;
     report.health.clients = [{ client_id: HOSTILE.markup, topic: "orders", rates: {} }];
-    report.health.reports = [
-      { client_id: "shop", instance_id: "i", software: "java 4", address: "::1", queue_seconds: 3, is_slow: true },
-    ];
     await visit(site, "/cluster", async (page) => {
       await page.route("**/api/cluster", (route) => route.fulfill({ json: report }));
       // With a broken stream, the page falls back to plain calls.
@@ -51,7 +48,22 @@ describe("the cluster page", () => {
       await audit(page, "cluster-at-risk");
       await page.getByRole("link", { name: "Clients" }).click();
       await page.getByText(HOSTILE.markup).waitFor();
-      await page.getByRole("table", { name: "Reported by clients" }).getByText("slow").waitFor();
+    });
+  });
+
+  test("marks a slow client", async () => {
+    const report = await site.api("/api/cluster");
+    const client = { software: "apache-kafka-java 4.4.0", address: "10.0.0.7", request_seconds: 0.004 };
+    report.health.reports = [
+      { ...client, client_id: "shop", instance_id: "a", queue_seconds: 3, is_slow: true },
+      { ...client, client_id: HOSTILE.markup, instance_id: "b", poll_idle: 0.5, is_slow: false },
+    ];
+    await visit(site, "/cluster/clients", async (page) => {
+      await page.route("**/api/cluster", (route) => route.fulfill({ json: report }));
+      await page.route("**/api/live", (route) => route.fulfill({ body: "data: broken\n\n" }));
+      await page.reload();
+      await page.getByRole("row", { name: "shop" }).getByText("slow").waitFor();
+      await page.getByText(HOSTILE.markup).waitFor();
       await audit(page, "cluster-reports");
     });
   });

@@ -1638,7 +1638,7 @@ pub const BROKER_CONFIGS: &[BrokerConfig] = &[
     row(
         "share.coordinator.state.topic.min.isr",
         Short,
-        Some("2"),
+        Some("1"),
         false,
         false,
     ),
@@ -1652,7 +1652,7 @@ pub const BROKER_CONFIGS: &[BrokerConfig] = &[
     row(
         "share.coordinator.state.topic.replication.factor",
         Short,
-        Some("3"),
+        Some("1"),
         false,
         false,
     ),

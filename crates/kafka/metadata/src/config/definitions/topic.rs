@@ -4,7 +4,7 @@
 use super::super::Served::{NotYet, Partly, Yes};
 use super::super::TopicConfig;
 use super::super::ValueType::{Bool, Double, Int, List, Long, String};
-use super::docs::reasons::{SHARE_GROUPS, TIERED};
+use super::docs::reasons::TIERED;
 
 /// Sorted by name.
 pub const TOPIC_CONFIGS: &[TopicConfig] = &[
@@ -76,7 +76,7 @@ pub const TOPIC_CONFIGS: &[TopicConfig] = &[
         max: None,
         choices: &[],
         synonyms: &[],
-        served: NotYet(SHARE_GROUPS),
+        served: Yes,
     },
     TopicConfig {
         name: "file.delete.delay.ms",

@@ -41,7 +41,9 @@ fn feature_levels_change_together_or_not_at_all() {
                 apply_all(&mut image, &[record.into()]);
             }
             let features = |image: &MetadataImage| -> Vec<(String, i16)> {
-                let levels = image.features();
+                let levels = image
+                    .features()
+                    .filter(|(name, _)| [META, TXN].contains(&name.as_str()));
                 levels
                     .map(|(name, level)| (name.to_string(), level))
                     .collect()
@@ -115,16 +117,16 @@ fn feature_levels_change_together_or_not_at_all() {
     );
     let both = [(TXN, 2, 1), (META, 33, 1)];
     check(&[(META, 4), (TXN, 0)], &both, Ok(&[(META, 33), (TXN, 2)]));
-    // Levels that only Apache Kafka uses stay.
-    let group = "group.version";
+    // A lone node keeps the levels that only a cluster uses.
+    let elr = ELR_FEATURE;
     check(
-        &[(group, 1)],
-        &[(group, 0, 2)],
+        &[(elr, 1)],
+        &[(elr, 0, 2)],
         Err("controller 1 does not support this feature"),
     );
     check(
         &[],
-        &[(group, 1, 1)],
+        &[(elr, 1, 1)],
         Err("controller 1 does not support this feature"),
     );
     check(&[], &[("no.such", 0, 2)], Err("Feature no.such not found."));

@@ -16,6 +16,8 @@ pub(super) const DYNAMIC_BROKER: i8 = 2;
 pub(super) const DYNAMIC_CLUSTER: i8 = 3;
 pub(super) const STATIC_BROKER: i8 = 4;
 pub(super) const DEFAULT: i8 = 5;
+pub(super) const CLIENT_METRICS: i8 = 7;
+pub(super) const GROUP: i8 = 8;
 
 pub(super) type Values = BTreeMap<Str, Str>;
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use mainstem_access::Operation::{All, Alter, AlterConfigs, Create, Delete, Read, Write};
-use mainstem_access::Pattern;
+use mainstem_access::{Pattern, ResourceType};
 use mainstem_protocol::ErrorCode::{self, TopicAuthorizationFailed};
 use mainstem_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use mainstem_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
@@ -213,5 +213,35 @@ fn a_contract_diverts_only_while_its_author_may_move_the_records() {
     assert_eq!(code(&response), diverted);
     let letters = produce(&mut callers.admin, "loot", batch(b"next"));
     assert_eq!(letters.base_offset, 3);
+    node.stop().unwrap();
+}
+
+#[test]
+fn configuring_dead_letters_needs_write_on_their_topic() {
+    const TOPIC: Setting = ("errors.deadletterqueue.topic.name", " dlq.loot");
+    const COPY: Setting = ("errors.deadletterqueue.copy.record.enable", "TRUE");
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(dir.path(), &[]);
+    let mut callers = Callers::at(node.kafka_address);
+    for (on_loot, setting, expected) in [
+        (Read, TOPIC, TopicAuthorizationFailed),
+        (Write, TOPIC, ErrorCode::None),
+        (Read, COPY, TopicAuthorizationFailed),
+        (Write, COPY, ErrorCode::None),
+        (Read, (TOPIC.0, ""), ErrorCode::None),
+    ] {
+        let group = Pattern::literal(ResourceType::Group, "vault");
+        callers.grant(&[allow(AlterConfigs, group), on_topic(on_loot, "dlq.loot")]);
+        let (mut single, mut whole) = (set(setting), replace(setting));
+        (
+            single.resources[0].resource_type,
+            whole.resources[0].resource_type,
+        ) = (32, 32);
+        let codes = [
+            callers.guest.ask(1, &single).responses[0].error_code,
+            callers.guest.ask(1, &whole).responses[0].error_code,
+        ];
+        assert_eq!(codes, [expected.code(); 2], "{on_loot} {setting:?}");
+    }
     node.stop().unwrap();
 }

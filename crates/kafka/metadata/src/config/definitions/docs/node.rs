@@ -33,5 +33,5 @@ pub(super) const DOCS: &[BrokerDoc] = &[
     honoured("node.id", "Unique id of this node in the cluster, 0 or higher. It can't change once the data directory has been used."),
     honoured("num.partitions", "Number of partitions of topics that are created automatically or without a count."),
     not_yet("process.roles", "a node always has both roles", "Roles of this process: `broker`, `controller` or both."),
-    not_yet("telemetry.max.bytes", "client metrics are not collected", "Maximum size of the metrics that a client pushes at once, in bytes."),
+    honoured("telemetry.max.bytes", "Maximum size of the metrics that a client pushes at once, in bytes, before and after decompression."),
 ];

@@ -10,10 +10,6 @@ pub(in super::super) const KERBEROS: &str = "Kerberos (GSSAPI) is not supported"
 pub(in super::super) const TOKENS: &str = "delegation tokens are not supported";
 pub(in super::super) const JAVA: &str = "Java plug-ins are not supported";
 pub(in super::super) const TIERED: &str = "tiered storage is not supported";
-pub(in super::super) const CONSUMER_GROUPS: &str =
-    "the new consumer group protocol (KIP-848) is not supported";
-pub(in super::super) const SHARE_GROUPS: &str = "share groups are not supported";
-pub(in super::super) const STREAMS_GROUPS: &str = "streams groups are not supported";
 pub(in super::super) const THREADS: &str = "Mainstem has no such thread pool";
 pub(in super::super) const PARKED: &str = "completed requests are always removed at once";
 pub(in super::super) const METRICS: &str =
