@@ -43,7 +43,6 @@ const CLUSTER_TESTS: Jars = Jars {
 const STREAMS: Jars = Jars {
     folder: "apache-streams",
     sources: &[
-        "apache-streams/src/judges/ClassicProtocol.java",
         "apache-streams/src/judges/Prepare.java",
         "apache-streams/src/org/apache/kafka/streams/integration/utils/EmbeddedKafkaCluster.java",
     ],

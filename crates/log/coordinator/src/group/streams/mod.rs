@@ -14,14 +14,13 @@ mod endpoints;
 mod heartbeat;
 mod layout;
 mod members;
-mod settings;
 mod soft;
 mod state;
 mod status;
 mod tasks;
 mod topology;
 
-pub use settings::StreamsSettings;
+pub use crate::settings::StreamsSettings;
 pub(super) use soft::StreamsSoft;
 pub(crate) use state::Streams;
 pub use status::{StatusCode, summarize};
