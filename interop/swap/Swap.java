@@ -219,6 +219,8 @@ public class Swap {
                 active.add(state.producerId() + ":" + state.producerEpoch() + ":" + state.lastSequence() + ":" + state.lastTimestamp());
             all.put("producers of " + partition, active.toString());
         }
+        all.put("share group", Groups.queue(admin));
+        for (var group : get(admin.listGroups().all())) all.put("type of group " + group.groupId(), group.type().toString());
         Set<String> groups = new TreeSet<>();
         for (var group : get(admin.listGroups().all())) if (group.type().orElse(null) != org.apache.kafka.common.GroupType.SHARE) groups.add(group.groupId());
         for (String group : groups) {
@@ -310,7 +312,7 @@ public class Swap {
         get(admin.deleteRecords(Map.of(new TopicPartition(PLAIN, 1), RecordsToDelete.beforeOffset(100 * round + 50))).all());
         get(admin.createPartitions(Map.of("swap-empty", NewPartitions.increaseTo(5 + round))).all());
         if (get(admin.listTopics().names()).contains(CLEANED)) {
-            // The group switches between the consumer protocol, which only Apache Kafka supports, and the classic protocol.
+            // The group switches between the consumer protocol and the classic protocol.
             before = committed(admin, NEW);
             seen = take(NEW, system.equals("kafka") ? "consumer" : "classic", PACKED, 100);
             must(committed(admin, NEW) == before + seen, NEW + " went on from " + before + " by " + seen + " to " + committed(admin, NEW));
@@ -356,18 +358,9 @@ public class Swap {
         }
     }
 
-    /** Creates data that only Apache Kafka uses. Mainstem must keep it. */
+    /** Creates more kinds of data on Apache Kafka. Mainstem must keep it. */
     @SuppressWarnings("removal")
     static void seedKafka(Admin admin) throws Exception {
-        var levels = get(admin.describeFeatures().featureMetadata());
-        Map<String, FeatureUpdate> updates = new HashMap<>();
-        levels.supportedFeatures().forEach((name, range) -> {
-            var now = levels.finalizedFeatures().get(name);
-            boolean wanted = List.of("group.version", "share.version", "streams.version", "transaction.version").contains(name);
-            if (wanted && (now == null || now.maxVersionLevel() < range.maxVersion()))
-                updates.put(name, new FeatureUpdate(range.maxVersion(), FeatureUpdate.UpgradeType.UPGRADE));
-        });
-        if (!updates.isEmpty()) get(admin.updateFeatures(updates, new UpdateFeaturesOptions()).all());
         if (!get(admin.listTopics().names()).contains(FINISHED)) get(admin.createTopics(List.of(topic(FINISHED, 1))).all());
         Map<String, Object> config = new HashMap<>(Map.of("bootstrap.servers", boot, "transactional.id", "swap", "linger.ms", "1",
             "key.serializer", "org.apache.kafka.common.serialization.ByteArraySerializer"));
@@ -384,16 +377,6 @@ public class Swap {
         }
         take(NEW, "consumer", PACKED, 400);
         clean(admin);
-        configure(admin, ConfigResource.Type.GROUP, "swap-share", "share.auto.offset.reset", "earliest");
-        config = new HashMap<>(Map.of("bootstrap.servers", boot, "group.id", "swap-share",
-            "key.deserializer", "org.apache.kafka.common.serialization.ByteArrayDeserializer",
-            "value.deserializer", "org.apache.kafka.common.serialization.ByteArrayDeserializer"));
-        try (KafkaShareConsumer<byte[], byte[]> member = new KafkaShareConsumer<>(config)) {
-            member.subscribe(List.of(STAMPED));
-            long end = System.currentTimeMillis() + 30_000;
-            for (int seen = 0; seen < 20; seen += member.poll(Duration.ofMillis(200)).count()) must(System.currentTimeMillis() < end, "the share group reads nothing");
-            member.commitSync();
-        }
         var quota = new org.apache.kafka.common.quota.ClientQuotaEntity(Map.of("client-id", "swap"));
         get(admin.alterClientQuotas(List.of(new org.apache.kafka.common.quota.ClientQuotaAlteration(quota,
             List.of(new org.apache.kafka.common.quota.ClientQuotaAlteration.Op("producer_byte_rate", 1e9))))).all());
@@ -402,17 +385,13 @@ public class Swap {
         configure(admin, ConfigResource.Type.CLIENT_METRICS, "swap-metrics", "interval.ms", "60000");
     }
 
-    /** The data that only Apache Kafka can describe. */
+    /** What Apache Kafka must find of that data when it returns. */
     static TreeMap<String, String> digestKafka(Admin admin) throws Exception {
         TreeMap<String, String> all = new TreeMap<>();
         all.put("features", new TreeMap<>(get(admin.describeFeatures().featureMetadata()).finalizedFeatures()).toString());
         all.put("quotas", get(admin.describeClientQuotas(org.apache.kafka.common.quota.ClientQuotaFilter.all()).entities()).toString());
         all.put("scram", get(admin.describeUserScramCredentials().all()).toString());
-        all.put("config of group", set(admin, ConfigResource.Type.GROUP, "swap-share").toString());
         all.put("config of metrics", set(admin, ConfigResource.Type.CLIENT_METRICS, "swap-metrics").toString());
-        for (var group : get(admin.listGroups().all())) if (!group.groupId().equals(NEW)) all.put("type of group " + group.groupId(), group.type() + " " + group.groupState());
-        all.put("share group", get(admin.listShareGroupOffsets(Map.of("swap-share", new ListShareGroupOffsetsSpec())).partitionsToOffsetInfo("swap-share")).toString());
-        all.put("share group members", get(admin.describeShareGroups(List.of("swap-share")).all()).toString());
         var transaction = get(admin.describeTransactions(List.of("swap")).all()).get("swap");
         all.put("transaction", transaction.state() + " " + transaction.producerId() + " " + transaction.producerEpoch());
         return all;
@@ -425,9 +404,15 @@ public class Swap {
 
     public static void main(String[] args) throws Exception {
         boot = args[0];
+        // The threads of Kafka Streams would outlive a failure.
+        Thread.currentThread().setUncaughtExceptionHandler((thread, failure) -> {
+            failure.printStackTrace();
+            System.exit(1);
+        });
         List<String> systems = args[1].equals("kafka") ? List.of("kafka", "mainstem", "kafka") : List.of("mainstem", "kafka", "mainstem");
         try (Admin admin = Admin.create(Map.of("bootstrap.servers", boot, "reconnect.backoff.max.ms", "200"));
-             KafkaProducer<byte[], byte[]> open = producer("zstd", true)) {
+             KafkaProducer<byte[], byte[]> open = producer("zstd", true);
+             Groups groups = new Groups(admin)) {
             seed(admin);
             send(open, PLAIN, 100);
             TreeMap<String, String> kafka = null;
@@ -449,6 +434,7 @@ public class Swap {
                     report("kept", "on", next, "things", again.size());
                 }
                 goOn(admin, open, next, round + 1);
+                groups.goOn();
             }
         }
     }

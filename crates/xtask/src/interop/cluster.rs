@@ -44,16 +44,23 @@ pub fn run(options: &Options) -> Result<()> {
     for which in options.against.systems() {
         println!("three nodes of {which:?}");
         lost_markers::retry(|| {
-            let dir = TempDir::new(&format!("cluster-{which:?}"))?;
-            let result = check(*which, dir.path(), options);
-            if result.is_err() {
-                println!("  logs, histories and data: {}", dir.path().display());
-                std::mem::forget(dir);
-            }
-            result
+            keeping_evidence(&format!("cluster-{which:?}"), |dir| {
+                check(*which, dir, options)
+            })
         })?;
     }
     Ok(())
+}
+
+/// Runs a check in a new directory, which stays if the check fails.
+pub(super) fn keeping_evidence(name: &str, check: impl FnOnce(&Path) -> Result<()>) -> Result<()> {
+    let dir = TempDir::new(name)?;
+    let result = check(dir.path());
+    if result.is_err() {
+        println!("  logs, histories and data: {}", dir.path().display());
+        std::mem::forget(dir);
+    }
+    result
 }
 
 fn check(which: Which, dir: &Path, options: &Options) -> Result<()> {
@@ -101,7 +108,7 @@ fn built_loads() -> Result<String> {
 }
 
 /// Runs the script, and does to the nodes what it asks for.
-fn serve(script: &mut Command, nodes: &mut [System], limit: Duration) -> Result<()> {
+pub(super) fn serve(script: &mut Command, nodes: &mut [System], limit: Duration) -> Result<()> {
     let script = script.stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut script = Process(script.spawn().context("the script didn't start")?);
     let deadline = Deadline::of(&script.0, limit);

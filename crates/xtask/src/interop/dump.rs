@@ -20,6 +20,8 @@ const COMPLAINTS: &[&str] = &[
     "not valid",
     "Found timestamp",
     "corrupt",
+    "Error at offset",
+    "Unknown record type",
 ];
 
 fn files(dir: &Path, extension: &str, found: &mut Vec<PathBuf>) -> Result<()> {
@@ -57,6 +59,7 @@ pub fn read_everything(data: &Path, check_indexes: bool) -> Result<usize> {
     for (folder, decoder) in [
         ("__cluster_metadata-0", "--cluster-metadata-decoder"),
         ("__consumer_offsets-", "--offsets-decoder"),
+        ("__share_group_state-", "--share-group-state-decoder"),
     ] {
         let mut found = Vec::new();
         files(data, "log", &mut found)?;

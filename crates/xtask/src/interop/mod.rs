@@ -14,6 +14,7 @@ mod deadline;
 mod duckdb;
 mod dump;
 pub mod flink;
+mod groups;
 mod kills;
 pub mod launcher;
 pub mod logins;
@@ -29,11 +30,13 @@ mod sso;
 mod streams;
 mod swap;
 mod systems;
+mod telemetry;
 mod tls;
 mod transcript;
 mod verify;
 
 use std::io::{BufRead, BufReader, Write};
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -44,8 +47,7 @@ pub use cli::Mainstem;
 pub use deadline::Deadline;
 pub use permissions::AUTHORIZER;
 pub use ports::free_port;
-use programs::Program;
-pub use programs::{class_path, must, python, python_with, target_dir};
+pub use programs::{Program, class_path, go, must, python, python_with, target_dir};
 pub use systems::{Profile, Settings, System, TempDir, Which, binary};
 use transcript::Transcript;
 
@@ -65,6 +67,9 @@ pub struct Options {
     /// Build profile of the node.
     #[arg(long, default_value = "checked")]
     profile: Profile,
+    /// Test this build of Mainstem instead of building one.
+    #[arg(long, value_name = "PATH")]
+    built: Option<PathBuf>,
     /// Rewrite the transcript of Apache Kafka's tools from their output.
     #[arg(long)]
     update: bool,
@@ -99,6 +104,7 @@ fn scenario(program: Program) -> Option<Scenario> {
         Program::Copier => Some(copier::run),
         Program::Duckdb => Some(duckdb::run),
         Program::Flink => Some(flink::run),
+        Program::Groups => Some(groups::run),
         Program::Logins => Some(logins::run),
         Program::Permissions => Some(permissions::run),
         Program::Postgres => Some(postgres::run),
@@ -106,6 +112,7 @@ fn scenario(program: Program) -> Option<Scenario> {
         Program::Secure => Some(secure::run),
         Program::Sso => Some(sso::run),
         Program::Streams => Some(streams::run),
+        Program::Telemetry => Some(telemetry::run),
         Program::Tls => Some(tls::run),
         Program::Verify => Some(verify::run),
         _ => None,
@@ -115,6 +122,9 @@ fn scenario(program: Program) -> Option<Scenario> {
 type Answers = Vec<(Program, Vec<String>)>;
 
 pub fn run(options: &Options) -> Result<()> {
+    if let Some(built) = &options.built {
+        systems::use_built(&std::path::absolute(built)?);
+    }
     let mut programs: Vec<Program> = match options.program {
         Some(program) => vec![program],
         None => Program::value_variants().to_vec(),

@@ -54,6 +54,8 @@ pub enum Program {
     Flink,
     /// The demo on three nodes, while one is killed.
     Brokers,
+    /// VerifiableConsumer and VerifiableShareConsumer on three nodes, while these are killed.
+    Groups,
     /// Floods and tricks against the Kafka port of a secured node.
     Attacks,
     /// The permission table of the broker's tests.
@@ -62,6 +64,8 @@ pub enum Program {
     Secure,
     /// Single sign-on and OAUTHBEARER with a real identity provider.
     Sso,
+    /// Java and librdkafka report their metrics.
+    Telemetry,
     /// Stores from keytool and OpenSSL, with Java, kcat and OpenSSL as clients.
     Tls,
 }
@@ -101,6 +105,10 @@ pub fn telling_class_path() -> Result<String> {
     }
     let jars: Vec<String> = jars.iter().map(|jar| jar.display().to_string()).collect();
     Ok(jars.join(":"))
+}
+
+fn streams_class_path() -> Result<String> {
+    Ok(format!("{}/*", fetch_streams()?.display()))
 }
 
 /// The class path of Flink.
@@ -169,10 +177,12 @@ impl Program {
             Self::Postgres => "postgres",
             Self::Flink => "flink",
             Self::Brokers => "brokers",
+            Self::Groups => "groups",
             Self::Attacks => "attacks",
             Self::Permissions => "permissions",
             Self::Secure => "secure",
             Self::Sso => "sso",
+            Self::Telemetry => "telemetry",
             Self::Tls => "tls",
         }
     }
@@ -185,12 +195,9 @@ impl Program {
         let mut command = match self {
             Self::Java => java(self, "Interop", &class_path()?)?,
             Self::Quotas => java(self, "Quotas", &class_path()?)?,
-            Self::Swap => java(self, "Swap", &class_path()?)?,
+            Self::Swap => java(self, "Swap", &streams_class_path()?)?,
             Self::Tools => java(self, "Tools", &class_path()?)?,
-            Self::Streams => {
-                let class_path = format!("{}/*", fetch_streams()?.display());
-                java(self, "Orders", &class_path)?
-            }
+            Self::Streams => java(self, "Orders", &streams_class_path()?)?,
             Self::Librdkafka | Self::KafkaPython | Self::Aiokafka | Self::Kcat | Self::Duckdb => {
                 let mut command = Command::new(python()?);
                 command.arg(self.folder().join("interop.py"));
@@ -203,10 +210,12 @@ impl Program {
             Self::Postgres
             | Self::Flink
             | Self::Brokers
+            | Self::Groups
             | Self::Attacks
             | Self::Permissions
             | Self::Secure
             | Self::Sso
+            | Self::Telemetry
             | Self::Tls => {
                 bail!("{} isn't a Kafka client", self.name())
             }
@@ -298,6 +307,8 @@ pub fn java(program: Program, class: &str, class_path: &str) -> Result<Command> 
         Command::new("javac")
             .arg("-cp")
             .arg(class_path)
+            .arg("-sourcepath")
+            .arg(program.folder())
             .arg("-d")
             .arg(&classes)
             .arg(program.folder().join(format!("{class}.java"))),

@@ -16,22 +16,30 @@ use super::dump;
 use super::programs::{Program, class_path, must};
 use super::systems::{LOG, Profile, Settings, System, TempDir, Which};
 
-/// Minimum number of `CHECK` lines: the initial data, two swaps, the work after each, and what only Kafka supports.
+/// Minimum number of `CHECK` lines: the initial data, two swaps, and the work after each.
 const CHECKS_MIN: usize = 5;
 
 /// Apache Kafka logs this line for each partition that a topic gains.
 const EXPECTED: &str = "to exist, but it was missing. Creating...";
 
+/// The test rejects records of a queue, and the machine's disk may be nearly full.
+const EXPECTED_ALERTS: [&str; 2] = ["queue-failures", "disk-filling"];
+
 /// The first snapshot of a new cluster.
 const FORMATTED: &str = "00000000000000000000-0000000000.checkpoint";
 
-/// Small internal topics, metadata snapshots after a moment instead of an hour, and a log cleaner that starts at once.
+/// Small internal topics, quick heartbeats, metadata snapshots after a moment instead of an hour, and a log cleaner that starts at once.
 const PROPERTIES: &[(&str, &str)] = &[
     ("offsets.topic.num.partitions", "5"),
     ("transaction.state.log.num.partitions", "3"),
     ("share.coordinator.state.topic.num.partitions", "3"),
-    ("share.coordinator.state.topic.replication.factor", "1"),
-    ("share.coordinator.state.topic.min.isr", "1"),
+    ("group.consumer.min.heartbeat.interval.ms", "200"),
+    ("group.consumer.heartbeat.interval.ms", "200"),
+    ("group.share.min.heartbeat.interval.ms", "200"),
+    ("group.share.heartbeat.interval.ms", "200"),
+    ("group.streams.min.heartbeat.interval.ms", "200"),
+    ("group.streams.heartbeat.interval.ms", "200"),
+    ("group.streams.initial.rebalance.delay.ms", "0"),
     ("group.initial.rebalance.delay.ms", "0"),
     ("log.cleaner.backoff.ms", "300"),
     ("metadata.log.max.snapshot.interval.ms", "300"),
@@ -255,6 +263,9 @@ fn listen(which: Which, dir: &Path, directory_was_new: bool) -> Result<()> {
 }
 
 fn is_complaint(which: Which, line: &str) -> bool {
+    if EXPECTED_ALERTS.iter().any(|rule| line.contains(rule)) {
+        return false;
+    }
     let wrong = line.contains(" ERROR ") && !line.contains(EXPECTED);
     let words: &[&str] = match which {
         Which::Mainstem => &[" WARN ", "repaired", "moved it aside"],

@@ -1,159 +1,31 @@
 //! Starts, kills and stops the two systems under test, as lone nodes or as clusters.
 
+mod build;
+mod commands;
+mod settings;
+mod temp_dir;
+
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
-use clap::ValueEnum;
 
 use super::deadline::Deadline;
 use super::lost_markers;
 use super::ports::free_port;
-use super::programs::{class_path, target_dir, telling_class_path};
+pub use build::{Profile, binary, use_built};
+pub use commands::LOG;
+use commands::{PROPERTIES, cluster_id, format, spawn, write_properties};
+use settings::free_ports;
+pub use settings::{Settings, Which};
+pub use temp_dir::TempDir;
 
-/// The file with a system's output, in its directory.
-pub const LOG: &str = "log";
-/// The properties file of Apache Kafka, in its directory.
-const PROPERTIES: &str = "server.properties";
 /// Time limit for a system to accept connections.
 const START: Duration = Duration::from_secs(60);
 /// Time limit for a system to stop.
 const STOP: Duration = Duration::from_secs(120);
-
-/// A system under test.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Which {
-    Mainstem,
-    /// Apache Kafka.
-    Kafka,
-}
-
-/// A build of the node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Profile {
-    /// Unoptimised.
-    Debug,
-    /// The build of the tests, with assertions.
-    Checked,
-    /// What `cargo install` gives.
-    Release,
-    /// What the packages have.
-    Dist,
-}
-
-#[derive(Debug, Clone)]
-pub struct Settings {
-    /// Build profile of Mainstem.
-    pub profile: Profile,
-    /// A finished build of Mainstem, instead of one with `profile`.
-    pub binary: Option<PathBuf>,
-    /// Heap options for Java.
-    pub heap: &'static [&'static str],
-    /// Properties in addition to the default ones.
-    pub properties: Vec<(String, String)>,
-    /// Listeners besides PLAINTEXT, each with its port. A listener has the name of its protocol.
-    pub listeners: Vec<(&'static str, u16)>,
-    /// Both systems read the same properties file, so that one can replace the other. Apache Kafka also writes a log.
-    pub exchangeable: bool,
-    /// The quorum's voters are in the metadata log, not in the properties.
-    pub logged_voters: bool,
-    /// Feature levels that Apache Kafka doesn't use by default, as `NAME=LEVEL`.
-    pub features: &'static [&'static str],
-    /// More options for `mainstem server`.
-    pub options: Vec<String>,
-}
-
-impl Settings {
-    /// Settings for comparing the systems.
-    pub fn of(profile: Profile) -> Self {
-        Self {
-            profile,
-            binary: None,
-            heap: &["-Xms256m", "-Xmx512m"],
-            properties: Vec::new(),
-            listeners: Vec::new(),
-            exchangeable: false,
-            logged_voters: false,
-            // Otherwise Apache Kafka stores a value for min.insync.replicas as if a user had set it.
-            features: &["eligible.leader.replicas.version=0"],
-            options: Vec::new(),
-        }
-    }
-
-    /// These settings for one node of a cluster.
-    fn for_member(&self, which: Which, all: &[Ports], index: usize) -> Self {
-        let mut settings = self.clone();
-        let addresses = all.iter().map(|one| format!("127.0.0.1:{}", one.cluster));
-        let addresses: Vec<String> = addresses.collect();
-        let own = &addresses[index];
-        if which == Which::Mainstem {
-            let options = ["--cluster", &addresses.join(","), "--cluster-listen", own];
-            settings.options.extend(options.map(str::to_owned));
-            return settings;
-        }
-        let voters = (1..).zip(&addresses).map(|(id, at)| format!("{id}@{at}"));
-        let voters: Vec<String> = voters.collect();
-        let listeners = self.client_listeners(all[index].clients);
-        let (every, most) = (all.len().to_string(), (all.len() - 1).to_string());
-        // Of two lines for the same property, the last one counts.
-        let properties = [
-            ("node.id", (index + 1).to_string()),
-            ("controller.quorum.voters", voters.join(",")),
-            ("listeners", format!("{listeners},CONTROLLER://{own}")),
-            ("default.replication.factor", every.clone()),
-            ("min.insync.replicas", most.clone()),
-            ("offsets.topic.replication.factor", every.clone()),
-            ("transaction.state.log.replication.factor", every),
-            ("transaction.state.log.min.isr", most),
-        ];
-        let properties = properties.map(|(key, value)| (key.to_owned(), value));
-        settings.properties.extend(properties);
-        settings
-    }
-
-    /// The value of `listeners`, without the controller's.
-    fn client_listeners(&self, port: u16) -> String {
-        let all = [("PLAINTEXT", port)]
-            .into_iter()
-            .chain(self.listeners.clone());
-        let all = all.map(|(name, port)| format!("{name}://127.0.0.1:{port}"));
-        all.collect::<Vec<_>>().join(",")
-    }
-
-    pub(super) fn binary(&self) -> Result<PathBuf> {
-        match &self.binary {
-            Some(binary) => Ok(binary.clone()),
-            None => binary(self.profile),
-        }
-    }
-}
-
-/// A directory that is deleted on drop.
-#[derive(Debug)]
-pub struct TempDir(PathBuf);
-
-impl TempDir {
-    pub fn new(what: &str) -> Result<Self> {
-        let name = format!("mainstem-{what}-{}", std::process::id());
-        let path = std::env::temp_dir().join(name);
-        let _ = std::fs::remove_dir_all(&path);
-        std::fs::create_dir_all(&path)?;
-        Ok(Self(path))
-    }
-
-    pub fn path(&self) -> &Path {
-        &self.0
-    }
-}
-
-impl Drop for TempDir {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
-    }
-}
 
 /// A running system with its data in `dir/data`.
 #[derive(Debug)]
@@ -163,153 +35,6 @@ pub struct System {
     settings: Settings,
     port: u16,
     child: Child,
-}
-
-/// The ports of one node of a cluster. They stay the same over restarts.
-#[derive(Debug, Clone, Copy)]
-struct Ports {
-    clients: u16,
-    cluster: u16,
-}
-
-fn free_ports(nodes: usize) -> Result<Vec<Ports>> {
-    let ports = (0..nodes).map(|_| {
-        let (clients, cluster) = (free_port()?, free_port()?);
-        Ok(Ports { clients, cluster })
-    });
-    ports.collect()
-}
-
-/// The Mainstem binary. Builds it only once, so that restarts don't wait for a build.
-pub fn binary(profile: Profile) -> Result<PathBuf> {
-    static BUILT: [OnceLock<PathBuf>; 4] = [const { OnceLock::new() }; 4];
-    let built = &BUILT[profile as usize];
-    if let Some(binary) = built.get() {
-        return Ok(binary.clone());
-    }
-    let binary = build(profile)?;
-    Ok(built.get_or_init(|| binary).clone())
-}
-
-fn build(profile: Profile) -> Result<PathBuf> {
-    let (options, folder): (&[&str], _) = match profile {
-        Profile::Debug => (&[], target_dir().join("debug")),
-        Profile::Checked => (&crate::CHECKED, crate::checked_dir()),
-        Profile::Release => (&["--release"], target_dir().join("release")),
-        Profile::Dist => (&["--profile", "dist"], target_dir().join("dist")),
-    };
-    let mut build = crate::cargo();
-    build
-        .args(["build", "--quiet", "--bin", "mainstem"])
-        .args(options)
-        .current_dir(crate::root());
-    super::programs::must(&mut build)?;
-    Ok(folder.join("mainstem"))
-}
-
-fn spawn(which: Which, dir: &Path, settings: &Settings, port: u16) -> Result<Child> {
-    let log = std::fs::File::options()
-        .create(true)
-        .append(true)
-        .open(dir.join(LOG))?;
-    let mut command = match which {
-        Which::Mainstem if settings.exchangeable => {
-            let mut command = Command::new(settings.binary()?);
-            command.arg("server").arg("--config");
-            command.arg(dir.join(PROPERTIES));
-            command
-        }
-        Which::Mainstem => {
-            let mut command = Command::new(settings.binary()?);
-            command
-                .arg("server")
-                .arg("--data-dir")
-                .arg(dir.join("data"));
-            command.args(["--listen", &format!("127.0.0.1:{port}")]);
-            if !settings.listeners.is_empty() {
-                command.args([
-                    "-o",
-                    &format!("listeners={}", settings.client_listeners(port)),
-                ]);
-            }
-            for (key, value) in &settings.properties {
-                command.arg("-o").arg(format!("{key}={value}"));
-            }
-            command.args(&settings.options);
-            command
-        }
-        Which::Kafka => {
-            let mut command = Command::new("java");
-            command.args(settings.heap);
-            if !settings.exchangeable {
-                command.args(lost_markers::LOGGING);
-            }
-            command.args(["-cp", &telling_class_path()?, "kafka.Kafka"]);
-            command.arg(dir.join(PROPERTIES));
-            command
-        }
-    };
-    // These are variables, so that `Settings::options` can override them.
-    let child = command
-        .env("MAINSTEM_HTTP", "127.0.0.1:0")
-        .envs([("MAINSTEM_REGISTRY", "off"), ("MAINSTEM_CONNECT", "off")])
-        .env("MAINSTEM_PSQL", "off")
-        .stdin(Stdio::null())
-        .stdout(log.try_clone()?)
-        .stderr(log)
-        .spawn()?;
-    Ok(child)
-}
-
-/// Writes the properties file of Apache Kafka.
-fn write_properties(dir: &Path, port: u16, settings: &Settings) -> Result<()> {
-    let controller = free_port()?;
-    let voters = match settings.logged_voters {
-        true => format!("controller.quorum.bootstrap.servers=127.0.0.1:{controller}"),
-        false => format!("controller.quorum.voters=1@127.0.0.1:{controller}"),
-    };
-    let listeners = settings.client_listeners(port);
-    let mut properties = format!(
-        "process.roles=broker,controller\nnode.id=1\n{voters}\n\
-         listeners={listeners},CONTROLLER://127.0.0.1:{controller}\n\
-         advertised.listeners={listeners}\ncontroller.listener.names=CONTROLLER\n\
-         log.dirs={}\noffsets.topic.replication.factor=1\ntransaction.state.log.replication.factor=1\n\
-         transaction.state.log.min.isr=1\n",
-        dir.join("data").display()
-    );
-    for (key, value) in &settings.properties {
-        properties.push_str(&format!("{key}={value}\n"));
-    }
-    Ok(std::fs::write(dir.join(PROPERTIES), properties)?)
-}
-
-/// Apache Kafka's tool for directories.
-fn storage_tool() -> Result<Command> {
-    let mut tool = Command::new("java");
-    tool.args(["-cp", &class_path()?, "kafka.tools.StorageTool"]);
-    Ok(tool)
-}
-
-/// An id for a new cluster.
-fn cluster_id() -> Result<String> {
-    let id = storage_tool()?.arg("random-uuid").output()?;
-    Ok(String::from_utf8(id.stdout)?.trim().to_owned())
-}
-
-/// Formats the directory, which Apache Kafka requires.
-fn format(dir: &Path, settings: &Settings, cluster: &str) -> Result<()> {
-    let mut format = storage_tool()?;
-    format
-        .args(["format", "-t", cluster, "-c"])
-        .arg(dir.join(PROPERTIES))
-        .stdout(Stdio::null());
-    if settings.logged_voters {
-        format.arg("--standalone");
-    }
-    for feature in settings.features {
-        format.args(["--feature", feature]);
-    }
-    super::programs::must(&mut format)
 }
 
 impl System {
