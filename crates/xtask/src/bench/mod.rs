@@ -3,7 +3,7 @@
 //! compares views with Flink, and `connect` compares connectors with Apache Kafka Connect. `console` measures what the
 //! console costs producers, `security` what TLS, logins and ACLs cost, and `idle` what an unused node costs. `builds` compares `release` with `dist`.
 //! `cluster` compares three nodes with three brokers, and `partitions` measures nodes with many partitions. `stalls` explains the slowest
-//! requests, and `instructions` checks the hot paths without a clock.
+//! requests, and `instructions` checks the hot paths without a clock. `groups` covers rebalances and queues.
 //!
 //! All contenders run at the same time and take turns with each load. Compare CPU seconds: on shared cores they vary by less than a
 //! tenth, but wall-clock times vary more. `docs/performance.md` says how to read the table.
@@ -13,6 +13,7 @@ mod builds;
 mod cluster;
 mod connect;
 mod console;
+mod groups;
 mod http;
 mod idle;
 mod instructions;
@@ -56,6 +57,8 @@ enum Bench {
     Transactions(Beside),
     /// Compare how long a node needs to load the committed offsets of its groups.
     Load(Beside),
+    /// Compare rebalances of 500 members, and queues, with Apache Kafka.
+    Groups(Beside),
     /// Compare the price of TLS, logins and ACLs with Apache Kafka.
     Security(Beside),
     /// Compare three nodes with three brokers of Apache Kafka, also while one is killed or stopped.
@@ -192,6 +195,7 @@ pub fn run(options: &Options) -> Result<()> {
                 load::run((node, &mut run.report), run.rounds, run.quick)?;
             }
         }
+        Bench::Groups(beside) => run = groups::run(beside)?,
         Bench::Security(beside) => run = security::run(beside)?,
         Bench::Cluster(beside) => run = cluster::run(beside)?,
         Bench::Partitions(beside) => run = partitions::run(beside)?,
