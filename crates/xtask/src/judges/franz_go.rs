@@ -6,9 +6,14 @@ use super::place::Place;
 use super::{Cases, go_test};
 
 const PACKAGE: &str = "github.com/twmb/franz-go/pkg/kgo";
+/// The tests wait for many rebalances, and each takes a few heartbeats.
+const HEARTBEATS: &[(&str, &str)] = &[
+    ("group.consumer.min.heartbeat.interval.ms", "1000"),
+    ("group.consumer.heartbeat.interval.ms", "1000"),
+];
 
 pub fn run(place: &Place, cases: &Cases) -> Result<Cases> {
-    let node = place.nodes()?;
+    let node = place.nodes_with(0, HEARTBEATS)?;
     let mut tests = go_test::command(PACKAGE, cases);
     tests
         .current_dir(crate::root().join("interop/franz-go"))

@@ -16,7 +16,7 @@ use crate::interop::must;
 /// Contains librdkafka 2.15.1.
 const PACKAGE: &str = "@confluentinc/kafka-javascript@1.10.1";
 /// Tests that run at the same time. They mostly wait.
-const PARALLEL: usize = 4;
+const PARALLEL: usize = 8;
 /// Time limit for one test.
 const TEST: Duration = Duration::from_secs(900);
 /// Tests that create topics with three replicas. They get the default instead: one on a lone node, and three in a cluster.
@@ -32,10 +32,11 @@ const TOOLS: &[(&str, &str)] = &[
     ("kafka-run-class.sh", ""),
 ];
 
-pub fn run(place: &Place, cases: &Cases) -> Result<Cases> {
+pub fn run(place: &Place, cases: &Cases, group_protocol: &str) -> Result<Cases> {
     let tests = build()?.join("tests");
     let tools = tools()?;
-    let nodes = place.nodes()?;
+    // 0045 expects an assignment for each change of a subscription.
+    let nodes = place.nodes_with(0, &[("group.consumer.assignment.interval.ms", "0")])?;
     let config = place.logs.join("test.conf");
     let bootstrap = nodes.bootstrap();
     // With this mechanism, a session lasts only seconds, so every test also re-authenticates.
@@ -60,6 +61,7 @@ pub fn run(place: &Place, cases: &Cases) -> Result<Cases> {
             .env("TESTS", number)
             .env("RDKAFKA_TEST_CONF", &config)
             .env("TEST_KAFKA_VERSION", KAFKA_VERSION)
+            .env("TEST_CONSUMER_GROUP_PROTOCOL", group_protocol)
             .env("BROKERS", &bootstrap)
             .env("KAFKA_PATH", &tools)
             .env("LD_LIBRARY_PATH", "../src:../src-cpp:interceptor_test")

@@ -15,6 +15,7 @@ use crate::interop::{
 const PROPERTIES: &[(&str, &str)] = &[
     ("num.partitions", "4"),
     ("group.min.session.timeout.ms", "1000"),
+    ("group.share.min.record.lock.duration.ms", "1000"),
     ("group.initial.rebalance.delay.ms", "0"),
 ];
 

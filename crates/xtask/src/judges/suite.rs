@@ -21,6 +21,8 @@ pub enum Suite {
     FranzGoSecured,
     /// Tests of librdkafka.
     Librdkafka,
+    /// Those of groups with the consumer protocol, and those of share groups.
+    LibrdkafkaGroups,
     /// Some of them over SASL_SSL, and those about logins.
     LibrdkafkaSecured,
     /// Some of them on three nodes.
@@ -47,6 +49,7 @@ impl Suite {
             Self::FranzGo => "franz-go",
             Self::FranzGoSecured => "franz-go-secured",
             Self::Librdkafka => "librdkafka",
+            Self::LibrdkafkaGroups => "librdkafka-groups",
             Self::LibrdkafkaSecured => "librdkafka-secured",
             Self::LibrdkafkaReplicated => "librdkafka-replicated",
             Self::Sarama => "sarama",
@@ -78,6 +81,7 @@ impl Suite {
             Self::FranzGo => "clients/franz-go.tsv",
             Self::FranzGoSecured => "clients/franz-go-secured.tsv",
             Self::Librdkafka => "clients/librdkafka.tsv",
+            Self::LibrdkafkaGroups => "clients/librdkafka-groups.tsv",
             Self::LibrdkafkaSecured => "clients/librdkafka-secured.tsv",
             Self::LibrdkafkaReplicated => "clients/librdkafka-replicated.tsv",
             Self::Sarama => "clients/sarama.tsv",
@@ -96,8 +100,9 @@ impl Suite {
             Self::KafkaPython | Self::KafkaPythonSecured => kafka_python::run(place, cases),
             Self::FranzGo | Self::FranzGoSecured => franz_go::run(place, cases),
             Self::Librdkafka | Self::LibrdkafkaSecured | Self::LibrdkafkaReplicated => {
-                librdkafka::run(place, cases)
+                librdkafka::run(place, cases, "classic")
             }
+            Self::LibrdkafkaGroups => librdkafka::run(place, cases, "consumer"),
             Self::Sarama | Self::SaramaReplicated => sarama::run(place, cases),
             Self::ApacheCluster | Self::ApacheReplicated => apache::cluster(place, cases),
             Self::ApacheStreams => apache::streams(place, cases),

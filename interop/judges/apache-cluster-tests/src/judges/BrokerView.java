@@ -42,6 +42,8 @@ record BrokerView(Cluster cluster, Node node) {
         methods.put("boundPort", listener -> node.port);
         methods.put("socketServer", none -> view(SocketServer.class, Map.of("boundPort", listener -> node.port)));
         methods.put("metadataCache", none -> view(MetadataCache.class, Map.of(
+            "getAliveBrokerNodes", listener -> cluster.brokers.stream().filter(Node::isRunning)
+                .map(alive -> new org.apache.kafka.common.Node(alive.id, "localhost", alive.port)).toList(),
             "numPartitions", topic -> Optional.of(cluster.partitions(node, (String) topic[0]).size()).filter(count -> count > 0),
             "getLeaderAndIsr", partition -> state(new TopicPartition((String) partition[0], (int) partition[1])))));
         methods.put("logManager", none -> view(LogManager.class, Map.of(

@@ -160,7 +160,7 @@ public abstract class Cluster implements ClusterInstance {
 
     @Override
     public Set<GroupProtocol> supportedGroupProtocols() {
-        return Set.of(GroupProtocol.CLASSIC);
+        return Set.of(GroupProtocol.CLASSIC, GroupProtocol.CONSUMER);
     }
 
     @Override

@@ -74,7 +74,8 @@ final class Node {
         ProcessBuilder builder = new ProcessBuilder(command)
             .redirectErrorStream(true)
             .redirectOutput(ProcessBuilder.Redirect.appendTo(directory.resolve("log").toFile()));
-        builder.environment().putAll(Map.of("MAINSTEM_HTTP", "127.0.0.1:0", "MAINSTEM_REGISTRY", "off", "MAINSTEM_CONNECT", "off"));
+        builder.environment().putAll(Map.of(
+            "MAINSTEM_HTTP", "127.0.0.1:0", "MAINSTEM_REGISTRY", "off", "MAINSTEM_CONNECT", "off", "MAINSTEM_PSQL", "off"));
         try (var writer = Files.newBufferedWriter(file)) {
             properties.store(writer, null);
             Process launched = builder.start();

@@ -1,8 +1,8 @@
 package judges;
 
 import java.util.Arrays;
-import java.util.HashSet;
 import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.stream.Collectors;
 
 import org.apache.kafka.common.utils.Exit;
@@ -45,8 +45,8 @@ public final class Run {
 
     /** Prints the result of a method after its last run. A method can run several times with different settings. */
     private static final class Report implements TestExecutionListener {
-        private final Set<String> ran = new HashSet<>();
-        private final Set<String> failed = new HashSet<>();
+        private final Set<String> ran = ConcurrentHashMap.newKeySet();
+        private final Set<String> failed = ConcurrentHashMap.newKeySet();
 
         /** A tool that fails calls {@code System.exit}, which would end all tests. Some tests restore that, so each needs this again. */
         @Override

@@ -35,6 +35,7 @@ public final class SeveralNodes extends Cluster {
     /** The tests that need a controller while two of the first three brokers are stopped, or a broker that isn't a voter. */
     private static final Set<String> NEED_SEPARATE_VOTERS = Set.of(
         "testAllTopicPartition",
+        "testAsyncSubscribeWhenTopicUnavailable",
         "testClassicSubscribeWhenTopicUnavailable",
         "testDescribeAtMinIsrPartitions",
         "testElrMemberCanBeElected",
