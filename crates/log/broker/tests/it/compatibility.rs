@@ -42,6 +42,10 @@ const DIFFERENCES: &str = "
 | `queued.max.request.bytes` below `socket.request.max.bytes` | accepted | rejected |
 | thread counts (except `log.cleaner.threads`) and `listeners`, changed while the node runs | checked and stored, without effect | take effect |
 | configuration of loggers | not available | available |
+| a new member of a share group | is told a shorter heartbeat interval, from 100 ms, until its partitions are ready; names at most 10,000 topics | waits a whole interval |
+| resetting or deleting a share group's offsets | members that join meanwhile are told to retry; a start offset below -1 is rejected | members can join meanwhile |
+| describing a share group's offsets | fails with a retriable error without the share coordinator; the lag is -1 without the partition's leader | shows no offsets without the share coordinator; an error for a partition without a leader |
+| `__share_group_state` | has `retention.bytes=-1`; a leader must read a state before it can write it | inherits `log.retention.bytes`, which can delete states |
 | a group's dead-letter topic | setting it, or turning on copies, needs WRITE on it; its name must be valid | needs no right on the topic |
 | [client telemetry](how-to/find-a-slow-client.md) | listed in ApiVersions while a subscription exists; keeps a few figures per client; at most 32 subscriptions, without look-around in patterns | needs a Java plug-in, which gets every metric |
 | `kraft.version` and `eligible.leader.replicas.version` | only in a cluster; a lone node keeps the levels that Apache Kafka has set | also on one node |
