@@ -18,7 +18,7 @@ const MEMBERS: f64 = 500.0;
 /// One for each of the client's workers.
 const QUEUE_PARTITIONS: i32 = 8;
 /// Records per batch and fetch, and records per round.
-const QUEUES: [(usize, f64); 2] = [(500, 2e6), (10, 5e4)];
+const QUEUES: [(usize, f64); 2] = [(500, 1e6), (10, 3e4)];
 /// How long Apache Kafka runs each load before its figures count.
 const WARM_UP: Duration = Duration::from_secs(40);
 /// A rebalance takes a few heartbeats. With the default of 5 s, it would show little but that interval.

@@ -35,8 +35,7 @@ const TOOLS: &[(&str, &str)] = &[
 pub fn run(place: &Place, cases: &Cases, group_protocol: &str) -> Result<Cases> {
     let tests = build()?.join("tests");
     let tools = tools()?;
-    // 0045 expects an assignment for each change of a subscription.
-    let nodes = place.nodes_with(0, &[("group.consumer.assignment.interval.ms", "0")])?;
+    let nodes = place.nodes()?;
     let config = place.logs.join("test.conf");
     let bootstrap = nodes.bootstrap();
     // With this mechanism, a session lasts only seconds, so every test also re-authenticates.
