@@ -73,7 +73,10 @@ fn frame(bytes: &[u8]) -> Vec<u8> {
 
 /// True if the response can take forever.
 fn may_wait(api: ApiKey) -> bool {
-    matches!(api, ApiKey::Fetch | ApiKey::JoinGroup | ApiKey::SyncGroup)
+    matches!(
+        api,
+        ApiKey::Fetch | ApiKey::ShareFetch | ApiKey::JoinGroup | ApiKey::SyncGroup
+    )
 }
 
 /// Sends requests on a new connection, followed by a valid one. Reads until the node closes the connection or responds to the last
