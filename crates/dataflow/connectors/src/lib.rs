@@ -2,6 +2,7 @@
 //!
 //! Invariant: a connector talks only to its own system. The runtime reads and writes the log.
 
+mod cdc;
 mod columns;
 mod datagen;
 mod elasticsearch;

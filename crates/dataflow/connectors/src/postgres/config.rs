@@ -3,6 +3,8 @@
 use mainstem_plugin::OptionDef;
 use mainstem_plugin::OptionType::{Boolean, Choice, Int, List, Password, String};
 
+use crate::cdc::options;
+
 pub const OPTIONS: &[OptionDef] = &[
     OptionDef::required(
         "topic.prefix",
@@ -58,6 +60,12 @@ pub const OPTIONS: &[OptionDef] = &[
     )
     .exclusive(),
     OptionDef::new(
+        "slot.failover",
+        Boolean,
+        "false",
+        "Lets standbys keep a copy of the slot, from PostgreSQL 17 on.",
+    ),
+    OptionDef::new(
         "slot.warning.bytes",
         Int(0, i64::MAX),
         "1073741824",
@@ -96,31 +104,11 @@ pub const OPTIONS: &[OptionDef] = &[
         List,
         "The schemas to leave out, instead of an include list.",
     ),
-    OptionDef::optional(
-        "table.include.list",
-        List,
-        "Regular expressions for the tables to capture. One must match all of `schema.table`, in any case.",
-    ),
-    OptionDef::optional(
-        "table.exclude.list",
-        List,
-        "The tables to leave out, instead of an include list.",
-    ),
-    OptionDef::optional(
-        "column.include.list",
-        List,
-        "Regular expressions for the columns to capture. One must match all of `schema.table.column`, in any case.",
-    ),
-    OptionDef::optional(
-        "column.exclude.list",
-        List,
-        "The columns to leave out, instead of an include list.",
-    ),
-    OptionDef::optional(
-        "message.key.columns",
-        String,
-        "Keys other than the primary key, as `schema.table:a,b;schema.other:c`. All names are regular expressions.",
-    ),
+    options::TABLE_INCLUDE,
+    options::TABLE_EXCLUDE,
+    options::COLUMN_INCLUDE,
+    options::COLUMN_EXCLUDE,
+    options::KEY_COLUMNS,
     OptionDef::new(
         "snapshot.mode",
         Choice(&[
@@ -134,28 +122,14 @@ pub const OPTIONS: &[OptionDef] = &[
         "initial",
         "When to copy the existing rows.",
     ),
-    OptionDef::optional(
-        "snapshot.include.collection.list",
-        List,
-        "Regular expressions for the captured tables to copy. The default is all.",
-    ),
-    OptionDef::new(
-        "skipped.operations",
-        List,
-        "t",
-        "Events to leave out: `c`, `u`, `d`, `t` (truncate), or `none`.",
-    ),
+    options::SNAPSHOT_TABLES,
+    options::SKIPPED,
     OptionDef::optional(
         "drift.ignore.list",
         List,
         "Regular expressions for the tables whose copies may differ without a warning. Debezium doesn't have this option.",
     ),
-    OptionDef::new(
-        "tombstones.on.delete",
-        Boolean,
-        "true",
-        "A tombstone follows each delete, so compaction can remove the key.",
-    ),
+    options::TOMBSTONES,
     OptionDef::new(
         "unavailable.value.placeholder",
         String,
@@ -204,66 +178,26 @@ pub const OPTIONS: &[OptionDef] = &[
         "false",
         "Columns of unknown types hold their text as bytes. Otherwise they are left out, with a warning.",
     ),
-    OptionDef::new(
-        "schema.name.adjustment.mode",
-        Choice(&["none", "avro"]),
-        "none",
-        "`avro` replaces characters that Avro forbids in the names of schemas with `_`.",
-    ),
-    OptionDef::new(
-        "field.name.adjustment.mode",
-        Choice(&["none", "avro"]),
-        "none",
-        "The same for the names of fields.",
-    ),
-    OptionDef::new(
-        "topic.delimiter",
-        String,
-        ".",
-        "Separates the parts of a topic name.",
-    ),
-    OptionDef::new(
-        "heartbeat.interval.ms",
-        Int(0, i32::MAX as i64),
-        "0",
-        "How often to write a heartbeat record; 0 is never. The slot advances without them, too.",
-    ),
-    OptionDef::optional(
-        "heartbeat.action.query",
-        String,
-        "A statement to run with each heartbeat.",
-    ),
-    OptionDef::new(
-        "topic.heartbeat.prefix",
-        String,
-        "__debezium-heartbeat",
-        "Heartbeats go to a topic with this name, followed by `topic.prefix`.",
-    ),
+    options::SCHEMA_NAMES,
+    options::FIELD_NAMES,
+    options::DELIMITER,
+    options::HEARTBEAT_INTERVAL,
+    options::HEARTBEAT_QUERY,
+    options::HEARTBEAT_PREFIX,
+    options::SIGNAL_TABLE,
+    options::CHUNK_SIZE,
+    options::WATERMARKS,
 ];
 
-/// Prefixes of Debezium's options that we lack and can't ignore, each with the one value that is harmless.
+/// PostgreSQL's additions to [`options::UNSUPPORTED`].
 pub const UNSUPPORTED: &[(&str, &str)] = &[
-    ("column.mask.", ""),
-    ("column.truncate.", ""),
-    ("column.propagate.", ""),
-    ("datatype.propagate.", ""),
-    ("converters", ""),
-    ("post.processors", ""),
-    ("signal.data.collection", ""),
-    ("signal.kafka.topic", ""),
-    ("snapshot.select.statement.overrides", ""),
     ("message.prefix.include.list", ""),
-    ("database.initial.statements", ""),
     ("database.sslpassword", ""),
     ("database.sslfactory", ""),
     ("slot.stream.params", ""),
     ("slot.drop.on.stop", "false"),
-    ("slot.failover", "false"),
     ("flush.lsn.source", "true"),
     ("lsn.flush.mode", "connector"),
-    ("provide.transaction.metadata", "false"),
-    ("skip.messages.without.change", "false"),
-    ("include.schema.comments", "false"),
     (
         "topic.naming.strategy",
         "io.debezium.schema.SchemaTopicNamingStrategy",

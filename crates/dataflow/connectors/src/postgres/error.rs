@@ -5,7 +5,8 @@ use pgwire_replication::protocol::ErrorFields;
 use pgwire_replication::{Lsn, PgWireError};
 
 use super::identity::Hazard;
-use super::limits::{LISTED_MAX, MESSAGE_BYTES_MAX};
+use super::limits::MESSAGE_BYTES_MAX;
+use crate::cdc::warnings::list;
 
 pub type Result<T, E = CaptureError> = std::result::Result<T, E>;
 
@@ -196,14 +197,6 @@ impl From<CaptureError> for Error {
             true => Self::retry(error),
             false => Self::fatal(error),
         }
-    }
-}
-
-/// The first few names, for a message.
-pub fn list(names: &[String]) -> String {
-    match names.len().saturating_sub(LISTED_MAX) {
-        0 => names.join(", "),
-        more => format!("{} and {more} more", names[..LISTED_MAX].join(", ")),
     }
 }
 

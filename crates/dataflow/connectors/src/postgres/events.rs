@@ -2,13 +2,14 @@
 
 use mainstem_plugin::{Datum, Header, Record, Value};
 
-use super::envelope::{Envelope, Provenance};
 use super::error::Result;
 use super::ledger::Sighting;
-use super::limits::{BATCH_BYTES_MAX, BATCH_MESSAGES_MAX};
 use super::pgoutput::{Cell, Change};
+use super::provenance::Provenance;
 use super::settings::Settings;
 use super::table::Table;
+use crate::cdc::envelope::{Envelope, key_change_headers};
+use crate::cdc::limits::{BATCH_BYTES_MAX, BATCH_MESSAGES_MAX};
 
 pub struct Events<'a> {
     pub settings: &'a Settings,
@@ -67,15 +68,9 @@ impl<'a> Events<'a> {
                 .key_indexes()
                 .any(|index| old.get(index) != new.get(index)) =>
             {
-                let header = |name: &str, value| {
-                    Some(Header {
-                        name: name.to_owned(),
-                        value,
-                    })
-                };
-                let (old_key, new_key) = (table.key(old)?, table.key(new)?);
-                self.delete(table, at, old, header("__debezium.newkey", new_key))?;
-                self.create(table, at, new, header("__debezium.oldkey", old_key))
+                let [deleted, created] = key_change_headers(table.key(old)?, table.key(new)?);
+                self.delete(table, at, old, Some(deleted))?;
+                self.create(table, at, new, Some(created))
             }
             Change::Update { old, new } => {
                 let value = self.envelope(table, at, 'u', old.as_deref(), Some(new))?;

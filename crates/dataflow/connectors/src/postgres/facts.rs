@@ -102,8 +102,7 @@ pub async fn read(
         facts.name = table.full_name();
         facts.has_unfit_partition = unfit.contains(&facts.oid);
         facts.columns.retain(|name, column| {
-            table.sends(name, column.is_generated)
-                && settings.columns.allows(&format!("{}.{name}", facts.name))
+            table.sends(name, column.is_generated) && settings.captures_column(&facts.name, name)
         });
         if settings.has_custom_key(&facts.name) {
             (facts.constraint, facts.is_deferrable) = (None, false);

@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::catalog::{KeyEntry, Listing, PublicationEntry, TableEntry};
-use super::error::list;
 use super::ledger::Horizon;
 use super::settings::{Identity, Settings};
+use crate::cdc::warnings::list;
 
 /// Why UPDATE and DELETE fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]

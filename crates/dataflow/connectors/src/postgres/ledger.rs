@@ -13,10 +13,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 
 use super::drift::Drift;
-use super::error::{CaptureError, Result, list};
+use super::error::{CaptureError, Result};
 use super::facts::Facts;
 use super::limits::{GONE_MAX, LEDGER_PIECE_BYTES, SIGHTINGS_MAX};
 use super::settings::Settings;
+use crate::cdc::warnings::list;
 
 const VERSION: u64 = 1;
 

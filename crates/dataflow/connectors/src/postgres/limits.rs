@@ -2,9 +2,6 @@
 
 use std::time::Duration;
 
-/// A batch ends at this many messages from PostgreSQL, or at this size of them.
-pub const BATCH_MESSAGES_MAX: usize = 1024;
-pub const BATCH_BYTES_MAX: usize = 1 << 20;
 /// The size of one read from the socket.
 pub const READ_BYTES: usize = 128 << 10;
 /// The largest message, which is one row or one change.
@@ -21,15 +18,11 @@ pub const LEDGER_PIECE_BYTES: usize = 128 << 10;
 pub const AGED_ROWS_MAX: usize = 1000;
 /// How deeply domains and arrays may be nested.
 pub const TYPE_DEPTH_MAX: usize = 16;
-/// How many tables or warnings a message lists.
-pub const LISTED_MAX: usize = 10;
 /// PostgreSQL cuts names after this many bytes.
 pub const NAME_BYTES_MAX: usize = 63;
 
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
 pub const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a poll waits for its first message.
-pub const POLL_TIMEOUT: Duration = Duration::from_millis(500);
 /// How often the stream reports its position, and asks for the server's.
 pub const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 /// A stream that is silent for this long is dead. It is twice the session's `wal_sender_timeout`.

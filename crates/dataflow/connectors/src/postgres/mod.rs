@@ -2,12 +2,11 @@
 //!
 //! Invariant: the topics hold the copied rows exactly as they were at the stored [`position::Position`]. Otherwise the status names a [`drift::Drift`].
 //!
-//! `pgoutput`, `values`, `table`, `envelope`, `events`, `identity`, `ledger` and `position` are pure. `startup`, `snapshot`, `stream` and `monitor` drive them over a `session`.
+//! `pgoutput`, `values`, `table`, `provenance`, `events`, `identity`, `ledger` and `position` are pure. `startup`, `snapshot`, `stream` and `monitor` drive them over a `session`.
 
 mod catalog;
 mod config;
 mod drift;
-mod envelope;
 mod error;
 mod events;
 mod facts;
@@ -17,6 +16,7 @@ mod limits;
 mod monitor;
 mod pgoutput;
 mod position;
+mod provenance;
 mod publication;
 mod session;
 mod settings;

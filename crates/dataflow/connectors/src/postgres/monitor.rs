@@ -5,12 +5,14 @@ use std::collections::BTreeSet;
 use tokio::time::Instant;
 
 use super::catalog::{self, SlotEntry, TableEntry, TableName};
-use super::error::{CaptureError, LOCK_TIMEOUT, Result, list};
+use super::error::{CaptureError, LOCK_TIMEOUT, Result};
 use super::ledger::Ledger;
-use super::limits::{LISTED_MAX, MONITOR_INTERVAL};
+use super::limits::MONITOR_INTERVAL;
 use super::session::Session;
 use super::settings::Settings;
 use super::{facts, publication};
+use crate::cdc::limits::LISTED_MAX;
+use crate::cdc::warnings::list;
 
 #[derive(Default)]
 pub struct Monitor {

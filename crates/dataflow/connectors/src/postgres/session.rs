@@ -22,7 +22,8 @@ use super::error::{CaptureError, Result};
 use super::limits::{
     CLOSE_TIMEOUT, CONNECT_TIMEOUT, KEEPALIVE_INTERVAL, MESSAGE_BYTES_MAX, READ_BYTES,
 };
-use super::{pgoutput, values};
+use super::pgoutput;
+use crate::cdc::forms::to_hex;
 
 pub const DATA_ROW: u8 = b'D';
 pub const COPY_DATA: u8 = b'd';
@@ -126,7 +127,7 @@ impl Session {
     }
 
     async fn authenticate(&mut self, login: &Login) -> Result<()> {
-        let md5 = |parts: [&[u8]; 2]| values::to_hex(&Md5::digest(parts.concat()));
+        let md5 = |parts: [&[u8]; 2]| to_hex(&Md5::digest(parts.concat()));
         let password = match self.challenge().await? {
             (auth::OK, _) => return Ok(()),
             (auth::SASL, _) => return self.scram(login).await,

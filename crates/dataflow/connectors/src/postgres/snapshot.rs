@@ -12,18 +12,18 @@ use pgwire_replication::Lsn;
 use tokio::time::Instant;
 
 use super::catalog::{self, ColumnEntry, TableEntry};
-use super::envelope::Provenance;
 use super::error::{CaptureError, Result};
 use super::events::Events;
 use super::facts::{self, Facts};
 use super::ledger::Ledger;
-use super::limits::POLL_TIMEOUT;
 use super::pgoutput::data_row;
 use super::position::{Copied, LastRow, Position, parse_lsn};
+use super::provenance::Provenance;
 use super::publication;
 use super::session::{DATA_ROW, Login, READY, Session, commas, identifier, literal};
 use super::settings::Settings;
 use super::table::Table;
+use crate::cdc::limits::POLL_TIMEOUT;
 
 pub struct Snapshot {
     /// In the transaction that sees the snapshot.
@@ -75,7 +75,7 @@ impl Snapshot {
         let mut found = facts::read(&mut session, settings, &survey, &ledger.parts()).await?;
         for entry in survey.tables {
             let is_wanted =
-                entry.is_captured(settings) && settings.snapshot_tables.allows(&entry.full_name());
+                entry.is_captured(settings) && settings.is_in_snapshot(&entry.full_name());
             if is_wanted && !copied.has_finished(entry.oid) {
                 lock(&mut session, &entry).await?;
                 let mut scan = Scan::new(&mut session, settings, entry, copied).await?;

@@ -7,25 +7,25 @@
 //! | | open | streaming |
 //! | | | the copy has just ended, new tables were just found, or `initial_only` is done |
 
-use std::collections::BTreeSet;
-
 use jiff::Timestamp;
 use mainstem_plugin::{Batch, Context, Error, Pending, Source, SourceOffset};
 use serde_json::{Map, Value as Json};
 use tokio::time::Instant;
 
 use super::catalog::TableEntry;
-use super::error::{Result, list};
+use super::error::Result;
 use super::events::Events;
 use super::ledger::Ledger;
-use super::limits::{LISTED_MAX, POLL_TIMEOUT};
 use super::monitor::{Monitor, log_new};
 use super::position::{Copied, Position};
 use super::session::{Login, Session};
 use super::settings::{Settings, SnapshotMode};
 use super::snapshot::Snapshot;
+use super::startup;
 use super::stream::Stream;
-use super::{envelope, startup};
+use crate::cdc::envelope;
+use crate::cdc::limits::POLL_TIMEOUT;
+use crate::cdc::warnings::{Warnings, list};
 
 pub struct Capture {
     settings: Settings,
@@ -33,8 +33,7 @@ pub struct Capture {
     /// The last position that the runtime got.
     reported: Option<Position>,
     monitor: Monitor,
-    /// Warnings about records. They stay until the task restarts.
-    warnings: BTreeSet<String>,
+    warnings: Warnings,
     /// The ledger's warnings. `None` before the first batch.
     drifts: Option<Vec<String>>,
     last_heartbeat: Instant,
@@ -69,7 +68,7 @@ impl Capture {
             settings,
             reported: stored,
             monitor: Monitor::default(),
-            warnings: BTreeSet::new(),
+            warnings: Warnings::default(),
             drifts: None,
             last_heartbeat: Instant::now(),
             is_slot_dropped: false,
@@ -103,12 +102,7 @@ impl Capture {
         for sighting in sightings {
             reader.ledger.note(settings, sighting);
         }
-        for warning in warnings {
-            if self.warnings.len() < LISTED_MAX && !self.warnings.contains(&warning) {
-                tracing::warn!("{warning}");
-                self.warnings.insert(warning);
-            }
-        }
+        self.warnings.extend(warnings);
         if reader.is_streaming()
             && settings
                 .heartbeat
@@ -179,15 +173,9 @@ impl Source for Capture {
     }
 
     fn warning(&self) -> Option<String> {
-        let all = Vec::from_iter(
-            self.monitor
-                .warnings
-                .iter()
-                .chain(self.drifts.iter().flatten())
-                .chain(&self.warnings)
-                .map(String::as_str),
-        );
-        (!all.is_empty()).then(|| all.join("\n"))
+        let drifts = self.drifts.iter().flatten();
+        self.warnings
+            .after(self.monitor.warnings.iter().chain(drifts))
     }
 }
 

@@ -12,16 +12,17 @@ use pgwire_replication::protocol::replication::{PG_EPOCH_MICROS, encode_standby_
 use tokio::time::Instant;
 
 use super::catalog;
-use super::envelope::Provenance;
 use super::error::{CaptureError, Result, is_publication_missing};
 use super::events::Events;
 use super::ledger::Sighting;
-use super::limits::{POLL_TIMEOUT, RELATIONS_MAX, SILENCE_MAX, STATUS_INTERVAL};
+use super::limits::{RELATIONS_MAX, SILENCE_MAX, STATUS_INTERVAL};
 use super::pgoutput::{self, Message, Relation};
 use super::position::Position;
+use super::provenance::Provenance;
 use super::session::{COMMAND_COMPLETE, COPY_DATA, NOTICE, Session, identifier, literal};
 use super::settings::Settings;
 use super::table::Table;
+use crate::cdc::limits::POLL_TIMEOUT;
 
 /// The pure part of the stream: it applies messages to the position, and emits their events.
 #[derive(Default)]

@@ -5,14 +5,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use mainstem_plugin::{Config, Datum, Field, Kind, Schema, Value};
+use mainstem_plugin::{Datum, Field, Kind, Schema, Value};
 
 use super::catalog::{ColumnEntry, TypeEntry};
-use super::envelope;
 use super::error::{CaptureError, Result};
 use super::pgoutput::{Cell, Relation, RelationColumn};
+use super::provenance::SOURCE;
 use super::settings::Settings;
 use super::values::Mapping;
+use crate::cdc::{envelope, nulls};
 
 pub struct Table {
     pub relation: Relation,
@@ -42,10 +43,8 @@ struct Column {
     unchanged: Value,
     /// What stands for [`Cell::NotSent`].
     not_sent: Value,
-    /// True until the status says that the converter replaces its NULL.
-    must_warn_of_null: bool,
-    /// What Protobuf makes of a null, until the status has warned of it.
-    protobuf_null: Option<&'static str>,
+    /// The warning for the first NULL.
+    null_warning: Option<String>,
 }
 
 impl Table {
@@ -56,9 +55,11 @@ impl Table {
         types: &[TypeEntry],
     ) -> Result<Self> {
         let config = &settings.config;
+        let table = relation.full_name();
         let entries = match_entries(&relation, catalog);
         let mapping = |index: usize| Mapping::new(config, types, &relation.columns[index]);
-        let column = |index: usize, mapping| Column::new(config, index, &entries[index], mapping);
+        let column =
+            |index: usize, mapping| Column::new(settings, &table, index, &entries[index], mapping);
         // A key without one of its columns wouldn't be unique, so unknown types stay.
         let key = key_columns(settings, &relation, &entries)?.into_iter();
         let key = key.map(|index| {
@@ -69,29 +70,25 @@ impl Table {
         });
         let (mut value, mut warnings) = (Vec::new(), Vec::new());
         for (index, RelationColumn { name, .. }) in relation.columns.iter().enumerate() {
-            let name = format!("{}.{name}", relation.full_name());
             match mapping(index) {
-                _ if !settings.columns.allows(&name) => {}
+                _ if !settings.captures_column(&table, name) => {}
                 Some(mapping) => value.push(column(index, mapping)),
                 None => warnings.push(format!(
-                    "{name} is left out, because its type is unknown. Set include.unknown.datatypes=true, or add it to column.exclude.list"
+                    "{table}.{name} is left out, because its type is unknown. Set include.unknown.datatypes=true, or add it to column.exclude.list"
                 )),
             }
         }
         let topic = settings.topic(&relation.schema, &relation.name);
-        let parts = topic
-            .split('.')
-            .map(|part| adjust(config.text("schema.name.adjustment.mode"), part));
-        let namespace = Vec::from_iter(parts).join(".");
+        let namespace = settings.namespace(&topic);
         let key = Projection::new(format!("{namespace}.Key"), key.collect());
         let mut value = Projection::new(format!("{namespace}.Value"), value);
         key.check_names(&relation)?;
         value.check_names(&relation)?;
         Arc::make_mut(&mut value.schema).is_optional = true;
         let envelope_name = format!("{namespace}.Envelope");
-        let envelope = envelope::schema(&envelope_name, &value.schema);
+        let envelope = envelope::schema(&envelope_name, &value.schema, &SOURCE);
         Ok(Self {
-            is_in_snapshot: settings.snapshot_tables.allows(&relation.full_name()),
+            is_in_snapshot: settings.is_in_snapshot(&table),
             relation,
             entries,
             topic: topic.into(),
@@ -118,7 +115,7 @@ impl Table {
             .value
             .convert(&self.relation, row, &mut self.warnings)?;
         if self.value.allow_nulls(&values) {
-            self.envelope = envelope::schema(&self.envelope_name, &self.value.schema);
+            self.envelope = envelope::schema(&self.envelope_name, &self.value.schema, &SOURCE);
         }
         Ok(Value::Struct(values))
     }
@@ -153,14 +150,21 @@ impl Table {
 }
 
 impl Column {
-    fn new(config: &Config, index: usize, entry: &ColumnEntry, mapping: Mapping) -> Self {
+    fn new(
+        settings: &Settings,
+        table: &str,
+        index: usize,
+        entry: &ColumnEntry,
+        mapping: Mapping,
+    ) -> Self {
+        let config = &settings.config;
         let mut schema = mapping.schema.clone();
         schema.is_optional |= !entry.is_required;
         schema.default = entry
             .default
             .as_ref()
             .and_then(|sql| mapping.default_value(sql));
-        let name = adjust(config.text("field.name.adjustment.mode"), &entry.name);
+        let name = settings.field_name(&entry.name);
         Self {
             index,
             unchanged: mapping.placeholder(config.text("unavailable.value.placeholder")),
@@ -168,42 +172,10 @@ impl Column {
                 true => schema.default.as_ref().unwrap_or(&mapping.zero).clone(),
                 false => Value::Null,
             },
-            must_warn_of_null: schema.default.is_some() && !has_rule_for_nulls(config),
-            protobuf_null: protobuf_null(config, &schema),
+            null_warning: nulls::warning(config, table, &name, &schema),
             field: Field::new(name, schema),
             mapping,
         }
-    }
-}
-
-/// Converters replace a null by the default of its field, unless one of these options says otherwise.
-fn has_rule_for_nulls(config: &Config) -> bool {
-    let options = config.with_prefix("value.converter.");
-    ["replace.null.with.default", "ignore.default.for.nullables"]
-        .iter()
-        .any(|name| options.contains_key(*name))
-}
-
-/// `None` unless the converter writes Protobuf, and can't mark a null of this type.
-fn protobuf_null(config: &Config, schema: &Schema) -> Option<&'static str> {
-    let options = config.with_prefix("value.converter");
-    options.get("").filter(|class| class.contains("Protobuf"))?;
-    let is_on = |name: &str| {
-        options
-            .get(name)
-            .is_some_and(|value| value.eq_ignore_ascii_case("true"))
-    };
-    let is_message = schema
-        .name
-        .as_ref()
-        .is_some_and(|name| name.starts_with("org.apache.kafka."));
-    match schema.kind {
-        Kind::Array(_) | Kind::Map(..) => Some("an empty value. Use Avro or JSON"),
-        Kind::Struct(_) => None,
-        _ if is_message || is_on(".optional.for.nullables") || is_on(".wrapper.for.nullables") => {
-            None
-        }
-        _ => Some("0, false or an empty value. Set value.converter.optional.for.nullables=true"),
     }
 }
 
@@ -247,18 +219,12 @@ impl Projection {
             field,
             unchanged,
             not_sent,
-            must_warn_of_null,
-            protobuf_null,
+            null_warning,
         } in &mut self.columns
         {
-            let loss = match row.get(*index) {
-                Some(Cell::Text(text)) => mapping.take_loss(text).map(str::to_owned),
-                Some(Cell::Null) => protobuf_null
-                    .take()
-                    .map(|form| format!("Protobuf turned NULL into {form}")),
-                _ => None,
-            };
-            if let Some(loss) = loss {
+            if let Some(Cell::Text(text)) = row.get(*index)
+                && let Some(loss) = mapping.take_loss(text)
+            {
                 warnings.push(format!(
                     "in {}.{}, {loss}",
                     relation.full_name(),
@@ -272,14 +238,7 @@ impl Projection {
                 })?,
                 Some(Cell::NotSent) => not_sent.clone(),
                 Some(Cell::Null) => {
-                    if std::mem::take(must_warn_of_null) {
-                        let (table, name) = (relation.full_name(), &field.name);
-                        warnings.push(format!(
-                            "the converter turns NULL in {table}.{name} into the column's default. To keep NULL, set \
-                             value.converter.replace.null.with.default=false here and on the sinks; \
-                             with a registry, value.converter.ignore.default.for.nullables=true"
-                        ));
-                    }
+                    warnings.extend(null_warning.take());
                     Value::Null
                 }
                 Some(Cell::Unchanged) => {
@@ -355,23 +314,9 @@ fn catalog_key(entries: &[ColumnEntry]) -> Vec<usize> {
 
 fn custom_key(settings: &Settings, relation: &Relation) -> Result<Option<Vec<usize>>> {
     let table = relation.full_name();
-    let Some((_, patterns)) = settings
-        .keys
-        .iter()
-        .find(|(pattern, _)| pattern.is_match(&table))
-    else {
-        return Ok(None);
-    };
-    let rank = |index: &usize| {
-        patterns
-            .iter()
-            .position(|pattern| pattern.is_match(&relation.columns[*index].name))
-    };
-    let mut key = Vec::from_iter((0..relation.columns.len()).filter(|index| rank(index).is_some()));
-    key.sort_by_key(rank);
-    match key.is_empty() {
-        true => Err(CaptureError::NoKeyColumn(table)),
-        false => Ok(Some(key)),
+    match settings.custom_key(&table, relation.columns.iter().map(|column| &*column.name)) {
+        Some(key) if key.is_empty() => Err(CaptureError::NoKeyColumn(table)),
+        key => Ok(key),
     }
 }
 
@@ -419,19 +364,4 @@ fn match_entries(relation: &Relation, catalog: &[ColumnEntry]) -> Vec<ColumnEntr
         }
     };
     relation.columns.iter().enumerate().map(find).collect()
-}
-
-fn adjust(mode: &str, name: &str) -> String {
-    if mode == "none" {
-        return name.to_owned();
-    }
-    let start = if name.starts_with(|c: char| c.is_ascii_digit()) {
-        "_"
-    } else {
-        ""
-    };
-    format!(
-        "{start}{}",
-        name.replace(|c: char| !c.is_ascii_alphanumeric(), "_")
-    )
 }

@@ -1,11 +1,10 @@
 //! Booleans, bit strings and bytes.
 
-use base64::Engine;
-use base64::engine::general_purpose::{STANDARD, URL_SAFE};
 use mainstem_plugin::{Config, Kind, Schema, Value};
 use md5::{Digest, Md5};
 
 use super::{Mapping, debezium};
+use crate::cdc::forms::binary_mode;
 
 pub fn boolean() -> Mapping {
     let parse = |text: &str| Some(Value::Boolean(text.starts_with(['t', '1'])));
@@ -47,12 +46,7 @@ pub fn varying_bits(length: i32) -> Mapping {
 }
 
 pub fn bytes(config: &Config, decode: fn(&str) -> Option<Vec<u8>>) -> Mapping {
-    let (kind, encode): (_, fn(Vec<u8>) -> Value) = match config.text("binary.handling.mode") {
-        "hex" => (Kind::String, |bytes| Value::String(to_hex(&bytes))),
-        "base64" => (Kind::String, |bytes| Value::String(STANDARD.encode(bytes))),
-        "base64-url-safe" => (Kind::String, |bytes| Value::String(URL_SAFE.encode(bytes))),
-        _ => (Kind::Bytes, Value::Bytes),
-    };
+    let (kind, encode) = binary_mode(config);
     Mapping::of(Schema::new(kind), "", move |text| decode(text).map(encode))
 }
 
@@ -66,13 +60,6 @@ pub fn from_hex(text: &str) -> Option<Vec<u8>> {
         bytes.push((digit(high)? * 16 + digit(low)?) as u8);
     }
     Some(bytes)
-}
-
-pub fn to_hex(bytes: &[u8]) -> String {
-    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
-    digits
-        .map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)]))
-        .collect()
 }
 
 /// Java's `UUID.nameUUIDFromBytes`.

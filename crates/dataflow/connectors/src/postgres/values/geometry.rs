@@ -3,7 +3,7 @@
 use mainstem_plugin::{Field, Kind, Schema, Value};
 
 use super::{Mapping, debezium, documented, map_to};
-use crate::postgres::envelope::{optional, required};
+use crate::cdc::envelope::{optional, required};
 
 const POINT: u32 = 1;
 const LINE_STRING: u32 = 2;

@@ -13,10 +13,10 @@ use std::sync::Arc;
 
 use mainstem_plugin::{Config, Kind, Schema, Value};
 
-pub use self::binary::to_hex;
 use super::catalog::TypeEntry;
 use super::limits::TYPE_DEPTH_MAX;
 use super::pgoutput::RelationColumn;
+use crate::cdc::forms::{debezium, documented};
 
 type Parser = Box<dyn Fn(&str) -> Option<Value>>;
 
@@ -203,17 +203,6 @@ fn placeholder(schema: &Schema, text: &str) -> Option<Value> {
         },
         _ => return None,
     })
-}
-
-fn debezium(kind: Kind, name: &str) -> Schema {
-    Schema::logical(kind, &format!("io.debezium.{name}"))
-}
-
-fn documented(schema: Schema, doc: &str) -> Schema {
-    Schema {
-        doc: Some(doc.to_owned()),
-        ..schema
-    }
 }
 
 /// A map with text keys.

@@ -6,7 +6,7 @@ use mainstem_convert::decimal;
 use mainstem_plugin::{Config, Kind, Schema, Value};
 
 use super::{Mapping, debezium, documented};
-use crate::postgres::envelope::required;
+use crate::cdc::envelope::required;
 
 pub fn integer(kind: Kind) -> Mapping {
     Mapping::of(Schema::new(kind), "0", |text| {

@@ -3,6 +3,7 @@
 use mainstem_plugin::{Config, Kind, Schema, Value, logical};
 
 use super::{Mapping, debezium};
+use crate::cdc::forms::epoch_days;
 
 const SECOND: i64 = 1_000_000;
 const MINUTE: i64 = 60 * SECOND;
@@ -206,15 +207,14 @@ impl<'a> Moment<'a> {
         })
     }
 
-    /// Days since 1970. Years start in March here, so the leap day is the last.
+    /// Days since 1970.
     fn days(&self) -> Option<i64> {
-        const MARCH_OF_YEAR_0: i64 = -719_468;
         let (month, day) = self.month_and_day.split_once('-')?;
-        let (month, day): (i64, i64) = (month.parse().ok()?, day.parse().ok()?);
-        let year = self.year - i64::from(month < 3);
-        let leap_days = year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400);
-        let day_of_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
-        Some(MARCH_OF_YEAR_0 + year * 365 + leap_days + day_of_year)
+        Some(epoch_days(
+            self.year,
+            month.parse().ok()?,
+            day.parse().ok()?,
+        ))
     }
 }
 

@@ -1,0 +1,9 @@
+//! What the sources for PostgreSQL and MySQL share: Debezium's options, names and envelope, and incremental snapshots.
+
+pub mod envelope;
+pub mod forms;
+pub mod limits;
+pub mod nulls;
+pub mod options;
+pub mod rules;
+pub mod warnings;

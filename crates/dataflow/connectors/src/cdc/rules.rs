@@ -1,0 +1,256 @@
+//! The options that both sources share, in the form that they use: what to capture, and under which names.
+
+use std::time::Duration;
+
+use mainstem_convert::java::whole_match;
+use mainstem_plugin::{Config, Problem};
+use regex::Regex;
+
+use super::options::{SIGNAL_TABLE, UNSUPPORTED};
+
+pub struct Rules {
+    /// For the options that are read once per start or per table.
+    pub config: Config,
+    pub prefix: String,
+    /// The schemas of PostgreSQL, or the databases of MySQL.
+    pub schemas: Filter,
+    tables: Filter,
+    columns: Filter,
+    snapshot_tables: Filter,
+    /// Patterns for a table, and for the columns of its key.
+    pub keys: Vec<(Regex, Vec<Regex>)>,
+    /// The codes of the skipped operations.
+    skipped: Vec<char>,
+    pub has_tombstones: bool,
+    pub heartbeat: Option<Duration>,
+}
+
+/// An include list or an exclude list.
+pub struct Filter {
+    patterns: Vec<Regex>,
+    is_include: bool,
+}
+
+impl Rules {
+    /// `container` is the options' word for what holds tables: `schema` or `database`.
+    pub fn new(config: &Config, container: &str) -> Result<Self, Problem> {
+        check(config)?;
+        check_signals(config)?;
+        let heartbeat = Duration::from_millis(config.number("heartbeat.interval.ms"));
+        Ok(Self {
+            config: config.clone(),
+            prefix: config.text("topic.prefix").to_owned(),
+            schemas: Filter::either(config, container)?,
+            tables: Filter::either(config, "table")?,
+            columns: Filter::either(config, "column")?,
+            snapshot_tables: Filter::include(config, "snapshot.include.collection.list")?,
+            keys: keys(config)?,
+            skipped: config
+                .list("skipped.operations")
+                .iter()
+                .filter_map(|code| code.parse().ok())
+                .collect(),
+            has_tombstones: config.boolean("tombstones.on.delete"),
+            heartbeat: (!heartbeat.is_zero()).then_some(heartbeat),
+        })
+    }
+
+    /// The signal table is streamed with all its columns, whatever the lists say.
+    pub fn captures(&self, schema: &str, table: &str) -> bool {
+        let name = format!("{schema}.{table}");
+        self.is_signal_table(&name) || self.schemas.allows(schema) && self.tables.allows(&name)
+    }
+
+    pub fn captures_column(&self, table: &str, column: &str) -> bool {
+        self.is_signal_table(table) || self.columns.allows(&format!("{table}.{column}"))
+    }
+
+    pub fn is_in_snapshot(&self, table: &str) -> bool {
+        !self.is_signal_table(table) && self.snapshot_tables.allows(table)
+    }
+
+    pub fn is_signal_table(&self, table: &str) -> bool {
+        self.config.text(SIGNAL_TABLE.name) == table
+    }
+
+    /// The schema and the name of the signal table.
+    pub fn signal_table(&self) -> Option<(&str, &str)> {
+        self.config.text(SIGNAL_TABLE.name).split_once('.')
+    }
+
+    pub fn skips(&self, operation: char) -> bool {
+        self.skipped.contains(&operation)
+    }
+
+    pub fn has_custom_key(&self, table: &str) -> bool {
+        self.keys.iter().any(|(pattern, _)| pattern.is_match(table))
+    }
+
+    pub fn topic(&self, schema: &str, table: &str) -> String {
+        let topic = [&*self.prefix, schema, table].join(self.config.text("topic.delimiter"));
+        topic.replace(|character| !is_topic_character(character), "_")
+    }
+
+    /// The indexes of the columns that `message.key.columns` names, in its order. `None` if it doesn't name the table.
+    pub fn custom_key<'a>(
+        &self,
+        table: &str,
+        columns: impl IntoIterator<Item = &'a str>,
+    ) -> Option<Vec<usize>> {
+        let (_, patterns) = self
+            .keys
+            .iter()
+            .find(|(tables, _)| tables.is_match(table))?;
+        let rank = |name| patterns.iter().position(|pattern| pattern.is_match(name));
+        let columns = columns.into_iter().enumerate();
+        let mut key =
+            Vec::from_iter(columns.filter_map(|(index, name)| Some((rank(name)?, index))));
+        key.sort_unstable();
+        Some(key.into_iter().map(|(_, index)| index).collect())
+    }
+
+    /// What precedes `.Key`, `.Value` and `.Envelope` in the names of a topic's schemas.
+    pub fn namespace(&self, topic: &str) -> String {
+        let mode = self.config.text("schema.name.adjustment.mode");
+        Vec::from_iter(topic.split('.').map(|part| adjust(mode, part))).join(".")
+    }
+
+    pub fn field_name(&self, column: &str) -> String {
+        adjust(self.config.text("field.name.adjustment.mode"), column)
+    }
+}
+
+impl Filter {
+    /// An empty list allows everything.
+    fn include(config: &Config, option: &str) -> Result<Self, Problem> {
+        let patterns = patterns(option, config.text(option))?;
+        Ok(Self {
+            is_include: !patterns.is_empty(),
+            patterns,
+        })
+    }
+
+    pub fn exclude(config: &Config, option: &str) -> Result<Self, Problem> {
+        Ok(Self {
+            patterns: patterns(option, config.text(option))?,
+            is_include: false,
+        })
+    }
+
+    fn either(config: &Config, kind: &str) -> Result<Self, Problem> {
+        let (include, exclude) = (
+            format!("{kind}.include.list"),
+            format!("{kind}.exclude.list"),
+        );
+        match (config.text(&include), config.text(&exclude)) {
+            (_, "") => Self::include(config, &include),
+            ("", _) => Self::exclude(config, &exclude),
+            _ => Err(Problem::new(
+                &exclude,
+                format!("set either this or {include}, not both"),
+            )),
+        }
+    }
+
+    pub fn allows(&self, name: &str) -> bool {
+        self.patterns.iter().any(|pattern| pattern.is_match(name)) == self.is_include
+    }
+}
+
+fn is_topic_character(character: char) -> bool {
+    character.is_ascii_alphanumeric() || "._-".contains(character)
+}
+
+pub fn require(
+    config: &Config,
+    option: &str,
+    expected: &str,
+    is_valid: fn(&str) -> bool,
+) -> Result<(), Problem> {
+    match is_valid(config.text(option)) {
+        true => Ok(()),
+        false => Err(Problem::new(option, format!("expected {expected}"))),
+    }
+}
+
+fn check(config: &Config) -> Result<(), Problem> {
+    crate::unsupported::refuse(config, UNSUPPORTED)?;
+    for option in ["topic.prefix", "topic.delimiter", "topic.heartbeat.prefix"] {
+        require(
+            config,
+            option,
+            "letters, digits, '.', '_' and '-'",
+            |name| !name.is_empty() && name.chars().all(is_topic_character),
+        )?;
+    }
+    require(config, "skipped.operations", "c, u, d, t or none", |list| {
+        list.split(',')
+            .all(|code| matches!(code.trim(), "c" | "u" | "d" | "t" | "none" | ""))
+    })
+}
+
+fn check_signals(config: &Config) -> Result<(), Problem> {
+    if config.text(SIGNAL_TABLE.name).is_empty() {
+        return Ok(());
+    }
+    crate::unsupported::refuse(
+        config,
+        &[
+            ("read.only", "false"),
+            ("signal.enabled.channels", "source"),
+        ],
+    )?;
+    require(
+        config,
+        SIGNAL_TABLE.name,
+        "the full name of a table, such as shop.signals",
+        |name| {
+            name.split_once('.')
+                .is_some_and(|(schema, table)| !schema.is_empty() && !table.is_empty())
+        },
+    )?;
+    require(
+        config,
+        "skipped.operations",
+        "a list without c, because signals are inserts",
+        |list| !list.contains('c'),
+    )
+}
+
+/// A regular expression that must match a whole name, in any case.
+pub fn pattern(option: &str, text: &str) -> Result<Regex, Problem> {
+    whole_match(option, &format!("(?i){}", text.trim()))
+}
+
+fn patterns(option: &str, list: &str) -> Result<Vec<Regex>, Problem> {
+    let items = list.split(',').filter(|item| !item.trim().is_empty());
+    items.map(|item| pattern(option, item)).collect()
+}
+
+fn keys(config: &Config) -> Result<Vec<(Regex, Vec<Regex>)>, Problem> {
+    const OPTION: &str = "message.key.columns";
+    let parse = |entry: &str| match entry.rsplit_once(':') {
+        Some((table, columns)) => Ok((pattern(OPTION, table)?, patterns(OPTION, columns)?)),
+        None => Err(Problem::new(OPTION, "expected schema.table:column,column")),
+    };
+    config
+        .text(OPTION)
+        .split_terminator(';')
+        .map(parse)
+        .collect()
+}
+
+fn adjust(mode: &str, name: &str) -> String {
+    if mode == "none" {
+        return name.to_owned();
+    }
+    let start = if name.starts_with(|c: char| c.is_ascii_digit()) {
+        "_"
+    } else {
+        ""
+    };
+    format!(
+        "{start}{}",
+        name.replace(|c: char| !c.is_ascii_alphanumeric(), "_")
+    )
+}

@@ -1,0 +1,34 @@
+//! Texts for the status of a task.
+
+use std::collections::BTreeSet;
+
+use super::limits::LISTED_MAX;
+
+/// The first few warnings about records. Each is logged once, and stays until the task restarts.
+#[derive(Default)]
+pub struct Warnings(BTreeSet<String>);
+
+impl Warnings {
+    pub fn extend(&mut self, warnings: impl IntoIterator<Item = String>) {
+        for warning in warnings {
+            if self.0.len() < LISTED_MAX && !self.0.contains(&warning) {
+                tracing::warn!("{warning}");
+                self.0.insert(warning);
+            }
+        }
+    }
+
+    /// The text of the status: `others`, then these, one on each line.
+    pub fn after<'a>(&'a self, others: impl IntoIterator<Item = &'a String>) -> Option<String> {
+        let all = Vec::from_iter(others.into_iter().chain(&self.0).map(String::as_str));
+        (!all.is_empty()).then(|| all.join("\n"))
+    }
+}
+
+/// The first few names, for a message.
+pub fn list(names: &[String]) -> String {
+    match names.len().saturating_sub(LISTED_MAX) {
+        0 => names.join(", "),
+        more => format!("{} and {more} more", names[..LISTED_MAX].join(", ")),
+    }
+}
