@@ -1,35 +1,50 @@
-//! Iceberg tables. Rows are only appended. [`Lake`] is the writer, and commits through a catalogue on local disk or on another machine.
+//! Iceberg tables. [`Lake`] is the writer, and commits through a catalogue on local disk or on another machine.
 
+mod browse;
 mod catalog;
+mod copy;
 mod defaults;
-mod disk;
+mod deletes;
 mod document;
 mod durable;
-mod history;
+mod edit;
+mod home;
+mod inventory;
 mod lake;
 mod local;
 mod mark;
 mod metadata;
+mod names;
 mod partition;
 mod read;
 mod remote;
+mod scan;
+mod snapshot;
 mod split;
 mod upkeep;
+mod upsert;
+mod widen;
 mod write;
 
 use std::path::{Path, PathBuf};
 
 use ::iceberg::{NamespaceIdent, TableIdent};
+use mainstem_plugin::Properties;
 use mainstem_security::Files;
 
-use crate::SinkError;
+use crate::{Objects, SinkError};
+pub use browse::{LakeContents, LakeWriter, TableName};
+pub(crate) use copy::LakeCopy;
+pub use copy::{LakeForm, LakeMode};
 pub use defaults::Defaults;
-pub(crate) use history::History;
+pub use edit::{Loaded, Update};
 pub use lake::{Append, Lake, NewTable, Target};
 pub use metadata::read_metadata;
 pub use partition::PartitionField;
 pub use read::{LakeTable, read_lake};
 pub use remote::RemoteCatalog;
+pub use upsert::{Keyed, RowKey, Stale, Unchanged, Upserts};
+pub use widen::{INFERRED, is_promotion};
 
 /// The column that marks deleted rows.
 pub const DELETED: &str = "_deleted";
@@ -56,7 +71,7 @@ impl IcebergOptions {
 }
 
 /// Where a catalogue and its tables are.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct LakeOptions {
     /// The name that readers must use for the catalogue.
     pub name: String,
@@ -64,6 +79,10 @@ pub struct LakeOptions {
     pub catalog: PathBuf,
     /// The folder of new tables.
     pub warehouse: PathBuf,
+    /// A location in object storage that takes the new tables instead of the folder.
+    pub bucket: Option<String>,
+    /// The addresses and credentials of object stores.
+    pub properties: Properties,
     /// Limits every path that is read or written.
     pub files: Files,
 }
@@ -75,6 +94,8 @@ impl LakeOptions {
             name: CATALOG_NAME.to_owned(),
             catalog: warehouse.join(CATALOG_FILE),
             warehouse: warehouse.to_owned(),
+            bucket: None,
+            properties: Properties::new(),
             files: Files::Anywhere,
         }
     }
@@ -85,6 +106,25 @@ impl LakeOptions {
             files: files.clone(),
             ..Self::at(warehouse)
         }
+    }
+
+    fn objects(&self) -> Objects {
+        Objects::new(self.files.clone(), self.properties.clone())
+    }
+
+    /// Creates the folder. Returns the location of new tables.
+    fn prepare(&self) -> Result<String, SinkError> {
+        self.permit()?;
+        let failed = |cause| SinkError::File {
+            path: self.warehouse.display().to_string(),
+            cause,
+        };
+        std::fs::create_dir_all(&self.warehouse).map_err(failed)?;
+        let folder = self.warehouse.canonicalize().map_err(failed)?;
+        Ok(match &self.bucket {
+            Some(url) => url.trim_end_matches('/').to_owned(),
+            None => format!("file://{}", folder.display()),
+        })
     }
 
     /// Checks the two paths that are opened directly.

@@ -9,12 +9,14 @@ mod database;
 mod error;
 mod iceberg;
 pub mod limits;
+mod objects;
 mod positions;
 mod rows;
 mod topic_table;
 
 pub use database::cell::{Cell, Double, Either};
 pub use database::dialect::Dialect;
+pub use database::mysql::server::{MysqlServer, MysqlSslMode};
 pub use database::plan::{Action, Change};
 pub use database::postgres::query_postgres;
 pub use database::server::{PostgresServer, ssl_mode, without_ssl_mode};
@@ -23,7 +25,13 @@ pub use database::table::{RowColumn, Table};
 pub use database::tables::{Database, Permits};
 pub use error::{POSITIONS_VERSION, RefusedRow, SinkError, check_version};
 pub use iceberg::{Append, Lake, LakeOptions, NewTable, PartitionField, RemoteCatalog, Target};
-pub use iceberg::{Defaults, read_metadata};
+pub use iceberg::{Defaults, Loaded, Update, read_metadata};
+pub use iceberg::{INFERRED, LakeForm, LakeMode, is_promotion};
 pub use iceberg::{IcebergOptions, LakeTable, read_lake};
+pub use iceberg::{Keyed, RowKey, Stale, Unchanged, Upserts};
+pub use iceberg::{LakeContents, LakeWriter, TableName};
+pub use objects::{
+    Bucket, Listed, Objects, OptionNames, StoreError, Vendor, WORKER_CREDENTIALS, aws_endpoint,
+};
 pub use rows::{Changes, Job, Layout};
 pub use topic_table::{TableAt, TopicTable};

@@ -1,13 +1,13 @@
 //! Reads the options `iceberg.catalog` and `iceberg.catalog.*`.
 
 use mainstem_plugin::{Config, Context, Error, Files, Problem, Properties};
-use mainstem_sinks::{Lake, LakeOptions};
+use mainstem_sinks::{Lake, LakeOptions, LakeWriter, Objects, TableName, WORKER_CREDENTIALS};
 use reqwest::Url;
 use reqwest::header::{HeaderMap, HeaderName};
 
 use super::limits::REQUEST_TIMEOUT;
 use super::rest::Rest;
-use super::{objects, routes};
+use super::routes;
 use crate::failure::failure;
 use crate::http;
 
@@ -16,8 +16,15 @@ pub(super) const URI: &str = "iceberg.catalog.uri";
 pub(super) const LOGIN: &str = "iceberg.catalog.oauth2-server-uri";
 const TYPE: &str = "iceberg.catalog.type";
 const CLASS: &str = "iceberg.catalog.catalog-impl";
+const FACTORY: &str = "iceberg.catalog.client.factory";
 const IO: &str = "iceberg.catalog.io-impl";
-const ANY_IO: &str = "org.apache.iceberg.io.ResolvingFileIO";
+const IO_CLASSES: &[&str] = &[
+    "org.apache.iceberg.io.ResolvingFileIO",
+    "org.apache.iceberg.hadoop.HadoopFileIO",
+    "org.apache.iceberg.aws.s3.S3FileIO",
+    "org.apache.iceberg.gcp.gcs.GCSFileIO",
+    "org.apache.iceberg.azure.adlsv2.ADLSFileIO",
+];
 const REST_CLASS: &str = "org.apache.iceberg.rest.RESTCatalog";
 
 /// Options that select an implementation, and the values that mean ours.
@@ -26,20 +33,16 @@ type Implementations = &'static [(&'static str, &'static [&'static str])];
 const SQLITE: Implementations = &[
     (TYPE, &["jdbc", "sql"]),
     (CLASS, &["org.apache.iceberg.jdbc.JdbcCatalog"]),
-    (IO, &["org.apache.iceberg.hadoop.HadoopFileIO", ANY_IO]),
+    (IO, IO_CLASSES),
 ];
-const REST: Implementations = &[
-    (TYPE, &["rest"]),
-    (CLASS, &[REST_CLASS]),
-    (IO, &["org.apache.iceberg.aws.s3.S3FileIO", ANY_IO]),
-];
+const REST: Implementations = &[(TYPE, &["rest"]), (CLASS, &[REST_CLASS]), (IO, IO_CLASSES)];
 
 const UNSUPPORTED: &[(&str, &str)] = &[
     ("iceberg.catalog.audience", ""),
     ("iceberg.catalog.resource", ""),
-    ("iceberg.catalog.client.assume-role.", ""),
+    ("iceberg.catalog.client.assume-role.tags.", ""),
     ("iceberg.catalog.client.credentials-provider", ""),
-    ("iceberg.catalog.client.factory", ""),
+    (FACTORY, "org.apache.iceberg.aws.AssumeRoleAwsClientFactory"),
     ("iceberg.catalog.rest.auth.type", "oauth2"),
     ("iceberg.catalog.rest.sigv4-enabled", "false"),
     ("iceberg.catalog.s3.access-points.", ""),
@@ -56,8 +59,11 @@ pub(super) enum Catalog {
 
 pub(super) struct SqliteOptions {
     name: String,
+    /// The local folder. With a bucket, it has only the catalogue.
     warehouse: String,
     file: Option<String>,
+    bucket: Option<String>,
+    properties: Properties,
 }
 
 #[derive(Clone)]
@@ -67,7 +73,7 @@ pub(super) struct RestOptions {
     pub(super) headers: HeaderMap,
     /// The options `iceberg.catalog.*` without that prefix, as a catalogue names them.
     pub(super) properties: Properties,
-    table: String,
+    pub(super) table: String,
 }
 
 impl Catalog {
@@ -89,7 +95,7 @@ impl Catalog {
         })
     }
 
-    /// The local folder of the tables.
+    /// The local folder of the tables, or of their catalogue.
     pub(super) fn warehouse(self) -> Option<String> {
         match self {
             Self::Sqlite(options) => Some(options.warehouse),
@@ -114,17 +120,12 @@ impl Catalog {
 
 impl RestOptions {
     fn read(config: &Config) -> Result<Self, Problem> {
-        crate::unsupported::refuse(config, UNSUPPORTED)?;
+        check_store(config)?;
         // The API has a request for several tables, but Apache's own server applies it table by table.
         let [table] = config.list(routes::TABLES)[..] else {
             let message = "name one table, and use a connector for each: not every REST catalogue commits several tables atomically";
             return Err(Problem::new(routes::TABLES, message));
         };
-        if let Some((scheme, _)) = config.text(WAREHOUSE).split_once("://")
-            && !objects::is_s3(scheme)
-        {
-            return Err(unsupported(WAREHOUSE, scheme));
-        }
         let uri = http::base_url(URI, config.text(URI))?;
         let login = uri
             .join(config.get(LOGIN).unwrap_or("v1/oauth/tokens"))
@@ -137,13 +138,11 @@ impl RestOptions {
                 return Err(Problem::new(&option, "expected a valid HTTP header"));
             }
         }
-        let mut properties = config.with_prefix("iceberg.catalog.");
-        properties.retain(|_, value| !value.is_empty());
         Ok(Self {
             uri,
             login,
             headers,
-            properties,
+            properties: properties(config),
             table: table.to_owned(),
         })
     }
@@ -151,7 +150,19 @@ impl RestOptions {
 
 impl SqliteOptions {
     fn read(config: &Config) -> Result<Self, Problem> {
-        let warehouse = local_path(WAREHOUSE, config.text(WAREHOUSE))?.to_owned();
+        let (location, file) = (
+            config.text(WAREHOUSE),
+            config.get(URI).map(file).transpose()?,
+        );
+        let bucket = Objects::is_remote(location).then(|| location.to_owned());
+        let warehouse = if bucket.is_some() {
+            check_store(config)?;
+            let remedy = "set it to jdbc:sqlite:FILE, because the catalogue can't be in a bucket";
+            let file = file.as_ref().ok_or_else(|| Problem::new(URI, remedy))?;
+            file.rfind('/').map_or(".", |slash| &file[..=slash])
+        } else {
+            local_path(location)
+        };
         if warehouse.is_empty() {
             return Err(Problem::new(
                 WAREHOUSE,
@@ -160,28 +171,101 @@ impl SqliteOptions {
         }
         Ok(Self {
             name: config.text("iceberg.catalog").to_owned(),
-            warehouse,
-            file: config.get(URI).map(file).transpose()?,
+            warehouse: warehouse.to_owned(),
+            file,
+            bucket,
+            properties: properties(config),
         })
     }
 
-    fn permit(&self, files: &Files) -> Result<LakeOptions, Problem> {
-        let mut options = LakeOptions::within(&files.permit(WAREHOUSE, &self.warehouse)?, files);
-        options.name.clone_from(&self.name);
-        if let Some(file) = &self.file {
-            options.catalog = files.permit(URI, file)?;
+    /// The lake checks its paths when it is opened.
+    fn lake(&self, files: &Files) -> LakeOptions {
+        let usual = LakeOptions::within(self.warehouse.as_ref(), files);
+        LakeOptions {
+            name: self.name.clone(),
+            catalog: self.file.as_ref().map_or(usual.catalog, Into::into),
+            bucket: self.bucket.clone(),
+            properties: self.properties.clone(),
+            ..usual
         }
+    }
+
+    /// Like [`Self::lake`], but a refusal names its option.
+    fn permit(&self, files: &Files) -> Result<LakeOptions, Problem> {
+        let mut options = self.lake(files);
+        let option = if self.bucket.is_some() {
+            URI
+        } else {
+            WAREHOUSE
+        };
+        options.warehouse = files.permit(option, &self.warehouse)?;
+        options.catalog = match &self.file {
+            Some(file) => files.permit(URI, file)?,
+            None => LakeOptions::at(&options.warehouse).catalog,
+        };
         Ok(options)
     }
 }
 
-/// The path in `file:///a`, `file:/a` or `/a`.
-pub(super) fn local_path<'a>(option: &str, location: &'a str) -> Result<&'a str, Problem> {
-    match location.split_once("://") {
-        Some(("file", path)) => Ok(path),
-        Some((scheme, _)) => Err(unsupported(option, scheme)),
-        None => Ok(location.strip_prefix("file:").unwrap_or(location)),
+/// Where an Iceberg sink writes. `None` if another system has the catalogue.
+pub fn lake_writer(connector: &str, config: &Config, files: &Files) -> Option<LakeWriter> {
+    let Ok(Catalog::Sqlite(options)) = Catalog::read(config) else {
+        return None;
+    };
+    let tables = Vec::from_iter(
+        config
+            .list(routes::TABLES)
+            .into_iter()
+            .map(TableName::dotted),
+    );
+    Some(LakeWriter {
+        job: format!("connector:{connector}"),
+        lake: options.lake(files),
+        tables: (!tables.is_empty()).then_some(tables),
+        elsewhere: None,
+    })
+}
+
+fn properties(config: &Config) -> Properties {
+    let mut properties = config.with_prefix("iceberg.catalog.");
+    properties.retain(|_, value| !value.is_empty());
+    let may_use = config.boolean(WORKER_CREDENTIALS).to_string();
+    properties.insert(WORKER_CREDENTIALS.to_owned(), may_use);
+    properties
+}
+
+/// Checks the options that concern object storage.
+fn check_store(config: &Config) -> Result<(), Problem> {
+    const ROLE: &str = "iceberg.catalog.client.assume-role.arn";
+    crate::unsupported::refuse(config, UNSUPPORTED)?;
+    if !config.text(FACTORY).is_empty() && config.text(ROLE).is_empty() {
+        return Err(Problem::new(
+            ROLE,
+            "set it to the role that the factory assumes",
+        ));
     }
+    match config.text(WAREHOUSE) {
+        url if url.contains("://") => {
+            Objects::check(url).map_err(|cause| Problem::new(WAREHOUSE, cause.to_string()))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Fails for a location of a table on local disk that the worker may not use.
+pub(super) fn permit(files: &Files, location: &str) -> Result<(), Problem> {
+    match Objects::is_remote(location) {
+        true => Ok(()),
+        false => files.permit(routes::TABLES, local_path(location)).map(drop),
+    }
+}
+
+/// The path in `file:///a`, `file:/a` or `/a`.
+fn local_path(location: &str) -> &str {
+    let path = location
+        .strip_prefix("file://")
+        .or(location.strip_prefix("file:"));
+    path.unwrap_or(location)
 }
 
 /// Reads the URI as Java or PyIceberg writes it. The message names only its scheme, because the rest may have a password.
@@ -202,6 +286,6 @@ fn file(uri: &str) -> Result<String, Problem> {
 }
 
 fn unsupported(option: &str, what: &str) -> Problem {
-    let remedy = "use iceberg.catalog.type=rest with a warehouse in S3, or the uri jdbc:sqlite:FILE with a warehouse on local disk";
+    let remedy = "use iceberg.catalog.type=rest, or the uri jdbc:sqlite:FILE";
     Problem::new(option, format!("{what} isn't supported; {remedy}"))
 }

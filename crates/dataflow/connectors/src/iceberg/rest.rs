@@ -1,14 +1,13 @@
 //! A client of Iceberg's REST catalogue API.
 
 use std::fmt;
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use iceberg::table::Table;
-use iceberg::{
-    Error, ErrorKind, NamespaceIdent, Result, Runtime, TableCommit, TableCreation, TableIdent,
-};
-use mainstem_plugin::Properties;
-use mainstem_sinks::{RemoteCatalog, read_metadata};
+use iceberg::{Error, ErrorKind, NamespaceIdent, Result, Runtime, TableCreation, TableIdent};
+use mainstem_plugin::{Files, Properties};
+use mainstem_sinks::{Loaded, Objects, RemoteCatalog, Update, Vendor, read_metadata};
 use reqwest::Client;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -16,22 +15,16 @@ use serde_json::{Value, json};
 use tokio::sync::Mutex;
 
 use super::catalog::RestOptions;
-use super::objects::Objects;
 use crate::http::{self, HttpError, Response};
 
-/// The settings of a branch. An update that omits one erases it.
-const RETENTION: [&str; 3] = [
-    "min-snapshots-to-keep",
-    "max-snapshot-age-ms",
-    "max-ref-age-ms",
-];
-
+#[derive(Clone)]
 pub(super) struct Rest {
     http: Client,
     options: RestOptions,
-    token: Mutex<Option<String>>,
-    /// The refs of the table at its last load. Each commit loads the table first.
-    refs: Mutex<Value>,
+    token: Arc<Mutex<Option<String>>>,
+    objects: Objects,
+    /// A clone that renews the credentials of `objects`, which has only a weak reference to it.
+    vendor: Option<Arc<dyn Vendor>>,
 }
 
 #[derive(Deserialize)]
@@ -47,7 +40,7 @@ struct Grant {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "kebab-case")]
-struct Loaded {
+struct TableResponse {
     metadata_location: String,
     metadata: Value,
     config: Option<Properties>,
@@ -64,13 +57,15 @@ impl Rest {
     /// Logs in, and merges the server's configuration with ours.
     pub(super) async fn open(http: Client, options: RestOptions) -> Result<Self> {
         let token = Mutex::new(options.properties.get("token").cloned());
+        let objects = Objects::new(Files::Below(Vec::new()), options.properties.clone());
         let mut rest = Self {
             http,
             options,
-            token,
-            refs: Mutex::default(),
+            token: Arc::new(token),
+            vendor: None,
+            objects,
         };
-        if rest.token.get_mut().is_none() {
+        if rest.token.lock().await.is_none() {
             rest.log_in().await?;
         }
         let mut url = rest.options.uri.clone();
@@ -81,6 +76,9 @@ impl Rest {
         let config: ServerConfig = parse(&rest.call(url.as_str(), None).await?)?;
         let layers = [config.defaults, rest.options.properties, config.overrides];
         rest.options.properties = layers.into_iter().flatten().collect();
+        let vendor = Arc::new(rest.clone());
+        rest.objects
+            .renew_with(Arc::downgrade(rest.vendor.insert(vendor)));
         Ok(rest)
     }
 
@@ -155,8 +153,8 @@ impl Rest {
         format!("{}/{}", self.tables_url(name.namespace()), name.name())
     }
 
-    /// Each commit loads its table, so credentials from the catalogue are always fresh.
-    fn table(&self, name: &TableIdent, loaded: Loaded) -> Result<Table> {
+    /// Also takes the credentials that came with the table.
+    fn table(&self, name: &TableIdent, loaded: TableResponse) -> Result<Table> {
         let metadata = read_metadata(&loaded.metadata)?;
         let credentials = loaded.storage_credentials.into_iter().flatten();
         let folder = format!("{}/", metadata.location());
@@ -166,11 +164,13 @@ impl Rest {
         let mut properties = self.options.properties.clone();
         properties.extend(loaded.config.into_iter().flatten());
         properties.extend(closest.into_iter().flat_map(|credential| credential.config));
+        self.objects.grant(properties)?;
         Table::builder()
             .identifier(name.clone())
             .metadata(metadata)
             .metadata_location(loaded.metadata_location)
-            .file_io(Objects::file_io(self.http.clone(), properties)?)
+            .file_io(self.objects.file_io())
+            .disable_cache()
             .runtime(Runtime::current())
             .build()
     }
@@ -178,15 +178,19 @@ impl Rest {
 
 #[async_trait]
 impl RemoteCatalog for Rest {
-    async fn load(&self, name: &TableIdent) -> Result<Option<Table>> {
+    fn objects(&self) -> &Objects {
+        &self.objects
+    }
+
+    async fn load(&self, name: &TableIdent) -> Result<Option<Loaded>> {
         let response = self.call(&self.table_url(name), None).await?;
         if response.status == 404 {
             return Ok(None);
         }
-        let loaded: Loaded = parse(&response)?;
-        // The crate hides the refs, and drops those of a version 1 table.
-        *self.refs.lock().await = loaded.metadata["refs"].clone();
-        self.table(name, loaded).map(Some)
+        let loaded: TableResponse = parse(&response)?;
+        let refs = loaded.metadata["refs"].clone();
+        let table = self.table(name, loaded)?;
+        Ok(Some(Loaded { table, refs }))
     }
 
     async fn create(&self, namespace: &NamespaceIdent, table: TableCreation) -> Result<Table> {
@@ -207,22 +211,27 @@ impl RemoteCatalog for Rest {
         if response.status != 200
             && let Some(theirs) = self.load(&name).await?
         {
-            return Ok(theirs);
+            return Ok(theirs.table);
         }
         self.table(&name, parse(&response)?)
     }
 
-    async fn update(&self, mut commit: TableCommit) -> Result<Table> {
-        let mut updates = json!(commit.take_updates());
-        keep_retention(&mut updates, &*self.refs.lock().await);
-        let body = json!({"requirements": commit.take_requirements(), "updates": updates});
-        let name = commit.identifier();
+    async fn update(&self, name: &TableIdent, update: &Update) -> Result<()> {
+        let body = json!(update);
         let response = self.call(&self.table_url(name), Some(&body)).await?;
         if response.status == 400 {
             let refused = refusal(&response, "check the table, and the catalogue's log");
             return Err(Error::new(ErrorKind::DataInvalid, refused.message()));
         }
-        self.table(name, parse(&response)?)
+        parse::<TableResponse>(&response).map(drop)
+    }
+}
+
+#[async_trait]
+impl Vendor for Rest {
+    async fn vend(&self) -> Result<()> {
+        let name = TableIdent::from_strs(self.options.table.split('.'))?;
+        self.load(&name).await.map(drop)
     }
 }
 
@@ -239,22 +248,19 @@ impl From<HttpError> for Error {
     }
 }
 
-/// The iceberg crate moves a branch with an update that has no retention.
-pub(super) fn keep_retention(updates: &mut Value, refs: &Value) {
-    for update in updates.as_array_mut().into_iter().flatten() {
-        if update["action"] == "set-snapshot-ref"
-            && let Some(stored) = update["ref-name"].as_str().and_then(|name| refs.get(name))
-        {
-            for setting in RETENTION.into_iter().filter(|name| !stored[name].is_null()) {
-                update[setting] = stored[setting].clone();
-            }
-        }
-    }
-}
-
 fn parse<T: DeserializeOwned>(response: &Response) -> Result<T> {
     let remedy = match response.status {
-        200 => return Ok(serde_json::from_slice(&response.body)?),
+        200 => {
+            // A proxy may respond with a page of its own while the catalogue is down.
+            let garbled = |_| {
+                Error::new(
+                    ErrorKind::Unexpected,
+                    "the response isn't that of a REST catalogue; check iceberg.catalog.uri",
+                )
+            };
+            return serde_json::from_slice(&response.body)
+                .map_err(|cause| garbled(cause).with_retryable(true));
+        }
         401 | 403 | 419 => "check iceberg.catalog.token or iceberg.catalog.credential",
         409 => "if this lasts, lower tasks.max or commit less often",
         429 | 500.. => "check the catalogue's health",

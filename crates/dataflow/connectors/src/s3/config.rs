@@ -4,7 +4,7 @@ use mainstem_plugin::OptionType::{self, Boolean, Choice, Int, List, Password};
 use mainstem_plugin::{Config, Guarantee, OptionDef, Problem};
 
 use super::partitioner::{self, Partitioner};
-use super::{format, store};
+use super::{access, format};
 use crate::unsupported;
 
 pub const OPTIONS: &[OptionDef] = &[
@@ -33,12 +33,29 @@ pub const OPTIONS: &[OptionDef] = &[
     OptionDef::optional(
         "aws.access.key.id",
         OptionType::String,
-        "Without it, the worker's `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and `AWS_SESSION_TOKEN` are used.",
+        "Without it, the worker's own credentials are used.",
     ),
     OptionDef::optional(
         "aws.secret.access.key",
         Password,
         "The secret of the access key.",
+    ),
+    access::WORKER_OPTION,
+    OptionDef::optional(
+        access::PROVIDER,
+        OptionType::String,
+        "The default provider of AWS's SDK, or Confluent's `AwsAssumeRoleCredentialsProvider`.",
+    ),
+    OptionDef::optional(access::ROLE, OptionType::String, "A role to assume."),
+    OptionDef::optional(
+        access::SESSION_NAME,
+        OptionType::String,
+        "The name of the role's sessions. The default is `mainstem`.",
+    ),
+    OptionDef::optional(
+        access::EXTERNAL_ID,
+        Password,
+        "The id that the role's trust policy demands.",
     ),
     OptionDef::optional(
         "storage.class",
@@ -211,10 +228,6 @@ pub const OPTIONS: &[OptionDef] = &[
 const UNSUPPORTED: &[(&str, &str)] = &[
     ("directory.delim", "/"),
     ("s3.acl.canned", ""),
-    (
-        "s3.credentials.provider.",
-        "com.amazonaws.auth.DefaultAWSCredentialsProviderChain",
-    ),
     ("s3.object.tagging", "false"),
     ("s3.proxy.url", ""),
     ("s3.schema.partition.affix.type", "none"),
@@ -223,17 +236,9 @@ const UNSUPPORTED: &[(&str, &str)] = &[
 ];
 
 pub fn check(config: &Config) -> Result<(), Problem> {
-    store::bucket(config)?;
+    access::read(config)?;
     Partitioner::new(config)?;
     format::Encoder::new(config)?;
-    if config.text("aws.access.key.id").is_empty()
-        != config.text("aws.secret.access.key").is_empty()
-    {
-        return Err(Problem::new(
-            "aws.secret.access.key",
-            "set it together with aws.access.key.id",
-        ));
-    }
     unsupported::refuse(config, UNSUPPORTED)
 }
 

@@ -15,8 +15,4 @@ pub const INFERRED_COLUMNS_MAX: usize = 1000;
 pub const INFERRED_BATCH_ROWS: usize = 512;
 pub const AVRO_BLOCK_BYTES: usize = 64 << 10;
 pub const UPLOADS_IN_FLIGHT_MAX: usize = 8;
-pub const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
-/// An upload gets [`HEAD_TIMEOUT`], and the time that it takes at this speed.
-pub const UPLOAD_BYTES_PER_SECOND_MIN: usize = 128 << 10;
-pub const SIGNATURE_LIFETIME: Duration = Duration::from_secs(900);
 pub const BACKOFF_MAX: Duration = Duration::from_secs(10);

@@ -1,6 +1,6 @@
 //! Writes files to object storage with the S3 API. [`spans`] decides what a file holds, and [`store`] uploads it.
 
-mod client;
+mod access;
 mod config;
 mod error;
 mod format;
@@ -16,8 +16,7 @@ use mainstem_plugin::{
     Sink, Trial, Tried,
 };
 
-pub use client::{Client, aws_endpoint};
-pub use error::{OptionNames, S3Error};
+pub(crate) use access::WORKER_OPTION;
 use limits::{MEMORY_BYTES_MAX, UPLOADS_IN_FLIGHT_MAX};
 use spans::Spans;
 use store::Store;

@@ -3,32 +3,26 @@
 //! Invariant: an upload never removes records from the bucket. Each object has its topic id and last offset as metadata. An object of an earlier
 //! topic with the same name stays, and so does an object that reaches further than the upload.
 
+use std::borrow::Cow;
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
 use bytes::Bytes;
-use mainstem_plugin::{Config, Error, Problem};
+use mainstem_plugin::{Config, Error};
+use mainstem_sinks::{Bucket, StoreError};
 use mainstem_stdx::Backoff;
-use rusty_s3::{Bucket, Credentials, UrlStyle};
+use object_store::{Attribute, Attributes, ObjectMeta, PutMode, PutOptions, UpdateVersion};
 
-use super::client::{Client, aws_endpoint};
-use super::error::{OptionNames, S3Error};
-use super::limits::{BACKOFF_MAX, HEAD_TIMEOUT};
+use super::access::{self, OPTION_NAMES};
+use super::error::S3Error;
+use super::limits::BACKOFF_MAX;
 use super::spans::File;
-use crate::http::{self, Response};
 
-const TOPIC_ID: &str = "x-amz-meta-topic-id";
-const LAST_OFFSET: &str = "x-amz-meta-last-offset";
-pub(super) const OPTION_NAMES: OptionNames = OptionNames {
-    bucket: "s3.bucket.name",
-    region: "s3.region",
-    endpoint: "store.url",
-    credentials: "aws.access.key.id and aws.secret.access.key, or the worker's AWS_* variables",
-    conditional_writes: Some("enable.conditional.writes"),
-};
+const TOPIC_ID: Attribute = Attribute::Metadata(Cow::Borrowed("topic-id"));
+const LAST_OFFSET: Attribute = Attribute::Metadata(Cow::Borrowed("last-offset"));
 
 pub struct Store {
-    client: Client,
+    bucket: Bucket,
     extension: String,
     config: Config,
 }
@@ -42,41 +36,14 @@ struct Object<'a> {
     body: Bytes,
 }
 
-pub fn bucket(config: &Config) -> Result<Bucket, Problem> {
-    let (name, region) = (config.text("s3.bucket.name"), config.text("s3.region"));
-    let endpoint = match config.text("store.url") {
-        "" => http::base_url("s3.region", &aws_endpoint(region))?,
-        url => http::base_url("store.url", url)?,
-    };
-    let style = match config.boolean("s3.path.style.access.enabled") {
-        true => UrlStyle::Path,
-        false => UrlStyle::VirtualHost,
-    };
-    Bucket::new(endpoint, style, name.to_owned(), region.to_owned()).map_err(|cause| {
-        Problem::new(
-            "s3.bucket.name",
-            format!("the bucket has no valid URL: {cause}"),
-        )
-    })
-}
-
 impl Store {
     /// Checks the bucket at once, because the first upload may be hours away.
     pub async fn open(config: Config, extension: String) -> Result<Self, Error> {
-        let credentials = match config.text("aws.access.key.id") {
-            "" => Credentials::from_env(),
-            id => Some(Credentials::new(id, config.text("aws.secret.access.key"))),
-        };
-        let remedy = "set it, or start the worker with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
-        let client = Client {
-            credentials: credentials.ok_or_else(|| Problem::new("aws.access.key.id", remedy))?,
-            http: http::client(HEAD_TIMEOUT)?,
-            bucket: bucket(&config)?,
-            option_names: &OPTION_NAMES,
-        };
-        client.check_bucket().await?;
+        let (url, properties) = access::read(&config)?;
+        let bucket = Bucket::open(&url, &properties, &OPTION_NAMES).map_err(S3Error::from)?;
+        bucket.has_objects("").await.map_err(S3Error::from)?;
         Ok(Self {
-            client,
+            bucket,
             extension,
             config,
         })
@@ -84,8 +51,8 @@ impl Store {
 
     /// The URL of a directory, if it has objects.
     pub async fn find(&self, directory: &str) -> Result<Option<String>, S3Error> {
-        let has_objects = self.client.has_objects(directory).await?;
-        Ok(has_objects.then(|| format!("s3://{}/{directory}", self.client.bucket.name())))
+        let has_objects = self.bucket.has_objects(directory).await?;
+        Ok(has_objects.then(|| self.bucket.url(directory)))
     }
 
     pub async fn upload(&self, directory: &str, file: File) -> Result<(), S3Error> {
@@ -118,35 +85,42 @@ impl Store {
                 Err(cause) if cause.is_transient() => {
                     tokio::time::sleep(backoff.next(RandomState::new().hash_one(()))).await;
                 }
-                result => return result,
+                result => return Ok(result?),
             }
         }
-        self.place(&object).await
+        Ok(self.place(&object).await?)
     }
 
-    async fn place(&self, object: &Object<'_>) -> Result<(), S3Error> {
+    async fn place(&self, object: &Object<'_>) -> Result<(), StoreError> {
         let mut key = &object.key;
-        let mut found = self.client.head(key).await?;
-        if header(&found, TOPIC_ID).is_some_and(|id| id != object.topic_id) {
+        let mut found = self.bucket.head(key).await?;
+        if attribute(&found, TOPIC_ID).is_some_and(|id| id != object.topic_id) {
             key = &object.key_with_id;
-            found = self.client.head(key).await?;
+            found = self.bucket.head(key).await?;
         }
         // With rotation by the clock, a frozen task can wake up with a shorter file than its successor has uploaded and committed.
-        if header(&found, LAST_OFFSET).and_then(|text| text.parse().ok()) > Some(object.last_offset)
+        if attribute(&found, LAST_OFFSET).and_then(|text| text.parse().ok())
+            > Some(object.last_offset)
         {
             return Ok(());
         }
-        let last_offset = object.last_offset.to_string();
-        let mut headers = vec![(TOPIC_ID, object.topic_id), (LAST_OFFSET, &last_offset)];
+        let mut options = PutOptions::from(Attributes::from_iter([
+            (TOPIC_ID, object.topic_id.to_owned()),
+            (LAST_OFFSET, object.last_offset.to_string()),
+        ]));
         if self.config.boolean("enable.conditional.writes") {
-            headers.push(
-                header(&found, "etag").map_or(("if-none-match", "*"), |tag| ("if-match", tag)),
-            );
+            options.mode = match found.and_then(|(found, _)| found.e_tag) {
+                None => PutMode::Create,
+                e_tag => PutMode::Update(UpdateVersion {
+                    e_tag,
+                    version: None,
+                }),
+            };
         }
-        self.client.put(key, &headers, object.body.clone()).await
+        self.bucket.put(key, object.body.clone(), options).await
     }
 }
 
-fn header<'a>(response: &'a Response, name: &str) -> Option<&'a str> {
-    response.headers.get(name)?.to_str().ok()
+fn attribute(found: &Option<(ObjectMeta, Attributes)>, name: Attribute) -> Option<&str> {
+    found.as_ref()?.1.get(&name).map(AsRef::as_ref)
 }
