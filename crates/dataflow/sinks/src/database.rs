@@ -1,6 +1,6 @@
 //! Tables in SQL databases. Rows with a primary key replace each other, and can be deleted. Rows without one are only added.
 //!
-//! SQLite and PostgreSQL behave in the same way. [`plan`] orders the changes, [`table`] writes the statements, [`commit`] runs them in a
+//! SQLite, PostgreSQL and MySQL behave in the same way. [`plan`] orders the changes, [`table`] writes the statements, [`commit`] runs them in a
 //! transaction, and a [`Driver`] talks to the database. [`tables`] is the writer on top of them.
 //!
 //! Positions are in the same database, and change in the same transaction as the rows. Each claim raises an epoch. The last statement of a commit
@@ -14,6 +14,7 @@ pub(crate) mod dialect;
 mod fit;
 mod job_claim;
 mod literal;
+pub(crate) mod mysql;
 pub(crate) mod plan;
 pub(crate) mod postgres;
 pub(crate) mod server;
@@ -22,6 +23,8 @@ mod stored;
 pub(crate) mod survey;
 pub(crate) mod table;
 pub(crate) mod tables;
+
+use std::time::Duration;
 
 use async_trait::async_trait;
 
@@ -40,6 +43,11 @@ pub(crate) trait Driver: Send {
 
     /// Begins a transaction that may create or widen tables. Two at a time would fail, even with `IF NOT EXISTS`.
     async fn begin_definition(&mut self) -> Result<(), SinkError>;
+
+    /// Ends the transaction with `COMMIT` or `ROLLBACK`.
+    async fn end_with(&mut self, word: &str) -> Result<(), SinkError> {
+        self.script(word).await
+    }
 
     /// Runs statements without parameters.
     async fn script(&mut self, sql: &str) -> Result<(), SinkError>;
@@ -68,12 +76,12 @@ pub(crate) async fn end<T>(
     work: Result<T, SinkError>,
 ) -> Result<T, SinkError> {
     let ended = match work {
-        Ok(done) => driver.script("COMMIT").await.map(|()| done),
+        Ok(done) => driver.end_with("COMMIT").await.map(|()| done),
         failed => failed,
     };
     if !matches!(ended, Ok(_) | Err(SinkError::NoResponse { .. })) {
         // This fails only if the transaction or the connection has ended already.
-        let _ = driver.script("ROLLBACK").await;
+        let _ = driver.end_with("ROLLBACK").await;
     }
     ended
 }
@@ -86,6 +94,17 @@ async fn create_own(driver: &mut dyn Driver, table: &Table, script: &str) -> Res
     driver.begin_definition().await?;
     let created = driver.script(script).await;
     end(driver, created).await
+}
+
+/// Gives up on a server that doesn't respond.
+async fn within<T>(
+    system: &'static str,
+    after: Duration,
+    work: impl Future<Output = Result<T, impl Into<SinkError>>>,
+) -> Result<T, SinkError> {
+    let done = tokio::time::timeout(after, work).await;
+    done.map_err(|_| SinkError::NoResponse { system, after })?
+        .map_err(Into::into)
 }
 
 #[cfg(test)]

@@ -5,6 +5,8 @@ mod causes;
 pub(crate) use causes::is_busy;
 use causes::{describe, is_disk_full, is_missing_row, is_retryable, may_pass};
 
+use crate::database::cell::Cell;
+use crate::database::mysql::codes;
 use crate::rows::Job;
 
 /// The format of the positions that this release reads and writes, in every kind of sink.
@@ -140,17 +142,41 @@ pub enum SinkError {
     /// The sink must claim its job first, also after an error.
     #[error("the job isn't claimed")]
     Unclaimed,
-    #[error("PostgreSQL hasn't responded for {} s", after.as_secs())]
-    NoResponse { after: std::time::Duration },
+    #[error("{system} hasn't responded for {} s", after.as_secs())]
+    NoResponse {
+        system: &'static str,
+        after: std::time::Duration,
+    },
     #[error("PostgreSQL: {}", describe(.0))]
     Postgres(#[from] tokio_postgres::Error),
-    #[error("cannot reach PostgreSQL at {address}: {cause}")]
+    #[error("cannot reach {system} at {address}: {cause}")]
     Unreachable {
+        system: &'static str,
         address: String,
         cause: std::io::Error,
     },
     #[error("PostgreSQL: {0}")]
     Tls(#[from] pgwire_replication::PgWireError),
+    #[error("MySQL: {}", codes::describe(.0))]
+    Mysql(#[from] mysql_async::Error),
+    #[error(
+        "expected mysql://USER:PASSWORD@HOST:PORT/DATABASE, with one host and no parameter but sslmode"
+    )]
+    NoMysqlUrl,
+    #[error("the SSL mode must be disabled, preferred, required, verify_ca or verify_identity")]
+    UnknownMysqlSslMode,
+    #[error(
+        "{table} ({engine}) has no transactions, so a crash could repeat rows; use a table with ENGINE=InnoDB"
+    )]
+    NoTransactions { table: String, engine: String },
+    #[error("an upsert needs a primary key or unique index on ({key}), and table {table} has none")]
+    NoIndex { table: String, key: String },
+    #[error("a row of table {table} with another key has the same value in a unique index")]
+    Collision { table: String },
+    #[error(
+        "the row needs a request of {bytes} bytes, and the server accepts {bytes_max}; raise its max_allowed_packet"
+    )]
+    LargeRow { bytes: usize, bytes_max: usize },
     #[error("SQLite: {0}")]
     Sqlite(#[from] rusqlite::Error),
     #[error("Iceberg: {0}")]
@@ -158,9 +184,29 @@ pub enum SinkError {
     /// The files of a commit were written for other partitions. A retry writes them again.
     #[error("the partitioning of table {table} changed during a commit")]
     Repartitioned { table: String },
+    /// Nothing was stored. The caller may commit again without a claim.
+    #[error("another writer changed table {table} during a commit")]
+    Conflict { table: String },
+    /// Snapshots or files that a commit depends on may have been deleted meanwhile.
+    #[error("a commit to table {table} took too long")]
+    Stale { table: String },
     /// An Iceberg table uses a feature that the sink lacks.
     #[error("table {table} can't be written: {why}")]
     Unwritable { table: String, why: String },
+    #[error("column \"{column}\" can't identify the rows of table {table}: {why}")]
+    IdColumn {
+        table: String,
+        column: String,
+        why: &'static str,
+    },
+    #[error(
+        "with table {table}, upserts need {keys} keys in memory, and the limit is {keys_max}; if the worker has 70 bytes for each, raise iceberg.tables.upsert-keys-max, or keys.max in SQL"
+    )]
+    ManyKeys {
+        table: String,
+        keys: u64,
+        keys_max: u64,
+    },
     /// Iceberg rejects the columns or partitions of a new table.
     #[error("can't create the table: {}", .0.message())]
     Definition(Box<::iceberg::Error>),
@@ -180,14 +226,31 @@ impl SinkError {
         match self {
             Self::Unclaimed | Self::NoResponse { .. } | Self::Deleted { .. } => true,
             Self::Altered { .. } | Self::Unreachable { .. } => true,
-            Self::Repartitioned { .. } => true,
+            Self::Repartitioned { .. } | Self::Conflict { .. } | Self::Stale { .. } => true,
             // A handshake also fails if the server stops during it.
             Self::Tls(_) => true,
             Self::Postgres(error) => may_pass(error),
+            Self::Mysql(error) => codes::may_pass(error),
             Self::Sqlite(error) => is_busy(error) || is_missing_row(error),
             Self::Iceberg(error) => is_retryable(error.as_ref()) || is_disk_full(error.as_ref()),
             Self::File { cause, .. } => is_disk_full(cause),
             _ => false,
+        }
+    }
+
+    /// The number of the error, if MySQL or MariaDB has sent it.
+    pub fn mysql_code(&self) -> Option<u16> {
+        match self {
+            Self::Mysql(mysql_async::Error::Server(error)) => Some(error.code),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn changed(cell: &Cell<'_>, data_type: &str, why: &'static str) -> Self {
+        Self::Changed {
+            value: cell.to_string().chars().take(80).collect(),
+            data_type: data_type.to_owned(),
+            why,
         }
     }
 

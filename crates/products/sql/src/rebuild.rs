@@ -174,12 +174,12 @@ fn emptied(
     }
     match destination {
         Destination::Table {
-            system: system @ ("sqlite" | "postgres"),
+            system: system @ ("sqlite" | "postgres" | "mysql" | "mariadb"),
             table,
             ..
         } => Ok(Some(format!("table {table} in {system}"))),
         _ => Err(SqlError::new(
-            "its target has the old rows, and only SQLite and PostgreSQL can be refilled",
+            "its target has the old rows, and only a table in a SQL database can be refilled",
         )),
     }
 }

@@ -11,7 +11,7 @@ use mainstem_plugin::{Direction, OptionType};
 use mainstem_security::Files;
 use mainstem_security::providers::{ReadError, Scope, read_property, read_whole};
 use mainstem_security::redact::{self, Secrets};
-use mainstem_sinks::{PostgresServer, SinkError, without_ssl_mode};
+use mainstem_sinks::{MysqlServer, PostgresServer, SinkError, without_ssl_mode};
 
 /// Sinks that others create may read only environment variables with this prefix.
 const SHARED: &str = "MAINSTEM_";
@@ -228,9 +228,9 @@ impl SecretUrl {
     }
 
     /// The URL with a word in place of each secret, to check the rest of it.
-    pub(crate) fn example(&self) -> String {
+    pub(crate) fn example(&self, scheme: &str) -> String {
         match self.is_whole() {
-            true => "postgres://host/database".to_owned(),
+            true => format!("{scheme}://host/database"),
             false => self.with_stand_ins(),
         }
     }
@@ -239,6 +239,10 @@ impl SecretUrl {
     pub(crate) fn database(&self) -> String {
         let written = self.with(|reference| Ok(reference.to_string()));
         let written = written.unwrap_or_default();
+        // A reference in the login may have a slash, which would end the host.
+        if let Ok(server) = MysqlServer::from_url(&without_login(&written), None) {
+            return server.to_string();
+        }
         match PostgresServer::from_url(&written, None) {
             Ok(server) => server.database(),
             Err(_) if !written.starts_with("postgres") => without_login(&written),
@@ -315,6 +319,10 @@ mod tests {
             ("postgresql://other@db:5432/shop?sslmode=verify-full", shop),
             ("postgres://?host=db&dbname=shop&connect_timeout=3", shop),
             ("postgres://shop@db", shop),
+            (
+                "mariadb://app:${file:/run/password}@db/shop?sslmode=required",
+                "mysql://db:3306/shop",
+            ),
             ("postgres://db:1/shop", "postgres://db:1/shop"),
             ("postgres://a,b:1/c", "postgres://a:5432,b:1/c"),
             ("postgres://a/c?hostaddr=::1", "postgres://::1:5432/c"),
@@ -360,7 +368,7 @@ mod tests {
         let url = SecretUrl::parse(&format!("postgres://app:{reference}@db/app")).expect("valid");
         let resolved = url.resolve(&Files::Anywhere).expect("a secret");
         assert_eq!(resolved, "postgres://app:p%40ss%2Fw%C3%B6rd@db/app");
-        assert_eq!(url.example(), "postgres://app:1@db/app");
+        assert_eq!(url.example("postgres"), "postgres://app:1@db/app");
         // The whole URL can be secret.
         let whole = SecretUrl::parse(&reference).expect("valid");
         assert_eq!(

@@ -2,8 +2,10 @@
 
 mod connected;
 mod direct;
+mod lake_form;
 mod plan;
 mod records;
+mod server;
 #[cfg(test)]
 mod tests;
 
@@ -21,13 +23,14 @@ use mainstem_protocol::Str;
 use mainstem_registry::Registry;
 use mainstem_security::Files;
 use mainstem_sinks::{
-    Changes, IcebergOptions, Job, Layout, PostgresServer, SinkError, TableAt, TopicTable,
+    Changes, IcebergOptions, Job, LakeForm, LakeMode, Layout, SinkError, TableAt, TopicTable,
 };
 
 use self::connected::{Connected, Connection};
 use self::direct::Direct;
 use self::plan::{Plan, System};
 use self::records::Records;
+use self::server::Server;
 use crate::decode::Decoder;
 use crate::definitions::{Catalog, Definition};
 use crate::error::SqlError;
@@ -38,15 +41,19 @@ use crate::secret::{Reference, SecretUrl};
 use crate::statement::{self, Name, Options, Statement};
 
 /// The values of the option `connector`.
-const CONNECTORS: [(&str, Connector); 8] = [
+const CONNECTORS: [(&str, Connector); 12] = [
     ("sqlite", Connector::Sqlite),
-    ("postgres", Connector::Postgres),
-    ("postgresql", Connector::Postgres),
+    ("postgres", Connector::Server(Server::Postgres)),
+    ("postgresql", Connector::Server(Server::Postgres)),
+    ("mysql", Connector::Server(Server::Mysql)),
+    ("mariadb", Connector::Server(Server::Mariadb)),
     ("iceberg", Connector::Iceberg),
     (System::S3.name(), Connector::Other(System::S3)),
     (System::Redis.name(), Connector::Other(System::Redis)),
     (System::Search.name(), Connector::Other(System::Search)),
     (System::File.name(), Connector::Other(System::File)),
+    (System::Mqtt.name(), Connector::Other(System::Mqtt)),
+    (System::Http.name(), Connector::Other(System::Http)),
 ];
 
 /// Where a job writes.
@@ -62,8 +69,15 @@ pub enum Destination {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Target {
-    Sqlite { path: PathBuf, table: String },
-    Postgres { url: SecretUrl, table: String },
+    Sqlite {
+        path: PathBuf,
+        table: String,
+    },
+    Server {
+        server: Server,
+        url: SecretUrl,
+        table: String,
+    },
     Iceberg(IcebergOptions),
     Other(Box<Plan>),
 }
@@ -71,7 +85,7 @@ enum Target {
 #[derive(Clone, Copy)]
 enum Connector {
     Sqlite,
-    Postgres,
+    Server(Server),
     Iceberg,
     Other(System),
 }
@@ -84,10 +98,17 @@ impl Connector {
         })
     }
 
-    /// True if it gets every change as a row.
+    fn lake_form(self, options: &mut Options, from: &TopicSchema) -> Result<LakeForm, SqlError> {
+        match self {
+            Self::Iceberg | Self::Other(System::Rest) => lake_form::take(options, from),
+            _ => Ok(LakeForm::default()),
+        }
+    }
+
+    /// True if it gets every change as a row, unless it upserts.
     fn is_history(self) -> bool {
         match self {
-            Self::Sqlite | Self::Postgres => false,
+            Self::Sqlite | Self::Server(_) => false,
             Self::Iceberg => true,
             Self::Other(system) => system.is_history(),
         }
@@ -98,7 +119,7 @@ impl Connector {
 fn lake_table(directory: &Path, warehouse: &str, table: &str) -> Result<IcebergOptions, String> {
     if warehouse.contains("://") {
         return Err(format!(
-            "{warehouse} isn't a directory; a lake in S3 needs a REST catalogue: url = 'http://...'"
+            "{warehouse} isn't a directory; a lake in a bucket needs a REST catalogue: url = 'http://...'"
         ));
     }
     let (namespace, table) = table.split_once('.').unwrap_or(("default", table));
@@ -118,10 +139,11 @@ fn lake_table(directory: &Path, warehouse: &str, table: &str) -> Result<IcebergO
 #[derive(Clone, Debug)]
 pub(crate) struct SinkJob {
     name: String,
-    from: TopicSchema,
+    pub(crate) from: TopicSchema,
     is_history: bool,
+    lake_form: LakeForm,
     target: Target,
-    /// A PEM file with the certificates that a sink to PostgreSQL trusts.
+    /// A PEM file with the certificates that a sink to a database server trusts.
     roots: Option<PathBuf>,
     /// How often rows are committed.
     interval: Duration,
@@ -142,9 +164,11 @@ impl SinkJob {
         directory: &Path,
     ) -> Result<Self, SqlError> {
         let connector = Connector::take(&mut options)?;
+        let lake_form = connector.lake_form(&mut options, &from)?;
+        let is_history = connector.is_history() && lake_form.mode == LakeMode::Append;
         // In a database, a window replaces the row that an earlier version of its view wrote.
         if let Some(closed) = &from.closed
-            && !connector.is_history()
+            && !is_history
         {
             from.primary_key.clone_from(&closed.key);
         }
@@ -152,23 +176,20 @@ impl SinkJob {
         let table = has_table.then(|| options.take("table")).flatten();
         let table = table.map_or_else(|| name.text.clone(), |(table, _)| table);
         let mut roots = None;
-        let (mut target, interval) = match connector {
+        let (target, interval) = match connector {
             Connector::Sqlite => {
                 let path = directory.join(options.require("path", "live.db")?);
                 (Target::Sqlite { path, table }, 0)
             }
-            Connector::Postgres => {
-                let url = options.require(
-                    "url",
-                    "postgres://user:${env:MAINSTEM_DB_PASSWORD}@host/database",
-                )?;
+            Connector::Server(server) => {
+                let url = options.require("url", server.example())?;
                 let url = SecretUrl::parse(&url).map_err(SqlError::new)?;
                 roots = options
                     .take("sslrootcert")
                     .map(|(path, _)| directory.join(path));
-                let server = PostgresServer::from_url(&url.example(), roots.clone());
-                server.map_err(|error| SqlError::new(error.to_string()))?;
-                (Target::Postgres { url, table }, 0)
+                let at = server.table(&url.example(server.name()), roots.clone(), &table);
+                at.map_err(|error| SqlError::new(error.to_string()))?;
+                (Target::Server { server, url, table }, 0)
             }
             Connector::Iceberg => {
                 let warehouse = options.require("warehouse", "lake")?;
@@ -177,7 +198,12 @@ impl SinkJob {
                 (Target::Iceberg(lake), LAKE_INTERVAL_MS)
             }
             Connector::Other(system) => {
-                let plan = Plan::read(system, table, &from, (&mut options, directory))?;
+                let plan = Plan::read(
+                    system,
+                    table,
+                    (&from, &lake_form),
+                    (&mut options, directory),
+                )?;
                 let interval = plan.interval_ms;
                 (Target::Other(plan.into()), interval)
             }
@@ -190,13 +216,11 @@ impl SinkJob {
         let keeps_rows = options.choose("existing.rows", &[("refuse", false), ("keep", true)])?;
         let dead_letters = options.dead_letters(&name.text);
         options.finish()?;
-        if let Target::Other(plan) = &mut target {
-            plan.check().map_err(|error| error.at(name.place))?;
-        }
-        Ok(Self {
+        let sink = Self {
             name: name.text.clone(),
             from,
-            is_history: connector.is_history(),
+            is_history,
+            lake_form,
             target,
             roots,
             interval: Duration::from_millis(interval),
@@ -204,7 +228,22 @@ impl SinkJob {
             refills: refills.unwrap_or(false),
             refills_from: None,
             dead_letters,
-        })
+        };
+        sink.checked().map_err(|error| error.at(name.place))
+    }
+
+    fn checked(mut self) -> Result<Self, SqlError> {
+        if let Target::Other(plan) = &mut self.target {
+            plan.check()?;
+        }
+        if let Some(table) = self
+            .lake()
+            .filter(|_| self.lake_form != LakeForm::default())
+        {
+            let checked = self.lake_form.check(table, &self.layout());
+            checked.map_err(|error| SqlError::new(error.to_string()))?;
+        }
+        Ok(self)
     }
 
     /// The sink that a definition stores.
@@ -232,10 +271,11 @@ impl SinkJob {
     pub(crate) fn has_same_table(&self, other: &Self) -> bool {
         match (&self.target, &other.target) {
             (
-                Target::Postgres { url, table },
-                Target::Postgres {
+                Target::Server { url, table, .. },
+                Target::Server {
                     url: other_url,
                     table: other_table,
+                    ..
                 },
             ) => table == other_table && url.database() == other_url.database(),
             (Target::Other(own), Target::Other(other)) => own.has_same_table(other),
@@ -252,7 +292,7 @@ impl SinkJob {
     pub(crate) fn lake(&self) -> Option<&IcebergOptions> {
         match &self.target {
             Target::Iceberg(options) => Some(options),
-            Target::Sqlite { .. } | Target::Postgres { .. } | Target::Other(_) => None,
+            Target::Sqlite { .. } | Target::Server { .. } | Target::Other(_) => None,
         }
     }
 
@@ -267,7 +307,7 @@ impl SinkJob {
     pub(crate) fn destination(&self) -> Destination {
         let (system, table) = match &self.target {
             Target::Sqlite { table, .. } => ("sqlite", table.clone()),
-            Target::Postgres { table, .. } => ("postgres", table.clone()),
+            Target::Server { server, table, .. } => (server.name(), table.clone()),
             Target::Iceberg(lake) => ("iceberg", format!("{}.{}", lake.namespace, lake.table)),
             Target::Other(plan) => (plan.system.name(), plan.table.clone()),
         };
@@ -292,7 +332,7 @@ impl SinkJob {
             Target::Sqlite { path, .. } => Some(path.clone()),
             Target::Iceberg(options) => Some(options.warehouse.clone()),
             Target::Other(plan) if plan.system == System::File => Some(PathBuf::from(&plan.table)),
-            Target::Postgres { .. } | Target::Other(_) => {
+            Target::Server { .. } | Target::Other(_) => {
                 self.secrets().into_iter().find_map(|secret| match secret {
                     Reference::File(path) => Some(path),
                     Reference::Variable(_) => None,
@@ -305,7 +345,7 @@ impl SinkJob {
     pub(crate) fn secrets(&self) -> Vec<Reference> {
         let roots = self.roots.clone().map(Reference::File);
         match &self.target {
-            Target::Postgres { url, .. } => url.references().cloned().chain(roots).collect(),
+            Target::Server { url, .. } => url.references().cloned().chain(roots).collect(),
             Target::Other(plan) => plan.references().cloned().collect(),
             Target::Sqlite { .. } | Target::Iceberg(_) => Vec::new(),
         }
@@ -325,23 +365,21 @@ impl SinkJob {
                 path: permit(path)?,
                 table: table.clone(),
             },
-            Target::Postgres { url, table } => {
+            Target::Server { server, url, table } => {
                 let roots = self.roots.as_deref().map(permit).transpose()?;
-                TableAt::Postgres {
-                    server: PostgresServer::from_url(&url.resolve(files)?, roots)?.into(),
-                    table: table.clone(),
-                }
+                server.table(&url.resolve(files)?, roots, table)?
             }
             Target::Iceberg(table) => TableAt::Lake {
                 table: table.clone(),
                 files: files.clone(),
+                form: self.lake_form.clone(),
             },
             Target::Other(_) => unreachable!("a connector opens its target itself"),
         };
         Ok(TopicTable::new(at, job, self.layout()))
     }
 
-    /// A database gets the declared columns. A lake also gets the origin of each row.
+    /// A database gets the declared columns. A history also gets the origin of each row.
     /// Both get nested values as JSON text.
     fn layout(&self) -> Layout {
         let mut flat = self.from.clone();

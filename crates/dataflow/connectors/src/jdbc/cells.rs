@@ -1,11 +1,13 @@
-//! The SQL types of fields, and the values that need a form of their own: PostgreSQL's arrays and Debezium's placeholder.
+//! The SQL types of fields, and the values that need a form of their own: PostgreSQL's arrays.
 
 use arrow_schema::{DataType, TimeUnit};
 use mainstem_plugin::{BadRecord, Kind, Schema, Value};
 use mainstem_sinks::{Cell, Dialect, Either};
-use md5::{Digest, Md5};
 
 use crate::columns::{self, Doubt, Meaning, Typed};
+
+/// The widest exact number of MySQL.
+const MYSQL_NUMERIC: &str = "DECIMAL(65,30)";
 
 /// The type of a new column. `None` for a null without a schema.
 pub(super) fn column_type(dialect: Dialect, typed: Typed<'_>) -> Option<String> {
@@ -28,9 +30,18 @@ pub(super) fn column_type(dialect: Dialect, typed: Typed<'_>) -> Option<String> 
         {
             return usual();
         }
+        (
+            Meaning::Decimal {
+                scale: scale @ ..=30,
+            },
+            _,
+        ) if dialect == Dialect::Mysql => {
+            return Some(format!("DECIMAL(65,{})", scale.max(0)));
+        }
+        (Meaning::Decimal { .. }, _) if dialect == Dialect::Mysql => "TEXT",
         (Meaning::Decimal { .. } | Meaning::VariableDecimal | Meaning::BigDecimal, _) => "NUMERIC",
         _ if typed.long_number().is_some() => "NUMERIC",
-        (Meaning::Duration(_), _) if dialect == Dialect::Sqlite => return usual(),
+        (Meaning::Duration(_), _) if dialect != Dialect::Postgres => return usual(),
         (Meaning::Duration(_) | Meaning::Period, _) => "INTERVAL",
         // Avro's own types show whether they have a zone.
         (meaning @ Meaning::Timestamp(_), _) if !meaning.own_types(typed.schema).is_empty() => {
@@ -49,6 +60,13 @@ pub(super) fn column_type(dialect: Dialect, typed: Typed<'_>) -> Option<String> 
     Some(match dialect {
         Dialect::Postgres => postgres.to_owned(),
         Dialect::Sqlite => "TEXT".to_owned(),
+        Dialect::Mysql => match postgres {
+            "NUMERIC" => MYSQL_NUMERIC,
+            "UUID" => "CHAR(36)",
+            // Also for JSON, because MySQL's own type rounds numbers.
+            _ => "LONGTEXT",
+        }
+        .to_owned(),
     })
 }
 
@@ -56,6 +74,7 @@ pub(super) fn column_type(dialect: Dialect, typed: Typed<'_>) -> Option<String> 
 pub(super) fn value_type(dialect: Dialect, typed: Typed<'_>) -> Option<String> {
     match (dialect, typed.schema, typed.value) {
         (Dialect::Postgres, None, Value::Int(_)) => Some("NUMERIC".to_owned()),
+        (Dialect::Mysql, None, Value::Int(_)) => Some(MYSQL_NUMERIC.to_owned()),
         _ => column_type(dialect, typed),
     }
 }
@@ -123,48 +142,4 @@ fn array(meaning: Meaning, typed: Typed<'_>) -> Result<Cell<'_>, BadRecord> {
     });
     let items = items.collect::<Result<Vec<_>, BadRecord>>()?;
     Ok(Cell::Text(format!("{{{}}}", items.join(",")).into()))
-}
-
-/// What Debezium sends instead of a large value that an update didn't change. Its form depends on the type of the column.
-pub(super) struct Placeholder {
-    texts: [String; 5],
-    bytes: Vec<u8>,
-}
-
-impl Placeholder {
-    pub(super) fn new(text: &str) -> Self {
-        use base64::prelude::{BASE64_STANDARD, Engine};
-        let uuid = uuid::Builder::from_md5_bytes(Md5::digest(text).into());
-        Self {
-            texts: [
-                text.to_owned(),
-                // Bytes as text.
-                BASE64_STANDARD.encode(text),
-                text.bytes().map(|byte| format!("{byte:02x}")).collect(),
-                // An item of `uuid[]`, and an `hstore` as JSON.
-                uuid.into_uuid().to_string(),
-                serde_json::json!({ text: text }).to_string(),
-            ],
-            bytes: text.into(),
-        }
-    }
-
-    pub(super) fn matches(&self, value: &Value) -> bool {
-        let is_scalar = |value: &Value| match value {
-            Value::String(text) => self.texts.contains(text),
-            Value::Bytes(bytes) => *bytes == self.bytes,
-            _ => false,
-        };
-        match value {
-            Value::Array(items) if items.len() == 1 => is_scalar(&items[0]),
-            Value::Array(items) => {
-                let is_code = |(item, &code): (&Value, &u8)| {
-                    [Value::Int(code.into()), Value::Float(code.into())].contains(item)
-                };
-                items.len() == self.bytes.len() && items.iter().zip(&self.bytes).all(is_code)
-            }
-            Value::Map(entries) => matches!(&entries[..], [(key, _)] if is_scalar(key)),
-            _ => is_scalar(value),
-        }
-    }
 }

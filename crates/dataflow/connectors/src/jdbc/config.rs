@@ -2,47 +2,26 @@
 
 use mainstem_plugin::OptionType::{Boolean, Choice, Int, List, Password, String as Text};
 use mainstem_plugin::{Config, OptionDef, Problem};
-use mainstem_sinks::{Action, Dialect};
+use mainstem_sinks::{Action, Dialect, Permits};
 
-use super::cells::Placeholder;
+use super::class::Class;
 use super::url::{self, Url};
+use crate::columns::Placeholder;
 
 pub(super) const OPTIONS: &[OptionDef] = &[
-    OptionDef::required(
-        url::OPTION,
-        Password,
-        "`jdbc:postgresql://HOST:PORT/DATABASE` or `jdbc:sqlite:FILE`. It may contain a password, so messages hide it. The API returns it as it was sent.",
-    ),
-    OptionDef::optional("connection.user", Text, "The user of PostgreSQL."),
-    OptionDef::optional("connection.password", Password, "The user's password."),
-    OptionDef::optional(
-        "connection.*",
-        Password,
-        "A parameter of the URL, such as `connection.sslmode`.",
-    ),
+    URL,
+    OptionDef::optional("connection.user", Text, "The user of the database."),
+    PASSWORD,
+    PARAMETERS,
     OptionDef::new(
         "table.name.format",
         Text,
         "${topic}",
         "The table. `${topic}` stands for the record's topic.",
     ),
-    OptionDef::new(
-        "insert.mode",
-        Choice(&["insert", "upsert", "update"]),
-        "insert",
-        "`upsert` replaces the row with the same key, or adds it. `update` does nothing if the row is missing.",
-    ),
-    OptionDef::new(
-        "pk.mode",
-        Choice(&["none", "kafka", "record_key", "record_value"]),
-        "none",
-        "Where the primary key comes from. `kafka` uses topic, partition and offset.",
-    ),
-    OptionDef::optional(
-        "pk.fields",
-        List,
-        "The fields of the primary key; by default all. For a key without fields, and for `kafka`, the names of the columns.",
-    ),
+    INSERT_MODE,
+    KEY_MODE,
+    KEY_FIELDS,
     OptionDef::new(
         "delete.enabled",
         Boolean,
@@ -62,40 +41,76 @@ pub(super) const OPTIONS: &[OptionDef] = &[
         "always",
         "With `never`, names in PostgreSQL are in lower case.",
     ),
-    OptionDef::new(
-        "db.timezone",
-        Choice(&["UTC"]),
-        "UTC",
-        "The time zone of columns that have none.",
-    ),
+    TIME_ZONE,
     OptionDef::new(
         "truncate.enabled",
         Boolean,
         "false",
         "A truncate event of Debezium deletes all rows of its table. The connector then has one task. Confluent's sink doesn't have this option.",
     ),
-    OptionDef::new(
-        "unavailable.value.placeholder",
-        Text,
-        "__debezium_unavailable_value",
-        "The value that means \"unchanged\" in an upsert or update. It must match the source's option of this name.",
-    ),
-    OptionDef::optional(
-        "batch.size",
-        Int(0, i64::MAX),
-        "Has no effect: a transaction holds all records that have arrived.",
-    ),
-    OptionDef::optional(
-        "max.retries",
-        Int(0, i64::MAX),
-        "Has no effect: the task retries until the database is back.",
-    ),
-    OptionDef::optional(
-        "retry.backoff.ms",
-        Int(0, i64::MAX),
-        "Has no effect: the pause grows with each retry.",
-    ),
+    PLACEHOLDER,
+    BATCH_SIZE,
+    RETRIES,
+    BACKOFF,
 ];
+
+// Debezium's class has these, too.
+pub(super) const URL: OptionDef = OptionDef::required(
+    url::OPTION,
+    Password,
+    "`jdbc:postgresql://HOST:PORT/DATABASE`, the same with `mysql` or `mariadb`, or `jdbc:sqlite:FILE`. It may contain a password, so messages hide it. The API returns it as it was sent.",
+);
+pub(super) const PASSWORD: OptionDef =
+    OptionDef::optional("connection.password", Password, "The user's password.");
+pub(super) const PARAMETERS: OptionDef = OptionDef::optional(
+    "connection.*",
+    Password,
+    "A parameter of the URL, such as `connection.sslmode`.",
+);
+pub(super) const INSERT_MODE: OptionDef = OptionDef::new(
+    "insert.mode",
+    Choice(&["insert", "upsert", "update"]),
+    "insert",
+    "`upsert` replaces the row with the same key, or adds it. `update` does nothing if the row is missing.",
+);
+pub(super) const KEY_MODE: OptionDef = OptionDef::new(
+    "pk.mode",
+    Choice(&["none", "kafka", "record_key", "record_value"]),
+    "none",
+    "Where the primary key comes from. `kafka` uses topic, partition and offset.",
+);
+pub(super) const KEY_FIELDS: OptionDef = OptionDef::optional(
+    "pk.fields",
+    List,
+    "The fields of the primary key; by default all. For a key without fields, and for `kafka`, the names of the columns.",
+);
+pub(super) const TIME_ZONE: OptionDef = OptionDef::new(
+    "db.timezone",
+    Choice(&["UTC"]),
+    "UTC",
+    "The time zone of columns that have none.",
+);
+pub(super) const PLACEHOLDER: OptionDef = OptionDef::new(
+    "unavailable.value.placeholder",
+    Text,
+    "__debezium_unavailable_value",
+    "The value that means \"unchanged\" in an upsert or update. It must match the source's option of this name.",
+);
+pub(super) const BATCH_SIZE: OptionDef = OptionDef::optional(
+    "batch.size",
+    Int(0, i64::MAX),
+    "Has no effect: a transaction holds all records that have arrived.",
+);
+pub(super) const RETRIES: OptionDef = OptionDef::optional(
+    "max.retries",
+    Int(0, i64::MAX),
+    "Has no effect: the task retries until the database is back.",
+);
+pub(super) const BACKOFF: OptionDef = OptionDef::optional(
+    "retry.backoff.ms",
+    Int(0, i64::MAX),
+    "Has no effect: the pause grows with each retry.",
+);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum KeyMode {
@@ -107,12 +122,15 @@ pub(super) enum KeyMode {
 
 /// How records become rows.
 pub(super) struct Settings {
+    pub(super) class: Class,
+    pub(super) permits: Permits,
     pub(super) dialect: Dialect,
     pub(super) table: String,
     pub(super) action: Action,
     pub(super) key_mode: KeyMode,
     pub(super) key_fields: Vec<String>,
     pub(super) whitelist: Vec<String>,
+    pub(super) excluded: Vec<String>,
     pub(super) may_delete: bool,
     pub(super) may_truncate: bool,
     pub(super) has_lowercase_names: bool,
@@ -121,10 +139,16 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    pub(super) fn read(config: &Config) -> Result<Self, Problem> {
+    pub(super) fn read(class: Class, written: &Config) -> Result<Self, Problem> {
+        let config = &class.translate(written)?;
+        let excluded = match class {
+            Class::Confluent => Vec::new(),
+            Class::Debezium => written.list("field.exclude.list"),
+        };
         let list = |name| config.list(name).into_iter().map(str::to_owned).collect();
         let dialect = match Url::read(config)? {
             Url::Postgres(_) => Dialect::Postgres,
+            Url::Mysql(_) => Dialect::Mysql,
             Url::Sqlite(_) => Dialect::Sqlite,
         };
         let action = match config.text("insert.mode") {
@@ -142,12 +166,18 @@ impl Settings {
         let has_placeholder =
             action != Action::Insert && key_mode != KeyMode::Kafka && !placeholder.is_empty();
         let settings = Self {
+            class,
+            permits: Permits {
+                may_create: config.boolean("auto.create"),
+                may_add_columns: config.boolean("auto.evolve"),
+            },
             dialect,
             table: config.text("table.name.format").to_owned(),
             action,
             key_mode,
             key_fields: list("pk.fields"),
             whitelist: list("fields.whitelist"),
+            excluded: excluded.into_iter().map(str::to_owned).collect(),
             may_delete: config.boolean("delete.enabled"),
             may_truncate: config.boolean("truncate.enabled"),
             has_lowercase_names: dialect == Dialect::Postgres
@@ -155,6 +185,16 @@ impl Settings {
             placeholder: has_placeholder.then(|| Placeholder::new(placeholder)),
         };
         settings.check().map(|()| settings)
+    }
+
+    /// True if a field of the value is stored.
+    pub(super) fn is_listed(&self, topic: &str, field: &str) -> bool {
+        let is_named = |entry: &String| {
+            entry == field
+                || (self.class == Class::Debezium && entry.split_once(':') == Some((topic, field)))
+        };
+        (self.whitelist.is_empty() || self.whitelist.iter().any(is_named))
+            && !self.excluded.iter().any(is_named)
     }
 
     fn check(&self) -> Result<(), Problem> {
@@ -173,6 +213,6 @@ impl Settings {
             }
             _ => return Ok(()),
         };
-        Err(Problem::new(option, message))
+        Err(self.class.problem(&Problem::new(option, message)))
     }
 }

@@ -6,16 +6,20 @@ use std::sync::Arc;
 use mainstem_plugin::{BadRecord, Origin, Record, Schema, Value};
 use mainstem_sinks::{Action, Cell, Change, Table};
 
+use super::class::Class;
 use super::config::{KeyMode, Settings};
+use super::debezium;
 use super::limits::SHAPES_MAX;
 use super::shape::{Parts, Shape};
-use crate::columns::{self, Doubt, Doubts, Typed};
+use crate::columns::{self, Doubt, Doubts, Typed, operation, unwrap_envelope};
 
 /// Ends the signature of a truncate. UTF-8 doesn't use this byte.
 const TRUNCATE: u8 = 0xf7;
 
 pub(super) struct Mapper {
-    settings: Settings,
+    pub(super) settings: Settings,
+    /// True if the name of a table depends on more than the topic.
+    is_routed: bool,
     /// The topics and partitions that the task has read from.
     pub(super) inputs: BTreeSet<(String, i32)>,
     shapes: Vec<Shape>,
@@ -32,11 +36,15 @@ pub(super) struct Mapper {
     key_warning: Option<String>,
     /// An update didn't have the old value of `pk.fields`, which isn't the record's key.
     has_missed_key: bool,
+    /// The warnings about skipped records.
+    skipped: BTreeSet<&'static str>,
 }
 
 impl Mapper {
     pub(super) fn new(settings: Settings) -> Self {
         Self {
+            is_routed: settings.class == Class::Debezium
+                && settings.table.contains(debezium::SOURCE),
             settings,
             inputs: BTreeSet::new(),
             shapes: Vec::new(),
@@ -48,7 +56,29 @@ impl Mapper {
             doubts: Doubts::default(),
             key_warning: None,
             has_missed_key: false,
+            skipped: BTreeSet::new(),
         }
+    }
+
+    /// True for a record that Debezium's sink leaves out. Confluent's refuses it.
+    pub(super) fn skips(&mut self, record: &Record) -> Result<bool, BadRecord> {
+        if self.settings.class == Class::Confluent {
+            return Ok(false);
+        }
+        let event = Typed::of(&record.value);
+        debezium::check_event(event)?;
+        let warning = match unwrap_envelope(event)? {
+            None if !self.settings.may_truncate => {
+                "truncates are skipped, so their rows stay; to apply them, set truncate.enabled=true"
+            }
+            Some(row) if row.value.is_null() && !self.settings.may_delete => {
+                "deletes are skipped, so their rows stay; to apply them, set delete.enabled=true"
+            }
+            // A tombstone names no table. The delete event before it does.
+            _ => return Ok(self.is_routed && event.value.is_null()),
+        };
+        self.skipped.insert(warning);
+        Ok(true)
     }
 
     pub(super) fn change(
@@ -150,14 +180,13 @@ impl Mapper {
                 "the change event truncates the table; set truncate.enabled=true, or keep the rows with skipped.operations=t on its source",
             ));
         }
-        let has_one_table = !self.settings.table.contains("${topic}");
+        let format = &self.settings.table;
+        let has_one_table = !format.contains("${topic}") && !format.contains("${source.table}");
         let inputs = self.inputs.iter();
         let writers =
             inputs.filter(|(topic, _)| has_one_table || **topic == *origin.partition.topic);
         if writers.count() > 1 {
-            return Err(BadRecord::new(
-                "the change event truncates a table that gets rows from several partitions, and these have no order; give the table one topic with one partition",
-            ));
+            return Err(BadRecord::new(columns::UNORDERED_TRUNCATE));
         }
         let parts = Parts {
             topic: &record.topic,
@@ -167,7 +196,7 @@ impl Mapper {
         self.sign(parts);
         self.signature.push(TRUNCATE);
         Ok(Change {
-            table: self.cached(record, |settings| Shape::bare(settings, parts.topic))?,
+            table: self.cached(record, Shape::bare)?,
             action: Action::Truncate,
             cells: Vec::new(),
         })
@@ -176,8 +205,9 @@ impl Mapper {
     pub(super) fn warning(&self) -> Option<String> {
         const MISSED_KEY: &str = "pk.fields isn't the record key, and updates lack its old value, so a row stays twice if that changes; use pk.mode=record_key, or set REPLICA IDENTITY FULL on the source table";
         let missed = self.has_missed_key.then(|| MISSED_KEY.to_owned());
+        let skipped = self.skipped.iter().map(|&it| it.to_owned());
         self.doubts
-            .warning(missed.into_iter().chain(self.key_warning.clone()))
+            .warning(skipped.chain(missed).chain(self.key_warning.clone()))
     }
 
     /// Follows a commit, when the tables know their columns and no change refers to them. It bounds the cache.
@@ -201,7 +231,9 @@ impl Mapper {
 
     fn shape_of(&mut self, record: &Record, parts: Parts<'_>) -> Result<usize, BadRecord> {
         self.sign(parts);
-        self.cached(record, |settings| Shape::derive(settings, parts))
+        self.cached(record, |settings, table| {
+            Shape::derive(settings, table, parts)
+        })
     }
 
     fn sign(&mut self, parts: Parts<'_>) {
@@ -211,16 +243,29 @@ impl Mapper {
         self.signature.extend(parts.topic.as_bytes());
     }
 
+    fn table_name(&self, record: &Record) -> Result<String, BadRecord> {
+        let (format, topic) = (&self.settings.table, &*record.topic);
+        match self.settings.class {
+            Class::Confluent => Ok(format.replace("${topic}", topic)),
+            Class::Debezium => debezium::table_name(format, topic, Typed::of(&record.value)),
+        }
+    }
+
     /// The index of the shape that has the current signature.
     fn cached(
         &mut self,
         record: &Record,
-        derive: impl FnOnce(&Settings) -> Result<(Shape, Table), BadRecord>,
+        derive: impl FnOnce(&Settings, &str) -> Result<(Shape, Table), BadRecord>,
     ) -> Result<usize, BadRecord> {
+        if self.is_routed {
+            let table = self.table_name(record)?;
+            self.signature.push(0xff);
+            self.signature.extend(table.bytes());
+        }
         if let Some(index) = self.indexes.get(&self.signature) {
             return Ok(*index);
         }
-        let (shape, table) = derive(&self.settings)?;
+        let (shape, table) = derive(&self.settings, &self.table_name(record)?)?;
         let index = self.shapes.len();
         self.shapes.push(shape);
         self.tables.push(table);
@@ -255,33 +300,4 @@ fn sign(typed: Typed<'_>, out: &mut Vec<u8>) {
         }
     }
     out.push(0xff);
-}
-
-/// The operation, if the value is a change event of Debezium.
-fn operation(value: Typed<'_>) -> Option<&str> {
-    let is_envelope = match value.schema {
-        Some(schema) => schema
-            .name
-            .as_ref()
-            .is_some_and(|name| name.ends_with(".Envelope")),
-        None => value
-            .field("source")
-            .is_some_and(|source| source.field("connector").is_some()),
-    };
-    is_envelope.then(|| value.field("op")?.value.as_str())?
-}
-
-/// The new row in a change event. Any other value is the row itself. `None` for a truncate.
-fn unwrap_envelope(value: Typed<'_>) -> Result<Option<Typed<'_>>, BadRecord> {
-    let Some(operation) = operation(value) else {
-        return Ok(Some(value));
-    };
-    match (operation, value.field("after")) {
-        ("c" | "r" | "u", Some(after)) if after.has_fields() => Ok(Some(after)),
-        ("d", _) => Ok(Some(Typed::NULL)),
-        ("t", _) => Ok(None),
-        _ => Err(BadRecord::new(
-            "the change event is no insert, update, delete or truncate; drop it with the transform Filter",
-        )),
-    }
 }

@@ -1,8 +1,10 @@
-//! Confluent's JDBC sink, for PostgreSQL and SQLite. It turns records into changes of rows; `mainstem-sinks` stores them.
+//! The JDBC sink, for PostgreSQL, MySQL, MariaDB and SQLite. It turns records into changes of rows; `mainstem-sinks` stores them.
 
 mod buffer;
 mod cells;
+mod class;
 mod config;
+pub(crate) mod debezium;
 mod limits;
 mod mapper;
 mod shape;
@@ -12,23 +14,26 @@ mod url;
 use std::sync::Arc;
 
 use mainstem_plugin::{
-    BadRecord, Commit, Config, Connector, Context, Direction, Error, Guarantee, Origin, Partition,
-    Pending, Position, Record, Sink,
+    BadRecord, Commit, Connector, Context, Direction, Error, Guarantee, Origin, Partition, Pending,
+    Position, Record, Sink, Trial,
 };
-use mainstem_sinks::{Database, Permits, SinkError};
+use mainstem_sinks::{Database, SinkError};
 
 use crate::failure::WithRemedy;
 use buffer::Buffer;
+use class::Class;
 use config::Settings;
 use mapper::Mapper;
 use url::Url;
 
-pub(crate) static CONNECTOR: Connector = Connector {
+pub(crate) static CONNECTOR: Connector = CONFLUENT;
+
+const CONFLUENT: Connector = Connector {
     class: "io.confluent.connect.jdbc.JdbcSinkConnector",
     alias: "jdbc-sink",
     readme: include_str!("README.md"),
     options: config::OPTIONS,
-    check: |config| Settings::read(config).map(drop),
+    check: |config| Settings::read(Class::Confluent, config).map(drop),
     // SQLite has one writer at a time.
     tasks_max: |config| match Url::read(config) {
         Ok(Url::Sqlite(_)) => 1,
@@ -41,48 +46,63 @@ pub(crate) static CONNECTOR: Connector = Connector {
         _ => None,
     },
     guarantee: |_| Guarantee::ExactlyOnce,
-    trial: Some(trial::TRIAL),
-    direction: Direction::Sink(|context| Box::pin(start(context))),
+    trial: Some(Trial {
+        scope: trial::SCOPE,
+        run: |context, sample| Box::pin(trial::run(Class::Confluent, context, sample)),
+    }),
+    direction: Direction::Sink(|context| Box::pin(start(Class::Confluent, context))),
 };
 
 struct JdbcSink {
     database: Database,
-    permits: Permits,
+    class: Class,
     mapper: Mapper,
     buffer: Buffer,
+    skipped: usize,
 }
 
-async fn start(context: Context) -> Result<Box<dyn Sink>, Error> {
+async fn start(class: Class, context: Context) -> Result<Box<dyn Sink>, Error> {
     let Context {
         connector,
         config,
         files,
         ..
     } = context;
-    let mapper = Mapper::new(Settings::read(&config)?);
-    let database = match Url::read(&config)? {
+    let mapper = Mapper::new(Settings::read(class, &config)?);
+    let database = match Url::read(&class.translate(&config)?)? {
         Url::Sqlite(file) => Database::sqlite(&files.permit(url::OPTION, &file)?, &connector).await,
+        Url::Mysql(url) => Database::mysql(&url.permit(&files)?, &connector).await,
         Url::Postgres(url) => Database::postgres(&url.permit(&files)?, &connector).await,
     };
     Ok(Box::new(JdbcSink {
-        database: database.map_err(failure)?,
-        permits: permits(&config),
+        database: database.map_err(|error| class.failure(error))?,
+        class,
         mapper,
         buffer: Buffer::default(),
+        skipped: 0,
     }))
 }
 
-fn permits(config: &Config) -> Permits {
-    Permits {
-        may_create: config.boolean("auto.create"),
-        may_add_columns: config.boolean("auto.evolve"),
-    }
-}
-
 impl JdbcSink {
+    fn add(&mut self, origin: Origin, record: Record) -> Result<(), BadRecord> {
+        if self.mapper.skips(&record)? {
+            self.skipped += 1;
+            return Ok(());
+        }
+        let change = self.mapper.change(&origin, &record)?;
+        if let Some(moved) = self.mapper.moved(&origin, &record, &change)? {
+            self.buffer.push_move(&origin, moved);
+        }
+        let table = &self.mapper.tables[change.table];
+        self.buffer.push(origin, record, change, table);
+        Ok(())
+    }
+
     async fn store(&mut self, positions: &[Position]) -> Result<(), SinkError> {
         let (tables, changes) = (&mut self.mapper.tables, &self.buffer.changes);
-        self.database.prepare(tables, changes, self.permits).await?;
+        self.database
+            .prepare(tables, changes, self.mapper.settings.permits)
+            .await?;
         self.database.commit(tables, changes, positions).await
     }
 }
@@ -95,23 +115,25 @@ impl Sink for JdbcSink {
                     .iter()
                     .map(|partition| (partition.topic.to_string(), partition.index)),
             );
-            self.database.claim(partitions).await.map_err(failure)
+            self.database
+                .claim(partitions)
+                .await
+                .map_err(|error| self.class.failure(error))
         })
     }
 
     fn put(&mut self, origin: Origin, record: Record) -> Result<(), BadRecord> {
-        let change = self.mapper.change(&origin, &record)?;
-        if let Some(moved) = self.mapper.moved(&origin, &record, &change)? {
-            self.buffer.push_move(&origin, moved);
-        }
-        let table = &self.mapper.tables[change.table];
-        self.buffer.push(origin, record, change, table);
-        Ok(())
+        self.add(origin, record)
+            .map_err(|cause| self.class.refusal(&cause))
     }
 
     fn commit<'a>(&'a mut self, positions: &'a [Position]) -> Pending<'a, Commit> {
         Box::pin(async {
-            let refused = crate::refused::rows(self.store(positions).await).map_err(failure)?;
+            let refused = crate::refused::rows(self.store(positions).await);
+            let mut refused = refused.map_err(|error| self.class.failure(error))?;
+            for (_, cause) in &mut refused {
+                *cause = self.class.refusal(cause);
+            }
             if !refused.is_empty() {
                 return Ok(Commit::Refused(self.buffer.remove(refused)));
             }
@@ -121,8 +143,12 @@ impl Sink for JdbcSink {
         })
     }
 
+    fn take_dropped(&mut self) -> usize {
+        std::mem::take(&mut self.skipped)
+    }
+
     fn warning(&self) -> Option<String> {
-        self.mapper.warning()
+        self.mapper.warning().map(|text| self.class.reword(&text))
     }
 }
 
@@ -135,6 +161,15 @@ fn failure(error: SinkError) -> Error {
         }
         SinkError::NoTable { .. } => "create it, or set auto.create=true",
         SinkError::Sqlite(cause) if cause.to_string().contains("ON CONFLICT") => NO_INDEX,
+        SinkError::Mysql(_) => match error.mysql_code() {
+            Some(1045 | 1698) => "check connection.user and connection.password",
+            Some(1049) => {
+                "create it, or correct connection.url; a dot in the name of a table also chooses a database"
+            }
+            Some(1044 | 1142 | 1143) => "grant this right to connection.user",
+            Some(1906 | 3105) => "leave the generated column out with fields.whitelist",
+            _ => return crate::failure::failure(error),
+        },
         SinkError::Postgres(cause) => match cause.code().map_or("", |code| code.code()) {
             "28000" | "28P01" => "check connection.user and connection.password",
             "3D000" => "create it, or correct connection.url",

@@ -1,5 +1,6 @@
 //! The shape of a record: its columns, and where the cell of each one comes from. It is derived once for all records that share it.
 
+use arrow_schema::DataType;
 use mainstem_plugin::{BadRecord, Origin};
 use mainstem_sinks::{Cell, RowColumn, Table};
 
@@ -40,13 +41,12 @@ impl Shape {
     /// Columns are in the order of the value's fields. Columns of the key that the value lacks come first.
     pub(super) fn derive(
         settings: &Settings,
+        table: &str,
         parts: Parts<'_>,
     ) -> Result<(Self, Table), BadRecord> {
         let key = key_columns(settings, parts)?;
         let in_key = |name: &str| key.iter().copied().find(|(other, _)| *other == name);
-        let is_listed = |name: &str| {
-            settings.whitelist.is_empty() || settings.whitelist.iter().any(|other| other == name)
-        };
+        let is_listed = |name: &str| settings.is_listed(parts.topic, name);
         let mut all = key.clone();
         all.retain(|(name, _)| parts.value.field(name).is_none());
         for (at, (name, _)) in parts.value.fields().enumerate() {
@@ -62,7 +62,7 @@ impl Shape {
                 is_key: in_key(name).is_some(),
             });
             let data_type = match source {
-                Source::Topic => Some("TEXT".to_owned()),
+                Source::Topic => settings.dialect.column_type(&DataType::Utf8),
                 Source::Partition => Some("INT".to_owned()),
                 Source::Offset => Some("BIGINT".to_owned()),
                 Source::ValueField(_) if in_key(name).is_none() => {
@@ -83,16 +83,16 @@ impl Shape {
         let key = key
             .iter()
             .filter_map(|(name, _)| all.iter().position(|(other, _)| other == name));
-        let name = table_name(settings, parts.topic);
+        let name = spell(settings, table);
         let table = Table::new(settings.dialect, &name, definitions, key.collect());
         Ok((Self(columns), table.map_err(BadRecord::new)?))
     }
 
     /// The shape of a truncate, which has no columns.
-    pub(super) fn bare(settings: &Settings, topic: &str) -> Result<(Self, Table), BadRecord> {
+    pub(super) fn bare(settings: &Settings, table: &str) -> Result<(Self, Table), BadRecord> {
         let table = Table::new(
             settings.dialect,
-            &table_name(settings, topic),
+            &spell(settings, table),
             Vec::new(),
             Vec::new(),
         );
@@ -154,10 +154,6 @@ impl<'a> Parts<'a> {
         };
         field.map_or(Typed::NULL, |(_, value)| value)
     }
-}
-
-fn table_name(settings: &Settings, topic: &str) -> String {
-    spell(settings, &settings.table.replace("${topic}", topic))
 }
 
 fn spell(settings: &Settings, name: &str) -> String {

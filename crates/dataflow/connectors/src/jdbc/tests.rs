@@ -118,7 +118,10 @@ async fn a_replaced_task_writes_nothing() {
 #[test]
 fn wrong_options_are_named_without_their_secrets() {
     for (options, expected) in [
-        ("jdbc:mysql://h/d?password=secret", "connection.url: only"),
+        ("jdbc:db2://h/d?password=secret", "connection.url: only"),
+        ("jdbc:mysql://h?password=secret", "connection.url: expected"),
+        ("jdbc:mysql://h/d?password=a&secret", "connection.url: a "),
+        ("jdbc:mariadb://h/d?sslMode=on", "connection.url: the SSL"),
         ("jdbc:sqlite::memory:", "connection.url: expected"),
         ("jdbc:postgresql://a,b/d", "connection.url: the URL must"),
         ("jdbc:postgresql:d?sslmode=on", "connection.url: sslmode"),
@@ -130,6 +133,39 @@ fn wrong_options_are_named_without_their_secrets() {
         let problem = (CONNECTOR.check)(&config).unwrap_err().to_string();
         assert!(problem.starts_with(expected), "{problem}");
         assert!(!problem.contains("secret"));
+    }
+}
+
+/// Options, records of the topic `t`, the rows of the table `t`, and a part of the refusal or warning.
+#[rustfmt::skip]
+const DEBEZIUM: &[(&str, &str, &str, &str)] = &[
+    ("connection.pool.max_size=9", "1={'a':1} 1={@'op':'d'} 1=null", "1", "deletes are skipped"),
+    ("", "1={'a':1} null={@'op':'t'}", "1", "truncates are skipped"),
+    ("field.exclude.list=t:a,u:b,c", "1={'a':1,'b':2,'c':3}", "2", ""),
+    ("field.include.list=t:a,u:b,c", "1={'a':1,'b':2,'c':3}", "1,3", ""),
+    ("primary.key.mode=record_value primary.key.fields=b", "1={'a':1}", "", "check primary.key.fields and primary.key.mode"),
+    ("table.name.format=${source.table}", "1={@'op':'c','after':{'a':1}}", "", "source.table"),
+    (
+        "collection.name.format=${source.connector} primary.key.mode=record_key delete.enabled=true",
+        "1={@'op':'c','after':{'a':1}} 2={'source':{'connector':'t'},'op':'c','after':{'a':2}} 2=null", "2,2", "",
+    ),
+];
+
+#[tokio::test]
+async fn the_class_of_debezium_has_its_own_options() {
+    for (options, records, expected, part) in DEBEZIUM {
+        let dir = TempDir::new().unwrap();
+        let url = format!("connection.url=jdbc:sqlite:{}/db", dir.path().display());
+        let options = format!("{url} schema.evolution=basic {options}");
+        let mut sink = fixtures::sink(&super::debezium::CONNECTOR, &options).await;
+        claim(&mut *sink).await;
+        let refused = store(&mut *sink, records.split(' ').map(record)).await;
+        let told = refused.unwrap() + &sink.warning().unwrap_or_default();
+        assert!(
+            told.contains(part) && told.is_empty() == part.is_empty(),
+            "{told}"
+        );
+        assert_eq!(rows(&dir), *expected, "{records}");
     }
 }
 

@@ -1,38 +1,41 @@
 //! Maps a few records to rows, and compares them with the tables of the database.
 
-use mainstem_plugin::{Context, Error, Finding, Sample, Trial, Tried};
-use mainstem_sinks::{SinkError, Survey, Table};
+use mainstem_plugin::{Context, Error, Finding, Sample, Tried};
+use mainstem_sinks::{SinkError, Survey};
 
-use super::{Mapper, Settings, Url, failure, permits, url};
+use super::{Class, Mapper, Settings, Url, url};
 
-pub(super) const TRIAL: Trial = Trial {
-    scope: "The trial covers the login, and the names of tables and columns. Types, constraints and the right to write show at the first write.",
-    run: |context, sample| Box::pin(run(context, sample)),
-};
+pub(super) const SCOPE: &str = "The trial covers the login, and the names of tables and columns. Types, constraints and the right to write show at the first write.";
 
-async fn run(context: Context, sample: Sample) -> Result<Tried, Error> {
-    let mut mapper = Mapper::new(Settings::read(&context.config)?);
+pub(super) async fn run(class: Class, context: Context, sample: Sample) -> Result<Tried, Error> {
+    let mut mapper = Mapper::new(Settings::read(class, &context.config)?);
     let partitions = sample.iter().map(|(origin, _)| &origin.partition);
     mapper
         .inputs
         .extend(partitions.map(|it| (it.topic.to_string(), it.index)));
     let mut tried = Tried::putting(sample, |origin, record| {
-        mapper.change(&origin, &record).map(drop)
+        let mapped = match mapper.skips(&record) {
+            Ok(false) => mapper.change(&origin, &record).map(drop),
+            skipped => skipped.map(drop),
+        };
+        mapped.map_err(|cause| class.refusal(&cause))
     });
-    tried.findings = match survey(&context, &mut mapper.tables).await {
-        Ok(errors) => errors.into_iter().map(finding).collect(),
+    tried.findings = match survey(&context, &mut mapper).await {
+        Ok(errors) => errors.into_iter().map(|it| finding(class, it)).collect(),
         Err(error) => vec![Finding::new(error)],
     };
     Ok(tried)
 }
 
-async fn survey(context: &Context, tables: &mut [Table]) -> Result<Vec<SinkError>, Error> {
-    let (files, permits) = (&context.files, permits(&context.config));
-    let survey = match Url::read(&context.config)? {
+async fn survey(context: &Context, mapper: &mut Mapper) -> Result<Vec<SinkError>, Error> {
+    let Settings { class, permits, .. } = mapper.settings;
+    let (files, tables) = (&context.files, &mut mapper.tables);
+    let survey = match Url::read(&class.translate(&context.config)?)? {
         Url::Sqlite(file) => Survey::sqlite(&files.permit(url::OPTION, &file)?),
+        Url::Mysql(url) => Survey::mysql(&url.permit(files)?).await,
         Url::Postgres(url) => Survey::postgres(&url.permit(files)?).await,
     };
-    let (mut survey, mut errors) = (survey.map_err(failure)?, Vec::new());
+    let (mut survey, mut errors) = (survey.map_err(|it| class.failure(it))?, Vec::new());
     for table in &mut *tables {
         errors.extend(survey.check(table, permits).await.err());
     }
@@ -46,10 +49,13 @@ async fn survey(context: &Context, tables: &mut [Table]) -> Result<Vec<SinkError
     Ok(errors)
 }
 
-fn finding(error: SinkError) -> Finding {
+fn finding(class: Class, error: SinkError) -> Finding {
     match error {
+        SinkError::NoTable { .. } | SinkError::NoColumn { .. } if class == Class::Debezium => {
+            Finding::new(class.failure(error)).fixed_by("schema.evolution", "basic")
+        }
         SinkError::NoTable { .. } => Finding::new(error).fixed_by("auto.create", "true"),
         SinkError::NoColumn { .. } => Finding::new(error).fixed_by("auto.evolve", "true"),
-        _ => Finding::new(failure(error)),
+        _ => Finding::new(class.failure(error)),
     }
 }

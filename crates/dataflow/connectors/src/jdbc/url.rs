@@ -1,10 +1,14 @@
 //! Reads JDBC URLs. They may contain passwords, so no message repeats a value.
 
-use mainstem_plugin::{Config, Files, Problem};
+mod mysql;
+
+use mainstem_plugin::{Config, Files, Problem, Properties};
 use mainstem_sinks::{PostgresServer, ssl_mode};
 use percent_encoding::percent_decode_str;
 use pgwire_replication::{SslMode, TlsConfig};
 use tokio_postgres::config::Host;
+
+use mysql::MysqlUrl;
 
 pub(super) const OPTION: &str = "connection.url";
 
@@ -23,6 +27,7 @@ const IGNORED: &[&str] = &[
 
 pub(super) enum Url {
     Postgres(Box<PostgresUrl>),
+    Mysql(Box<MysqlUrl>),
     Sqlite(String),
 }
 
@@ -39,19 +44,27 @@ impl Url {
         let url = config.text(OPTION).strip_prefix("jdbc:");
         match url.and_then(|url| url.split_once(':')) {
             Some(("postgresql", rest)) => {
-                Ok(Self::Postgres(Box::new(PostgresUrl::read(rest, config)?)))
+                let (address, parameters) = split(rest, config);
+                Ok(Self::Postgres(
+                    PostgresUrl::read(address, parameters)?.into(),
+                ))
+            }
+            Some((scheme @ ("mysql" | "mariadb"), rest)) => {
+                let (address, parameters) = split(rest, config);
+                Ok(Self::Mysql(
+                    MysqlUrl::read(scheme, address, parameters)?.into(),
+                ))
             }
             Some(("sqlite", file)) => Ok(Self::Sqlite(crate::sqlite_file::read(OPTION, file)?)),
             _ => Err(problem(
-                "only jdbc:postgresql://HOST:PORT/DATABASE and jdbc:sqlite:FILE are supported",
+                "only jdbc:postgresql://HOST:PORT/DATABASE, jdbc:mysql://..., jdbc:mariadb://... and jdbc:sqlite:FILE are supported",
             )),
         }
     }
 }
 
 impl PostgresUrl {
-    fn read(url: &str, config: &Config) -> Result<Self, Problem> {
-        let (address, query) = url.split_once('?').unwrap_or((url, ""));
+    fn read(address: &str, mut parameters: Properties) -> Result<Self, Problem> {
         let host = if address.starts_with("//") {
             ""
         } else {
@@ -64,15 +77,6 @@ impl PostgresUrl {
             [Host::Tcp(host)] => host.clone(),
             _ => return Err(problem("the URL must name one host")),
         };
-        let mut parameters = config.with_prefix("connection.");
-        for pair in query.split('&').filter(|pair| !pair.is_empty()) {
-            let (name, value) = pair.split_once('=').unwrap_or((pair, "true"));
-            let value = value.replace('+', " ");
-            parameters.insert(
-                name.to_owned(),
-                percent_decode_str(&value).decode_utf8_lossy().into_owned(),
-            );
-        }
         let default = match parameters.remove("ssl") {
             Some(ssl) if !ssl.eq_ignore_ascii_case("false") => "verify-full",
             _ => "prefer",
@@ -91,7 +95,6 @@ impl PostgresUrl {
                     "{options} -c search_path={}",
                     value.replace(' ', "\\ ")
                 )),
-                name if name == "url" || IGNORED.contains(&name) => continue,
                 // The name could be the rest of a password that contains `&`.
                 _ => {
                     return Err(problem(
@@ -121,6 +124,22 @@ impl PostgresUrl {
         };
         Ok(PostgresServer::new(self.server, Some(tls)))
     }
+}
+
+/// The address of a URL, and its parameters together with the `connection.*` options.
+fn split<'a>(url: &'a str, config: &Config) -> (&'a str, Properties) {
+    let (address, query) = url.split_once('?').unwrap_or((url, ""));
+    let mut parameters = config.with_prefix("connection.");
+    for pair in query.split('&').filter(|pair| !pair.is_empty()) {
+        let (name, value) = pair.split_once('=').unwrap_or((pair, "true"));
+        let value = value.replace('+', " ");
+        parameters.insert(
+            name.to_owned(),
+            percent_decode_str(&value).decode_utf8_lossy().into_owned(),
+        );
+    }
+    parameters.retain(|name, _| name != "url" && !IGNORED.contains(&name.as_str()));
+    (address, parameters)
 }
 
 fn problem(message: &str) -> Problem {

@@ -15,7 +15,7 @@ use jiff::SignedDuration;
 use jiff::civil::Date;
 
 const EPOCH: Date = Date::constant(1970, 1, 1);
-const DAY_MICROS: i64 = 86_400_000_000;
+pub(super) const DAY_MICROS: i64 = 86_400_000_000;
 /// The calendar repeats after 400 years.
 const CYCLE_DAYS: i64 = 146_097;
 
@@ -219,8 +219,10 @@ fn write_date(days: i64, out: &mut fmt::Formatter<'_>) -> Result<&'static str, f
     Ok(era)
 }
 
-/// With no digits after the second, or 3, or 6.
+/// With no digits after the second, or 3, or 6. A time from MySQL may be negative.
 fn write_time(micros: i64, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+    out.write_str(if micros < 0 { "-" } else { "" })?;
+    let micros = micros.unsigned_abs();
     let seconds = micros / 1_000_000;
     let (hours, minutes) = (seconds / 3600, seconds / 60 % 60);
     write!(out, "{hours:02}:{minutes:02}:{:02}", seconds % 60)?;

@@ -7,6 +7,8 @@ use mainstem_plugin::{Partition, Position};
 
 use super::cell::Cell;
 use super::commit::Seal;
+use super::dialect::Dialect;
+use super::mysql::TABLE_OPTIONS;
 use super::plan::{Action, Step};
 use super::stored::Stored;
 use super::table::Table;
@@ -23,6 +25,16 @@ const CREATE: &str = "CREATE TABLE IF NOT EXISTS mainstem_connector_positions (
 const CLAIM: &str = "INSERT INTO mainstem_connector_positions AS claimed (connector, topic, topic_id, partition, epoch, next_offset)
     VALUES ($1, $2, $3, CAST($4 AS INTEGER), 1, NULL)
     ON CONFLICT (connector, topic_id, partition) DO UPDATE SET epoch = claimed.epoch + 1 RETURNING epoch, next_offset";
+
+const CREATE_IN_MYSQL: &str = "CREATE TABLE IF NOT EXISTS mainstem_connector_positions (
+    connector VARCHAR(512) NOT NULL, topic TEXT NOT NULL, topic_id VARCHAR(255) NOT NULL, `partition` INTEGER NOT NULL,
+    epoch BIGINT NOT NULL, next_offset BIGINT, PRIMARY KEY (connector, topic_id, `partition`)
+)";
+
+/// The first statement locks the row that the second one reads.
+const CLAIM_IN_MYSQL: &str = "INSERT INTO mainstem_connector_positions (connector, topic, topic_id, `partition`, epoch)
+    VALUES ($1, $2, $3, $4, 1) ON DUPLICATE KEY UPDATE epoch = epoch + 1;
+    SELECT epoch, next_offset FROM mainstem_connector_positions WHERE connector = $1 AND topic_id = $3 AND `partition` = $4";
 
 /// The right to commit for some partitions.
 pub(crate) struct Claims {
@@ -46,7 +58,11 @@ impl Claims {
             &key,
             &values,
         );
-        create_own(driver, &table, CREATE).await?;
+        let create = match driver.dialect() {
+            Dialect::Postgres | Dialect::Sqlite => CREATE.to_owned(),
+            Dialect::Mysql => format!("{CREATE_IN_MYSQL} {TABLE_OPTIONS}"),
+        };
+        create_own(driver, &table, &create).await?;
         Ok(Self {
             connector: connector.to_owned(),
             table,
@@ -67,6 +83,10 @@ impl Claims {
             table: &self.table,
             owner: &self.connector,
         };
+        let sql = match driver.dialect() {
+            Dialect::Postgres | Dialect::Sqlite => CLAIM,
+            Dialect::Mysql => CLAIM_IN_MYSQL,
+        };
         driver.begin().await?;
         let claim = async {
             stored.check_version(driver).await?;
@@ -74,8 +94,7 @@ impl Claims {
             for partition in partitions {
                 let (topic, index) = (&*partition.topic, partition.index.to_string());
                 let parameters = [&*self.connector, topic, &partition.topic_id, &index];
-                let [Some(epoch), next] = driver.query(CLAIM, &parameters).await?.concat()[..]
-                else {
+                let [Some(epoch), next] = driver.query(sql, &parameters).await?.concat()[..] else {
                     return Err(SinkError::Unclaimed);
                 };
                 epochs.insert(partition.clone(), epoch);

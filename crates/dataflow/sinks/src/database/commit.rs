@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use super::dialect::Dialect;
+use super::mysql::codes;
 use super::plan::{self, Action, Change, Row, Statement, Step};
 use super::table::Table;
 use super::{Driver, end, postgres, sqlite};
@@ -31,6 +32,7 @@ impl Commit<'_> {
         for _ in 1..COMMIT_ATTEMPTS {
             match self.attempt(driver).await {
                 Err(SinkError::Postgres(error)) if postgres::is_conflict(&error) => {}
+                Err(error) if error.mysql_code() == Some(codes::DEADLOCK) => {}
                 done => return done,
             }
         }
@@ -101,7 +103,9 @@ impl Commit<'_> {
                 Err(error) if self.is_refusal(&error) => error,
                 done => {
                     done?;
-                    driver.script("RELEASE part; SAVEPOINT part").await?;
+                    driver
+                        .script("RELEASE SAVEPOINT part; SAVEPOINT part")
+                        .await?;
                     continue;
                 }
             };
@@ -123,6 +127,8 @@ impl Commit<'_> {
         let is_about_row = match error {
             SinkError::Value { .. } | SinkError::Changed { .. } | SinkError::NoRow { .. } => true,
             SinkError::Postgres(error) => postgres::is_refusal(error),
+            SinkError::Collision { .. } | SinkError::LargeRow { .. } => true,
+            SinkError::Mysql(error) => codes::is_refusal(error),
             SinkError::Sqlite(error) => sqlite::is_refusal(error),
             _ => false,
         };

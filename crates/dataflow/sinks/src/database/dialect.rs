@@ -1,13 +1,16 @@
-//! Where the SQL of PostgreSQL and SQLite differs: names and types.
+//! Where the SQL of the databases differs: names and types.
 
 use arrow_schema::DataType;
 
 use super::cell::is_supported;
+use super::mysql::kind::Kind;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Dialect {
     Postgres,
     Sqlite,
+    /// Also MariaDB.
+    Mysql,
 }
 
 impl Dialect {
@@ -16,6 +19,23 @@ impl Dialect {
         match self {
             Self::Postgres => name.to_owned(),
             Self::Sqlite => name.to_ascii_lowercase(),
+            Self::Mysql => name.to_lowercase(),
+        }
+    }
+
+    /// A name in a statement.
+    pub(super) fn quote(self, name: &str) -> String {
+        match self {
+            Self::Postgres | Self::Sqlite => format!("\"{}\"", name.replace('"', "\"\"")),
+            Self::Mysql => format!("`{}`", name.replace('`', "``")),
+        }
+    }
+
+    /// Casts an expression to an integer of 64 bits.
+    pub(super) fn bigint(self, expression: &str) -> String {
+        match self {
+            Self::Postgres | Self::Sqlite => format!("CAST({expression} AS BIGINT)"),
+            Self::Mysql => format!("CAST({expression} AS SIGNED)"),
         }
     }
 
@@ -24,25 +44,28 @@ impl Dialect {
         if !is_supported(data_type) {
             return None;
         }
-        let (postgres, sqlite) = match data_type {
-            DataType::Boolean => ("BOOLEAN", "INTEGER"),
-            DataType::Int8 | DataType::Int16 => ("SMALLINT", "SMALLINT"),
-            DataType::Int32 => ("INT", "INT"),
-            DataType::Int64 => ("BIGINT", "INTEGER"),
-            DataType::Float32 => ("REAL", "REAL"),
-            DataType::Float64 => ("DOUBLE PRECISION", "REAL"),
-            DataType::Utf8 => ("TEXT", "TEXT"),
-            DataType::Binary => ("BYTEA", "BLOB"),
-            DataType::Date32 => ("DATE", "DATE"),
-            DataType::Time64(_) => ("TIME", "TIME"),
-            DataType::Timestamp(_, None) => ("TIMESTAMP", "TIMESTAMP"),
-            DataType::Timestamp(..) => ("TIMESTAMPTZ", "TIMESTAMP"),
+        let (postgres, sqlite, mysql) = match data_type {
+            DataType::Boolean => ("BOOLEAN", "INTEGER", "BOOLEAN"),
+            DataType::Int8 | DataType::Int16 => ("SMALLINT", "SMALLINT", "SMALLINT"),
+            DataType::Int32 => ("INT", "INT", "INT"),
+            DataType::Int64 => ("BIGINT", "INTEGER", "BIGINT"),
+            DataType::Float32 => ("REAL", "REAL", "FLOAT"),
+            DataType::Float64 => ("DOUBLE PRECISION", "REAL", "DOUBLE"),
+            DataType::Utf8 => ("TEXT", "TEXT", "LONGTEXT"),
+            DataType::Binary => ("BYTEA", "BLOB", "LONGBLOB"),
+            DataType::Date32 => ("DATE", "DATE", "DATE"),
+            DataType::Time64(_) => ("TIME", "TIME", "TIME(6)"),
+            DataType::Timestamp(_, None) => ("TIMESTAMP", "TIMESTAMP", "DATETIME(6)"),
+            DataType::Timestamp(..) => ("TIMESTAMPTZ", "TIMESTAMP", "DATETIME(6)"),
             DataType::Decimal128(precision, scale) => {
                 return Some(match self {
                     Self::Postgres => format!("NUMERIC({precision},{scale})"),
                     // SQLite turns decimals into floating-point numbers, which keep 15 digits. Longer ones are stored as text.
                     Self::Sqlite if *precision <= 15 => "NUMERIC".to_owned(),
                     Self::Sqlite => "TEXT".to_owned(),
+                    // MySQL keeps at most 30 digits after the point.
+                    Self::Mysql if *scale <= 30 => format!("DECIMAL({precision},{scale})"),
+                    Self::Mysql => "LONGTEXT".to_owned(),
                 });
             }
             _ => return None,
@@ -50,12 +73,16 @@ impl Dialect {
         Some(match self {
             Self::Postgres => postgres.to_owned(),
             Self::Sqlite => sqlite.to_owned(),
+            Self::Mysql => mysql.to_owned(),
         })
     }
 
     /// What a column of the type `found` ignores when it compares texts.
     pub(super) fn ignores(self, found: &str) -> Option<&'static str> {
         const SPELLING: &str = "the spelling of a number, as 1.1 and 1.10 do,";
+        if self == Self::Mysql {
+            return Self::Postgres.ignores(&Kind::of(found).counterpart());
+        }
         if self == Self::Sqlite {
             let found = found.to_uppercase();
             let is_decimal = found.starts_with("NUM") || found.starts_with("DEC");
@@ -73,6 +100,7 @@ impl Dialect {
         match self {
             Self::Postgres => postgres_loses(data_type, found),
             Self::Sqlite => sqlite_loses(data_type, Affinity::of(found)),
+            Self::Mysql => postgres_loses(data_type, &Kind::of(found).counterpart()),
         }
     }
 }

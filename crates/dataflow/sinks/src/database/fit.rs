@@ -9,6 +9,8 @@ use super::dialect::{Affinity, Dialect, PostgresType};
 use crate::SinkError;
 use crate::limits::POSTGRES_NAME_BYTES;
 
+pub(super) const ROUNDED: &str = "it would be rounded";
+
 /// What a column keeps of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fit {
@@ -114,18 +116,11 @@ impl Fit {
             (_, Cell::Text(text)) => self.change(text),
             _ => self.change(&cell.to_string()),
         };
-        why.map_or(Ok(()), |why| {
-            Err(SinkError::Changed {
-                value: cell.to_string().chars().take(80).collect(),
-                data_type: data_type.to_owned(),
-                why,
-            })
-        })
+        why.map_or(Ok(()), |why| Err(SinkError::changed(cell, data_type, why)))
     }
 
     /// How the column would change a literal. The database judges those that aren't of its type.
     fn change(self, text: &str) -> Option<&'static str> {
-        const ROUNDED: &str = "it would be rounded";
         const NO_UNIT: &str = "a number has no unit; send it with a schema, or as text";
         let is_finer = |places: i32| {
             let fraction = text.split_once('.').map_or("", |(_, fraction)| fraction);
@@ -198,15 +193,15 @@ fn items(literal: &str) -> impl Iterator<Item = &str> {
 }
 
 /// A number in decimal notation.
-struct Digits {
+pub(super) struct Digits {
     /// The place of its last significant digit after the point. It is -2 for 1200.
-    places: i64,
+    pub(super) places: i64,
     /// True for a postcode such as `01067`, or a phone number such as `+4930`.
     is_code: bool,
 }
 
 impl Digits {
-    fn of(text: &str) -> Option<Self> {
+    pub(super) fn of(text: &str) -> Option<Self> {
         let text = text.trim();
         let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
         let (mantissa, exponent) = unsigned.split_once(['e', 'E']).unwrap_or((unsigned, "0"));

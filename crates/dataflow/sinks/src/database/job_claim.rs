@@ -8,6 +8,7 @@ use mainstem_plugin::{Partition, Position};
 use super::cell::Cell;
 use super::commit::Seal;
 use super::dialect::Dialect;
+use super::mysql::TABLE_OPTIONS;
 use super::plan::{Action, Step};
 use super::stored::Stored;
 use super::table::Table;
@@ -22,15 +23,25 @@ CREATE TABLE IF NOT EXISTS mainstem_jobs (
 CREATE TABLE IF NOT EXISTS mainstem_positions (
     job TEXT NOT NULL, partition INTEGER NOT NULL, next_offset BIGINT NOT NULL, PRIMARY KEY (job, partition)
 );";
+const JOBS_IN_MYSQL: &str = "CREATE TABLE IF NOT EXISTS mainstem_jobs (
+    job VARCHAR(512) PRIMARY KEY, topic TEXT NOT NULL, topic_id TEXT NOT NULL, epoch BIGINT NOT NULL
+)";
+const POSITIONS_IN_MYSQL: &str = "CREATE TABLE IF NOT EXISTS mainstem_positions (
+    job VARCHAR(512) NOT NULL, `partition` INTEGER NOT NULL, next_offset BIGINT NOT NULL, PRIMARY KEY (job, `partition`)
+)";
 
 /// Parameters: job, topic, topic id. The epoch never falls, or an old worker could have the same one. The second result is null for another topic.
 const RAISE_EPOCH: &str = "INSERT INTO mainstem_jobs (job, topic, topic_id, epoch) VALUES ($1, $2, $3, 1)
     ON CONFLICT (job) DO UPDATE SET epoch = mainstem_jobs.epoch + 1 RETURNING epoch, CASE WHEN topic_id = $3 THEN epoch END";
+const RAISE_EPOCH_IN_MYSQL: &str =
+    "INSERT INTO mainstem_jobs (job, topic, topic_id, epoch) VALUES ($1, $2, $3, 1)
+    ON DUPLICATE KEY UPDATE epoch = epoch + 1;
+    SELECT epoch, CASE WHEN topic_id = $3 THEN epoch END FROM mainstem_jobs WHERE job = $1";
 /// Parameters: topic, topic id, job.
 const SET_TOPIC: &str = "UPDATE mainstem_jobs SET topic = $1, topic_id = $2 WHERE job = $3";
 const FORGET_POSITIONS: &str = "DELETE FROM mainstem_positions WHERE job = $1";
-/// Parameters: topic id, topic and job. The result is 1 for that topic, and 0 for an earlier one. A condition on the job's table follows.
-const OTHER_JOBS: &str = "SELECT DISTINCT CAST(CASE WHEN topic_id = $1 THEN 1 ELSE 0 END AS BIGINT)
+/// Parameters: topic id, topic and job. The result is null for an earlier one. A condition on the job's table follows.
+const OTHER_JOBS: &str = "SELECT DISTINCT CASE WHEN topic_id = $1 THEN epoch END
     FROM mainstem_jobs JOIN mainstem_positions USING (job) WHERE topic = $2 AND job <> $3";
 /// SQLite ignores the case of a name.
 const IN_SQLITE_TABLE: &str = "lower(substr(job, 1, length($4) + 1)) = lower($4) || '/'";
@@ -38,6 +49,10 @@ const IN_SQLITE_TABLE: &str = "lower(substr(job, 1, length($4) + 1)) = lower($4)
 const IN_POSTGRES_TABLE: &str = "regexp_replace(job, '/[^/]*$', '') IN (
     SELECT unnest(ARRAY[CASE WHEN pg_table_is_visible(pg_class.oid) THEN relname::text END, nspname || '.' || relname])
     FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace WHERE pg_class.oid = to_regclass($4))";
+/// In MySQL, a name may have a database or not.
+const IN_MYSQL_TABLE: &str =
+    "(locate(concat($4, '/'), job) = 1 OR locate(concat(database(), '.', $4, '/'), job) = 1
+    OR locate(concat($4, '/'), concat(database(), '.', job)) = 1)";
 
 /// The right to commit for a job.
 pub(super) struct JobClaim {
@@ -77,7 +92,13 @@ impl JobClaim {
         partitions: &[Arc<Partition>],
     ) -> Result<Vec<Position>, SinkError> {
         self.check_version(driver).await?;
-        create_own(driver, &self.positions, JOB_TABLES).await?;
+        let create = match driver.dialect() {
+            Dialect::Postgres | Dialect::Sqlite => JOB_TABLES.to_owned(),
+            Dialect::Mysql => {
+                format!("{JOBS_IN_MYSQL} {TABLE_OPTIONS}; {POSITIONS_IN_MYSQL} {TABLE_OPTIONS}")
+            }
+        };
+        create_own(driver, &self.positions, &create).await?;
         driver.begin().await?;
         let claim = async {
             let epoch = self.raise_epoch(driver).await?;
@@ -98,13 +119,14 @@ impl JobClaim {
     ) -> Result<bool, SinkError> {
         let (is_in_table, table) = match driver.dialect() {
             Dialect::Sqlite => (IN_SQLITE_TABLE, &self.table.name),
+            Dialect::Mysql => (IN_MYSQL_TABLE, &self.table.name),
             Dialect::Postgres => (IN_POSTGRES_TABLE, &self.table.quoted),
         };
         let parameters = [&*self.job.topic_id, &self.job.topic, &self.id, table];
         let others = format!("{OTHER_JOBS} AND {is_in_table}");
         let others = driver.query(&others, &parameters).await?.concat();
         // A row with a key replaces its copy from the same topic.
-        Ok(others.iter().any(|is_same| !has_key || *is_same == Some(0)))
+        Ok(others.iter().any(|epoch| !has_key || epoch.is_none()))
     }
 
     async fn check_version(&self, driver: &mut dyn Driver) -> Result<(), SinkError> {
@@ -132,7 +154,11 @@ impl JobClaim {
 
     async fn raise_epoch(&self, driver: &mut dyn Driver) -> Result<i64, SinkError> {
         let parameters = [&*self.id, &self.job.topic, &self.job.topic_id];
-        let raised = driver.query(RAISE_EPOCH, &parameters).await?.concat();
+        let raise = match driver.dialect() {
+            Dialect::Postgres | Dialect::Sqlite => RAISE_EPOCH,
+            Dialect::Mysql => RAISE_EPOCH_IN_MYSQL,
+        };
+        let raised = driver.query(raise, &parameters).await?.concat();
         // A newer release may have changed the rows before this locked them.
         self.check_version(driver).await?;
         let is_new = driver.columns(&self.table).await?.is_empty();

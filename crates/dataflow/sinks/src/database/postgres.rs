@@ -19,9 +19,11 @@ use super::fit::Fit;
 use super::plan::{Row, Statement};
 use super::server::PostgresServer;
 use super::table::{Column, Table};
-use super::{Driver, literal};
+use super::{Driver, literal, within};
 use crate::SinkError;
 use crate::limits::CONNECT_PATIENCE;
+
+pub(super) const SYSTEM: &str = "PostgreSQL";
 
 /// Follows each domain to its base type, because a cast to a domain applies its limits without an error.
 /// An array of a domain keeps its own type for the cast, which reads each item like a literal.
@@ -71,7 +73,7 @@ impl Postgres {
     pub(super) async fn connect(server: &PostgresServer) -> Result<Self, SinkError> {
         let patience = server.patience;
         // A server that hangs still accepts connections.
-        let client = within(CONNECT_PATIENCE.min(patience), server.connect()).await?;
+        let client = within(SYSTEM, CONNECT_PATIENCE.min(patience), server.connect()).await?;
         let (limit, patience) = (patience * 2, patience.as_millis());
         // Without the limits, a lost worker could hold locks for hours. And each statement must see what was committed before it.
         // A time without an offset is in UTC, whatever the database's own zone is.
@@ -94,7 +96,7 @@ impl Driver for Postgres {
     }
 
     async fn begin(&mut self) -> Result<(), SinkError> {
-        within(self.limit, self.client.batch_execute(&self.begin)).await
+        within(SYSTEM, self.limit, self.client.batch_execute(&self.begin)).await
     }
 
     async fn begin_definition(&mut self) -> Result<(), SinkError> {
@@ -104,7 +106,7 @@ impl Driver for Postgres {
     }
 
     async fn script(&mut self, sql: &str) -> Result<(), SinkError> {
-        within(self.limit, self.client.batch_execute(sql)).await
+        within(SYSTEM, self.limit, self.client.batch_execute(sql)).await
     }
 
     async fn query(
@@ -113,7 +115,12 @@ impl Driver for Postgres {
         parameters: &[&str],
     ) -> Result<Vec<Vec<Option<i64>>>, SinkError> {
         let parameters = typed(parameters, &Type::TEXT);
-        let rows = within(self.limit, self.client.query_typed(sql, &parameters)).await?;
+        let rows = within(
+            SYSTEM,
+            self.limit,
+            self.client.query_typed(sql, &parameters),
+        )
+        .await?;
         let rows = rows.iter();
         rows.map(|row| (0..row.len()).map(|at| Ok(row.try_get(at)?)).collect())
             .collect()
@@ -131,13 +138,18 @@ impl Driver for Postgres {
             arrays.push(texts(rows, *column, data_type, buffer)?);
         }
         let (sql, parameters) = (statement.sql(), typed(&arrays, &Type::TEXT_ARRAY));
-        let changed = within(self.limit, self.client.execute_typed(&sql, &parameters)).await?;
+        let changed = within(
+            SYSTEM,
+            self.limit,
+            self.client.execute_typed(&sql, &parameters),
+        )
+        .await?;
         Ok(changed as usize)
     }
 
     async fn columns(&mut self, table: &Table) -> Result<Vec<Column>, SinkError> {
         let name = typed(std::slice::from_ref(&table.quoted), &Type::TEXT);
-        let rows = within(self.limit, self.client.query_typed(COLUMNS, &name)).await?;
+        let rows = within(SYSTEM, self.limit, self.client.query_typed(COLUMNS, &name)).await?;
         let columns = rows.iter().map(|row| {
             let column = Column {
                 name: row.try_get(0)?,
@@ -175,15 +187,6 @@ fn local_money(column: Column, places: i32) -> Column {
         cast: format!("numeric{brackets}::{}", column.cast),
         ..column
     }
-}
-
-async fn within<T>(
-    limit: Duration,
-    work: impl Future<Output = Result<T, impl Into<SinkError>>>,
-) -> Result<T, SinkError> {
-    let done = tokio::time::timeout(limit, work).await;
-    done.map_err(|_| SinkError::NoResponse { after: limit })?
-        .map_err(Into::into)
 }
 
 /// With the types of its parameters, a statement needs no round trip to prepare it.

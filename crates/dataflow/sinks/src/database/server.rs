@@ -13,11 +13,9 @@ use tokio::time::timeout;
 use tokio_postgres::config::{ChannelBinding, Host};
 use tokio_postgres::{Client, Config, NoTls};
 
+use super::postgres::SYSTEM;
 use crate::SinkError;
-use crate::limits::{CONNECT_PATIENCE, POSTGRES_PATIENCE};
-
-/// Without keepalives, it takes hours to notice that a server has gone.
-const KEEPALIVE_IDLE: Duration = Duration::from_secs(30);
+use crate::limits::{CONNECT_PATIENCE, KEEPALIVE_IDLE, STATEMENT_PATIENCE};
 
 const DEFAULT_PORT: u16 = 5432;
 
@@ -40,7 +38,7 @@ impl PostgresServer {
         Self {
             config,
             tls,
-            patience: POSTGRES_PATIENCE,
+            patience: STATEMENT_PATIENCE,
         }
     }
 
@@ -122,7 +120,11 @@ impl PostgresServer {
             .unwrap_or(DEFAULT_PORT);
         let socket = self.open(host, port).await.map_err(|cause| {
             let address = format!("{host}:{port}");
-            SinkError::Unreachable { address, cause }
+            SinkError::Unreachable {
+                system: SYSTEM,
+                address,
+                cause,
+            }
         })?;
         let socket = maybe_upgrade_to_tls(socket, tls, host).await?;
         Ok(spawn(self.config.connect_raw(socket, NoTls).await?))

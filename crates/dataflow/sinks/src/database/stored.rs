@@ -24,7 +24,7 @@ impl Stored<'_> {
         if !columns.iter().any(|column| column.name == VERSION) {
             return Ok(());
         }
-        let versions = format!("DISTINCT CAST({VERSION} AS BIGINT)");
+        let versions = format!("DISTINCT {}", driver.dialect().bigint(VERSION));
         let rows = self.select(driver, &versions).await?;
         let mut versions = rows.iter().flatten().flatten();
         versions.try_for_each(|version| check_version(&self.place(), &version.to_string()))
@@ -35,9 +35,11 @@ impl Stored<'_> {
         &self,
         driver: &mut dyn Driver,
     ) -> Result<Vec<(i32, Option<i64>)>, SinkError> {
+        let partition = driver.dialect().quote("partition");
+        let number = driver.dialect().bigint(&partition);
         // SQLite casts any text to a number, so the cast alone would hide damage.
-        let columns = "CASE WHEN partition = CAST(partition AS BIGINT) THEN CAST(partition AS BIGINT) END, next_offset";
-        let rows = self.select(driver, columns).await?.into_iter();
+        let columns = format!("CASE WHEN {partition} = {number} THEN {number} END, next_offset");
+        let rows = self.select(driver, &columns).await?.into_iter();
         let positions = rows.map(|row| Some((row[0]?.try_into().ok()?, row[1])));
         let positions: Option<_> = positions.collect();
         positions.ok_or_else(|| self.unreadable("a partition isn't a valid number"))

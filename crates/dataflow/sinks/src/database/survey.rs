@@ -3,6 +3,8 @@
 use std::path::Path;
 
 use super::Driver;
+use super::mysql::Mysql;
+use super::mysql::server::MysqlServer;
 use super::postgres::Postgres;
 use super::server::PostgresServer;
 use super::sqlite::Sqlite;
@@ -16,6 +18,10 @@ pub struct Survey(Option<Box<dyn Driver>>);
 impl Survey {
     pub async fn postgres(server: &PostgresServer) -> Result<Self, SinkError> {
         Ok(Self(Some(Box::new(Postgres::connect(server).await?))))
+    }
+
+    pub async fn mysql(server: &MysqlServer) -> Result<Self, SinkError> {
+        Ok(Self(Some(Box::new(Mysql::connect(server).await?))))
     }
 
     pub fn sqlite(file: &Path) -> Result<Self, SinkError> {

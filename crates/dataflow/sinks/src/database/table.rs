@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::dialect::Dialect;
+use super::mysql::TABLE_OPTIONS;
 use super::plan::Action;
-use crate::limits::{COLUMNS_MAX, POSTGRES_NAME_BYTES};
+use crate::limits::{COLUMNS_MAX, MYSQL_KEY_BYTES, MYSQL_NAME_CHARS, POSTGRES_NAME_BYTES};
 use crate::{Layout, SinkError};
 
 /// A column that the table has.
@@ -56,9 +57,14 @@ impl Table {
             "the key is among the columns"
         );
         let parts: Vec<&str> = match dialect {
-            Dialect::Postgres => name.split('.').collect(),
+            Dialect::Postgres | Dialect::Mysql => name.split('.').collect(),
             Dialect::Sqlite => vec![name],
         };
+        if dialect == Dialect::Mysql && parts.len() > 2 {
+            let why = "a dot separates database and table, so it may have only one; name the table, or rename the topic";
+            let name = name.to_owned();
+            return Err(SinkError::Name { name, why });
+        }
         let mut names = columns.iter().map(|column| column.name.as_str());
         for name in names.clone().chain(parts.clone()) {
             check_name(dialect, name)?;
@@ -71,7 +77,7 @@ impl Table {
         Ok(Self {
             dialect,
             name: name.to_owned(),
-            quoted: list(parts.into_iter().map(quote), "."),
+            quoted: list(parts.into_iter().map(|part| dialect.quote(part)), "."),
             columns,
             key,
             found: Arc::default(),
@@ -118,7 +124,7 @@ impl Table {
         Self {
             dialect,
             name: name.to_owned(),
-            quoted: quote(name),
+            quoted: dialect.quote(name),
             columns: columns.collect(),
             key: (0..key.len()).collect(),
             found: found.collect(),
@@ -137,7 +143,14 @@ impl Table {
     /// A warning if keys that differ as text can be equal in the table.
     pub fn key_warning(&self) -> Option<String> {
         let key = self.key.iter().map(|at| &self.columns[*at]);
-        let texts = key.filter(|column| column.data_type.as_deref() == Some("TEXT"));
+        let texts =
+            key.filter(|column| matches!(column.data_type.as_deref(), Some("TEXT" | "LONGTEXT")));
+        let exact = match self.dialect {
+            Dialect::Postgres | Dialect::Sqlite => "plain TEXT column",
+            Dialect::Mysql => {
+                "VARCHAR with the collation utf8mb4_0900_bin, or utf8mb4_nopad_bin in MariaDB"
+            }
+        };
         texts.filter_map(|column| self.find(column)).find_map(|found| {
             let (table, column) = (&self.name, &found.name);
             let (what, name, example) = match &found.loose_collation {
@@ -145,7 +158,7 @@ impl Table {
                 None => ("type", &found.data_type, self.dialect.ignores(&found.data_type)?),
             };
             Some(format!(
-                "key column {column:?} of table {table} has the {what} {name}, so keys that differ only in {example} may share a row; to keep them apart, make it a plain TEXT column"
+                "key column {column:?} of table {table} has the {what} {name}, so keys that differ only in {example} may share a row; to keep them apart, make it a {exact}"
             ))
         })
     }
@@ -163,11 +176,31 @@ impl Table {
     }
 
     pub(super) fn create(&self) -> String {
-        let mut lines: Vec<String> = self.columns.iter().filter_map(definition).collect();
+        let columns = self.columns.iter();
+        let mut lines: Vec<String> = columns.filter_map(|it| self.definition(it)).collect();
         if !self.key.is_empty() {
             lines.push(format!("PRIMARY KEY ({})", self.names(&self.key)));
         }
-        format!("CREATE TABLE {} ({})", self.quoted, lines.join(", "))
+        let create = format!("CREATE TABLE {} ({})", self.quoted, lines.join(", "));
+        match self.dialect {
+            Dialect::Postgres | Dialect::Sqlite => create,
+            Dialect::Mysql => format!("{create} {TABLE_OPTIONS}"),
+        }
+    }
+
+    fn definition(&self, column: &RowColumn) -> Option<String> {
+        let name = self.dialect.quote(&column.name);
+        let is_key = self
+            .key
+            .iter()
+            .any(|at| self.columns[*at].name == column.name);
+        // MySQL indexes only columns with a length, and counts four bytes for a character.
+        let share = MYSQL_KEY_BYTES / self.key.len().max(1);
+        Some(match column.data_type.as_deref()? {
+            "LONGTEXT" if is_key => format!("{name} VARCHAR({})", share / 4),
+            "LONGBLOB" if is_key => format!("{name} VARBINARY({share})"),
+            data_type => format!("{name} {data_type}"),
+        })
     }
 
     pub(super) fn can_widen(&self) -> bool {
@@ -177,7 +210,8 @@ impl Table {
     /// The statements that add the missing columns.
     pub(super) fn widen(&self) -> String {
         let add = |column| format!("ALTER TABLE {} ADD COLUMN {column}", self.quoted);
-        list(self.missing().filter_map(definition).map(add), "; ")
+        let columns = self.missing().filter_map(|it| self.definition(it));
+        list(columns.map(add), "; ")
     }
 
     /// Checks that a table that exists has all columns of the rows.
@@ -235,11 +269,12 @@ impl Table {
     }
 
     /// The statement that changes rows. In PostgreSQL, each parameter is an array with the texts of a column. In SQLite, it's a cell of one row.
+    /// The driver for MySQL writes its own statements.
     pub(super) fn change(&self, action: Action, columns: &[usize]) -> String {
         let table = &self.quoted;
         let source = |keyword| match self.dialect {
             Dialect::Postgres => format!(" {keyword} {}", unnest(columns.len())),
-            Dialect::Sqlite => String::new(),
+            _ => String::new(),
         };
         let (mut cells, mut key, mut others) = (Vec::new(), Vec::new(), Vec::new());
         for (parameter, at) in columns.iter().enumerate() {
@@ -251,13 +286,13 @@ impl Table {
             } else {
                 &mut others
             };
-            group.push(format!("{} = {cell}", quote(&column.name)));
+            group.push(format!("{} = {cell}", self.dialect.quote(&column.name)));
             cells.push(cell);
         }
         let is_row = list(key.iter().map(|pair| format!("old.{pair}")), " AND ");
         let rows = match self.dialect {
             Dialect::Postgres => format!("SELECT {}{}", cells.join(", "), source("FROM")),
-            Dialect::Sqlite => format!("VALUES ({})", cells.join(", ")),
+            _ => format!("VALUES ({})", cells.join(", ")),
         };
         let insert = || format!("INSERT INTO {table} ({}) {rows}", self.names(columns));
         match action {
@@ -292,7 +327,7 @@ impl Table {
 
     fn on_conflict(&self, columns: &[usize]) -> String {
         let others = columns.iter().filter(|at| !self.key.contains(at));
-        let names = others.map(|at| quote(&self.columns[*at].name));
+        let names = others.map(|at| self.dialect.quote(&self.columns[*at].name));
         let key = self.names(&self.key);
         match &*list(names.map(|name| format!("{name} = excluded.{name}")), ", ") {
             "" => format!(" ON CONFLICT ({key}) DO NOTHING"),
@@ -310,13 +345,15 @@ impl Table {
         let cast = self.find(column).map_or("text", |found| &found.cast);
         match self.dialect {
             Dialect::Postgres => format!("new.c{index}::{cast}"),
-            Dialect::Sqlite => format!("?{}", index + 1),
+            _ => format!("?{}", index + 1),
         }
     }
 
     fn names(&self, columns: &[usize]) -> String {
         list(
-            columns.iter().map(|at| quote(&self.columns[*at].name)),
+            columns
+                .iter()
+                .map(|at| self.dialect.quote(&self.columns[*at].name)),
             ", ",
         )
     }
@@ -324,7 +361,10 @@ impl Table {
     fn find(&self, column: &RowColumn) -> Option<&Column> {
         self.found.iter().find(|found| match self.dialect {
             Dialect::Postgres => found.name == column.name,
-            Dialect::Sqlite => found.name.eq_ignore_ascii_case(&column.name),
+            Dialect::Mysql if !column.name.is_ascii() => {
+                self.dialect.fold(&found.name) == self.dialect.fold(&column.name)
+            }
+            Dialect::Sqlite | Dialect::Mysql => found.name.eq_ignore_ascii_case(&column.name),
         })
     }
 
@@ -358,12 +398,12 @@ fn check_name(dialect: Dialect, name: &str) -> Result<(), SinkError> {
         let bytes_max = POSTGRES_NAME_BYTES;
         return Err(SinkError::LongName { name, bytes_max });
     }
+    let is_odd = name.ends_with(char::is_whitespace) || name.chars().any(|it| it.len_utf8() > 3);
+    if dialect == Dialect::Mysql && (is_odd || name.chars().count() > MYSQL_NAME_CHARS) {
+        let why = "MySQL allows 64 characters, none beyond U+FFFF, and no space at the end";
+        return Err(SinkError::Name { name, why });
+    }
     Ok(())
-}
-
-fn definition(column: &RowColumn) -> Option<String> {
-    let data_type = column.data_type.as_ref()?;
-    Some(format!("{} {data_type}", quote(&column.name)))
 }
 
 fn list(items: impl Iterator<Item = String>, separator: &str) -> String {
@@ -378,8 +418,4 @@ fn unnest(columns: usize) -> String {
         arrays.join(", "),
         names.join(", ")
     )
-}
-
-fn quote(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
 }

@@ -9,6 +9,8 @@ use mainstem_plugin::{Partition, Position};
 use super::claims::Claims;
 use super::commit::Commit;
 use super::job_claim::JobClaim;
+use super::mysql::server::MysqlServer;
+use super::mysql::{Mysql, codes};
 use super::plan::{Change, Statement};
 use super::postgres::{self, Postgres};
 use super::server::PostgresServer;
@@ -56,6 +58,10 @@ impl Database {
         Self::postgres_for(server, Owner::Connector(connector)).await
     }
 
+    pub async fn mysql(server: &MysqlServer, connector: &str) -> Result<Self, SinkError> {
+        Self::mysql_for(server, Owner::Connector(connector)).await
+    }
+
     pub async fn sqlite(file: &Path, connector: &str) -> Result<Self, SinkError> {
         Self::sqlite_for(file, Owner::Connector(connector)).await
     }
@@ -65,6 +71,13 @@ impl Database {
         owner: Owner<'_>,
     ) -> Result<Self, SinkError> {
         Self::open(Box::new(Postgres::connect(server).await?), owner).await
+    }
+
+    pub(crate) async fn mysql_for(
+        server: &MysqlServer,
+        owner: Owner<'_>,
+    ) -> Result<Self, SinkError> {
+        Self::open(Box::new(Mysql::connect(server).await?), owner).await
     }
 
     pub(crate) async fn sqlite_for(file: &Path, owner: Owner<'_>) -> Result<Self, SinkError> {
@@ -109,9 +122,11 @@ impl Database {
 
     /// False also if the login may only write to the table.
     pub(crate) async fn is_empty(&mut self, table: &Table) -> Result<bool, SinkError> {
-        let first = format!("SELECT CAST(1 AS BIGINT) FROM {} LIMIT 1", table.quoted);
+        let one = self.driver.dialect().bigint("1");
+        let first = format!("SELECT {one} FROM {} LIMIT 1", table.quoted);
         match self.driver.query(&first, &[]).await {
             Err(SinkError::Postgres(error)) if postgres::is_denied(&error) => Ok(false),
+            Err(error) if error.mysql_code() == Some(codes::ACCESS_DENIED_TO_TABLE) => Ok(false),
             rows => Ok(rows?.is_empty()),
         }
     }

@@ -57,7 +57,7 @@ impl Planner<'_> {
         } else if is_replaced {
             let connector = sink.option("connector").map(|name| name.to_lowercase());
             let remedy = match connector.as_deref() {
-                Some("sqlite" | "postgres") => format!(
+                Some("sqlite" | "postgres" | "mysql" | "mariadb") => format!(
                     "{NEW_TABLE}, or replace all rows with \"refill: true\" and --allow-data-loss"
                 ),
                 Some("file") => "give the sink a new \"path\"".to_owned(),
