@@ -1,9 +1,10 @@
 //! PostgreSQL's built-in geometric types. Shapes become well-known binary (WKB). In Debezium, all but `point` are always optional.
 
-use mainstem_plugin::{Field, Kind, Schema, Value};
+use mainstem_plugin::{Field, Kind, Value};
 
-use super::{Mapping, debezium, documented, map_to};
-use crate::cdc::envelope::{optional, required};
+use super::Mapping;
+use crate::cdc::envelope::required;
+use crate::cdc::forms::{geometry_schema, point_schema, shape_schema};
 
 const POINT: u32 = 1;
 const LINE_STRING: u32 = 2;
@@ -16,13 +17,13 @@ pub fn mapping(name: &str) -> Option<Mapping> {
         }),
         "circle" => {
             let fields = vec![Field::new("center", point_schema()), float("radius")];
-            Mapping::of(schema("Circle", fields).optional(), "0,0,0", |text| {
+            Mapping::of(shape_schema("Circle", fields).optional(), "0,0,0", |text| {
                 let [x, y, radius] = numbers(text)?.try_into().ok()?;
                 Some(Value::Struct(vec![point([x, y]), Value::Float(radius)]))
             })
         }
         "line" => Mapping::of(
-            schema("Line", ["a", "b", "c"].map(float).into()).optional(),
+            shape_schema("Line", ["a", "b", "c"].map(float).into()).optional(),
             "0,1,0",
             |text| {
                 let factors: [f64; 3] = numbers(text)?.try_into().ok()?;
@@ -41,16 +42,7 @@ pub fn mapping(name: &str) -> Option<Mapping> {
 }
 
 fn shape(name: &'static str, zero: &str, encode: fn(Vec<f64>) -> Option<Value>) -> Mapping {
-    let fields = vec![
-        required("wkb", Kind::Bytes),
-        optional("srid", Kind::Int32),
-        optional("extensions", map_to(Schema::new(Kind::String))),
-    ];
-    let schema = Schema {
-        version: Some(2),
-        ..documented(schema("Geometry", fields), "Geometry")
-    };
-    Mapping::of(schema.optional(), zero, move |text| {
+    Mapping::of(geometry_schema().optional(), zero, move |text| {
         let mut extensions = vec![("type".into(), name.into())];
         match (name, text.chars().next()?) {
             ("path", '(') => extensions.push(("closed".into(), "true".into())),
@@ -63,23 +55,6 @@ fn shape(name: &'static str, zero: &str, encode: fn(Vec<f64>) -> Option<Value>) 
             Value::Map(extensions),
         ]))
     })
-}
-
-fn point_schema() -> Schema {
-    schema(
-        "Point",
-        vec![
-            float("x"),
-            float("y"),
-            optional("wkb", Kind::Bytes),
-            optional("srid", Kind::Int32),
-        ],
-    )
-}
-
-fn schema(name: &str, fields: Vec<Field>) -> Schema {
-    let schema = debezium(Kind::Struct(fields), &format!("data.geometry.{name}"));
-    documented(schema, &format!("Geometry ({})", name.to_uppercase()))
 }
 
 fn float(name: &str) -> Field {

@@ -9,14 +9,12 @@ mod numbers;
 mod tests;
 mod time;
 
-use std::sync::Arc;
-
 use mainstem_plugin::{Config, Kind, Schema, Value};
 
 use super::catalog::TypeEntry;
 use super::limits::TYPE_DEPTH_MAX;
 use super::pgoutput::RelationColumn;
-use crate::cdc::forms::{debezium, documented};
+use crate::cdc::forms::{debezium, documented, map_to};
 
 type Parser = Box<dyn Fn(&str) -> Option<Value>>;
 
@@ -203,9 +201,4 @@ fn placeholder(schema: &Schema, text: &str) -> Option<Value> {
         },
         _ => return None,
     })
-}
-
-/// A map with text keys.
-fn map_to(values: Schema) -> Kind {
-    Kind::Map(Arc::new(Schema::new(Kind::String)), Arc::new(values))
 }

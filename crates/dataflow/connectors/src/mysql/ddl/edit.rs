@@ -1,0 +1,383 @@
+//! The clauses of one `CREATE TABLE` or `ALTER TABLE`, and their effect on a table.
+//!
+//! The clauses don't run in order. `DROP`, `CHANGE` and `RENAME` name the old columns, so `CHANGE a b INT, CHANGE b a INT` swaps two names.
+//! `AFTER` and new indexes name the new ones, and a character set applies to the clauses before it too.
+
+use super::column::{Declared, Place, literal, qualified_name};
+use super::definition::{ColumnDef, Index, Literal, PRIMARY, TableDef, is_same};
+use super::tokens::Cursor;
+use super::{Flavor, Problem, Session};
+use crate::mysql::limits::{COLUMNS_MAX, INDEXES_MAX};
+
+/// Elements of a table that affect neither its rows nor its key.
+const IRRELEVANT: &[&str] = &[
+    "FOREIGN KEY",
+    "CHECK",
+    "PARTITION",
+    "PERIOD FOR",
+    "PERIOD IF",
+    "VECTOR INDEX",
+    "VECTOR KEY",
+    "VECTOR (",
+];
+
+pub struct Edit<'a> {
+    old: &'a TableDef,
+    flavor: Flavor,
+    session: &'a Session<'a>,
+    /// What becomes of each old column.
+    fates: Vec<Fate<'a>>,
+    /// New and changed columns.
+    declared: Vec<Declared<'a>>,
+    defaults: Vec<(&'a str, Option<Literal>)>,
+    /// The new name of each old index, unless it is dropped.
+    index_names: Vec<Option<&'a str>>,
+    new_indexes: Vec<Index>,
+    charset: Option<String>,
+    /// From `CONVERT TO`.
+    forced_charset: Option<String>,
+    is_versioned: bool,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Fate<'a> {
+    Named(&'a str),
+    /// With its index in `declared`.
+    Changed(usize),
+    Dropped,
+}
+
+impl<'a> Edit<'a> {
+    pub fn new(old: &'a TableDef, flavor: Flavor, session: &'a Session<'a>) -> Self {
+        Self {
+            old,
+            flavor,
+            session,
+            fates: old
+                .columns
+                .iter()
+                .map(|column| Fate::Named(&column.name))
+                .collect(),
+            declared: Vec::new(),
+            defaults: Vec::new(),
+            index_names: old
+                .indexes
+                .iter()
+                .map(|index| Some(index.name.as_str()))
+                .collect(),
+            new_indexes: Vec::new(),
+            charset: None,
+            forced_charset: None,
+            is_versioned: old.is_versioned,
+        }
+    }
+
+    /// Reads a clause of `ALTER TABLE`.
+    pub fn clause(&mut self, mut tokens: Cursor<'a>) -> Result<(), Problem> {
+        if tokens.eat("ADD SYSTEM VERSIONING") {
+            self.is_versioned = true;
+        } else if tokens.eat("DROP SYSTEM VERSIONING") {
+            self.is_versioned = false;
+        } else if tokens.eat_any(&["ADD COLUMN", "ADD"]) {
+            let may_exist = tokens.eat("IF NOT EXISTS");
+            for element in tokens.group().unwrap_or(tokens).items() {
+                self.element(element, may_exist)?;
+            }
+        } else if tokens.eat("DROP PRIMARY KEY") {
+            self.rename_index(PRIMARY, None);
+        } else if tokens.eat_any(&["DROP INDEX", "DROP KEY", "DROP CONSTRAINT"]) {
+            tokens.eat("IF EXISTS");
+            self.rename_index(tokens.name()?, None);
+        } else if tokens.eat_any(&["DROP COLUMN", "DROP"]) {
+            if !tokens.starts_with(IRRELEVANT)
+                && let Some(at) = self.old_column(&mut tokens)?
+            {
+                self.fates[at] = Fate::Dropped;
+            }
+        } else if tokens.starts_with(&["CHANGE", "MODIFY"]) {
+            self.change(tokens)?;
+        } else if tokens.eat("RENAME COLUMN") {
+            if let Some(at) = self.old_column(&mut tokens)? {
+                tokens.eat("TO");
+                self.fates[at] = Fate::Named(tokens.name()?);
+            }
+        } else if tokens.eat_any(&["RENAME INDEX", "RENAME KEY"]) {
+            tokens.eat("IF EXISTS");
+            let old = tokens.name()?;
+            tokens.eat("TO");
+            self.rename_index(old, Some(tokens.name()?));
+        } else if tokens.eat_any(&["ALTER COLUMN", "ALTER"]) {
+            tokens.eat("IF EXISTS");
+            let name = qualified_name(&mut tokens)?;
+            if tokens.eat_any(&["SET DEFAULT", "DROP DEFAULT"]) {
+                self.defaults.push((name, literal(&mut tokens)));
+            }
+        } else if tokens.eat("CONVERT TO") {
+            tokens.charset(&mut self.forced_charset)?;
+        } else {
+            self.options(tokens)?;
+        }
+        Ok(())
+    }
+
+    /// Reads a new column, index or constraint.
+    pub fn element(&mut self, mut tokens: Cursor<'a>, may_exist: bool) -> Result<(), Problem> {
+        let mut name = "";
+        if tokens.eat_any(&["CONSTRAINT IF NOT EXISTS", "CONSTRAINT"])
+            && !tokens.starts_with(&["PRIMARY", "UNIQUE", "FOREIGN", "CHECK"])
+        {
+            name = tokens.name()?;
+        }
+        if tokens.starts_with(&["PRIMARY", "UNIQUE", "INDEX", "KEY", "FULLTEXT", "SPATIAL"]) {
+            self.index(tokens, name)?;
+        } else if !tokens.starts_with(IRRELEVANT) {
+            let declared = Declared::parse(tokens, self.flavor, self.session)?;
+            let name = &declared.column.name;
+            if !may_exist
+                || self
+                    .old
+                    .position(name)
+                    .or(self.declared_position(name))
+                    .is_none()
+            {
+                self.declare(declared)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads options such as `ENGINE=InnoDB DEFAULT CHARSET=latin1`.
+    pub fn options(&mut self, mut tokens: Cursor<'a>) -> Result<(), Problem> {
+        while !tokens.is_empty() {
+            if tokens.eat("WITH SYSTEM VERSIONING") {
+                self.is_versioned = true;
+            } else if tokens.starts_with(&["SELECT", "( SELECT"]) {
+                return Err(Problem::Select);
+            } else if !tokens.charset(&mut self.charset)? {
+                tokens.skip();
+            }
+        }
+        Ok(())
+    }
+
+    /// `None` drops it. An unknown index is one that the server added for a foreign key.
+    pub fn rename_index(&mut self, old: &str, new: Option<&'a str>) {
+        if let Some(at) = self
+            .old
+            .indexes
+            .iter()
+            .position(|index| is_same(&index.name, old))
+        {
+            self.index_names[at] = new;
+        }
+    }
+
+    fn index(&mut self, mut tokens: Cursor<'a>, mut name: &'a str) -> Result<(), Problem> {
+        let is_primary = tokens.eat("PRIMARY");
+        let mut is_unique = is_primary || tokens.eat("UNIQUE");
+        while tokens.eat_any(&["FULLTEXT", "SPATIAL", "INDEX", "KEY"]) {}
+        let may_exist = tokens.eat("IF NOT EXISTS");
+        if !tokens.starts_with(&["(", "USING"]) {
+            name = tokens.name()?;
+        }
+        while !tokens.is_empty() && !tokens.starts_with(&["("]) {
+            tokens.skip();
+        }
+        let mut columns = Vec::new();
+        for mut part in tokens
+            .group()
+            .ok_or(Problem::Expected("the columns of an index"))?
+            .items()
+        {
+            match part.name() {
+                Ok(column) if !part.eat("WITHOUT OVERLAPS") => columns.push(column.to_owned()),
+                // With an expression or a period, the columns alone may repeat.
+                _ => is_unique = false,
+            }
+        }
+        let name = match (name, columns.first()) {
+            _ if is_primary => PRIMARY,
+            ("", Some(first)) if may_exist => first,
+            _ => name,
+        };
+        if !may_exist
+            || !self
+                .index_names
+                .iter()
+                .flatten()
+                .any(|old| is_same(old, name))
+        {
+            self.new_indexes.push(Index {
+                name: name.to_owned(),
+                columns,
+                is_unique,
+            });
+        }
+        Ok(())
+    }
+
+    fn change(&mut self, mut tokens: Cursor<'a>) -> Result<(), Problem> {
+        let keeps_name = tokens.starts_with(&["MODIFY"]);
+        tokens.skip();
+        tokens.eat("COLUMN");
+        let may_lack = tokens.eat("IF EXISTS");
+        let whole = tokens;
+        let name = qualified_name(&mut tokens)?;
+        let declared = Declared::parse(
+            if keeps_name { whole } else { tokens },
+            self.flavor,
+            self.session,
+        )?;
+        match (self.old.position(name), self.declared_position(name)) {
+            (Some(at), _) if self.fates[at] != Fate::Dropped => {
+                self.fates[at] = Fate::Changed(self.declared.len())
+            }
+            (None, _) if may_lack => return Ok(()),
+            // MariaDB can change a column that the same statement adds.
+            (_, Some(_)) => {}
+            _ => return Err(Problem::NoColumn(name.to_owned())),
+        }
+        self.declare(declared)
+    }
+
+    fn declare(&mut self, mut declared: Declared<'a>) -> Result<(), Problem> {
+        if self.declared.len() == COLUMNS_MAX {
+            return Err(Problem::TooLarge);
+        }
+        self.new_indexes.extend(declared.index.take());
+        self.is_versioned |= declared.is_versioned;
+        self.declared.push(declared);
+        Ok(())
+    }
+
+    fn declared_position(&self, name: &str) -> Option<usize> {
+        self.declared
+            .iter()
+            .position(|declared| is_same(&declared.column.name, name))
+    }
+
+    fn old_column(&self, tokens: &mut Cursor) -> Result<Option<usize>, Problem> {
+        let may_lack = tokens.eat("IF EXISTS");
+        let name = qualified_name(tokens)?;
+        match self.old.position(name) {
+            None if !may_lack => Err(Problem::NoColumn(name.to_owned())),
+            found => Ok(found),
+        }
+    }
+
+    /// The table after all clauses.
+    pub fn finish(self, database_charset: &str) -> Result<TableDef, Problem> {
+        let resolve = |name: &String| {
+            if name == "default" {
+                database_charset
+            } else {
+                name
+            }
+            .to_owned()
+        };
+        let charset = resolve(
+            self.charset
+                .as_ref()
+                .or(self.forced_charset.as_ref())
+                .unwrap_or(&self.old.charset),
+        );
+        let mut table = TableDef {
+            charset,
+            is_versioned: self.is_versioned,
+            ..TableDef::default()
+        };
+        self.place_columns(&mut table)?;
+        self.place_indexes(&mut table)?;
+        for (name, default) in self.defaults {
+            if let Some(at) = table.position(name) {
+                table.columns[at].set_default(default, self.session);
+            }
+        }
+        let primary = table
+            .index(PRIMARY)
+            .map(|index| index.columns.clone())
+            .unwrap_or_default();
+        for column in &mut table.columns {
+            column.is_required |= primary.iter().any(|name| is_same(name, &column.name));
+            if column.has_charset() && !column.is_binary() {
+                column.charset = Some(resolve(
+                    self.forced_charset
+                        .as_ref()
+                        .or(column.charset.as_ref())
+                        .unwrap_or(&table.charset),
+                ));
+            }
+        }
+        Ok(table)
+    }
+
+    fn place_columns(&self, table: &mut TableDef) -> Result<(), Problem> {
+        for (old, fate) in self.old.columns.iter().zip(&self.fates) {
+            table.columns.extend(match *fate {
+                Fate::Named(name) => Some(ColumnDef {
+                    name: name.to_owned(),
+                    ..old.clone()
+                }),
+                Fate::Changed(at) => Some(self.declared[at].column.clone()),
+                Fate::Dropped => None,
+            });
+        }
+        for (at, Declared { column, place, .. }) in self.declared.iter().enumerate() {
+            if place.is_none() && self.fates.contains(&Fate::Changed(at)) {
+                continue;
+            }
+            table
+                .columns
+                .retain(|other| !is_same(&other.name, &column.name));
+            let position = match *place {
+                None => table.columns.len(),
+                Some(Place::First) => 0,
+                Some(Place::After(name)) => {
+                    1 + table
+                        .position(name)
+                        .ok_or_else(|| Problem::NoColumn(name.to_owned()))?
+                }
+            };
+            table.columns.insert(position, column.clone());
+        }
+        Ok(())
+    }
+
+    fn place_indexes(&self, table: &mut TableDef) -> Result<(), Problem> {
+        if self.new_indexes.len() > INDEXES_MAX {
+            return Err(Problem::TooLarge);
+        }
+        let new_name = |old: &String| match self.fates[self.old.position(old)?] {
+            Fate::Named(name) => Some(name.to_owned()),
+            Fate::Changed(at) => Some(self.declared[at].column.name.clone()),
+            // A new column with the same name takes over its indexes.
+            Fate::Dropped => self
+                .declared_position(old)
+                .filter(|&at| !self.fates.contains(&Fate::Changed(at)))
+                .map(|_| old.clone()),
+        };
+        for (index, name) in self.old.indexes.iter().zip(&self.index_names) {
+            let columns = Vec::from_iter(index.columns.iter().filter_map(new_name));
+            if let Some(name) = name.filter(|_| !columns.is_empty()) {
+                table.indexes.push(Index {
+                    name: name.to_owned(),
+                    columns,
+                    ..*index
+                });
+            }
+        }
+        for mut index in self.new_indexes.iter().cloned() {
+            if let ("", Some(first)) = (index.name.as_str(), index.columns.first()) {
+                let mut names = std::iter::once(first.clone())
+                    .chain((2..).map(|number| format!("{first}_{number}")));
+                index.name = names
+                    .find(|name| table.index(name).is_none() && !is_same(name, PRIMARY))
+                    .unwrap_or_default();
+            }
+            // For `CREATE OR REPLACE INDEX`.
+            table.indexes.retain(|old| !is_same(&old.name, &index.name));
+            table.indexes.push(index);
+        }
+        Ok(())
+    }
+}
