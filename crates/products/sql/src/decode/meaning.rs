@@ -99,7 +99,7 @@ impl Meaning {
                 return value::instant(micros(&count, unit)?);
             }
             (Self::Time(unit), Scalar::Number(count), ColumnType::Text) => {
-                Scalar::Text(time_of_day(micros(&count, unit)?.try_into().ok()?).into())
+                Scalar::Text(time_of_day(micros(&count, unit)?).into())
             }
             // The number has another unit than the column would assume.
             (_, Scalar::Number(_), ColumnType::Timestamp) => return None,
@@ -128,10 +128,11 @@ fn micros(count: &str, unit: TimeUnit) -> Option<i64> {
     }
 }
 
-/// Prints a time as PostgreSQL does, which includes 24:00:00.
-fn time_of_day(micros: u64) -> String {
+/// Prints a time as PostgreSQL does, which includes 24:00:00. One of MySQL can be -838:59:59.
+fn time_of_day(micros: i64) -> String {
+    let (sign, micros) = (if micros < 0 { "-" } else { "" }, micros.unsigned_abs());
     let (seconds, fraction) = (micros / 1_000_000, micros % 1_000_000);
     let (hour, minute, second) = (seconds / 3600, seconds / 60 % 60, seconds % 60);
-    let text = format!("{hour:02}:{minute:02}:{second:02}.{fraction:06}");
+    let text = format!("{sign}{hour:02}:{minute:02}:{second:02}.{fraction:06}");
     text.trim_end_matches('0').trim_end_matches('.').to_owned()
 }
