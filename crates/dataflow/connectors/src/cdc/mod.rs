@@ -2,8 +2,11 @@
 
 pub mod envelope;
 pub mod forms;
+pub mod incremental;
 pub mod limits;
 pub mod nulls;
 pub mod options;
+pub mod pieces;
 pub mod rules;
+pub mod shape;
 pub mod warnings;

@@ -3,6 +3,26 @@
 use mainstem_plugin::OptionDef;
 use mainstem_plugin::OptionType::{Boolean, Choice, Int, List, String};
 
+pub const ROOT_CERTIFICATES: OptionDef = OptionDef::optional(
+    "database.sslrootcert",
+    String,
+    "A PEM file with the certificates to trust, instead of Mozilla's roots.",
+);
+pub const CERTIFICATE: OptionDef = OptionDef::optional(
+    "database.sslcert",
+    String,
+    "A PEM file with the client's certificate.",
+);
+pub const CERTIFICATE_KEY: OptionDef = OptionDef::optional(
+    "database.sslkey",
+    String,
+    "A PEM file with its unencrypted key.",
+);
+pub const DRIFT_IGNORED: OptionDef = OptionDef::optional(
+    "drift.ignore.list",
+    List,
+    "Regular expressions for the tables whose copies may differ without a warning. Debezium doesn't have this option.",
+);
 pub const KEY_COLUMNS: OptionDef = OptionDef::optional(
     "message.key.columns",
     String,

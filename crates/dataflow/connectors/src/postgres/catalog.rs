@@ -206,11 +206,23 @@ const IS_IDENTITY: &str = "i.indrelid = t.oid AND i.indisvalid AND i.indimmediat
 /// The columns of the index `i`, without those in `INCLUDE`.
 pub const INDEXED: &str = "(i.indkey::int2[])[0:i.indnkeyatts - 1]";
 
-/// All logged tables of users, in the order of their oids.
-pub async fn tables(session: &mut Session, publication: &str) -> Result<Vec<TableEntry>> {
+/// All logged tables of users, in the order of their oids, or only the one with this full name.
+pub async fn tables(
+    session: &mut Session,
+    publication: &str,
+    name: Option<&str>,
+) -> Result<Vec<TableEntry>> {
+    let named = |schema: &str, table: &str| {
+        name.map(|name| format!("AND {schema} || '.' || {table} = {}", literal(name)))
+            .unwrap_or_default()
+    };
+    let (is_listed, is_named) = (
+        named("schemaname", "tablename"),
+        named("nspname", "relname"),
+    );
     let publication = literal(publication);
     let sql = format!(
-        "WITH published AS MATERIALIZED (SELECT * FROM pg_publication_tables WHERE pubname = {publication})
+        "WITH published AS MATERIALIZED (SELECT * FROM pg_publication_tables WHERE pubname = {publication} {is_listed})
          SELECT c.oid::int8, nspname AS schema, relname AS name, relkind = 'p' AS is_partitioned, relispartition AS is_partition,
              relreplident AS identity, to_json(published) AS published,
              (SELECT pubviaroot FROM pg_publication WHERE pubname = {publication}) AS via_root,
@@ -234,7 +246,7 @@ pub async fn tables(session: &mut Session, publication: &str) -> Result<Vec<Tabl
              ) AS has_generated_key
          FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
              LEFT JOIN published ON schemaname = nspname AND tablename = relname
-         WHERE relkind IN ('r', 'p') AND relpersistence = 'p' AND nspname NOT IN ('pg_catalog', 'information_schema')
+         WHERE relkind IN ('r', 'p') AND relpersistence = 'p' AND nspname NOT IN ('pg_catalog', 'information_schema') {is_named}
          ORDER BY c.oid"
     );
     session.select(&sql).await

@@ -31,21 +31,9 @@ pub const OPTIONS: &[OptionDef] = &[
         "prefer",
         "Whether to use TLS. Only the `verify` modes check the server's certificate.",
     ),
-    OptionDef::optional(
-        "database.sslrootcert",
-        String,
-        "A PEM file with the certificates to trust, instead of Mozilla's roots.",
-    ),
-    OptionDef::optional(
-        "database.sslcert",
-        String,
-        "A PEM file with the client's certificate.",
-    ),
-    OptionDef::optional(
-        "database.sslkey",
-        String,
-        "A PEM file with its unencrypted key.",
-    ),
+    options::ROOT_CERTIFICATES,
+    options::CERTIFICATE,
+    options::CERTIFICATE_KEY,
     OptionDef::new(
         "plugin.name",
         Choice(&["pgoutput"]),
@@ -124,11 +112,7 @@ pub const OPTIONS: &[OptionDef] = &[
     ),
     options::SNAPSHOT_TABLES,
     options::SKIPPED,
-    OptionDef::optional(
-        "drift.ignore.list",
-        List,
-        "Regular expressions for the tables whose copies may differ without a warning. Debezium doesn't have this option.",
-    ),
+    options::DRIFT_IGNORED,
     options::TOMBSTONES,
     OptionDef::new(
         "unavailable.value.placeholder",

@@ -57,3 +57,10 @@ pub enum Drift {
     #[error("a label of an enum was renamed, and PostgreSQL sends no events for that")]
     Labels,
 }
+
+impl Drift {
+    /// True if copies have no rows that the table lacks, so that writing every row again repairs them.
+    pub fn is_overwritable(self) -> bool {
+        matches!(self, Self::EarlierRows | Self::Attached | Self::Columns)
+    }
+}

@@ -6,6 +6,7 @@ use pgwire_replication::{Lsn, PgWireError};
 
 use super::identity::Hazard;
 use super::limits::MESSAGE_BYTES_MAX;
+use crate::cdc::shape::SharedField;
 use crate::cdc::warnings::list;
 
 pub type Result<T, E = CaptureError> = std::result::Result<T, E>;
@@ -53,6 +54,12 @@ pub enum CaptureError {
     TooLarge(usize),
     #[error("the connector needs PostgreSQL 13 or later, and the server has version {0}")]
     OldServer(u32),
+    #[error("slot.failover needs PostgreSQL 17 or later, and the server has version {0}")]
+    NoFailover(u32),
+    #[error(
+        "the server is a standby. The connector waits until it is promoted, or until database.hostname leads to the primary"
+    )]
+    Standby,
     #[error("wal_level is {0}. Run ALTER SYSTEM SET wal_level = logical, and restart PostgreSQL")]
     WalLevel(String),
     #[error(
@@ -81,10 +88,8 @@ pub enum CaptureError {
         "the tables {} and {} would share the topic {topic}. Rename one, or leave it out", .tables[0], .tables[1]
     )]
     SharedTopic { tables: [String; 2], topic: String },
-    #[error(
-        "field.name.adjustment.mode gives the columns {} and {} of {table} the same name. Add one to column.exclude.list", .columns[0], .columns[1]
-    )]
-    SharedField { table: String, columns: [String; 2] },
+    #[error(transparent)]
+    SharedField(#[from] SharedField),
     #[error("message.key.columns matches the table {0}, but none of its columns")]
     NoKeyColumn(String),
     #[error(
@@ -165,7 +170,7 @@ impl CaptureError {
         }
     }
 
-    fn is_retriable(&self) -> bool {
+    pub fn is_retriable(&self) -> bool {
         // Connections, deadlocks, resources, shutdowns, I/O, an object in use.
         const PASSING: [&str; 7] = ["08", "40", "53", "57", "58", "55006", LOCK_TIMEOUT];
         match self {
@@ -174,6 +179,7 @@ impl CaptureError {
             Self::Handshake(cause) => cause.is_tls(),
             Self::Unreachable { .. }
             | Self::Disconnected(_)
+            | Self::Standby
             | Self::SlotInUse { .. }
             | Self::Rewritten(_)
             | Self::Vanished(_) => true,

@@ -82,11 +82,9 @@ impl<'a> Events<'a> {
     pub fn truncate(&mut self, table: &mut Table, at: &Provenance) -> Result<()> {
         if !self.settings.skips('t') {
             let value = self.envelope(table, at, 't', None, None)?;
-            self.records.push(Record {
-                topic: table.topic.clone(),
-                value,
-                ..Record::default()
-            });
+            table
+                .shape
+                .emit(Datum::default(), value, None, &mut self.records);
         }
         Ok(())
     }
@@ -125,11 +123,7 @@ impl<'a> Events<'a> {
             return Ok(());
         }
         let value = self.envelope(table, at, 'd', Some(row), None)?;
-        self.push(table, row, value, header.clone())?;
-        if self.settings.has_tombstones {
-            self.push(table, row, Datum::default(), header)?;
-        }
-        Ok(())
+        self.push(table, row, value, header)
     }
 
     fn envelope(
@@ -139,37 +133,30 @@ impl<'a> Events<'a> {
         operation: char,
         old: Option<&[Cell]>,
         new: Option<&[Cell]>,
-    ) -> Result<Datum> {
-        let envelope = Envelope {
+    ) -> Result<Envelope> {
+        Ok(Envelope {
             before: old.map_or(Ok(Value::Null), |row| table.value(row))?,
             after: new.map_or(Ok(Value::Null), |row| table.value(row))?,
             source: at.to_source(self.settings, &table.relation),
             operation,
             unix_micros: self.unix_micros,
-        };
-        Ok(Datum::new(table.envelope.clone(), envelope.into_value()))
+        })
     }
 
     fn push(
         &mut self,
         table: &mut Table,
         row: &[Cell],
-        value: Datum,
+        value: Envelope,
         header: Option<Header>,
     ) -> Result<()> {
+        let (first, key) = (self.records.len(), table.key(row)?);
+        table.shape.emit(key, value, header, &mut self.records);
         if self.partial_table == Some(table.relation.oid) {
+            let added = first..self.records.len();
             self.undecided
-                .push((self.records.len(), table.key_texts(row)));
+                .extend(added.map(|index| (index, table.key_texts(row))));
         }
-        self.records.push(Record {
-            topic: table.topic.clone(),
-            partition: None,
-            offset: None,
-            timestamp: None,
-            key: table.key(row)?,
-            value,
-            headers: Vec::from_iter(header),
-        });
         self.warnings.append(&mut table.warnings);
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! Remembers which table each topic has, and finds the changes that PostgreSQL sends no events for.
 //!
-//! Invariant: a [`Drift`] stays, across restarts, until its table is copied again after a truncate event. The ledger is stored in the same
+//! Invariant: a [`Drift`] stays, across restarts, until its table is copied again in a way that repairs it. The ledger is stored in the same
 //! transaction as the position, but as offsets of its own, because it is large and rarely changes.
 //!
 //! A look at the catalog misses what comes and goes between two looks, such as a partition that is created, filled and dropped. The stream
@@ -15,8 +15,9 @@ use serde_json::{Map, Value as Json};
 use super::drift::Drift;
 use super::error::{CaptureError, Result};
 use super::facts::Facts;
-use super::limits::{GONE_MAX, LEDGER_PIECE_BYTES, SIGHTINGS_MAX};
+use super::limits::{GONE_MAX, SIGHTINGS_MAX};
 use super::settings::Settings;
+use crate::cdc::pieces::{self, Unreadable};
 use crate::cdc::warnings::list;
 
 const VERSION: u64 = 1;
@@ -52,6 +53,12 @@ struct Entry {
     rewritten_by: Option<u32>,
     is_gone: bool,
     drifts: BTreeSet<Drift>,
+    /// The drifts that the running incremental snapshot repairs.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    repairing: BTreeSet<Drift>,
+    /// True if [`Drift::Columns`] may have changed the values of the key.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_stale_keys: bool,
 }
 
 /// A table as the stream had it at a change.
@@ -142,6 +149,29 @@ impl Ledger {
         is_stale
     }
 
+    /// Notes that an incremental snapshot of a table begins, of all its rows or only of some.
+    pub fn begin_repair(&mut self, topic: &str, is_whole: bool) {
+        if let Some(entry) = self.entries.get_mut(topic) {
+            let drifts = entry.drifts.iter().copied();
+            entry.repairing = drifts
+                .filter(|drift| is_whole && entry.can_overwrite(*drift))
+                .collect();
+            self.is_changed |= !entry.drifts.is_empty();
+        }
+    }
+
+    pub fn end_repair(&mut self, table: &str) {
+        for entry in self
+            .entries
+            .values_mut()
+            .filter(|entry| entry.facts.name == table)
+        {
+            for drift in std::mem::take(&mut entry.repairing) {
+                self.is_changed |= entry.drifts.remove(&drift);
+            }
+        }
+    }
+
     pub fn note(&mut self, settings: &Settings, sighting: Sighting) {
         let entry = sighting.topic.as_ref();
         let is_explained = match entry.and_then(|topic| self.entries.get_mut(topic)) {
@@ -189,8 +219,11 @@ impl Ledger {
 
     pub fn warnings(&self, settings: &Settings) -> Vec<String> {
         let mut groups = BTreeMap::<_, Vec<_>>::new();
-        for Entry { facts, drifts, .. } in self.entries.values() {
-            if drifts.is_empty() || !settings.drift_tables.allows(&facts.name) {
+        for entry @ Entry { facts, drifts, .. } in self.entries.values() {
+            if drifts.is_empty()
+                || settings.is_signal_table(&facts.name)
+                || !settings.drift_tables.allows(&facts.name)
+            {
                 continue;
             }
             let can_copy_alone = facts.is_listed
@@ -198,16 +231,22 @@ impl Ledger {
                 && settings.copies(&facts.name)
                 && !settings.skips('t');
             for drift in drifts {
-                let names = groups.entry((*drift, can_copy_alone)).or_default();
+                let repair = match can_copy_alone {
+                    _ if settings.signal_table().is_some() && entry.can_overwrite(*drift) => {
+                        "send an execute-snapshot signal for the table"
+                    }
+                    true => {
+                        "remove the table from the publication: the connector adds it again, sends a truncate event and copies it"
+                    }
+                    false => {
+                        "stop the connector, empty the copies, delete its offsets and resume it for a new snapshot"
+                    }
+                };
+                let names = groups.entry((*drift, repair)).or_default();
                 names.push(facts.name.clone());
             }
         }
-        let warnings = groups.iter().map(|((drift, can_copy_alone), names)| {
-            let repair = match can_copy_alone {
-                true => "remove the table from the publication: the connector adds it again, sends a truncate event and copies it",
-                false => "stop the connector, empty the copies, delete its offsets and resume it for a new snapshot",
-            };
-            format!(
+        let warnings = groups.iter().map(|((drift, repair), names)| {            format!(
                 "{}: copies may differ, because {drift}. To repair them, {repair}. To accept the difference, set drift.ignore.list",
                 list(names)
             )
@@ -220,42 +259,15 @@ impl Ledger {
         if !std::mem::take(&mut self.is_changed) {
             return Vec::new();
         }
-        let text = serde_json::to_string(self).expect("all keys are texts or numbers");
-        let (mut pieces, mut rest) = (Vec::new(), text.as_str());
-        while !rest.is_empty() {
-            let (piece, later) = rest.split_at(rest.floor_char_boundary(LEDGER_PIECE_BYTES));
-            pieces.push(piece);
-            rest = later;
-        }
-        let offset = |(number, piece): (usize, &&str)| SourceOffset {
-            partition: partition(prefix, number),
-            offset: Map::from_iter([
-                ("version".to_owned(), VERSION.into()),
-                ("pieces".to_owned(), pieces.len().into()),
-                ("text".to_owned(), (*piece).into()),
-            ]),
-        };
-        pieces.iter().enumerate().map(offset).collect()
+        pieces::write(self, VERSION, |piece| partition(prefix, piece))
     }
 
     pub fn from_offsets(prefix: &str, offsets: &[SourceOffset]) -> Result<Self> {
-        let piece = |number| {
-            let wanted = partition(prefix, number);
-            let found = offsets.iter().find(|stored| stored.partition == wanted);
-            found.map(|stored| &stored.offset)
-        };
-        let Some(first) = piece(0) else {
-            return Ok(Self::default());
-        };
-        let number = |name| first.get(name).and_then(Json::as_u64);
-        if let Some(version) = number("version").filter(|version| *version > VERSION) {
-            return Err(CaptureError::NewerLedger(version));
+        match pieces::read(offsets, VERSION, |piece| partition(prefix, piece)) {
+            Ok(stored) => Ok(stored.unwrap_or_default()),
+            Err(Unreadable::Newer(version)) => Err(CaptureError::NewerLedger(version)),
+            Err(Unreadable::Damaged) => Err(CaptureError::BadOffset("list of tables")),
         }
-        let text: Option<String> = (0..number("pieces").unwrap_or(0) as usize)
-            .map(|number| piece(number)?.get("text")?.as_str())
-            .collect();
-        text.and_then(|text| serde_json::from_str(&text).ok())
-            .ok_or(CaptureError::BadOffset("list of tables"))
     }
 
     /// Judges a sighting by a catalog that is newer.
@@ -266,7 +278,9 @@ impl Ledger {
             entry.flag(Drift::Replaced, has_topic != has_table);
             if has_topic && has_table {
                 entry.witness(settings, sighting);
-                entry.drifts.extend(entry.surprise(sighting));
+                if let Some(drift) = entry.surprise(sighting) {
+                    entry.flag(drift, true);
+                }
             }
         }
         // The table is gone already, but its topic has events.
@@ -302,7 +316,12 @@ impl Entry {
     fn flag(&mut self, drift: Drift, applies: bool) {
         if applies {
             self.drifts.insert(drift);
+            self.repairing.remove(&drift);
         }
+    }
+
+    fn can_overwrite(&self, drift: Drift) -> bool {
+        drift.is_overwritable() && !self.has_stale_keys
     }
 
     /// Keeps only what shows, if a table comes back, that the topic isn't empty.
@@ -366,7 +385,7 @@ impl Entry {
         let hides_truncates = new.omitted.contains('t') || !new.parts.contains_key(&new.oid);
         // A publication of all tables or of a schema lets a table be unlogged for a while.
         let may_have_been_unlogged = new.parts.values().any(|part| part.is_rebuilt);
-        let has_other_values = new.columns.iter().any(|(name, column)| {
+        let mut changed = new.columns.iter().filter(|&(name, column)| {
             let is_rewritten = rewritten_by.is_some();
             match old.columns.get(name) {
                 Some(was) if was.number != column.number => true,
@@ -374,6 +393,9 @@ impl Entry {
                 None => is_rewritten || column.is_filled || column.number <= old.width,
             }
         });
+        let has_other_values = changed.clone().next().is_some();
+        self.has_stale_keys |=
+            changed.any(|(name, _)| self.key.iter().any(|key| key.contains(name)));
         let mut labels = new.labels.iter();
         let is_relabelled =
             labels.any(|(oid, label)| old.labels.get(oid).is_some_and(|was| was != label));

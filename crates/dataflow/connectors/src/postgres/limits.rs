@@ -8,12 +8,12 @@ pub const READ_BYTES: usize = 128 << 10;
 pub const MESSAGE_BYTES_MAX: usize = 256 << 20;
 /// The stream reconnects after it has seen this many tables, which frees the dropped ones.
 pub const RELATIONS_MAX: usize = 100_000;
+/// Before a chunk is read, so many of the latest transactions are checked to be visible.
+pub const RECENT_MAX: usize = 1 << 16;
 /// The ledger remembers this many topics whose table is gone.
 pub const GONE_MAX: usize = 1000;
 /// With more unexplained sightings between two looks at the catalog, all tables count as interrupted.
 pub const SIGHTINGS_MAX: usize = 10_000;
-/// The ledger is stored in pieces of this size, because an offset must fit a record.
-pub const LEDGER_PIECE_BYTES: usize = 128 << 10;
 /// So many rows of a rewritten table are asked for their age.
 pub const AGED_ROWS_MAX: usize = 1000;
 /// How deeply domains and arrays may be nested.

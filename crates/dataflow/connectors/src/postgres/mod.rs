@@ -2,9 +2,10 @@
 //!
 //! Invariant: the topics hold the copied rows exactly as they were at the stored [`position::Position`]. Otherwise the status names a [`drift::Drift`].
 //!
-//! `pgoutput`, `values`, `table`, `provenance`, `events`, `identity`, `ledger` and `position` are pure. `startup`, `snapshot`, `stream` and `monitor` drive them over a `session`.
+//! `pgoutput`, `values`, `table`, `provenance`, `events`, `identity`, `ledger` and `position` are pure. `startup`, `snapshot`, `stream`, `chunks` and `monitor` drive them over a `session`.
 
 mod catalog;
+mod chunks;
 mod config;
 mod drift;
 mod error;
@@ -50,7 +51,9 @@ pub static CONNECTOR: Connector = Connector {
                 let login = settings::Settings::new(&context.config)?.login(&context.files)?;
                 let mut queries = session::Session::for_queries(&login).await?;
                 let errors = [
-                    startup::check_server(&mut queries).await.err(),
+                    startup::check_server(&mut queries, &context.config)
+                        .await
+                        .err(),
                     session::Session::for_replication(&login).await.err(),
                 ];
                 Ok(Tried {

@@ -11,6 +11,7 @@ use super::limits::MONITOR_INTERVAL;
 use super::session::Session;
 use super::settings::Settings;
 use super::{facts, publication};
+use crate::cdc::incremental::missing_table;
 use crate::cdc::limits::LISTED_MAX;
 use crate::cdc::warnings::list;
 
@@ -27,6 +28,10 @@ pub struct Monitor {
 }
 
 impl Monitor {
+    pub fn make_due(&mut self) {
+        self.checked = None;
+    }
+
     /// Returns the new tables that the connector can publish now.
     pub async fn check_if_due(
         &mut self,
@@ -47,13 +52,10 @@ impl Monitor {
             .execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SET LOCAL lock_timeout = '50ms'")
             .await?;
         let mut new = match self.look(session, settings, ledger).await {
-            Err(CaptureError::Server { code, .. }) if code == LOCK_TIMEOUT => {
-                session.finish().await?;
-                Vec::new()
-            }
+            Err(CaptureError::Server { code, .. }) if code == LOCK_TIMEOUT => Vec::new(),
             looked => looked?,
         };
-        session.execute("ROLLBACK").await?;
+        session.roll_back().await?;
         warnings.extend(self.table_warnings.iter().cloned());
         // A snapshot would wait for a long transaction, and the changes of all other tables would wait with it.
         let earlier = std::mem::replace(&mut self.writers, catalog::writers(session).await?);
@@ -95,6 +97,11 @@ impl Monitor {
             Some(format!("{name}: not captured, because {conflict}"))
         });
         warnings.extend(refused.take(LISTED_MAX));
+        let streamed = survey
+            .tables
+            .iter()
+            .filter(|table| table.published.is_some() || table.is_due(settings));
+        warnings.extend(missing_table(settings, streamed.map(TableEntry::full_name)));
         self.table_warnings = warnings;
         let obstacles = survey.obstacles();
         let mut new = survey.tables;

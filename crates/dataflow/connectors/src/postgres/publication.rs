@@ -57,7 +57,7 @@ pub fn conflicts(settings: &Settings, survey: &Survey) -> Result<BTreeMap<u32, C
 }
 
 pub async fn survey<'a>(session: &mut Session, settings: &'a Settings) -> Result<Survey<'a>> {
-    let tables = catalog::tables(session, &settings.publication).await?;
+    let tables = catalog::tables(session, &settings.publication, None).await?;
     Ok(Survey::new(
         settings,
         tables,
@@ -82,7 +82,10 @@ pub async fn prepare(
     conflicts(settings, &survey)?;
     let mut tables = survey.tables;
     tables.retain(|table| table.is_captured(settings));
-    if tables.is_empty() && resumed.is_none() && settings.publication_mode() == "filtered" {
+    let is_empty = tables
+        .iter()
+        .all(|table| settings.is_signal_table(&table.full_name()));
+    if is_empty && resumed.is_none() && settings.publication_mode() == "filtered" {
         return Err(CaptureError::NoTables);
     }
     // A wrong key is easy to fix now. Once the WAL has changes without it, only a new snapshot helps.

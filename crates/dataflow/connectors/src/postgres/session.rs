@@ -5,7 +5,7 @@
 
 use std::io::ErrorKind;
 
-use bytes::{Buf, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 use md5::{Digest, Md5};
 use pgwire_replication::TlsConfig;
 use pgwire_replication::auth::ScramClient;
@@ -74,6 +74,8 @@ pub struct Login {
 pub struct Session {
     socket: MaybeTlsStream,
     buffer: BytesMut,
+    /// False while a response has unread messages, as after an error.
+    is_ready: bool,
 }
 
 impl Session {
@@ -110,6 +112,7 @@ impl Session {
             let mut session = Self {
                 socket,
                 buffer: BytesMut::new(),
+                is_ready: false,
             };
             session.authenticate(login).await?;
             session.finish().await?;
@@ -179,8 +182,34 @@ impl Session {
         self.finish().await
     }
 
-    /// Skips the rest of a response. After an error of the server, this makes the session usable again.
-    pub async fn finish(&mut self) -> Result<()> {
+    /// Ends a transaction, also one in which the server has reported an error.
+    pub async fn roll_back(&mut self) -> Result<()> {
+        if !self.is_ready {
+            self.finish().await?;
+        }
+        self.execute("ROLLBACK").await
+    }
+
+    /// Runs a query. Returns its rows until they have this size, and whether more were dropped.
+    pub async fn rows(&mut self, sql: &str, bytes_max: usize) -> Result<(Vec<Bytes>, bool)> {
+        self.send(sql).await?;
+        let (mut rows, mut bytes, mut is_cut) = (Vec::new(), 0, false);
+        loop {
+            let message = self.next().await?;
+            match message.tag {
+                DATA_ROW if bytes >= bytes_max => is_cut = true,
+                DATA_ROW => {
+                    bytes += message.payload.len();
+                    rows.push(message.payload);
+                }
+                READY => return Ok((rows, is_cut)),
+                _ => {}
+            }
+        }
+    }
+
+    /// Skips the rest of a response.
+    async fn finish(&mut self) -> Result<()> {
         while self.next().await?.tag != READY {}
         Ok(())
     }
@@ -221,6 +250,7 @@ impl Session {
 
     /// Starts a command whose messages the caller reads.
     pub async fn send(&mut self, sql: &str) -> Result<()> {
+        self.is_ready = false;
         Ok(framing::write_query(&mut self.socket, sql).await?)
     }
 
@@ -275,6 +305,7 @@ impl Session {
         }
         self.buffer.advance(HEADER_BYTES);
         let payload = self.buffer.split_to(size).freeze();
+        self.is_ready |= tag == READY;
         match tag {
             ERROR => Err(CaptureError::from_response(&payload)),
             _ => Ok(Some(BackendMessage { tag, payload })),

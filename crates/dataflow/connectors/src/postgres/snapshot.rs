@@ -40,11 +40,11 @@ pub struct Snapshot {
     place: &'static str,
 }
 
-struct Scan {
+pub struct Scan {
     entry: TableEntry,
-    table: Table,
+    pub table: Table,
     /// The columns of the record key, if it is unique.
-    order: Vec<ColumnEntry>,
+    pub order: Vec<ColumnEntry>,
     start: Start,
     /// The table in the snapshot. The ledger gets this with the first row.
     facts: Option<Facts>,
@@ -80,7 +80,7 @@ impl Snapshot {
                 lock(&mut session, &entry).await?;
                 let mut scan = Scan::new(&mut session, settings, entry, copied).await?;
                 if !copied.has_begun(scan.entry.oid) {
-                    scan.facts = found.remove(&*scan.table.topic);
+                    scan.facts = found.remove(&*scan.table.shape.topic);
                 }
                 scans.push_back(scan);
             }
@@ -231,7 +231,7 @@ impl Snapshot {
 }
 
 impl Scan {
-    async fn new(
+    pub async fn new(
         session: &mut Session,
         settings: &Settings,
         entry: TableEntry,
@@ -274,14 +274,20 @@ impl Scan {
     fn enter(&mut self, at: &Provenance, ledger: &mut Ledger, events: &mut Events) -> Result<()> {
         let table = &mut self.table;
         if let Some(facts) = self.facts.take()
-            && ledger.copy(events.settings, &table.topic, facts, table.key_names())
+            && ledger.copy(
+                events.settings,
+                &table.shape.topic,
+                facts,
+                table.key_names(),
+            )
         {
             events.truncate(table, at)?;
         }
         Ok(())
     }
 
-    fn query(&self) -> String {
+    /// Ends with a `WHERE` clause.
+    pub fn select(&self) -> String {
         let columns = self.table.relation.columns.iter().enumerate();
         let columns = commas(
             columns.map(|(index, column)| match self.table.is_needed(index) {
@@ -289,8 +295,15 @@ impl Scan {
                 false => "NULL".to_owned(),
             }),
         );
-        let select = format!("SELECT {columns} {}", self.rows());
-        let key = commas(self.order.iter().map(|column| identifier(&column.name)));
+        format!("SELECT {columns} {}", self.rows())
+    }
+
+    pub fn key(&self) -> String {
+        commas(self.order.iter().map(|column| identifier(&column.name)))
+    }
+
+    fn query(&self) -> String {
+        let (select, key) = (self.select(), self.key());
         match &self.start {
             _ if self.order.is_empty() => select,
             Start::After(last) => {
@@ -313,7 +326,7 @@ impl Scan {
         )
     }
 
-    fn tuple(&self, key: &[String]) -> String {
+    pub fn tuple(&self, key: &[String]) -> String {
         let values = key
             .iter()
             .zip(&self.order)
@@ -342,7 +355,7 @@ impl Scan {
     }
 }
 
-fn describe(order: &[ColumnEntry]) -> String {
+pub fn describe(order: &[ColumnEntry]) -> String {
     commas(
         order
             .iter()
@@ -372,7 +385,7 @@ async fn import(session: &mut Session, replication: &mut Session) -> Result<Lsn>
 }
 
 /// A table that is truncated or rewritten looks empty to older snapshots. This prevents that, and checks that it hasn't just happened.
-async fn lock(session: &mut Session, table: &TableEntry) -> Result<()> {
+pub async fn lock(session: &mut Session, table: &TableEntry) -> Result<()> {
     let (name, oid) = (table.sql(), table.oid);
     // Unlike LOCK TABLE, a query also works if the user may read only some columns.
     let sql = format!(

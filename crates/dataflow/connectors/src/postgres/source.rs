@@ -13,6 +13,7 @@ use serde_json::{Map, Value as Json};
 use tokio::time::Instant;
 
 use super::catalog::TableEntry;
+use super::chunks::Chunks;
 use super::error::Result;
 use super::events::Events;
 use super::ledger::Ledger;
@@ -24,6 +25,7 @@ use super::snapshot::Snapshot;
 use super::startup;
 use super::stream::Stream;
 use crate::cdc::envelope;
+use crate::cdc::incremental::Incremental;
 use crate::cdc::limits::POLL_TIMEOUT;
 use crate::cdc::warnings::{Warnings, list};
 
@@ -33,6 +35,7 @@ pub struct Capture {
     /// The last position that the runtime got.
     reported: Option<Position>,
     monitor: Monitor,
+    incremental: Option<Incremental>,
     warnings: Warnings,
     /// The ledger's warnings. `None` before the first batch.
     drifts: Option<Vec<String>>,
@@ -64,6 +67,7 @@ impl Capture {
         };
         let login = settings.login(&context.files)?;
         Ok(Self {
+            incremental: Incremental::new(&settings, offsets)?,
             reader: Reader::open(login, &settings, stored.clone(), ledger).await?,
             settings,
             reported: stored,
@@ -75,7 +79,7 @@ impl Capture {
         })
     }
 
-    async fn next_batch(&mut self) -> Result<Batch> {
+    async fn next_batch(&mut self) -> Result<Batch, Error> {
         let Self {
             settings, reader, ..
         } = self;
@@ -91,6 +95,11 @@ impl Capture {
             // This makes the runtime store the plan before the next poll publishes the tables.
             false
         } else {
+            if let Some(incremental) = &mut self.incremental
+                && let Some(mut chunks) = reader.chunks(settings, &mut self.warnings)
+            {
+                incremental.read(settings, &mut chunks).await?;
+            }
             reader.poll(&mut events).await?
         };
         let Events {
@@ -117,11 +126,28 @@ impl Capture {
                 Timestamp::now().as_microsecond(),
             ));
         }
-        Ok(Batch {
+        let mut batch = Batch {
             records,
-            offsets: self.take_offsets(),
+            offsets: Vec::new(),
             has_more,
-        })
+        };
+        self.merge_chunk(&mut batch);
+        batch.offsets.extend(self.take_offsets());
+        Ok(batch)
+    }
+
+    fn merge_chunk(&mut self, batch: &mut Batch) {
+        let Some(incremental) = &mut self.incremental else {
+            return;
+        };
+        let merged = incremental.merge(batch);
+        // A copy repairs only the drift that is known when it begins.
+        if merged.has_signals {
+            self.monitor.make_due();
+        }
+        if let Some(table) = merged.completed {
+            self.reader.ledger.end_repair(&table);
+        }
     }
 
     /// What has changed in the position and the ledger since the last call.
@@ -154,7 +180,7 @@ impl Capture {
 
 impl Source for Capture {
     fn poll(&mut self) -> Pending<'_, Batch> {
-        Box::pin(async { Ok(self.next_batch().await?) })
+        Box::pin(self.next_batch())
     }
 
     fn committed(&mut self) -> Pending<'_, ()> {
@@ -173,9 +199,10 @@ impl Source for Capture {
     }
 
     fn warning(&self) -> Option<String> {
-        let drifts = self.drifts.iter().flatten();
+        let signals = self.incremental.as_ref().map(Incremental::warnings);
+        let stored = self.drifts.iter().chain(&signals).flatten();
         self.warnings
-            .after(self.monitor.warnings.iter().chain(drifts))
+            .after(self.monitor.warnings.iter().chain(stored))
     }
 }
 
@@ -187,7 +214,7 @@ impl Reader {
         ledger: Ledger,
     ) -> Result<Self> {
         let mut queries = Session::for_queries(&login).await?;
-        startup::check_server(&mut queries).await?;
+        startup::check_server(&mut queries, &settings.config).await?;
         let position = stored.clone().unwrap_or_default();
         let mut reader = Self {
             login,
@@ -239,6 +266,22 @@ impl Reader {
 
     fn is_streaming(&self) -> bool {
         self.stream.is_some() && self.snapshot.is_none()
+    }
+
+    /// `None` during a snapshot.
+    fn chunks<'a>(
+        &'a mut self,
+        settings: &'a Settings,
+        warnings: &'a mut Warnings,
+    ) -> Option<Chunks<'a>> {
+        Some(Chunks {
+            stream: self.stream.as_ref().filter(|_| self.snapshot.is_none())?,
+            session: &mut self.queries,
+            settings,
+            lsn: self.position.lsn,
+            ledger: &mut self.ledger,
+            warnings,
+        })
     }
 
     /// Ends the stream at a position that looks as if a snapshot of these tables had been interrupted before its first row.

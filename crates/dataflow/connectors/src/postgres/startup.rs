@@ -2,6 +2,7 @@
 //!
 //! Invariant: a stored position is given up only if `snapshot.mode` asks for that.
 
+use mainstem_plugin::Config;
 use pgwire_replication::Lsn;
 
 use super::catalog::{self, SlotEntry};
@@ -34,6 +35,13 @@ pub async fn prepare(
         Some(lsn) => lsn,
         None => create_slot(replication, settings).await?,
     };
+    // Without the option, a slot stays as its administrator made it.
+    if settings.config.boolean("slot.failover") {
+        let name = identifier(&settings.slot);
+        replication
+            .execute(&format!("ALTER_REPLICATION_SLOT {name} (FAILOVER true)"))
+            .await?;
+    }
     let mut position = resumed.unwrap_or(Position {
         copied: Some(Copied::default()),
         ..Position::default()
@@ -62,10 +70,13 @@ pub async fn check_slot(
     })
 }
 
-pub async fn check_server(session: &mut Session) -> Result<()> {
+pub async fn check_server(session: &mut Session, config: &Config) -> Result<()> {
+    let [is_standby] = session.row("SELECT pg_is_in_recovery()").await?;
     let [level] = session.row("SHOW wal_level").await?;
     match catalog::version(session).await? {
         version @ ..13 => Err(CaptureError::OldServer(version)),
+        version @ ..17 if config.boolean("slot.failover") => Err(CaptureError::NoFailover(version)),
+        _ if is_standby == "t" => Err(CaptureError::Standby),
         _ if level != "logical" => Err(CaptureError::WalLevel(level)),
         _ => Ok(()),
     }

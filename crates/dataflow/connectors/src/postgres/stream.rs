@@ -2,7 +2,7 @@
 //!
 //! Invariants: a batch may end anywhere in a transaction, so its size doesn't matter. The slot never passes the stored position.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::io::ErrorKind;
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use super::catalog;
 use super::error::{CaptureError, Result, is_publication_missing};
 use super::events::Events;
 use super::ledger::Sighting;
-use super::limits::{RELATIONS_MAX, SILENCE_MAX, STATUS_INTERVAL};
+use super::limits::{RECENT_MAX, RELATIONS_MAX, SILENCE_MAX, STATUS_INTERVAL};
 use super::pgoutput::{self, Message, Relation};
 use super::position::Position;
 use super::provenance::Provenance;
@@ -116,7 +116,7 @@ impl Follower {
         let is_pending = position.is_pending(oid) && table.is_none_or(|table| table.is_in_snapshot);
         (self.changes? >= position.changes_done && !is_pending).then(|| Sighting {
             oid,
-            topic: table.map(|table| table.topic.to_string()),
+            topic: table.map(|table| table.shape.topic.to_string()),
             key: table.map(Table::key_names).unwrap_or_default(),
             columns: table.map(Table::value_names).unwrap_or_default(),
             ..Sighting::default()
@@ -150,6 +150,8 @@ pub struct Stream {
     follower: Follower,
     /// The position that is stored. Zero until the first commit, which PostgreSQL ignores.
     pub durable: Lsn,
+    /// The ids of the latest transactions.
+    pub recent: VecDeque<u32>,
     reported: Instant,
     silence: Duration,
 }
@@ -174,6 +176,7 @@ impl Stream {
             session,
             follower,
             durable: Lsn::ZERO,
+            recent: VecDeque::new(),
             reported: Instant::now(),
             silence: Duration::ZERO,
         })
@@ -214,6 +217,10 @@ impl Stream {
             };
             if is_first || matches!(message, Message::Begin { .. }) {
                 events.unix_micros = Timestamp::now().as_microsecond();
+            }
+            if let Message::Begin { xid, .. } = message {
+                self.recent.truncate(RECENT_MAX - 1);
+                self.recent.push_front(xid);
             }
             if let Some(relation) = self.follower.apply(message, position, events)? {
                 self.describe(catalog, events.settings, relation).await?;

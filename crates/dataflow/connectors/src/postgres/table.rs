@@ -2,10 +2,7 @@
 //!
 //! The stream has the names and types of columns as they were at a change. NOT NULL and defaults come from the catalog, which may be newer.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-
-use mainstem_plugin::{Datum, Field, Kind, Schema, Value};
+use mainstem_plugin::{Datum, Field, Value};
 
 use super::catalog::{ColumnEntry, TypeEntry};
 use super::error::{CaptureError, Result};
@@ -13,25 +10,23 @@ use super::pgoutput::{Cell, Relation, RelationColumn};
 use super::provenance::SOURCE;
 use super::settings::Settings;
 use super::values::Mapping;
-use crate::cdc::{envelope, nulls};
+use crate::cdc::nulls;
+use crate::cdc::shape::Shape;
 
 pub struct Table {
     pub relation: Relation,
     /// The catalog's entry for each column of the relation.
     pub entries: Vec<ColumnEntry>,
     pub is_in_snapshot: bool,
-    pub topic: Arc<str>,
-    pub envelope: Arc<Schema>,
+    pub shape: Shape,
     /// What the conversion can't preserve. The caller takes these.
     pub warnings: Vec<String>,
-    envelope_name: String,
     key: Projection,
     value: Projection,
 }
 
-/// Some columns of a row, as a struct.
+/// Some columns of a row.
 struct Projection {
-    schema: Arc<Schema>,
     columns: Vec<Column>,
 }
 
@@ -78,46 +73,35 @@ impl Table {
                 )),
             }
         }
-        let topic = settings.topic(&relation.schema, &relation.name);
-        let namespace = settings.namespace(&topic);
-        let key = Projection::new(format!("{namespace}.Key"), key.collect());
-        let mut value = Projection::new(format!("{namespace}.Value"), value);
-        key.check_names(&relation)?;
-        value.check_names(&relation)?;
-        Arc::make_mut(&mut value.schema).is_optional = true;
-        let envelope_name = format!("{namespace}.Envelope");
-        let envelope = envelope::schema(&envelope_name, &value.schema, &SOURCE);
+        let [key, value] = [key.collect(), value].map(|columns| Projection { columns });
+        let name = (&*relation.schema, &*relation.name);
         Ok(Self {
+            shape: Shape::new(settings, name, &SOURCE, key.fields(), value.fields())?,
             is_in_snapshot: settings.is_in_snapshot(&table),
             relation,
             entries,
-            topic: topic.into(),
-            envelope,
             warnings,
-            envelope_name,
             key,
             value,
         })
     }
 
     pub fn key(&mut self, row: &[Cell]) -> Result<Datum> {
-        if self.key.columns.is_empty() {
-            return Ok(Datum::default());
-        }
         let values = self.key.convert(&self.relation, row, &mut self.warnings)?;
-        self.key.allow_nulls(&values);
-        Ok(Datum::new(self.key.schema.clone(), Value::Struct(values)))
+        Ok(self.shape.key(values))
     }
 
-    /// May change [`Self::envelope`].
     pub fn value(&mut self, row: &[Cell]) -> Result<Value> {
         let values = self
             .value
             .convert(&self.relation, row, &mut self.warnings)?;
-        if self.value.allow_nulls(&values) {
-            self.envelope = envelope::schema(&self.envelope_name, &self.value.schema, &SOURCE);
-        }
-        Ok(Value::Struct(values))
+        Ok(self.shape.row(values))
+    }
+
+    /// What stands for an unchanged large value in each field of a row.
+    pub fn placeholders(&self) -> Vec<Value> {
+        let columns = self.value.columns.iter();
+        columns.map(|column| column.unchanged.clone()).collect()
     }
 
     pub fn key_indexes(&self) -> impl Iterator<Item = usize> {
@@ -173,37 +157,23 @@ impl Column {
                 false => Value::Null,
             },
             null_warning: nulls::warning(config, table, &name, &schema),
-            field: Field::new(name, schema),
+            field: Field::new(&entry.name, schema),
             mapping,
         }
     }
 }
 
 impl Projection {
-    fn new(name: String, columns: Vec<Column>) -> Self {
-        Self {
-            schema: Arc::new(Schema::new(fields(&columns)).named(name)),
-            columns,
-        }
+    fn fields(&self) -> Vec<Field> {
+        self.columns
+            .iter()
+            .map(|column| column.field.clone())
+            .collect()
     }
 
     fn names(&self, relation: &Relation) -> Vec<String> {
         let name = |column: &Column| relation.columns[column.index].name.clone();
         self.columns.iter().map(name).collect()
-    }
-
-    /// Fails if adjusting gave two columns one name.
-    fn check_names(&self, relation: &Relation) -> Result<()> {
-        let mut seen = BTreeMap::new();
-        for (column, name) in self.columns.iter().zip(self.names(relation)) {
-            if let Some(first) = seen.insert(&column.field.name, name.clone()) {
-                return Err(CaptureError::SharedField {
-                    table: relation.full_name(),
-                    columns: [first, name],
-                });
-            }
-        }
-        Ok(())
     }
 
     fn convert(
@@ -256,28 +226,6 @@ impl Projection {
         }
         Ok(values)
     }
-
-    /// Makes the fields optional that are null here, as in a change from before `SET NOT NULL`. Returns true if the schema changed.
-    fn allow_nulls(&mut self, values: &[Value]) -> bool {
-        let mut is_changed = false;
-        for (column, value) in self.columns.iter_mut().zip(values) {
-            if value.is_null() && !column.field.schema.is_optional {
-                Arc::make_mut(&mut column.field.schema).is_optional = true;
-                is_changed = true;
-            }
-        }
-        if is_changed {
-            self.schema = Arc::new(Schema {
-                kind: fields(&self.columns),
-                ..Schema::clone(&self.schema)
-            });
-        }
-        is_changed
-    }
-}
-
-fn fields(columns: &[Column]) -> Kind {
-    Kind::Struct(columns.iter().map(|column| column.field.clone()).collect())
 }
 
 /// Fails unless deletes will have the key that the catalog or the options name.

@@ -62,6 +62,7 @@ fn alter(facts: &mut Facts, verb: &str, number: u32) {
         "drop_v" => drop(facts.columns.remove("v")),
         "add_v" => drop(facts.columns.insert("v".into(), column(3))),
         "alter_v" => drop(facts.columns.insert("v".into(), ColumnFacts { altered_by: 5, ..column(2) })),
+        "alter_id" => drop(facts.columns.insert("id".into(), ColumnFacts { altered_by: 5, ..column(1) })),
         "v_is_w" => drop(facts.columns.insert("w".into(), column(2))),
         "label" => drop(facts.labels.insert(1, number.cast_signed())),
         _ => panic!("{verb}"),
@@ -87,6 +88,8 @@ fn run(options: &str, history: &str) -> String {
             "look" => drop(ledger.look(&settings, HORIZON, [(TOPIC.to_owned(), facts.clone())].into())),
             "absent" => drop(ledger.look(&settings, HORIZON, BTreeMap::new())),
             "copy" => shown.extend(ledger.copy(&settings, TOPIC, facts.clone(), key.clone()).then(|| "t".to_owned())),
+            "signal" | "filter" => ledger.begin_repair(TOPIC, verb == "signal"),
+            "done" => ledger.end_repair("s.t"),
             "gap" => ledger.interrupt(),
             "see" => ledger.note(&settings, Sighting { part: (number > 0).then_some(number), ..seen }),
             "see_truncate" => ledger.note(&settings, Sighting { truncated_by: Some(number), ..seen }),
@@ -118,6 +121,11 @@ fn a_history_leaves_its_drifts() {
     #[rustfmt::skip]
     let cases = [
         ("", "copy see look copy", ""),
+        ("", "copy fill_w look signal look done", ""),
+        ("", "copy fill_w look signal filter done", "Columns"),
+        ("", "copy fill_w look signal add_v look done", "Columns"),
+        ("", "copy alter_id rewrite:20 look signal done", "Columns"),
+        ("", "copy fill_w gap look signal done", "Interrupted"),
         ("", "copy add_w see_w copy", ""),
         ("", "copy rewrite:20", ""),
         ("", "copy rewrite:20 rebuilt", "Rewritten"),

@@ -1,0 +1,327 @@
+//! The task: it runs snapshot and stream in turn, and hands their records to the runtime together with position and history.
+//!
+//! If a snapshot is ahead of the position, the stream first catches up with it. Then the snapshot is copied, and a new stream starts.
+
+use jiff::Timestamp;
+use mainstem_plugin::{Batch, Context, Error, Pending, Record, Source, SourceOffset};
+use serde_json::{Map, Value as Json};
+use tokio::time::Instant;
+
+use super::changes::{Changes, Tables};
+use super::chunks::{ChunkState, Chunks};
+use super::error::{CaptureError, Result};
+use super::history::History;
+use super::limits::AUDIT_DELAY;
+use super::position::Position;
+use super::server::Server;
+use super::session::{Login, Session};
+use super::settings::{Settings, SnapshotMode};
+use super::snapshot::Snapshot;
+use super::stream::Stream;
+use crate::cdc::envelope;
+use crate::cdc::incremental::{Incremental, missing_table};
+use crate::cdc::limits::POLL_TIMEOUT;
+use crate::cdc::warnings::Warnings;
+
+pub struct Capture {
+    settings: Settings,
+    login: Login,
+    server: Server,
+    queries: Session,
+    position: Position,
+    /// The last position that the runtime got.
+    reported: Option<Position>,
+    history: History,
+    tables: Tables,
+    snapshot: Option<Snapshot>,
+    stream: Option<Stream>,
+    incremental: Option<Incremental>,
+    chunks: ChunkState,
+    warnings: Warnings,
+    /// The warnings of the last audit. A schema change makes another one due.
+    findings: Vec<String>,
+    audit_due: Option<Instant>,
+    /// The history's warning.
+    drift: Option<String>,
+    last_heartbeat: Instant,
+}
+
+impl Capture {
+    pub async fn start(
+        context: &Context,
+        connector: &'static str,
+        offsets: &[SourceOffset],
+    ) -> Result<Self, Error> {
+        let settings = Settings::new(&context.config, connector)?;
+        let login = settings.login(&context.files)?;
+        let mut queries = Session::open(&login).await?;
+        let server = Server::inspect(&mut queries, &settings).await?;
+        let findings = server.audit(&mut queries, &settings).await?;
+        let mut capture = Self {
+            incremental: Incremental::new(&settings.rules, offsets)?,
+            chunks: ChunkState::default(),
+            history: History::new(server.blank.clone()),
+            settings,
+            login,
+            server,
+            queries,
+            position: Position::default(),
+            reported: None,
+            tables: Tables::default(),
+            snapshot: None,
+            stream: None,
+            warnings: Warnings::default(),
+            findings,
+            audit_due: None,
+            drift: None,
+            last_heartbeat: Instant::now(),
+        };
+        if let Err(error) = capture.resume(offsets).await {
+            capture.recover(error).await?;
+        }
+        Ok(capture)
+    }
+
+    async fn resume(&mut self, offsets: &[SourceOffset]) -> Result<()> {
+        let stored = offsets
+            .iter()
+            .find(|stored| stored.partition == partition(&self.settings));
+        let Some(position) = stored
+            .map(|stored| Position::from_offset(&stored.offset))
+            .transpose()?
+            .flatten()
+        else {
+            return self.start_over().await;
+        };
+        self.position = position;
+        let Self {
+            settings,
+            server,
+            queries,
+            history,
+            ..
+        } = self;
+        let is_stored = history.load(&settings.rules.prefix, offsets)?;
+        if !is_stored || settings.snapshot == SnapshotMode::Recovery {
+            let now = server.describe(queries, settings).await?;
+            history.adopt(now.catalog);
+            now.captured
+                .keys()
+                .filter(|_| !is_stored)
+                .for_each(|id| history.follow(id));
+            self.warnings.extend(["the definitions of the tables were read from the server. Changes from before a later ALTER TABLE may have wrong columns".to_owned()]);
+        }
+        history.abandon_if(|id| !settings.captures(id));
+        server.claim(queries, &mut self.position).await?;
+        let tables = server.tables(queries, settings).await?;
+        if settings.snapshot == SnapshotMode::Always
+            || tables
+                .keys()
+                .any(|id| settings.captures(id) && !history.follows(id))
+        {
+            self.snapshot = Some(Snapshot::open(&self.login, server, settings, history).await?);
+        }
+        Ok(())
+    }
+
+    /// Moves to the end of the binlog, and copies every table.
+    async fn start_over(&mut self) -> Result<()> {
+        (self.stream, self.snapshot) = (None, None);
+        self.history.abandon_if(|_| true);
+        self.history.catalog = self.server.blank.clone();
+        let snapshot =
+            Snapshot::open(&self.login, &self.server, &self.settings, &self.history).await?;
+        self.position = Position {
+            point: snapshot.point.clone(),
+            server: Some(self.server.identity.clone()),
+            ..Position::default()
+        };
+        self.snapshot = Some(snapshot);
+        Ok(())
+    }
+
+    async fn recover(&mut self, error: CaptureError) -> Result<()> {
+        match (error, self.settings.snapshot) {
+            (CaptureError::Lost(loss), SnapshotMode::WhenNeeded | SnapshotMode::Always) => {
+                self.warnings.extend([format!("the tables were copied again, because the binlog no longer had the position: {loss}")]);
+                self.start_over().await
+            }
+            (error, _) => Err(error),
+        }
+    }
+
+    async fn next_batch(&mut self) -> Result<Batch> {
+        let mut batch = match self.read().await {
+            Ok(batch) => batch,
+            Err(error) => {
+                self.recover(error).await?;
+                self.read().await?
+            }
+        };
+        batch.records.extend(self.heartbeat().await?);
+        batch.offsets = self.history.take_offsets(&self.settings.rules.prefix);
+        if !batch.offsets.is_empty() {
+            let drift = self.history.warning(&self.settings);
+            if let Some(text) = drift.as_ref().filter(|_| drift != self.drift) {
+                tracing::warn!("{text}");
+            }
+            self.drift = drift;
+            self.audit_due
+                .get_or_insert_with(|| Instant::now() + AUDIT_DELAY);
+        }
+        if self
+            .audit_due
+            .take_if(|due| self.snapshot.is_none() && *due <= Instant::now())
+            .is_some()
+        {
+            self.findings = self.server.audit(&mut self.queries, &self.settings).await?;
+        }
+        if self.reported.as_ref() != Some(&self.position) {
+            batch.offsets.push(SourceOffset {
+                partition: partition(&self.settings),
+                offset: self.position.to_offset(),
+            });
+            self.reported = Some(self.position.clone());
+        }
+        Ok(batch)
+    }
+
+    async fn read(&mut self) -> Result<Batch> {
+        let mut changes = Changes::new(
+            &self.settings,
+            &self.server,
+            &mut self.history,
+            &mut self.tables,
+            Timestamp::now().as_microsecond(),
+        );
+        changes.awaits_snapshot = self.snapshot.is_some();
+        match &mut self.snapshot {
+            Some(snapshot) if self.position.point.has_reached(&snapshot.point) => {
+                self.stream = None;
+                snapshot.poll(&mut changes).await?;
+                self.snapshot.take_if(|snapshot| snapshot.is_done());
+            }
+            None if self.settings.snapshot == SnapshotMode::InitialOnly => {
+                tokio::time::sleep(POLL_TIMEOUT).await
+            }
+            snapshot => {
+                let stream = match &mut self.stream {
+                    Some(stream) => stream,
+                    closed => closed.insert(
+                        Stream::open(
+                            &self.login,
+                            &self.server,
+                            self.settings.server_id,
+                            self.position.clone(),
+                        )
+                        .await?,
+                    ),
+                };
+                stream
+                    .poll(
+                        &mut changes,
+                        snapshot.as_ref().map(|snapshot| &snapshot.point),
+                    )
+                    .await?;
+                self.position.clone_from(stream.position());
+                if let Some(snapshot) = snapshot {
+                    snapshot.discard_uncopied(&mut changes).await?;
+                }
+            }
+        }
+        let has_more = self.snapshot.is_some() || (self.stream.is_some() && changes.is_full());
+        self.warnings.extend(changes.warnings);
+        Ok(Batch {
+            records: changes.records,
+            offsets: Vec::new(),
+            has_more,
+        })
+    }
+
+    async fn read_chunk(&mut self) -> Result<(), Error> {
+        let (Some(incremental), Some(_), None) =
+            (&mut self.incremental, &self.stream, &self.snapshot)
+        else {
+            return Ok(());
+        };
+        let changes = Changes::new(
+            &self.settings,
+            &self.server,
+            &mut self.history,
+            &mut self.tables,
+            Timestamp::now().as_microsecond(),
+        );
+        let mut chunks = Chunks {
+            state: &mut self.chunks,
+            login: &self.login,
+            point: &self.position.point,
+            changes,
+        };
+        incremental.read(&self.settings.rules, &mut chunks).await?;
+        self.warnings.extend(chunks.changes.warnings);
+        Ok(())
+    }
+
+    async fn heartbeat(&mut self) -> Result<Option<Record>> {
+        let rules = &self.settings.rules;
+        if self.stream.is_none()
+            || rules
+                .heartbeat
+                .is_none_or(|interval| self.last_heartbeat.elapsed() < interval)
+        {
+            return Ok(None);
+        }
+        self.last_heartbeat = Instant::now();
+        if let Some(sql) = rules.config.get("heartbeat.action.query") {
+            self.queries.execute(sql).await?;
+        }
+        Ok(Some(envelope::heartbeat(
+            rules,
+            Timestamp::now().as_microsecond(),
+        )))
+    }
+}
+
+impl Source for Capture {
+    fn poll(&mut self) -> Pending<'_, Batch> {
+        Box::pin(async {
+            self.read_chunk().await?;
+            let mut batch = self.next_batch().await?;
+            if let Some(incremental) = &mut self.incremental {
+                if self.stream.is_none() || self.chunks.take_outdated(&self.history.catalog) {
+                    incremental.drop_chunk();
+                }
+                incremental.merge(&mut batch);
+            }
+            Ok(batch)
+        })
+    }
+
+    fn warning(&self) -> Option<String> {
+        let is_idle = self.snapshot.is_none()
+            && self
+                .history
+                .streamed()
+                .all(|id| self.settings.rules.is_signal_table(&id.to_string()));
+        let idle = is_idle
+            .then(|| "no table matches the lists, or the user has no right to read any".to_owned());
+        let mut signals = Vec::from_iter(self.incremental.iter().flat_map(Incremental::warnings));
+        if self.snapshot.is_none() {
+            signals.extend(missing_table(
+                &self.settings.rules,
+                self.history.streamed().map(ToString::to_string),
+            ));
+        }
+        self.warnings.after(
+            self.drift
+                .iter()
+                .chain(&self.findings)
+                .chain(&idle)
+                .chain(&signals),
+        )
+    }
+}
+
+fn partition(settings: &Settings) -> Map<String, Json> {
+    Map::from_iter([("server".to_owned(), settings.rules.prefix.as_str().into())])
+}
