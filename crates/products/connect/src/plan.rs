@@ -150,7 +150,10 @@ impl Plan {
             .iter()
             .filter(|option| option.is_exclusive);
         let names: Vec<&str> = exclusive.map(|option| option.name).collect();
-        let last = names.last()?;
+        // Without a value, each connector picks its own.
+        let last = names
+            .last()
+            .filter(|last| self.config.get(last).is_some())?;
         let is_same = self.connector.class == other.connector.class
             && names
                 .iter()

@@ -36,6 +36,8 @@ pub enum CaptureError {
     Garbled(&'static str),
     #[error("a table was altered while the snapshot began")]
     Unsettled,
+    #[error("a transaction in the binlog isn't visible to a snapshot yet")]
+    Uncommitted,
     #[error("the server has {name}={found}. Set {name}={expected}")]
     Setting {
         name: &'static str,
@@ -100,7 +102,7 @@ pub enum Loss {
     #[error("this is another server, and only GTIDs carry over")]
     OtherServer,
     #[error(
-        "the server lacks transactions that the connector has read, so it lags or was restored"
+        "the server lacks transactions that the connector has read, so it lags, or was reset or restored"
     )]
     Behind,
 }
@@ -128,10 +130,10 @@ impl From<mysql_async::Error> for CaptureError {
 
 impl From<CaptureError> for Error {
     fn from(error: CaptureError) -> Self {
-        use CaptureError::{Closed, Garbled, Server, Silent, Unsettled};
+        use CaptureError::{Closed, Garbled, Server, Silent, Uncommitted, Unsettled};
         match &error {
             Server(cause) if cause.is_retriable() => Self::retry(error),
-            Silent(_) | Closed | Garbled(_) | Unsettled => Self::retry(error),
+            Silent(_) | Closed | Garbled(_) | Unsettled | Uncommitted => Self::retry(error),
             _ => Self::fatal(error),
         }
     }

@@ -116,10 +116,15 @@ impl Capture {
         let tables = server.tables(queries, settings).await?;
         if settings.snapshot == SnapshotMode::Always
             || tables
-                .keys()
+                .iter()
                 .any(|id| settings.captures(id) && !history.follows(id))
         {
-            self.snapshot = Some(Snapshot::open(&self.login, server, settings, history).await?);
+            let snapshot = Snapshot::open(&self.login, server, settings, history).await?;
+            // With semi-synchronous replication, the stream gets a transaction before it commits.
+            if self.position.is_after(&snapshot.point) {
+                return Err(CaptureError::Uncommitted);
+            }
+            self.snapshot = Some(snapshot);
         }
         Ok(())
     }

@@ -1,0 +1,283 @@
+//! The definitions of the tables at the connector's position, and how much of each table its topic has.
+//!
+//! The binlog has no column names, and the server has only today's. So the definitions are stored with the position, in the same transaction.
+//! Only the current ones are kept: there is no log of statements that grows, or that could be lost by itself.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use mainstem_plugin::SourceOffset;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value as Json};
+
+use super::ddl::{Catalog, ChangeKind, SchemaChange, TableDef, TableId};
+use super::error::{RECOPY, Result};
+use super::limits::{HISTORY_PARTS, REMEMBERED_MAX};
+use super::settings::Settings;
+use crate::cdc::pieces::{self, Unreadable};
+use crate::cdc::warnings::list;
+
+const VERSION: u64 = 1;
+/// The name of a drift that may concern any table.
+pub const ANY_TABLE: &str = "any table";
+
+pub struct History {
+    pub catalog: Catalog,
+    /// The captured tables that need no more copying.
+    followed: BTreeSet<TableId>,
+    pub progress: Option<Progress>,
+    stored_progress: Option<Option<Progress>>,
+    head: Head,
+    is_head_changed: bool,
+    changed_parts: BTreeSet<u8>,
+}
+
+/// The table that is being copied.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Progress {
+    pub table: TableId,
+    /// The last copied key. Without it, an interrupted copy starts again.
+    pub last: Option<Vec<String>>,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Head {
+    databases: BTreeMap<String, String>,
+    /// The parts that have tables.
+    parts: BTreeSet<u8>,
+    /// Tables that aren't followed, but whose topics have rows.
+    abandoned: VecDeque<TableId>,
+    /// Why a copy may differ, by the name of its table.
+    drifts: BTreeMap<String, String>,
+}
+
+impl History {
+    pub fn new(catalog: Catalog) -> Self {
+        Self {
+            catalog,
+            followed: BTreeSet::new(),
+            progress: None,
+            stored_progress: None,
+            head: Head::default(),
+            is_head_changed: true,
+            changed_parts: (0..HISTORY_PARTS).collect(),
+        }
+    }
+
+    /// Returns false if no history is stored.
+    pub fn load(&mut self, prefix: &str, offsets: &[SourceOffset]) -> Result<bool> {
+        let Some(head) = pieces::read::<Head>(offsets, VERSION, partition(prefix, "head"))? else {
+            return Ok(false);
+        };
+        for part in &head.parts {
+            let tables: Option<Vec<(TableId, TableDef, bool)>> =
+                pieces::read(offsets, VERSION, partition(prefix, &part.to_string()))?;
+            for (id, definition, is_followed) in tables.ok_or(Unreadable::Damaged)? {
+                self.followed.extend(is_followed.then(|| id.clone()));
+                self.catalog.tables.insert(id, definition);
+            }
+        }
+        self.stored_progress = pieces::read(offsets, VERSION, partition(prefix, "snapshot"))?;
+        self.progress = self.stored_progress.clone().flatten();
+        self.catalog.databases = head.databases.clone();
+        self.head = head;
+        self.changed_parts.clear();
+        Ok(true)
+    }
+
+    /// What has changed since the last call.
+    pub fn take_offsets(&mut self, prefix: &str) -> Vec<SourceOffset> {
+        let mut offsets = Vec::new();
+        if self.stored_progress.as_ref() != Some(&self.progress) {
+            self.stored_progress = Some(self.progress.clone());
+            offsets.extend(pieces::write(
+                &self.progress,
+                VERSION,
+                partition(prefix, "snapshot"),
+            ));
+        }
+        let changed = std::mem::take(&mut self.changed_parts);
+        if !std::mem::take(&mut self.is_head_changed) && changed.is_empty() {
+            return offsets;
+        }
+        let mut parts = BTreeMap::<u8, Vec<_>>::new();
+        for (id, definition) in &self.catalog.tables {
+            parts.entry(part_of(id)).or_default().push((
+                id,
+                definition,
+                self.followed.contains(id),
+            ));
+        }
+        for (part, tables) in parts.iter().filter(|(part, _)| changed.contains(part)) {
+            offsets.extend(pieces::write(
+                tables,
+                VERSION,
+                partition(prefix, &part.to_string()),
+            ));
+        }
+        self.head.parts = parts.into_keys().collect();
+        self.head.databases = self.catalog.databases.clone();
+        offsets.extend(pieces::write(
+            &self.head,
+            VERSION,
+            partition(prefix, "head"),
+        ));
+        offsets
+    }
+
+    pub fn follows(&self, id: &TableId) -> bool {
+        self.followed.contains(id)
+    }
+
+    /// True if the table's changes go to its topic.
+    pub fn streams(&self, id: &TableId) -> bool {
+        self.follows(id)
+            || self
+                .progress
+                .as_ref()
+                .is_some_and(|progress| progress.table == *id)
+    }
+
+    pub fn streamed(&self) -> impl Iterator<Item = &TableId> {
+        self.followed
+            .iter()
+            .chain(self.progress.iter().map(|progress| &progress.table))
+    }
+
+    pub fn follow(&mut self, id: &TableId) {
+        self.progress.take_if(|progress| progress.table == *id);
+        self.followed.insert(id.clone());
+        self.changed_parts.insert(part_of(id));
+    }
+
+    /// Takes the definitions that the server has at the connector's position.
+    pub fn adopt(&mut self, catalog: Catalog) {
+        self.catalog.databases.extend(catalog.databases);
+        self.catalog.tables.extend(catalog.tables);
+        self.changed_parts.extend(0..HISTORY_PARTS);
+    }
+
+    pub fn abandon_if(&mut self, is_abandoned: impl Fn(&TableId) -> bool) {
+        for id in Vec::from_iter(self.streamed().filter(|id| is_abandoned(id)).cloned()) {
+            self.abandon(&id);
+        }
+    }
+
+    /// Starts a table afresh. Returns true if its topic has rows from before.
+    pub fn restart(&mut self, id: &TableId) -> bool {
+        self.abandon(id);
+        let index = self.head.abandoned.iter().position(|other| other == id);
+        index
+            .and_then(|index| self.head.abandoned.remove(index))
+            .is_some()
+    }
+
+    /// Call this for each change of the catalog.
+    pub fn note(&mut self, settings: &Settings, change: &SchemaChange) {
+        let Some(id) = &change.table else {
+            let dropped = BTreeSet::from_iter(
+                self.streamed()
+                    .filter(|id| !self.catalog.tables.contains_key(id))
+                    .cloned(),
+            );
+            self.abandon_if(|id| dropped.contains(id));
+            return self.changed_parts.extend(0..HISTORY_PARTS);
+        };
+        self.changed_parts.insert(part_of(id));
+        let is_captured = settings.captures(id) && self.catalog.tables.contains_key(id);
+        match &change.kind {
+            ChangeKind::Create if is_captured => self.admit(id),
+            ChangeKind::Rename(old) => {
+                let awaits_copy = settings.captures(old) && !self.follows(old);
+                self.abandon(old);
+                // A swap passes through a name that the catalog no longer has.
+                if settings.captures(id) && !awaits_copy {
+                    self.admit(id);
+                    self.drift(
+                        id,
+                        format!("it was renamed from {old}, whose rows aren't in its topic"),
+                    );
+                }
+            }
+            ChangeKind::Drop => self.abandon(id),
+            ChangeKind::Truncate if self.streams(id) && settings.rules.skips('t') => {
+                self.drift(
+                    id,
+                    "it was truncated, and skipped.operations leaves that out",
+                );
+            }
+            ChangeKind::Alter => {
+                // The keys may have another order now.
+                if let Some(progress) = self
+                    .progress
+                    .as_mut()
+                    .filter(|progress| progress.table == *id)
+                {
+                    progress.last = None;
+                }
+            }
+            _ => {}
+        }
+        if let Some(cause) = change.warning.as_ref().filter(|_| self.streams(id)) {
+            self.drift(id, cause);
+        }
+    }
+
+    /// Notes that the copies of a table may differ from it. The first cause stays.
+    pub fn drift(&mut self, table: impl ToString, cause: impl ToString) {
+        let table = match self.head.drifts.len() < REMEMBERED_MAX {
+            true => table.to_string(),
+            false => ANY_TABLE.to_owned(),
+        };
+        self.head.drifts.entry(table).or_insert_with(|| {
+            self.is_head_changed = true;
+            cause.to_string()
+        });
+    }
+
+    pub fn warning(&self, settings: &Settings) -> Option<String> {
+        let shown = self
+            .head
+            .drifts
+            .iter()
+            .filter(|(table, _)| settings.drift_tables.allows(table));
+        let drifts = Vec::from_iter(shown.map(|(table, cause)| format!("{table} ({cause})")));
+        (!drifts.is_empty()).then(|| format!("copies may differ: {}. {RECOPY}. To accept the difference, add it to drift.ignore.list", list(&drifts)))
+    }
+
+    fn admit(&mut self, id: &TableId) {
+        if self.restart(id) {
+            self.drift(id, "another table replaced it");
+        }
+        self.follow(id);
+    }
+
+    fn abandon(&mut self, id: &TableId) {
+        self.changed_parts.insert(part_of(id));
+        self.head.drifts.remove(&id.to_string());
+        if self.followed.remove(id)
+            || self
+                .progress
+                .take_if(|progress| progress.table == *id)
+                .is_some()
+        {
+            self.head.abandoned.push_front(id.clone());
+            self.head.abandoned.truncate(REMEMBERED_MAX);
+        }
+    }
+}
+
+/// This function is part of the stored format.
+fn part_of(id: &TableId) -> u8 {
+    let bytes = id.database.bytes().chain(id.name.bytes());
+    bytes.fold(0u8, |hash, byte| hash.wrapping_mul(37).wrapping_add(byte)) % HISTORY_PARTS
+}
+
+fn partition(prefix: &str, part: &str) -> impl Fn(usize) -> Map<String, Json> {
+    move |piece| {
+        Map::from_iter([
+            ("tables_of".to_owned(), prefix.into()),
+            ("part".to_owned(), part.into()),
+            ("piece".to_owned(), piece.into()),
+        ])
+    }
+}

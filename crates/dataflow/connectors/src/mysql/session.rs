@@ -1,0 +1,89 @@
+//! A connection for queries. Every wait has a limit, and the session's settings don't depend on the server's.
+
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt;
+use mainstem_sinks::MysqlServer;
+use mysql_async::prelude::Queryable;
+use mysql_async::{Conn, Row, Value};
+
+use super::error::{CaptureError, Result};
+use super::limits::EVENT_BYTES_MAX;
+use crate::cdc::forms::to_hex;
+
+#[derive(Clone)]
+pub struct Login {
+    pub server: Arc<MysqlServer>,
+    /// How long a query may send nothing.
+    pub patience: Duration,
+    pub lock_seconds: u64,
+}
+
+pub struct Session {
+    pub connection: Conn,
+    pub login: Login,
+}
+
+impl Session {
+    pub async fn open(login: &Login) -> Result<Self> {
+        let connecting = login
+            .server
+            .connect_with(|options| options.max_allowed_packet(Some(EVENT_BYTES_MAX)));
+        let mut session = Self {
+            connection: guarded(login.patience, connecting).await?,
+            login: login.clone(),
+        };
+        // The server must wait while the log is slow or the stream catches up.
+        session.execute(&format!(
+            "SET time_zone = '+00:00', sql_mode = '', autocommit = 1, sql_quote_show_create = 1, sql_select_limit = {}, \
+             net_write_timeout = 3600, wait_timeout = 604800, lock_wait_timeout = {} \
+             /*!50708 , max_execution_time = 0 */ /*M! , max_statement_time = 0 */",
+            u64::MAX, login.lock_seconds
+        )).await?;
+        Ok(session)
+    }
+
+    pub async fn execute(&mut self, sql: &str) -> Result<()> {
+        guarded(self.login.patience, self.connection.query_drop(sql)).await
+    }
+
+    /// The first `N` columns as texts. NULL and a missing column are empty.
+    pub async fn rows<const N: usize>(&mut self, sql: &str) -> Result<Vec<[String; N]>> {
+        let rows: Vec<Row> = guarded(self.login.patience, self.connection.query(sql)).await?;
+        let text = |row: &Row, index| match row.as_ref(index) {
+            Some(Value::Bytes(bytes)) => String::from_utf8_lossy(bytes).into_owned(),
+            _ => String::new(),
+        };
+        Ok(rows
+            .iter()
+            .map(|row| std::array::from_fn(|index| text(row, index)))
+            .collect())
+    }
+
+    pub async fn row<const N: usize>(&mut self, sql: &str) -> Result<[String; N]> {
+        self.rows(sql)
+            .await?
+            .pop()
+            .ok_or(CaptureError::Garbled("a result has no row"))
+    }
+}
+
+/// The library panics on some damaged packets. The caller drops the connection after any error.
+pub const PANICKED: CaptureError = CaptureError::Garbled("a packet is malformed");
+
+pub async fn guarded<T, E: Into<CaptureError>>(
+    patience: Duration,
+    work: impl Future<Output = Result<T, E>>,
+) -> Result<T> {
+    let outcome = tokio::time::timeout(patience, AssertUnwindSafe(work).catch_unwind()).await;
+    outcome
+        .map_err(|_| CaptureError::Silent(patience))?
+        .map_err(|_| PANICKED)?
+        .map_err(Into::into)
+}
+
+pub fn literal(text: &str) -> String {
+    format!("_utf8mb4 x'{}'", to_hex(text.as_bytes()))
+}
