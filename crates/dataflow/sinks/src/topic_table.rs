@@ -1,16 +1,15 @@
 //! The table that a SQL sink copies its topic to. Its columns are declared, so the table is checked and prepared before the first row.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use mainstem_plugin::{Files, Partition, Position};
 
 use crate::database::tables::Owner;
-use crate::iceberg::History;
+use crate::iceberg::LakeCopy;
 use crate::{
-    Action, Cell, Change, Changes, Database, Dialect, IcebergOptions, Job, Lake, Layout, NewTable,
-    Permits, PostgresServer, SinkError, Table,
+    Action, Cell, Change, Changes, Database, Dialect, IcebergOptions, Job, Lake, LakeForm, Layout,
+    MysqlServer, Permits, PostgresServer, SinkError, Table,
 };
 
 /// Where a table is. It is created if it doesn't exist.
@@ -23,8 +22,16 @@ pub enum TableAt {
         server: Box<PostgresServer>,
         table: String,
     },
-    /// The table is a history: every change is appended.
-    Lake { table: IcebergOptions, files: Files },
+    /// MySQL or MariaDB. The table may have a database: `shop.orders`.
+    Mysql {
+        server: Box<MysqlServer>,
+        table: String,
+    },
+    Lake {
+        table: IcebergOptions,
+        files: Files,
+        form: LakeForm,
+    },
 }
 
 /// One job's table.
@@ -40,7 +47,7 @@ pub struct TopicTable {
 
 enum Writer {
     Database(Box<Database>, Table),
-    Lake(Lake, History),
+    Lake(Lake, Box<LakeCopy>),
 }
 
 impl TopicTable {
@@ -69,19 +76,9 @@ impl TopicTable {
                 table.check_columns()?;
                 positions
             }
-            Writer::Lake(lake, history) => {
+            Writer::Lake(lake, copy) => {
                 let positions = lake.claim(partitions).await?;
-                let new = NewTable {
-                    schema: &history.schema,
-                    partition_by: &[],
-                    properties: &BTreeMap::new(),
-                };
-                let target = match lake.load_at(&history.table).await? {
-                    Some(target) => target,
-                    None => lake.create_at(history.table.clone(), new).await?,
-                };
-                history.check(&target)?;
-                lake.widen(target, &history.schema).await?;
+                copy.prepare(lake).await?;
                 positions
             }
         };
@@ -97,12 +94,13 @@ impl TopicTable {
         let emptied = self.emptied.iter().map(|table| format!(
             "table {table} was empty when the sink continued after its earlier rows; to copy the topic from its start, drop the table, then RESTART {job}"
         ));
-        let of_key = match &self.writer {
-            Some(Writer::Database(_, table)) => table.key_warning(),
-            _ => None,
+        let of_writer = match &self.writer {
+            Some(Writer::Database(_, table)) => [table.key_warning(), None],
+            Some(Writer::Lake(lake, copy)) => [lake.warning(), copy.warning.clone()],
+            None => [None, None],
         };
         emptied
-            .chain(of_key)
+            .chain(of_writer.into_iter().flatten())
             .reduce(|first, next| format!("{first}. Also, {next}"))
     }
 
@@ -113,7 +111,7 @@ impl TopicTable {
             Writer::Database(database, table) => {
                 database.has_other_copy(!table.key().is_empty()).await?
             }
-            Writer::Lake(lake, history) => history.load(lake).await?.has_other_copy(&self.job),
+            Writer::Lake(lake, copy) => copy.load(lake).await?.has_other_copy(&self.job),
         };
         let (is_copied, table) = (has_other && !writer.is_empty().await?, writer.table());
         let topic = self.job.topic.clone();
@@ -156,13 +154,18 @@ impl TopicTable {
                 Table::of_layout(Dialect::Sqlite, table, &self.layout)?,
                 Database::sqlite_for(path, Owner::Job { job, table }).await?,
             ),
+            TableAt::Mysql { server, table } => (
+                Table::of_layout(Dialect::Mysql, table, &self.layout)?,
+                Database::mysql_for(server, Owner::Job { job, table }).await?,
+            ),
             TableAt::Postgres { server, table } => (
                 Table::of_layout(Dialect::Postgres, table, &self.layout)?,
                 Database::postgres_for(server, Owner::Job { job, table }).await?,
             ),
-            TableAt::Lake { table, files } => {
+            TableAt::Lake { table, files, form } => {
                 let lake = Lake::for_job(table, files, job)?;
-                return Ok(Writer::Lake(lake, History::new(table, &self.layout)));
+                let copy = LakeCopy::new(table, &self.layout, form);
+                return Ok(Writer::Lake(lake, Box::new(copy)));
             }
         };
         Ok(Writer::Database(Box::new(database), columns))
@@ -173,14 +176,14 @@ impl Writer {
     fn table(&self) -> String {
         match self {
             Self::Database(_, table) => table.name.clone(),
-            Self::Lake(_, history) => history.table.to_string(),
+            Self::Lake(_, copy) => copy.table.to_string(),
         }
     }
 
     async fn is_empty(&mut self) -> Result<bool, SinkError> {
         match self {
             Self::Database(database, table) => database.is_empty(table).await,
-            Self::Lake(lake, history) => Ok(!history.load(lake).await?.has_rows().await?),
+            Self::Lake(lake, copy) => Ok(!copy.load(lake).await?.has_rows().await?),
         }
     }
 
@@ -191,12 +194,7 @@ impl Writer {
                 let tables = std::slice::from_ref(table);
                 database.commit(tables, &changes, positions).await
             }
-            Self::Lake(lake, history) => {
-                let target = history.load(lake).await?;
-                let rows = history.rows(&target, changes)?;
-                let append = target.write(rows).await?;
-                lake.commit(vec![append], positions).await
-            }
+            Self::Lake(lake, copy) => copy.commit(lake, changes, positions).await,
         }
     }
 }

@@ -8,7 +8,7 @@ use arrow_array::{
     StringArray, Time64MicrosecondArray, TimestampMicrosecondArray, TimestampNanosecondArray,
     make_array, new_empty_array, new_null_array,
 };
-use arrow_schema::{ArrowError, DataType, Field, Fields, SchemaRef, TimeUnit};
+use arrow_schema::{ArrowError, DataType, Field, Fields, Schema, SchemaRef, TimeUnit};
 use arrow_select::zip::zip;
 use mainstem_plugin::{BadRecord, Datum, Kind, Value};
 use mainstem_sinks::{Cell, Defaults};
@@ -26,6 +26,14 @@ pub(crate) enum Types<'a> {
     Inferred,
     /// A table, which may have defaults for missing fields.
     Table(&'a Defaults),
+}
+
+/// What a row has in a column at the top level.
+pub(crate) enum Patch<'a> {
+    /// `None` for a missing field.
+    Value(Option<Typed<'a>>),
+    /// The caller fills it in later. Until then it may be null, even in a required column.
+    Gap,
 }
 
 /// One value of a column.
@@ -62,6 +70,16 @@ pub(crate) fn batch(
     types: Types<'_>,
     rows: &[&Datum],
 ) -> Result<Filled, Vec<(usize, BadRecord)>> {
+    patched_batch(schema, types, rows, unpatched)
+}
+
+/// Like [`batch`]. `patch` gets the indexes of a row and a column, and the row's own field.
+pub(crate) fn patched_batch<'a>(
+    schema: &SchemaRef,
+    types: Types<'_>,
+    rows: &[&'a Datum],
+    patch: impl Fn(usize, usize, Option<Typed<'a>>) -> Patch<'a>,
+) -> Result<Filled, Vec<(usize, BadRecord)>> {
     let slots = rows.iter().enumerate().map(|(row, datum)| Slot {
         row,
         typed: Typed::of(datum),
@@ -73,14 +91,14 @@ pub(crate) fn batch(
         left_out: None,
         doubts: Doubts::default(),
     };
-    let columns = filler.columns(schema.fields(), &slots.collect::<Vec<_>>());
+    let columns = filler.columns(schema.fields(), &slots.collect::<Vec<_>>(), patch);
     if !filler.refused.is_empty() {
         return Err(filler.refused.into_iter().collect());
     }
     let batch = match schema.fields().is_empty() {
         true => Err(BadRecord::new(super::NO_TYPES)),
         false => columns
-            .and_then(|columns| RecordBatch::try_new(schema.clone(), columns))
+            .and_then(|columns| RecordBatch::try_new(with_gaps(schema, &columns), columns))
             .map_err(BadRecord::new),
     };
     let (left_out, doubts) = (filler.left_out, filler.doubts);
@@ -90,6 +108,21 @@ pub(crate) fn batch(
         doubts,
     });
     filled.map_err(|cause| (0..rows.len()).map(|row| (row, cause.clone())).collect())
+}
+
+fn unpatched(_: usize, _: usize, found: Option<Typed<'_>>) -> Patch<'_> {
+    Patch::Value(found)
+}
+
+/// Lets the required columns that have gaps be null.
+fn with_gaps(schema: &Schema, columns: &[ArrayRef]) -> SchemaRef {
+    let fields = schema.fields().iter().zip(columns);
+    let fields = fields.map(|(field, column)| {
+        (**field)
+            .clone()
+            .with_nullable(field.is_nullable() || column.null_count() > 0)
+    });
+    Schema::new_with_metadata(Vec::from_iter(fields), schema.metadata().clone()).into()
 }
 
 fn doubt(column: &Field, meaning: Meaning, value: &Value) -> Option<Doubt> {
@@ -102,16 +135,18 @@ fn doubt(column: &Field, meaning: Meaning, value: &Value) -> Option<Doubt> {
 }
 
 impl Filler<'_> {
-    fn columns(
+    fn columns<'a>(
         &mut self,
         fields: &Fields,
-        parents: &[Slot<'_>],
+        parents: &[Slot<'a>],
+        patch: impl Fn(usize, usize, Option<Typed<'a>>) -> Patch<'a>,
     ) -> Result<Vec<ArrayRef>, ArrowError> {
         if fields.len() >= FIELDS_MAX {
             self.refuse_further_fields(fields, parents);
         }
         let (mut columns, mut counts) = (Vec::new(), vec![0; parents.len()]);
-        for (mut index, field) in fields.iter().enumerate() {
+        for (at, field) in fields.iter().enumerate() {
+            let mut index = at;
             let default = match self.types {
                 Types::Table(defaults) => defaults.get(field),
                 Types::Declared | Types::Inferred => None,
@@ -119,10 +154,14 @@ impl Filler<'_> {
             let slots = parents.iter().zip(&mut counts).map(|(parent, count)| {
                 let found = find(parent.typed, field.name(), &mut index);
                 *count += usize::from(found.is_some_and(|found| !found.value.is_null()));
+                let (found, is_used) = match patch(parent.row, at, found) {
+                    Patch::Value(found) => (found, found.is_some() || default.is_none()),
+                    Patch::Gap => (None, false),
+                };
                 Slot {
                     row: parent.row,
                     typed: found.unwrap_or(Typed::NULL),
-                    is_used: parent.typed.has_fields() && (found.is_some() || default.is_none()),
+                    is_used: parent.typed.has_fields() && is_used,
                 }
             });
             let slots = Vec::from_iter(slots);
@@ -286,7 +325,7 @@ impl Filler<'_> {
         }
         let offsets = Int32Array::from(offsets).values().inner().clone();
         let (buffers, children) = match field.data_type() {
-            DataType::Struct(fields) => (Vec::new(), self.columns(fields, slots)?),
+            DataType::Struct(fields) => (Vec::new(), self.columns(fields, slots, unpatched)?),
             DataType::List(item) => (vec![offsets], vec![self.column(item, &items)?]),
             DataType::Map(entry, _) => (vec![offsets], vec![self.entries(entry, [&keys, &items])?]),
             other => return Ok(new_null_array(other, slots.len())),

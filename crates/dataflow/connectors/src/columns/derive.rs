@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use arrow_schema::{DataType, Field, FieldRef, Fields, SchemaRef, TimeUnit};
 use mainstem_plugin::{Datum, Kind, Schema, Value};
+use mainstem_sinks::is_promotion;
 use mainstem_stdx::float::parse_exact;
 
 use super::limits::{DEPTH_MAX, DIGITS_MAX, FIELDS_MAX};
@@ -14,11 +15,20 @@ pub(crate) fn schema(rows: &[&Datum]) -> SchemaRef {
     let mut fields = Fields::empty();
     let mut previous = None;
     for row in rows {
-        let is_struct = matches!(row.value, Value::Struct(_));
-        let schema = row.schema.as_ref().filter(|_| is_struct).map(Arc::as_ptr);
-        if (schema.is_none() || schema != previous)
-            && let Some(wider) = widen_fields(&fields, Typed::of(row), 0)
-        {
+        let schema = row
+            .schema
+            .as_ref()
+            .filter(|schema| matches!(schema.kind, Kind::Struct(_)))
+            .map(Arc::as_ptr);
+        let is_known = schema.is_some() && schema == previous;
+        if is_known && matches!(row.value, Value::Struct(_)) {
+            continue;
+        }
+        // A map can have fields that its schema doesn't declare.
+        let unknown = Typed::of(row)
+            .fields()
+            .filter(|(_, field)| !is_known || field.schema.is_none());
+        if let Some(wider) = widen_fields(&fields, unknown, 0) {
             fields = wider;
         }
         previous = schema;
@@ -31,7 +41,7 @@ pub(crate) fn widen_schema(
     known: &arrow_schema::Schema,
     row: &Datum,
 ) -> Option<arrow_schema::Schema> {
-    widen_fields(known.fields(), Typed::of(row), 0).map(arrow_schema::Schema::new)
+    widen_fields(known.fields(), Typed::of(row).fields(), 0).map(arrow_schema::Schema::new)
 }
 
 /// The type of a column for a value. `None` if the value doesn't show it.
@@ -57,10 +67,10 @@ fn widen(known: Option<&DataType>, typed: Typed<'_>, depth: usize) -> Option<Dat
         (None, Value::Array(_)) if depth < DEPTH_MAX => widen_items(None, typed, depth),
         (Some(DataType::List(item)), _) => widen_items(Some(item.data_type()), typed, depth),
         (None, Value::Map(_)) if depth < DEPTH_MAX => {
-            widen_fields(&Fields::empty(), typed, depth).map(DataType::Struct)
+            widen_fields(&Fields::empty(), typed.fields(), depth).map(DataType::Struct)
         }
         (Some(DataType::Struct(known)), _) => {
-            widen_fields(known, typed, depth).map(DataType::Struct)
+            widen_fields(known, typed.fields(), depth).map(DataType::Struct)
         }
         (None, _) => Some(DataType::Utf8),
         _ => None,
@@ -85,9 +95,13 @@ fn widen_items(known: Option<&DataType>, array: Typed<'_>, depth: usize) -> Opti
     wider.map(list)
 }
 
-fn widen_fields(known: &Fields, row: Typed<'_>, depth: usize) -> Option<Fields> {
+fn widen_fields<'a>(
+    known: &Fields,
+    row: impl Iterator<Item = (&'a str, Typed<'a>)>,
+    depth: usize,
+) -> Option<Fields> {
     let mut wider: Option<Vec<FieldRef>> = None;
-    for (index, (name, value)) in row.fields().enumerate() {
+    for (index, (name, value)) in row.enumerate() {
         let fields = wider.as_deref().unwrap_or(known);
         let at = match fields.get(index) {
             Some(field) if field.name() == name => Some(index),
@@ -110,9 +124,10 @@ fn widen_fields(known: &Fields, row: Typed<'_>, depth: usize) -> Option<Fields> 
 
 /// A type for the values of two versions of a schema. If there is none, the old one stays.
 fn union(old: &DataType, new: &DataType) -> DataType {
-    use DataType::{Float32, Float64, Int32, Int64, List, Struct};
+    use DataType::{Float64, Int32, List, Struct};
     match (old, new) {
-        (Int32, Int64) | (Int32 | Float32, Float64) => new.clone(),
+        (Int32, Float64) => new.clone(),
+        _ if is_promotion(old, new) => new.clone(),
         (List(old), List(new)) => list(union(old.data_type(), new.data_type())),
         (Struct(old), Struct(new)) => {
             let kept = old.iter().map(|old| match new.find(old.name()) {

@@ -7,15 +7,17 @@ mod arrays;
 mod derive;
 mod doubts;
 mod encoded;
+mod events;
 mod limits;
 mod meaning;
 mod scalars;
 
 use mainstem_plugin::{BadRecord, Datum, Schema, Value};
 
-pub(crate) use arrays::{Types, batch};
+pub(crate) use arrays::{Filled, Patch, Types, batch, patched_batch};
 pub(crate) use derive::{data_type, schema, widen_schema};
 pub(crate) use doubts::{Doubt, Doubts};
+pub(crate) use events::{Placeholder, UNORDERED_TRUNCATE, operation, unwrap_envelope};
 pub(crate) use meaning::{Meaning, is_instant};
 
 /// The parameter of a decimal's schema that has its number of digits.
@@ -62,8 +64,12 @@ impl<'a> Typed<'a> {
             }
             Value::Map(entries) => {
                 let (key, value) = entries.get(index)?;
-                let schema = self.item_schema();
-                Some((key.as_str()?, Self { schema, value }))
+                let name = key.as_str()?;
+                // A row without a schema can have some declared columns, such as the record's time.
+                let mut declared = self.schema.into_iter().flat_map(Schema::fields);
+                let declared = declared.find(|field| field.name == name);
+                let schema = declared.map(|field| &*field.schema).or(self.item_schema());
+                Some((name, Self { schema, value }))
             }
             _ => None,
         }

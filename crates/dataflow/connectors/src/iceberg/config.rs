@@ -9,8 +9,14 @@ use mainstem_sinks::PartitionField;
 
 use super::catalog::{self, Catalog};
 use super::routes::{self, Routes};
+use crate::columns::Placeholder;
 
 const PARTITION_BY: &str = "iceberg.tables.default-partition-by";
+pub(super) const UPSERT: &str = "iceberg.tables.upsert-mode-enabled";
+const ID_COLUMNS: &str = "iceberg.tables.default-id-columns";
+const KEYS_MAX: &str = "iceberg.tables.upsert-keys-max";
+const RECORD_COLUMNS: &str = "iceberg.tables.record-columns-enabled";
+const PLACEHOLDER: &str = "unavailable.value.placeholder";
 const INTERVAL: &str = "iceberg.control.commit.interval-ms";
 
 pub(super) const OPTIONS: &[OptionDef] = &[
@@ -45,22 +51,51 @@ pub(super) const OPTIONS: &[OptionDef] = &[
         "iceberg.tables.evolve-schema-enabled",
         Boolean,
         "false",
-        "Adds missing columns. Otherwise a field without a column is left out.",
+        "Adds missing columns, and widens types. Otherwise a field without a column is left out.",
     ),
     OptionDef::optional(
         "iceberg.tables.schema-force-optional",
         Boolean,
-        "Has no effect: new columns are always optional.",
+        "Has no effect: new columns are optional, except id columns.",
     ),
     OptionDef::optional(
         PARTITION_BY,
         Text,
         "The partitions of new tables, such as `region, day(at), bucket(id, 16)`. There are also `year`, `month`, `hour` and `truncate`.",
     ),
+    OptionDef::new(
+        UPSERT,
+        Boolean,
+        "false",
+        "A row replaces the one with the same ids, and a tombstone deletes it. The connector then has one task.",
+    ),
+    OptionDef::optional(
+        ID_COLUMNS,
+        List,
+        "The columns that identify a row. By default, upserts use the table's identifier fields, or else the record's key.",
+    ),
+    OptionDef::new(
+        KEYS_MAX,
+        Int(1, i64::MAX),
+        "50000000",
+        "The most rows that the upserted tables may have together. Each takes 30 to 70 bytes of memory.",
+    ),
+    OptionDef::new(
+        PLACEHOLDER,
+        Text,
+        "__debezium_unavailable_value",
+        "The value that means \"unchanged\" in an upsert. It must match the source's option of this name.",
+    ),
+    OptionDef::new(
+        RECORD_COLUMNS,
+        Boolean,
+        "false",
+        "Adds the key, partition, offset, time and headers of each record as columns.",
+    ),
     OptionDef::optional(
         "iceberg.table.*",
         Text,
-        "For one table: `iceberg.table.NAME.partition-by`, and `iceberg.table.NAME.route-regex`, which must match the whole route field.",
+        "For one table: `iceberg.table.NAME.id-columns`, `iceberg.table.NAME.partition-by`, and `iceberg.table.NAME.route-regex`, which must match the whole route field.",
     ),
     OptionDef::new(
         INTERVAL,
@@ -82,12 +117,12 @@ pub(super) const OPTIONS: &[OptionDef] = &[
     OptionDef::optional(
         catalog::WAREHOUSE,
         Text,
-        "For REST, the name or location that the catalogue expects. For SQLite, the folder of new tables, which must be set.",
+        "For REST, the name or location that the catalogue expects. For SQLite, the folder or the URL in a bucket that takes new tables. It must be set.",
     ),
     OptionDef::optional(
         catalog::URI,
         Password,
-        "The URL of a REST catalogue, or `jdbc:sqlite:FILE`. By default, the file is `catalog.db` in the warehouse.",
+        "The URL of a REST catalogue, or `jdbc:sqlite:FILE`. By default, the file is `catalog.db` in a local warehouse.",
     ),
     OptionDef::optional(
         "iceberg.catalog.type",
@@ -102,7 +137,7 @@ pub(super) const OPTIONS: &[OptionDef] = &[
     OptionDef::optional(
         "iceberg.catalog.io-impl",
         Text,
-        "The class `S3FileIO` for REST, `HadoopFileIO` for SQLite, or `ResolvingFileIO`.",
+        "The class `S3FileIO`, `GCSFileIO`, `ADLSFileIO`, `HadoopFileIO` or `ResolvingFileIO`. The location of a file decides its store.",
     ),
     OptionDef::optional(
         "iceberg.catalog.jdbc.*",
@@ -169,13 +204,67 @@ pub(super) const OPTIONS: &[OptionDef] = &[
         Password,
         "The token of temporary keys.",
     ),
+    crate::s3::WORKER_OPTION,
+    OptionDef::optional(
+        "iceberg.catalog.client.factory",
+        Text,
+        "`org.apache.iceberg.aws.AssumeRoleAwsClientFactory`. A role is also assumed without it.",
+    ),
+    OptionDef::optional(
+        "iceberg.catalog.client.assume-role.arn",
+        Text,
+        "A role to assume for S3.",
+    ),
+    OptionDef::optional(
+        "iceberg.catalog.client.assume-role.external-id",
+        Password,
+        "The id that the role's trust policy demands.",
+    ),
+    OptionDef::optional(
+        "iceberg.catalog.client.assume-role.*",
+        Text,
+        "Also `session-name`, `region` and `timeout-sec`, which is 3600 by default.",
+    ),
+    OptionDef::optional(
+        "iceberg.catalog.gcs.oauth2.token",
+        Password,
+        "A token for Google Cloud Storage. By default, the worker's credentials are used.",
+    ),
+    OptionDef::optional(
+        "iceberg.catalog.gcs.service.host",
+        Text,
+        "The URL of Google Cloud Storage.",
+    ),
+    OptionDef::optional(
+        "iceberg.catalog.gcs.no-auth",
+        Boolean,
+        "Sends no credentials to it.",
+    ),
+    OptionDef::optional(
+        "iceberg.catalog.adls.auth.shared-key.account.name",
+        Text,
+        "The storage account in Azure, if the location doesn't name it.",
+    ),
+    OptionDef::optional(
+        "iceberg.catalog.adls.auth.shared-key.account.key",
+        Password,
+        "The account's key. By default, the worker's credentials are used.",
+    ),
+    OptionDef::optional(
+        "iceberg.catalog.adls.sas-token.*",
+        Password,
+        "A shared access signature. The name ends with the account or its host.",
+    ),
+    OptionDef::optional(
+        "iceberg.catalog.adls.connection-string.*",
+        Password,
+        "The URL of an account. The name ends with the account or its host.",
+    ),
 ];
 
 /// The endings of options that would change what is stored, each with the value that changes nothing.
 const UNSUPPORTED: &[(&str, &str)] = &[
-    (".upsert-mode-enabled", "false"),
     (".cdc-field", ""),
-    ("id-columns", ""),
     ("commit-branch", "main"),
     (".schema-case-insensitive", "false"),
     ("-props.format-version", "2"),
@@ -191,29 +280,49 @@ pub(super) struct Settings {
     pub(super) may_evolve: bool,
     pub(super) interval: Duration,
     pub(super) properties: Properties,
+    pub(super) is_upsert: bool,
+    pub(super) keys_max: u64,
+    pub(super) placeholder: Option<Placeholder>,
+    pub(super) has_record_columns: bool,
+    default_ids: Vec<String>,
+    ids: BTreeMap<String, Vec<String>>,
     default_partitions: Vec<PartitionField>,
     partitions: BTreeMap<String, Vec<PartitionField>>,
 }
 
 impl Settings {
     pub(super) fn read(config: &Config) -> Result<Self, Problem> {
-        let mut partitions = BTreeMap::new();
+        let (mut partitions, mut ids) = (BTreeMap::new(), BTreeMap::new());
+        let list =
+            |option: &str| Vec::from_iter(config.list(option).into_iter().map(str::to_owned));
         for (rest, value) in config.with_prefix("iceberg.table") {
             let option = format!("iceberg.table{rest}");
             let is_set = |(ending, neutral): &(&str, &str)| {
                 option.ends_with(ending) && !value.eq_ignore_ascii_case(neutral)
             };
             if UNSUPPORTED.iter().any(is_set) {
-                let message = "this isn't supported, so remove it; the sink appends Parquet files to the main branch";
+                let message = "this isn't supported, so remove it; the sink writes Parquet files to the main branch";
                 return Err(Problem::new(&option, message));
             }
-            if let Some(table) = rest
+            match rest
                 .strip_prefix('.')
-                .and_then(|rest| rest.strip_suffix(".partition-by"))
+                .and_then(|rest| rest.rsplit_once('.'))
             {
-                partitions.insert(table.to_owned(), partition_fields(config, &option)?);
+                Some((table, "partition-by")) => {
+                    partitions.insert(table.to_owned(), partition_fields(config, &option)?);
+                }
+                Some((table, "id-columns")) => drop(ids.insert(table.to_owned(), list(&option))),
+                _ if option != UPSERT && is_set(&(".upsert-mode-enabled", "false")) => {
+                    return Err(Problem::new(&option, format!("use {UPSERT}")));
+                }
+                _ if option != ID_COLUMNS && is_set(&("id-columns", "")) => {
+                    let message = format!("use {ID_COLUMNS}, or iceberg.table.NAME.id-columns");
+                    return Err(Problem::new(&option, message));
+                }
+                _ => {}
             }
         }
+        let placeholder = config.text(PLACEHOLDER);
         let mut properties = config.with_prefix("iceberg.tables.auto-create-props.");
         // The version is a field of the metadata, not a property.
         properties.remove("format-version");
@@ -224,9 +333,28 @@ impl Settings {
             may_evolve: config.boolean("iceberg.tables.evolve-schema-enabled"),
             interval: Duration::from_millis(config.number(INTERVAL)),
             properties,
+            is_upsert: config.boolean(UPSERT),
+            keys_max: config.number(KEYS_MAX),
+            placeholder: (!placeholder.is_empty()).then(|| Placeholder::new(placeholder)),
+            has_record_columns: config.boolean(RECORD_COLUMNS),
+            default_ids: list(ID_COLUMNS),
+            ids,
             default_partitions: partition_fields(config, PARTITION_BY)?,
             partitions,
         })
+    }
+
+    /// The table, if the sink appends every record to just one.
+    pub(super) fn only_appended(&self) -> Option<&str> {
+        match self.routes.of_all() {
+            [table] if !self.is_upsert => Some(table),
+            _ => None,
+        }
+    }
+
+    /// Empty if the options name none.
+    pub(super) fn id_columns(&self, table: &str) -> &[String] {
+        self.ids.get(table).unwrap_or(&self.default_ids)
     }
 
     pub(super) fn partition_by(&self, table: &str) -> &[PartitionField] {
@@ -237,7 +365,6 @@ impl Settings {
 }
 
 fn partition_fields(config: &Config, option: &str) -> Result<Vec<PartitionField>, Problem> {
-    let expected =
-        "expected columns, year(c), month(c), day(c), hour(c), bucket(c, N) or truncate(c, N)";
-    PartitionField::parse_list(config.text(option)).ok_or_else(|| Problem::new(option, expected))
+    PartitionField::parse_list(config.text(option))
+        .ok_or_else(|| Problem::new(option, PartitionField::EXPECTED))
 }

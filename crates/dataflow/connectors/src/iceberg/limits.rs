@@ -4,6 +4,10 @@ use std::time::Duration;
 
 /// Buffered rows that start a commit before its time. Small records take far more memory than their bytes in the log.
 pub(super) const ROWS_MAX: usize = 200_000;
+/// The same for a task's first commit, if it can convert later rows as they arrive.
+pub(super) const FIRST_ROWS_MAX: usize = 10_000;
+/// Rows that are converted together as they arrive.
+pub(super) const EARLY_ROWS: usize = 1024;
 /// Tables whose names a task stores.
 pub(super) const TABLES_MAX: usize = 10_000;
 /// The name of a table with its namespace. It becomes a path.

@@ -1,49 +1,70 @@
 //! Apache Iceberg's sink. It routes and converts records; `mainstem-sinks` stores them.
 
 mod catalog;
+mod change;
 mod config;
+mod early;
 mod limits;
-mod objects;
+mod net;
+mod record_columns;
 mod rest;
 mod routes;
 mod staging;
+mod wanted;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use arrow_schema::{DataType, Field, Schema, SchemaRef, TimeUnit};
 use mainstem_plugin::{
-    BadRecord, Commit, Connector, Context, Datum, Direction, Error, Files, Guarantee, Origin,
-    Partition, Pending, Position, Problem, Record, Sink, Trial, Tried,
+    BadRecord, Commit, Connector, Context, Direction, Error, Files, Guarantee, Origin, Partition,
+    Pending, Position, Record, Sink, Trial, Tried,
 };
-use mainstem_sinks::{Lake, NewTable, PartitionField, SinkError, Target};
+use mainstem_sinks::{Lake, NewTable, SinkError, Target, Upserts};
 
 use crate::columns;
 use crate::failure::{WithRemedy, failure};
 use catalog::Catalog;
+pub use catalog::lake_writer;
+use change::{Action, Change};
 use config::Settings;
-use limits::{COLUMNS_MAX, ROWS_MAX, TABLES_MAX};
-use staging::Staging;
+use early::Early;
+use limits::{EARLY_ROWS, FIRST_ROWS_MAX, ROWS_MAX, TABLES_MAX};
+use record_columns::RecordColumns;
+use staging::{Routed, Staging};
 
-pub(crate) static CONNECTOR: Connector = Connector {
+pub static CONNECTOR: Connector = Connector {
     class: "org.apache.iceberg.connect.IcebergSinkConnector",
     alias: "iceberg-sink",
     readme: include_str!("README.md"),
     options: config::OPTIONS,
     check: |config| Settings::read(config).map(drop),
-    tasks_max: |_| usize::MAX,
+    // Each task would need the keys of the whole table.
+    tasks_max: |config| {
+        if config.boolean(config::UPSERT) {
+            1
+        } else {
+            usize::MAX
+        }
+    },
     local_path: |config| Catalog::read(config).ok()?.warehouse(),
     guarantee: |_| Guarantee::ExactlyOnce,
     trial: Some(Trial {
-        scope: "The trial checks that the records are rows. It doesn't open the catalog.",
-        run: |_, sample| {
+        scope: "The trial checks that the records are rows, and have the id columns that the options name. It doesn't open the catalog.",
+        run: |context, sample| {
             Box::pin(async move {
+                let (settings, mut added) =
+                    (Settings::read(&context.config)?, RecordColumns::default());
                 Ok(Tried::putting(sample, |_, record| {
-                    match record.value.value.is_null() {
-                        true => Ok(()),
-                        false => columns::check_row(&record.value),
-                    }
+                    let change = Change::of(record, &settings, &mut added)?;
+                    let named = settings
+                        .routes
+                        .of_all()
+                        .iter()
+                        .map(|table| settings.id_columns(table));
+                    named
+                        .filter(|ids| settings.is_upsert && !ids.is_empty())
+                        .try_for_each(|ids| change.check_ids(ids))
                 }))
             })
         },
@@ -55,7 +76,12 @@ struct IcebergSink {
     lake: Lake,
     settings: Settings,
     files: Files,
-    rows: Vec<Datum>,
+    upserts: Upserts,
+    record_columns: RecordColumns,
+    inputs: Vec<Arc<Partition>>,
+    /// The rows before `rows`.
+    early: Option<Early>,
+    rows: Vec<Change>,
     /// One for each row.
     origins: Vec<Origin>,
     /// The tables that this task has used. If one is dropped, it isn't silently created again.
@@ -63,19 +89,31 @@ struct IcebergSink {
     /// The latest table that has lost a value for lack of a column, and the field.
     left_out: Option<(String, String)>,
     doubts: columns::Doubts,
+    /// The latest table whose id columns lack a field of the records' keys, and the field.
+    unused_key: Option<(String, String)>,
+    /// The topics that have had a delete event. Their tombstones only repeat such events.
+    captured: BTreeSet<Arc<str>>,
+    has_unrouted_tombstone: bool,
 }
 
 async fn start(context: Context) -> Result<Box<dyn Sink>, Error> {
     let settings = Settings::read(&context.config)?;
     Ok(Box::new(IcebergSink {
         lake: settings.catalog.open(&context).await?,
+        upserts: Upserts::new(settings.keys_max),
+        record_columns: RecordColumns::default(),
+        inputs: Vec::new(),
         settings,
         files: context.files,
+        early: None,
         rows: Vec::new(),
         origins: Vec::new(),
         seen: BTreeSet::new(),
         left_out: None,
         doubts: columns::Doubts::default(),
+        unused_key: None,
+        captured: BTreeSet::new(),
+        has_unrouted_tombstone: false,
     }))
 }
 
@@ -83,56 +121,145 @@ impl IcebergSink {
     /// Stores all rows, or returns the indexes of those that are refused.
     async fn store(
         &mut self,
-        all: &[Datum],
+        all: &[Change],
         positions: &[Position],
     ) -> Result<Vec<(usize, BadRecord)>, Error> {
-        let mut staging = Staging::default();
+        let mut staging = self.staging().await.map_err(failure)?;
         for (name, indexes) in self.settings.routes.split(all, &mut staging.refused) {
-            let rows: Vec<&Datum> = indexes.iter().map(|at| &all[*at]).collect();
-            match self.target(&name, &rows).await? {
-                Ok(target) => staging
-                    .add(&name, &target, &rows, &indexes)
-                    .await
-                    .map_err(failure)?,
-                Err(cause) => staging
-                    .refused
-                    .extend(indexes.iter().map(|at| (*at, cause.clone()))),
-            }
+            let routed = Routed {
+                name: &name,
+                changes: indexes.iter().map(|at| &all[*at]).collect(),
+                indexes: &indexes,
+            };
+            self.stage(&routed, &mut staging).await?;
         }
         if staging.refused.is_empty() {
             staging.write().await.map_err(failure)?;
-            self.lake
-                .commit(staging.appends, positions)
+            self.upserts
+                .commit(&mut self.lake, staging.appends, staging.stale, positions)
                 .await
                 .map_err(failure)?;
             self.left_out = staging.left_out.or(self.left_out.take());
             self.doubts.extend(staging.doubts);
+            let target = staging
+                .appended
+                .or(self.early.take().map(|early| early.target));
+            self.early = self.settings.only_appended().and(target).map(Early::new);
         }
         Ok(staging.refused)
     }
 
-    /// Loads, creates or widens the table for some rows. The inner error applies to each of them.
+    async fn staging(&self) -> Result<Staging, SinkError> {
+        let early = self
+            .early
+            .as_ref()
+            .filter(|early| !early.batches.is_empty());
+        let Some((early, name)) = early.zip(self.settings.only_appended()) else {
+            return Ok(Staging::default());
+        };
+        let table = name.to_owned();
+        match self.lake.load(name).await? {
+            Some(now) if now.has_same_form(&early.target) => Ok(Staging::after(early, &now)),
+            // The retry reads the records again.
+            Some(_) => Err(SinkError::Altered { table }),
+            None => Err(SinkError::Dropped { table }),
+        }
+    }
+
+    async fn stage(&mut self, routed: &Routed<'_>, staging: &mut Staging) -> Result<(), Error> {
+        let found = self.lake.load(routed.name).await.map_err(failure)?;
+        let ids = self.id_columns(routed, found.as_ref());
+        if self.settings.is_upsert {
+            let changes = routed.changes.iter().enumerate();
+            let lacking = Vec::from_iter(
+                changes.filter_map(|(at, change)| Some((at, change.check_ids(&ids).err()?))),
+            );
+            let is_new =
+                found.is_none() && self.settings.may_create && !self.seen.contains(routed.name);
+            // Deletes don't show the columns of a new table, and it has no rows.
+            let is_idle = is_new
+                && routed
+                    .changes
+                    .iter()
+                    .all(|change| change.action != Action::Put);
+            if is_idle || !lacking.is_empty() {
+                staging.refuse(routed, lacking);
+                return Ok(());
+            }
+        }
+        let staged = match self.target(routed, found, &ids).await? {
+            Ok(target) if self.settings.is_upsert => {
+                let placeholder = self.settings.placeholder.as_ref();
+                staging
+                    .upsert(routed, (&target, &ids), placeholder, &mut self.upserts)
+                    .await
+            }
+            Ok(target) => staging.append(routed, &target).await,
+            Err(cause) => {
+                staging
+                    .refused
+                    .extend(routed.indexes.iter().map(|at| (*at, cause.clone())));
+                Ok(())
+            }
+        };
+        staged.map_err(with_options)
+    }
+
+    /// From the options, the table or the records' keys, in this order.
+    fn id_columns(&mut self, routed: &Routed<'_>, table: Option<&Target>) -> Vec<String> {
+        let named = self.settings.id_columns(routed.name);
+        if !named.is_empty() || !self.settings.is_upsert {
+            return named.to_vec();
+        }
+        let changes = || routed.changes.iter();
+        let ids = table.map(Target::id_columns).filter(|ids| !ids.is_empty());
+        let ids = ids
+            .or_else(|| changes().find_map(|change| change.key_columns()))
+            .unwrap_or_default();
+        if let Some(field) = changes().find_map(|change| change.unused_key_field(&ids)) {
+            self.unused_key = Some((routed.name.to_owned(), format!("{field:.80}")));
+        }
+        ids
+    }
+
+    /// The changes of several partitions have no order, so a truncate could delete later rows.
+    fn check_truncate(&self, origin: &Origin) -> Result<(), BadRecord> {
+        let is_shared = !self.settings.routes.of_all().is_empty();
+        let writers = self
+            .inputs
+            .iter()
+            .filter(|input| is_shared || input.topic == origin.partition.topic);
+        match writers.count() {
+            0 | 1 => Ok(()),
+            _ => Err(BadRecord::new(columns::UNORDERED_TRUNCATE)),
+        }
+    }
+
+    /// Creates or widens the table for some changes. The inner error applies to each of them.
     async fn target(
         &mut self,
-        name: &str,
-        rows: &[&Datum],
+        routed: &Routed<'_>,
+        found: Option<Target>,
+        id_columns: &[String],
     ) -> Result<Result<Target, BadRecord>, Error> {
-        let (settings, table) = (&self.settings, name.to_owned());
-        let mut target = match self.lake.load(name).await.map_err(failure)? {
+        let (settings, name, table) = (&self.settings, routed.name, routed.name.to_owned());
+        let wanted = || wanted::columns(&routed.changes, id_columns);
+        let mut target = match found {
             Some(target) => target,
             None if self.seen.contains(name) => return Err(failure(SinkError::Dropped { table })),
             None if settings.may_create => {
                 let partition_by = settings.partition_by(name);
-                let schema = &with_times(&*wanted(rows)?, partition_by);
+                let schema = &wanted::with_times(&wanted()?, partition_by);
                 if schema.fields().is_empty() {
                     return Ok(Err(BadRecord::new(columns::NO_TYPES)));
                 }
                 let table = NewTable {
                     schema,
                     partition_by,
+                    id_columns,
                     properties: &settings.properties,
                 };
-                self.lake.create(name, table).await.map_err(not_created)?
+                self.lake.create(name, table).await.map_err(with_options)?
             }
             None => {
                 let remedy = "create it, or set iceberg.tables.auto-create-enabled=true";
@@ -145,17 +272,11 @@ impl IcebergSink {
         };
         if let Catalog::Sqlite(_) = settings.catalog {
             for location in target.locations() {
-                let option = "iceberg.tables";
-                self.files
-                    .permit(option, catalog::local_path(option, location)?)?;
+                catalog::permit(&self.files, location)?;
             }
         }
         if settings.may_evolve {
-            target = self
-                .lake
-                .widen(target, &*wanted(rows)?)
-                .await
-                .map_err(failure)?;
+            target = self.lake.widen(target, &wanted()?).await.map_err(failure)?;
         }
         if self.seen.len() < TABLES_MAX {
             self.seen.insert(table);
@@ -166,26 +287,54 @@ impl IcebergSink {
 
 impl Sink for IcebergSink {
     fn claim<'a>(&'a mut self, partitions: &'a [Arc<Partition>]) -> Pending<'a, Vec<Position>> {
+        self.inputs = partitions.to_vec();
         Box::pin(async { self.lake.claim(partitions).await.map_err(failure) })
     }
 
     fn put(&mut self, origin: Origin, record: Record) -> Result<(), BadRecord> {
-        if !record.value.value.is_null() {
-            columns::check_row(&record.value)?;
-            self.rows.push(record.value);
-            self.origins.push(origin);
+        let change = Change::of(record, &self.settings, &mut self.record_columns)?;
+        let topic = &origin.partition.topic;
+        match change.action {
+            Action::Tombstone if !self.settings.is_upsert => return Ok(()),
+            Action::Tombstone
+                if change.route.is_none() && self.settings.routes.of_all().is_empty() =>
+            {
+                self.has_unrouted_tombstone |= !self.captured.contains(topic);
+            }
+            Action::Delete => drop(self.captured.insert(topic.clone())),
+            Action::Truncate => self.check_truncate(&origin)?,
+            Action::Put | Action::Tombstone => {}
+        }
+        self.rows.push(change);
+        self.origins.push(origin);
+        if self.rows.len() == EARLY_ROWS
+            && let Some(early) = &mut self.early
+            && let Some(doubts) = early.add(&self.rows, self.settings.may_evolve)
+        {
+            self.doubts.extend(doubts);
+            self.rows.clear();
+            self.origins.clear();
         }
         Ok(())
     }
 
     fn warning(&self) -> Option<String> {
+        const UNROUTED: &str = "a tombstone deleted nothing, because its key lacks the route field; add the field to the key, or use a connector for each table";
         // With evolution, only empty lists and objects wait for a column.
         let left_out = self.left_out.as_ref().filter(|_| !self.settings.may_evolve);
-        self.doubts.warning(left_out.map(|(table, field)| {
+        let left_out = left_out.map(|(table, field)| {
             format!(
                 "values of the field \"{field}\" were left out, because table {table} has no column for it; set iceberg.tables.evolve-schema-enabled=true, or drop the field with the transform ReplaceField"
             )
-        }))
+        });
+        let unused_key = self.unused_key.as_ref().map(|(table, field)| {
+            format!(
+                "the key field \"{field}\" isn't an id column of table {table}, so records that differ only there replace each other; name the id columns in iceberg.tables.default-id-columns"
+            )
+        });
+        let unrouted = self.has_unrouted_tombstone.then(|| UNROUTED.to_owned());
+        let all = [left_out, unused_key, unrouted, self.lake.warning()];
+        self.doubts.warning(all.into_iter().flatten())
     }
 
     fn existing_rows<'a>(&'a mut self, _: &'a str) -> Pending<'a, Option<String>> {
@@ -202,7 +351,9 @@ impl Sink for IcebergSink {
     }
 
     fn is_due(&self, since: Duration) -> bool {
-        since >= self.settings.interval || self.rows.len() >= ROWS_MAX
+        let is_first = self.early.is_none() && self.settings.only_appended().is_some();
+        let rows_max = if is_first { FIRST_ROWS_MAX } else { ROWS_MAX };
+        since >= self.settings.interval || self.rows.len() >= rows_max
     }
 
     fn commit<'a>(&'a mut self, positions: &'a [Position]) -> Pending<'a, Commit> {
@@ -223,41 +374,16 @@ impl Sink for IcebergSink {
     }
 }
 
-fn not_created(error: SinkError) -> Error {
+/// Names the options that can fix an error.
+fn with_options(error: SinkError) -> Error {
     const REMEDY: &str = "check the names of the records' fields, and that they fit the option default-partition-by or partition-by";
     match error {
         SinkError::Definition(_) => Error::fatal(WithRemedy(error, REMEDY)),
+        SinkError::IdColumn { .. } => {
+            Error::fatal(WithRemedy(error, "set default-id-columns or id-columns"))
+        }
         other => failure(other),
     }
-}
-
-/// The columns that rows need. JSON objects that use ids as keys would need ever more.
-fn wanted(rows: &[&Datum]) -> Result<SchemaRef, Problem> {
-    let schema = columns::schema(rows);
-    if schema.flattened_fields().len() <= COLUMNS_MAX {
-        return Ok(schema);
-    }
-    let remedy =
-        "drop some with the transform ReplaceField, or create the table and turn evolution off";
-    Err(Problem::new(
-        routes::TABLES,
-        format!("the records have more than {COLUMNS_MAX} different fields; {remedy}"),
-    ))
-}
-
-/// JSON has no timestamps. But `day(at)` shows that the text or number in `at` is one.
-fn with_times(schema: &Schema, partition_by: &[PartitionField]) -> Schema {
-    let fields = schema.fields().iter().map(|field| {
-        let mut times = partition_by.iter().filter_map(PartitionField::time_column);
-        let data_type = match field.data_type() {
-            DataType::Utf8 | DataType::Int64 if times.any(|name| name == field.name()) => {
-                DataType::Timestamp(TimeUnit::Microsecond, Some("+00:00".into()))
-            }
-            other => other.clone(),
-        };
-        Field::new(field.name(), data_type, true)
-    });
-    Schema::new(fields.collect::<Vec<_>>())
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use mainstem_convert::java;
 use mainstem_plugin::{BadRecord, Config, Datum, Problem};
 use regex::Regex;
 
+use super::change::Change;
 use super::limits::NAME_BYTES_MAX;
 use crate::columns::Typed;
 
@@ -73,10 +74,19 @@ impl Routes {
         matches!(self, Self::Dynamic { .. })
     }
 
+    /// The text of the route field, which is a path such as `source.table`.
+    pub(super) fn value(&self, datum: &Datum) -> Option<Box<str>> {
+        let (Self::Matching { field, .. } | Self::Dynamic { field }) = self else {
+            return None;
+        };
+        let Typed { schema, value } = field.split('.').try_fold(Typed::of(datum), Typed::field)?;
+        (!value.is_null()).then(|| java::to_string(schema, value).into())
+    }
+
     /// The indexes of the rows of each table that gets any. A row without a route is skipped, as in Apache's connector.
     pub(super) fn split(
         &self,
-        rows: &[Datum],
+        rows: &[Change],
         refused: &mut Vec<(usize, BadRecord)>,
     ) -> BTreeMap<String, Vec<usize>> {
         let mut routed: BTreeMap<String, Vec<usize>> = BTreeMap::new();
@@ -86,16 +96,15 @@ impl Routes {
                     routed.insert(table.clone(), (0..rows.len()).collect());
                 }
             }
-            Self::Matching { field, tables } => {
-                let routes = routes(rows, field);
+            Self::Matching { tables, .. } => {
                 for (table, pattern) in tables {
-                    let matching = routes.iter().filter(|(_, route)| pattern.is_match(route));
-                    routed.insert(table.clone(), matching.map(|(at, _)| *at).collect());
+                    let matching = routes(rows).filter(|(_, route)| pattern.is_match(route));
+                    routed.insert(table.clone(), matching.map(|(at, _)| at).collect());
                 }
             }
-            Self::Dynamic { field } => {
-                for (at, table) in routes(rows, field) {
-                    match check_name(&table) {
+            Self::Dynamic { .. } => {
+                for (at, table) in routes(rows) {
+                    match check_name(table) {
                         Ok(()) => routed.entry(table.to_lowercase()).or_default().push(at),
                         Err(cause) => refused.push((at, cause)),
                     }
@@ -107,13 +116,10 @@ impl Routes {
     }
 }
 
-/// The text at a path such as `source.table`, for each row that has it.
-fn routes(rows: &[Datum], path: &str) -> Vec<(usize, String)> {
-    let routes = rows.iter().enumerate().filter_map(|(at, row)| {
-        let Typed { schema, value } = path.split('.').try_fold(Typed::of(row), Typed::field)?;
-        (!value.is_null()).then(|| (at, java::to_string(schema, value)))
-    });
-    routes.collect()
+fn routes(rows: &[Change]) -> impl Iterator<Item = (usize, &str)> {
+    rows.iter()
+        .enumerate()
+        .filter_map(|(at, row)| Some((at, row.route.as_deref()?)))
 }
 
 /// A name becomes a path in the warehouse, and must not lead out of it.

@@ -1,11 +1,14 @@
 //! Records, and the rows that they leave in a lake. `interop/connect` reads such tables with other programs.
 
+mod upserts;
+
 use mainstem_plugin::{Error, Sink};
 use mainstem_sinks::{IcebergOptions, read_lake};
 use serde_json::json;
 use tempfile::TempDir;
 
 use super::CONNECTOR;
+use super::limits::EARLY_ROWS;
 use crate::fixtures::{self, claim, record, show};
 
 /// Options with `~` for `iceberg.table`, values with `|` for a commit, the rows of the table `n.a`, and the start of the refusals.
@@ -102,6 +105,24 @@ async fn a_value_without_a_column_gives_a_warning() {
 }
 
 #[tokio::test]
+async fn rows_that_were_converted_early_are_stored_once() {
+    let dir = TempDir::new().unwrap();
+    let (mut sink, _) = open(&dir, "~s=n.a ~s.evolve-schema-enabled=true").await;
+    let (many, mut refused) = ("{'x':1} ".repeat(EARLY_ROWS), String::new());
+    for commit in ["{'x':0}", "*", "* {'x':'bad'} *", "* {'y':2} *"] {
+        refused += &store(&mut *sink, &commit.replace('*', &many))
+            .await
+            .unwrap();
+    }
+    assert!(refused.starts_with(&format!("{EARLY_ROWS}: ")), "{refused}");
+    let rows = rows(&dir).await;
+    assert_eq!(
+        ["x: 0", "x: 1", "y: 2"].map(|row| rows.matches(row).count()),
+        [1, 5 * EARLY_ROWS, 1]
+    );
+}
+
+#[tokio::test]
 async fn a_doubtful_time_gives_a_warning() {
     for (value, expected) in [
         ("{'at':1769860800000}", None),
@@ -166,16 +187,17 @@ fn unsupported_options_are_refused_by_name() {
         ("catalog.type=rest", "expected a URL"),
         ("catalog.type=rest iceberg.tables=n.a,n.b", "name one table"),
         (
-            "catalog.type=rest iceberg.catalog.warehouse=gs://a",
-            "gs isn't",
+            "catalog.type=rest iceberg.catalog.warehouse=hdfs://a",
+            "hdfs isn't",
         ),
         (
             "catalog.type=rest iceberg.catalog.s3.sse.type=kms",
             "this option",
         ),
         ("catalog.uri=jdbc:postgresql://h", "postgresql isn't"),
-        ("catalog.warehouse=s3://lake", "s3 isn't"),
-        ("tables.upsert-mode-enabled=true", "this isn't"),
+        ("catalog.warehouse=s3://lake", "set it to jdbc:sqlite"),
+        ("tables.cdc-field=op", "this isn't"),
+        ("tables.id-columns=id", "use iceberg.tables.default-id"),
         ("tables.default-partition-by=bucket(a,0)", "expected"),
         ("tables=orders", "\"orders\" isn't a table"),
     ] {
@@ -219,18 +241,4 @@ async fn rows(dir: &TempDir) -> String {
         .collect();
     rows.sort();
     rows.join(" ")
-}
-
-#[test]
-fn a_commit_repeats_the_retention_of_its_branch() {
-    let moved = json!({"action": "set-snapshot-ref", "ref-name": "main", "type": "branch", "snapshot-id": 2});
-    let mut updates = json!([{"action": "add-snapshot"}, moved]);
-    let mut expected = updates.clone();
-    super::rest::keep_retention(&mut updates, &json!(null));
-    assert_eq!(updates, expected);
-    let refs =
-        json!({"main": {"snapshot-id": 1, "min-snapshots-to-keep": 500, "max-ref-age-ms": null}});
-    super::rest::keep_retention(&mut updates, &refs);
-    expected[1]["min-snapshots-to-keep"] = json!(500);
-    assert_eq!(updates, expected);
 }

@@ -13,7 +13,6 @@ use arrow_select::concat::concat;
 use arrow_select::take::take;
 use iceberg::arrow::type_to_arrow_type;
 use iceberg::spec::{Literal, NestedField, PrimitiveLiteral, Schema, Type};
-use parquet::arrow::PARQUET_FIELD_ID_META_KEY;
 
 use crate::SinkError;
 
@@ -34,8 +33,7 @@ impl Defaults {
 
     /// The default of a field of the table's Arrow schema.
     pub fn get(&self, field: &Field) -> Option<&ArrayRef> {
-        let id = field.metadata().get(PARQUET_FIELD_ID_META_KEY)?;
-        self.0.get(&id.parse().ok()?)
+        self.0.get(&super::scan::field_id(field)?)
     }
 
     /// The column for rows that all lack the field.

@@ -1,10 +1,11 @@
 //! The partitions of a new table.
 
-use iceberg::spec::{PartitionSpec, Schema, Transform};
+use iceberg::spec::{PartitionSpec, Schema, TableMetadata, Transform};
 
 /// A column, and how its values become partitions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionField {
+    text: String,
     column: String,
     transform: Transform,
     /// Follows the column's name in the name of the field.
@@ -12,6 +13,10 @@ pub struct PartitionField {
 }
 
 impl PartitionField {
+    /// Why [`Self::parse_list`] fails.
+    pub const EXPECTED: &str =
+        "expected columns, year(c), month(c), day(c), hour(c), bucket(c, N) or truncate(c, N)";
+
     /// Reads a list such as `region, day(at), bucket(id, 16)`.
     pub fn parse_list(text: &str) -> Option<Vec<Self>> {
         let mut is_inside = false;
@@ -47,10 +52,23 @@ impl PartitionField {
         };
         let column = column.trim().to_owned();
         Some(Self {
+            text: text.to_owned(),
             column,
             transform,
             suffix,
         })
+    }
+
+    /// As it was written.
+    pub fn text(&self) -> &str {
+        &self.text
+    }
+
+    /// True if the table's current partitioning has this field.
+    pub(super) fn is_in(&self, table: &TableMetadata) -> bool {
+        let source = table.current_schema().field_id_by_name(&self.column);
+        let mut fields = table.default_partition_spec().fields().iter();
+        fields.any(|field| Some(field.source_id) == source && field.transform == self.transform)
     }
 
     /// The column, if it must be a date or a timestamp.

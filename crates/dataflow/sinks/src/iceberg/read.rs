@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use ::iceberg::Catalog;
 use ::iceberg::arrow::schema_to_arrow_schema;
 use ::iceberg::table::Table;
 use arrow_array::RecordBatch;

@@ -48,17 +48,21 @@ pub(super) fn split(
     let mut groups: HashMap<_, Vec<u64>> = HashMap::new();
     for row in 0..rows.num_rows() as u64 {
         let values: Struct = columns.iter_mut().flat_map(Iterator::next).collect();
-        // The crate takes -0.0 for 0.0, and readers take the value of an identity column from its partition.
-        let signs = values.iter().enumerate();
-        let signs = signs.filter_map(|(at, value)| is_negative_zero(value).then_some(at));
-        let signs = Vec::from_iter(signs);
-        groups.entry((values, signs)).or_default().push(row);
+        groups.entry(with_signs(values)).or_default().push(row);
     }
     let parts = groups.into_iter().map(|((values, _), indexes)| {
         let part = take_record_batch(rows, &UInt64Array::from(indexes))?;
         Ok((key(table, values), part))
     });
     parts.collect()
+}
+
+/// A partition as the key of a map. The crate takes -0.0 for 0.0, and readers take the value of an identity column from its partition.
+pub(super) fn with_signs(values: Struct) -> (Struct, Vec<usize>) {
+    let signs = values.iter().enumerate();
+    let signs = signs.filter_map(|(at, value)| is_negative_zero(value).then_some(at));
+    let signs = Vec::from_iter(signs);
+    (values, signs)
 }
 
 /// The partition of all rows of an unpartitioned table. Its spec can have any id, and fields that were dropped.

@@ -1,27 +1,31 @@
-//! Writes the data files of a table, and prepares changes of its metadata. The commit of an empty transaction does nothing.
+//! Writes the data files of a table.
+
+use std::collections::HashMap;
 
 use arrow_array::RecordBatch;
-use arrow_schema::Schema;
-use iceberg::Catalog;
-use iceberg::arrow::arrow_schema_to_schema_auto_assign_ids;
-use iceberg::spec::{DataFile, DataFileFormat, PartitionKey, StructType, Type};
+use iceberg::spec::{
+    DataFile, DataFileBuilder, DataFileFormat, Datum, PartitionKey, PrimitiveLiteral,
+};
 use iceberg::table::Table;
-use iceberg::transaction::{AddColumn, ApplyTransactionAction, Transaction};
-use iceberg::writer::base_writer::data_file_writer::DataFileWriterBuilder;
 use iceberg::writer::file_writer::ParquetWriterBuilder;
 use iceberg::writer::file_writer::location_generator::{
     DefaultFileNameGenerator, DefaultLocationGenerator, LocationGenerator,
 };
-use iceberg::writer::file_writer::rolling_writer::RollingFileWriterBuilder;
-use iceberg::writer::{IcebergWriter, IcebergWriterBuilder};
+use iceberg::writer::file_writer::rolling_writer::{RollingFileWriter, RollingFileWriterBuilder};
 use parquet::basic::Compression;
-use parquet::file::properties::WriterProperties;
+use parquet::file::properties::{WriterProperties, WriterPropertiesBuilder};
 
-use super::{durable, split};
+use super::{durable, names, split};
 use crate::SinkError;
-use crate::limits::FOLDER_NAME_BYTES_MAX;
+use crate::limits::{FOLDER_NAME_BYTES_MAX, ROW_GROUP_BYTES_MAX};
 
 pub(super) const CODEC: &str = "write.parquet.compression-codec";
+
+/// Writes the rows of one partition.
+pub(super) struct Writer {
+    files: RollingFileWriter<ParquetWriterBuilder, ShortFolders, DefaultFileNameGenerator>,
+    key: PartitionKey,
+}
 
 /// Cuts the names of folders to a length that file systems allow. Readers take partitions from the manifests, not from these names.
 #[derive(Clone)]
@@ -49,110 +53,84 @@ pub(super) async fn files(table: &Table, rows: RecordBatch) -> Result<Vec<DataFi
     super::metadata::check_writable(table)?;
     check(table, &rows)?;
     let metadata = table.metadata();
-    let (schema, spec) = (metadata.current_schema(), metadata.default_partition_spec());
-    let properties = WriterProperties::builder().set_compression(compression(table));
-    let prefix = uuid::Uuid::new_v4().to_string();
-    let writers = DataFileWriterBuilder::new(RollingFileWriterBuilder::new_with_default_file_size(
-        ParquetWriterBuilder::new(properties.build(), schema.clone()),
-        table.file_io().clone(),
-        ShortFolders(DefaultLocationGenerator::new(metadata)?),
-        DefaultFileNameGenerator::new(prefix, None, DataFileFormat::Parquet),
-    ));
-    let parts = match spec.is_unpartitioned() {
+    let parts = match metadata.default_partition_spec().is_unpartitioned() {
         true => vec![(split::only_partition(metadata), rows)],
         false => split::split(metadata, &rows)?,
     };
     // One partition at a time, so that only one file is open.
     let mut files = Vec::new();
     for (key, rows) in parts {
-        let mut writer = writers.build(Some(key)).await?;
+        let mut writer = writer(table, key)?;
         writer.write(rows).await?;
         files.extend(writer.close().await?);
     }
-    let path = table.identifier().to_string();
-    // An object in a store is durable once it is uploaded.
-    let is_local = |path: &&str| path.starts_with("file:") || !path.contains("://");
-    let synced = durable::sync(files.iter().map(DataFile::file_path).filter(is_local));
-    synced.map_err(|cause| SinkError::File { path, cause })?;
+    sync(table, &files)?;
     Ok(files)
 }
 
-pub(super) fn append(table: &Table, files: Vec<DataFile>) -> iceberg::Result<Transaction> {
-    let transaction = Transaction::new(table);
-    // The library refuses an empty append.
-    if files.is_empty() {
-        return Ok(transaction);
-    }
-    // The names are random, and the check would read every manifest.
-    let append = transaction.fast_append().with_check_duplicate(false);
-    append.add_data_files(files).apply(transaction)
+pub(super) fn writer(table: &Table, key: PartitionKey) -> iceberg::Result<Writer> {
+    let metadata = table.metadata();
+    let files = RollingFileWriterBuilder::new_with_default_file_size(
+        ParquetWriterBuilder::new(properties(table).build(), metadata.current_schema().clone()),
+        table.file_io().clone(),
+        ShortFolders(DefaultLocationGenerator::new(metadata)?),
+        DefaultFileNameGenerator::new(names::fresh(metadata), None, DataFileFormat::Parquet),
+    );
+    Ok(Writer {
+        files: files.build(),
+        key,
+    })
 }
 
-/// Finds out whether a commit failed because the partitioning has changed since its files were written for `table`.
-pub(super) async fn explain(catalog: &dyn Catalog, table: &Table, error: SinkError) -> SinkError {
-    let spec_id = |table: &Table| table.metadata().default_partition_spec_id();
-    let is_invalid = matches!(&error, SinkError::Iceberg(cause) if cause.kind() == iceberg::ErrorKind::DataInvalid);
-    if is_invalid
-        && let Ok(now) = catalog.load_table(table.identifier()).await
-        && spec_id(&now) != spec_id(table)
+impl Writer {
+    pub(super) async fn write(&mut self, rows: RecordBatch) -> iceberg::Result<()> {
+        self.files.write(&Some(self.key.clone()), &rows).await
+    }
+
+    /// The caller must [`sync`] the files.
+    pub(super) async fn close(self) -> iceberg::Result<Vec<DataFile>> {
+        let files = self.files.close().await?.into_iter();
+        Ok(files.map(|file| describe(file, &self.key)).collect())
+    }
+}
+
+pub(super) fn sync(table: &Table, files: &[DataFile]) -> Result<(), SinkError> {
+    let path = table.identifier().to_string();
+    durable::sync(files.iter().map(DataFile::file_path))
+        .map_err(|cause| SinkError::File { path, cause })
+}
+
+pub(super) fn properties(table: &Table) -> WriterPropertiesBuilder {
+    WriterProperties::builder()
+        .set_compression(compression(table))
+        .set_max_row_group_bytes(Some(ROW_GROUP_BYTES_MAX))
+}
+
+fn describe(mut file: DataFileBuilder, key: &PartitionKey) -> DataFile {
+    const COMPLETE: &str = "the writer has set the other fields";
+    file.partition(key.data().clone())
+        .partition_spec_id(key.spec().spec_id());
+    let found = file.build().expect(COMPLETE);
+    if found
+        .split_offsets()
+        .is_some_and(|groups| groups.len() == 1)
     {
-        let table = table.identifier().to_string();
-        return SinkError::Repartitioned { table };
+        return found;
     }
-    error
-}
-
-/// Adds the columns of `wanted` that the table lacks, also inside structs.
-pub(super) fn widen(table: &Table, wanted: &Schema) -> iceberg::Result<Transaction> {
-    let wanted = arrow_schema_to_schema_auto_assign_ids(wanted)?;
-    let mut missing = Vec::new();
-    let found = table.metadata().current_schema().as_struct();
-    find_missing(found, wanted.as_struct(), None, &mut missing);
-    let transaction = Transaction::new(table);
-    if missing.is_empty() {
-        return Ok(transaction);
-    }
-    let update = transaction.update_schema();
-    let update = missing
-        .into_iter()
-        .fold(update, |update, column| update.add_column(column));
-    update.apply(transaction)
-}
-
-fn find_missing(
-    found: &StructType,
-    wanted: &StructType,
-    parent: Option<&str>,
-    missing: &mut Vec<AddColumn>,
-) {
-    for field in wanted.fields() {
-        let name = &field.name;
-        let Some(theirs) = found.field_by_name(name) else {
-            let column = AddColumn::builder()
-                .name(name)
-                .field_type((*field.field_type).clone());
-            missing.push(match parent {
-                Some(parent) => column.parent(parent).build(),
-                None => column.build(),
-            });
-            continue;
-        };
-        let mut path = parent.map_or(name.clone(), |parent| format!("{parent}.{name}"));
-        let (mut theirs, mut ours) = (theirs, field);
-        loop {
-            (theirs, ours) = match (&*theirs.field_type, &*ours.field_type) {
-                (Type::List(theirs), Type::List(ours)) => {
-                    (&theirs.element_field, &ours.element_field)
-                }
-                (Type::Map(theirs), Type::Map(ours)) => (&theirs.value_field, &ours.value_field),
-                (Type::Struct(theirs), Type::Struct(ours)) => {
-                    break find_missing(theirs, ours, Some(&path), missing);
-                }
-                _ => break,
-            };
-            path = format!("{path}.{}", theirs.name);
-        }
-    }
+    // The crate skips a row group whose bound Parquet has shortened. Readers would miss its rows by the bounds of the other groups.
+    let certain = |bounds: &HashMap<i32, Datum>| {
+        let mut bounds = bounds.clone();
+        bounds.retain(|_, bound| {
+            !matches!(
+                bound.literal(),
+                PrimitiveLiteral::String(_) | PrimitiveLiteral::Binary(_)
+            )
+        });
+        bounds
+    };
+    file.lower_bounds(certain(found.lower_bounds()))
+        .upper_bounds(certain(found.upper_bounds()));
+    file.build().expect(COMPLETE)
 }
 
 fn compression(table: &Table) -> Compression {

@@ -93,7 +93,12 @@ impl mainstem_jobs::Sink for Connected<'_> {
     fn keeps(&self) -> Keeps {
         match self.to.plan.system {
             System::Rest => Keeps::Positions,
-            System::Redis | System::Search | System::S3 | System::File => Keeps::Nothing,
+            System::Redis
+            | System::Search
+            | System::S3
+            | System::File
+            | System::Mqtt
+            | System::Http => Keeps::Nothing,
         }
     }
 
@@ -108,7 +113,7 @@ impl mainstem_jobs::Sink for Connected<'_> {
         if self.to.keeps_rows {
             return Ok(());
         }
-        let harm = match plan.system.is_history() {
+        let harm = match plan.is_history {
             true => "so rows could be there twice",
             false => "so rows that the topic lacks would stay there",
         };
@@ -154,6 +159,14 @@ impl mainstem_jobs::Sink for Connected<'_> {
 
     fn is_due(&self, since: Duration) -> bool {
         since >= self.to.interval || self.outlet.as_ref().is_some_and(Outlet::is_full)
+    }
+
+    fn is_congested(&self) -> bool {
+        self.outlet.as_ref().is_some_and(Outlet::is_congested)
+    }
+
+    fn repeats_commits(&self) -> bool {
+        self.outlet.as_ref().is_some_and(Outlet::repeats_commits)
     }
 
     async fn commit(&mut self, positions: &[Position]) -> Result<Vec<Refused>, Error> {

@@ -9,6 +9,7 @@ use mainstem_connectors::CONNECTORS;
 use mainstem_plugin::{Config, Connector, Error, Guarantee, OptionType, Problem, Properties};
 use mainstem_security::Files;
 use mainstem_security::redact::Secrets;
+use mainstem_sinks::{LakeForm, LakeMode, WORKER_CREDENTIALS};
 use mainstem_stdx::HIDDEN;
 
 use super::records::{DELETED, Form};
@@ -27,7 +28,7 @@ const FORMATS: [(&str, &str); 3] = [
 ];
 
 /// The options of connectors that a sink sets from its own, each with the name of that one.
-const RENAMED: [(&str, &str); 16] = [
+const RENAMED: [(&str, &str); 22] = [
     ("redis.uri", "url"),
     ("redis.host", "url"),
     ("redis.port", "url"),
@@ -42,8 +43,14 @@ const RENAMED: [(&str, &str); 16] = [
     ("iceberg.catalog.uri", "url"),
     ("iceberg.catalog.warehouse", "warehouse"),
     ("iceberg.tables", "table"),
+    ("iceberg.tables.upsert-mode-enabled", "mode"),
+    ("iceberg.tables.upsert-keys-max", "keys.max"),
     ("iceberg.control.commit.interval-ms", "commit.interval.ms"),
     ("file", "path"),
+    ("topic.index.map", "table"),
+    ("mqtt.server.uri", "url"),
+    ("mqtt.topic", "table"),
+    ("http.api.url", "url"),
 ];
 
 /// A system that SQL reaches through a connector.
@@ -55,6 +62,8 @@ pub(super) enum System {
     /// Iceberg with a REST catalogue.
     Rest,
     File,
+    Mqtt,
+    Http,
 }
 
 impl System {
@@ -66,6 +75,8 @@ impl System {
             Self::S3 => "s3",
             Self::Rest => "iceberg",
             Self::File => "file",
+            Self::Mqtt => "mqtt",
+            Self::Http => "http",
         }
     }
 
@@ -75,9 +86,9 @@ impl System {
         found.expect("each system has a connector")
     }
 
-    /// True if it can only append, so it gets every change as a row.
+    /// True if it appends by default, so it gets every change as a row.
     pub(super) fn is_history(self) -> bool {
-        matches!(self, Self::S3 | Self::Rest | Self::File)
+        matches!(self, Self::S3 | Self::Rest | Self::File | Self::Http)
     }
 }
 
@@ -90,6 +101,7 @@ pub(super) struct Plan {
     /// The prefix of keys, the index, the directory, the table or the file.
     pub(super) table: String,
     pub(super) form: Form,
+    pub(super) is_history: bool,
     /// The default time between commits.
     pub(super) interval_ms: u64,
     pub(super) guarantee: Guarantee,
@@ -101,7 +113,7 @@ impl Plan {
     pub(super) fn read(
         system: System,
         table: String,
-        from: &TopicSchema,
+        (from, lake): (&TopicSchema, &LakeForm),
         (options, directory): (&mut Options, &Path),
     ) -> Result<Self, SqlError> {
         let mut plan = Self {
@@ -109,11 +121,12 @@ impl Plan {
             place: Vec::new(),
             table,
             form: Form::Text,
+            is_history: system.is_history() && lake.mode == LakeMode::Append,
             interval_ms: 0,
             guarantee: Guarantee::AtLeastOnce,
             options: BTreeMap::new(),
         };
-        if system.is_history() && from.columns.iter().any(|column| column.name == DELETED) {
+        if plan.is_history && from.columns.iter().any(|column| column.name == DELETED) {
             let message = format!("the sink adds the column {DELETED}, and the rows have one");
             return Err(SqlError::new(message).hint("rename it in a view"));
         }
@@ -121,8 +134,10 @@ impl Plan {
             System::Redis => plan.redis(from, options)?,
             System::Search => plan.search(from, options)?,
             System::S3 => plan.s3(options)?,
-            System::Rest => plan.rest(options)?,
+            System::Rest => plan.rest(lake, options)?,
             System::File => plan.file(options, directory)?,
+            System::Mqtt => plan.mqtt(from, options)?,
+            System::Http => plan.http(options)?,
         };
         plan.take_others(options)?;
         for (name, value) in defaults {
@@ -198,7 +213,10 @@ impl Plan {
         ])
     }
 
-    fn rest(&mut self, options: &mut Options) -> Result<Defaults, SqlError> {
+    fn rest(&mut self, lake: &LakeForm, options: &mut Options) -> Result<Defaults, SqlError> {
+        for (name, value) in super::lake_form::for_connector(lake) {
+            self.set(&[(name, &value)]);
+        }
         if !self.table.contains('.') {
             self.table.insert_str(0, "default.");
         }
@@ -227,6 +245,41 @@ impl Plan {
         self.form = Form::Line;
         self.set(&[("file", &self.table.clone())]);
         Ok(Vec::new())
+    }
+
+    fn mqtt(&mut self, from: &TopicSchema, options: &mut Options) -> Result<Defaults, SqlError> {
+        if self.table.contains("${") {
+            return Err(self.bad_table(
+                "an MQTT topic",
+                "the sink adds the key itself, so use a path such as shop/orders",
+            ));
+        }
+        self.set_url(
+            "mqtt.server.uri",
+            &options.require("url", "tcp://host:1883")?,
+        )?;
+        let key = if from.is_table() { "/${key}" } else { "" };
+        let qos = options.choose("mqtt.qos", &[("1", "1"), ("2", "2")])?;
+        self.set(&[
+            ("mqtt.topic", &format!("{}{key}", self.table)),
+            ("mqtt.qos", qos.unwrap_or("1")),
+        ]);
+        Ok(vec![("mqtt.retained.enabled", from.is_table().to_string())])
+    }
+
+    fn http(&mut self, options: &mut Options) -> Result<Defaults, SqlError> {
+        self.set_url(
+            "http.api.url",
+            &options.require("url", "https://host/path")?,
+        )?;
+        self.set(&[
+            ("behavior.on.error", "fail"),
+            ("behavior.on.null.values", "fail"),
+        ]);
+        Ok(vec![
+            ("request.body.format", "json".to_owned()),
+            ("batch.json.as.array", "false".to_owned()),
+        ])
     }
 
     fn bad_table(&self, what: &str, remedy: &str) -> SqlError {
@@ -315,6 +368,10 @@ impl Plan {
             }
             properties.insert(name.clone(), resolved);
         }
+        // The rule for the worker's keys also covers its roles, and its credentials for other clouds.
+        if matches!(self.system, System::S3 | System::Rest) && *files != Files::Anywhere {
+            properties.insert(WORKER_CREDENTIALS.to_owned(), "false".to_owned());
+        }
         let config = self.parse(&properties)?;
         (self.system.connector().check)(&config).map_err(renamed)?;
         Ok(config)
@@ -325,7 +382,9 @@ impl Plan {
         let option = match self.system {
             System::S3 => "aws.secret.access.key",
             System::Rest => "iceberg.catalog.s3.secret-access-key",
-            System::Redis | System::Search | System::File => return Ok(()),
+            System::Redis | System::Search | System::File | System::Mqtt | System::Http => {
+                return Ok(());
+            }
         };
         let given = self.options.get(option).map(SecretUrl::with_stand_ins);
         if !has_keys || given.is_some_and(|key| !key.trim().is_empty()) {

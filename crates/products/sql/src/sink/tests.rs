@@ -13,6 +13,7 @@ pub(super) const REDIS: &str = "connector = 'redis', url = 'redis://127.0.0.1:1'
 const SEARCH: &str = "connector = 'elasticsearch', url = 'http://127.0.0.1:1'";
 const S3: &str = "connector = 's3', bucket = 'lake', url = 'http://127.0.0.1:1'";
 const REST: &str = "connector = 'iceberg', url = 'http://127.0.0.1:1'";
+const LAKE: &str = "connector = 'iceberg', warehouse = 'lake'";
 const FILE: &str = "connector = 'file', path = 'changes.jsonl'";
 
 pub(super) fn rows(column: &str, primary_key: &[usize]) -> TopicSchema {
@@ -57,7 +58,7 @@ pub(super) fn plan(options: &str) -> Plan {
 fn every_sink_of_connect_has_a_name_in_sql() {
     for connector in mainstem_connectors::CONNECTORS {
         let name = match connector.alias.strip_suffix("-sink") {
-            Some("jdbc") => "postgres",
+            Some("jdbc" | "debezium-jdbc") => "postgres",
             Some(name) => name,
             None if matches!(connector.direction, Direction::Source(_)) => continue,
             None => connector.alias,
@@ -92,6 +93,12 @@ fn what_would_lose_a_change_is_refused() {
         (SEARCH, "key.ignore = true", fixed),
         (SEARCH, "table = 'Orders'", "the name of an index"),
         (REST, "'iceberg.tables.route-field' = 'id'", fixed),
+        (REST, "'iceberg.tables.default-id-columns' = 'a'", fixed),
+        (REST, "partition.by = 'week(id)'", "expected columns"),
+        (LAKE, "partition.by = 'missing'", "missing"),
+        (LAKE, "partition.by = 'day(id)'", "can't create the table"),
+        (LAKE, "keys.max = 9", "unknown option"),
+        (FILE, "mode = 'upsert'", "unknown option"),
         (REST, "table = 'a.b,a.c'", "table: name one table"),
         (REDIS, "redis.host = 'cache'", "has another name in SQL"),
         (REDIS, "redis.type = 'LIST'", "one of STRING, HASH, JSON"),

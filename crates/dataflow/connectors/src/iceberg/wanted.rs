@@ -1,0 +1,66 @@
+//! The columns that the changes of a commit need.
+
+use arrow_schema::{DataType, Field, Schema, TimeUnit};
+use mainstem_plugin::{Problem, Value};
+use mainstem_sinks::{INFERRED, PartitionField};
+
+use super::change::{Action, Change};
+use super::limits::COLUMNS_MAX;
+use super::routes;
+use crate::columns;
+
+/// The fields of the rows, then the id columns that only the records' keys have.
+pub(super) fn columns(changes: &[&Change], id_columns: &[String]) -> Result<Schema, Problem> {
+    let puts = changes.iter().filter(|change| change.action == Action::Put);
+    let rows = Vec::from_iter(puts.map(|change| &change.row));
+    let schema = columns::schema(&rows);
+    // JSON objects that use ids as keys would need ever more.
+    if schema.flattened_fields().len() > COLUMNS_MAX {
+        let remedy =
+            "drop some with the transform ReplaceField, or create the table and turn evolution off";
+        let message =
+            format!("the records have more than {COLUMNS_MAX} different fields; {remedy}");
+        return Err(Problem::new(routes::TABLES, message));
+    }
+    let is_declared = rows.iter().all(|row| matches!(row.value, Value::Struct(_)));
+    let own = schema
+        .fields()
+        .iter()
+        .map(|field| marked((**field).clone(), is_declared));
+    let missing = id_columns
+        .iter()
+        .filter(|name| schema.fields().find(name).is_none());
+    let of_keys = missing.filter_map(|name| {
+        let id = changes
+            .iter()
+            .rev()
+            .find_map(|change| change.id(name, id_columns))?;
+        Some(marked(
+            Field::new(name, columns::data_type(id)?, true),
+            id.schema.is_some(),
+        ))
+    });
+    Ok(Schema::new(Vec::from_iter(own.chain(of_keys))))
+}
+
+fn marked(field: Field, is_declared: bool) -> Field {
+    match is_declared {
+        true => field,
+        false => field.with_metadata([(INFERRED.to_owned(), String::new())].into()),
+    }
+}
+
+/// JSON has no timestamps. But `day(at)` shows that the text or number in `at` is one.
+pub(super) fn with_times(schema: &Schema, partition_by: &[PartitionField]) -> Schema {
+    let fields = schema.fields().iter().map(|field| {
+        let mut times = partition_by.iter().filter_map(PartitionField::time_column);
+        let data_type = match field.data_type() {
+            DataType::Utf8 | DataType::Int64 if times.any(|name| name == field.name()) => {
+                DataType::Timestamp(TimeUnit::Microsecond, Some("+00:00".into()))
+            }
+            other => other.clone(),
+        };
+        Field::new(field.name(), data_type, true)
+    });
+    Schema::new(fields.collect::<Vec<_>>())
+}
