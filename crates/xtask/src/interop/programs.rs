@@ -128,6 +128,9 @@ pub fn python_with(folder: &str) -> Result<PathBuf> {
     let venv = cache_dir()?.join(format!("{}-python", folder.replace('/', "-")));
     let python = venv.join("bin/python");
     let mark = venv.join("requirements");
+    // Two runs would clear each other's installation.
+    let turn = std::fs::File::create(venv.with_extension("lock"))?;
+    turn.lock()?;
     if std::fs::read_to_string(&mark).is_ok_and(|there| there == wanted) {
         return Ok(python);
     }
