@@ -11,6 +11,7 @@ use mainstem_sql::{Files, WorkerOptions};
 use mainstem_web::{Endpoint, Gate};
 
 use crate::error::PrepareError;
+use crate::tables::{self, Tables};
 
 /// Where a service listens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -147,8 +148,10 @@ impl Sockets {
     pub(crate) fn start(
         self,
         worker: &WorkerOptions,
-        node: Option<&RunningNode>,
+        node: Option<(&RunningNode, Tables)>,
     ) -> io::Result<Services> {
+        let (node, mut tables) = node.unzip();
+        let unserved = tables.take_if(|_| self.connect.listener.is_none());
         let (registry, gate) = (Registry::new(worker.cluster.clone()), gate(node));
         let registry_gate = gate.clone();
         let mut services = Services {
@@ -163,6 +166,7 @@ impl Sockets {
             let listener = self.registry.listener.map(asynchronous).transpose()?;
             tokio::select! {
                 served = registry.serve(listener, registry_gate) => served,
+                never = tables::keep(unserved, None) => match never {},
                 _ = stop => Ok(()),
             }
         })?;
@@ -197,9 +201,13 @@ impl Sockets {
         };
         services.connect = Some(connect.clone());
         let thread = ServiceThread::spawn("connect", Priority::Normal, async move |stop| {
-            connect
-                .serve(asynchronous(listener)?, async { stop.await.unwrap_or(()) })
-                .await
+            let stop = async {
+                tokio::select! {
+                    never = tables::keep(tables, Some(&connect)) => match never {},
+                    _ = stop => {}
+                }
+            };
+            connect.serve(asynchronous(listener)?, stop).await
         })?;
         services.threads.insert(0, thread);
         Ok(services)

@@ -264,6 +264,11 @@ impl<F: Format> Converter for RegistryConverter<F> {
     }
 }
 
+/// Like [`refusal`], for a request for a schema.
+pub fn unknown_schema(id: SchemaId, error: ClientError) -> Result<BadRecord, Error> {
+    refusal(&Request::Schema(id), error)
+}
+
 /// Separates errors of one record's schema from errors that would hit every record.
 fn refusal(request: &Request, error: ClientError) -> Result<BadRecord, Error> {
     match error {

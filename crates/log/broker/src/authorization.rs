@@ -14,7 +14,7 @@ use arc_swap::ArcSwap;
 use mainstem_access::{
     AuditAction, AuditEvent, Caller, Grant, Operation, Policy, Resource, ResourceType, Surface,
 };
-use mainstem_metadata::config::DIVERT_TOPIC;
+use mainstem_metadata::config::{DIVERT_TOPIC, TABLE};
 use mainstem_metadata::{ConfigResource, MetadataImage};
 use mainstem_protocol::{ErrorCode, Str};
 
@@ -131,7 +131,7 @@ impl Access {
 
     /// Checks what properties need besides the right to configure their resource.
     ///
-    /// A contract can divert every record to another topic. So setting one needs the rights to move the records by hand.
+    /// A contract can divert every record to another topic, and a table copies them all. So setting one needs the rights to move the records by hand.
     pub(crate) fn may_set<'a>(
         &self,
         resource_type: i8,
@@ -139,7 +139,8 @@ impl Access {
         properties: impl Iterator<Item = (&'a Str, Option<&'a str>)>,
     ) -> Result<(), ErrorCode> {
         for (property, value) in properties {
-            if resource_type != ConfigResource::TOPIC || !property.starts_with(CONTRACT_PREFIX) {
+            let copies = property.starts_with(CONTRACT_PREFIX) || property.starts_with(TABLE);
+            if resource_type != ConfigResource::TOPIC || !copies {
                 continue;
             }
             self.to(Operation::Read).topic(name)?;

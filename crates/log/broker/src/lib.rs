@@ -72,7 +72,7 @@ pub use log_dirs::{DataDirError, Replay};
 pub use logins::OwnLogin;
 pub use mainstem_metadata::config::cluster::LEAVING;
 pub use mainstem_metadata::config::{
-    ConfigError, Contract, PropertyDoc, Scope, Served, markdown, property_docs,
+    ConfigError, Contract, PropertyDoc, Scope, Served, TopicTable, markdown, property_docs,
 };
 pub use mainstem_metadata::control::{METADATA_FEATURE, METADATA_VERSION, SUPPORTED_FEATURES};
 pub use mainstem_metadata::redacted;

@@ -69,6 +69,10 @@ pub(crate) struct ServerOptions {
     #[cfg(feature = "products")]
     #[arg(long, value_name = "DIR")]
     pub(crate) files: Vec<PathBuf>,
+    /// Where topics with mainstem.table get their Iceberg tables [default: lake, in the first of --files or in the working directory]
+    #[cfg(feature = "products")]
+    #[arg(long, value_name = "DIR|URL", env = "MAINSTEM_LAKE")]
+    pub(crate) lake: Option<String>,
     /// Memory for the state of all views, such as 4GiB. If they need more, the largest fails [default: half of the machine's]
     #[cfg(feature = "products")]
     #[arg(long, value_name = "SIZE", value_parser = sql::memory)]

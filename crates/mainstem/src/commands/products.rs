@@ -25,6 +25,7 @@ pub(super) fn of_node(
             properties: options.config.clone(),
             is_private: listeners.iter().all(|it| is_local(&it.host, it.port)),
         },
+        lake: options.lake.clone(),
         origins: options.allow_origin.clone(),
         state_memory: options.state_memory,
     };

@@ -401,6 +401,11 @@ fn the_page_about_groups_works() {
 }
 
 #[test]
+fn the_page_about_topics_as_tables_works() {
+    check("docs/how-to/topic-as-table.md", 0);
+}
+
+#[test]
 fn the_page_about_queues_works() {
     check("docs/how-to/queues.md", 0);
 }

@@ -3,13 +3,16 @@
 use std::sync::Arc;
 
 use mainstem_access::{Rights, Surface};
+use mainstem_plugin::Connector;
 use mainstem_security::Site;
 use mainstem_stdx::lock;
 use mainstem_web::Limits;
 use tokio::net::TcpListener;
 
+use crate::kept::Kept;
 use crate::metrics::TaskMetrics;
 use crate::options::ConnectOptions;
+use crate::readable::{self, ReadableConnector};
 use crate::service::Service;
 use crate::worker::Connectors;
 
@@ -34,6 +37,7 @@ impl Connect {
         listener: TcpListener,
         stop: impl Future<Output = ()>,
     ) -> std::io::Result<()> {
+        self.0.runtime.get_or_init(tokio::runtime::Handle::current);
         let router = crate::rest::router(self.0.clone());
         let gate = self.0.options.gate.clone();
         let serving = async {
@@ -43,6 +47,20 @@ impl Connect {
             }
         };
         Connectors::worker(self.0.clone()).run_until(serving).await
+    }
+
+    /// Creates, changes and deletes the connectors that the nodes keep. Returns the names that users' connectors have taken.
+    pub async fn keep(&self, kept: &Kept) -> Result<Vec<String>, impl std::error::Error + use<>> {
+        kept.store(&self.0).await
+    }
+
+    /// The connectors of one class whose topics a caller may read. Any thread may call this.
+    pub async fn readable(
+        &self,
+        class: &Connector,
+        rights: &Rights,
+    ) -> Result<Vec<ReadableConnector>, impl std::error::Error + use<>> {
+        readable::find(&self.0, class, rights).await
     }
 
     /// The figures of this worker's tasks, for the connectors that a caller may see.

@@ -19,10 +19,11 @@ use mainstem_plugin::Properties;
 use mainstem_web::{ApiError, Json};
 
 use crate::error::RequestError;
-use crate::plan::{Plan, check, classes};
+use crate::plan::classes;
 use crate::service::Service;
 use crate::topics::Topics;
 use crate::topics::configs::{Configs, Definition};
+use crate::update::plan;
 use access::{Call, Need, Routes};
 
 /// The release whose API this is. Tools choose their requests by it.
@@ -107,12 +108,6 @@ fn existing<'a>(configs: &'a Configs, name: &str) -> Reply<&'a Definition> {
     configs
         .get(name)
         .ok_or_else(|| RequestError::NoConnector(name.to_owned()))
-}
-
-fn plan(service: &Service, properties: &Properties) -> Reply<Plan> {
-    check(&service.environment, properties)
-        .plan
-        .map_err(RequestError::Invalid)
 }
 
 /// `source`, `sink` or `unknown`.

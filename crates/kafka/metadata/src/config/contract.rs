@@ -48,7 +48,7 @@ pub(super) const CONTRACT_CONFIGS: &[(TopicConfig, &str)] = &[
     ),
 ];
 
-const fn row(
+pub(super) const fn row(
     name: &'static str,
     value_type: ValueType,
     default: &'static str,

@@ -69,7 +69,7 @@ fn table(out: &mut String, docs: impl Iterator<Item = PropertyDoc>) {
 
 fn topics(out: &mut String) {
     out.push_str("\n## Topic properties\n\n");
-    out.push_str("Those that start with `mainstem.` set a [contract](schemas/contracts.md). Apache Kafka doesn't have them.\n\n");
+    out.push_str("Those that start with `mainstem.` set a [contract](schemas/contracts.md), or keep a [table](how-to/topic-as-table.md). Apache Kafka doesn't have them.\n\n");
     out.push_str("| property | type | default | description |\n|---|---|---|---|\n");
     for row in listed_topic_configs(|_| true) {
         let Some(text) = description(topic_doc(row.name).unwrap_or(""), row.served) else {

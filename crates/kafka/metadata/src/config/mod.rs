@@ -11,6 +11,7 @@ pub mod group;
 mod markdown;
 mod oidc;
 mod rules;
+mod table;
 pub mod telemetry;
 
 pub use check::{check_broker_value, check_topic_value, check_type};
@@ -23,6 +24,7 @@ pub use docs::{
 };
 pub use markdown::markdown;
 pub use rules::{check_broker_change, check_broker_together};
+pub use table::{TABLE, TopicTable};
 
 pub use definitions::{BROKER_CONFIGS, INTERNAL_SEGMENT_BYTES, TOPIC_CONFIGS};
 
@@ -240,7 +242,9 @@ pub fn listed_topic_configs(
 /// The topic properties that are listed only where they are set, each with its description.
 fn unlisted() -> impl Iterator<Item = &'static (TopicConfig, &'static str)> {
     let internal = definitions::INTERNAL_CONFIGS.iter();
-    internal.chain(contract::CONTRACT_CONFIGS)
+    internal
+        .chain(contract::CONTRACT_CONFIGS)
+        .chain(table::TABLE_CONFIGS)
 }
 
 pub fn broker_config(name: &str) -> Option<&'static BrokerConfig> {

@@ -22,7 +22,7 @@ use super::min_isr::prepare_min_isr;
 use crate::config::group::group_property;
 use crate::config::telemetry::subscription_property;
 use crate::config::{
-    Contract, ValueType, broker_config, check_broker_value, check_topic_value, cluster,
+    Contract, TopicTable, ValueType, broker_config, check_broker_value, check_topic_value, cluster,
     topic_config,
 };
 use crate::limits::NODES_MIN;
@@ -152,6 +152,9 @@ pub(super) fn check_together(
             let is_taken = name == topic || name == METADATA_TOPIC || is_internal(name);
             !is_taken && check_topic_name(name).is_ok()
         })?;
+    }
+    if let Some(table) = TopicTable::of(topic, values) {
+        table.check(is_internal(topic))?;
     }
     let is_remote = values
         .get("remote.storage.enable")

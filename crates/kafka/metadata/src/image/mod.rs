@@ -30,6 +30,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use mainstem_protocol::{Str, Uuid};
 
+use crate::config::TopicTable;
 pub use acls::{Acls, read_acl};
 pub use apply::ApplyError;
 pub use quotas::{AppliedQuota, ClientQuotas, EntityName, QuotaEntity, QuotaKey};
@@ -337,6 +338,15 @@ impl MetadataImage {
     /// Resources with properties that were set.
     pub fn config_resources(&self) -> impl Iterator<Item = &ConfigResource> {
         self.configs.keys()
+    }
+
+    /// The tables that topics ask for.
+    pub fn tables(&self) -> impl Iterator<Item = TopicTable> {
+        let topics = self
+            .configs
+            .iter()
+            .filter(|(it, _)| it.resource_type == ConfigResource::TOPIC);
+        topics.filter_map(|(topic, values)| TopicTable::of(&topic.name, values))
     }
 
     /// The subscriptions to client metrics (KIP-714), each with its name and its properties.

@@ -72,6 +72,7 @@ fn describe(event: &AuditEvent) -> (&'static str, &str, Value) {
         Surface::Psql => "psql",
         Surface::Registry => "registry",
         Surface::Connect => "connect",
+        Surface::Catalog => "catalog",
         Surface::Ingest => "ingest",
     });
     (kind, subject, data)

@@ -26,6 +26,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use mainstem_metadata::config::TopicTable;
 use mainstem_metadata::control::fence_and_resign;
 use mainstem_storage::Repair;
 use mainstem_storage::disk::{BudgetDisk, Disk};
@@ -350,6 +351,15 @@ impl RunningNode {
     pub fn topic_check(&self) -> impl Fn(&str) -> bool + Send + Sync + use<> {
         let metadata = self.node.metadata.clone();
         move |topic| metadata.load().topic(topic).is_some()
+    }
+
+    /// Returns a way to ask for the metadata's offset, and for the tables that topics ask for there.
+    pub fn follow_tables(&self) -> impl Fn() -> (i64, Vec<TopicTable>) + Send + use<> {
+        let metadata = self.node.metadata.clone();
+        move || {
+            let image = metadata.load();
+            (image.at.offset, image.tables().collect())
+        }
     }
 
     /// Gets a value after each change of the metadata, such as a new topic.

@@ -72,13 +72,13 @@ Each link leads to the whole list.
 | | not served |
 |---|---|
 | [registry](schemas/README.md#not-supported) | exporters, field encryption, tags, writing associations, mode FORWARD |
-| [Avro](schemas/avro.md#not-supported), [JSON Schema](schemas/json-schema.md#not-supported), [Protobuf](schemas/protobuf.md#not-supported) | recursive types in converters; Protobuf editions and groups |
+| [Avro](schemas/avro.md#not-supported), [JSON Schema](schemas/json-schema.md#not-supported), [Protobuf](schemas/protobuf.md#not-supported) | recursive Avro and JSON Schema in converters; Protobuf editions and groups |
 | [contracts](schemas/contracts.md#not-supported) | on Apache Kafka; remove the `mainstem.contract` properties before a directory moves there |
 | [Connect](connectors/run.md#differences-from-kafka-connect) | Java plugins, plugin versions, most client overrides, JMX |
 | [converters and transforms](connectors/differences.md#not-supported) | `use.latest.version`; look-around in patterns |
 | [PostgreSQL source](connectors/postgres-source.md#not-supported) | incremental snapshots, signals, transaction metadata, column masks |
-| [JDBC sink](connectors/jdbc-sink.md#not-supported) | databases other than PostgreSQL and SQLite |
-| [Iceberg sink](connectors/iceberg-sink.md#not-supported) | upserts; Hive and Glue catalogues; several tables per connector with a REST catalogue; object stores without the S3 API |
+| [JDBC sink](connectors/jdbc-sink.md#not-supported) | databases other than PostgreSQL, MySQL, MariaDB and SQLite |
+| [Iceberg sink](connectors/iceberg-sink.md#not-supported) | Hive and Glue catalogues; several tables per connector with a REST catalogue; object stores without the S3 API |
 | [S3 sink](connectors/s3-sink.md#not-supported) | instance roles; files for keys and headers |
 | [search sink](connectors/elasticsearch-sink.md#not-supported) | data streams, API keys |
 | [Redis sink](connectors/redis-sink.md#not-supported) | Redis Cluster, streams, lists, sets |

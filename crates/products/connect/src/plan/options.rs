@@ -7,6 +7,9 @@ const JSON: &str = "org.apache.kafka.connect.json.JsonConverter";
 const INT32_MAX: i64 = 0x7fff_ffff;
 const INT16_MAX: i64 = 0x7fff;
 
+/// Marks a connector that the nodes keep. See [`crate::Kept`].
+pub(crate) const KEPT_AT: &str = "mainstem.kept.at";
+
 /// For all connectors.
 pub(crate) const COMMON: &[OptionDef] = &[
     OptionDef::required(
@@ -131,6 +134,11 @@ pub(crate) const SINK: &[OptionDef] = &[
         "consumer.override.group.id",
         String,
         "The consumer group that has the sink's offsets. By default `connect-NAME`.",
+    ),
+    OptionDef::optional(
+        KEPT_AT,
+        Int(0, i64::MAX),
+        "The nodes set this on the sink of a topic with `mainstem.table`, and delete the sink with that property. Leave it out of a copy.",
     ),
 ];
 

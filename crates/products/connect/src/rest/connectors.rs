@@ -6,8 +6,7 @@
 use axum::Extension;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use mainstem_access::Caller;
-use mainstem_plugin::{Problem, Properties};
+use mainstem_plugin::Properties;
 use mainstem_web::{Json, Path, Query, Visitor};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
@@ -16,10 +15,8 @@ use serde_json::{Map, Value, json};
 use super::body::Given;
 use super::{Call, Reply, existing, find, find_or, kind, plan, status};
 use crate::error::RequestError;
-use crate::plan::Plan;
-use crate::service::Service;
-use crate::topics::Entry;
-use crate::topics::configs::{self, Configs, Definition, Local, Target};
+use crate::topics::configs::{self, Configs, Definition, Target};
+use crate::update::Update;
 
 const PATH_SEGMENT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
 
@@ -97,7 +94,7 @@ pub(super) async fn create(
         .unwrap_or_default()
         .trim()
         .to_owned();
-    let update = Update::check(&call, &name, properties)?;
+    let update = checked(&call, &name, properties)?;
     let decide = |configs: &Configs| {
         if configs.get(&name).is_some() {
             return Err(RequestError::Exists(name.clone()));
@@ -110,7 +107,7 @@ pub(super) async fn create(
             .collect())
     };
     call.service.create_topics().await?.change(decide).await?;
-    update.audit(&call, None);
+    audit(&call, &update, None);
     Ok(created(
         (&visitor, &headers),
         &name,
@@ -125,7 +122,7 @@ pub(super) async fn put(
     headers: HeaderMap,
     Json(given): Json<Given>,
 ) -> Reply<Response> {
-    let update = Update::check(&call, &name, given.whole()?)?;
+    let update = checked(&call, &name, given.whole()?)?;
     let mut before = None;
     let topics = call.service.create_topics().await?;
     topics
@@ -138,7 +135,7 @@ pub(super) async fn put(
             update.entries(&call.service, configs)
         })
         .await?;
-    update.audit(&call, before.as_ref());
+    audit(&call, &update, before.as_ref());
     let info = get(call, Path(name.clone())).await?;
     Ok(if before.is_none() {
         created((&visitor, &headers), &name, info)
@@ -154,7 +151,7 @@ pub(super) async fn patch(call: Call, Path(name): Path<String>, Json(given): Jso
         .change(|configs| {
             let properties = given.over(existing(configs, &name)?.properties.clone())?;
             after = Some(properties.clone());
-            Update::check(&call, &name, properties)?.entries(&call.service, configs)
+            checked(&call, &name, properties)?.entries(&call.service, configs)
         })
         .await?;
     call.audit_config(
@@ -225,87 +222,13 @@ async fn set_target(call: &Call, name: &str, target: Target) -> Reply<()> {
     Ok(())
 }
 
-/// A valid configuration that is about to be stored.
-struct Update {
-    name: String,
-    properties: Properties,
-    plan: Plan,
-    owner: Option<Caller>,
+fn checked(call: &Call, name: &str, properties: Properties) -> Reply<Update> {
+    Update::check(&call.service, name, properties, Some(&call.rights))
 }
 
-impl Update {
-    fn check(call: &Call, name: &str, mut properties: Properties) -> Reply<Self> {
-        let name = name.to_owned();
-        let own = properties.entry("name".to_owned()).or_insert(name.clone());
-        if *own != name {
-            return Err(RequestError::OtherName {
-                config: own.clone(),
-                url: name,
-            });
-        }
-        let plan = plan(&call.service, &properties)?;
-        plan.permit(&call.rights)?;
-        let owner = call.rights.caller().cloned();
-        Ok(Self {
-            name,
-            properties,
-            plan,
-            owner,
-        })
-    }
-
-    fn audit(&self, call: &Call, before: Option<&Properties>) {
-        let what = before.map_or("connector.create", |_| "connector.change");
-        call.audit_config(what, &self.name, before, Some(&self.properties));
-    }
-
-    /// In a cluster, a path means a file of the node that gets the request, unless a connector already has a home for it.
-    fn local(&self, service: &Service, configs: &Configs) -> Reply<Option<Local>> {
-        let Some(real) = self.plan.local_path() else {
-            return Ok(None);
-        };
-        let path = self.plan.secrets.restore_placeholders(&real);
-        let all = configs.all().map(|(_, other)| other);
-        let known = configs.get(&self.name).into_iter().chain(all);
-        let mut known = known.filter_map(|other| other.local.as_ref());
-        if let Some(local) = known.find(|local| local.path == path) {
-            return Ok(Some(local.clone()));
-        }
-        let inherited = configs.get(&self.name).filter(|old| old.local.is_none());
-        if let Some(home) = inherited.and_then(|old| service.home_of(old)) {
-            return Ok(Some(Local { path, home }));
-        }
-        // Without a home, its tasks could open the path on one machine after the other.
-        if service.site.is_in_cluster()
-            && let Err(cause) = service.environment.files.permit_path(real.as_ref())
-        {
-            let problem = Problem::new("connector.class", self.plan.secrets.hide(&cause));
-            return Err(RequestError::Invalid(vec![problem]));
-        }
-        let home = service.site.home_of(real.as_ref());
-        Ok(home.map(|home| Local { path, home }))
-    }
-
-    /// The records that store it, unless it would disturb another connector.
-    fn entries(&self, service: &Service, configs: &Configs) -> Reply<Vec<Entry>> {
-        let others = configs.all().filter(|(name, _)| **name != self.name);
-        let mut others = others.filter_map(|(_, other)| plan(service, &other.properties).ok());
-        if let Some(problem) = others.find_map(|other| self.plan.clash(&other)) {
-            return Err(RequestError::Invalid(vec![problem]));
-        }
-        let mut entries = vec![configs::connector(
-            &self.name,
-            &self.properties,
-            self.owner.as_ref(),
-            self.local(service, configs)?.as_ref(),
-        )];
-        entries.extend(configs::tasks(
-            &self.name,
-            &self.properties,
-            self.plan.tasks(),
-        ));
-        Ok(entries)
-    }
+fn audit(call: &Call, update: &Update, before: Option<&Properties>) {
+    let what = before.map_or("connector.create", |_| "connector.change");
+    call.audit_config(what, &update.name, before, Some(&update.properties));
 }
 
 fn info(call: &Call, name: &str, definition: &Definition) -> Value {

@@ -24,6 +24,7 @@ use crate::wire::{batch, produce, request_bytes, topic};
 type Setting = (&'static str, &'static str);
 
 const RETENTION: Setting = ("retention.ms", "1");
+const TABLE: Setting = ("mainstem.table", "append");
 const DIVERT: Setting = ("mainstem.contract.divert.topic", " loot");
 
 fn create(topic: &str, (name, value): Setting) -> CreateTopicsRequest {
@@ -135,7 +136,7 @@ fn a_former_administrator_cannot_grant_itself_rights_with_a_parked_request() {
 }
 
 #[test]
-fn a_contract_needs_the_rights_to_move_its_records() {
+fn a_contract_or_a_table_needs_the_rights_to_move_its_records() {
     let dir = tempfile::tempdir().unwrap();
     let node = node(dir.path(), &[]);
     let mut callers = Callers::at(node.kafka_address);
@@ -152,6 +153,8 @@ fn a_contract_needs_the_rights_to_move_its_records() {
         ("c", Some(Read), &[Write], DIVERT, TopicAuthorizationFailed),
         ("d", Some(Read), &[Create], DIVERT, TopicAuthorizationFailed),
         ("e", Some(Read), &[Write, Create], DIVERT, ErrorCode::None),
+        ("f", None, &[], TABLE, TopicAuthorizationFailed),
+        ("g", Some(Read), &[], TABLE, ErrorCode::None),
     ] {
         let operations = [Create, AlterConfigs].into_iter().chain(also);
         let acls = operations.flat_map(|it| [on_topic(it, "vault"), on_topic(it, new)]);

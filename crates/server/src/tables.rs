@@ -1,0 +1,150 @@
+//! Topics as tables: the node keeps an Iceberg sink for each topic that sets `mainstem.table`.
+
+use std::convert::Infallible;
+use std::path::Path;
+
+use mainstem_broker::{RunningNode, TopicTable};
+use mainstem_connect::{Connect, Kept, KeptConnector};
+use mainstem_sql::Files;
+use tokio::sync::watch;
+
+use crate::limits::{TABLES_CHECK, TABLES_PAUSE};
+
+/// Follows the topics of a node.
+pub(crate) struct Tables {
+    /// The options that tell new connectors where the lake is. Empty if the node shares no folder.
+    lake: Vec<(&'static str, String)>,
+    wanted: Box<dyn Fn() -> (i64, Vec<TopicTable>) + Send>,
+    changes: watch::Receiver<()>,
+}
+
+impl Tables {
+    pub(crate) fn new(node: &RunningNode, lake: Option<String>, files: &Files) -> Self {
+        Self {
+            lake: lake_options(lake, files).unwrap_or_default(),
+            wanted: Box::new(node.follow_tables()),
+            changes: node.metadata_changes(),
+        }
+    }
+
+    /// Without tables, this wakes only when the metadata changes.
+    async fn keep(mut self, connect: Option<&Connect>) -> Infallible {
+        let (mut is_idle, mut reported) = (false, None);
+        loop {
+            let (offset, tables) = (self.wanted)();
+            if !is_idle || !tables.is_empty() {
+                let problem = self.store(connect, offset, &tables).await;
+                if let Some(problem) = problem
+                    .as_ref()
+                    .filter(|_| problem != reported && !tables.is_empty())
+                {
+                    tracing::warn!(
+                        "a topic with mainstem.table gets no table from this node: {problem}"
+                    );
+                }
+                is_idle = tables.is_empty() && problem.is_none();
+                reported = problem;
+            }
+            tokio::select! {
+                Ok(()) = self.changes.changed() => tokio::time::sleep(TABLES_PAUSE).await,
+                () = tokio::time::sleep(TABLES_CHECK), if !is_idle => {}
+                else => std::future::pending().await,
+            }
+        }
+    }
+
+    /// Returns why a table has no connector.
+    async fn store(
+        &self,
+        connect: Option<&Connect>,
+        offset: i64,
+        tables: &[TopicTable],
+    ) -> Option<String> {
+        let Some(connect) = connect else {
+            return tables
+                .first()
+                .map(|_| "Connect is off; give it an address with --connect HOST:PORT".to_owned());
+        };
+        let named = |table: &TopicTable| {
+            (
+                format!("table-{}", table.topic),
+                connector(table, &self.lake),
+            )
+        };
+        let connectors = tables.iter().map(named).collect();
+        match connect.keep(&Kept { offset, connectors }).await {
+            Ok(taken) => taken
+                .first()
+                .map(|name| format!("another connector has the name {name}; delete it")),
+            Err(error) => Some(error.to_string()),
+        }
+    }
+}
+
+/// A worker beside the cluster has no `tables`. A node without Connect can only warn.
+pub(crate) async fn keep(tables: Option<Tables>, connect: Option<&Connect>) -> Infallible {
+    match tables {
+        Some(tables) => tables.keep(connect).await,
+        None => std::future::pending().await,
+    }
+}
+
+fn lake_options(lake: Option<String>, files: &Files) -> Option<Vec<(&'static str, String)>> {
+    const WAREHOUSE: &str = "iceberg.catalog.warehouse";
+    // The connectors must find their tables after a start in another directory.
+    let absolute = |path: &Path| Some(std::path::absolute(path).ok()?.to_str()?.to_owned());
+    let usual = absolute(&match files {
+        Files::Below(shared) => shared.first()?.join("lake"),
+        Files::Anywhere => "lake".into(),
+    })?;
+    Some(match lake {
+        None => vec![(WAREHOUSE, usual)],
+        Some(url) if url.starts_with("file:") => vec![(WAREHOUSE, url)],
+        Some(url) if url.contains("://") => {
+            let catalog = format!("jdbc:sqlite:{usual}/catalog.db");
+            vec![(WAREHOUSE, url), ("iceberg.catalog.uri", catalog)]
+        }
+        Some(folder) => vec![(WAREHOUSE, absolute(folder.as_ref())?)],
+    })
+}
+
+fn connector(table: &TopicTable, lake: &[(&'static str, String)]) -> KeptConnector {
+    const AUTO: &str = "io.mainstem.AutoConverter";
+    // No two topics differ only in dots and underscores.
+    let name = format!("topics.{}", table.topic.replace('.', "_"));
+    let (is_upsert, ids) = if table.is_upsert {
+        ("true", "_key")
+    } else {
+        ("false", "")
+    };
+    let fixed = [
+        (
+            "connector.class",
+            "org.apache.iceberg.connect.IcebergSinkConnector",
+        ),
+        ("topics", &table.topic),
+        ("iceberg.control.commit.interval-ms", &table.commit_ms),
+        ("iceberg.tables.default-id-columns", ids),
+        ("iceberg.tables.default-partition-by", &table.partition_by),
+        ("iceberg.tables.record-columns-enabled", "true"),
+        ("iceberg.tables.upsert-mode-enabled", is_upsert),
+    ];
+    let defaults = [
+        ("errors.tolerance", "all"),
+        (
+            "header.converter",
+            "org.apache.kafka.connect.converters.ByteArrayConverter",
+        ),
+        ("iceberg.tables", &name),
+        ("iceberg.tables.auto-create-enabled", "true"),
+        ("iceberg.tables.evolve-schema-enabled", "true"),
+        ("key.converter", AUTO),
+        ("value.converter", AUTO),
+    ];
+    let lake = lake.iter().map(|(name, value)| (*name, value.as_str()));
+    let owned = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
+    KeptConnector {
+        fixed: fixed.map(owned).into(),
+        defaults: defaults.into_iter().chain(lake).map(owned).collect(),
+    }
+}
