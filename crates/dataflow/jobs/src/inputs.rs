@@ -170,6 +170,13 @@ impl Inputs {
         }
     }
 
+    /// Moves the positions back before these records, until the next [`Self::advance`].
+    pub(crate) fn hold_back(&mut self, unprocessed: &[Record]) {
+        let held = self.progress(unprocessed).into_iter();
+        self.positions
+            .extend(held.map(|it| ((it.topic, it.partition), it.next)));
+    }
+
     /// Pauses these partitions of streams, and resumes all others.
     pub(crate) fn pause(&mut self, log: &mut impl Log, places: BTreeSet<Place>) {
         if self.is_waiting {

@@ -60,6 +60,7 @@ pub use running::RunningJob;
 pub use service_thread::{Priority, ServiceThread};
 pub use share::{Reserved, Share, StepMemory};
 pub use sink::copy::{Book, Copying, Moment};
+pub use sink::extent::Extent;
 pub use sink::in_state::run_sink;
 pub use sink::outlet::Outlet;
 pub use sink::partitions::Partitions;

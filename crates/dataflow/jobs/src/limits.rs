@@ -60,6 +60,8 @@ pub const RESTART: (Duration, Duration) = (Duration::from_millis(50), Duration::
 pub const LEAVE_TIME: Duration = Duration::from_secs(2);
 /// How long a sink may take for a commit before the job reports it.
 pub const SINK_SLOW: Duration = Duration::from_secs(10);
+/// How much a sink reads ahead to collect the records of an unfinished commit.
+pub const REPEAT_BYTES: usize = 256 * 1024 * 1024;
 /// Records that a sink decodes at once. Decoded, they may be many times as large, and should stay in the CPU's cache.
 pub const SINK_CHUNK: usize = 128;
 /// Records that a step passes to its writer at once.

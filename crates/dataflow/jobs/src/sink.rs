@@ -4,6 +4,7 @@
 //! and dead letters in the log. [`in_state`] is the book of SQL. [`outlet`] passes decoded records to a connector.
 
 pub(crate) mod copy;
+pub(crate) mod extent;
 pub(crate) mod in_state;
 pub(crate) mod outlet;
 pub(crate) mod partitions;
@@ -67,6 +68,16 @@ pub trait Sink<Cause = String> {
 
     /// True if it is time for a commit, because enough was added or because of the time since the last one.
     fn is_due(&self, since: Duration) -> bool;
+
+    /// True if a new start must repeat an unfinished commit with exactly the same records: see [`extent`].
+    fn repeats_commits(&self) -> bool {
+        false
+    }
+
+    /// True if the commit can't wait for the rest of the step, because the sink takes long for each record.
+    fn is_congested(&self) -> bool {
+        false
+    }
 
     /// Stores what was added, and the positions, in one atomic step. Fails if another worker has taken over the job.
     ///

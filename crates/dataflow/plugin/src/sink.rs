@@ -65,6 +65,16 @@ pub trait Sink {
         true
     }
 
+    /// True if the sink needs a commit before more records, because each takes long. The runtime asks about every hundred records.
+    fn is_congested(&self) -> bool {
+        false
+    }
+
+    /// True if a new start must repeat an unfinished commit with exactly the same records. That costs a transaction before each commit.
+    fn repeats_commits(&self) -> bool {
+        false
+    }
+
     /// Stores the buffered records. A sink that keeps positions stores them in the same atomic step, even without records and even if they fall.
     fn commit<'a>(&'a mut self, positions: &'a [Position]) -> Pending<'a, Commit>;
 

@@ -7,12 +7,14 @@ use std::time::Duration;
 
 use mainstem_client::Record;
 
+use super::extent::{Extent, bring_forward};
 use super::{Sink, failure, report_if_slow};
 use crate::inputs::Inputs;
-use crate::intake::Intake;
+use crate::intake::{Intake, size};
 use crate::job::JobError;
-use crate::limits::{PROOF_AGE, SINK_CHUNK};
+use crate::limits::{IDLE_WAIT, PROOF_AGE, REPEAT_BYTES, SINK_CHUNK};
 use crate::log::{Log, Place};
+use crate::progress::Position;
 use crate::status::Status;
 
 /// When a sink has turned a record down.
@@ -44,6 +46,12 @@ pub trait Book {
         cause: Self::Cause,
         moment: Moment,
     ) -> Result<(), Self::Error>;
+
+    /// The extent of the last commit that the sink began in a partition.
+    fn extent(&self, place: &Place) -> Option<Extent>;
+
+    /// The next [`Self::write_letters`] with `must_prove` stores it.
+    fn set_extent(&mut self, place: &Place, extent: Extent);
 
     /// Writes those letters and their marks in one transaction. With `must_prove`, it fails if another worker has taken over a sink that can't tell.
     fn write_letters(
@@ -118,6 +126,7 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
         if self.sink.warning().is_some() {
             self.note_warning();
         }
+        self.repeat_commit(log).await?;
         loop {
             status.resumed().await;
             let is_asked = self.intake.take_request();
@@ -128,7 +137,7 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
             if status.is_stopped() {
                 break;
             }
-            self.add(log, &records).await?;
+            self.add(log, &records, 0).await?;
             let was_empty = records.is_empty() && self.pending.added == 0;
             drop(records);
             let is_awaited = self.intake.is_awaited(self.book.inputs());
@@ -151,6 +160,56 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
         match self.has_moved() {
             true => self.commit(log, &[]).await,
             false => Ok(()),
+        }
+    }
+
+    /// Repeats the commit that the previous start didn't finish.
+    async fn repeat_commit(&mut self, log: &mut impl Log) -> Result<(), B::Error> {
+        let mut ends = BTreeMap::new();
+        for (place, stored) in self.stored.iter().filter(|_| self.sink.repeats_commits()) {
+            let log_end = self.book.inputs().topics()[&place.0].partitions[&place.1].end;
+            let extent = self
+                .book
+                .extent(place)
+                .filter(|it| it.from == *stored && it.next <= log_end);
+            ends.extend(extent.map(|it| (place.clone(), it.next)));
+        }
+        if ends.is_empty() {
+            return Ok(());
+        }
+        let (mut records, mut bytes) = (Vec::new(), 0);
+        while ends
+            .iter()
+            .any(|(place, end)| log.positions().get(place) < Some(end))
+        {
+            if bytes > REPEAT_BYTES {
+                tracing::warn!(
+                    job = self.name,
+                    "the unfinished commit isn't within {REPEAT_BYTES} bytes, so its records form new batches"
+                );
+                break;
+            }
+            self.status.resumed().await;
+            let more = log.poll(IDLE_WAIT).await.map_err(JobError::from)?;
+            if self.status.is_stopped() {
+                return Ok(());
+            }
+            bytes += more.iter().map(size).sum::<usize>();
+            records.extend(more);
+        }
+        let repeated = bring_forward(&mut records, &ends);
+        self.add(log, &records, repeated).await
+    }
+
+    fn note_extents(&mut self, positions: &[Position]) {
+        for position in positions {
+            let place = (position.topic.clone(), position.partition);
+            let (from, next) = (self.stored[&place], position.next);
+            if from < next {
+                self.book.set_extent(&place, Extent { from, next });
+                // The next proof stores the extents.
+                self.proved_at = None;
+            }
         }
     }
 
@@ -179,15 +238,21 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
         !self.has_rows() || is_urgent || self.sink.is_due(since(log, self.committed_at))
     }
 
-    /// Passes the records of a step to the sink, and writes the dead letters.
-    async fn add(&mut self, log: &mut impl Log, records: &[Record]) -> Result<(), B::Error> {
+    /// Passes the records of a step to the sink, and writes the dead letters. The first `repeated` records get a commit of their own.
+    async fn add(
+        &mut self,
+        log: &mut impl Log,
+        records: &[Record],
+        repeated: usize,
+    ) -> Result<(), B::Error> {
         self.status.note_read(records.len());
         self.book.note_read(records, log.now());
         self.book.inputs().advance(log);
         let times = records.iter().map(|record| record.timestamp);
         self.pending.oldest = times.chain(self.pending.oldest).min();
-        let (rejected_before, mut done) = (self.pending.rejected, 0);
-        for chunk in records.chunks(SINK_CHUNK) {
+        let (mut rejected_before, mut done) = (self.pending.rejected, 0);
+        let (old, new) = records.split_at(repeated);
+        for chunk in old.chunks(SINK_CHUNK).chain(new.chunks(SINK_CHUNK)) {
             self.sink.prepare(chunk).await?;
             let added = self.sink.add(chunk);
             for (at, cause) in added.map_err(|error| failure::<S, _>(self.name, error))? {
@@ -203,6 +268,16 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
             }
             self.pending.added += chunk.len();
             done += chunk.len();
+            if done == repeated || (done > repeated && self.sink.is_congested()) {
+                // The book marks dead letters by these positions, so they must not include the rest.
+                self.book.inputs().hold_back(&records[done..]);
+                self.commit(log, &[]).await?;
+                if self.status.is_stopped() {
+                    return Ok(());
+                }
+                self.book.inputs().advance(log);
+                rejected_before = 0;
+            }
         }
         if !records.is_empty() {
             self.note_warning();
@@ -216,6 +291,9 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
     /// Stores everything before the `unprocessed` records, or writes a dead letter for it.
     async fn commit(&mut self, log: &mut impl Log, unprocessed: &[Record]) -> Result<(), B::Error> {
         let positions = self.book.inputs().progress(unprocessed);
+        if self.sink.repeats_commits() && self.has_rows() {
+            self.note_extents(&positions);
+        }
         loop {
             // A cache or a file can't fence. After a long pause, this worker would write old records over those of its successor.
             let is_old = self.proved_at.is_none_or(|at| since(log, at) >= PROOF_AGE);

@@ -12,6 +12,7 @@ use mainstem_client::Record;
 use mainstem_protocol::Str;
 
 use super::copy::{Book, Copying, Moment};
+use super::extent::Extent;
 use super::{Keeps, Sink, failure};
 use crate::inputs::Inputs;
 use crate::intake::Intake;
@@ -149,6 +150,23 @@ impl Book for InState<'_, '_> {
         Ok(())
     }
 
+    fn extent(&self, place: &Place) -> Option<Extent> {
+        let stored = self
+            .session
+            .ledger
+            .state
+            .get(self.extent_key(place).as_bytes())?;
+        Extent::parse(str::from_utf8(stored).ok()?)
+    }
+
+    fn set_extent(&mut self, place: &Place, extent: Extent) {
+        let key = self.extent_key(place);
+        self.session
+            .ledger
+            .state
+            .put(key.into(), extent.to_string().into());
+    }
+
     async fn write_letters(
         &mut self,
         log: &mut impl Log,
@@ -203,6 +221,12 @@ impl Book for InState<'_, '_> {
     ) -> Result<bool, JobError> {
         let Session { group, status, .. } = &mut *self.session;
         Ok(group.publish(log, stored, is_awaited, status).await)
+    }
+}
+
+impl InState<'_, '_> {
+    fn extent_key(&self, (topic, partition): &Place) -> String {
+        key_of(&self.session.inputs.topics()[topic].id, *partition) + " extent"
     }
 }
 

@@ -74,6 +74,16 @@ impl Outlet {
         self.bytes >= PENDING_BYTES
     }
 
+    /// See [`plugin::Sink::is_congested`].
+    pub fn is_congested(&self) -> bool {
+        self.sink.is_congested()
+    }
+
+    /// See [`plugin::Sink::repeats_commits`].
+    pub fn repeats_commits(&self) -> bool {
+        self.sink.repeats_commits()
+    }
+
     pub fn is_due(&self, since: Duration) -> bool {
         self.is_full() || self.sink.is_due(since)
     }

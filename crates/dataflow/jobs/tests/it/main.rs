@@ -7,6 +7,7 @@ mod crashes;
 mod held;
 mod inputs;
 mod large;
+mod repeats;
 mod sinks;
 mod time;
 mod totals;

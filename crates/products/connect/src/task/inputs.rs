@@ -9,7 +9,7 @@ use std::ops::Range;
 use mainstem_access::{Operation, Resource};
 use mainstem_client::Record;
 use mainstem_jobs::limits::OFFSETS_AGE;
-use mainstem_jobs::{Book, Inputs, Log, Moment, Place, Position, Topic};
+use mainstem_jobs::{Book, Extent, Inputs, Log, Moment, Place, Position, Topic};
 use mainstem_protocol::Str;
 use mainstem_protocol::hash::murmur2;
 use serde_json::Value as Json;
@@ -27,6 +27,7 @@ struct Mark {
     topic_id: String,
     /// Offsets after the committed position that have a dead letter. After a crash, they get no second one.
     letters: BTreeSet<i64>,
+    extent: Option<Extent>,
     is_changed: bool,
 }
 
@@ -39,6 +40,7 @@ impl Mark {
         Self {
             topic_id: text("topic_id").to_owned(),
             letters: letters.collect(),
+            extent: Extent::parse(text("extent")),
             is_changed: false,
         }
     }
@@ -51,6 +53,7 @@ impl Mark {
         ];
         fields
             .into_iter()
+            .chain(self.extent.map(|it| ("extent", it.to_string())))
             .map(|(name, value)| (name.to_owned(), value.into()))
             .collect()
     }
@@ -225,6 +228,16 @@ impl Book for Marks<'_> {
             cause.tolerate(self.task, record, &mut self.letters);
         }
         Ok(())
+    }
+
+    fn extent(&self, place: &Place) -> Option<Extent> {
+        self.marks.get(place)?.extent
+    }
+
+    fn set_extent(&mut self, place: &Place, extent: Extent) {
+        if let Some(mark) = self.marks.get_mut(place) {
+            (mark.extent, mark.is_changed) = (Some(extent), true);
+        }
     }
 
     /// Even without letters, this fails if a topic was replaced while it was read.

@@ -117,6 +117,14 @@ impl Sink<Rejection> for Converting<'_> {
         self.outlet.is_due(since)
     }
 
+    fn is_congested(&self) -> bool {
+        self.outlet.is_congested()
+    }
+
+    fn repeats_commits(&self) -> bool {
+        self.outlet.repeats_commits()
+    }
+
     async fn commit(&mut self, positions: &[Position]) -> Result<Vec<Refused<Rejection>>, Error> {
         let refused = self.outlet.commit(positions).await?;
         if refused.is_empty() {

@@ -1,0 +1,44 @@
+//! The offsets of a commit that a sink has begun.
+//!
+//! Example: a sink sends offsets 10 to 14 as one request, and crashes. By the next start, the log ends at 30. A request with 10 to 29 would have another
+//! idempotency key. So the book stores `10..15` before the commit, and the next start commits only those records first.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use mainstem_client::Record;
+
+use crate::log::Place;
+
+/// The offsets of one partition in a commit.
+#[derive(Clone, Copy, Debug)]
+pub struct Extent {
+    pub(super) from: i64,
+    pub(super) next: i64,
+}
+
+impl Extent {
+    pub fn parse(text: &str) -> Option<Self> {
+        let (from, next) = text.split_once("..")?;
+        Some(Self {
+            from: from.parse().ok()?,
+            next: next.parse().ok()?,
+        })
+    }
+}
+
+impl fmt::Display for Extent {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{}..{}", self.from, self.next)
+    }
+}
+
+/// Moves the records before these ends to the front, and counts them. Each partition keeps its order.
+pub(super) fn bring_forward(records: &mut [Record], ends: &BTreeMap<Place, i64>) -> usize {
+    let is_repeated = |it: &Record| {
+        ends.get(&(it.topic.clone(), it.partition))
+            .is_some_and(|end| it.offset < *end)
+    };
+    records.sort_by_cached_key(|record| !is_repeated(record));
+    records.partition_point(is_repeated)
+}
