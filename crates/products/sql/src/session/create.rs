@@ -19,7 +19,7 @@ use crate::schema::TopicSchema;
 use crate::secret::hide_passwords;
 use crate::statement::{Name, Options, WatermarkClause, kind_of, same_text};
 
-const REPEATED_ROWS: &str = "a row can arrive twice here, after a crash or if you create the sink again; its copies have the same _partition and _offset";
+const REPEATED_ROWS: &str = "a row can arrive twice here, after a crash or if you create the sink again; in a history, its copies have the same _partition and _offset";
 const STORED_PASSWORD: &str = "everybody who can read the cluster can read this password; ${env:MAINSTEM_DB_PASSWORD} in its place keeps it on the worker";
 
 impl Session {

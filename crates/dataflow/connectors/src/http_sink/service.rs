@@ -1,0 +1,238 @@
+//! Sends requests to the service: login, retries and pauses.
+//!
+//! Invariant: the client uses no proxy and follows no redirect, because either would get around the [`Guard`].
+
+use std::cell::Cell;
+use std::sync::Arc;
+use std::time::Duration;
+
+use mainstem_plugin::{BadRecord, Config, Context, Error};
+use mainstem_stdx::{Backoff, HIDDEN};
+use reqwest::dns::Resolve;
+use reqwest::header::{HeaderMap, RETRY_AFTER};
+use reqwest::{Client, Url};
+use tokio::sync::Mutex;
+use tokio::time::Instant;
+
+use super::batches::Request;
+use super::config::{self, TOKEN_URL};
+use super::guard::{Guard, GuardError};
+use super::limits::{BACKOFF_MAX, EXCERPT_CHARS};
+use super::verdict::{Rules, Verdict, retry_after};
+use crate::http::{self, Response};
+
+#[derive(Debug, thiserror::Error)]
+enum ServiceError {
+    #[error("{origin} responds with {status}: {excerpt:?}; {remedy}")]
+    Status {
+        origin: String,
+        status: u16,
+        excerpt: String,
+        remedy: &'static str,
+    },
+    #[error("{TOKEN_URL} responds with {0} and no token; check the options oauth2.*")]
+    NoToken(u16),
+    #[error("can't resolve {host}: {cause}; check the URL")]
+    Unresolved { host: String, cause: String },
+}
+
+pub struct Service {
+    client: Client,
+    origin: String,
+    headers: HeaderMap,
+    rules: Rules,
+    config: Config,
+    /// Empty before the first login with OAuth.
+    token: Mutex<String>,
+    /// `Retry-After` holds back all partitions.
+    paused_until: Cell<Instant>,
+}
+
+impl Service {
+    /// Checks the addresses, and sends nothing.
+    pub async fn new(context: &Context, server: &Url) -> Result<Self, Error> {
+        let (config, guard) = (&context.config, Guard::of_worker().map_err(Error::fatal)?);
+        let mut urls = vec![server.clone()];
+        if config.text("auth.type") == "OAUTH2" {
+            urls.push(http::base_url(TOKEN_URL, config.text(TOKEN_URL))?);
+        }
+        for url in &urls {
+            check_host(&guard, url).await?;
+        }
+        let millis = |option| Duration::from_millis(config.number(option));
+        let mut client = Client::builder()
+            .no_proxy()
+            .redirect(reqwest::redirect::Policy::none())
+            .dns_resolver(Arc::new(guard))
+            .tls_built_in_root_certs(false)
+            .user_agent(concat!("Mainstem/", env!("CARGO_PKG_VERSION")))
+            .connect_timeout(millis("http.connect.timeout.ms"))
+            .timeout(millis("http.request.timeout.ms"));
+        if urls.iter().any(|url| url.scheme() == "https") {
+            client = client
+                .use_preconfigured_tls(crate::tls::connector(context, config::STORES)?.config());
+        }
+        Ok(Self {
+            client: client.build().map_err(Error::fatal)?,
+            origin: server.origin().ascii_serialization(),
+            headers: config::headers(config)?,
+            rules: Rules::new(config)?,
+            config: config.clone(),
+            token: Mutex::default(),
+            paused_until: Cell::new(Instant::now()),
+        })
+    }
+
+    /// Returns the refusal, if the service blames a record.
+    pub async fn deliver(&self, request: &Request<'_>) -> Result<Option<BadRecord>, Error> {
+        let mut backoff = Backoff::new(
+            Duration::from_millis(self.config.number("retry.backoff.ms")),
+            BACKOFF_MAX,
+        );
+        for _ in 0..self.config.number::<u32>("max.retries") {
+            match self.attempt(request).await {
+                Err(Error::Retry(_)) => {
+                    tokio::time::sleep(backoff.next(uuid::Uuid::new_v4().as_u64_pair().1)).await
+                }
+                outcome => return outcome,
+            }
+        }
+        let outcome = self.attempt(request).await;
+        // The next start of the task has no record of the pause.
+        self.pause().await;
+        outcome
+    }
+
+    async fn pause(&self) {
+        while Instant::now() < self.paused_until.get() {
+            tokio::time::sleep_until(self.paused_until.get()).await;
+        }
+    }
+
+    async fn attempt(&self, request: &Request<'_>) -> Result<Option<BadRecord>, Error> {
+        self.pause().await;
+        let mut token = self.token_after("").await?;
+        let mut response = self.send(request, token.as_deref()).await?;
+        if let (401, Some(stale)) = (response.status, &token) {
+            token = self.token_after(stale).await?;
+            response = self.send(request, token.as_deref()).await?;
+        }
+        let failure = |remedy| ServiceError::Status {
+            origin: self.origin.clone(),
+            status: response.status,
+            excerpt: self.excerpt(&response, token.as_deref()),
+            remedy,
+        };
+        match self.rules.judge(&request.method, response.status) {
+            Verdict::Stored => Ok(None),
+            Verdict::Refused => Ok(Some(BadRecord::new(failure("it refuses the record")))),
+            Verdict::Fatal(remedy) => Err(Error::fatal(failure(remedy))),
+            Verdict::Retry => {
+                let header = response
+                    .headers
+                    .get(RETRY_AFTER)
+                    .and_then(|value| value.to_str().ok());
+                if let Some(wait) =
+                    header.and_then(|text| retry_after(text, jiff::Timestamp::now()))
+                {
+                    self.paused_until
+                        .set(self.paused_until.get().max(Instant::now() + wait));
+                }
+                Err(Error::retry(failure(
+                    "retry.on.status.codes has this status",
+                )))
+            }
+        }
+    }
+
+    /// The start of the body. A service may quote the request, so this hides the token and the words of the headers.
+    fn excerpt(&self, response: &Response, token: Option<&str>) -> String {
+        if matches!(response.status, 401 | 403 | 407) {
+            return HIDDEN.to_owned();
+        }
+        let given = self.headers.values().filter(|value| value.is_sensitive());
+        let words = given.filter_map(|value| value.to_str().ok()?.split_whitespace().next_back());
+        let body = String::from_utf8_lossy(&response.body).into_owned();
+        let body = words
+            .chain(token)
+            .fold(body, |body, secret| body.replace(secret, HIDDEN));
+        body.chars().take(EXCERPT_CHARS).collect()
+    }
+
+    async fn send(&self, request: &Request<'_>, token: Option<&str>) -> Result<Response, Error> {
+        let mut builder = self
+            .client
+            .request(request.method.clone(), request.url)
+            .headers(self.headers.clone());
+        for (name, value) in &request.headers {
+            builder = builder.header(*name, value);
+        }
+        if let Some(token) = token {
+            builder = builder.bearer_auth(token);
+        } else if self.config.text("auth.type") == "BASIC" {
+            builder = builder.basic_auth(
+                self.config.text("connection.user"),
+                self.config.get("connection.password"),
+            );
+        }
+        http::send(builder.body(request.body.clone()))
+            .await
+            .map_err(Error::retry)
+    }
+
+    /// Replaces a stale token, unless another partition has done that. `None` without OAuth.
+    async fn token_after(&self, stale: &str) -> Result<Option<String>, Error> {
+        if self.config.text("auth.type") != "OAUTH2" {
+            return Ok(None);
+        }
+        let mut token = self.token.lock().await;
+        if *token == stale {
+            *token = self.log_in().await?;
+        }
+        Ok(Some(token.clone()))
+    }
+
+    async fn log_in(&self) -> Result<String, Error> {
+        let config = &self.config;
+        let (id, secret) = (
+            config.text("oauth2.client.id"),
+            config.text("oauth2.client.secret"),
+        );
+        let mut request = self.client.post(config.text(TOKEN_URL));
+        let mut form = vec![("grant_type", "client_credentials")];
+        form.extend(
+            config
+                .get("oauth2.client.scope")
+                .map(|scope| ("scope", scope)),
+        );
+        match config.text("oauth2.client.auth.mode") {
+            "url" => form.extend([("client_id", id), ("client_secret", secret)]),
+            _ => request = request.basic_auth(id, Some(secret)),
+        }
+        let Response { status, body, .. } = http::send(request.form(&form))
+            .await
+            .map_err(Error::retry)?;
+        let body: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
+        match body[config.text("oauth2.token.property")].as_str() {
+            Some(token) if !token.is_empty() => Ok(token.to_owned()),
+            _ if http::is_transient(status) => Err(Error::retry(ServiceError::NoToken(status))),
+            _ => Err(Error::fatal(ServiceError::NoToken(status))),
+        }
+    }
+}
+
+/// Fails before the first record. The guard checks a name again for each connection.
+async fn check_host(guard: &Guard, url: &Url) -> Result<(), Error> {
+    let Some(host) = url.domain() else {
+        return guard.permit_literal(url).map_err(Error::fatal);
+    };
+    let name = host.parse::<reqwest::dns::Name>().map_err(Error::fatal)?;
+    match guard.resolve(name).await {
+        Ok(_) => Ok(()),
+        Err(cause) if cause.is::<GuardError>() => Err(Error::Fatal(cause)),
+        Err(cause) => Err(Error::retry(ServiceError::Unresolved {
+            host: host.to_owned(),
+            cause: cause.to_string(),
+        })),
+    }
+}
