@@ -209,7 +209,7 @@ def kills_and_faults(capture: Capture) -> None:
     for kill in range(KILLS):
         [worker, capture.database, cluster][kill % 3].restart()
         advance()
-    for fault in ["cut", "refuse"]:
+    for fault in ["cut", "refuse", "throttle"]:
         with capture.proxy.fault(fault):
             pass
         advance()

@@ -1,9 +1,10 @@
 name: cdc-to-warehouse
 owner: team-data
-description: Follows two PostgreSQL tables, and keeps their history in Iceberg and a report in SQLite.
+description: Follows two tables of a database, and keeps their rows and their history in Iceberg, and a report in SQLite.
 
 vars:
   data: data
+  source: io.debezium.connector.postgresql.PostgresConnector   # or mariadb-source, or mysql-source
   host: localhost
   port: 5432
   database: store
@@ -24,28 +25,37 @@ topics:
     load: 1MB/s
     cleanup: compact
 
-# postgres/tables.sql creates the tables. The server needs wal_level=logical.
+# postgres/tables.sql or mariadb/tables.sql creates the tables.
+# PostgreSQL needs wal_level=logical. MariaDB and MySQL need a binlog with binlog_format=ROW.
 sources:
   store-db:
-    connector.class: io.debezium.connector.postgresql.PostgresConnector
+    connector.class: ${source}
     database.hostname: ${host}
     database.port: ${port}
-    database.dbname: ${database}
     database.user: ${user}
     database.password: ${password}
-    slot.name: ${slot}
-    publication.name: ${slot}
     topic.prefix: raw
     table.include.list: store.customers,store.purchases
     value.converter.replace.null.with.default: false
+    # Only for PostgreSQL:
+    database.dbname: ${database}
+    slot.name: ${slot}
+    publication.name: ${slot}
 
 sinks:
+  current_purchases:
+    from: purchase_facts
+    connector: iceberg
+    mode: upsert                # one row for each purchase, as in the database
+    warehouse: ${data}/lake
+    table: store.current_purchases
+    commit.interval.ms: 2000    # a longer interval leaves fewer files to merge
   purchase_history:
     from: purchase_facts
     connector: iceberg
     warehouse: ${data}/lake
     table: store.purchases
-    commit.interval.ms: 2000    # use minutes in production: each commit adds a file
+    commit.interval.ms: 2000
   revenue_report:
     from: revenue_by_country
     connector: sqlite

@@ -1,4 +1,4 @@
--- Each table follows the inserts, updates and deletes of its table in PostgreSQL.
+-- Each table follows the inserts, updates and deletes of its table in the database.
 CREATE TABLE customers (
     customer_id BIGINT PRIMARY KEY,
     country TEXT

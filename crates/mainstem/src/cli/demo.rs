@@ -8,6 +8,7 @@ use mainstem_pipeline::Template;
   mainstem demo
   mainstem demo --duration 10s --rate 5000 --headless
   mainstem demo --template anomaly-detection
+  mainstem demo --template cdc-to-warehouse --mariadb
   mainstem demo --duration 30s --chaos
   mainstem demo --nodes 3 --chaos
   mainstem demo --postgres postgres://user:password@localhost/shop
@@ -28,6 +29,9 @@ pub(crate) struct DemoOptions {
     /// Write the live table to a PostgreSQL database instead of SQLite. For cdc-to-warehouse: the server to use.
     #[arg(long, value_name = "URL")]
     pub(crate) postgres: Option<String>,
+    /// For cdc-to-warehouse: follow a temporary MariaDB server instead of PostgreSQL.
+    #[arg(long, conflicts_with = "postgres")]
+    pub(crate) mariadb: bool,
     /// How many nodes to start: 1, or a cluster of 3 or 5. Not with --bootstrap.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = crate::spelling::node_count)]
     pub(crate) nodes: usize,

@@ -55,6 +55,10 @@ struct Run {
 pub(crate) async fn run(global: &Global, options: &DemoOptions) -> Result<(), Failure> {
     match options.template {
         Some(Template::CDC_TO_WAREHOUSE) => templates::cdc_to_warehouse(global, options).await,
+        _ if options.mariadb => Err(Failure::usage(
+            "only one template follows MariaDB",
+            "use --template cdc-to-warehouse, or remove --mariadb",
+        )),
         Some(Template::MICROSERVICE_FANOUT) => {
             templates::microservice_fanout(global, options).await
         }

@@ -60,6 +60,7 @@ fn each_service_handles_each_event_once_despite_copies() {
 fn a_demo_names_what_it_cannot_use() {
     let dir = tempfile::tempdir().unwrap();
     for (arguments, expected) in [
+        ("orders-payments --mariadb", "remove --mariadb"),
         ("cdc-to-warehous", "cdc-to-warehouse"),
         ("cdc-to-warehouse --postgres localhost", "needs a URL"),
         (

@@ -23,7 +23,7 @@ impl Template {
     };
     pub const CDC_TO_WAREHOUSE: Self = Self {
         name: "cdc-to-warehouse",
-        summary: "Follows PostgreSQL tables into Iceberg and SQLite",
+        summary: "Follows PostgreSQL or MariaDB into Iceberg and SQLite",
     };
     pub const MICROSERVICE_FANOUT: Self = Self {
         name: "microservice-fanout",

@@ -26,11 +26,18 @@ const TICKS: u64 = 10;
 const TICK: Duration = Duration::from_millis(1000 / TICKS);
 /// Chaos kills a node every three seconds.
 const TICKS_PER_KILL: u64 = 3 * TICKS;
+/// And it disturbs the other system every seven.
+const TICKS_PER_DISTURBANCE: u64 = 7 * TICKS;
 
 /// The systems around a pipeline, with a ledger of the expected results.
 trait Scenario {
     /// Runs the workload until it has made this many events in all.
     async fn advance(&mut self, events: u64) -> Result<(), Failure>;
+
+    /// Does to the other system what `--chaos` does to a node.
+    async fn disturb(&mut self) -> Result<(), Failure> {
+        Ok(())
+    }
 
     /// One line of progress.
     fn status(&self) -> String;
@@ -112,6 +119,9 @@ impl Deployment {
             scenario.advance(options.rate * tick / TICKS).await?;
             if tick % TICKS == 0 {
                 show(scenario, began);
+            }
+            if options.chaos && tick % TICKS_PER_DISTURBANCE == 0 {
+                scenario.disturb().await?;
             }
             if options.chaos && tick % TICKS_PER_KILL == 0 && self.nodes.kill_one() {
                 let states = self.nodes.states();

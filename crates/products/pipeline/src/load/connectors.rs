@@ -102,6 +102,10 @@ fn lower_sink(
             "url",
             "postgres://user:${env:MAINSTEM_DB_PASSWORD}@host/database",
         ),
+        Some("mysql" | "mariadb") => (
+            "url",
+            "mysql://user:${env:MAINSTEM_DB_PASSWORD}@host/database",
+        ),
         Some("iceberg") if !config.contains_key("url") => ("warehouse", "lake"),
         _ => ("connector", "sqlite"),
     };
@@ -222,5 +226,16 @@ fn routes(config: &BTreeMap<String, String>) -> Vec<String> {
                 .get("topic.prefix")
                 .map(|prefix| format!("{prefix}.$")),
         )
+        .chain(schema_change_topic(config))
         .collect()
+}
+
+/// The sources for MySQL and MariaDB write their DDL to a topic that has the name of the prefix.
+fn schema_change_topic(config: &BTreeMap<String, String>) -> Option<String> {
+    let class = config.get(CLASS)?.to_lowercase();
+    let is_off = config
+        .get("include.schema.changes")
+        .is_some_and(|value| value.eq_ignore_ascii_case("false"));
+    let has_topic = !is_off && ["mysql", "mariadb"].iter().any(|name| class.contains(name));
+    config.get("topic.prefix").filter(|_| has_topic).cloned()
 }

@@ -1,15 +1,17 @@
-//! The demo of `cdc-to-warehouse`. An application changes PostgreSQL tables. The lake and the report must end up with the same rows.
+//! The demo of `cdc-to-warehouse`. An application changes tables of PostgreSQL or MariaDB. The lake and the report must end up with the same rows.
 
-mod database;
-mod server;
+mod mariadb;
+mod postgres;
 mod workload;
 
+use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use mainstem_client::{Cluster, Consumer, ConsumerOptions, Isolation, Start};
-use mainstem_pipeline::Template;
+use mainstem_pipeline::{Template, Vars};
 use mainstem_protocol::Str;
-use mainstem_sql::{Cells, latest_in_lake};
+use mainstem_sql::{Cells, latest_in_lake, query_lake};
 use rusqlite::{Connection, OpenFlags};
 use tokio::sync::watch;
 
@@ -19,21 +21,42 @@ use crate::commands::demo::DRAIN_MAX;
 use crate::commands::demo::events::Checksum;
 use crate::commands::demo::reconcile::{Line, failed};
 use crate::commands::demo::screen::number;
+use crate::commands::own_process::Scratch;
 use crate::failure::Failure;
 use crate::output::narrate;
-use database::Database;
-use server::Server;
+use mariadb::Mariadb;
+use postgres::Postgres;
 use workload::Workload;
 
-const TABLES: &str =
-    include_str!("../../../../../../templates/cdc-to-warehouse/postgres/tables.sql");
 const TOPICS: [&str; 2] = ["raw.store.customers", "raw.store.purchases"];
 const FACTS: &str = "SELECT concat_ws(' ', purchase_id, country, amount, status)
     FROM store.purchases JOIN store.customers USING (customer_id)";
 const REPORT: &str = "SELECT printf('%s %d %.2f', country, purchases, revenue) FROM revenue_report ORDER BY revenue DESC";
 
-struct Cdc<'a> {
-    database: &'a Database,
+/// The application's database.
+trait Database {
+    const NAME: &str;
+    /// The name of its line in the verdict.
+    const PURCHASES: &str;
+    /// The statements that create the tables.
+    const TABLES: &str;
+
+    /// The variables of the template that lead to the database, without the password.
+    fn vars(&self) -> Vec<(&'static str, String)>;
+
+    fn password(&self) -> &[u8];
+
+    async fn execute(&self, script: &str) -> Result<(), Failure>;
+
+    /// Runs a query with one text column.
+    async fn texts(&self, query: &str) -> Result<Vec<String>, Failure>;
+
+    /// Kills the server, and waits until it is back. Returns false, and does nothing, if the server is the user's.
+    async fn crash(&mut self) -> Result<bool, Failure>;
+}
+
+struct Cdc<'a, D> {
+    database: &'a mut D,
     workload: Workload,
     /// The number of change events in the topics.
     captured: watch::Receiver<u64>,
@@ -41,22 +64,39 @@ struct Cdc<'a> {
 }
 
 pub(crate) async fn run(global: &Global, options: &DemoOptions) -> Result<(), Failure> {
-    // Variables are dropped in reverse order: the node releases its replication slot before the database is dropped.
     let dir = scratch(global, options)?;
-    let server;
-    let url = if let Some(url) = &options.postgres {
-        url
-    } else {
-        server = Server::start(&dir.path.join("postgres"))?;
-        &server.url
-    };
-    let database = Database::create(url).await?;
+    match &options.postgres {
+        Some(url) => play(Postgres::create(url).await?, &dir, options).await,
+        None if options.mariadb => {
+            play(
+                Mariadb::start(&dir.path.join("mariadb")).await?,
+                &dir,
+                options,
+            )
+            .await
+        }
+        None => {
+            play(
+                Postgres::start(&dir.path.join("postgres")).await?,
+                &dir,
+                options,
+            )
+            .await
+        }
+    }
+}
+
+/// Parameters are dropped last: the node releases its replication slot before the database is dropped.
+async fn play<D: Database>(
+    mut database: D,
+    dir: &Scratch,
+    options: &DemoOptions,
+) -> Result<(), Failure> {
     let mut workload = Workload::new(options.seed);
-    database.execute(TABLES).await?;
+    database.execute(D::TABLES).await?;
     database.execute(&workload.existing_rows()).await?;
-    let vars = database.vars(&dir.path)?;
-    let mut deployment =
-        Deployment::start(Template::CDC_TO_WAREHOUSE, &vars, &dir, options).await?;
+    let vars = vars(&database, &dir.path)?;
+    let mut deployment = Deployment::start(Template::CDC_TO_WAREHOUSE, &vars, dir, options).await?;
 
     // A snapshot merges earlier changes of a row. The workload waits for it, so that each change is an event.
     let mut captured = count_changes(&deployment.cluster).await?;
@@ -72,7 +112,7 @@ pub(crate) async fn run(global: &Global, options: &DemoOptions) -> Result<(), Fa
         workload.changes
     ));
     let mut cdc = Cdc {
-        database: &database,
+        database: &mut database,
         workload,
         captured,
         dir: dir.path.clone(),
@@ -80,16 +120,24 @@ pub(crate) async fn run(global: &Global, options: &DemoOptions) -> Result<(), Fa
     deployment.play(&mut cdc, options).await
 }
 
-impl Scenario for Cdc<'_> {
+impl<D: Database> Scenario for Cdc<'_, D> {
     async fn advance(&mut self, events: u64) -> Result<(), Failure> {
         self.database.execute(&self.workload.until(events)).await
+    }
+
+    async fn disturb(&mut self) -> Result<(), Failure> {
+        if self.database.crash().await? {
+            announce(&format!("{} is killed, and starts again", D::NAME));
+        }
+        Ok(())
     }
 
     fn status(&self) -> String {
         // The report doesn't exist before the sink's first commit.
         let report = report(&self.dir).unwrap_or_default();
         format!(
-            "PostgreSQL {} changes → topics {} → top country, purchases, revenue: {}",
+            "{} {} changes → topics {} → top country, purchases, revenue: {}",
+            D::NAME,
             number(self.workload.changes),
             number(*self.captured.borrow()),
             report.first().map_or("none yet", String::as_str)
@@ -106,14 +154,12 @@ impl Scenario for Cdc<'_> {
         let [changes, captured] =
             [self.workload.changes, *self.captured.borrow()].map(Checksum::of_count);
         let report = Checksum::of(report(&self.dir).map_err(failed)?);
+        let [current, history] = lake(&self.dir).await;
         Ok(vec![
-            Line::new("purchases (PostgreSQL)", facts, stored),
+            Line::new(D::PURCHASES, facts, stored),
             Line::new("one event for each committed change", changes, captured),
-            Line::new(
-                "latest rows in the lake (Iceberg)",
-                facts,
-                lake(&self.dir).await?,
-            ),
+            Line::new("latest rows in the lake (Iceberg)", facts, history?),
+            Line::new("upserted table in the lake (Iceberg)", stored, current?),
             Line::new(
                 "revenue by country (SQLite)",
                 Checksum::of(self.workload.revenue()),
@@ -121,6 +167,22 @@ impl Scenario for Cdc<'_> {
             ),
         ])
     }
+}
+
+/// The variables of the template. The password goes to a file in `dir`, so that the cluster doesn't store it.
+fn vars(database: &impl Database, dir: &Path) -> Result<Vars, Failure> {
+    let secret = dir.join("password");
+    let mut file = std::fs::File::options()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(&secret)?;
+    file.write_all(database.password())?;
+    let vars = database.vars().into_iter().chain([
+        ("data", dir.display().to_string()),
+        ("password", format!("${{file:{}}}", secret.display())),
+    ]);
+    Ok(vars.map(|(name, value)| (name.to_owned(), value)).collect())
 }
 
 /// Counts the committed change events until the receiver is dropped. The tombstone after a delete doesn't count.
@@ -163,21 +225,23 @@ fn report(dir: &Path) -> rusqlite::Result<Vec<String>> {
         .collect()
 }
 
-async fn lake(dir: &Path) -> Result<Checksum, Failure> {
-    let columns = ["purchase_id", "country", "amount", "status"];
-    let latest = latest_in_lake(
-        &dir.join("lake"),
-        ("store", "purchases"),
-        "purchase_id",
-        &columns,
-    )
-    .await;
-    let mut rows = Checksum::default();
-    for batch in latest.map_err(|error| Failure::no(error.message))? {
-        let cells = Cells::new(&batch).map_err(failed)?;
-        for row in 0..batch.num_rows() {
-            rows.add(cells.row(row).map_err(failed)?.join(" ").as_bytes());
+/// The rows of the upserted table, and the latest ones of the history.
+async fn lake(dir: &Path) -> [Result<Checksum, Failure>; 2] {
+    let (lake, columns) = (
+        dir.join("lake"),
+        ["purchase_id", "country", "amount", "status"],
+    );
+    let all = format!("SELECT {} FROM lake", columns.join(", "));
+    let current = query_lake(&lake, ("store", "current_purchases"), &all).await;
+    let history = latest_in_lake(&lake, ("store", "purchases"), "purchase_id", &columns).await;
+    [current, history].map(|batches| {
+        let mut rows = Checksum::default();
+        for batch in batches.map_err(|error| Failure::no(error.message))? {
+            let cells = Cells::new(&batch).map_err(failed)?;
+            for row in 0..batch.num_rows() {
+                rows.add(cells.row(row).map_err(failed)?.join(" ").as_bytes());
+            }
         }
-    }
-    Ok(rows)
+        Ok(rows)
+    })
 }

@@ -1,4 +1,6 @@
 //! Generates the application's statements, and keeps its own copy of the tables. Each statement changes one row.
+//!
+//! No update leaves its row as it was, because MariaDB logs no event for that.
 
 use std::collections::BTreeMap;
 
@@ -65,7 +67,7 @@ impl Workload {
                 self.purchases.remove(&id);
                 format!("DELETE FROM store.purchases WHERE purchase_id = {id};")
             }
-            (6..=55, Some(Purchase { status, .. })) => {
+            (6..=55, Some(Purchase { status, .. })) if *status != "REFUNDED" => {
                 *status = if *status == "OPEN" {
                     "PAID"
                 } else {
@@ -78,7 +80,12 @@ impl Workload {
     }
 
     fn set_country(&mut self, id: u64) -> String {
-        let country = COUNTRIES[self.dice.below(u32::MAX) as usize % COUNTRIES.len()];
+        let others = Vec::from_iter(
+            COUNTRIES
+                .iter()
+                .filter(|country| self.customers.get(&id) != Some(*country)),
+        );
+        let country = *others[self.dice.below(u32::MAX) as usize % others.len()];
         match self.customers.insert(id, country) {
             None => format!("INSERT INTO store.customers VALUES ({id}, '{country}');"),
             Some(_) => format!(

@@ -1,6 +1,7 @@
 //! A temporary PostgreSQL server from the programs that are installed.
 
 use std::hash::{BuildHasher, RandomState};
+use std::net::SocketAddr;
 use std::os::unix::fs::{DirBuilderExt, chown};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -19,6 +20,7 @@ const OTHER_SERVER: &str =
 /// Runs until it is dropped.
 pub(super) struct Server {
     pub(super) url: String,
+    address: SocketAddr,
     programs: PathBuf,
     dir: PathBuf,
     user: Option<u32>,
@@ -37,6 +39,7 @@ impl Server {
         let password = format!("{:x}", RandomState::new().hash_one(address));
         let server = Self {
             url: format!("postgres://postgres:{password}@{address}/postgres"),
+            address,
             programs,
             dir: dir.to_owned(),
             user: rustix::process::geteuid().is_root().then_some(NOBODY),
@@ -57,16 +60,26 @@ impl Server {
                 "--no-sync",
             ],
         )?;
+        server.launch()?;
+        Ok(server)
+    }
+
+    /// Ends the server without a checkpoint, and waits until it has recovered.
+    pub(super) fn crash(&self) -> Result<(), Failure> {
+        self.run("pg_ctl", &["stop", "--mode=immediate"])?;
+        self.launch()
+    }
+
+    fn launch(&self) -> Result<(), Failure> {
         let options = format!(
             "-h {} -p {} -c unix_socket_directories= -c wal_level=logical -c fsync=off",
-            address.ip(),
-            address.port()
+            self.address.ip(),
+            self.address.port()
         );
-        server.run(
+        self.run(
             "pg_ctl",
             &["start", "--wait", "--log=log", "--options", &options],
-        )?;
-        Ok(server)
+        )
     }
 
     fn run(&self, program: &str, arguments: &[&str]) -> Result<(), Failure> {

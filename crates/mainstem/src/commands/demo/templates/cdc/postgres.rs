@@ -1,15 +1,16 @@
 //! The demo's own database on a PostgreSQL server. The server's other databases stay untouched.
 
+mod server;
+
 use std::error::Error;
-use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::time::Duration;
 
-use mainstem_pipeline::Vars;
 use tokio_postgres::config::Host;
 use tokio_postgres::{Client, Config, NoTls};
 
+use self::server::Server;
+use super::Database;
 use crate::failure::Failure;
 use crate::output::{narrate, warn};
 
@@ -21,14 +22,23 @@ const IS_SUITABLE: &str = "SELECT 1 FROM pg_roles
     WHERE rolname = current_user AND (rolsuper OR rolreplication) AND current_setting('wal_level') = 'logical'";
 
 /// Exists until it is dropped, also with `--keep`: a forgotten replication slot would fill the server's disk.
-pub(super) struct Database {
+pub(super) struct Postgres {
     server: Config,
     host: String,
     name: String,
     client: Client,
+    /// `None` on a server of the user.
+    own: Option<Server>,
 }
 
-impl Database {
+impl Postgres {
+    pub(super) async fn start(dir: &Path) -> Result<Self, Failure> {
+        let server = Server::start(dir)?;
+        let mut database = Self::create(&server.url).await?;
+        database.own = Some(server);
+        Ok(database)
+    }
+
     pub(super) async fn create(url: &str) -> Result<Self, Failure> {
         let invalid = || {
             Failure::usage(
@@ -66,46 +76,10 @@ impl Database {
             server,
             name,
             client,
+            own: None,
         };
         database.client = connect(database.server.clone().dbname(&database.name)).await?;
         Ok(database)
-    }
-
-    /// The variables of the template. The password goes to a file in `dir`, so that the cluster doesn't store it.
-    pub(super) fn vars(&self, dir: &Path) -> Result<Vars, Failure> {
-        let secret = dir.join("password");
-        let mut file = std::fs::File::options()
-            .write(true)
-            .create_new(true)
-            .mode(0o600)
-            .open(&secret)?;
-        file.write_all(self.server.get_password().unwrap_or_default())?;
-        let port = self.server.get_ports().first().unwrap_or(&DEFAULT_PORT);
-        let vars = [
-            ("data", dir.display().to_string()),
-            ("host", self.host.clone()),
-            ("port", port.to_string()),
-            ("database", self.name.clone()),
-            ("slot", self.name.clone()),
-            (
-                "user",
-                self.server.get_user().unwrap_or_default().to_owned(),
-            ),
-            ("password", format!("${{file:{}}}", secret.display())),
-        ];
-        Ok(vars.map(|(name, value)| (name.to_owned(), value)).into())
-    }
-
-    pub(super) async fn execute(&self, script: &str) -> Result<(), Failure> {
-        self.client.batch_execute(script).await.map_err(refused)
-    }
-
-    /// Runs a query with one text column. Unlike `query`, `query_typed` leaves no named statement on a pooler's connection.
-    pub(super) async fn texts(&self, query: &str) -> Result<Vec<String>, Failure> {
-        let rows = self.client.query_typed(query, &[]).await.map_err(refused)?;
-        rows.iter()
-            .map(|row| row.try_get(0).map_err(refused))
-            .collect()
     }
 
     /// Drops the database with its slots. PostgreSQL refuses until it notices that the connector is gone.
@@ -119,7 +93,52 @@ impl Database {
     }
 }
 
-impl Drop for Database {
+impl Database for Postgres {
+    const NAME: &str = "PostgreSQL";
+    const PURCHASES: &str = "purchases (PostgreSQL)";
+    const TABLES: &str =
+        include_str!("../../../../../../../templates/cdc-to-warehouse/postgres/tables.sql");
+
+    fn vars(&self) -> Vec<(&'static str, String)> {
+        let port = self.server.get_ports().first().unwrap_or(&DEFAULT_PORT);
+        vec![
+            ("host", self.host.clone()),
+            ("port", port.to_string()),
+            ("database", self.name.clone()),
+            ("slot", self.name.clone()),
+            (
+                "user",
+                self.server.get_user().unwrap_or_default().to_owned(),
+            ),
+        ]
+    }
+
+    fn password(&self) -> &[u8] {
+        self.server.get_password().unwrap_or_default()
+    }
+
+    async fn execute(&self, script: &str) -> Result<(), Failure> {
+        self.client.batch_execute(script).await.map_err(refused)
+    }
+
+    /// Unlike `query`, `query_typed` leaves no named statement on a pooler's connection.
+    async fn texts(&self, query: &str) -> Result<Vec<String>, Failure> {
+        let rows = self.client.query_typed(query, &[]).await.map_err(refused)?;
+        rows.iter()
+            .map(|row| row.try_get(0).map_err(refused))
+            .collect()
+    }
+
+    async fn crash(&mut self) -> Result<bool, Failure> {
+        if let Some(server) = &self.own {
+            server.crash()?;
+            self.client = connect(self.server.clone().dbname(&self.name)).await?;
+        }
+        Ok(self.own.is_some())
+    }
+}
+
+impl Drop for Postgres {
     /// This also runs after Ctrl-C. It blocks the command's runtime, so it needs a thread with its own.
     fn drop(&mut self) {
         let remove = || {
