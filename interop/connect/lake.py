@@ -35,3 +35,19 @@ def add_refs(table):
 def refs(table):
     """The refs of a table, without the snapshot that `main` points to."""
     return {name: ref.model_dump(exclude={"snapshot_id"} if name == "main" else None) for name, ref in table.refresh().refs().items()}
+
+
+def upserts(topic: str) -> dict[str, object]:
+    """A sink that upserts JSON by `id` into `shop.TOPIC`. It needs a catalogue."""
+    return {
+        "connector.class": "org.apache.iceberg.connect.IcebergSinkConnector",
+        "topics": topic,
+        "key.converter": "org.apache.kafka.connect.storage.StringConverter",
+        "value.converter": "org.apache.kafka.connect.json.JsonConverter",
+        "value.converter.schemas.enable": False,
+        "iceberg.tables": f"shop.{topic}",
+        "iceberg.tables.auto-create-enabled": True,
+        "iceberg.tables.upsert-mode-enabled": True,
+        "iceberg.tables.default-id-columns": "id",
+        "iceberg.control.commit.interval-ms": 100,
+    }

@@ -2,23 +2,22 @@
 //!
 //! Invariant: a table changes only inside a transaction of the caller, which also checks the caller's claim.
 
-use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use async_trait::async_trait;
 use iceberg::io::FileIO;
-use iceberg::spec::{TableMetadata, TableMetadataBuilder};
+use iceberg::spec::TableMetadataBuilder;
 use iceberg::table::Table;
 use iceberg::{
-    Catalog, Error, ErrorKind, MetadataLocation, Namespace, NamespaceIdent, Result, Runtime,
-    TableCommit, TableCreation, TableIdent, TableUpdate,
+    Error, ErrorKind, MetadataLocation, NamespaceIdent, Result, Runtime, TableCreation, TableIdent,
 };
+use mainstem_stdx::lock;
 use rusqlite::{OptionalExtension, params};
 
-use super::disk::Disk;
 use super::document::Document;
-use super::durable::{self, sync};
-use super::{LakeOptions, upkeep};
+use super::durable::sync;
+use super::upkeep::{self, retention};
+use super::{LakeOptions, Loaded, Update};
+use crate::Objects;
 use crate::database::sqlite::Sqlite;
 use crate::error::{SinkError, is_busy};
 
@@ -37,7 +36,10 @@ CREATE TABLE IF NOT EXISTS iceberg_namespace_properties (
 pub(super) struct SqliteCatalog {
     name: String,
     database: Mutex<Sqlite>,
+    pub(super) objects: Objects,
     files: FileIO,
+    /// The metadata that was last read or written.
+    latest: Mutex<Option<Document>>,
     warehouse: String,
     /// Files to delete once the open transaction is committed.
     unused: Mutex<Vec<String>>,
@@ -54,36 +56,25 @@ fn not_synced(error: std::io::Error) -> Error {
     Error::new(ErrorKind::Unexpected, "the disk failed").with_source(error)
 }
 
-pub(super) fn unsupported<T>(what: &str) -> Result<T> {
-    Err(Error::new(
-        ErrorKind::FeatureUnsupported,
-        format!("{what} isn't supported by this catalogue"),
-    ))
-}
-
 impl SqliteCatalog {
     pub(super) fn open(options: &LakeOptions) -> std::result::Result<Self, SinkError> {
-        options.permit()?;
-        let failed = |cause| SinkError::File {
-            path: options.warehouse.display().to_string(),
-            cause,
-        };
-        std::fs::create_dir_all(&options.warehouse).map_err(failed)?;
-        let warehouse = options.warehouse.canonicalize().map_err(failed)?;
+        let (warehouse, objects) = (options.prepare()?, options.objects());
         let database = Sqlite::open(&options.catalog)?;
         database.connection.execute_batch(TABLES)?;
         Ok(Self {
             name: options.name.clone(),
             database: Mutex::new(database),
             unused: Mutex::default(),
-            files: Disk::file_io(options.files.clone()),
-            warehouse: format!("file://{}", warehouse.display()),
+            latest: Mutex::default(),
+            files: objects.file_io(),
+            objects,
+            warehouse,
         })
     }
 
     /// Applies a commit in a transaction of its own, as a remote catalogue does.
     #[cfg(test)]
-    pub(super) async fn update_alone(&self, commit: TableCommit) -> Result<Table> {
+    pub(super) async fn update_alone(&self, table: &TableIdent, update: &Update) -> Result<()> {
         let run = |sql| {
             self.database()
                 .connection
@@ -91,8 +82,9 @@ impl SqliteCatalog {
                 .map_err(failed)
         };
         run("BEGIN IMMEDIATE")?;
-        let updated = self.update_table(commit).await;
+        let updated = self.update(table, update).await;
         run("COMMIT")?;
+        self.release(true).await;
         updated
     }
 
@@ -116,72 +108,52 @@ impl SqliteCatalog {
         found.optional().map_err(failed)
     }
 
-    fn existing_location(&self, table: &TableIdent) -> Result<String> {
-        self.location(table)?.ok_or_else(|| {
-            Error::new(
-                ErrorKind::TableNotFound,
-                format!("there is no table {table}"),
-            )
-        })
+    async fn document(&self, table: &TableIdent) -> Result<Option<Document>> {
+        let Some(location) = self.location(table)? else {
+            return Ok(None);
+        };
+        let known = lock(&self.latest).take();
+        Document::read_unless(&self.files, &location, known)
+            .await
+            .map(Some)
     }
 
-    async fn document(&self, table: &TableIdent) -> Result<Document> {
-        Document::read(&self.files, &self.existing_location(table)?).await
+    pub(super) async fn load(&self, name: &TableIdent) -> Result<Option<Loaded>> {
+        let Some(document) = self.document(name).await? else {
+            return Ok(None);
+        };
+        let table = Table::builder()
+            .identifier(name.clone())
+            .metadata(document.metadata.clone())
+            .metadata_location(document.location())
+            .file_io(self.files.clone())
+            .runtime(Runtime::current())
+            .disable_cache()
+            .build()?;
+        let refs = document.json["refs"].clone();
+        *lock(&self.latest) = Some(document);
+        Ok(Some(Loaded { table, refs }))
     }
 
-    /// Drops the old snapshots of a table that was just committed, if its properties allow that.
-    pub(super) async fn expire(&self, table: &Table) -> Result<()> {
-        if !upkeep::may_expire(table.metadata()) {
-            return Ok(());
-        }
-        let old = self.document(table.identifier()).await?;
-        let snapshot_ids = upkeep::expired(&old, jiff::Timestamp::now().as_millisecond());
-        if snapshot_ids.is_empty() {
-            return Ok(());
-        }
-        let updates = vec![TableUpdate::RemoveSnapshots { snapshot_ids }];
-        match self.replace(table.identifier(), &old, updates).await {
-            // Another writer came first, maybe with a new tag. The next commit decides again.
-            Err(error) if error.kind() == ErrorKind::CatalogCommitConflicts => Ok(()),
-            replaced => replaced.map(drop),
-        }
+    pub(super) async fn load_table(&self, name: &TableIdent) -> Result<Table> {
+        Ok(self.load(name).await?.ok_or_else(|| missing(name))?.table)
     }
 
     /// Writes the next version of a table's metadata, and points the table to it.
-    async fn replace(
-        &self,
-        ident: &TableIdent,
-        old: &Document,
-        mut updates: Vec<TableUpdate>,
-    ) -> Result<Table> {
-        let missing = upkeep::missing_properties(&old.metadata);
-        updates.push(TableUpdate::SetProperties { updates: missing });
-        let new = old.apply(updates)?;
+    pub(super) async fn update(&self, name: &TableIdent, update: &Update) -> Result<()> {
+        let old = self.document(name).await?.ok_or_else(|| missing(name))?;
+        let (old_location, old_metadata) = (old.location().to_owned(), old.metadata.clone());
+        for requirement in &update.requirements {
+            requirement.check(Some(&old_metadata))?;
+        }
+        let new = old.apply(update.updates.clone())?;
         new.write(&self.files).await?;
-        let location = new.location().to_owned();
-        let table = self.table(ident, new.metadata, location.clone())?;
-        let files = durable::new_metadata(&table).await?;
-        sync(files.iter().map(String::as_str)).map_err(not_synced)?;
-        let swapped = self.swap(ident, old.location(), &location);
-        self.resolve(ident, &location, swapped)?;
-        lock(&self.unused).extend(upkeep::unused_files(&old.metadata, table.metadata()));
-        Ok(table)
-    }
-
-    fn table(
-        &self,
-        ident: &TableIdent,
-        metadata: TableMetadata,
-        location: String,
-    ) -> Result<Table> {
-        let builder = Table::builder()
-            .identifier(ident.clone())
-            .metadata(metadata)
-            .metadata_location(location);
-        builder
-            .file_io(self.files.clone())
-            .runtime(Runtime::current())
-            .build()
+        sync([new.location()]).map_err(not_synced)?;
+        let swapped = self.swap(name, &old_location, new.location());
+        self.resolve(name, new.location(), swapped)?;
+        lock(&self.unused).extend(retention::unused_metadata(&old_metadata, &new.metadata));
+        *lock(&self.latest) = Some(new);
+        Ok(())
     }
 
     /// Replaces a table's metadata, if it hasn't changed since it was loaded.
@@ -224,77 +196,25 @@ impl SqliteCatalog {
         }
     }
 
-    /// Deletes files that only older versions of the metadata need. If this fails, the files only waste space.
-    pub(super) async fn delete_unused(&self) {
+    /// Follows the end of a transaction. After a commit, it deletes the files that only older versions of the metadata need.
+    pub(super) async fn release(&self, is_committed: bool) {
         let unused = std::mem::take(&mut *lock(&self.unused));
-        for file in unused {
-            let _ = self.files.delete(file).await;
+        if is_committed {
+            upkeep::discard(&self.files, unused).await;
         }
     }
-}
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-fn name(namespace: &NamespaceIdent) -> String {
-    namespace.join(".")
-}
-
-#[async_trait]
-impl Catalog for SqliteCatalog {
-    async fn list_namespaces(&self, _: Option<&NamespaceIdent>) -> Result<Vec<NamespaceIdent>> {
-        unsupported("listing namespaces")
-    }
-
-    async fn create_namespace(
-        &self,
-        namespace: &NamespaceIdent,
-        properties: HashMap<String, String>,
-    ) -> Result<Namespace> {
-        let insert = "INSERT OR IGNORE INTO iceberg_namespace_properties VALUES (?1, ?2, ?3, ?4)";
-        let exists = ("exists".to_owned(), "true".to_owned());
-        for (key, value) in properties.clone().into_iter().chain([exists]) {
-            let row = params![self.name, name(namespace), key, value];
-            self.database()
-                .connection
-                .execute(insert, row)
-                .map_err(failed)?;
-        }
-        Ok(Namespace::with_properties(namespace.clone(), properties))
-    }
-
-    async fn get_namespace(&self, namespace: &NamespaceIdent) -> Result<Namespace> {
-        Ok(Namespace::new(namespace.clone()))
-    }
-
-    async fn namespace_exists(&self, namespace: &NamespaceIdent) -> Result<bool> {
-        let count: i64 = self.database().connection.query_row(
-            "SELECT count(*) FROM iceberg_namespace_properties WHERE catalog_name = ?1 AND namespace = ?2",
-            params![self.name, name(namespace)],
-            |row| row.get(0),
-        ).map_err(failed)?;
-        Ok(count > 0)
-    }
-
-    async fn update_namespace(&self, _: &NamespaceIdent, _: HashMap<String, String>) -> Result<()> {
-        unsupported("changing a namespace")
-    }
-
-    async fn drop_namespace(&self, _: &NamespaceIdent) -> Result<()> {
-        unsupported("dropping a namespace")
-    }
-
-    async fn list_tables(&self, _: &NamespaceIdent) -> Result<Vec<TableIdent>> {
-        unsupported("listing tables")
-    }
-
-    async fn create_table(
+    pub(super) async fn create_table(
         &self,
         namespace: &NamespaceIdent,
         creation: TableCreation,
     ) -> Result<Table> {
-        self.create_namespace(namespace, HashMap::new()).await?;
+        let insert =
+            "INSERT OR IGNORE INTO iceberg_namespace_properties VALUES (?1, ?2, 'exists', 'true')";
+        self.database()
+            .connection
+            .execute(insert, [&self.name, &name(namespace)])
+            .map_err(failed)?;
         let ident = TableIdent::new(namespace.clone(), creation.name.clone());
         let location = format!(
             "{}/{}/{}",
@@ -304,10 +224,6 @@ impl Catalog for SqliteCatalog {
         );
         let creation = TableCreation {
             location: Some(location),
-            properties: upkeep::properties()
-                .into_iter()
-                .chain(creation.properties)
-                .collect(),
             ..creation
         };
         let metadata = TableMetadataBuilder::from_table_creation(creation)?
@@ -336,41 +252,17 @@ impl Catalog for SqliteCatalog {
             .map_err(failed)?;
         self.load_table(&ident).await
     }
+}
 
-    async fn load_table(&self, ident: &TableIdent) -> Result<Table> {
-        let document = self.document(ident).await?;
-        let location = document.location().to_owned();
-        self.table(ident, document.metadata, location)
-    }
+fn name(namespace: &NamespaceIdent) -> String {
+    namespace.join(".")
+}
 
-    async fn drop_table(&self, _: &TableIdent) -> Result<()> {
-        unsupported("dropping a table")
-    }
-
-    async fn purge_table(&self, _: &TableIdent) -> Result<()> {
-        unsupported("dropping a table")
-    }
-
-    async fn table_exists(&self, table: &TableIdent) -> Result<bool> {
-        Ok(self.location(table)?.is_some())
-    }
-
-    async fn rename_table(&self, _: &TableIdent, _: &TableIdent) -> Result<()> {
-        unsupported("renaming a table")
-    }
-
-    async fn register_table(&self, _: &TableIdent, _: String) -> Result<Table> {
-        unsupported("registering a table")
-    }
-
-    async fn update_table(&self, mut commit: TableCommit) -> Result<Table> {
-        let old = self.document(commit.identifier()).await?;
-        for requirement in commit.take_requirements() {
-            requirement.check(Some(&old.metadata))?;
-        }
-        let updates = commit.take_updates();
-        self.replace(commit.identifier(), &old, updates).await
-    }
+fn missing(table: &TableIdent) -> Error {
+    Error::new(
+        ErrorKind::TableNotFound,
+        format!("there is no table {table}"),
+    )
 }
 
 #[cfg(test)]

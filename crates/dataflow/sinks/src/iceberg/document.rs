@@ -5,7 +5,9 @@
 
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
+use std::sync::Arc;
 
+use bytes::Bytes;
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
@@ -15,7 +17,6 @@ use iceberg::spec::{MAIN_BRANCH, TableMetadata};
 use iceberg::{Error, ErrorKind, MetadataLocation, Result, TableUpdate};
 use serde_json::{Value, json};
 
-use super::catalog::unsupported;
 use super::read_metadata;
 
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
@@ -38,16 +39,32 @@ const LISTS: [(&str, &[&str]); 4] = [
     ("metadata-log", &["metadata-file"]),
 ];
 
+#[derive(Debug)]
 pub(super) struct Document {
     location: String,
-    json: Value,
+    /// The content of the file.
+    stored: Bytes,
+    pub(super) json: Value,
     /// The part of the JSON that the crate models.
-    pub(super) metadata: TableMetadata,
+    pub(super) metadata: Arc<TableMetadata>,
 }
 
 impl Document {
     pub(super) async fn read(files: &FileIO, location: &str) -> Result<Self> {
-        let mut bytes = files.new_input(location)?.read().await?.to_vec();
+        Self::read_unless(files, location, None).await
+    }
+
+    /// Returns `known` if it is that file. Parsing costs far more than reading.
+    pub(super) async fn read_unless(
+        files: &FileIO,
+        location: &str,
+        known: Option<Self>,
+    ) -> Result<Self> {
+        let stored = files.new_input(location)?.read().await?;
+        if let Some(known) = known.filter(|it| it.location == location && it.stored == stored) {
+            return Ok(known);
+        }
+        let mut bytes = stored.to_vec();
         if bytes.starts_with(&GZIP_MAGIC) {
             let packed = std::mem::take(&mut bytes);
             GzDecoder::new(&packed[..]).read_to_end(&mut bytes)?;
@@ -59,7 +76,8 @@ impl Document {
         }
         Ok(Self {
             location: location.to_owned(),
-            metadata: read_metadata(&json)?,
+            metadata: Arc::new(read_metadata(&json)?),
+            stored,
             json,
         })
     }
@@ -68,15 +86,10 @@ impl Document {
         &self.location
     }
 
-    /// The branches and tags, by name.
-    pub(super) fn refs(&self) -> impl Iterator<Item = (&String, &Value)> {
-        self.json["refs"].as_object().into_iter().flatten()
-    }
-
     /// The next version. It isn't written yet.
-    pub(super) fn apply(&self, updates: Vec<TableUpdate>) -> Result<Self> {
+    pub(super) fn apply(self, updates: Vec<TableUpdate>) -> Result<Self> {
         let previous = Some(self.location.clone());
-        let mut builder = self.metadata.clone().into_builder(previous);
+        let mut builder = Arc::unwrap_or_clone(self.metadata).into_builder(previous);
         for update in updates {
             check_supported(&update)?;
             builder = update.apply(builder)?;
@@ -84,21 +97,26 @@ impl Document {
         let metadata = builder.build()?.metadata;
         let location = self.location.parse::<MetadataLocation>()?;
         let location = location.with_next_version();
-        Ok(Self {
-            location: location.try_with_new_metadata(&metadata)?.to_string(),
-            json: merge(self.json.clone(), serde_json::to_value(&metadata)?),
-            metadata,
-        })
-    }
-
-    pub(super) async fn write(&self, files: &FileIO) -> Result<()> {
-        let mut bytes = serde_json::to_vec(&self.json)?;
-        if let CompressionCodec::Gzip(_) = self.metadata.metadata_compression_codec()? {
+        let json = merge(self.json, serde_json::to_value(&metadata)?);
+        let mut bytes = serde_json::to_vec(&json)?;
+        if let CompressionCodec::Gzip(_) = metadata.metadata_compression_codec()? {
             let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
             encoder.write_all(&bytes)?;
             bytes = encoder.finish()?;
         }
-        files.new_output(&self.location)?.write(bytes.into()).await
+        Ok(Self {
+            location: location.try_with_new_metadata(&metadata)?.to_string(),
+            stored: bytes.into(),
+            json,
+            metadata: Arc::new(metadata),
+        })
+    }
+
+    pub(super) async fn write(&self, files: &FileIO) -> Result<()> {
+        files
+            .new_output(&self.location)?
+            .write(self.stored.clone())
+            .await
     }
 }
 
@@ -117,7 +135,10 @@ fn check_supported(update: &TableUpdate) -> Result<()> {
         | TableUpdate::RemoveSnapshots { .. }
         | TableUpdate::RemoveProperties { .. }
         | TableUpdate::SetProperties { .. } => Ok(()),
-        other => unsupported(&format!("{other:?}")),
+        other => Err(Error::new(
+            ErrorKind::FeatureUnsupported,
+            format!("this catalogue doesn't support {other:?}"),
+        )),
     }
 }
 

@@ -4,13 +4,12 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::Path;
 
-use iceberg::Result;
-use iceberg::table::Table;
+use crate::Objects;
 
-/// Syncs files, their folders, and the folders around those.
+/// Syncs files, their folders, and the folders around those. An object in a store is durable once it is uploaded.
 pub(super) fn sync<'a>(locations: impl IntoIterator<Item = &'a str>) -> std::io::Result<()> {
     let mut folders = BTreeSet::new();
-    for location in locations {
+    for location in locations.into_iter().filter(|it| !Objects::is_remote(it)) {
         let path = Path::new(location.strip_prefix("file:").unwrap_or(location));
         File::open(path)?.sync_all()?;
         // Each field of a partition adds a folder, such as `day=2026-01-31`.
@@ -23,20 +22,4 @@ pub(super) fn sync<'a>(locations: impl IntoIterator<Item = &'a str>) -> std::io:
     folders
         .into_iter()
         .try_for_each(|folder| File::open(folder)?.sync_all())
-}
-
-/// The metadata file of a table, and the manifests that its last snapshot added.
-pub(super) async fn new_metadata(table: &Table) -> Result<Vec<String>> {
-    let mut files = vec![table.metadata_location_result()?.to_owned()];
-    if let Some(snapshot) = table.metadata().current_snapshot() {
-        files.push(snapshot.manifest_list().to_owned());
-        let list = table.manifest_list_reader(snapshot).load().await?;
-        let id = snapshot.snapshot_id();
-        let new = list
-            .entries()
-            .iter()
-            .filter(|entry| entry.added_snapshot_id == id);
-        files.extend(new.map(|entry| entry.manifest_path.clone()));
-    }
-    Ok(files)
 }

@@ -1,7 +1,7 @@
 //! The writer of all Iceberg tables. The kind of catalogue decides how a commit becomes exactly once.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use arrow_array::RecordBatch;
 use arrow_schema::{Schema, SchemaRef};
@@ -11,42 +11,60 @@ use iceberg::spec::DataFile;
 use iceberg::table::Table;
 use iceberg::{TableCreation, TableIdent};
 use mainstem_plugin::{Files, Partition, Position};
+use mainstem_stdx::lock;
 
+use super::edit::{Edit, Kind};
+use super::home::Home;
+use super::inventory::Inventory;
 use super::local::Local;
 use super::mark::{self, JobMark};
 use super::partition::{self, PartitionField};
 use super::remote::{Remote, RemoteCatalog};
-use super::{Defaults, IcebergOptions, LakeOptions, write};
+use super::upkeep::{Janitor, retention};
+use super::{Defaults, IcebergOptions, LakeOptions, names, upsert, widen, write};
+use crate::limits::TENDED_TABLES_MAX;
 use crate::{Job, SinkError};
 
-/// One task's connection to a catalogue. After an error, open a new one.
-pub struct Lake(Home);
-
-enum Home {
-    Local(Box<Local>),
-    Remote(Remote),
+/// One task's connection to a catalogue. After an error other than [`SinkError::Conflict`], open a new one.
+pub struct Lake {
+    home: Home,
+    janitors: Mutex<BTreeMap<TableIdent, Janitor>>,
 }
 
 /// The definition of a table.
 pub struct NewTable<'a> {
     pub schema: &'a Schema,
     pub partition_by: &'a [PartitionField],
+    /// They become required, and the table's identifier fields.
+    pub id_columns: &'a [String],
     pub properties: &'a BTreeMap<String, String>,
 }
 
 /// A table to append to, as it was when it was loaded.
 #[derive(Clone)]
-pub struct Target(pub(super) Table);
+pub struct Target(pub(super) Table, pub(super) Inventory);
 
 /// Files that are written, but aren't part of their table yet.
+#[derive(Clone)]
 pub struct Append {
     pub(super) table: Table,
     pub(super) files: Vec<DataFile>,
+    /// Position deletes, each with the id of its partition spec.
+    pub(super) deletes: Vec<(i32, DataFile)>,
+    /// If the current snapshot of `table` is no longer the newest, the commit fails with [`SinkError::Conflict`].
+    pub(super) exact: bool,
 }
 
 impl Lake {
+    fn new(home: Home) -> Self {
+        Self {
+            home,
+            janitors: Mutex::default(),
+        }
+    }
+
     pub async fn open(options: &LakeOptions, connector: &str) -> Result<Self, SinkError> {
-        Ok(Self(Home::Local(Box::new(
+        Ok(Self::new(Home::Local(Box::new(
             Local::open(options, connector).await?,
         ))))
     }
@@ -59,7 +77,7 @@ impl Lake {
     ) -> Result<Self, SinkError> {
         let options = LakeOptions::within(&table.warehouse, files);
         let local = Local::for_job(&options, JobMark::new(job, table.name()))?;
-        Ok(Self(Home::Local(Box::new(local))))
+        Ok(Self::new(Home::Local(Box::new(local))))
     }
 
     /// A lake of one table, which also holds the positions. The other methods must get the same name.
@@ -69,7 +87,9 @@ impl Lake {
         connector: &str,
     ) -> Result<Self, SinkError> {
         let name = parse(name)?;
-        Ok(Self(Home::Remote(Remote::new(catalog, name, connector))))
+        Ok(Self::new(Home::Remote(Remote::new(
+            catalog, name, connector,
+        ))))
     }
 
     /// Takes partitions over from any other task, and returns the positions that are stored for them.
@@ -77,7 +97,7 @@ impl Lake {
         &mut self,
         partitions: &[Arc<Partition>],
     ) -> Result<Vec<Position>, SinkError> {
-        match &mut self.0 {
+        match &mut self.home {
             Home::Local(local) => local.claim(partitions).await,
             Home::Remote(remote) => remote.claim(partitions).await,
         }
@@ -89,10 +109,20 @@ impl Lake {
     }
 
     pub(crate) async fn load_at(&self, name: &TableIdent) -> Result<Option<Target>, SinkError> {
-        match &self.0 {
-            Home::Local(local) => local.load(name).await,
-            Home::Remote(remote) => Ok(remote.load().await?.map(Target)),
+        Ok(self
+            .home
+            .load(name)
+            .await?
+            .map(|now| self.target(now.table)))
+    }
+
+    fn target(&self, table: Table) -> Target {
+        let (mut janitors, name) = (lock(&self.janitors), table.identifier());
+        if janitors.len() >= TENDED_TABLES_MAX && !janitors.contains_key(name) {
+            janitors.pop_last();
         }
+        let inventory = janitors.entry(name.clone()).or_default().inventory.clone();
+        Target(table, inventory)
     }
 
     /// If another task creates the table first, this returns that one.
@@ -107,45 +137,100 @@ impl Lake {
     ) -> Result<Target, SinkError> {
         let invalid = |cause| SinkError::Definition(Box::new(cause));
         let schema = arrow_schema_to_schema_auto_assign_ids(table.schema).map_err(invalid)?;
-        let defaults = [(write::CODEC.to_owned(), "zstd".to_owned())];
+        let schema = upsert::identified(&name, &schema, table.id_columns)?;
+        let mut defaults = retention::properties();
+        defaults.insert(write::CODEC.to_owned(), "zstd".to_owned());
         let creation = TableCreation::builder()
             .name(name)
             .partition_spec(partition::spec(&schema, table.partition_by).map_err(invalid)?)
             .schema(schema)
             .properties(defaults.into_iter().chain(table.properties.clone()))
             .build();
-        Ok(Target(match &self.0 {
-            Home::Local(local) => local.create(&namespace, creation).await?,
+        Ok(self.target(match &self.home {
+            Home::Local(local) => local.catalog.create_table(&namespace, creation).await?,
             Home::Remote(remote) => remote.catalog.create(&namespace, creation).await?,
         }))
     }
 
-    /// Adds the columns of `wanted` that the table lacks.
+    /// Adds the columns of `wanted` that the table lacks, and widens those that are too narrow.
     pub async fn widen(&mut self, target: Target, wanted: &Schema) -> Result<Target, SinkError> {
-        match &mut self.0 {
-            Home::Local(local) => local.widen(target, wanted).await,
-            Home::Remote(remote) => remote.widen(&target.0, wanted).await.map(Target),
+        if widen::widened(&target.0, wanted)?.is_none() {
+            return Ok(target);
+        }
+        let now = self.home.apply(target.edit(Kind::Widen(wanted))).await?;
+        Ok(Target(now.table, target.1))
+    }
+
+    /// Adds all files to their tables and stores the positions, in one atomic step. Then it tidies the tables: see [`Self::warning`].
+    pub async fn commit(
+        &mut self,
+        mut appends: Vec<Append>,
+        positions: &[Position],
+    ) -> Result<(), SinkError> {
+        // A remote catalogue needs a snapshot even for positions alone. Without a table there are no rows that could be repeated.
+        if let (Home::Remote(remote), []) = (&self.home, &appends[..]) {
+            appends.extend(remote.load().await?.map(|now| Append::empty(&now.table)));
+        }
+        appends.sort_by(|a, b| a.table.identifier().cmp(b.table.identifier()));
+        let mut tables = Vec::new();
+        for group in appends.chunk_by(|a, b| a.table.identifier() == b.table.identifier()) {
+            let is_idle = matches!(self.home, Home::Local(_))
+                && group.iter().all(|it| it.is_empty() && !it.exact);
+            tables.push((
+                self.target(group[0].table.clone()),
+                if is_idle { &[] } else { group },
+            ));
+        }
+        let edits = Vec::from_iter(
+            tables
+                .iter()
+                .map(|(target, group)| target.edit(Kind::Rows(group))),
+        );
+        self.home.commit(&edits, Some(positions)).await?;
+        for edit in edits {
+            let name = edit.base.identifier();
+            let mut janitor = lock(&self.janitors).remove(name).unwrap_or_default();
+            janitor.tidy(&mut self.home, edit.base).await;
+            let mut janitors = lock(&self.janitors);
+            if janitors.len() < TENDED_TABLES_MAX {
+                janitors.insert(name.clone(), janitor);
+            }
+        }
+        Ok(())
+    }
+
+    /// Why the upkeep of a table fails. Its rows still arrive.
+    pub fn warning(&self) -> Option<String> {
+        lock(&self.janitors)
+            .iter()
+            .find_map(|(table, janitor)| janitor.warning(table))
+    }
+}
+
+impl Append {
+    pub(super) fn empty(table: &Table) -> Self {
+        Self {
+            table: table.clone(),
+            files: Vec::new(),
+            deletes: Vec::new(),
+            exact: false,
         }
     }
 
-    /// Adds all files to their tables and stores the positions, in one atomic step.
-    pub async fn commit(
-        &mut self,
-        appends: Vec<Append>,
-        positions: &[Position],
-    ) -> Result<(), SinkError> {
-        match &mut self.0 {
-            Home::Local(local) => local.commit(appends, positions).await,
-            Home::Remote(remote) => {
-                let table = appends.first().map(|append| append.table.clone());
-                let files = appends.into_iter().flat_map(|append| append.files);
-                remote.commit(table, files.collect(), positions).await
-            }
-        }
+    pub(super) fn is_empty(&self) -> bool {
+        self.files.is_empty() && self.deletes.is_empty()
     }
 }
 
 impl Target {
+    fn edit<'a>(&'a self, kind: Kind<'a>) -> Edit<'a> {
+        Edit {
+            base: &self.0,
+            inventory: &self.1,
+            kind,
+        }
+    }
+
     pub fn schema(&self) -> Result<SchemaRef, SinkError> {
         Ok(Arc::new(schema_to_arrow_schema(
             self.0.metadata().current_schema(),
@@ -169,13 +254,7 @@ impl Target {
 
     /// The URIs of the folders that get new files.
     pub fn locations(&self) -> impl Iterator<Item = &str> {
-        let metadata = self.0.metadata();
-        let properties = metadata.properties().iter();
-        let paths =
-            properties.filter(|(name, _)| name.starts_with("write.") && name.ends_with(".path"));
-        paths
-            .map(|(_, path)| path.as_str())
-            .chain([metadata.location()])
+        names::folders(self.0.metadata())
     }
 
     /// Refuses the rows that belong to no partition.
@@ -187,8 +266,8 @@ impl Target {
     pub async fn write(self, rows: RecordBatch) -> Result<Append, SinkError> {
         let files = write::files(&self.0, rows).await?;
         Ok(Append {
-            table: self.0,
             files,
+            ..Append::empty(&self.0)
         })
     }
 }

@@ -3,22 +3,22 @@
 //! The catalogue is a SQL database. So one transaction points all tables to their new metadata, stores the positions and checks their epochs. A
 //! commit is never repeated: after an error, the next claim reads from the positions whether it succeeded.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
-use arrow_schema::Schema;
-use iceberg::table::Table;
-use iceberg::{Catalog, NamespaceIdent, TableCreation, TableIdent};
 use mainstem_plugin::{Partition, Position};
 
+use super::LakeOptions;
 use super::catalog::SqliteCatalog;
+use super::edit::Edit;
 use super::mark::JobMark;
-use super::{Append, LakeOptions, Target, metadata, write};
+use super::upkeep::{self, retention};
 use crate::SinkError;
 use crate::database::claims::Claims;
 use crate::database::{Driver, end};
 
 pub(super) struct Local {
-    catalog: SqliteCatalog,
+    pub(super) catalog: SqliteCatalog,
     claim: Claim,
 }
 
@@ -52,86 +52,62 @@ impl Local {
         }
     }
 
-    pub(super) async fn load(&self, name: &TableIdent) -> Result<Option<Target>, SinkError> {
-        Ok(match self.catalog.table_exists(name).await? {
-            true => {
-                let table = self.catalog.load_table(name).await?;
-                metadata::check_writable(&table)?;
-                Some(Target(table))
-            }
-            false => None,
-        })
-    }
-
-    pub(super) async fn create(
-        &self,
-        namespace: &NamespaceIdent,
-        table: TableCreation,
-    ) -> iceberg::Result<Table> {
-        self.catalog.create_table(namespace, table).await
-    }
-
-    pub(super) async fn widen(
-        &mut self,
-        target: Target,
-        wanted: &Schema,
-    ) -> Result<Target, SinkError> {
-        // With the lock, no other task can add the same columns meanwhile.
-        self.lock().await?;
-        let widen = async {
-            let table = self.catalog.load_table(target.0.identifier()).await?;
-            Ok(Target(
-                write::widen(&table, wanted)?.commit(&self.catalog).await?,
-            ))
-        };
-        let widened = widen.await;
-        let widened = end(self.catalog.driver(), widened).await?;
-        self.catalog.delete_unused().await;
-        Ok(widened)
-    }
-
+    /// Applies edits of different tables. With `positions`, it also checks the claim and stores them.
     pub(super) async fn commit(
         &mut self,
-        appends: Vec<Append>,
-        positions: &[Position],
+        edits: &[Edit<'_>],
+        positions: Option<&[Position]>,
     ) -> Result<(), SinkError> {
-        self.lock().await?;
-        let written = self.append(appends, positions).await;
-        end(self.catalog.driver(), written).await?;
-        self.catalog.delete_unused().await;
-        Ok(())
+        // With the lock, no other writer can come between the load of a table and its update.
+        self.catalog.driver().begin().await?;
+        let mut written = Vec::new();
+        let applied = self.apply(edits, positions, &mut written).await;
+        let is_conflict = matches!(applied, Err(SinkError::Conflict { .. }));
+        let ended = end(self.catalog.driver(), applied).await;
+        self.catalog.release(ended.is_ok()).await;
+        if is_conflict {
+            upkeep::discard(&self.catalog.objects.file_io(), written).await;
+        }
+        ended
     }
 
-    async fn lock(&mut self) -> Result<(), SinkError> {
-        self.catalog.driver().begin().await
-    }
-
-    async fn append(
+    async fn apply(
         &mut self,
-        appends: Vec<Append>,
-        positions: &[Position],
+        edits: &[Edit<'_>],
+        positions: Option<&[Position]>,
+        written: &mut Vec<String>,
     ) -> Result<(), SinkError> {
-        match &self.claim {
-            Claim::Connector(claims) => {
+        let mut properties = HashMap::new();
+        match (&self.claim, positions) {
+            (_, None) => {}
+            (Claim::Connector(claims), Some(positions)) => {
                 claims.seal(positions)?.write(self.catalog.driver()).await?;
             }
-            Claim::Job(mark) => mark.check(&mut self.catalog).await?,
+            (Claim::Job(mark), Some(positions)) => {
+                mark.check(&mut self.catalog).await?;
+                properties = mark.properties(positions);
+            }
         }
-        for Append { table, files } in appends {
-            let mut transaction = write::append(&table, files)?;
-            if let Claim::Job(mark) = &self.claim {
-                transaction = mark.store(transaction, positions)?;
-            }
-            let new = match transaction.commit(&self.catalog).await {
-                Ok(new) => new,
-                Err(error) => return Err(write::explain(&self.catalog, &table, error.into()).await),
+        // All edits are staged first, so that a conflict leaves no metadata file behind.
+        let mut updates = Vec::new();
+        for edit in edits {
+            let name = edit.base.identifier();
+            let dropped = || SinkError::Dropped {
+                table: name.to_string(),
             };
-            // The files have the column ids of the table that they were written for.
-            if new.metadata().uuid() != table.metadata().uuid() {
-                let table = table.identifier().to_string();
-                return Err(SinkError::Dropped { table });
+            let now = self.catalog.load(name).await?.ok_or_else(dropped)?;
+            let mut staged = edit.stage(&now).await?;
+            written.append(&mut staged.written);
+            staged.update.set(properties.clone());
+            if !staged.update.updates.is_empty() {
+                staged
+                    .update
+                    .set(retention::missing_properties(now.table.metadata()));
+                updates.push((name, staged.update));
             }
-            self.catalog.expire(&new).await?;
+        }
+        for (name, update) in updates {
+            self.catalog.update(name, &update).await?;
         }
         Ok(())
     }

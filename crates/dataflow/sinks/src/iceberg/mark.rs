@@ -2,12 +2,11 @@
 //!
 //! Invariant: a position that this release can't read is refused, because skipping it would repeat rows.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
+use iceberg::TableIdent;
 use iceberg::table::Table;
-use iceberg::transaction::{ApplyTransactionAction, Transaction};
-use iceberg::{Catalog, TableIdent};
 use mainstem_plugin::{Partition, Position};
 
 use super::catalog::SqliteCatalog;
@@ -64,20 +63,15 @@ impl JobMark {
         }
     }
 
-    /// Adds the positions to a transaction on the table.
-    pub(super) fn store(
-        &self,
-        transaction: Transaction,
-        positions: &[Position],
-    ) -> iceberg::Result<Transaction> {
+    /// The positions as properties of the table.
+    pub(super) fn properties(&self, positions: &[Position]) -> HashMap<String, String> {
         let mut mark = self.job.topic_id.clone();
         mark.extend(
             positions
                 .iter()
                 .map(|it| format!(" {}:{}", it.partition.index, it.next)),
         );
-        let properties = transaction.update_table_properties();
-        properties.set(property(&self.job), mark).apply(transaction)
+        HashMap::from([(property(&self.job), mark)])
     }
 
     async fn ask(&self, catalog: &mut SqliteCatalog, sql: &str) -> Result<Option<i64>, SinkError> {
@@ -87,9 +81,9 @@ impl JobMark {
     }
 
     async fn read(&self, catalog: &SqliteCatalog) -> Result<BTreeMap<i32, i64>, SinkError> {
-        match catalog.table_exists(&self.table).await? {
-            true => read(&catalog.load_table(&self.table).await?, &self.job),
-            false => Ok(BTreeMap::new()),
+        match catalog.load(&self.table).await? {
+            Some(now) => read(&now.table, &self.job),
+            None => Ok(BTreeMap::new()),
         }
     }
 }

@@ -85,13 +85,14 @@ pub(super) fn check_writable(table: &Table) -> std::result::Result<(), SinkError
 /// dropped in version 1 keeps its name.
 fn has_usable_name(metadata: &TableMetadata, field: &PartitionField) -> bool {
     let column = metadata.current_schema().field_by_name(&field.name);
-    field.name.chars().all(is_avro_letter)
-        && field
-            .name
-            .starts_with(|first: char| !first.is_ascii_digit())
+    is_avro_name(&field.name)
         && column.is_none_or(|column| {
             column.id == field.source_id && field.transform == Transform::Identity
         })
+}
+
+pub(super) fn is_avro_name(name: &str) -> bool {
+    name.chars().all(is_avro_letter) && name.starts_with(|first: char| !first.is_ascii_digit())
 }
 
 fn is_avro_letter(letter: char) -> bool {

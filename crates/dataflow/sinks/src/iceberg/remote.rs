@@ -9,23 +9,20 @@
 use std::collections::HashMap;
 use std::fmt::Debug;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
 
-use arrow_schema::Schema;
 use async_trait::async_trait;
-use iceberg::spec::DataFile;
 use iceberg::table::Table;
-use iceberg::transaction::{ApplyTransactionAction, Transaction};
-use iceberg::{
-    Catalog, Error, ErrorKind, Namespace, NamespaceIdent, Result, TableCommit, TableCreation,
-    TableIdent,
-};
+use iceberg::{ErrorKind, NamespaceIdent, Result, TableCreation, TableIdent};
 use mainstem_plugin::{Partition, Position};
+use mainstem_stdx::Backoff;
 use uuid::Uuid;
 
-use super::catalog::unsupported;
-use super::{mark, metadata, write};
-use crate::SinkError;
+use super::edit::{Edit, Kind};
+use super::inventory::Inventory;
+use super::upkeep::{self, retention};
+use super::{Append, Loaded, Update, mark, metadata, snapshot};
+use crate::limits::{COMMIT_ATTEMPTS, LAKE_RETRY_PAUSE_MAX};
+use crate::{Objects, SinkError};
 
 const COMMIT_ID: &str = "commit-id";
 const NEXT_OFFSET: &str = "next-offset";
@@ -35,13 +32,16 @@ type Outcome<T> = std::result::Result<T, SinkError>;
 /// What a lake needs from a catalogue on another machine.
 #[async_trait]
 pub trait RemoteCatalog: Debug + Send + Sync {
-    async fn load(&self, name: &TableIdent) -> Result<Option<Table>>;
+    /// The store of the table that was loaded last.
+    fn objects(&self) -> &Objects;
+
+    async fn load(&self, name: &TableIdent) -> Result<Option<Loaded>>;
 
     /// If another task creates the table first, this returns that one.
     async fn create(&self, namespace: &NamespaceIdent, table: TableCreation) -> Result<Table>;
 
     /// Checks the requirements and applies the updates, in one atomic step. Invalid updates give [`ErrorKind::DataInvalid`].
-    async fn update(&self, commit: TableCommit) -> Result<Table>;
+    async fn update(&self, name: &TableIdent, update: &Update) -> Result<()>;
 }
 
 #[derive(Debug)]
@@ -54,8 +54,6 @@ pub(super) struct Remote {
     claimed: Vec<Arc<Partition>>,
     /// `None` if there was no table to claim. Then the first task that commits an input owns it.
     commit_id: Option<String>,
-    /// The last sequence number of the table that the current attempt builds on.
-    base_sequence: AtomicI64,
 }
 
 impl Remote {
@@ -67,32 +65,37 @@ impl Remote {
             uuid: None,
             claimed: Vec::new(),
             commit_id: None,
-            base_sequence: AtomicI64::new(0),
         }
     }
 
-    pub(super) async fn load(&self) -> Outcome<Option<Table>> {
-        let table = self.catalog.load(&self.name).await?;
-        let found = table.as_ref().map(|table| table.metadata().uuid());
+    pub(super) async fn load(&self) -> Outcome<Option<Loaded>> {
+        let loaded = self.catalog.load(&self.name).await?;
+        let table = loaded.as_ref().map(|now| &now.table);
+        let found = table.map(|table| table.metadata().uuid());
         if self.uuid.is_some() && self.uuid != found {
             let table = self.name.to_string();
             return Err(SinkError::Dropped { table });
         }
-        table.iter().try_for_each(mark::check_version)?;
-        table.iter().try_for_each(metadata::check_writable)?;
-        Ok(table)
+        table.into_iter().try_for_each(mark::check_version)?;
+        table.into_iter().try_for_each(metadata::check_writable)?;
+        Ok(loaded)
     }
 
     pub(super) async fn claim(&mut self, inputs: &[Arc<Partition>]) -> Outcome<Vec<Position>> {
         let mut positions = Vec::new();
         self.claimed.clear();
         if !inputs.is_empty()
-            && let Some(table) = self.load().await?
+            && let Some(Loaded { table, .. }) = self.load().await?
         {
             // A refusal must change nothing, and the claim is a commit.
             self.positions(&table, inputs)?;
-            let table = self.append(&table, Vec::new(), inputs, &positions).await?;
-            positions = self.positions(&table, inputs)?;
+            let edit = Edit {
+                base: &table,
+                inventory: &Inventory::default(),
+                kind: Kind::Rows(&[Append::empty(&table)]),
+            };
+            let parent = self.store(edit, inputs, &[]).await?;
+            positions = self.positions(&parent, inputs)?;
         }
         self.claimed = inputs.to_vec();
         Ok(positions)
@@ -113,80 +116,97 @@ impl Remote {
         Ok(positions)
     }
 
-    pub(super) async fn widen(&self, table: &Table, wanted: &Schema) -> Outcome<Table> {
-        let schema = |table: &Table| table.metadata().current_schema_id();
-        let error = match write::widen(table, wanted)?.commit(self).await {
-            Ok(new) if schema(&new) == schema(table) => return Ok(table.clone()),
-            Ok(_) => None,
-            Err(error) => Some(error),
-        };
-        let name = self.name.to_string();
-        match (self.load().await?, error) {
-            (None, _) => Err(SinkError::Dropped { table: name }),
-            (Some(now), _) if !self.owns(&now) => Err(SinkError::fenced(&self.connector)),
-            // Unlike the response to the commit, this table has credentials for its files.
-            (Some(now), None) => Ok(now),
-            // Another task may have added the same columns.
-            (Some(now), _) if schema(&now) != schema(table) => {
-                Err(SinkError::Altered { table: name })
-            }
-            (_, Some(error)) => Err(error.into()),
-        }
-    }
-
-    /// `table` is the one that the files were written for, if there are any.
+    /// With `positions`, the edit must make a snapshot.
     pub(super) async fn commit(
         &mut self,
-        table: Option<Table>,
-        files: Vec<DataFile>,
-        positions: &[Position],
+        edit: Edit<'_>,
+        positions: Option<&[Position]>,
     ) -> Outcome<()> {
-        let table = match table {
-            None => self.load().await?,
-            known => known,
+        match positions {
+            Some(positions) => self.store(edit, &self.claimed.clone(), positions).await?,
+            None => self.apply(edit, &HashMap::new()).await?,
         };
-        // Without a table there are no rows that could be repeated.
-        if let Some(table) = table {
-            self.append(&table, files, &self.claimed.clone(), positions)
-                .await?;
-        }
         Ok(())
     }
 
-    async fn append(
+    /// Gives the inputs a new id, together with the edit.
+    async fn store(
         &mut self,
-        table: &Table,
-        files: Vec<DataFile>,
+        edit: Edit<'_>,
         inputs: &[Arc<Partition>],
         positions: &[Position],
     ) -> Outcome<Table> {
-        self.uuid.get_or_insert(table.metadata().uuid());
-        let id = Uuid::new_v4().to_string();
-        let transaction = Transaction::new(table);
-        let append = transaction
-            .fast_append()
-            .with_check_duplicate(false)
-            .set_snapshot_properties([(format!("mainstem.{COMMIT_ID}"), id.clone())].into())
-            .add_data_files(files);
-        let mut properties = transaction.update_table_properties();
+        self.uuid.get_or_insert(edit.base.metadata().uuid());
+        let (id, mut properties) = (Uuid::new_v4().to_string(), HashMap::new());
         for input in inputs {
-            properties = properties.set(self.key(input, COMMIT_ID), id.clone());
+            properties.insert(self.key(input, COMMIT_ID), id.clone());
         }
         for Position { partition, next } in positions {
-            properties = properties.set(self.key(partition, NEXT_OFFSET), next.to_string());
+            properties.insert(self.key(partition, NEXT_OFFSET), next.to_string());
         }
-        let transaction = properties.apply(append.apply(transaction)?)?;
-        let table = match transaction.commit(self).await {
-            Ok(table) => table,
-            Err(error) => match self.load().await? {
-                // Only the response was lost.
-                Some(now) if !inputs.is_empty() && self.has_id(&now, inputs, Some(&id)) => now,
-                Some(now) if !self.owns(&now) => return Err(SinkError::fenced(&self.connector)),
-                _ => return Err(write::explain(self, table, error.into()).await),
-            },
-        };
+        let parent = self.apply(edit, &properties).await?;
         self.commit_id = Some(id);
-        Ok(table)
+        Ok(parent)
+    }
+
+    /// Returns the version of the table that the edit was applied to.
+    ///
+    /// A request that failed may still arrive later. So [`SinkError::Conflict`], which lets the caller delete its files, needs proof that none can.
+    async fn apply(&self, edit: Edit<'_>, properties: &HashMap<String, String>) -> Outcome<Table> {
+        let (mut now, mut count) = (self.existing().await?, 0);
+        let mut in_doubt: Vec<Attempt> = Vec::new();
+        let mut backoff = Backoff::new(LAKE_RETRY_PAUSE_MAX / 32, LAKE_RETRY_PAUSE_MAX);
+        loop {
+            if !self.owns(&now.table) {
+                return Err(SinkError::fenced(&self.connector));
+            }
+            let mut staged = match edit.stage(&now).await {
+                Err(SinkError::Conflict { table }) if !in_doubt.is_empty() => {
+                    return Err(SinkError::Stale { table });
+                }
+                staged => staged?,
+            };
+            if staged.update.updates.is_empty() {
+                return Ok(now.table);
+            }
+            staged.update.set(properties.clone());
+            staged
+                .update
+                .set(retention::missing_properties(now.table.metadata()));
+            let Err(error) = self.catalog.update(&self.name, &staged.update).await else {
+                return Ok(now.table);
+            };
+            count += 1;
+            tokio::time::sleep(backoff.next(Uuid::new_v4().as_u64_pair().1)).await;
+            let parent = std::mem::replace(&mut now, self.existing().await?).table;
+            // A commit to another branch breaks no requirement, but takes our sequence number. Some catalogues then call our commit invalid.
+            let was_overtaken = error.kind() == ErrorKind::DataInvalid
+                && parent.metadata().last_sequence_number()
+                    != now.table.metadata().last_sequence_number();
+            let written = staged.written;
+            in_doubt.extend(staged.snapshot_id.map(|snapshot_id| Attempt {
+                parent,
+                snapshot_id,
+                written,
+            }));
+            for attempt in std::mem::take(&mut in_doubt) {
+                match attempt.has_succeeded(&now.table) {
+                    // Only the response was lost.
+                    Some(true) => return Ok(attempt.parent),
+                    Some(false) => upkeep::discard(now.table.file_io(), attempt.written).await,
+                    None => in_doubt.push(attempt),
+                }
+            }
+            let may_pass = error.retryable() || was_overtaken;
+            if !may_pass || count == COMMIT_ATTEMPTS {
+                return Err(error.with_retryable(may_pass).into());
+            }
+        }
+    }
+
+    async fn existing(&self) -> Outcome<Loaded> {
+        let table = self.name.to_string();
+        self.load().await?.ok_or(SinkError::Dropped { table })
     }
 
     fn key(&self, input: &Partition, what: &str) -> String {
@@ -196,105 +216,36 @@ impl Remote {
         )
     }
 
-    fn has_id(&self, table: &Table, inputs: &[Arc<Partition>], id: Option<&String>) -> bool {
-        let properties = table.metadata().properties();
-        inputs
-            .iter()
-            .all(|input| properties.get(&self.key(input, COMMIT_ID)) == id)
-    }
-
     fn owns(&self, table: &Table) -> bool {
-        self.uuid.is_none_or(|uuid| uuid == table.metadata().uuid())
-            && self.has_id(table, &self.claimed, self.commit_id.as_ref())
+        let properties = table.metadata().properties();
+        let mut keys = self.claimed.iter().map(|input| self.key(input, COMMIT_ID));
+        keys.all(|key| properties.get(&key) == self.commit_id.as_ref())
     }
 }
 
-/// A transaction uses only the first two methods.
-#[async_trait]
-impl Catalog for Remote {
-    /// Each attempt of a transaction builds on the table that this returns. So no attempt follows another task's claim, or its own success.
-    async fn load_table(&self, name: &TableIdent) -> Result<Table> {
-        let table = self.catalog.load(name).await?;
-        let lost = || {
-            Error::new(
-                ErrorKind::PreconditionFailed,
-                format!("table {name} was dropped or taken over"),
-            )
-        };
-        let table = table.filter(|table| self.owns(table)).ok_or_else(lost)?;
-        let sequence = table.metadata().last_sequence_number();
-        self.base_sequence.store(sequence, Ordering::Relaxed);
-        Ok(table)
-    }
+/// A snapshot whose request has failed.
+struct Attempt {
+    parent: Table,
+    snapshot_id: i64,
+    written: Vec<String>,
+}
 
-    async fn update_table(&self, commit: TableCommit) -> Result<Table> {
-        let error = match self.catalog.update(commit).await {
-            Err(error) if error.kind() == ErrorKind::DataInvalid => error,
-            outcome => return outcome,
-        };
-        // A commit to another branch breaks no requirement, but takes our sequence number. Some catalogues then call our commit invalid.
-        let base = self.base_sequence.load(Ordering::Relaxed);
-        let now = self.catalog.load(&self.name).await?;
-        let was_overtaken = now.is_some_and(|now| now.metadata().last_sequence_number() != base);
-        Err(error.with_retryable(was_overtaken))
-    }
-
-    async fn list_namespaces(&self, _: Option<&NamespaceIdent>) -> Result<Vec<NamespaceIdent>> {
-        unsupported("list_namespaces")
-    }
-
-    async fn create_namespace(
-        &self,
-        _: &NamespaceIdent,
-        _: HashMap<String, String>,
-    ) -> Result<Namespace> {
-        unsupported("create_namespace")
-    }
-
-    async fn get_namespace(&self, _: &NamespaceIdent) -> Result<Namespace> {
-        unsupported("get_namespace")
-    }
-
-    async fn namespace_exists(&self, _: &NamespaceIdent) -> Result<bool> {
-        unsupported("namespace_exists")
-    }
-
-    async fn update_namespace(&self, _: &NamespaceIdent, _: HashMap<String, String>) -> Result<()> {
-        unsupported("update_namespace")
-    }
-
-    async fn drop_namespace(&self, _: &NamespaceIdent) -> Result<()> {
-        unsupported("drop_namespace")
-    }
-
-    async fn list_tables(&self, _: &NamespaceIdent) -> Result<Vec<TableIdent>> {
-        unsupported("list_tables")
-    }
-
-    async fn create_table(&self, _: &NamespaceIdent, _: TableCreation) -> Result<Table> {
-        unsupported("create_table")
-    }
-
-    async fn drop_table(&self, _: &TableIdent) -> Result<()> {
-        unsupported("drop_table")
-    }
-
-    async fn purge_table(&self, _: &TableIdent) -> Result<()> {
-        unsupported("purge_table")
-    }
-
-    async fn table_exists(&self, _: &TableIdent) -> Result<bool> {
-        unsupported("table_exists")
-    }
-
-    async fn rename_table(&self, _: &TableIdent, _: &TableIdent) -> Result<()> {
-        unsupported("rename_table")
-    }
-
-    async fn register_table(&self, _: &TableIdent, _: String) -> Result<Table> {
-        unsupported("register_table")
+impl Attempt {
+    /// It has failed for good once another snapshot has taken its place. Its absence proves nothing: it may be in flight, or have expired.
+    fn has_succeeded(&self, now: &Table) -> Option<bool> {
+        let (now, parent) = (now.metadata(), self.parent.metadata());
+        if now.snapshot_by_id(self.snapshot_id).is_some() {
+            return Some(true);
+        }
+        let mut history = snapshot::ancestry(now, now.current_snapshot_id());
+        let is_replaced = history.any(|other| match parent.current_snapshot_id() {
+            Some(id) => other.parent_snapshot_id() == Some(id),
+            // Some programs erase the id of an expired parent.
+            None => other.sequence_number() == parent.last_sequence_number() + 1,
+        });
+        is_replaced.then_some(false)
     }
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

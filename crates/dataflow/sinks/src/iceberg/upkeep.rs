@@ -1,122 +1,163 @@
-//! Decides which snapshots and files of a table may go.
+//! Keeps a table small and fast: after a commit, the task merges files and manifests, expires snapshots, and deletes unused files.
 //!
-//! Invariant: nothing goes unless a property of the table allows it. The sinks set these properties only on their own tables.
+//! Invariants: upkeep changes no row, and its failure fails no commit. Every decision follows from the table itself, so any task can continue
+//! after a crash.
 
-use std::collections::{BTreeSet, HashMap};
+mod garbage;
+mod merge;
+mod plan;
+pub(super) mod retention;
+mod survey;
 
-use iceberg::spec::{MAIN_BRANCH, SnapshotRef, TableMetadata};
+use std::collections::BTreeSet;
+use std::sync::Mutex;
 
-use super::DELETED;
-use super::document::Document;
-use super::mark::JOB_PREFIX;
-use crate::limits::SNAPSHOTS_KEPT;
+use iceberg::TableIdent;
+use iceberg::table::Table;
+use mainstem_stdx::lock;
+use uuid::Uuid;
 
-/// Only tables with this property lose old snapshots. The history of other tables belongs to their owners.
-pub(super) const KEPT: &str = "mainstem.snapshots-kept";
-const DELETES_METADATA: &str = "write.metadata.delete-after-commit.enabled";
-pub(super) const VERSIONS: &str = "write.metadata.previous-versions-max";
+use super::edit::{Edit, Kind};
+use super::home::Home;
+use super::inventory::Inventory;
+use super::{Loaded, names};
+use crate::SinkError;
+use crate::limits::{
+    MERGE_FACTOR, MERGE_ROUNDS_MAX, MERGED_FILES_MAX, SWEEP_INTERVAL_MS, UPKEEP_PAUSE_MAX,
+};
+pub(super) use garbage::discard;
+pub(super) use merge::Merge;
+use survey::Survey;
 
-/// The properties that keep one of our tables tidy.
-pub(super) fn properties() -> HashMap<String, String> {
-    HashMap::from([
-        (KEPT.to_owned(), SNAPSHOTS_KEPT.to_string()),
-        (DELETES_METADATA.to_owned(), true.to_string()),
-    ])
+/// The tables that a task of this process is tidying. A second task would do the same work, and lose it in a conflict.
+static BUSY: Mutex<BTreeSet<Uuid>> = Mutex::new(BTreeSet::new());
+
+/// Owns an entry of [`BUSY`].
+struct Turn(Uuid);
+
+/// One task's upkeep of one table.
+#[derive(Default)]
+pub(super) struct Janitor {
+    pub(super) inventory: Inventory,
+    survey: Survey,
+    swept_ms: Option<i64>,
+    /// The last run's error, and the pause after it.
+    failure: Option<(String, u32)>,
+    /// Commits until the next run.
+    pause: u32,
 }
 
-/// Those of [`properties`] that a table lacks, if it is ours.
-pub(super) fn missing_properties(metadata: &TableMetadata) -> HashMap<String, String> {
-    let found = metadata.properties();
-    // Only these signs identify a table that the SQL sink of release 6ac3f61d created.
-    let is_from_sql = found.get(VERSIONS).is_some_and(|count| count == "100")
-        && metadata.current_schema().field_by_name(DELETED).is_some()
-        && found.keys().any(|name| name.starts_with(JOB_PREFIX));
-    let is_ours = found.contains_key(KEPT) || is_from_sql;
-    let mut missing = properties();
-    missing.retain(|name, _| is_ours && !found.contains_key(name));
-    missing
-}
-
-/// Snapshots expire in bulk, once there are twice as many as the table keeps.
-pub(super) fn may_expire(metadata: &TableMetadata) -> bool {
-    kept(metadata).is_some_and(|kept| metadata.snapshots().len() > kept.saturating_mul(2))
-}
-
-/// The old snapshots of the main branch that no ref, retention setting or statistics file needs.
-pub(super) fn expired(document: &Document, now_ms: i64) -> Vec<i64> {
-    let metadata = &document.metadata;
-    let Some(kept) = kept(metadata) else {
-        return Vec::new();
-    };
-    // As in Iceberg, a setting of the branch wins over the table's.
-    let retention = |name: &str| -> Option<i64> {
-        let main = document.refs().find(|(branch, _)| *branch == MAIN_BRANCH);
-        let of_table = metadata.properties().get(&format!("history.expire.{name}"));
-        // A setting that can't be read keeps everything.
-        let of_table = of_table.map(|text| text.parse().unwrap_or(i64::MAX));
-        main.and_then(|(_, main)| main[name].as_i64()).or(of_table)
-    };
-    let count = retention("min-snapshots-to-keep").and_then(|count| count.try_into().ok());
-    let cutoff = retention("max-snapshot-age-ms").map(|age| now_ms.saturating_sub(age));
-    let needed = needed(document);
-    let old = ancestry(metadata, metadata.current_snapshot_id())
-        .skip(kept.max(count.unwrap_or(0)))
-        .filter(|snapshot| cutoff.is_none_or(|cutoff| snapshot.timestamp_ms() < cutoff))
-        .map(|snapshot| snapshot.snapshot_id())
-        .filter(|id| !needed.contains(id));
-    Some(Vec::from_iter(old))
-        .filter(|old| old.len() > kept)
-        .unwrap_or_default()
-}
-
-/// The files that only the old version of the metadata needs, and that may be deleted.
-pub(super) fn unused_files(old: &TableMetadata, new: &TableMetadata) -> Vec<String> {
-    let deletes_metadata = flag(new, DELETES_METADATA).unwrap_or(false);
-    let files = |metadata: &TableMetadata| -> BTreeSet<String> {
-        let log = metadata.metadata_log().iter().filter(|_| deletes_metadata);
-        let lists = metadata
-            .snapshots()
-            .map(|snapshot| snapshot.manifest_list());
-        log.map(|entry| entry.metadata_file.clone())
-            .chain(lists.map(str::to_owned))
-            .collect()
-    };
-    files(old).difference(&files(new)).cloned().collect()
-}
-
-/// `None` if the table keeps all snapshots.
-fn kept(metadata: &TableMetadata) -> Option<usize> {
-    let kept: usize = metadata.properties().get(KEPT)?.parse().ok()?;
-    (flag(metadata, "gc.enabled") != Some(false)).then_some(kept.max(1))
-}
-
-fn flag(metadata: &TableMetadata, name: &str) -> Option<bool> {
-    let value = metadata.properties().get(name)?;
-    Some(value.eq_ignore_ascii_case("true"))
-}
-
-/// The snapshots that are tagged, are part of another branch, or have statistics.
-fn needed(document: &Document) -> BTreeSet<i64> {
-    let metadata = &document.metadata;
-    let mut needed = BTreeSet::from_iter(metadata.statistics_iter().map(|file| file.snapshot_id));
-    let partition_statistics = metadata.partition_statistics_iter();
-    needed.extend(partition_statistics.map(|file| file.snapshot_id));
-    for (_, other) in document.refs().filter(|(name, _)| *name != MAIN_BRANCH) {
-        let depth = if other["type"] == "tag" {
-            1
-        } else {
-            usize::MAX
-        };
-        let history = ancestry(metadata, other["snapshot-id"].as_i64()).take(depth);
-        needed.extend(history.map(|snapshot| snapshot.snapshot_id()));
+impl Janitor {
+    pub(super) async fn tidy(&mut self, home: &mut Home, table: &Table) {
+        if !retention::allows_upkeep(table.metadata()) {
+            self.failure = None;
+        } else if self.pause > 0 {
+            self.pause -= 1;
+        } else if let Some(_turn) = Turn::take(table.metadata().uuid()) {
+            let before = self.failure.take().map_or(0, |(_, pause)| pause);
+            if let Err(error) = self.run(home, table).await {
+                self.pause = (2 * before).clamp(1, UPKEEP_PAUSE_MAX);
+                self.failure = Some((error.to_string(), self.pause));
+            }
+        }
     }
-    needed
+
+    pub(super) fn warning(&self, table: &TableIdent) -> Option<String> {
+        let (cause, _) = self.failure.as_ref()?;
+        Some(format!(
+            "the upkeep of table {table} failed: {cause}; rows still arrive, and a later commit tries again; if another program tidies the table, set its property mainstem.upkeep=false"
+        ))
+    }
+
+    /// No step depends on another. For example, a damaged data file must not let the metadata grow.
+    async fn run(&mut self, home: &mut Home, table: &Table) -> Result<(), SinkError> {
+        let mut now = home.reload(table).await?;
+        let files = self.merge_files(home, &mut now).await;
+        let manifests = self.merge_manifests(home, &mut now).await;
+        let expired = self.expire(home, &mut now).await;
+        let swept = self.sweep(home, &now.table).await;
+        let steps = [files, manifests, expired, swept].into_iter();
+        // After a conflict, the next run plans again.
+        steps
+            .filter(|step| !matches!(step, Err(SinkError::Conflict { .. })))
+            .collect()
+    }
+
+    async fn merge_files(&mut self, home: &mut Home, now: &mut Loaded) -> Result<(), SinkError> {
+        for _ in 0..MERGE_ROUNDS_MAX {
+            let files = self.inventory.files(&now.table).await?;
+            let groups = self.survey.groups(&now.table, &files).await?;
+            if groups.is_empty() {
+                // A survey takes time for each file, so a large table gets fewer.
+                self.pause = (files.len() / MERGED_FILES_MAX).min(MERGE_FACTOR) as u32;
+                break;
+            }
+            let merge = Merge::write(&now.table, groups).await?;
+            let applied = home.apply(self.edit(&now.table, Kind::Merge(&merge))).await;
+            if let Err(SinkError::Conflict { .. }) = applied {
+                merge.discard(&now.table).await;
+            }
+            *now = applied?;
+        }
+        Ok(())
+    }
+
+    async fn merge_manifests(&self, home: &mut Home, now: &mut Loaded) -> Result<(), SinkError> {
+        if !survey::crowded_manifests(&now.table, &self.inventory)
+            .await?
+            .is_empty()
+        {
+            *now = home
+                .apply(self.edit(&now.table, Kind::Merge(&Merge::default())))
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn expire(&self, home: &mut Home, now: &mut Loaded) -> Result<(), SinkError> {
+        let expired = retention::expired(now, names::now_ms());
+        if expired.is_empty() {
+            return Ok(());
+        }
+        let before = now.table.clone();
+        *now = home
+            .apply(self.edit(&before, Kind::Expire(&expired)))
+            .await?;
+        Ok(garbage::collect(before.metadata(), &now.table, &self.inventory).await?)
+    }
+
+    async fn sweep(&mut self, home: &Home, table: &Table) -> Result<(), SinkError> {
+        let now_ms = names::now_ms();
+        if self
+            .swept_ms
+            .is_none_or(|swept| now_ms - swept >= SWEEP_INTERVAL_MS)
+        {
+            garbage::sweep(home, table, &self.inventory, now_ms).await?;
+            self.swept_ms = Some(now_ms);
+        }
+        Ok(())
+    }
+
+    fn edit<'a>(&'a self, base: &'a Table, kind: Kind<'a>) -> Edit<'a> {
+        Edit {
+            base,
+            inventory: &self.inventory,
+            kind,
+        }
+    }
 }
 
-/// A snapshot and its ancestors, newest first.
-fn ancestry(metadata: &TableMetadata, head: Option<i64>) -> impl Iterator<Item = &SnapshotRef> {
-    let find = |id: Option<i64>| metadata.snapshot_by_id(id?);
-    let all = std::iter::successors(find(head), move |child| find(child.parent_snapshot_id()));
-    // Damaged metadata may have a cycle.
-    all.take(metadata.snapshots().len())
+impl Turn {
+    fn take(table: Uuid) -> Option<Self> {
+        lock(&BUSY).insert(table).then(|| Self(table))
+    }
 }
+
+impl Drop for Turn {
+    fn drop(&mut self) {
+        lock(&BUSY).remove(&self.0);
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use arrow_schema::{DataType, Field};
+use arrow_schema::{DataType, Field, Schema};
+use iceberg::Error;
 
 use super::*;
 use crate::iceberg::catalog::SqliteCatalog;
@@ -11,20 +12,24 @@ use crate::{Lake, LakeOptions, NewTable};
 
 /// Applies each commit, and then reports an error that invites a retry.
 #[derive(Debug)]
-struct Lossy(SqliteCatalog);
+pub(in crate::iceberg) struct Lossy(pub(in crate::iceberg) SqliteCatalog);
 
 #[async_trait]
 impl RemoteCatalog for Lossy {
-    async fn load(&self, name: &TableIdent) -> Result<Option<Table>> {
-        Ok(self.0.load_table(name).await.ok())
+    fn objects(&self) -> &Objects {
+        &self.0.objects
+    }
+
+    async fn load(&self, name: &TableIdent) -> Result<Option<Loaded>> {
+        self.0.load(name).await
     }
 
     async fn create(&self, namespace: &NamespaceIdent, table: TableCreation) -> Result<Table> {
         self.0.create_table(namespace, table).await
     }
 
-    async fn update(&self, commit: TableCommit) -> Result<Table> {
-        self.0.update_alone(commit).await?;
+    async fn update(&self, name: &TableIdent, update: &Update) -> Result<()> {
+        self.0.update_alone(name, update).await?;
         Err(Error::new(ErrorKind::Unexpected, "lost").with_retryable(true))
     }
 }
@@ -59,6 +64,7 @@ async fn only_the_owner_commits_and_only_once() {
     let table = NewTable {
         schema: &Schema::new(vec![Field::new("x", DataType::Int64, true)]),
         partition_by: &[],
+        id_columns: &[],
         properties: &BTreeMap::new(),
     };
     first.create("n.a", table).await.unwrap();
@@ -95,6 +101,7 @@ async fn positions_that_cannot_be_read_are_refused() {
         let table = NewTable {
             schema: &Schema::new(vec![Field::new("x", DataType::Int64, true)]),
             partition_by: &[],
+            id_columns: &[],
             properties: &BTreeMap::from([(property.to_owned(), "2.1".to_owned())]),
         };
         let created = lake.create("n.a", table).await.unwrap().0;
