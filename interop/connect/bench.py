@@ -4,19 +4,14 @@ They take turns with each load. A first round warms up the JVM and doesn't count
 of the connector. Arguments: rows, rounds, and `file` to measure only the file sink.
 """
 
-import os
 import shutil
 import sys
-import time
-from collections import defaultdict
-from contextlib import contextmanager
-from pathlib import Path
-from statistics import median
 
 from apache import DEBEZIUM, ApacheConnect
 from capture import is_streaming, source
 from confluent_kafka import Consumer, TopicPartition
 from harness import DIR, Cluster, Postgres, Worker, wait
+from measure import SERVER_JAVA, Observer, measure, peak_mib, report, results
 from targets import Moto, OpenSearch, Redis
 
 ROWS, ROUNDS = map(int, sys.argv[1:3])
@@ -33,54 +28,8 @@ ID_AS_KEY = {"transforms": "id", "transforms.id.type": "org.apache.kafka.connect
 
 cluster, postgres = Cluster(), Postgres()
 ours = Worker(cluster, Moto.CREDENTIALS)
-# The heap and the collector of Apache's own start script.
-java = ["java", "-Xms256M", "-Xmx2G", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35"]
-theirs = ApacheConnect(cluster, DEBEZIUM, JDBC, "org.apache.kafka:connect-file:4.3.1", java=java)
-observer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "bench", "enable.auto.commit": False, "enable.partition.eof": True, "fetch.wait.max.ms": 10, "log_level": 0})
-# Seconds and CPU-seconds of each round, by load and worker.
-results = defaultdict(lambda: defaultdict(list))
-
-
-def cpu_seconds(worker):
-    fields = Path(f"/proc/{worker.process.pid}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
-
-
-def peak_mib(worker):
-    return int(Path(f"/proc/{worker.process.pid}/status").read_text().split("VmHWM:")[1].split()[0]) / 1024
-
-
-@contextmanager
-def measure(load, worker):
-    began, used = time.monotonic(), cpu_seconds(worker)
-    yield
-    results[load][worker].append((time.monotonic() - began, max(cpu_seconds(worker) - used, 0.01)))
-
-
-def finish(worker, name, is_done):
-    """Waits without asking the worker, which would cost it CPU time."""
-    try:
-        wait(name, is_done, seconds=60 + ROWS / 1000)
-    except TimeoutError:
-        raise TimeoutError(f"{name} didn't finish: {worker.tasks(name)}") from None
-
-
-def last_record(topic):
-    """Transaction markers take offsets, too, so the log end alone doesn't tell."""
-    end = observer.get_watermark_offsets(TopicPartition(topic, 0))[1]
-    if end < ROWS:
-        return None
-    observer.assign([TopicPartition(topic, 0, end - 2)])
-    last = None
-    while (record := observer.poll(5)) is not None and not record.error():
-        last = record
-    observer.unassign()
-    return last
-
-
-def has_id(topic, number):
-    record = last_record(topic)
-    return record is not None and b'{"id":%d}' % number in record.key()
+theirs = ApacheConnect(cluster, DEBEZIUM, JDBC, "org.apache.kafka:connect-file:4.3.1", java=SERVER_JAVA)
+observer = Observer(cluster, ROWS)
 
 
 def insert(table, first):
@@ -111,11 +60,11 @@ def capture(worker, name):
     topic, config = prepare(name, PLAIN)
     with measure("PostgreSQL snapshot", worker):
         worker.put(name, config)
-        finish(worker, name, lambda: has_id(topic, ROWS))
+        observer.finish(worker, name, lambda: observer.has_id(topic, ROWS))
     wait("the stream", lambda: is_streaming(postgres, name))
     with measure("PostgreSQL changes", worker):
         insert(name, ROWS + 1)
-        finish(worker, name, lambda: has_id(topic, 2 * ROWS))
+        observer.finish(worker, name, lambda: observer.has_id(topic, 2 * ROWS))
     remove(worker, name)
 
 
@@ -123,16 +72,16 @@ def flat_rows():
     """The topic for the sinks: JSON with schemas, Connect's default. Returns it and the offset of its last record."""
     topic, config = prepare("flat", {"transforms": "unwrap", "transforms.unwrap.type": "io.debezium.transforms.ExtractNewRecordState"})
     ours.put("flat", config)
-    finish(ours, "flat", lambda: has_id(topic, ROWS))
+    observer.finish(ours, "flat", lambda: observer.has_id(topic, ROWS))
     remove(ours, "flat")
-    return topic, wait("the last record", lambda: last_record(topic)).offset()
+    return topic, wait("the last record", lambda: observer.last_record(topic)).offset()
 
 
 def sink(load, worker, name, config):
     group = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": f"connect-{name}", "log_level": 0})
     with measure(load, worker):
         worker.put(name, {"topics": TOPIC, **config})
-        finish(worker, name, lambda: group.committed([TopicPartition(TOPIC, 0)])[0].offset > LAST)
+        observer.finish(worker, name, lambda: group.committed([TopicPartition(TOPIC, 0)])[0].offset > LAST)
     worker.delete(name)
     group.close()
 
@@ -156,24 +105,13 @@ def shared_loads(worker, name):
 
 def own_loads():
     s3, redis, search = Moto(), Redis(), OpenSearch()
-    lake = {"iceberg.catalog.warehouse": str(DIR / "lake"), "iceberg.tables.auto-create-enabled": True, "iceberg.control.commit.interval-ms": 1000}
     parquet = {"store.url": s3.url, "s3.bucket.name": "lake", "flush.size": ROWS // 10, "format.class": "io.confluent.connect.s3.format.parquet.ParquetFormat"}
     for turn in range(ROUNDS):
         sink("upsert into SQLite", ours, f"sqlite{turn}", jdbc(ours, "copy", f"jdbc:sqlite:{DIR}/{turn}.db"))
-        sink("into Iceberg", ours, f"lake{turn}", {"connector.class": "iceberg-sink", "iceberg.tables": f"bench.t{turn}", **lake})
         sink("into S3, as Parquet", ours, f"s3{turn}", {"connector.class": "s3-sink", "topics.dir": turn, **parquet})
         sink("into Redis", ours, f"redis{turn}", {"connector.class": "redis-sink", "redis.uri": redis.url, "redis.type": "STRING", **ID_AS_KEY})
     # Once only: the index would refuse the same versions again.
     sink("into OpenSearch", ours, "search", {"connector.class": "elasticsearch-sink", "connection.url": search.url, **ID_AS_KEY})
-
-
-def report():
-    print("| load | rows/s | Apache's | rows per CPU-second | Apache's | ratio (lowest to highest round) |\n|---|--:|--:|--:|--:|--:|")
-    for load, rounds in results.items():
-        rates = [f"{round(ROWS / median(one[at] for one in rounds[worker]), -2):,.0f}" if rounds[worker] else "" for at in (0, 1) for worker in (ours, theirs)]
-        ratios = sorted(their[1] / our[1] for our, their in zip(rounds[ours], rounds[theirs]))
-        ratio = f"{median(ratios):.1f} ({ratios[0]:.1f} to {ratios[-1]:.1f})" if ratios else ""
-        print("|", " | ".join([load, *rates, ratio]), "|")
 
 
 assert ROWS % TRANSACTIONS == 0, f"the number of rows must be a multiple of {TRANSACTIONS}"
@@ -189,5 +127,5 @@ theirs.kill()
 if not ONLY_FILE:
     own_loads()
     memory += f" With the other sinks: {peak_mib(ours):.0f} MiB."
-report()
+report(ROWS, ours, theirs)
 print(f"\n{memory}")

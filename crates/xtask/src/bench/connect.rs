@@ -6,6 +6,9 @@ use anyhow::Result;
 
 use crate::interop::{Profile, binary, must};
 
+/// Each has a script `bench_NAME.py` with workers of its own, so that their peak memory is that of one connector.
+const SEPARATE: [&str; 2] = ["iceberg", "mysql"];
+
 /// Options of `cargo xtask bench connect`.
 #[derive(Debug, clap::Args)]
 pub(super) struct Options {
@@ -18,6 +21,9 @@ pub(super) struct Options {
     /// Measure only the file sink.
     #[arg(long)]
     only_file: bool,
+    /// Measure only this connector beside its counterpart.
+    #[arg(long, value_parser = SEPARATE, conflicts_with = "only_file")]
+    only: Option<String>,
     /// Measure this build of Mainstem instead of building one.
     #[arg(long, value_name = "PATH")]
     built: Option<PathBuf>,
@@ -28,7 +34,15 @@ pub(super) fn run(options: &Options) -> Result<()> {
         .built
         .clone()
         .map_or_else(|| binary(Profile::Dist), Ok)?;
-    let mut script = crate::connect::script("bench.py", &mainstem)?;
-    script.args([options.rows.to_string(), options.rounds.to_string()]);
-    must(script.args(options.only_file.then_some("file")))
+    let measure = |file: &str| {
+        let mut script = crate::connect::script(file, &mainstem)?;
+        script.args([options.rows.to_string(), options.rounds.to_string()]);
+        must(script.args(options.only_file.then_some("file")))
+    };
+    let separate = |name: &str| measure(&format!("bench_{name}.py"));
+    match &options.only {
+        Some(name) => separate(name),
+        None if options.only_file => measure("bench.py"),
+        None => measure("bench.py").and_then(|()| SEPARATE.into_iter().try_for_each(separate)),
+    }
 }
