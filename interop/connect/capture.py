@@ -31,3 +31,12 @@ def is_streaming(postgres, slot):
 
 def parse(data):
     return data and json.loads(data)
+
+
+def differences(ours, theirs, is_intended, path=""):
+    if isinstance(ours, dict) and isinstance(theirs, dict) and list(ours) == list(theirs):
+        path += f"({ours['field']})" if "field" in ours else ""
+        return {found for name in ours for found in differences(ours[name], theirs[name], is_intended, f"{path}/{name}")}
+    if isinstance(ours, list) and isinstance(theirs, list) and len(ours) == len(theirs):
+        return {found for pair in zip(ours, theirs) for found in differences(*pair, is_intended, path)}
+    return set() if repr(ours) == repr(theirs) or is_intended(path, ours, theirs) else {f"{path}: ours {ours!r:.200}, Debezium's {theirs!r:.200}"}

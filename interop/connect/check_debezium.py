@@ -1,7 +1,7 @@
 """Debezium's own connector on Apache Kafka Connect and ours capture the same tables. Keys, values, schemas and headers must be equal."""
 
 from apache import DEBEZIUM, ApacheConnect
-from capture import is_streaming, parse, source
+from capture import differences, is_streaming, parse, source
 from debezium_tables import CHANGES, MODES, SETUP, TOPICS
 from harness import Cluster, Postgres, Worker, check, wait
 
@@ -23,15 +23,6 @@ def events(prefix, table):
         headers = {name: text for name, text in record.headers() or [] if ".context." not in name}
         found.append({"key": key, "value": value, "headers": headers})
     return found
-
-
-def differences(ours, theirs, path=""):
-    if isinstance(ours, dict) and isinstance(theirs, dict) and list(ours) == list(theirs):
-        path += f"({ours['field']})" if "field" in ours else ""
-        return {found for name in ours for found in differences(ours[name], theirs[name], f"{path}/{name}")}
-    if isinstance(ours, list) and isinstance(theirs, list) and len(ours) == len(theirs):
-        return {found for pair in zip(ours, theirs) for found in differences(*pair, path)}
-    return set() if repr(ours) == repr(theirs) or is_intended(path, ours, theirs) else {f"{path}: ours {ours!r:.200}, Debezium's {theirs!r:.200}"}
 
 
 def is_intended(path, ours, theirs):
@@ -76,7 +67,7 @@ for api, name, _ in connectors:
 
 for mode in MODES:
     ours, theirs = ({table: events(f"{side}_{mode}", table) for table in TOPICS} for side in ("ours", "theirs"))
-    check(f"{mode}: {sum(map(len, theirs.values()))} events equal Debezium's", sorted(differences(ours, theirs)), [])
+    check(f"{mode}: {sum(map(len, theirs.values()))} events equal Debezium's", sorted(differences(ours, theirs, is_intended)), [])
 
 ours, theirs = (wait("a heartbeat", lambda: cluster.read(f"__debezium-heartbeat.{side}_texts"))[0] for side in ("ours", "theirs"))
 check("heartbeats have Debezium's schemas", *([parse(beat.key())["schema"], parse(beat.value())["schema"]] for beat in (ours, theirs)))

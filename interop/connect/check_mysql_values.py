@@ -3,6 +3,7 @@
 import json
 import re
 import sys
+from contextlib import suppress
 from typing import Any
 
 import pymysql
@@ -102,6 +103,7 @@ def check_statements(server: BinlogServer) -> None:
     """After each statement, the schema change event must describe the table as the server does, and a row must arrive."""
     server.sql("CREATE DATABASE other; CREATE TABLE drifts (a INT)")
     steps: list[tuple[str, list, list]] = []
+    inserted = 0
     with server.connect() as connection, connection.cursor() as cursor:
         while len(steps) < STATEMENTS:
             statement = expand("statement")
@@ -112,8 +114,10 @@ def check_statements(server: BinlogServer) -> None:
                 connection.ping(reconnect=False)
                 continue
             steps.append((statement, *described(cursor)))
-            for part in ["ALTER TABLE drifts COMMENT 'step'", "INSERT IGNORE drifts VALUES ()", "DELETE FROM drifts"]:
-                cursor.execute(part)
+            cursor.execute("ALTER TABLE drifts COMMENT 'step'")
+            with suppress(pymysql.OperationalError):  # the defaults may violate a check
+                cursor.execute("INSERT IGNORE drifts VALUES ()")
+            inserted += cursor.execute("DELETE FROM drifts")
     server.sql("INSERT marks VALUES (2)")
     rows(server.NAME, "marks", 2)
     tables = [event["tableChanges"][0]["table"] for event in events(server.NAME, server.NAME) if "'step'" in event["ddl"]]
@@ -122,6 +126,7 @@ def check_statements(server: BinlogServer) -> None:
         key = ",".join(table["primaryKeyColumnNames"])
         assert ours == columns and key in keys, f"before: {steps[at - 1]}\nserver: {steps[at]}\nours: {ours}, {key}"
     check(f"{server.NAME}: the table equals the server's after each of {STATEMENTS} statements", len(tables), STATEMENTS)
+    check(f"{server.NAME}: {inserted} rows between them arrive", sum(row is not None for row in rows(server.NAME, "drifts", 1)), inserted)
 
 
 cluster = Cluster()

@@ -227,10 +227,6 @@ impl Table {
             .key(self.key.iter().map(|&at| row[at].clone()).collect())
     }
 
-    pub fn key_columns(&self) -> &[usize] {
-        &self.key
-    }
-
     /// Appends the records of an event with whole rows. An update of the key becomes a delete and a create.
     pub fn emit(&mut self, rules: &Rules, event: Envelope, records: &mut Vec<Record>) {
         match (&event.before, &event.after) {

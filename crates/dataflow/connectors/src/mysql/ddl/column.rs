@@ -129,6 +129,7 @@ impl<'a> Declared<'a> {
         } else if tokens.eat_any(&["UNIQUE KEY", "UNIQUE"]) {
             self.add_index("");
         } else if tokens.eat_any(&["PRIMARY KEY", "KEY"]) {
+            column.is_required = true;
             self.add_index(PRIMARY);
         } else if tokens.eat("WITH SYSTEM VERSIONING") {
             self.is_versioned = true;

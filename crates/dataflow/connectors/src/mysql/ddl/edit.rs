@@ -4,7 +4,7 @@
 //! `AFTER` and new indexes name the new ones, and a character set applies to the clauses before it too.
 
 use super::column::{Declared, Place, literal, qualified_name};
-use super::definition::{ColumnDef, Index, Literal, PRIMARY, TableDef, is_same};
+use super::definition::{ColumnDef, Family, Index, Literal, PRIMARY, TableDef, is_same};
 use super::tokens::Cursor;
 use super::{Flavor, Problem, Session};
 use crate::mysql::limits::{COLUMNS_MAX, INDEXES_MAX};
@@ -131,7 +131,7 @@ impl<'a> Edit<'a> {
         if tokens.starts_with(&["PRIMARY", "UNIQUE", "INDEX", "KEY", "FULLTEXT", "SPATIAL"]) {
             self.index(tokens, name)?;
         } else if !tokens.starts_with(IRRELEVANT) {
-            let declared = Declared::parse(tokens, self.flavor, self.session)?;
+            let declared = self.column(tokens, may_exist)?;
             let name = &declared.column.name;
             if !may_exist
                 || self
@@ -195,25 +195,41 @@ impl<'a> Edit<'a> {
                 _ => is_unique = false,
             }
         }
-        let name = match (name, columns.first()) {
-            _ if is_primary => PRIMARY,
-            ("", Some(first)) if may_exist => first,
-            _ => name,
-        };
-        if !may_exist
-            || !self
-                .index_names
-                .iter()
-                .flatten()
-                .any(|old| is_same(old, name))
-        {
-            self.new_indexes.push(Index {
-                name: name.to_owned(),
+        let name = if is_primary { PRIMARY } else { name }.to_owned();
+        self.add_index(
+            Index {
+                name,
                 columns,
                 is_unique,
-            });
-        }
+            },
+            may_exist,
+        );
         Ok(())
+    }
+
+    /// A condition refers to the old table, even if the same statement drops the index. That of a column also covers its `UNIQUE`.
+    fn add_index(&mut self, index: Index, is_conditional: bool) {
+        let name = index
+            .columns
+            .first()
+            .filter(|_| index.name.is_empty())
+            .unwrap_or(&index.name);
+        let mut others = self.old.indexes.iter().chain(&self.new_indexes);
+        if !is_conditional || !others.any(|other| is_same(&other.name, name)) {
+            self.new_indexes.push(index);
+        }
+    }
+
+    fn column(
+        &mut self,
+        tokens: Cursor<'a>,
+        is_conditional: bool,
+    ) -> Result<Declared<'a>, Problem> {
+        let mut declared = Declared::parse(tokens, self.flavor, self.session)?;
+        if let Some(index) = declared.index.take() {
+            self.add_index(index, is_conditional);
+        }
+        Ok(declared)
     }
 
     fn change(&mut self, mut tokens: Cursor<'a>) -> Result<(), Problem> {
@@ -223,14 +239,20 @@ impl<'a> Edit<'a> {
         let may_lack = tokens.eat("IF EXISTS");
         let whole = tokens;
         let name = qualified_name(&mut tokens)?;
-        let declared = Declared::parse(
-            if keeps_name { whole } else { tokens },
-            self.flavor,
-            self.session,
-        )?;
-        match (self.old.position(name), self.declared_position(name)) {
+        let mut declared = self.column(if keeps_name { whole } else { tokens }, may_lack)?;
+        match (
+            self.old.position(name),
+            self.declared_position(&declared.column.name),
+        ) {
             (Some(at), _) if self.fates[at] != Fate::Dropped => {
-                self.fates[at] = Fate::Changed(self.declared.len())
+                self.fates[at] = Fate::Changed(self.declared.len());
+                // The server sees one type here. Sinks would refuse a field that turns from a number into a boolean.
+                if (self.old.columns[at].family, declared.column.family)
+                    == (Family::Integer(1), Family::Boolean)
+                {
+                    declared.column.family = Family::Integer(1);
+                    declared.column.type_name = "TINYINT".to_owned();
+                }
             }
             (None, _) if may_lack => return Ok(()),
             // MariaDB can change a column that the same statement adds.
@@ -240,11 +262,10 @@ impl<'a> Edit<'a> {
         self.declare(declared)
     }
 
-    fn declare(&mut self, mut declared: Declared<'a>) -> Result<(), Problem> {
+    fn declare(&mut self, declared: Declared<'a>) -> Result<(), Problem> {
         if self.declared.len() == COLUMNS_MAX {
             return Err(Problem::TooLarge);
         }
-        self.new_indexes.extend(declared.index.take());
         self.is_versioned |= declared.is_versioned;
         self.declared.push(declared);
         Ok(())
@@ -343,21 +364,34 @@ impl<'a> Edit<'a> {
         Ok(())
     }
 
+    /// The column that takes over the indexes of an old one: itself, or a new one with its name, whichever comes first.
+    fn successor(&self, old: &str, table: &TableDef) -> Option<String> {
+        let itself = match self.fates[self.old.position(old)?] {
+            Fate::Named(name) => Some(name),
+            Fate::Changed(at) => Some(self.declared[at].column.name.as_str()),
+            Fate::Dropped => None,
+        };
+        let added = self
+            .declared_position(old)
+            .filter(|&at| !self.fates.contains(&Fate::Changed(at)));
+        itself
+            .into_iter()
+            .chain(added.map(|_| old))
+            .min_by_key(|name| table.position(name))
+            .map(str::to_owned)
+    }
+
     fn place_indexes(&self, table: &mut TableDef) -> Result<(), Problem> {
         if self.new_indexes.len() > INDEXES_MAX {
             return Err(Problem::TooLarge);
         }
-        let new_name = |old: &String| match self.fates[self.old.position(old)?] {
-            Fate::Named(name) => Some(name.to_owned()),
-            Fate::Changed(at) => Some(self.declared[at].column.name.clone()),
-            // A new column with the same name takes over its indexes.
-            Fate::Dropped => self
-                .declared_position(old)
-                .filter(|&at| !self.fates.contains(&Fate::Changed(at)))
-                .map(|_| old.clone()),
-        };
         for (index, name) in self.old.indexes.iter().zip(&self.index_names) {
-            let columns = Vec::from_iter(index.columns.iter().filter_map(new_name));
+            let columns = Vec::from_iter(
+                index
+                    .columns
+                    .iter()
+                    .filter_map(|old| self.successor(old, table)),
+            );
             if let Some(name) = name.filter(|_| !columns.is_empty()) {
                 table.indexes.push(Index {
                     name: name.to_owned(),

@@ -89,7 +89,7 @@ impl Mapping {
             Family::Inet4 => strings::inet4(),
             Family::Inet6 => strings::inet6(),
         };
-        mapping.schema.is_optional = !column.is_required;
+        mapping.schema.is_optional |= !column.is_required;
         let default = Cell::default_of(column).and_then(|cell| mapping.convert(cell, &mut None));
         mapping.schema.default =
             default.filter(|value| !matches!(value, Value::Null | Value::Struct(_)));

@@ -20,7 +20,8 @@ pub fn boolean() -> Mapping {
 
 pub fn integer(config: &Config, size: u8, is_unsigned: bool) -> Mapping {
     let kind = match size + u8::from(is_unsigned) {
-        ..=2 => Kind::Int16,
+        1 => Kind::Int8,
+        2 => Kind::Int16,
         3 | 4 => Kind::Int32,
         9 if config.text("bigint.unsigned.handling.mode") == "precise" => {
             return Mapping::of(precise(20, 0), |cell, _| {

@@ -83,7 +83,7 @@ pub fn geometry(is_point: bool) -> Mapping {
     let schema = if is_point {
         point_schema()
     } else {
-        geometry_schema()
+        geometry_schema().optional()
     };
     Mapping::of(schema, move |cell, _| {
         let bytes = cell.bytes()?;
