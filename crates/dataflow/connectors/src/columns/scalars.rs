@@ -18,6 +18,8 @@ const DAY_MICROS: i64 = 86_400_000_000;
 pub(super) fn boolean(cell: Cell<'_>) -> Option<bool> {
     match cell {
         Cell::Boolean(value) => Some(value),
+        // A snapshot of MySQL has numbers for a `BOOLEAN`, even if the stream had booleans.
+        Cell::Int(number @ (0 | 1)) => Some(number == 1),
         Cell::Text(text) => text.parse().ok(),
         _ => None,
     }

@@ -54,6 +54,8 @@ const CONVERSIONS: &[(&str, &str, Option<&str>)] = &[
     ("Utf8", r#"{"b":[1]}"#, Some(r#"{"b":[1]}"#)),
     ("List(Int64)", "[1,true]", None),
     ("List(Int64)", "1", None),
+    ("Boolean", "1", Some("true")),
+    ("Boolean", "2", None),
     ("Boolean", "null", None),
 ];
 
