@@ -77,7 +77,7 @@ pub(super) fn open(
         .with_container_name(container)
         .with_endpoint(url.to_string())
         .with_retry(transport.retry())
-        .with_http_connector(transport.clone());
+        .with_http_connector(transport.to(&url));
     let builder = if let Some(signature) = query.or(for_account("adls.sas-token")) {
         builder.with_config(Key::SasKey, signature)
     } else if let Some(key) = settings.property(&[ACCOUNT_KEY]) {

@@ -57,6 +57,8 @@ pub enum StoreError {
         "can't assume the role {role}: STS returned {refusal}; check the role's trust policy, its external id and the credentials"
     )]
     Role { role: String, refusal: Refusal },
+    #[error("{origin} returned {refusal} instead of credentials; check the identity of the worker")]
+    Issuer { origin: String, refusal: Refusal },
     #[error(
         "no response from {origin}: {cause}; check the address, and that the service is running"
     )]
@@ -90,7 +92,9 @@ impl StoreError {
     pub fn is_transient(&self) -> bool {
         match self {
             Self::NoResponse { .. } | Self::Unusable { .. } => true,
-            Self::Refused { refusal, .. } | Self::Role { refusal, .. } => refusal.is_transient(),
+            Self::Refused { refusal, .. }
+            | Self::Role { refusal, .. }
+            | Self::Issuer { refusal, .. } => refusal.is_transient(),
             _ => false,
         }
     }

@@ -27,7 +27,7 @@ pub(super) fn open(
         .with_base_url(url.as_str().trim_end_matches('/'))
         .with_disable_bulk_delete(true)
         .with_retry(transport.retry())
-        .with_http_connector(transport.clone());
+        .with_http_connector(transport.to(&url));
     if let Some(token) = settings.property(&[TOKEN]) {
         builder = builder.with_bearer_token(token);
     } else if settings.is_on("gcs.no-auth") {

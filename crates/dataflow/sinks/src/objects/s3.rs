@@ -110,9 +110,12 @@ impl S3 {
         if let Some(arn) = settings.property(&["client.assume-role.arn"]) {
             credentials = Arc::new(Role::new(arn, credentials, region, settings, transport)?);
         }
+        let url = bucket_url(bucket, settings, region)?;
         Ok(Self {
-            builder: builder.with_credentials(credentials),
-            url: bucket_url(bucket, settings, region)?,
+            builder: builder
+                .with_credentials(credentials)
+                .with_http_connector(transport.to(&url)),
+            url: url.as_str().trim_end_matches('/').to_owned(),
             region: region.to_owned(),
         })
     }
@@ -154,7 +157,7 @@ pub(super) fn sts_url(settings: &Settings<'_>, region: &str) -> Result<Url, Stor
     }
 }
 
-fn bucket_url(bucket: &str, settings: &Settings<'_>, region: &str) -> Result<String, StoreError> {
+fn bucket_url(bucket: &str, settings: &Settings<'_>, region: &str) -> Result<Url, StoreError> {
     let chosen = settings
         .property(&["s3.endpoint"])
         .or(settings.variable(&["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]));
@@ -168,7 +171,7 @@ fn bucket_url(bucket: &str, settings: &Settings<'_>, region: &str) -> Result<Str
         Some(host) if !wants_path => url.set_host(Some(&host)).map_err(StoreError::setup)?,
         _ => url.set_path(&format!("{}/{bucket}", url.path().trim_end_matches('/'))),
     }
-    Ok(url.as_str().trim_end_matches('/').to_owned())
+    Ok(url)
 }
 
 /// Gives the builder exactly one source of credentials. Without any, it would ask the metadata service.

@@ -109,6 +109,23 @@ async fn errors_name_their_cause() {
     }
 }
 
+#[tokio::test]
+async fn missing_credentials_arent_a_missing_object() {
+    let (listener, _) = listen().await;
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let token = tempfile::NamedTempFile::new().unwrap();
+    let (properties, file) = (Properties::new(), token.path().display());
+    let environment =
+        format!("AWS_ENDPOINT_URL={url} AWS_ROLE_ARN=r AWS_WEB_IDENTITY_TOKEN_FILE={file}");
+    let (at, transport) = (
+        Location::parse("s3://b").unwrap(),
+        Transport::new(0).unwrap(),
+    );
+    let bucket = Bucket::connect(&at, &settings(&properties, &environment), &transport).unwrap();
+    let (_, found) = tokio::join!(serve(listener, &[(404, "", "")]), bucket.head("k"));
+    assert!(matches!(found, Err(StoreError::Issuer { .. })), "{found:?}");
+}
+
 struct Fixed(Objects, Properties);
 
 #[async_trait]

@@ -11,6 +11,7 @@ use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
 };
 use object_store::{ClientOptions, RetryConfig};
+use reqwest::Url;
 use tokio::time::{Instant, timeout_at};
 
 use super::error::{Refusal, StoreError, root_cause};
@@ -22,6 +23,8 @@ use crate::limits::CONNECT_PATIENCE;
 pub(super) struct Transport {
     client: reqwest::Client,
     retries: usize,
+    /// Any other request is for credentials, so its 404 doesn't mean that an object is missing.
+    store: Option<Url>,
 }
 
 impl Transport {
@@ -30,7 +33,19 @@ impl Transport {
             .redirect(reqwest::redirect::Policy::none())
             .connect_timeout(CONNECT_PATIENCE);
         let client = builder.build().map_err(StoreError::setup)?;
-        Ok(Self { client, retries })
+        Ok(Self {
+            client,
+            retries,
+            store: None,
+        })
+    }
+
+    /// The transport of the store at an address.
+    pub(super) fn to(&self, store: &Url) -> Self {
+        Self {
+            store: Some(store.clone()),
+            ..self.clone()
+        }
     }
 
     pub(super) fn retry(&self) -> RetryConfig {
@@ -82,13 +97,23 @@ impl HttpService for Transport {
             true => HttpErrorKind::Request,
             false => HttpErrorKind::Unknown,
         };
+        let origin = Url::parse(&request.uri().to_string()).map(|url| url.origin());
+        let issuer = origin.ok().filter(|origin| {
+            self.store
+                .as_ref()
+                .is_none_or(|store| store.origin() != *origin)
+        });
         let response = self.exchange(request).await;
         let response =
             response.map_err(|error| HttpError::new(kind(error.is_transient()), error))?;
-        match refusal(&response) {
-            Some(refusal) => Err(HttpError::new(kind(refusal.is_transient()), refusal)),
-            None => Ok(response.map(Into::into)),
-        }
+        let Some(refusal) = refusal(&response) else {
+            return Ok(response.map(Into::into));
+        };
+        let kind = kind(refusal.is_transient());
+        Err(match issuer.map(|origin| origin.ascii_serialization()) {
+            Some(origin) => HttpError::new(kind, StoreError::Issuer { origin, refusal }),
+            None => HttpError::new(kind, refusal),
+        })
     }
 }
 
