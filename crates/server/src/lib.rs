@@ -3,6 +3,7 @@
 //! Products are prepared, then started. Preparing checks the options and takes the chosen ports, so a mistake fails before a node touches
 //! its data. This crate parses no arguments, prints nothing and handles no signals.
 
+mod catalog;
 mod console;
 mod contracts;
 mod error;
@@ -15,6 +16,7 @@ mod psql;
 mod running;
 mod services;
 mod shared_files;
+mod tables;
 mod worker;
 
 pub use console::LoneConsole;

@@ -13,6 +13,7 @@ use mainstem_monitor::{Monitor, MonitorOptions};
 use mainstem_sql::{Files, Owners, Reports, Site, TopicWatch, Worker, WorkerOptions};
 use mainstem_stdx::lock;
 
+use crate::catalog;
 use crate::contracts::RegistryChecker;
 use crate::error::PrepareError;
 use crate::ingest::Ingest;
@@ -22,6 +23,7 @@ use crate::psql;
 use crate::running::Running;
 use crate::services::{Port, ServiceOptions, Socket, Sockets, endpoint};
 use crate::shared_files::{self, FileOptions};
+use crate::tables::Tables;
 
 pub struct NodeOptions {
     pub alerts: AlertOptions,
@@ -30,6 +32,8 @@ pub struct NodeOptions {
     /// True for a node with TLS and logins. Only then may services listen beyond loopback.
     pub is_secured: bool,
     pub files: FileOptions,
+    /// The folder or bucket for the tables of topics.
+    pub lake: Option<String>,
     /// The web sites that may send records.
     pub origins: Vec<Origin>,
     /// See [`WorkerOptions::state_memory`].
@@ -41,11 +45,13 @@ pub struct NodeProducts {
     alerts: AlertOptions,
     /// `None` if the node doesn't serve the console.
     requests: Option<Requests>,
+    catalog: Option<mainstem_catalog::Requests>,
     ingest: Ingest,
     reports: Reports,
     sockets: Sockets,
     psql: Socket,
     files: Files,
+    lake: Option<String>,
     state_memory: Option<u64>,
     /// What else has metrics, once the node runs.
     started: Arc<OnceLock<(Option<Connect>, Monitor)>>,
@@ -56,11 +62,13 @@ impl NodeProducts {
         Ok(Self {
             alerts: options.alerts,
             requests: None,
+            catalog: None,
             ingest: Ingest::new(options.origins, &options.services),
             reports: Reports::default(),
             sockets: Sockets::bind(options.services, options.is_secured)?,
             psql: Socket::bind(psql::NAME, options.psql, options.is_secured)?,
             files: shared_files::of_node(&options.files, config)?,
+            lake: options.lake,
             state_memory: options.state_memory,
             started: Arc::default(),
         })
@@ -73,6 +81,8 @@ impl NodeProducts {
         let (router, requests) = has_console.then(mainstem_console::gateway).unzip();
         self.requests = requests;
         let router = router.map(|console| self.ingest.in_front_of(console));
+        let (router, catalog) = router.map(mainstem_catalog::gateway).unzip();
+        self.catalog = catalog;
         let (reports, started) = (self.reports.clone(), self.started.clone());
         let metrics = move |text: &mut MetricsText| {
             metrics::write_jobs(text, lock(&reports).iter());
@@ -139,7 +149,8 @@ impl NodeProducts {
             .map(|url| ("console", url.clone()));
         let urls = console.chain(self.sockets.urls(Some(node)));
         let urls = urls.chain(psql::url(&self.psql, node)).collect();
-        let services = self.sockets.start(&worker, Some(node))?;
+        let tables = Tables::new(node, self.lake, &worker.files);
+        let services = self.sockets.start(&worker, Some((node, tables)))?;
         node.check_contracts_with(Arc::new(RegistryChecker(services.registry.clone())));
         self.alerts.owners = worker.owners.clone();
         let watched = MonitorOptions {
@@ -170,6 +181,7 @@ impl NodeProducts {
             urls,
             warnings,
             _ingest: self.ingest.start(node, &worker.cluster, &services)?,
+            _catalog: catalog::start(self.catalog, &worker, &services)?,
             _psql: psql::start(self.psql, &worker, node)?,
             _monitoring: Some(monitoring),
             _worker: Worker::start(worker)?,

@@ -13,6 +13,7 @@ pub struct Running {
     /// One for each service that is off because its usual port is taken.
     pub warnings: Vec<String>,
     pub(crate) _ingest: Option<ServiceThread>,
+    pub(crate) _catalog: Option<ServiceThread>,
     pub(crate) _psql: Option<ServiceThread>,
     pub(crate) _monitoring: Option<Monitoring>,
     pub(crate) _worker: Worker,

@@ -57,6 +57,7 @@ impl WorkerProducts {
             urls: self.urls(),
             warnings: Vec::new(),
             _ingest: None,
+            _catalog: None,
             _psql: None,
             _monitoring: None,
             _services: self.sockets.start(&self.worker, None)?,

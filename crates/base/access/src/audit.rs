@@ -13,6 +13,7 @@ pub enum Surface {
     Connect,
     Ingest,
     Psql,
+    Catalog,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -1,6 +1,6 @@
 //! What the REST API and the worker share. It neither connects nor creates a topic before there is something to do.
 
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Instant;
 
 use mainstem_access::Rights;
@@ -33,6 +33,8 @@ pub(crate) struct Service {
     pub(crate) redrives: Redrives,
     /// Wakes the worker when a request has created the topics.
     pub(crate) created: Notify,
+    /// Set once the worker runs.
+    pub(crate) runtime: OnceLock<tokio::runtime::Handle>,
     cluster: OnceCell<Cluster>,
     topics: tokio::sync::Mutex<Option<Arc<Topics>>>,
 }
@@ -71,6 +73,7 @@ impl Service {
             metrics: Mutex::default(),
             redrives: Redrives::default(),
             created: Notify::new(),
+            runtime: OnceLock::new(),
             cluster: OnceCell::new(),
             topics: tokio::sync::Mutex::default(),
             options,

@@ -1,16 +1,39 @@
 //! Sinks in a query: the history that a sink keeps in a lake can be read like a table.
 
 use datafusion::sql::sqlparser::ast;
-use mainstem_access::Rights;
+use mainstem_access::{Operation, Rights};
 use mainstem_security::Files;
-use mainstem_sinks::LakeTable;
+use mainstem_sinks::{LakeOptions, LakeTable, LakeWriter, TableName};
 
-use super::names_table;
+use super::{Session, names_table};
 use crate::definitions::Catalog;
 use crate::error::SqlError;
-use crate::permission::{Refusal, require_admin};
+use crate::permission::{Refusal, allows_topic, require_admin};
 use crate::sink::SinkJob;
 use crate::statement::{Kind, normal};
+
+impl Session {
+    /// The sinks that write to a lake, from a topic that `reader` may read.
+    pub async fn lake_writers(&mut self, reader: &Rights) -> Result<Vec<LakeWriter>, SqlError> {
+        let (catalog, mut writers) = (self.catalog().await?, Vec::new());
+        for (name, definition) in catalog.jobs() {
+            if definition.kind == Kind::Sink
+                && let Ok(sink) = SinkJob::stored(definition, &catalog)
+                && let Some(options) = sink.lake()
+                && allows_topic(reader, Operation::Read, &sink.from.topic)
+            {
+                let (namespace, table) = (options.namespace.clone(), options.table.clone());
+                writers.push(LakeWriter {
+                    job: format!("sink:{name}"),
+                    lake: LakeOptions::within(&options.warehouse, &self.readable),
+                    tables: Some(vec![TableName { namespace, table }]),
+                    elsewhere: definition.home.clone().filter(|home| home.is_elsewhere()),
+                });
+            }
+        }
+        Ok(writers)
+    }
+}
 
 /// Opens the lakes that a query reads. They must be on this machine.
 pub(super) async fn open(

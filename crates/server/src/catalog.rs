@@ -1,0 +1,29 @@
+//! The thread of a node's Iceberg REST catalogue. Until an engine asks, it only waits.
+
+use mainstem_catalog::{CatalogOptions, Requests};
+use mainstem_jobs::{Priority, ServiceThread};
+use mainstem_sql::WorkerOptions;
+
+use crate::services::Services;
+
+pub(crate) fn start(
+    requests: Option<Requests>,
+    worker: &WorkerOptions,
+    services: &Services,
+) -> std::io::Result<Option<ServiceThread>> {
+    let options = CatalogOptions {
+        cluster: worker.cluster.clone(),
+        files: worker.files.clone(),
+        connect: services.connect.clone(),
+    };
+    // With a low priority, it could hold a catalogue's lock while a sink waits to commit.
+    let spawn = |requests: Requests| {
+        ServiceThread::spawn("catalog", Priority::Normal, async |stop| {
+            tokio::select! {
+                () = requests.serve(options) => Ok(()),
+                _ = stop => Ok(()),
+            }
+        })
+    };
+    requests.map(spawn).transpose()
+}
