@@ -19,8 +19,9 @@ INSERT = """INSERT INTO orders SELECT n, n * -1.25, nullif(repeat('ü''\\', n % 
     timestamp '2026-01-31' + n * interval '1.000001 s', md5(n::text)::uuid FROM generate_series({}, {}) n"""
 
 postgres, mariadb, cluster = Postgres(), MariaDb(), Cluster()
-plugin = "io.debezium:debezium-connector-jdbc:3.3.1.Final org.mariadb.jdbc:mariadb-java-client:3.5.3"
-workers = {"ours": Worker(cluster), "theirs": ApacheConnect(cluster, plugin)}
+# As a plugin, it would mix its own Jackson with the modules of the worker's.
+libraries = ["io.debezium:debezium-connector-jdbc:3.3.1.Final", "org.mariadb.jdbc:mariadb-java-client:3.5.3"]
+workers = {"ours": Worker(cluster), "theirs": ApacheConnect(cluster, libraries=libraries)}
 
 
 def tables(database: str) -> dict[str, list[list[tuple[str, Any]]]]:
@@ -49,7 +50,9 @@ for change in ["TRUNCATE orders", INSERT.format(21, 200), *changes, "ALTER TABLE
     postgres.sql(change)
 for side, worker in workers.items():
     mariadb.sql(f"CREATE DATABASE {side} CHARACTER SET utf8mb4")
-    login = {"connection.url": f"jdbc:mariadb://127.0.0.1:{mariadb.port}/{side}", "connection.username": mariadb.USER, "connection.password": mariadb.PASSWORD}
+    # Without the parameter, Debezium takes a table of the other database for its own.
+    url = f"jdbc:mariadb://127.0.0.1:{mariadb.port}/{side}?nullDatabaseMeansCurrent=true"
+    login = {"connection.url": url, "connection.username": mariadb.USER, "connection.password": mariadb.PASSWORD}
     usual = {"connector.class": "io.debezium.connector.jdbc.JdbcSinkConnector", "topics": "shop.public.orders", "schema.evolution": "basic"}
     for case, options in CASES.items():
         worker.put(f"{side}-{case}", usual | login | options)

@@ -5,6 +5,7 @@ Arguments choose parts, such as `mariadb` or `faults`.
 
 import itertools
 import json
+import os
 import struct
 import subprocess
 import sys
@@ -17,7 +18,7 @@ from typing import Any
 import pymysql
 
 from faults import FAULTS, Proxy
-from harness import DIR, KILLS, RANDOM, Cluster, Worker, check, wait
+from harness import DIR, KILLS, MAINSTEM, RANDOM, Cluster, Console, Worker, check, free_port, wait
 from mysql_servers import BinlogServer, MariaDb, MySql
 
 JSON = "org.apache.kafka.connect.json.JsonConverter"
@@ -46,6 +47,7 @@ COLUMNS: list[tuple[str, list[tuple[Any, str]], list[Any]]] = [
     ("INT CHECK (c13 > 0)", [(1, "1")], [0]),
 ]
 
+os.environ["MAINSTEM_DB_PASSWORD"] = BinlogServer.PASSWORD
 server: BinlogServer
 
 
@@ -181,6 +183,18 @@ def mistakes() -> None:
         tells(f"the task fails with the remedy {remedy!r}", name, remedy, "FAILED")
 
 
+def trial() -> None:
+    address = f"127.0.0.1:{free_port()}"
+    others = [f"--{name}=127.0.0.1:{free_port()}" for name in ["registry", "connect"]]
+    console = Console("server", f"--listen={address}", *others)
+    subprocess.run([MAINSTEM, "produce", "tried", "--bootstrap", address], input=b'{"id":1}', check=True)
+    login = {"connection.url": url(), "connection.username": server.USER, "connection.password": server.PASSWORD}
+    config = {"name": "tried", "topics": "tried", "connector.class": "debezium-jdbc-sink"} | login | {name: str(value) for name, value in PLAIN.items()}
+    problems = console.call("/connector-plugins/try", {"config": config})["problems"]
+    check("a trial proposes the option of its class", [problem["fix"] for problem in problems], [{"schema.evolution": "basic"}])
+    console.kill()
+
+
 def waits() -> None:
     """A trigger reports the server's error for a full table."""
     server.sql("""CREATE TABLE filled (id INT) ENGINE=InnoDB; CREATE TRIGGER fail BEFORE INSERT ON filled FOR EACH ROW
@@ -210,6 +224,19 @@ def sql() -> None:
     check("SQL refuses a column that rounds", "decimal(10,1)" in cluster.refusal("sql", "-e", f"CREATE SINK rounds FROM prices WITH ({to})"))
     second = f"DROP SINK first; CREATE SINK second FROM lines WITH ({to}, table = 'shop.copied')"
     check("SQL refuses a second copy", "another sink has copied" in cluster.refusal("sql", "-e", second))
+
+
+def pipeline() -> None:
+    folder = DIR / f"pipeline-{server.NAME}"
+    (folder / "sql").mkdir(parents=True)
+    (folder / "sql/visits.sql").write_text("CREATE SOURCE visits (id INT);")
+    to = server.url().replace(server.PASSWORD, "${env:MAINSTEM_DB_PASSWORD}")
+    lines = ["name: piped", "owner: team", "topics: {visits: {partitions: 1}}", f"sinks: {{piped: {{from: visits, connector: {server.NAME}, url: '{to}'}}}}"]
+    (folder / "pipeline.yaml").write_text("\n".join(lines))
+    check("the plan promises exactly once", "exactly once" in cluster.run("pipeline", "plan", folder))
+    cluster.run("pipeline", "apply", folder)
+    send("visits", [(1, {"id": 1})])
+    becomes("a pipeline fills a table", "SELECT * FROM piped", [(1,)])
 
 
 def faults() -> None:
@@ -269,7 +296,7 @@ def chosen(all: list[Any]) -> list[Any]:
 for kind in chosen([MariaDb, MySql]):
     server, cluster = kind(*ODD_SETTINGS, *["skip-ssl"] * (kind is MariaDb)), Cluster()
     worker = Worker(cluster)
-    for part in chosen([keys, events, constraints, values, documents, mistakes, waits, sql, faults, tls]):
+    for part in chosen([keys, events, constraints, values, documents, mistakes, trial, waits, sql, pipeline, faults, tls]):
         part()
         for connector in worker.call("GET", "/connectors"):
             worker.delete(connector)

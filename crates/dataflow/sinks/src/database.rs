@@ -79,7 +79,10 @@ pub(crate) async fn end<T>(
         Ok(done) => driver.end_with("COMMIT").await.map(|()| done),
         failed => failed,
     };
-    if !matches!(ended, Ok(_) | Err(SinkError::NoResponse { .. })) {
+    if !matches!(
+        ended,
+        Ok(_) | Err(SinkError::NoResponse { .. } | SinkError::MalformedPacket)
+    ) {
         // This fails only if the transaction or the connection has ended already.
         let _ = driver.end_with("ROLLBACK").await;
     }

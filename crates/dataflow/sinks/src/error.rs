@@ -1,12 +1,11 @@
 //! Why a sink fails, and whether a retry can help.
 
 mod causes;
+pub(crate) mod mysql_codes;
 
 pub(crate) use causes::is_busy;
 use causes::{describe, is_disk_full, is_missing_row, is_retryable, may_pass};
 
-use crate::database::cell::Cell;
-use crate::database::mysql::codes;
 use crate::rows::Job;
 
 /// The format of the positions that this release reads and writes, in every kind of sink.
@@ -157,8 +156,10 @@ pub enum SinkError {
     },
     #[error("PostgreSQL: {0}")]
     Tls(#[from] pgwire_replication::PgWireError),
-    #[error("MySQL: {}", codes::describe(.0))]
+    #[error("MySQL: {}", mysql_codes::describe(.0))]
     Mysql(#[from] mysql_async::Error),
+    #[error("MySQL has sent a malformed packet")]
+    MalformedPacket,
     #[error(
         "expected mysql://USER:PASSWORD@HOST:PORT/DATABASE, with one host and no parameter but sslmode"
     )]
@@ -230,7 +231,8 @@ impl SinkError {
             // A handshake also fails if the server stops during it.
             Self::Tls(_) => true,
             Self::Postgres(error) => may_pass(error),
-            Self::Mysql(error) => codes::may_pass(error),
+            Self::MalformedPacket => true,
+            Self::Mysql(error) => mysql_codes::may_pass(error),
             Self::Sqlite(error) => is_busy(error) || is_missing_row(error),
             Self::Iceberg(error) => is_retryable(error.as_ref()) || is_disk_full(error.as_ref()),
             Self::File { cause, .. } => is_disk_full(cause),
@@ -246,9 +248,9 @@ impl SinkError {
         }
     }
 
-    pub(crate) fn changed(cell: &Cell<'_>, data_type: &str, why: &'static str) -> Self {
+    pub(crate) fn changed(value: &impl ToString, data_type: &str, why: &'static str) -> Self {
         Self::Changed {
-            value: cell.to_string().chars().take(80).collect(),
+            value: value.to_string().chars().take(80).collect(),
             data_type: data_type.to_owned(),
             why,
         }

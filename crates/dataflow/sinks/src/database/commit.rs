@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use super::dialect::Dialect;
-use super::mysql::codes;
 use super::plan::{self, Action, Change, Row, Statement, Step};
 use super::table::Table;
 use super::{Driver, end, postgres, sqlite};
+use crate::error::mysql_codes;
 use crate::limits::{COMMIT_ATTEMPTS, REFUSED_MAX, SEARCH_PATIENCE};
 use crate::{RefusedRow, SinkError};
 
@@ -32,7 +32,7 @@ impl Commit<'_> {
         for _ in 1..COMMIT_ATTEMPTS {
             match self.attempt(driver).await {
                 Err(SinkError::Postgres(error)) if postgres::is_conflict(&error) => {}
-                Err(error) if error.mysql_code() == Some(codes::DEADLOCK) => {}
+                Err(error) if error.mysql_code() == Some(mysql_codes::DEADLOCK) => {}
                 done => return done,
             }
         }
@@ -128,7 +128,7 @@ impl Commit<'_> {
             SinkError::Value { .. } | SinkError::Changed { .. } | SinkError::NoRow { .. } => true,
             SinkError::Postgres(error) => postgres::is_refusal(error),
             SinkError::Collision { .. } | SinkError::LargeRow { .. } => true,
-            SinkError::Mysql(error) => codes::is_refusal(error),
+            SinkError::Mysql(error) => mysql_codes::is_refusal(error),
             SinkError::Sqlite(error) => sqlite::is_refusal(error),
             _ => false,
         };

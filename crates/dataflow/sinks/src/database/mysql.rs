@@ -4,16 +4,17 @@
 //!
 //! Invariant: the driver writes only to tables whose engine has transactions.
 
-pub(crate) mod codes;
 pub(super) mod kind;
 mod literal;
 mod request;
 pub(crate) mod server;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use futures::FutureExt;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
@@ -22,6 +23,7 @@ use super::plan::{Action, Row, Statement};
 use super::table::{Column, Table};
 use super::{Driver, within};
 use crate::SinkError;
+use crate::error::mysql_codes;
 use request::{Request, Requests};
 use server::MysqlServer;
 
@@ -95,7 +97,7 @@ impl Mysql {
     }
 
     async fn rows(&mut self, sql: &str) -> Result<Vec<Texts>, SinkError> {
-        let rows = within(SYSTEM, self.patience * 2, self.connection.query(sql)).await?;
+        let rows = response(self.patience * 2, self.connection.query(sql)).await?;
         Ok(rows.into_iter().map(Texts).collect())
     }
 
@@ -110,7 +112,7 @@ impl Mysql {
             }
             results.drop_result().await.map(|()| found as usize)
         };
-        within(SYSTEM, self.patience * 2, work).await
+        response(self.patience * 2, work).await
     }
 
     /// Without a unique index on its key, an upsert adds a second row and reports no error.
@@ -187,7 +189,7 @@ impl Driver for Mysql {
         if sql.is_empty() {
             return Ok(());
         }
-        within(SYSTEM, self.patience * 2, self.connection.query_drop(sql)).await
+        response(self.patience * 2, self.connection.query_drop(sql)).await
     }
 
     /// MySQL has no `RETURNING`, so a statement may be followed by a semicolon, a line feed and a query.
@@ -236,12 +238,24 @@ impl Driver for Mysql {
     async fn columns(&mut self, table: &Table) -> Result<Vec<Column>, SinkError> {
         let show = format!("SHOW FULL COLUMNS FROM {}", table.quoted);
         let rows = match self.rows(&show).await {
-            Err(error) if error.mysql_code() == Some(codes::NO_SUCH_TABLE) => return Ok(Vec::new()),
+            Err(error) if error.mysql_code() == Some(mysql_codes::NO_SUCH_TABLE) => {
+                return Ok(Vec::new());
+            }
             rows => rows?,
         };
         self.check_engine(table).await?;
         Ok(rows.iter().map(column).collect())
     }
+}
+
+/// Waits for the server. `mysql_async` panics on some malformed packets, such as an empty row.
+async fn response<T>(
+    limit: Duration,
+    work: impl Future<Output = Result<T, impl Into<SinkError>>>,
+) -> Result<T, SinkError> {
+    // The caller drops the connection after this error.
+    let work = AssertUnwindSafe(within(SYSTEM, limit, work)).catch_unwind();
+    work.await.unwrap_or(Err(SinkError::MalformedPacket))
 }
 
 /// Reads a row of `SHOW FULL COLUMNS`.

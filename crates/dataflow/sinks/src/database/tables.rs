@@ -9,14 +9,15 @@ use mainstem_plugin::{Partition, Position};
 use super::claims::Claims;
 use super::commit::Commit;
 use super::job_claim::JobClaim;
+use super::mysql::Mysql;
 use super::mysql::server::MysqlServer;
-use super::mysql::{Mysql, codes};
 use super::plan::{Change, Statement};
 use super::postgres::{self, Postgres};
 use super::server::PostgresServer;
 use super::sqlite::Sqlite;
 use super::table::{Column, Table};
 use super::{Driver, end};
+use crate::error::mysql_codes;
 use crate::limits::TABLES_MAX;
 use crate::{Job, Layout, RefusedRow, SinkError};
 
@@ -126,7 +127,9 @@ impl Database {
         let first = format!("SELECT {one} FROM {} LIMIT 1", table.quoted);
         match self.driver.query(&first, &[]).await {
             Err(SinkError::Postgres(error)) if postgres::is_denied(&error) => Ok(false),
-            Err(error) if error.mysql_code() == Some(codes::ACCESS_DENIED_TO_TABLE) => Ok(false),
+            Err(error) if error.mysql_code() == Some(mysql_codes::ACCESS_DENIED_TO_TABLE) => {
+                Ok(false)
+            }
             rows => Ok(rows?.is_empty()),
         }
     }

@@ -1,10 +1,10 @@
 //! Packs the rows of a statement into few requests.
 
-use super::codes;
 use super::literal::Literals;
 use crate::SinkError;
 use crate::database::dialect::Dialect;
 use crate::database::plan::{Action, Row, Statement};
+use crate::error::mysql_codes;
 use crate::limits::{MYSQL_DELETES_MAX, MYSQL_REQUEST_BYTES};
 
 pub(super) struct Request {
@@ -167,5 +167,5 @@ fn on_duplicate(key: &[Parameter<'_>], others: &[Parameter<'_>]) -> String {
 
 /// True for the overflow in [`on_duplicate`].
 pub(super) fn is_collision(error: &SinkError) -> bool {
-    error.mysql_code() == Some(codes::OUT_OF_RANGE) && error.to_string().contains('~')
+    error.mysql_code() == Some(mysql_codes::OUT_OF_RANGE) && error.to_string().contains('~')
 }

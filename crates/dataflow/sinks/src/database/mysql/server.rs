@@ -9,9 +9,8 @@ use std::time::Duration;
 use mysql_async::{ClientIdentity, Conn, DriverError, OptsBuilder, SslOpts};
 use percent_encoding::percent_decode_str;
 
-use super::SYSTEM;
+use super::{SYSTEM, response};
 use crate::SinkError;
-use crate::database::within;
 use crate::limits::{CONNECT_PATIENCE, KEEPALIVE_IDLE, STATEMENT_PATIENCE};
 
 const DEFAULT_PORT: u16 = 3306;
@@ -137,7 +136,7 @@ impl MysqlServer {
                 other => other.into(),
             })
         };
-        within(SYSTEM, CONNECT_PATIENCE, connect).await
+        response(CONNECT_PATIENCE, connect).await
     }
 
     fn options(&self) -> OptsBuilder {

@@ -100,3 +100,10 @@ fn a_url_names_one_database() {
         assert_eq!(found, expected);
     }
 }
+
+#[tokio::test]
+async fn a_panic_in_the_library_is_retried() {
+    let packet = std::hint::black_box(Vec::<u8>::new());
+    let read = response(Duration::MAX, async { Ok::<_, SinkError>(packet[0]) });
+    assert!(read.await.unwrap_err().is_retriable());
+}
