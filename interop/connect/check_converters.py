@@ -6,6 +6,7 @@ The client must see the right values, and both tables must be equal.
 """
 
 import base64
+import json
 from datetime import datetime, timedelta
 from decimal import Decimal
 
@@ -15,6 +16,7 @@ from confluent_kafka.schema_registry.json_schema import JSONDeserializer, JSONSe
 from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, ProtobufSerializer
 from confluent_kafka.serialization import SerializationContext
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
+from opentelemetry.proto.logs.v1.logs_pb2 import LogRecord
 
 from harness import Cluster, Postgres, Worker, check, wait
 
@@ -113,6 +115,17 @@ def store(topic, converters):
     wait("the sink", lambda: worker.wait_for(topic) and worker.call("GET", f"/connectors/{topic}/summary")["lag"] == 0)
 
 
+def check_recursion() -> None:
+    """OpenTelemetry's `AnyValue` contains itself."""
+    log = LogRecord(body={"array_value": {"values": [{"kvlist_value": {"values": [{"key": "é", "value": {"int_value": -(2**63)}}]}}]}})
+    cluster.produce("logs", [(None, ProtobufSerializer(LogRecord, registry, {})(log, SerializationContext("logs", "value")))])
+    store("logs", {"value.converter": Protobuf.converter[""], "insert.mode": "insert", "pk.mode": "none", "delete.enabled": "false"})
+    [(inner,)] = postgres.sql("SELECT body #>> '{value_0,array_value,values,0}' FROM logs")
+    [pair] = json.loads(inner)["kvlist_value"]["values"]
+    check("a recursive message arrives as JSON", (pair["key"], pair["value"]["int_value"]), ("é", -(2**63)))
+
+
+check_recursion()
 for Format in (Avro, Json, Protobuf):
     name = Format.__name__.lower()
     converters = {f"{part}.converter{option}": value for part in ("key", "value") for option, value in Format.converter.items()}

@@ -33,6 +33,8 @@ pub(super) enum Plan {
     Time(Precision),
     Timestamp(Precision),
     Wrapper(MessageId, Box<Plan>),
+    /// A message inside one of its own type. It is only read.
+    Json(MessageId),
     Array(Box<Plan>),
     Map(Box<[Slot; 2]>),
     Struct(MessageId, Vec<Member>),
@@ -81,6 +83,7 @@ impl Planner<'_> {
                 Role::Wrapper => {
                     Plan::Wrapper(id, self.plan(self.file[id].fields[0].kind, schema)?.into())
                 }
+                _ if schema.kind == Kind::String => Plan::Json(id),
                 Role::Plain | Role::MapEntry => return Err(mismatch()),
             },
             (Kind::String, Type::Enum(id)) => Plan::Symbol(id),
@@ -222,6 +225,7 @@ impl Plan {
             (Self::Wrapper(id, plan), _) => {
                 plan.read(file, wire.get(0).or_implied(&file[*id].fields[0]))?
             }
+            (&Self::Json(id), _) => Value::String(file.message_to_json(id, wire)?),
             (Self::Array(plan), Wire::List(items)) => {
                 Value::Array(each(items, |item| plan.read(file, item))?)
             }

@@ -73,6 +73,32 @@ fn enums_oneofs_and_maps_keep_their_shape() {
 }
 
 #[test]
+fn a_message_inside_its_own_type_is_json() {
+    let cases = [
+        (
+            "A a = 1;",
+            r#"{"a":{"a":{}}}"#,
+            r#"{"a":"{\"a\":{\"a\":null}}"}"#,
+        ),
+        (
+            "repeated A a = 1;",
+            r#"{"a":[{}]}"#,
+            r#"{"a":["{\"a\":[]}"]}"#,
+        ),
+        (
+            "map<string, A> a = 1;",
+            r#"{"a":{"k":{}}}"#,
+            r#"{"a":{"k":"{\"a\":{}}"}}"#,
+        ),
+    ];
+    for (field, json, expected) in cases {
+        let datum = read_json(&format(&[]), &format!("message A {{ {field} }}"), json).unwrap();
+        assert_eq!(show(Ok(round_trip(&format(&[]), &datum))), expected);
+        assert_eq!(show(Ok(datum)), expected);
+    }
+}
+
+#[test]
 fn a_decimal_gets_the_scale_of_its_field() {
     let source = "import 'confluent/type/decimal.proto'; message A {
         repeated confluent.type.Decimal d = 1 [(confluent.field_meta).params = {key: 'scale' value: '2'}]; }";
@@ -137,11 +163,6 @@ fn data_that_connect_cannot_hold_is_refused() {
     let decimal =
         "import 'confluent/type/decimal.proto'; message A { confluent.type.Decimal d = 1; }";
     let cases = [
-        (
-            "message A { A next = 1; }",
-            "{}",
-            "field next: the type contains itself",
-        ),
         (&(doubling + "message M40 {}"), "{}", "expands to more"),
         (decimal, r#"{"d":1.5}"#, "field d: the decimal has scale 1"),
     ];

@@ -1,6 +1,6 @@
 //! Derives the Connect schema of a Protobuf message.
 //!
-//! Connect schemas are trees, so a message type is expanded at every use, and it can't contain itself.
+//! Connect schemas are trees, so a message type is expanded at every use. Inside itself, it is JSON text.
 
 use mainstem_plugin::{Field, Kind, Schema, logical};
 use mainstem_schema::protobuf::model::{self, Label, Message, MessageId, Role, Type};
@@ -11,6 +11,9 @@ use crate::avro::LOGICAL_TYPE;
 use crate::registry::Expansion;
 
 type Result<T = Schema> = std::result::Result<T, Violation>;
+
+/// Sinks give a text of this type a column for JSON.
+const JSON: &str = "io.debezium.data.Json";
 
 struct Translator<'a> {
     options: &'a Protobuf,
@@ -127,6 +130,7 @@ impl Translator<'_> {
                 Role::Wrapper if self.options.wraps_nullables => {
                     self.single(field, self.file[id].fields[0].kind)?
                 }
+                _ if self.expansion.is_within(&id) => Schema::logical(Kind::String, JSON),
                 _ => self.message(id)?,
             },
         })

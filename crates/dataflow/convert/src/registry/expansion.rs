@@ -23,10 +23,15 @@ impl<T> Default for Expansion<T> {
 }
 
 impl<T: PartialEq> Expansion<T> {
+    /// True if this type is being expanded.
+    pub fn is_within(&self, id: &T) -> bool {
+        self.path.contains(id)
+    }
+
     pub fn enter(&mut self, id: T) -> Result<(), Violation> {
-        if self.path.contains(&id) {
+        if self.is_within(&id) {
             return Err(Violation::new(
-                "the type contains itself, and converters don't support recursive types",
+                "the type contains itself, and this converter doesn't support recursive types",
             ));
         }
         if self.path.len() == EXPANDED_DEPTH_MAX {

@@ -101,6 +101,13 @@ impl Schema {
         to_json::write(self, message, &value, out)
     }
 
+    /// Prints a decoded message, or one inside it.
+    pub fn message_to_json(&self, message: MessageId, value: &Value) -> Result<String, Violation> {
+        let mut json = Vec::new();
+        to_json::write(self, message, value, &mut json)?;
+        Ok(String::from_utf8(json).expect("JSON is UTF-8"))
+    }
+
     pub fn encode_json(&self, json: &[u8], out: &mut Vec<u8>) -> Result<(), Violation> {
         from_json::encode(self, json, out)
     }
