@@ -177,6 +177,17 @@ def check_changes(postgres, name, converters, columns, format, is_flattened=Fals
     check(f"format {format} leaves no dead letters", cluster.read(f"dlq.{name}_view"), [])
 
 
+def check_alternatives() -> None:
+    kinds = [{"id": "integer", "amount": "number"}, {"id": "integer", "amount": "string", "is_final": "boolean"}]
+    branches = [{"type": "object", "properties": {name: {"type": of} for name, of in kind.items()}} for kind in kinds]
+    serializer = JSONSerializer(json.dumps({"title": "Event", "oneOf": branches}), registry)
+    events = [{"id": 1, "amount": 1.5}, {"id": 2, "amount": "all", "is_final": True}]
+    cluster.produce("choices", [(None, serializer(event, SerializationContext("choices", "value"))) for event in events])
+    sql("CREATE SOURCE choices WITH (format = 'json-schema');")
+    check("a root oneOf has the columns of all branches", select("SELECT * FROM choices ORDER BY id;"), [{"id": 1, "amount": "1.5", "is_final": None}, events[1]])
+
+
+check_alternatives()
 check_avro()
 check_ids_in_headers()
 postgres = Postgres()

@@ -117,6 +117,7 @@ async fn latest(
     }
     fields(&schema, topic.format.is_debezium())
         .filter(|fields| !fields.is_empty())
+        .or_else(|| of_alternatives(&schema))
         .ok_or_else(|| unfit("a schema without fields"))
 }
 
@@ -226,14 +227,31 @@ fn of_json(document: &Value) -> Option<Vec<Field>> {
     let properties = follow(document, document)["properties"].as_object()?;
     let fields = properties.iter().map(|(name, property)| Field {
         name: name.clone(),
-        column_type: column_type(property, &|it| json_level(document, follow(document, it))),
+        column_type: json_type(document, property),
         fallback: Fallback::default(),
     });
     Some(fields.collect())
 }
 
+fn of_alternatives(schema: &Schema) -> Option<Vec<Field>> {
+    let Schema::Json(schema) = schema else {
+        return None;
+    };
+    let columns = super::alternatives::columns(schema.document()).into_iter();
+    let fields = Vec::from_iter(columns.map(|(name, column_type)| Field {
+        name,
+        column_type,
+        fallback: Fallback::default(),
+    }));
+    (!fields.is_empty()).then_some(fields)
+}
+
+pub(super) fn json_type(document: &Value, property: &Value) -> ColumnType {
+    column_type(property, &|it| json_level(document, follow(document, it)))
+}
+
 /// Follows one `$ref` within the document.
-fn follow<'a>(document: &'a Value, schema: &'a Value) -> &'a Value {
+pub(super) fn follow<'a>(document: &'a Value, schema: &'a Value) -> &'a Value {
     let target = || document.pointer(schema["$ref"].as_str()?.strip_prefix('#')?);
     target().unwrap_or(schema)
 }

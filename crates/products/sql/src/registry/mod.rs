@@ -1,5 +1,6 @@
 //! SQL's use of the schema registry: columns from schemas, and schemas from columns.
 
+mod alternatives;
 mod columns;
 mod output;
 
