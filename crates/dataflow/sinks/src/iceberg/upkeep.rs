@@ -120,10 +120,18 @@ impl Janitor {
             return Ok(());
         }
         let before = now.table.clone();
-        *now = home
-            .apply(self.edit(&before, Kind::Expire(&expired)))
-            .await?;
-        Ok(garbage::collect(before.metadata(), &now.table, &self.inventory).await?)
+        let (after, is_certain) = match home.apply(self.edit(&before, Kind::Expire(&expired))).await
+        {
+            // Either the response was lost, or another writer came first.
+            Err(SinkError::Conflict { .. }) => (home.reload(&before).await?, false),
+            applied => (applied?, true),
+        };
+        *now = after;
+        match garbage::collect(before.metadata(), &now.table, &self.inventory).await {
+            // That writer may have deleted the manifests already.
+            Err(_) if !is_certain => Ok(()),
+            collected => Ok(collected?),
+        }
     }
 
     async fn sweep(&mut self, home: &Home, table: &Table) -> Result<(), SinkError> {

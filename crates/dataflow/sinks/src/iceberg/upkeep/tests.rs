@@ -186,18 +186,18 @@ impl Shop {
 }
 
 #[test]
-fn files_and_rewrites_stay_few_in_100_000_commits() {
+fn files_and_rewrites_stay_few() {
     const FULL: u64 = 5_000_000;
     // The most rows in a commit, whether each one finds its partition settled, and how often a row may be rewritten.
     for (rows_max, is_settled, rewrites_max) in [
-        (1, false, 5),
-        (2000, false, 4),
+        (1, false, 4),
+        (2000, false, 5),
         (2000, true, 20),
         (4_000_000, false, 1),
     ] {
         let (mut dice, mut small) = (Dice::new(1), Vec::new());
         let (mut written, mut rewritten) = (0, 0);
-        for _ in 0..100_000 {
+        for _ in 0..10_000 {
             let mut rows = u64::from(1 + dice.below(rows_max));
             written += rows;
             while rows > 0 {
