@@ -77,10 +77,8 @@ class Copy:
             spark.sql(statement)
 
     def check_tidy(self) -> None:
-        def sizes() -> dict[str, int]:
-            return {part: spark.sql(f"SELECT count(*) AS n FROM {self.name}.{part}")[0]["n"] for part in ("snapshots", "manifests")}
-
-        check("there are few snapshots and manifests", {part: count for part, count in sizes().items() if count > 25}, {})
+        sizes = {part: spark.sql(f"SELECT count(*) AS n FROM {self.name}.{part}")[0]["n"] for part in ("snapshots", "manifests")}
+        check("there are few snapshots and manifests", {part: count for part, count in sizes.items() if count > 25}, {})
         check("upkeep reports no failure", [task["trace"] for task in worker.tasks(self.topic) if "trace" in task], [])
 
 
@@ -127,7 +125,8 @@ def shares(catalog: str, victims: list[Server | Cluster]) -> None:
             copy.send()
     copy.commit(4)
     copy.compare("after kills and faults")
-    check("the tag has its rows", pairs(spark.sql(f"SELECT * FROM {copy.name} VERSION AS OF 'audit'")), tagged)
+    # Spark can't read an identity partition in a snapshot from before its column was widened.
+    check("the tag has its rows", pairs(spark.sql(f"SELECT id, abs(id % 2) AS shop, item FROM {copy.name} VERSION AS OF 'audit'")), tagged)
     worker.delete(copy.topic)
     named = {row["file_path"].rpartition("/")[2] for row in spark.sql(f"SELECT file_path FROM {copy.name}.all_files")}
     check("every snapshot has its files", named - stored_data(copy), set())
@@ -142,7 +141,7 @@ def appends(version: int) -> None:
     worker.delete(copy.topic)
 
 
-shares("iceberg", [worker, worker, cluster])
+shares("rest", [worker, server])
 appends(1)
 appends(3)
-shares("rest", [worker, server])
+shares("iceberg", [worker, worker, cluster])
