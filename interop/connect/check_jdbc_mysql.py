@@ -16,9 +16,19 @@ from decimal import Decimal
 from typing import Any
 
 import pymysql
-
 from faults import FAULTS, Proxy
-from harness import DIR, KILLS, MAINSTEM, RANDOM, Cluster, Console, Worker, check, free_port, wait
+from harness import (
+    DIR,
+    KILLS,
+    MAINSTEM,
+    RANDOM,
+    Cluster,
+    Console,
+    Worker,
+    check,
+    free_port,
+    wait,
+)
 from mysql_servers import BinlogServer, MariaDb, MySql
 
 JSON = "org.apache.kafka.connect.json.JsonConverter"
