@@ -95,7 +95,7 @@ TYPES = [
     *(Type(f"SET({labels(count)})", partial(between, 0, 2**count - 1)) for count in (8, 17, 33, 64)),
     Type("JSON", lambda: json.dumps(document(3)), read=json.loads),
 ]
-SCALARS = {"DECIMAL(40,10)": partial(decimal, 40, 10), "TIME(6)": time, "BINARY": partial(data, 9), "DATETIME(6)": partial(moment, "0001-01-01", "9999-12-31")}
+SCALARS: dict[str, Callable[[], Any]] = {"DECIMAL(40,10)": partial(decimal, 40, 10), "TIME(6)": time, "BINARY": partial(data, 9), "DATETIME(6)": partial(moment, "0001-01-01", "9999-12-31")}
 OWN_TYPES = {
     "mysql": [
         *(Type("JSON", generate, insert=f"JSON_ARRAY(CAST(%s AS {name}))", read=parse_json) for name, generate in SCALARS.items()),
@@ -111,15 +111,9 @@ OWN_TYPES = {
 }
 
 NAMES = ["a", "B", "b", "`c``d`", "`key`", "first", "after", "charset", "é", "1x", "comment"]
-DECLARATIONS = """INT|INTEGER(3) UNSIGNED|MIDDLEINT ZEROFILL|SERIAL|DEC|NUMERIC(5)|FIXED(7,2)|DOUBLE PRECISION|FLOAT(30)|BIT(3)|CHAR|NATIONAL CHAR VARYING(5)
-|CHAR(3) ASCII|CHAR(3) UNICODE|VARCHAR(9)|VARCHAR(9) BINARY|VARCHAR(9) COLLATE latin2_bin|TEXT|TEXT CHAR SET cp1251|LONG VARBINARY|LONG|ENUM('1', "x,)")|JSON""".split("|")
-ATTRIBUTES = """NOT NULL|NOT NULL|NULL|DEFAULT 1|DEFAULT NULL|DEFAULT (1 + 1)|UNIQUE|KEY|COMMENT 'NOT NULL, \\' FIRST'|/* NOT NULL */|/*!50100 NOT NULL*/|/*!99999 NOT NULL */
-|/*M!100100 NOT NULL */|-- FIRST\n|INVISIBLE|CHECK (1 IS NOT NULL)""".split("|")
-CLAUSES = """ADD {column} {place}|ADD COLUMN {column} {place}|ADD ({column}, {column})|ADD IF NOT EXISTS {column}|DROP {name}|DROP {name}|DROP COLUMN IF EXISTS {name}
-|MODIFY {column} {place}|MODIFY IF EXISTS {column}|CHANGE {name} {column} {place}|RENAME COLUMN {name} TO {name}|ALTER {name} SET DEFAULT 1|ALTER {name} DROP DEFAULT
-|ADD PRIMARY KEY ({name})|ADD CONSTRAINT {name} PRIMARY KEY USING BTREE ({name} DESC, {name})|DROP PRIMARY KEY|ADD UNIQUE ({name})|ADD CONSTRAINT {name} UNIQUE ({name})
-|ADD INDEX ({name})|ADD INDEX (({name} + 1))|DROP KEY {name}|RENAME INDEX {name} TO {name}|CONVERT TO CHARACTER SET {charset}|COMMENT 'x' DEFAULT CHARSET = {charset}|COLLATE {charset}_bin
-|ORDER BY {name}, {name}|ALGORITHM = COPY""".split("|")
+DECLARATIONS = ["INT", "INTEGER(3) UNSIGNED", "MIDDLEINT ZEROFILL", "SERIAL", "DEC", "NUMERIC(5)", "FIXED(7,2)", "DOUBLE PRECISION", "FLOAT(30)", "BIT(3)", "CHAR", "NATIONAL CHAR VARYING(5)\n", "CHAR(3) ASCII", "CHAR(3) UNICODE", "VARCHAR(9)", "VARCHAR(9) BINARY", "VARCHAR(9) COLLATE latin2_bin", "TEXT", "TEXT CHAR SET cp1251", "LONG VARBINARY", "LONG", "ENUM('1', \"x,)\")", "JSON"]
+ATTRIBUTES = ["NOT NULL", "NOT NULL", "NULL", "DEFAULT 1", "DEFAULT NULL", "DEFAULT (1 + 1)", "UNIQUE", "KEY", "COMMENT 'NOT NULL, \\' FIRST'", "/* NOT NULL */", "/*!50100 NOT NULL*/", "/*!99999 NOT NULL */\n", "/*M!100100 NOT NULL */", "-- FIRST\n", "INVISIBLE", "CHECK (1 IS NOT NULL)"]
+CLAUSES = ["ADD {column} {place}", "ADD COLUMN {column} {place}", "ADD ({column}, {column})", "ADD IF NOT EXISTS {column}", "DROP {name}", "DROP {name}", "DROP COLUMN IF EXISTS {name}\n", "MODIFY {column} {place}", "MODIFY IF EXISTS {column}", "CHANGE {name} {column} {place}", "RENAME COLUMN {name} TO {name}", "ALTER {name} SET DEFAULT 1", "ALTER {name} DROP DEFAULT\n", "ADD PRIMARY KEY ({name})", "ADD CONSTRAINT {name} PRIMARY KEY USING BTREE ({name} DESC, {name})", "DROP PRIMARY KEY", "ADD UNIQUE ({name})", "ADD CONSTRAINT {name} UNIQUE ({name})\n", "ADD INDEX ({name})", "ADD INDEX (({name} + 1))", "DROP KEY {name}", "RENAME INDEX {name} TO {name}", "CONVERT TO CHARACTER SET {charset}", "COMMENT 'x' DEFAULT CHARSET = {charset}", "COLLATE {charset}_bin\n", "ORDER BY {name}, {name}", "ALGORITHM = COPY"]
 STATEMENTS = [
     *["ALTER TABLE drifts {clause}", "ALTER TABLE shop.`drifts` {clause}, {clause}", "alter table drifts {clause}, {clause}, {clause}"] * 30,
     "CREATE UNIQUE INDEX {name} ON drifts ({name})",

@@ -9,9 +9,8 @@ from pathlib import Path
 from typing import Any
 
 import pymysql
-from pymysql.constants import CLIENT
-
 from harness import CACHE, DIR, Server, free_port
+from pymysql.constants import CLIENT
 
 MYSQL_VERSION = "9.6.0"
 

@@ -120,6 +120,49 @@ POSTGRES = [
 ]
 
 
+def my(name: str, kind: str, column: str, *values: str, unit: int = MICROS) -> Row:
+    """The producer is an `INSERT`. A remark may follow the type after a colon."""
+    return typed(name, kind, column, name.split(":")[0], {value: f"_utf8mb4 x'{value.encode().hex()}'" for value in values}, unit)
+
+
+BINLOG = [
+    my("boolean", "boolean", "boolean", "1", "0"),
+    my("tinyint", "number", "smallint", "-128", "127"),
+    my("smallint unsigned", "number", "integer", "65535"),
+    my("mediumint", "number", "integer", "-8388608", "8388607"),
+    my("int unsigned", "number", "bigint", "4294967295"),
+    my("bigint", "number", "bigint", "-9223372036854775808", "9223372036854775807"),
+    my("bigint unsigned", "number", "numeric", "9223372036854775807"),
+    my("bigint unsigned: from 2^63", "number", "numeric", "18446744073709551615"),
+    my("float", "real", "real", "0.1", "-3.402823e38", "1e-45"),
+    my("double", "number", "double precision", "0.30000000000000004", "1.7976931348623157e308", "5e-324"),
+    my("decimal(10,2)", "number", "numeric(10,2)", "12.50", "-99999999.99", "0"),
+    my("decimal(65,30)", "number", "numeric(65,30)", "-" + "9" * 35 + "." + "9" * 30),
+    typed("bit(1)", "boolean", "boolean", "bit(1)", {"1": "1", "0": "0"}),
+    typed("bit(10)", "bits", "bit(10)", "bit(10)", {bits: f"b'{bits}'" for bits in ["1000000011", "0000000000"]}),
+    my("text", "text", "text", *TEXTS),
+    my("char(5) charset latin1", "text", "text", "ü€"),
+    my("enum('a','b,c')", "text", "text", "b,c"),
+    my("set('a','b')", "text", "text", "", "a,b"),
+    typed("binary(3)", "bytes", "bytea", "binary(3)", {"\\xff0000": "x'ff'"}),
+    typed("blob", "bytes", "bytea", "blob", {"\\x00fffe5c": "x'00fffe5c'", "\\x": "''"}),
+    my("json", "json", "jsonb", '{"a": [18446744073709551615, 0.1, null, "ü"]}'),
+    typed("point", "shape", "text", "point", {"1.5 -2": "POINT(1.5, -2)"}),
+    typed("geometry", "shape", "text", "geometry", {"1 2 3 4": "LINESTRING(POINT(1, 2), POINT(3, 4))"}),
+    my("year", "number", "integer", "1901", "2155", "0000"),
+    my("time(6)", "time", "time", "00:00:00", "23:59:59.999999"),
+    my("time: outside a day", "span", "interval", "-838:59:59", "25:00:00"),
+    my("datetime", "timestamp", "timestamp", "1000-01-01 00:00:00", "9999-12-31 23:59:59", unit=MILLIS),
+    my("datetime(6)", "timestamp", "timestamp", "1969-12-31 23:59:59.999999", "9999-12-31 23:59:59.999999"),
+    my("timestamp(6)", "timestamp", "timestamptz", "1970-01-01 00:00:01", "2038-01-19 03:14:07.999999"),
+    my("date", "date", "date", "1000-01-01", "2024-02-29", "9999-12-31"),
+    my("date: before the year 100", "date", "date", "0001-01-01"),
+    my("date: zero", "text", "date", "0000-00-00"),
+]
+MYSQL = [*BINLOG, typed("vector", "real[]", "real[]", "vector(2)", {"{0.1,-2}": "TO_VECTOR('[0.1,-2]')"})]
+MARIADB = [*BINLOG, my("uuid", "uuid", "uuid", UUID), my("inet4", "text", "text", "192.0.2.0"), my("inet6", "text", "text", "2001:db8::")]
+
+
 def logical(name: str, physical: str, kind: str, column: str, values: dict[str, Any], unit: int = MICROS) -> Row:
     return typed(name, kind, column, {"type": physical, "logicalType": name.split()[0]}, values, unit)
 

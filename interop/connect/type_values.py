@@ -151,6 +151,13 @@ def interval(found: Any, unit: int) -> tuple[int, int]:
     return whole_months, whole_days * DAY + millis * 10**6
 
 
+def span(found: Any) -> int:
+    """A `TIME` of MySQL, which may be negative or longer than a day."""
+    if match := re.fullmatch(r"(-?)(\d+):(\d\d):([\d.]+)", str(found)):
+        found = match.expand(r"PT\1\2H\1\3M\1\4S")
+    return found if isinstance(found, Nanos) else interval(found, 1000)[1]
+
+
 READERS: dict[str, Any] = {
     "boolean": lambda found: {"true": True, "1": True, "false": False, "0": False}[str(found).lower()],
     "number": number,
@@ -164,4 +171,5 @@ READERS: dict[str, Any] = {
     "hstore": hstore,
     "uuid": uuid,
     "shape": shape,
+    "span": span,
 }
