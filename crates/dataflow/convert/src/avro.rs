@@ -91,6 +91,26 @@ impl Encoder {
     }
 }
 
+/// Decodes values as the converter does by default, without a registry.
+pub struct Decoder(Arc<Schema>, Plan);
+
+impl Decoder {
+    pub fn new(schema: &avro::Schema) -> Result<Self, BadRecord> {
+        let defaults =
+            Config::of(&OPTIONS, &[("schema.registry.url", "")]).expect("the defaults are valid");
+        let (schema, plan) =
+            to_connect::translate(&Avro::new(&defaults), schema).map_err(BadRecord::new)?;
+        Ok(Self(schema.into(), plan))
+    }
+
+    pub fn decode(&self, bytes: &[u8]) -> Result<Datum, BadRecord> {
+        Ok(Datum::new(
+            self.0.clone(),
+            self.1.read_all(bytes).map_err(BadRecord::new)?,
+        ))
+    }
+}
+
 struct Avro {
     keeps_metadata: bool,
     is_enhanced: bool,

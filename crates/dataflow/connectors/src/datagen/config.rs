@@ -3,14 +3,46 @@
 use mainstem_plugin::OptionType::{self, Choice, Double, Int};
 use mainstem_plugin::{Config, OptionDef, Problem};
 
+use super::content::{Content, FILE};
 use super::limits::{EVENTS_PER_TASK_MAX, TIME_MS_MAX};
+
+/// Those of the shop, then those in `quickstarts.txt`.
+pub const QUICKSTARTS: &[&str] = &[
+    "orders",
+    "payments",
+    "clicks",
+    "pageviews",
+    "users",
+    "campaign_finance",
+    "clickstream",
+    "clickstream_users",
+    "credit_cards",
+    "inventory",
+    "product",
+    "purchases",
+    "ratings",
+    "stock_trades",
+    "stores",
+    "transactions",
+];
 
 pub const OPTIONS: &[OptionDef] = &[
     OptionDef::required("kafka.topic", OptionType::String, "The topic to write."),
-    OptionDef::required(
+    OptionDef::optional(
         "quickstart",
-        Choice(&["orders", "payments", "clicks", "pageviews", "users"]),
-        "The kind of events.",
+        Choice(QUICKSTARTS),
+        "The kind of events. Set either this or a schema.",
+    ),
+    OptionDef::optional(
+        "schema.string",
+        OptionType::String,
+        "An Avro schema for the events.",
+    ),
+    OptionDef::optional(FILE, OptionType::String, "A file with such a schema."),
+    OptionDef::optional(
+        "schema.keyfield",
+        OptionType::String,
+        "The field that is also the key.",
     ),
     OptionDef::new(
         "iterations",
@@ -73,18 +105,22 @@ pub const OPTIONS: &[OptionDef] = &[
 ];
 
 pub fn check(config: &Config) -> Result<(), Problem> {
-    crate::unsupported::refuse(
-        config,
-        &[
-            ("schema.string", ""),
-            ("schema.filename", ""),
-            ("schema.keyfield", ""),
-        ],
-    )?;
+    let given = ["quickstart", "schema.string", FILE]
+        .into_iter()
+        .filter(|option| !config.text(option).is_empty());
+    if given.count() != 1 {
+        return Err(Problem::new(
+            "quickstart",
+            "set exactly one of quickstart, schema.string and schema.filename",
+        ));
+    }
     for option in ["skew", "late.share", "broken.share"] {
         if !(0.0..=1.0).contains(&config.number::<f64>(option)) {
             return Err(Problem::new(option, "expected a number from 0 to 1"));
         }
     }
-    Ok(())
+    match config.text(FILE) {
+        "" => Content::without_file(config).map(drop),
+        _ => Ok(()),
+    }
 }

@@ -229,13 +229,8 @@ impl Random {
         Self(Dice::new(mix(stream ^ number.cast_unsigned())))
     }
 
-    fn next(&mut self) -> u64 {
-        self.0.bits()
-    }
-
-    /// At least 0 and less than 1.
     fn fraction(&mut self) -> f64 {
-        (self.next() >> 11) as f64 / (1u64 << 53) as f64
+        super::recipe::fraction(&mut self.0)
     }
 
     /// Follows a power law: the lowest share `x` of the numbers gets the share `x^(1 - skew)` of the draws.

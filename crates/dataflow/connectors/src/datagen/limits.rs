@@ -13,3 +13,16 @@ pub const BATCH_RECORDS_MAX: usize = 1000;
 pub const PAUSE_MIN: Duration = Duration::from_millis(50);
 /// After a stall, a task catches up on no more than this. It is also the longest wait in one poll.
 pub const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// A batch ends after the event with which it has this much memory.
+pub const BATCH_BYTES: usize = 1 << 20;
+pub const SCHEMA_BYTES_MAX: usize = 1 << 20;
+/// The rules of a named type count for each use.
+pub const RULE_BYTES_MAX: usize = 2 << 20;
+/// For the largest event that a schema allows.
+pub const EVENT_BYTES_MAX: usize = 1 << 20;
+pub const PATTERN_BYTES_MAX: usize = 4096;
+pub const PATTERN_DEPTH_MAX: u32 = 32;
+/// A class such as `\p{Lo}` has hundreds of ranges. Characters come from its first ones.
+pub const CLASS_RANGES_MAX: usize = 48;
+/// How far `*`, `+` and `{n,}` go beyond their minimum.
+pub const OPEN_REPEATS_MAX: u32 = 16;

@@ -1,8 +1,13 @@
-//! Generates the events of a web shop. This file paces them and keeps the offset.
+//! Generates events. This file paces them and keeps the offset.
 
 mod config;
+mod content;
 mod events;
 mod limits;
+mod pattern;
+mod quickstarts;
+mod recipe;
+mod rules;
 
 use std::ops::Range;
 use std::time::Duration;
@@ -14,9 +19,10 @@ use mainstem_plugin::{
 use serde_json::{Map, Value as Json};
 use tokio::time::Instant;
 
-use events::Events;
+use content::Content;
 use limits::{
-    BATCH_RECORDS_MAX, EVENTS_PER_TASK_MAX, PAUSE_MAX, PAUSE_MIN, TASKS_MAX, TIME_MS_MAX,
+    BATCH_BYTES, BATCH_RECORDS_MAX, EVENTS_PER_TASK_MAX, PAUSE_MAX, PAUSE_MIN, TASKS_MAX,
+    TIME_MS_MAX,
 };
 
 pub static CONNECTOR: Connector = Connector {
@@ -26,7 +32,12 @@ pub static CONNECTOR: Connector = Connector {
     options: config::OPTIONS,
     check: config::check,
     tasks_max: |_| TASKS_MAX,
-    local_path: |_| None,
+    local_path: |config| {
+        config
+            .get(content::FILE)
+            .filter(|path| !path.is_empty())
+            .map(str::to_owned)
+    },
     guarantee: |_| Guarantee::ExactlyOnce,
     trial: Some(Trial {
         scope: "The trial generates and transforms the first events.",
@@ -53,7 +64,7 @@ const ITERATION: &str = "current.iteration";
 struct InvalidOffset;
 
 struct Datagen {
-    events: Events,
+    content: Content,
     partition: Map<String, Json>,
     /// The number of this task's first event.
     base: i64,
@@ -83,7 +94,7 @@ fn start(context: &Context, offsets: &[SourceOffset]) -> Result<Box<dyn Source>,
         None => Duration::from_millis(config.number("max.interval")) / 2,
     };
     Ok(Box::new(Datagen {
-        events: Events::new(config),
+        content: Content::load(context)?,
         partition,
         base: context.task as i64 * EVENTS_PER_TASK_MAX,
         remaining: next..end,
@@ -102,7 +113,7 @@ impl Source for Datagen {
                 let pause = self.next_due.saturating_duration_since(Instant::now());
                 tokio::time::sleep(pause.clamp(PAUSE_MIN, PAUSE_MAX)).await;
             }
-            Ok(self.take_due())
+            self.take_due()
         })
     }
 }
@@ -112,31 +123,37 @@ impl Datagen {
         self.next_due.elapsed() >= self.interval * BATCH_RECORDS_MAX as u32
     }
 
-    fn take_due(&mut self) -> Batch {
+    fn take_due(&mut self) -> Result<Batch, Error> {
         self.next_due += self.next_due.elapsed().saturating_sub(PAUSE_MAX);
         let (now, clock) = (Instant::now(), jiff::Timestamp::now().as_millisecond());
-        let mut records = Vec::new();
+        let (mut records, mut bytes) = (Vec::new(), 0);
         while records.len() < BATCH_RECORDS_MAX
+            && bytes < BATCH_BYTES
             && self.next_due <= now
             && let Some(iteration) = self.remaining.next()
         {
             let time = self
                 .start_time
                 .map_or(clock, |start| start + self.millis_until(iteration));
-            records.push(self.events.record(self.base + iteration, time));
+            let record = self
+                .content
+                .record(self.base + iteration, time)
+                .map_err(Error::fatal)?;
+            bytes += record.value.value.memory_bytes();
+            records.push(record);
             self.next_due += self.interval;
         }
         if records.is_empty() {
-            return Batch::default();
+            return Ok(Batch::default());
         }
-        Batch {
+        Ok(Batch {
             records,
             offsets: vec![SourceOffset {
                 partition: self.partition.clone(),
                 offset: Map::from_iter([(ITERATION.to_owned(), self.remaining.start.into())]),
             }],
             has_more: !self.remaining.is_empty() && self.is_batch_due(),
-        }
+        })
     }
 
     fn millis_until(&self, iteration: i64) -> i64 {

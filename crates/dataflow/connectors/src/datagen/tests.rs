@@ -2,6 +2,7 @@
 
 use mainstem_plugin::{Record, Value};
 
+use super::events::Events;
 use super::*;
 use crate::fixtures::{config, source};
 
@@ -76,4 +77,45 @@ async fn a_task_keeps_its_rate_and_continues_at_any_offset() {
         offsets = batch.offsets;
     }
     assert_eq!(actual, expected);
+}
+
+/// Eight values as JSON.
+fn generated(option: &str) -> Result<Vec<String>, mainstem_plugin::Problem> {
+    let content = Content::without_file(&config(&CONNECTOR, &format!("kafka.topic=t {option}")))?;
+    let text = |number| {
+        let datum = content.record(number, 0).unwrap().value;
+        String::from_utf8(crate::text::of_value(datum.schema.as_deref(), datum.value).unwrap())
+            .unwrap()
+    };
+    Ok((0..8).map(text).collect())
+}
+
+#[test]
+fn each_quickstart_has_its_own_fields() {
+    for (at, name) in super::config::QUICKSTARTS.iter().enumerate() {
+        assert_eq!(
+            generated(&format!("quickstart={name}")).unwrap()[0].contains("event_id"),
+            at < 5,
+            "{name}"
+        );
+    }
+}
+
+#[test]
+fn values_follow_their_rules() {
+    for line in include_str!("rules.txt").lines().skip(1) {
+        let [kind, rules, expected] = Vec::from_iter(line.splitn(3, ' '))[..] else {
+            panic!("{line}")
+        };
+        let found = generated(&format!(
+            r#"schema.string={{"type":{kind},"arg.properties":{rules}}}"#
+        ));
+        let found = found.map_or_else(|problem| problem.message, |values| values.join(";") + ";");
+        assert!(
+            regex::Regex::new(&format!("^{expected}$"))
+                .unwrap()
+                .is_match(&found),
+            "{line}\n{found}"
+        );
+    }
 }
