@@ -20,7 +20,7 @@ public class RunCases {
     static final String APACHE = "org.apache.kafka.connect.";
     static final List<String> PACKAGES = List.of(
         APACHE + "json", APACHE + "storage", APACHE + "converters", APACHE + "transforms", APACHE + "transforms.predicates",
-        "io.debezium.transforms", "io.debezium.transforms.outbox");
+        "io.debezium.transforms", "io.debezium.transforms.outbox", "io.debezium.transforms.openlineage");
     static final HeaderConverter PLAIN = json(false), WITH_SCHEMA = json(true);
 
     public static void main(String[] arguments) throws Exception {
@@ -47,7 +47,16 @@ public class RunCases {
     static UnaryOperator<String> stage(List<String> lines) {
         String[] words = lines.get(0).split(" ");
         if (words[0].equals("convert")) {
-            // Every converter is also a header converter.
+            if (words[2].equals("CloudEventsConverter")) {
+                var events = new io.debezium.converters.CloudEventsConverter();
+                events.configure(options(lines, "set to."), false);
+                return input -> {
+                    SchemaAndValue datum = decode(WITH_SCHEMA, input);
+                    byte[] event = events.fromConnectData("t", datum.schema(), datum.value());
+                    return event == null ? "none" : new String(event, UTF_8);
+                };
+            }
+            // Every other converter is also a header converter.
             HeaderConverter from = build(words[1], lines, "set from."), to = build(words[2], lines, "set to.");
             return input -> {
                 SchemaAndValue datum = decode(from, input);
@@ -68,20 +77,24 @@ public class RunCases {
         };
     }
 
-    static <T extends Configurable> T build(String name, List<String> lines, String prefix) {
+    static Map<String, String> options(List<String> lines, String prefix) {
         Map<String, String> options = new HashMap<>(Map.of("converter.type", "value"));
         lines.stream().filter(line -> line.startsWith(prefix))
             .map(line -> line.substring(prefix.length()).split("=", 2)).forEach(pair -> options.put(pair[0], pair[1]));
+        return options;
+    }
+
+    static <T extends Configurable> T build(String name, List<String> lines, String prefix) {
         for (String candidate : PACKAGES) {
             try {
                 T plugin = (T) Class.forName(candidate + "." + name).getConstructor().newInstance();
-                plugin.configure(options);
+                plugin.configure(options(lines, prefix));
                 return plugin;
             } catch (ReflectiveOperationException elsewhere) {
                 continue;
             }
         }
-        throw new AssertionError("no class " + name);
+        throw new IllegalArgumentException("no class " + name);
     }
 
     static HeaderConverter json(boolean hasSchemas) {

@@ -10,7 +10,16 @@ from urllib.parse import unquote
 
 from faults import FAULTS, Proxy
 from harness import KILLS, RANDOM, Cluster, Worker, check, wait
-from peers import AS_BYTES, LOOPBACK, OK, SECRET, Request, Response, Service, certificate
+from peers import (
+    AS_BYTES,
+    LOOPBACK,
+    OK,
+    SECRET,
+    Request,
+    Response,
+    Service,
+    certificate,
+)
 
 os.environ |= LOOPBACK
 cluster = Cluster({"num.partitions": 3})

@@ -38,7 +38,7 @@ def essence(line):
 
 
 cases = list(read_cases())
-debezium = jars(DEBEZIUM)
+debezium = jars(*(DEBEZIUM.replace("postgres", database) for database in ["postgres", "mysql", "mariadb"]))
 settings = ["-Dfile.encoding=UTF-8", "-Duser.timezone=UTC", "-Duser.language=en", "-Dlog4j2.level=OFF"]
 outputs = subprocess.check_output(
     [*JAVA, *settings, "-cp", f"{KAFKA_CLASS_PATH}:{debezium}/*", Path(__file__).with_name("RunCases.java")],

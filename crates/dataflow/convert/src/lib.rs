@@ -2,8 +2,10 @@
 //!
 //! They take the class names and options of the Java originals, and give the same results. docs/connectors/differences.md lists the exceptions.
 
+mod auto;
 pub mod avro;
 mod cache;
+mod cloud_events;
 pub mod decimal;
 mod entries;
 mod header;
@@ -30,6 +32,7 @@ pub static CONVERTERS: &[Plugin<dyn Converter>] = &[
     avro::PLUGIN,
     json_schema::PLUGIN,
     protobuf::PLUGIN,
+    cloud_events::PLUGIN,
     primitive::STRING,
     primitive::BYTES,
     primitive::BOOLEAN,
@@ -39,6 +42,7 @@ pub static CONVERTERS: &[Plugin<dyn Converter>] = &[
     primitive::FLOAT,
     primitive::DOUBLE,
     header::PLUGIN,
+    auto::PLUGIN,
 ];
 
 #[cfg(test)]

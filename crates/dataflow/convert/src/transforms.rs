@@ -5,7 +5,7 @@
 mod cast;
 mod drop_headers;
 mod edit;
-mod envelope;
+pub(crate) mod envelope;
 mod error;
 mod event_router;
 mod expand_json;
@@ -19,10 +19,11 @@ mod insert_field;
 mod insert_header;
 mod logical_table_router;
 mod mask_field;
+mod open_lineage;
 mod path;
 mod regex_router;
 mod replace_field;
-mod row;
+pub(crate) mod row;
 mod set_schema_metadata;
 mod timestamp_converter;
 mod timestamp_router;
@@ -39,6 +40,8 @@ pub static TRANSFORMS: &[Plugin<dyn Transform>] = &[
     extract_new_record_state::PLUGIN,
     logical_table_router::PLUGIN,
     event_router::PLUGIN,
+    extract_new_record_state::FORMER,
+    open_lineage::PLUGIN,
     cast::PLUGIN,
     drop_headers::PLUGIN,
     extract_field::PLUGIN,

@@ -1,15 +1,15 @@
-//! Names indexes, creates them, and derives their mappings.
+//! Creates indexes, and derives their mappings.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use mainstem_plugin::{BadRecord, Kind, Schema, logical};
+use mainstem_plugin::{Kind, Schema, logical};
 use mainstem_sinks::{SinkError, check_version};
 use serde_json::{Map, Value as Json, json};
 
 use super::client::Client;
 use super::error::SearchError;
-use super::limits::{INDEX_BYTES_MAX, MAPPING_DEPTH_MAX};
+use super::limits::MAPPING_DEPTH_MAX;
 
 /// The key in the `_meta` of an index under which it has the ids of its topics.
 const TOPIC_IDS: &str = "mainstem_topic_ids";
@@ -30,26 +30,6 @@ pub struct Index {
     /// True if the index had documents before the task stored the ids of its topics there.
     pub is_adopted: bool,
     pub is_prepared: bool,
-}
-
-/// The result is safe in a URL.
-pub fn name(topic: &str) -> Result<Arc<str>, BadRecord> {
-    let name = topic
-        .strip_prefix(['-', '_'])
-        .unwrap_or(topic)
-        .to_lowercase();
-    let is_valid = name.len() <= INDEX_BYTES_MAX
-        && !matches!(name.as_str(), "" | "." | "..")
-        && !name.starts_with(['-', '_'])
-        && name
-            .chars()
-            .all(|letter| letter.is_alphanumeric() || "._-".contains(letter));
-    match is_valid {
-        true => Ok(name.into()),
-        false => Err(BadRecord(format!(
-            "\"{topic}\" can't name an index; rename it with the transform RegexRouter"
-        ))),
-    }
 }
 
 impl Index {

@@ -7,6 +7,7 @@ mod config;
 mod error;
 mod index;
 mod limits;
+mod name;
 
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::hash::{BuildHasher, RandomState};
@@ -126,7 +127,7 @@ impl Sink for SearchSink {
             if !self.encoder.uses_keys(topic) {
                 return Ok(None);
             }
-            let name = index::name(topic).map_err(Error::fatal)?;
+            let name = config::index_of(&self.config, topic).map_err(Error::fatal)?;
             // The count lacks the newest documents until a refresh. A user without the right to that gets the older count.
             let _ = self.client.get(&format!("{name}/_refresh")).await;
             let has_documents = match self.client.get(&format!("{name}/_count")).await {
@@ -144,7 +145,7 @@ impl SearchSink {
         let index = match self.indexes.entry(topic.clone()) {
             Entry::Occupied(entry) => entry.into_mut(),
             Entry::Vacant(entry) => entry.insert(Index {
-                name: index::name(topic)?,
+                name: config::index_of(&self.config, topic)?,
                 uses_keys: self.encoder.uses_keys(topic),
                 ..Index::default()
             }),

@@ -73,10 +73,26 @@ fn respond(bulk: &mut Bulk, status: &str, items: &[&str]) -> String {
 }
 
 #[test]
+fn a_map_renames_indexes() {
+    let options = |map| {
+        crate::fixtures::config(
+            &CONNECTOR,
+            &format!("connection.url=http://a topic.index.map={map}"),
+        )
+    };
+    let found = ["db.orders", "users"]
+        .map(|topic| config::index_of(&options("db.orders:Sales"), topic).unwrap());
+    assert_eq!(found.join(" "), "sales users");
+    for map in ["a", "a:", "a:b/_close"] {
+        assert!(config::check(&options(map)).is_err(), "{map}");
+    }
+}
+
+#[test]
 fn a_topic_never_names_an_endpoint() {
-    assert_eq!(&*index::name("_Shop.Orders").unwrap(), "shop.orders");
+    assert_eq!(&*name::of("_Shop.Orders").unwrap(), "shop.orders");
     for topic in ["", "..", "__all", "a/_close", "a*", "a?b"] {
-        assert!(index::name(topic).is_err(), "{topic}");
+        assert!(name::of(topic).is_err(), "{topic}");
     }
 }
 

@@ -77,6 +77,39 @@ pub const PLUGIN: Plugin<dyn Transform> = Plugin {
     new,
 };
 
+pub const FORMER: Plugin<dyn Transform> = Plugin {
+    class: "io.debezium.transforms.UnwrapFromEnvelope",
+    summary: "The former name of `ExtractNewRecordState`. It drops deletes and tombstones by default.",
+    has_parts: false,
+    options: &[
+        OptionDef::new(
+            "delete.handling.mode",
+            OptionType::Choice(&["drop", "rewrite", "none"]),
+            "drop",
+            "What a delete becomes: nothing, the old row with `__deleted`, or null.",
+        ),
+        OptionDef::new(
+            "drop.tombstones",
+            OptionType::Boolean,
+            "true",
+            "Drops tombstones.",
+        ),
+        OptionDef::new(
+            "operation.header",
+            OptionType::Choice(&["false"]),
+            "false",
+            "Use `add.headers` of `ExtractNewRecordState`.",
+        ),
+    ],
+    new: |config, part| {
+        let config = Config::parse(PLUGIN.options, &config.with_prefix(""));
+        new(
+            &config.map_err(|mut problems| problems.swap_remove(0))?,
+            part,
+        )
+    },
+};
+
 const DELETED: &str = "__deleted";
 
 /// What the event of a delete becomes.
