@@ -12,7 +12,7 @@ mod routes;
 mod staging;
 mod wanted;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -84,8 +84,8 @@ struct IcebergSink {
     rows: Vec<Change>,
     /// One for each row.
     origins: Vec<Origin>,
-    /// The tables that this task has used. If one is dropped, it isn't silently created again.
-    seen: BTreeSet<String>,
+    /// The tables that this task has used, with their id columns. If one is dropped, it isn't silently created again.
+    seen: BTreeMap<String, Vec<String>>,
     /// The latest table that has lost a value for lack of a column, and the field.
     left_out: Option<(String, String)>,
     doubts: columns::Doubts,
@@ -108,7 +108,7 @@ async fn start(context: Context) -> Result<Box<dyn Sink>, Error> {
         early: None,
         rows: Vec::new(),
         origins: Vec::new(),
-        seen: BTreeSet::new(),
+        seen: BTreeMap::new(),
         left_out: None,
         doubts: columns::Doubts::default(),
         unused_key: None,
@@ -175,7 +175,7 @@ impl IcebergSink {
                 changes.filter_map(|(at, change)| Some((at, change.check_ids(&ids).err()?))),
             );
             let is_new =
-                found.is_none() && self.settings.may_create && !self.seen.contains(routed.name);
+                found.is_none() && self.settings.may_create && !self.seen.contains_key(routed.name);
             // Deletes don't show the columns of a new table, and it has no rows.
             let is_idle = is_new
                 && routed
@@ -212,7 +212,12 @@ impl IcebergSink {
             return named.to_vec();
         }
         let changes = || routed.changes.iter();
-        let ids = table.map(Target::id_columns).filter(|ids| !ids.is_empty());
+        // A later key with fewer fields would match, and delete, the rows of many keys.
+        let known = [
+            table.map(Target::id_columns),
+            self.seen.get(routed.name).cloned(),
+        ];
+        let ids = known.into_iter().flatten().find(|ids| !ids.is_empty());
         let ids = ids
             .or_else(|| changes().find_map(|change| change.key_columns()))
             .unwrap_or_default();
@@ -246,7 +251,9 @@ impl IcebergSink {
         let wanted = || wanted::columns(&routed.changes, id_columns);
         let mut target = match found {
             Some(target) => target,
-            None if self.seen.contains(name) => return Err(failure(SinkError::Dropped { table })),
+            None if self.seen.contains_key(name) => {
+                return Err(failure(SinkError::Dropped { table }));
+            }
             None if settings.may_create => {
                 let partition_by = settings.partition_by(name);
                 let schema = &wanted::with_times(&wanted()?, partition_by);
@@ -279,7 +286,7 @@ impl IcebergSink {
             target = self.lake.widen(target, &wanted()?).await.map_err(failure)?;
         }
         if self.seen.len() < TABLES_MAX {
-            self.seen.insert(table);
+            self.seen.insert(table, id_columns.to_vec());
         }
         Ok(Ok(target))
     }

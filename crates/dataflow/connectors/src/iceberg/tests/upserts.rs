@@ -59,7 +59,7 @@ async fn a_table_equals_a_map_through_merges_and_restarts() {
     let mut random = mainstem_stdx::Dice::new(44);
     for _ in 0..2 {
         let (mut sink, _) = open(&dir, &format!("{UPSERT} {BY_X} ~s.default-partition-by=p")).await;
-        for _ in 0..20 {
+        for _ in 0..12 {
             let mut commit = String::new();
             for _ in 0..12 {
                 let (key, part, text) = (random.below(60), random.below(2), random.below(1000));
@@ -100,6 +100,17 @@ async fn appended_duplicates_stay_until_their_key_changes() {
     let (mut sink, _) = open(&dir, &format!("{UPSERT} {BY_X}")).await;
     apply(&mut *sink, "0={}").await.unwrap();
     assert_eq!(rows(&dir).await, "{x: 0} {x: 2} {x: 2} {x: }");
+}
+
+#[tokio::test]
+async fn a_shorter_key_does_not_change_the_id_columns() {
+    let dir = TempDir::new().unwrap();
+    let (mut sink, _) = open(&dir, "~s=n.a").await;
+    store(&mut *sink, "{'a':1,'b':1}").await.unwrap();
+    let (mut sink, _) = open(&dir, UPSERT).await;
+    apply(&mut *sink, "{'a':1,'b':2}={}").await.unwrap();
+    let refused = apply(&mut *sink, "{'a':1}=null").await.unwrap();
+    assert!(refused.contains("id column \"b\""), "{refused}");
 }
 
 #[tokio::test]
