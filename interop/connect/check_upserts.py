@@ -2,6 +2,7 @@
 
 import json
 import threading
+import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Any
@@ -244,7 +245,7 @@ def remote() -> None:
             with repeating(topic.change):
                 progress("remote", catalog)
                 with proxy.fault(fault):
-                    topic.change()
+                    time.sleep(1)  # The length of the fault.
             topic.equal(f"{fault} of {name}", catalog=catalog)
     with repeating(topic.change):
         for victim in (worker, server, cluster):

@@ -9,7 +9,6 @@ from pathlib import Path
 from statistics import median
 
 from confluent_kafka import Consumer, Message, TopicPartition
-
 from harness import Cluster, ConnectApi, Server, wait
 
 # The heap and the collector of Apache's own start script.
