@@ -2,9 +2,16 @@
 //!
 //! Invariant: the receiver of a token can use it, so the worker's own credentials go only to Azure, or to the operator's endpoint.
 
-use object_store::azure::{AzureConfigKey as Key, MicrosoftAzure, MicrosoftAzureBuilder};
+use std::sync::Arc;
+
+use object_store::azure::{
+    AzureAuthorizer, AzureConfigKey as Key, MicrosoftAzure, MicrosoftAzureBuilder,
+};
+use object_store::client::{HttpRequestBody, HttpService};
+use reqwest::Url;
 
 use super::StoreError;
+use super::error::wrap;
 use super::location::is_name;
 use super::settings::{Settings, endpoint};
 use super::transport::Transport;
@@ -36,12 +43,30 @@ const DETAILS: [(&str, Key); 4] = [
     ("IDENTITY_ENDPOINT", Key::MsiEndpoint),
 ];
 
+pub(super) struct Azure {
+    pub(super) store: Arc<MicrosoftAzure>,
+    account: String,
+    container: Url,
+    transport: Transport,
+}
+
+impl Azure {
+    /// The library deletes only in batches. A batch addresses the container, but a catalogue's signature may cover only one directory.
+    pub(super) async fn delete(&self, key: &str) -> object_store::Result<()> {
+        let credential = self.store.credentials().get_credential().await?;
+        let request = http::Request::delete(below(&self.container, key).as_str());
+        let mut request = request.body(HttpRequestBody::empty()).map_err(wrap)?;
+        AzureAuthorizer::new(&credential, &self.account).try_authorize(&mut request)?;
+        self.transport.call(request).await.map(drop).map_err(wrap)
+    }
+}
+
 pub(super) fn open(
     container: &str,
     host: Option<&str>,
     settings: &Settings<'_>,
     transport: &Transport,
-) -> Result<MicrosoftAzure, StoreError> {
+) -> Result<Azure, StoreError> {
     let host = host
         .or(settings.property(&[ACCOUNT]))
         .or(settings.variable(&["AZURE_STORAGE_ACCOUNT_NAME"]))
@@ -92,7 +117,20 @@ pub(super) fn open(
             property: ACCOUNT_KEY,
         });
     };
-    builder.build().map_err(StoreError::setup)
+    Ok(Azure {
+        store: Arc::new(builder.build().map_err(StoreError::setup)?),
+        account: account.to_owned(),
+        container: below(&url, container),
+        transport: transport.to(&url),
+    })
+}
+
+fn below(base: &Url, path: &str) -> Url {
+    let mut url = base.clone();
+    url.path_segments_mut()
+        .expect("an HTTP URL has a path")
+        .extend(path.split('/'));
+    url
 }
 
 /// Names the kind of credential. Otherwise an incomplete one would lead the library to the metadata service.

@@ -31,7 +31,8 @@ pub struct Bucket {
 
 enum Api {
     S3(Box<S3>),
-    Other(Arc<dyn Store>),
+    Gcs(Arc<dyn Store>),
+    Azure(Box<azure::Azure>),
 }
 
 trait Store: ObjectStore + MultipartStore + PaginatedListStore {}
@@ -55,9 +56,9 @@ impl Bucket {
         let name = location.bucket;
         let api = match location.cloud {
             Cloud::S3 => Api::S3(Box::new(S3::open(name, settings, transport)?)),
-            Cloud::Gcs => Api::Other(Arc::new(gcs::open(name, settings, transport)?)),
+            Cloud::Gcs => Api::Gcs(Arc::new(gcs::open(name, settings, transport)?)),
             Cloud::Azure { host } => {
-                Api::Other(Arc::new(azure::open(name, host, settings, transport)?))
+                Api::Azure(Box::new(azure::open(name, host, settings, transport)?))
             }
         };
         Ok(Self {
@@ -142,7 +143,11 @@ impl Bucket {
     /// The object needn't exist.
     pub(super) async fn delete(&self, key: &str) -> Result<()> {
         let (store, path) = self.store(key, None)?;
-        match (*store).delete(&path).await {
+        let deleted = match &self.api {
+            Api::Azure(azure) => azure.delete(key).await,
+            Api::S3(_) | Api::Gcs(_) => (*store).delete(&path).await,
+        };
+        match deleted {
             Err(error) if is_missing(&error) => Ok(()),
             deleted => self.explain(key, deleted),
         }
@@ -187,7 +192,8 @@ impl Bucket {
                 let (directory, name) = key.split_at(key.rfind('/').map_or(0, |slash| slash + 1));
                 (Arc::new(s3.client(directory, body)?), name)
             }
-            Api::Other(store) => (store.clone(), key),
+            Api::Gcs(store) => (store.clone(), key),
+            Api::Azure(azure) => (azure.store.clone() as Arc<dyn Store>, key),
         };
         // The library drops a slash at either end, which would name another object.
         let path = Path::parse(rest).ok().filter(|path| path.as_ref() == rest);

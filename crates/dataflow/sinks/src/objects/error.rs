@@ -172,6 +172,14 @@ impl From<StoreError> for iceberg::Error {
     }
 }
 
+/// Passes an error through the library, for [`find`].
+pub(super) fn wrap(cause: impl Error + Send + Sync + 'static) -> object_store::Error {
+    object_store::Error::Generic {
+        store: "mainstem",
+        source: Box::new(cause),
+    }
+}
+
 /// Finds one of our errors inside the library's.
 pub(super) fn find<T: Error + Clone + 'static>(error: &(dyn Error + 'static)) -> Option<T> {
     causes(error)

@@ -14,6 +14,7 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use super::StoreError;
+use super::error::wrap;
 use super::s3::sts_url;
 use super::settings::Settings;
 use super::transport::{Transport, element, refusal};
@@ -114,11 +115,7 @@ impl CredentialProvider for Role {
             return Ok(keys.clone());
         }
         let caller = self.caller.get_credential().await?;
-        let keys = self.assume(&caller).await;
-        let keys = Arc::new(keys.map_err(|cause| object_store::Error::Generic {
-            store: "STS",
-            source: Box::new(cause),
-        })?);
+        let keys = Arc::new(self.assume(&caller).await.map_err(wrap)?);
         // The other half is left for requests in flight.
         *session = Some((keys.clone(), now + self.lifetime / 2));
         Ok(keys)
