@@ -10,7 +10,8 @@ import lake
 import requests
 from harness import DIR, MAINSTEM, Clients, ConnectApi, Server, check, free_port, wait
 from pyiceberg.catalog.rest import RestCatalog
-from spark import Spark
+from pyiceberg.exceptions import NoSuchTableError, RESTError
+from spark import Spark, SparkError
 from targets import PASSWORD, IcebergRest, Moto
 
 LOGIN = "a long password 1"
@@ -62,7 +63,7 @@ def rows(catalog: RestCatalog, table: str) -> list[dict[str, Any]]:
 def failure(action: Callable[..., object], *arguments: Any, **options: Any) -> str:
     try:
         action(*arguments, **options)
-    except Exception as error:
+    except (NoSuchTableError, RESTError, SparkError) as error:
         return f"{type(error).__name__}: {error}"
     return "no failure"
 

@@ -25,9 +25,13 @@ class Gateway(BaseHTTPRequestHandler):
     """Adds what Apache's server lacks: tokens that expire, a prefix, access to S3 for the table `vended`, and faults."""
 
     token = "first"
+    stale = False  # Vends access that the store, played by the gateway, calls expired.
     faults = []  # Each gets one commit of rows, as a function that forwards it. It returns the status.
 
     def answer(self, body):
+        if self.path.startswith("/lake"):
+            Gateway.stale = False
+            return 400, "<Code>ExpiredToken</Code>"
         if self.path == "/v1/oauth/tokens":
             is_known = parse_qs(body.decode())["client_secret"] == [PASSWORD]
             return (200, {"access_token": self.token}) if is_known else (401, {})
@@ -43,7 +47,8 @@ class Gateway(BaseHTTPRequestHandler):
         if b"added-records" in body and self.faults:
             return self.faults.pop()(forward), {}
         response = forward()
-        vended = {"config": S3, "storage-credentials": [{"prefix": "s3://lake", "config": KEYS}]}
+        stale = {"s3.endpoint": f"http://127.0.0.1:{gateway.server_port}"} if self.stale else {}
+        vended = {"config": S3 | stale, "storage-credentials": [{"prefix": "s3://lake", "config": KEYS}]}
         return response.status_code, response.json() | (vended if "/vended" in response.text else {})
 
     def do_POST(self):
@@ -55,7 +60,7 @@ class Gateway(BaseHTTPRequestHandler):
         except OSError:
             pass  # One side was killed.
 
-    do_GET = do_POST
+    do_GET = do_PUT = do_POST
 
     def log_message(self, *_):
         pass
@@ -114,6 +119,10 @@ sent["vended"] = [0]
 send("vended")
 sink("vended", {"token": "lasting"})
 exact("the catalogue grants access to PyIceberg's table", "vended")
+Gateway.stale = True
+send("vended")
+exact("access that expires during a commit is renewed", "vended")
+check("the store had refused it", Gateway.stale, False)
 catalog.drop_table("shop.vended")
 send("vended")
 check("a dropped table is named", "table shop.vended was dropped" in worker.wait_for("vended", "FAILED")[0]["trace"])
