@@ -355,13 +355,13 @@ fn statement(kind: u8, raw: &Raw) -> Option<Statement> {
                     (charset_client, collation_server);
             }
             Ok(StatusVarVal::TimeZone(name)) => {
-                statement.time_zone = Some(name.as_str().into_owned())
+                statement.time_zone = Some(name.as_str().into_owned());
             }
             Ok(StatusVarVal::ExplicitDefaultsForTimestamp(is_set)) => {
-                statement.has_explicit_timestamps = Some(is_set)
+                statement.has_explicit_timestamps = Some(is_set);
             }
             Ok(StatusVarVal::Flags2(flags)) if is_recent_mariadb => {
-                statement.has_explicit_timestamps = Some(flags.0 & EXPLICIT_TIMESTAMPS != 0)
+                statement.has_explicit_timestamps = Some(flags.0 & EXPLICIT_TIMESTAMPS != 0);
             }
             _ => {}
         }

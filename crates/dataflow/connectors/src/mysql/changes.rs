@@ -263,7 +263,7 @@ impl<'a> Changes<'a> {
                     continue;
                 }
                 (Some(id), ChangeKind::Rename(old)) => {
-                    [id, old].into_iter().for_each(|id| self.tables.evict(id))
+                    [id, old].into_iter().for_each(|id| self.tables.evict(id));
                 }
                 (Some(id), _) => self.tables.evict(id),
                 (None, _) => *self.tables = Tables::default(),

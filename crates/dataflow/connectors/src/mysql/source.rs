@@ -207,7 +207,7 @@ impl Capture {
                 self.snapshot.take_if(|snapshot| snapshot.is_done());
             }
             None if self.settings.snapshot == SnapshotMode::InitialOnly => {
-                tokio::time::sleep(POLL_TIMEOUT).await
+                tokio::time::sleep(POLL_TIMEOUT).await;
             }
             snapshot => {
                 let stream = match &mut self.stream {
