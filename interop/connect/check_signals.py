@@ -16,11 +16,21 @@ from typing import Any
 
 import psycopg
 import pymysql
-
 from apache import JSON
 from capture import is_streaming, parse, source
 from faults import Proxy
-from harness import DIR, KILLS, SEED, Cluster, Postgres, Server, Worker, check, free_port, wait
+from harness import (
+    DIR,
+    KILLS,
+    SEED,
+    Cluster,
+    Postgres,
+    Server,
+    Worker,
+    check,
+    free_port,
+    wait,
+)
 from mysql_servers import BinlogServer, MariaDb, MySql
 from servers import initdb_18
 
