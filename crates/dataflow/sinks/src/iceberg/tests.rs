@@ -10,7 +10,7 @@ use mainstem_plugin::{Files, Partition, Position};
 use serde_json::{Value, json};
 
 use super::IcebergOptions;
-use super::upkeep::{KEPT, VERSIONS};
+use super::upkeep::retention::{KEPT, VERSIONS};
 use crate::{Changes, Job, Layout, SinkError, TableAt, TopicTable};
 
 /// The positions of the first partitions.
@@ -61,7 +61,8 @@ fn open_as(name: &str, dir: &tempfile::TempDir, layout: &Layout) -> TopicTable {
         refills: false,
     };
     let (table, files) = (options(dir), Files::Anywhere);
-    TopicTable::new(TableAt::Lake { table, files }, job, layout.clone())
+    let form = crate::LakeForm::default();
+    TopicTable::new(TableAt::Lake { table, files, form }, job, layout.clone())
 }
 
 fn changes(ids: &[i64]) -> Changes {
@@ -285,7 +286,7 @@ async fn properties_decide_which_old_files_are_deleted() {
 async fn our_own_tables_get_the_properties_that_keep_them_tidy() {
     let is_tidy = |dir: &tempfile::TempDir| {
         let found = &metadata(dir)["properties"];
-        let wanted = super::upkeep::properties();
+        let wanted = super::upkeep::retention::properties();
         wanted.iter().all(|(name, value)| found[name] == *value)
     };
     let dir = tempfile::tempdir().expect("a directory");

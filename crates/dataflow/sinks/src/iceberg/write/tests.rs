@@ -3,17 +3,20 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use arrow_schema::{DataType, Field};
+use arrow_schema::{DataType, Field, Schema};
 use async_trait::async_trait;
 use iceberg::spec::{Literal, NestedField};
-use iceberg::{NamespaceIdent, TableCommit, TableCreation, TableIdent};
+use iceberg::{NamespaceIdent, TableCreation, TableIdent};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::*;
 use crate::iceberg::catalog::SqliteCatalog;
 use crate::iceberg::defaults::many;
-use crate::{IcebergOptions, Lake, LakeOptions, NewTable, RemoteCatalog, Target, read_lake};
+use crate::{
+    IcebergOptions, Lake, LakeOptions, Loaded, NewTable, Objects, RemoteCatalog, Target, Update,
+    read_lake,
+};
 
 const UUID: &str = "'f79c3e09-677c-4bbd-a479-3f349cb785e7'";
 
@@ -119,17 +122,21 @@ struct Shared(SqliteCatalog, std::path::PathBuf, fn(&mut Value));
 
 #[async_trait]
 impl RemoteCatalog for Shared {
-    async fn load(&self, name: &TableIdent) -> iceberg::Result<Option<Table>> {
-        self.0.load_table(name).await.map(Some)
+    fn objects(&self) -> &Objects {
+        &self.0.objects
+    }
+
+    async fn load(&self, name: &TableIdent) -> iceberg::Result<Option<Loaded>> {
+        self.0.load(name).await
     }
 
     async fn create(&self, at: &NamespaceIdent, table: TableCreation) -> iceberg::Result<Table> {
         self.0.create_table(at, table).await
     }
 
-    async fn update(&self, commit: TableCommit) -> iceberg::Result<Table> {
+    async fn update(&self, name: &TableIdent, update: &Update) -> iceberg::Result<()> {
         edit(&self.1, self.2);
-        self.0.update_alone(commit).await
+        self.0.update_alone(name, update).await
     }
 }
 
@@ -146,6 +153,7 @@ async fn table(version: u8, kind: &str, fields: &[(&str, &str)]) -> (TempDir, La
     let table = NewTable {
         schema: &Schema::new(vec![Field::new("x", DataType::Int64, true)]),
         partition_by: &[],
+        id_columns: &[],
         properties: &BTreeMap::new(),
     };
     lake.create("n.a", table).await.unwrap();
