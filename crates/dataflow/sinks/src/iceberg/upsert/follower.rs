@@ -104,7 +104,7 @@ impl Follower {
             let path = live.file.file_path();
             match live.file.content_type() {
                 DataContentType::Data if !self.ids.contains_key(path) => {
-                    added.push(self.add_data(live)?)
+                    added.push(self.add_data(live)?);
                 }
                 DataContentType::PositionDeletes if !self.deletes.contains_key(path) => {
                     self.add_deletes(table, &live.file).await?;

@@ -118,7 +118,7 @@ fn encoder(column: &dyn Array) -> Encoder<'_> {
                 .expect("other id columns have numbers");
             let data = column.to_data();
             Box::new(move |row, out| {
-                out.extend(&data.buffers()[0][(data.offset() + row) * width..][..width])
+                out.extend(&data.buffers()[0][(data.offset() + row) * width..][..width]);
             })
         }
     }
