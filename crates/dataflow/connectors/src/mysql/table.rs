@@ -213,7 +213,7 @@ impl Table {
             };
             match (self.columns.get(at), stored) {
                 (Some(column), Some(bytes)) if column.is_needed => {
-                    row.push(self.convert(at, layout.read(bytes))?)
+                    row.push(self.convert(at, layout.read(bytes))?);
                 }
                 (Some(_), _) => row.push(self.null(at)),
                 (None, _) => {}

@@ -239,13 +239,13 @@ fn typed_column(
     }
     match family {
         Family::Float if column.scale.is_none() && column.length > Some(FLOAT_BITS) => {
-            column.family = Family::Double
+            column.family = Family::Double;
         }
         Family::Double if spelling == "REAL" && session.sql_mode & REAL_AS_FLOAT != 0 => {
-            column.family = Family::Float
+            column.family = Family::Float;
         }
         Family::Decimal if spelling == "NUMBER" && column.length.is_none() => {
-            column.family = Family::Double
+            column.family = Family::Double;
         }
         Family::Decimal => {
             column.length = column.length.filter(|&digits| digits > 0).or(Some(10));

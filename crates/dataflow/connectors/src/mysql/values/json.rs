@@ -53,12 +53,12 @@ impl Printer {
         let integer = || data.get(..2_usize << ((kind - INT16) / 2));
         match kind {
             SMALL_OBJECT | LARGE_OBJECT | SMALL_ARRAY | LARGE_ARRAY => {
-                self.container(kind, data, depth)?
+                self.container(kind, data, depth)?;
             }
             LITERAL => self.raw(["null", "true", "false"].get(usize::from(*data.first()?))?),
             INT16 | INT32 | INT64 => self.raw(itoa::Buffer::new().format(signed(integer()?))),
             UINT16 | UINT32 | UINT64 => {
-                self.raw(itoa::Buffer::new().format(little_endian(integer()?)))
+                self.raw(itoa::Buffer::new().format(little_endian(integer()?)));
             }
             DOUBLE => self.raw(&java::to_string(
                 None,
