@@ -164,7 +164,7 @@ impl Converter for Auto {
                     Ok(source) => drop(registered.types.insert(id, source.schema_type)),
                     Err(error) => {
                         registered.refused =
-                            Some((id, registry::unknown_schema(id, error)?, Instant::now()))
+                            Some((id, registry::unknown_schema(id, error)?, Instant::now()));
                     }
                 }
             }

@@ -84,7 +84,7 @@ impl Kept {
                     });
                 }
                 (Some(Step::Delete), Some(stored)) => {
-                    entries.extend(configs::deletion(name, stored))
+                    entries.extend(configs::deletion(name, stored));
                 }
                 (Some(Step::Taken), _) => taken.push(name.clone()),
                 _ => {}

@@ -4,20 +4,26 @@ import { Loaded, Panel, Section, hrefWith, param, safe, setParams, useGet, type 
 import { Form } from "../connector/form";
 import { shortClass } from "../connector/state";
 
-/** What users look for, by the last part of a class's name. */
+/** What users look for, by a class's name or its last part. */
 const SYSTEMS = new Map([
   ["DatagenConnector", "Made-up events"],
   ["ElasticsearchSinkConnector", "Elasticsearch or OpenSearch"],
   ["FileStreamSinkConnector", "Lines to a file"],
   ["FileStreamSourceConnector", "Lines from a file"],
+  ["HttpSinkConnector", "Requests to a web service"],
   ["IcebergSinkConnector", "Apache Iceberg"],
-  ["JdbcSinkConnector", "PostgreSQL or SQLite"],
+  ["JdbcSinkConnector", "MySQL, MariaDB, PostgreSQL or SQLite"],
+  ["io.debezium.connector.jdbc.JdbcSinkConnector", "A database, with Debezium's options"],
+  ["MariaDbConnector", "Changes in MariaDB"],
+  ["MqttSinkConnector", "Messages to MQTT"],
+  ["MqttSourceConnector", "Messages from MQTT"],
+  ["MySqlConnector", "Changes in MySQL"],
   ["PostgresConnector", "Changes in PostgreSQL"],
   ["RedisSinkConnector", "Redis"],
   ["S3SinkConnector", "Files in S3"],
 ]);
 
-const system = (name: string) => SYSTEMS.get(shortClass(name)) ?? shortClass(name);
+const system = (name: string) => SYSTEMS.get(name) ?? SYSTEMS.get(shortClass(name)) ?? shortClass(name);
 const close = () => setParams({ new: null, class: null });
 
 export function Create() {

@@ -17,7 +17,15 @@ export const NOUNS: Record<Node["kind"], string> = {
   external: "System",
 };
 
-const SYSTEMS: Record<string, string> = { iceberg: "Iceberg", postgres: "PostgreSQL", sqlite: "SQLite" };
+const SYSTEMS: Record<string, string> = {
+  http: "HTTP",
+  iceberg: "Iceberg",
+  mariadb: "MariaDB",
+  mqtt: "MQTT",
+  mysql: "MySQL",
+  postgres: "PostgreSQL",
+  sqlite: "SQLite",
+};
 
 export const CLOSED = {
   job: null,

@@ -125,11 +125,13 @@ function Sentence({ topic: { records, bytes, in_rate, readers, config } }: { top
 
 function chips({ partitions, config }: Api["Topic"]): string[] {
   const contract = config?.changed["mainstem.contract"];
+  const table = config?.changed["mainstem.table"] ?? "none";
   return [
     format.plural(partitions.length, "partition"),
     config?.is_compacted && "compacted",
     config?.retention_ms != null && `keeps ${format.duration(config.retention_ms / 1000)}`,
     config?.retention_bytes != null && `keeps ${format.bytes(config.retention_bytes)} per partition`,
     contract !== undefined && `contract: ${contract}`,
+    table !== "none" && `table: ${table}`,
   ].filter((text) => typeof text === "string");
 }
