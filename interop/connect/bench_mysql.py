@@ -5,7 +5,7 @@ They take turns. A first round warms up the JVM and doesn't count. Only the work
 
 import sys
 
-from apache import ApacheConnect
+from apache import JSON, ApacheConnect
 from harness import Cluster, Worker, wait
 from measure import SERVER_JAVA, Observer, measure, peak_mib, report, results
 from mysql_servers import MySql
@@ -14,7 +14,14 @@ ROWS, ROUNDS = map(int, sys.argv[1:3])
 TRANSACTION_ROWS = 1000
 COLUMNS = "id bigint PRIMARY KEY, customer int, product varchar(40), quantity int, amount decimal(10,2), paid boolean, at datetime(6), note text"
 ROW = "n, n % 1000, CONCAT('product-', n % 97), n % 5, n % 10000 / 100, n % 2 = 0, NOW(6), LEFT(SHA2(n, 256), 32)"
-OPTIONS = {"key.converter.schemas.enable": False, "value.converter.schemas.enable": False, "database.ssl.mode": "disabled"}
+# Apache's worker ignores the options of a converter unless the connector names its class.
+OPTIONS = {
+    "key.converter": JSON,
+    "value.converter": JSON,
+    "key.converter.schemas.enable": False,
+    "value.converter.schemas.enable": False,
+    "database.ssl.mode": "disabled",
+}
 
 
 def insert(table: str, first: int) -> None:
