@@ -249,7 +249,7 @@ impl Converter for CloudEvents {
             }
             // A map without a schema can't hold a struct.
             (None, Value::Map(entries), inner) => {
-                *row::entry(entries, DATA) = read_plain(&as_json(inner.as_deref(), &data.value)?)?
+                *row::entry(entries, DATA) = read_plain(&as_json(inner.as_deref(), &data.value)?)?;
             }
             _ => return Err(invalid().into()),
         }

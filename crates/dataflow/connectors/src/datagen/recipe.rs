@@ -55,7 +55,7 @@ impl Recipe {
                 .for_each(|part| part.write(dice, iteration, out)),
             Self::OneOf(choices) => pick(dice, choices).write(dice, iteration, out),
             Self::Repeat(counts, item) => {
-                (0..between(dice, counts)).for_each(|_| item.write(dice, iteration, out))
+                (0..between(dice, counts)).for_each(|_| item.write(dice, iteration, out));
             }
             Self::Block(counts, item) => {
                 let count = between(dice, counts) as usize;
@@ -84,7 +84,7 @@ impl Recipe {
             Self::Odds(odds) => out.push((fraction(dice) < *odds).into()),
             Self::Whole(numbers, encoding) => encoding.write(numbers.whole(dice, iteration), out),
             Self::Float(numbers) => {
-                out.extend((numbers.real(dice, iteration) as f32).to_le_bytes())
+                out.extend((numbers.real(dice, iteration) as f32).to_le_bytes());
             }
             Self::Double(numbers) => out.extend(numbers.real(dice, iteration).to_le_bytes()),
         }

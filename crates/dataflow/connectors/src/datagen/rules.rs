@@ -144,30 +144,7 @@ fn scalar(this: &Type, rules: &Json) -> Result {
             Recipe::Float(reals(f32::MAX.into())?),
         ),
         (Kind::Double, _) => (&["range", "iteration"], Recipe::Double(reals(f64::MAX)?)),
-        (Kind::Boolean, _) => match rules["iteration"]["start"].as_bool() {
-            Some(first) => (
-                &["iteration"],
-                Recipe::Whole(
-                    Numbers::Counting {
-                        start: 0,
-                        lead: first.into(),
-                        step: 1,
-                        period: 2,
-                    },
-                    Encoding::Fixed(1),
-                ),
-            ),
-            None => {
-                let odds = rules
-                    .get("odds")
-                    .map_or(Some(0.5), Json::as_f64)
-                    .filter(|odds| (0.0..=1.0).contains(odds));
-                (
-                    &["odds"],
-                    Recipe::Odds(odds.ok_or(RuleError::Expected("odds", "from 0 to 1"))?),
-                )
-            }
-        },
+        (Kind::Boolean, _) => return boolean(rules),
         (Kind::Bytes, _) => (&["length"], Recipe::Sized(bytes(length(rules)?).into())),
         (Kind::Fixed(fixed), _) => (&[], bytes(fixed.size as i128..fixed.size as i128 + 1)),
         (Kind::Enum(it), _) if it.symbols.is_empty() => {
@@ -181,6 +158,34 @@ fn scalar(this: &Type, rules: &Json) -> Result {
             ),
         ),
         _ => (&[], Recipe::Literal(Vec::new())),
+    };
+    only(rules, known).map(|()| recipe)
+}
+
+fn boolean(rules: &Json) -> Result {
+    let (known, recipe) = match rules["iteration"]["start"].as_bool() {
+        Some(first) => (
+            &["iteration"],
+            Recipe::Whole(
+                Numbers::Counting {
+                    start: 0,
+                    lead: first.into(),
+                    step: 1,
+                    period: 2,
+                },
+                Encoding::Fixed(1),
+            ),
+        ),
+        None => {
+            let odds = rules
+                .get("odds")
+                .map_or(Some(0.5), Json::as_f64)
+                .filter(|odds| (0.0..=1.0).contains(odds));
+            (
+                &["odds"],
+                Recipe::Odds(odds.ok_or(RuleError::Expected("odds", "from 0 to 1"))?),
+            )
+        }
     };
     only(rules, known).map(|()| recipe)
 }

@@ -92,7 +92,7 @@ impl Service {
         for _ in 0..self.config.number::<u32>("max.retries") {
             match self.attempt(request).await {
                 Err(Error::Retry(_)) => {
-                    tokio::time::sleep(backoff.next(uuid::Uuid::new_v4().as_u64_pair().1)).await
+                    tokio::time::sleep(backoff.next(uuid::Uuid::new_v4().as_u64_pair().1)).await;
                 }
                 outcome => return outcome,
             }

@@ -94,7 +94,7 @@ impl Outgoing {
                     ));
                 }
                 '/' | '+' | '#' | '$' | '%' | ..' ' if !self.is_key_the_topic => {
-                    level.push_str(percent_encode_byte(character as u8))
+                    level.push_str(percent_encode_byte(character as u8));
                 }
                 _ => level.push(character),
             }

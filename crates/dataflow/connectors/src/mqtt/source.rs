@@ -220,7 +220,7 @@ impl Subscriber {
         for (filter, code) in self.filters.iter().zip(codes) {
             match code {
                 SubscribeReasonCode::Success(QoS::AtMostOnce) => {
-                    self.warning = self.warning.or(Some(DOWNGRADED))
+                    self.warning = self.warning.or(Some(DOWNGRADED));
                 }
                 SubscribeReasonCode::Success(_) => {}
                 code => {
