@@ -20,7 +20,7 @@ pub(crate) struct ServerOptions {
     /// The address for Kafka clients [default: 127.0.0.1:9092]
     #[arg(long, value_name = "HOST:PORT", env = "MAINSTEM_LISTEN")]
     pub(crate) listen: Option<String>,
-    /// The address for /healthz, /readyz and /metrics. On loopback or with logins, it also serves the console, /sql and POST /topics/NAME [default: 127.0.0.1:8080]
+    /// The address for /healthz, /readyz and /metrics. On loopback or with logins, it also serves the console, /sql, /iceberg and POST /topics/NAME [default: 127.0.0.1:8080]
     #[arg(long, value_name = "HOST:PORT|off", env = "MAINSTEM_HTTP", value_parser = crate::address::listen)]
     pub(crate) http: Option<Listen>,
     /// Let the pages of this web site send records, such as https://shop.example, or * for all. Can be repeated.
