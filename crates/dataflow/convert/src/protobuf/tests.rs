@@ -163,7 +163,7 @@ fn data_that_connect_cannot_hold_is_refused() {
     let decimal =
         "import 'confluent/type/decimal.proto'; message A { confluent.type.Decimal d = 1; }";
     let cases = [
-        (&(doubling + "message M40 {}"), "{}", "expands to more"),
+        (&*(doubling + "message M40 {}"), "{}", "expands to more"),
         (decimal, r#"{"d":1.5}"#, "field d: the decimal has scale 1"),
     ];
     for (source, json, expected) in cases {
