@@ -13,7 +13,18 @@ from confluent_kafka.schema_registry.json_schema import JSONSerializer
 from confluent_kafka.schema_registry.protobuf import ProtobufSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 from google.protobuf.source_context_pb2 import SourceContext
-from harness import DIR, KILLS, MAINSTEM, RANDOM, Clients, ConnectApi, Server, check, free_port, wait
+from harness import (
+    DIR,
+    KILLS,
+    MAINSTEM,
+    RANDOM,
+    Clients,
+    ConnectApi,
+    Server,
+    check,
+    free_port,
+    wait,
+)
 
 
 class Node(Server, Clients, ConnectApi):
