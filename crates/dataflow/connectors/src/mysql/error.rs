@@ -90,8 +90,7 @@ pub enum CaptureError {
     Table(#[from] TableError),
 }
 
-pub const RECOPY: &str =
-    "To copy a table again, exclude it until the connector has caught up, then include it";
+pub const RECOPY: &str = "To copy a table again, exclude it until the connector has caught up, then include it. With skipped.operations=none, sinks also drop the rows that are gone";
 
 #[derive(Debug, thiserror::Error)]
 pub enum Loss {

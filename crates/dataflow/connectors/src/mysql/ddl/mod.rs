@@ -6,6 +6,7 @@
 
 mod column;
 mod definition;
+mod drift;
 mod edit;
 mod event;
 mod statement;

@@ -2,7 +2,9 @@
 
 use super::edit::Edit;
 use super::tokens::Cursor;
-use super::{Catalog, ChangeKind, DdlError, Problem, SchemaChange, Session, TableDef, TableId};
+use super::{
+    Catalog, ChangeKind, DdlError, Problem, SchemaChange, Session, TableDef, TableId, drift,
+};
 
 /// Clauses of `ALTER TABLE` that add or remove rows without logging them.
 const UNLOGGED: &[&str] = &[
@@ -134,14 +136,19 @@ impl Statement<'_> {
             }
         }
         let edited = self.edited(&id, |edit| {
-            clauses
-                .into_iter()
-                .try_for_each(|clause| edit.clause(clause))
+            clauses.iter().try_for_each(|clause| edit.clause(*clause))
         });
+        let warning = match (self.catalog.tables.get(&id), &edited) {
+            (Some(old), Ok(Some(new))) => drift::cause(old, new, &clauses),
+            _ => None,
+        };
         self.store(&id, edited)?;
         match new_id {
             Some(new_id) => self.rename(id, new_id),
             None => self.report(id, ChangeKind::Alter),
+        }
+        if let Some(change) = self.changes.last_mut() {
+            change.warning = warning;
         }
         Ok(())
     }

@@ -109,6 +109,38 @@ fn rows_without_events_warn() {
 }
 
 #[test]
+fn changed_values_without_events_warn() {
+    const FILLED: &str = "its new column n has values in older rows";
+    let table = "CREATE TABLE t (id int PRIMARY KEY, v int, d decimal(6,2))";
+    for (clause, warning) in [
+        ("ADD n int DEFAULT NULL, ADD INDEX (v)", None),
+        ("MODIFY v bigint FIRST, MODIFY d decimal(9,2)", None),
+        ("ADD n int NOT NULL", Some(FILLED)),
+        ("ADD n int DEFAULT 5", Some(FILLED)),
+        ("ADD n int DEFAULT (v + 1)", Some(FILLED)),
+        ("ADD n int AS (v + 1)", Some(FILLED)),
+        (
+            "CHANGE v w int",
+            Some("its column v was renamed or dropped"),
+        ),
+        ("MODIFY v text", Some("its column v has another type")),
+        (
+            "MODIFY d decimal(8,4)",
+            Some("its column d has another type"),
+        ),
+        ("DROP PRIMARY KEY", Some("it has another key")),
+    ] {
+        let mut catalog = catalog(Flavor::Mysql, 0, table).unwrap();
+        let changes = catalog.apply(
+            &format!("ALTER TABLE t {clause}"),
+            &Session::new("d"),
+            &|_| true,
+        );
+        assert_eq!(changes.unwrap()[0].warning.as_deref(), warning, "{clause}");
+    }
+}
+
+#[test]
 fn damaged_statements_cause_no_panic() {
     for (script, _) in cases() {
         for (at, noise) in
