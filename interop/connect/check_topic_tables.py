@@ -1,6 +1,7 @@
 """`mainstem.table` keeps a topic as an Iceberg table. Confluent's serialisers write, and PyIceberg reads."""
 
 import json
+import subprocess
 from datetime import UTC, datetime
 from decimal import Decimal
 from typing import Any
@@ -133,6 +134,29 @@ def a_mistake_is_reported_and_repaired() -> None:
     check("an upsert replaces all appended rows of its key", [row["n"] for row in rows("late")], [3, 4])
 
 
+def a_table_is_built_again() -> None:
+    def key(column: str) -> str:
+        return json.dumps({"schema": {"type": "struct", "fields": [{"field": column, "type": "int32"}]}, "payload": {column: 7}})
+
+    def connector(verb: str, *more: str) -> str:
+        return subprocess.check_output([MAINSTEM, "connector", verb, "table-prices", *more, "--connect-url", node.url], stderr=subprocess.STDOUT, text=True)
+
+    node.run("topic", "create", "prices", "--partitions", "1")
+    node.produce("prices", [(key("id"), '{"p": 9}'), (key("renamed"), '{"p": 10}')])
+    keep("prices", "upsert")
+    first("prices", 1)
+    node.produce("prices", [(key("renamed"), '{"p": 10.5}')])
+    wait("the status to count the misfit", lambda: "bad records 1" in connector("status"), pause=0.5)
+    check("a renamed key column keeps its row", [(row["_key"], row["p"]) for row in rows("prices")], [(b"[7]", 10)])
+    connector("stop")
+    connector("offsets", "--reset", "--yes")
+    cast = {"transforms": "c", "transforms.c.type": "org.apache.kafka.connect.transforms.Cast$Value", "transforms.c.spec": "p:float64"}
+    node.call("PATCH", "/connectors/table-prices/config", {"iceberg.tables": "topics.prices2", **cast})
+    connector("resume")
+    check("a new table has the misfit", wait("the new table", lambda: [row["p"] for row in rows("prices2")] == [10.5], pause=0.5))
+
+
 every_format_gives_columns()
 upserts_outlive_kills()
 a_mistake_is_reported_and_repaired()
+a_table_is_built_again()

@@ -313,16 +313,20 @@ async fn status(
         let lag = status["lag"]
             .as_i64()
             .map(|lag| format!("lag {}", thousands(lag)));
-        let dropped = status["dropped"]
-            .as_i64()
-            .filter(|dropped| *dropped > 0)
-            .map(|dropped| format!("dropped {}", thousands(dropped)));
+        let [dropped, bad] = ["dropped", "bad_records"].map(|counter| {
+            let count = status[counter].as_i64().filter(|count| *count > 0)?;
+            Some(format!(
+                "{} {}",
+                counter.replace('_', " "),
+                thousands(count)
+            ))
+        });
         let letters = status["dead_letter_topic"]
             .as_str()
             .map(|topic| format!("dead letters go to {topic}"));
         say(
             global,
-            &[Some(headline(&status)), lag, dropped, letters]
+            &[Some(headline(&status)), lag, dropped, bad, letters]
                 .into_iter()
                 .flatten()
                 .collect::<Vec<_>>()

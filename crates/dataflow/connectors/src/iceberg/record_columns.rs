@@ -46,7 +46,7 @@ impl Default for RecordColumns {
 impl RecordColumns {
     /// The key becomes a struct with the one field `_key`. A tombstone stays one.
     pub(super) fn add(&mut self, mut record: Record) -> Result<Record, BadRecord> {
-        let key = bytes(record.key)?;
+        let key = identity(record.key)?;
         record.key = Datum::new(self.key.clone(), Value::Struct(vec![key.clone()]));
         if record.value.value.is_null() {
             return Ok(record);
@@ -100,6 +100,20 @@ impl RecordColumns {
         entries.extend(names.zip(added));
         Ok(Datum::new(self.added.clone(), Value::Map(entries)))
     }
+}
+
+/// A struct gives a JSON array of its values. So a row keeps its identity when a key column is renamed.
+fn identity(key: Datum) -> Result<Value, BadRecord> {
+    if !matches!(key.value, Value::Struct(_)) {
+        return bytes(key);
+    }
+    let mut json = vec![b'['];
+    for (at, (_, field)) in Typed::of(&key).fields().enumerate() {
+        json.extend((at > 0).then_some(b','));
+        write_plain(field.schema, field.value, DecimalFormat::Numeric, &mut json)?;
+    }
+    json.push(b']');
+    Ok(Value::Bytes(json))
 }
 
 /// Bytes and text stay as they are. Any other value becomes JSON.

@@ -7,7 +7,7 @@ use crate::yaml::reader::Reader;
 use crate::yaml::tree::{Node, Value};
 
 /// Connectors and transforms replace these themselves.
-const CONNECT_PLACEHOLDERS: [&str; 3] = ["topic", "timestamp", "routedByValue"];
+const CONNECT_PLACEHOLDERS: [&str; 4] = ["key", "topic", "timestamp", "routedByValue"];
 
 pub(super) struct Expander {
     vars: Vars,
