@@ -69,7 +69,7 @@ pub(crate) struct ServerOptions {
     #[cfg(feature = "products")]
     #[arg(long, value_name = "DIR")]
     pub(crate) files: Vec<PathBuf>,
-    /// Where topics with mainstem.table get their Iceberg tables [default: lake, in the first of --files or in the working directory]
+    /// Where topics with mainstem.table get their Iceberg tables [default: lake, in the first shared directory or in the working directory]
     #[cfg(feature = "products")]
     #[arg(long, value_name = "DIR|URL", env = "MAINSTEM_LAKE")]
     pub(crate) lake: Option<String>,

@@ -333,7 +333,7 @@ fn the_first_pipeline_works() {
 #[test]
 fn the_pages_about_fanout_and_cdc_work() {
     check("docs/pipelines/microservice-fanout.md", 3);
-    check("docs/pipelines/cdc-to-warehouse.md", 3);
+    check("docs/pipelines/cdc-to-warehouse.md", 4);
 }
 
 #[test]

@@ -87,6 +87,7 @@ fn help_lists_only_the_options_that_a_command_uses() {
         "--alerts",
         "--webhook",
         "--files",
+        "--lake",
         "--state-memory",
         "--secure",
         "--reset-admin",
