@@ -170,7 +170,10 @@ impl Converter for CloudEvents {
         };
         let layout = self
             .layouts
-            .get_or_try(schema, || Layout::new(&self.config, datum))?;
+            .get_mut_or_try(schema, || Layout::new(&self.config, datum))?;
+        if !layout.fits(datum) {
+            *layout = Layout::new(&self.config, datum)?;
+        }
         let subject = [
             topic,
             if self.formats == Formats::Avro {

@@ -17,6 +17,7 @@ pub struct Layout {
     /// The fields of the source that make up the id.
     id: &'static [&'static str],
     has_extensions: bool,
+    origin: [String; 3],
 }
 
 pub fn no_change_event() -> BadRecord {
@@ -80,7 +81,13 @@ impl Layout {
                 .into(),
             id,
             has_extensions,
+            origin: origin(&source),
         })
+    }
+
+    /// Events of different databases can share a schema.
+    pub fn fits(&self, change: &Datum) -> bool {
+        self.origin == origin(&part(change, "source"))
     }
 
     pub fn data(&self, change: &Datum) -> Datum {
@@ -137,6 +144,11 @@ impl Layout {
         }
         Ok(values)
     }
+}
+
+/// The values that a layout depends on.
+fn origin(source: &Datum) -> [String; 3] {
+    ["connector", "name", "db"].map(|name| text(source, name))
 }
 
 /// CloudEvents has only 32-bit integers, and only letters and digits in names.
