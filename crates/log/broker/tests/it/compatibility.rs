@@ -76,10 +76,10 @@ Each link leads to the whole list.
 | [contracts](schemas/contracts.md#not-supported) | on Apache Kafka; remove the `mainstem.contract` properties before a directory moves there |
 | [Connect](connectors/run.md#differences-from-kafka-connect) | Java plugins, plugin versions, most client overrides, JMX |
 | [converters and transforms](connectors/differences.md#not-supported) | `use.latest.version`; look-around in patterns |
-| [PostgreSQL source](connectors/postgres-source.md#not-supported) | incremental snapshots, signals, transaction metadata, column masks |
+| [PostgreSQL source](connectors/postgres-source.md#not-supported) | signals from a topic, transaction metadata, column masks |
 | [JDBC sink](connectors/jdbc-sink.md#not-supported) | databases other than PostgreSQL, MySQL, MariaDB and SQLite |
-| [Iceberg sink](connectors/iceberg-sink.md#not-supported) | Hive and Glue catalogues; several tables per connector with a REST catalogue; object stores without the S3 API |
-| [S3 sink](connectors/s3-sink.md#not-supported) | instance roles; files for keys and headers |
+| [Iceberg sink](connectors/iceberg-sink.md#not-supported) | Hive and Glue catalogues; several tables per connector with a REST catalogue |
+| [S3 sink](connectors/s3-sink.md#not-supported) | profiles of AWS; files for keys and headers |
 | [search sink](connectors/elasticsearch-sink.md#not-supported) | data streams, API keys |
 | [Redis sink](connectors/redis-sink.md#not-supported) | Redis Cluster, streams, lists, sets |
 ";
