@@ -15,6 +15,8 @@ def capture(server: BinlogServer, name: str, options: dict[str, Any] | None = No
     server.sql("DROP DATABASE shop; CREATE DATABASE shop CHARACTER SET utf8mb4; USE shop; CREATE TABLE t (id int PRIMARY KEY, note longtext)")
     server.sql("INSERT INTO t VALUES (1, 'a'), (2, 'b')")
     replay = Replay(cluster, worker, server, f"{name}{server.port}", options)
+    # Without a snapshot, a row from before the first position has no event.
+    wait("the first position", lambda: worker.call("GET", f"/connectors/{replay.name}/offsets")["offsets"])
     replay.catch_up()
     yield replay
     worker.delete(replay.name)
