@@ -34,6 +34,7 @@ mod telemetry;
 mod tls;
 mod transcript;
 mod verify;
+mod views;
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::PathBuf;
@@ -125,6 +126,9 @@ pub fn run(options: &Options) -> Result<()> {
     if let Some(built) = &options.built {
         systems::use_built(&std::path::absolute(built)?);
     }
+    if options.program == Some(Program::Views) {
+        return views::run(options.profile);
+    }
     let mut programs: Vec<Program> = match options.program {
         Some(program) => vec![program],
         None => Program::value_variants().to_vec(),
@@ -137,7 +141,9 @@ pub fn run(options: &Options) -> Result<()> {
         return Ok(());
     }
     let swaps = programs.contains(&Program::Swap) && options.against == Against::Both;
-    programs.retain(|program| *program != Program::Swap && scenario(*program).is_none());
+    programs.retain(|program| {
+        !matches!(program, Program::Swap | Program::Views) && scenario(*program).is_none()
+    });
     if programs.is_empty() {
         match swaps {
             true => return swap::run(options.profile),

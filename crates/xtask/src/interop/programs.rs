@@ -36,6 +36,8 @@ pub enum Program {
     Copier,
     /// DuckDB as a second opinion on views.
     Duckdb,
+    /// Queries and views beside DuckDB, while the node is killed.
+    Views,
     /// A program of Kafka Streams, while it and the node are killed.
     Streams,
     /// Java's producer and consumer under quotas.
@@ -171,6 +173,7 @@ impl Program {
             Self::Compaction => "compaction",
             Self::Copier => "copier",
             Self::Duckdb => "duckdb",
+            Self::Views => "views",
             Self::Streams => "streams",
             Self::Quotas => "quotas",
             Self::Verify => "verify",
@@ -212,6 +215,7 @@ impl Program {
             Self::MainstemClient => example("interop")?,
             Self::Postgres
             | Self::Flink
+            | Self::Views
             | Self::Brokers
             | Self::Groups
             | Self::Attacks
