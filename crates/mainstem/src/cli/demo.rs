@@ -35,6 +35,9 @@ pub(crate) struct DemoOptions {
     /// How many nodes to start: 1, or a cluster of 3 or 5. Not with --bootstrap.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = crate::spelling::node_count)]
     pub(crate) nodes: usize,
+    /// Run the views of orders-payments on the Flink that MAINSTEM_FLINK and MAINSTEM_FLINK_MANAGER name.
+    #[arg(long, conflicts_with = "template")]
+    pub(crate) flink: bool,
     /// Kill the nodes and the worker again and again with kill -9, and disturb the database.
     #[arg(long)]
     pub(crate) chaos: bool,

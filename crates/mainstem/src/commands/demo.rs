@@ -23,7 +23,7 @@ use mainstem_sql::Session;
 
 use super::own_nodes::{self, Nodes};
 use super::own_process::{OwnProcess, Scratch, free_address};
-use crate::cli::{DemoOptions, Global};
+use crate::cli::{DemoOptions, FLINK_VARIABLE, Global};
 use crate::failure::Failure;
 use crate::output::narrate;
 use live::Live;
@@ -42,6 +42,7 @@ struct Run {
     _console: Option<OwnProcess>,
     http: SocketAddr,
     templates: Vec<Template>,
+    is_on_flink: bool,
     live: Live,
     cluster: Cluster,
     bootstrap: String,
@@ -84,6 +85,13 @@ impl Run {
                 ));
             }
             Some(template) => vec![template],
+            None if options.flink && std::env::var_os(FLINK_VARIABLE).is_none() => {
+                return Err(Failure::usage(
+                    "the demo needs the address of Flink",
+                    "set MAINSTEM_FLINK and MAINSTEM_FLINK_MANAGER: see docs/sql/flink.md",
+                ));
+            }
+            None if options.flink => vec![Template::ORDERS_PAYMENTS],
             None => vec![Template::ORDERS_PAYMENTS, Template::ANOMALY_DETECTION],
         };
         let dir = Scratch::new("demo", options.keep)?;
@@ -116,6 +124,7 @@ impl Run {
             .then(|| OwnProcess::console(&dir.path, &bootstrap, login(), http));
         Ok(Self {
             templates,
+            is_on_flink: options.flink,
             _console: console.transpose()?,
             http,
             live: Live::new(&dir.path, options.postgres.as_deref()),
@@ -183,6 +192,9 @@ impl Run {
             if deaths > 0 {
                 narrate(&format!("{name} was killed and started again: {deaths}"));
             }
+        }
+        if self.is_on_flink {
+            self.stop_flink().await?;
         }
         if self.dir.is_kept {
             narrate(&format!("\nkept in {}", self.dir.path.display()));

@@ -23,7 +23,7 @@ const STREAMS: &[(&str, &str, &str)] = &[
     ("org.slf4j", "slf4j-nop", "1.7.36"),
 ];
 
-/// A cluster for Flink's SQL, with its connector for Kafka.
+/// A cluster for Flink's SQL, with its gateway and its connector for Kafka.
 const FLINK: &[(&str, &str, &str)] = &[
     (
         "org.apache.flink",
@@ -32,6 +32,7 @@ const FLINK: &[(&str, &str, &str)] = &[
     ),
     ("org.apache.flink", "flink-table-runtime", FLINK_VERSION),
     ("org.apache.flink", "flink-clients", FLINK_VERSION),
+    ("org.apache.flink", "flink-sql-gateway", FLINK_VERSION),
     ("org.apache.flink", "flink-connector-base", FLINK_VERSION),
     ("org.apache.flink", "flink-json", FLINK_VERSION),
     ("org.apache.flink", "flink-connector-kafka", "5.0.0-2.2"),
@@ -64,7 +65,7 @@ pub fn fetch_streams() -> Result<PathBuf> {
 
 /// The directory with Flink and what it needs.
 pub fn fetch_flink() -> Result<PathBuf> {
-    fetch_into(&format!("flink-{FLINK_VERSION}"), FLINK)
+    fetch_into(&format!("flink-sql-{FLINK_VERSION}"), FLINK)
 }
 
 /// The jar of a logger that prints a broker's log. It must not be on the same class path as the silent one in [`ARTIFACTS`].

@@ -9,6 +9,22 @@ use super::live::Live;
 use super::reconcile::failed;
 use crate::failure::Failure;
 
+/// The views of `orders-payments`.
+const VIEWS: [&str; 2] = ["order_payment_status", "payment_counts"];
+
+/// Adds the engine to the views in a file of that template.
+fn on_flink(file: &str) -> String {
+    const ENGINE: &str = "engine = 'flink', flink.checkpoint.interval = '1 second'";
+    VIEWS.iter().fold(file.to_owned(), |file, view| {
+        let head = format!("VIEW \"${{prefix}}{view}\"");
+        file.replace(
+            &format!("{head}\nWITH ("),
+            &format!("{head}\nWITH ({ENGINE}, "),
+        )
+        .replace(&format!("{head} AS"), &format!("{head} WITH ({ENGINE}) AS"))
+    })
+}
+
 impl Run {
     /// Returns a session that follows the jobs.
     pub(super) async fn apply(&self) -> Result<Session, Failure> {
@@ -32,6 +48,16 @@ impl Run {
             session.follow([sink.to_string()]);
         }
         Ok(session)
+    }
+
+    /// Flink's jobs would outlive the demo.
+    pub(super) async fn stop_flink(&self) -> Result<(), Failure> {
+        self.sql(
+            &VIEWS
+                .map(|view| format!(r#"PAUSE "{}";"#, self.name(view)))
+                .concat(),
+        )
+        .await
     }
 
     /// Leaves a cluster that others use as it was.
@@ -61,7 +87,17 @@ impl Run {
             (name.to_owned(), value),
         ]);
         let is_wanted = |path| path != "sql/live.sql" || matches!(self.live, Live::Sqlite(_));
-        let folder = Folder::from_files(template.files().filter(|(path, _)| is_wanted(*path)));
+        let files = template.files().filter(|(path, _)| is_wanted(*path));
+        let folder = Folder::from_files(files.map(|(path, text)| {
+            (
+                path,
+                if self.is_on_flink {
+                    on_flink(text)
+                } else {
+                    text.to_owned()
+                },
+            )
+        }));
         let mut pipeline = Pipeline::load(&folder, &vars).map_err(failed)?;
         if self.nodes.is_none() {
             // Another cluster may have no registry.

@@ -95,7 +95,8 @@ pub(super) async fn committed(cluster: &Cluster, topic: &str) -> Result<Vec<Reco
 async fn payments(cluster: &Cluster, prefix: &str) -> Result<Checksum, Failure> {
     let mut latest = BTreeMap::new();
     for record in committed(cluster, &format!("{prefix}payment_counts")).await? {
-        let row = serde_json::from_slice::<serde_json::Value>(&record.value.unwrap_or_default());
+        let row =
+            serde_json::from_slice::<serde_json::Value>(record.value.as_deref().unwrap_or(b"null"));
         latest.insert(record.key, row.map_err(failed)?["events"].as_u64());
     }
     Ok(Checksum::of_count(latest.into_values().flatten().sum()))

@@ -1,0 +1,71 @@
+//! The flags that connect a node or worker to Apache Flink.
+
+use std::collections::BTreeMap;
+
+use clap::Args;
+use mainstem_sql::FlinkOptions;
+use mainstem_stdx::properties;
+
+use crate::failure::Failure;
+
+pub(crate) const FLINK_VARIABLE: &str = "MAINSTEM_FLINK";
+
+#[derive(Debug, Args)]
+pub(crate) struct FlinkFlags {
+    /// The SQL Gateway that runs views with engine = 'flink'.
+    #[arg(long, value_name = "URL", env = FLINK_VARIABLE, hide_env_values = true, requires = "flink_manager")]
+    flink: Option<String>,
+    /// The REST API of that Flink's job manager.
+    #[arg(
+        long,
+        value_name = "URL",
+        env = "MAINSTEM_FLINK_MANAGER",
+        hide_env_values = true,
+        requires = "flink"
+    )]
+    flink_manager: Option<String>,
+    /// Properties of Kafka's Java client, with which Flink connects to this cluster [default: our address, and no login]
+    #[arg(
+        long,
+        value_name = "FILE",
+        env = "MAINSTEM_FLINK_CLIENT",
+        requires = "flink"
+    )]
+    flink_client: Option<std::path::PathBuf>,
+}
+
+impl FlinkFlags {
+    pub(crate) fn read(&self) -> Result<Option<FlinkOptions>, Failure> {
+        let Some((gateway, manager)) = self.flink.as_ref().zip(self.flink_manager.as_ref()) else {
+            return Ok(None);
+        };
+        let mut client = BTreeMap::new();
+        if let Some(path) = &self.flink_client {
+            let unreadable = |error| {
+                Failure::usage(
+                    format!("can't read {}: {error}", path.display()),
+                    "--flink-client takes a file with lines such as bootstrap.servers=HOST:9092",
+                )
+            };
+            client.extend(properties::read(
+                &std::fs::read_to_string(path).map_err(unreadable)?,
+            ));
+        }
+        Ok(Some(FlinkOptions {
+            gateway: url("--flink", gateway)?,
+            manager: url("--flink-manager", manager)?,
+            client,
+        }))
+    }
+}
+
+/// The error doesn't repeat the text, because a URL can have a password.
+fn url(flag: &str, text: &str) -> Result<String, Failure> {
+    match reqwest::Url::parse(text) {
+        Ok(url) if ["http", "https"].contains(&url.scheme()) => Ok(url.into()),
+        _ => Err(Failure::usage(
+            format!("{flag} isn't an HTTP URL"),
+            format!("for example: {flag} http://HOST:PORT"),
+        )),
+    }
+}

@@ -1,0 +1,116 @@
+//! The stored course of a view on Flink, and the decision what to do next. Pure.
+//!
+//! Invariants: a job's id is stored before the job is submitted. A new id is chosen only after Flink has reported the end of the last job, and the
+//! new job starts from that job's last checkpoint.
+
+use mainstem_client::LogTable;
+use mainstem_client::stored::{Unreadable, Version};
+use serde::{Deserialize, Serialize};
+
+pub(super) const VERSION: Version = Version(1);
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Course {
+    pub(super) phase: Phase,
+    /// The id of the last job.
+    pub(super) job: String,
+    /// Where that job started. While resting, where the next one starts. `None`: with the first records.
+    pub(super) from: Option<Checkpoint>,
+    /// The sum of the result's end offsets before the job was submitted.
+    pub(super) written: i64,
+    /// The directory for its savepoint.
+    pub(super) savepoints: String,
+    /// True if a transaction may have expired between its checkpoint and its commit.
+    pub(super) is_doubtful: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Phase {
+    /// No job runs.
+    #[default]
+    Resting,
+    /// The job may or may not have reached Flink.
+    Submitting,
+    Accepted,
+    /// The job has a checkpoint, so [`Course::from`] is stale.
+    Committed,
+    Lost,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Checkpoint {
+    pub(super) path: String,
+    /// When it began, in milliseconds since 1970. `None` if its job has finished with it, and so has committed its transactions.
+    pub(super) open_since: Option<i64>,
+}
+
+/// A job, as the job manager reports it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Seen {
+    Unknown,
+    /// It starts, restarts or ends.
+    Changing {
+        failure: Option<String>,
+    },
+    Running {
+        last: Option<Checkpoint>,
+    },
+    /// `failure` is `None` if it has stopped with a savepoint.
+    Ended {
+        last: Option<Checkpoint>,
+        failure: Option<String>,
+    },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Action {
+    Wait,
+    /// Flink refuses a second job with the same id, so this can be repeated.
+    Submit,
+    Enter(Phase),
+    Stop,
+    Cancel,
+    Rest {
+        from: Option<Checkpoint>,
+        failure: Option<String>,
+    },
+}
+
+impl Course {
+    pub(super) const KEY: &[u8] = b"flink.course";
+
+    pub(crate) fn read(state: &LogTable) -> Result<Self, Unreadable> {
+        state
+            .get(Self::KEY)
+            .map_or(Ok(Self::default()), |stored| VERSION.decode(&stored))
+    }
+
+    /// The job that may still write.
+    pub(crate) fn active_job(&self) -> Option<&str> {
+        (!matches!(self.phase, Phase::Resting | Phase::Lost)).then_some(&self.job)
+    }
+
+    /// `written` is the sum of the result's end offsets now.
+    pub(super) fn decide(&self, seen: &Seen, written: i64, should_run: bool) -> Action {
+        use Phase::{Accepted, Committed, Lost, Resting, Submitting};
+        match (self.phase, seen) {
+            (Resting, _) if should_run => Action::Submit,
+            (Resting, _) => Action::Wait,
+            // Even during a pause: the first request may be in flight, and only a known job can be stopped.
+            (Submitting, Seen::Unknown) if written == self.written => Action::Submit,
+            (_, Seen::Unknown) | (Committed | Lost, Seen::Ended { last: None, .. }) => {
+                Action::Enter(Lost)
+            }
+            (_, Seen::Ended { last, failure }) => Action::Rest {
+                from: last.clone().or(self.from.clone()),
+                failure: failure.clone().filter(|_| should_run),
+            },
+            (Submitting, _) => Action::Enter(Accepted),
+            (Lost, _) | (Accepted, Seen::Running { last: Some(_) }) => Action::Enter(Committed),
+            _ if should_run => Action::Wait,
+            (_, Seen::Running { .. }) => Action::Stop,
+            (_, Seen::Changing { .. }) => Action::Cancel,
+        }
+    }
+}

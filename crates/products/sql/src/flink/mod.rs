@@ -1,0 +1,116 @@
+//! Views that run on a cluster of Apache Flink. See `docs/adr/0050-views-on-flink.md`.
+//!
+//! Our planner still checks the query, and finds its columns, key and lineage. [`Script`] translates the statement, and a [`Supervisor`] keeps one
+//! job of Flink running it.
+
+mod course;
+mod differences;
+mod error;
+mod progress;
+mod rest;
+mod script;
+mod supervisor;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use mainstem_client::{ClientError, Cluster, TransactionFilter};
+use mainstem_jobs::Job;
+use serde::{Deserialize, Serialize};
+
+use crate::error::SqlError;
+use crate::limits::{FLINK_CHECKPOINT, FLINK_CHECKPOINTS, FLINK_PARALLELISM_MAX};
+use crate::statement::Options;
+pub(crate) use course::Course;
+pub(crate) use differences::explain;
+pub(crate) use script::Script;
+pub(crate) use supervisor::Supervisor;
+
+/// Why a worker can't supervise a view.
+pub(crate) const NOT_CONNECTED: &str =
+    "no worker is connected to Flink; start a node or worker with --flink URL --flink-manager URL";
+
+/// The operator's cluster of Flink. No statement can choose an address.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct FlinkOptions {
+    /// The URL of the SQL Gateway.
+    pub gateway: String,
+    /// The URL of the REST API of the job manager that the gateway submits to.
+    pub manager: String,
+    /// Properties for Flink's Kafka clients. They can contain passwords.
+    pub client: BTreeMap<String, String>,
+}
+
+impl std::fmt::Debug for FlinkOptions {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.debug_struct("FlinkOptions").finish_non_exhaustive()
+    }
+}
+
+/// The options of a view on Flink.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Settings {
+    /// `None`: the gateway's default.
+    parallelism: Option<u64>,
+    /// The time between checkpoints, in microseconds.
+    interval: i64,
+}
+
+impl Settings {
+    /// `None` unless `engine = 'flink'`.
+    pub(crate) fn take(options: &mut Options) -> Result<Option<Self>, SqlError> {
+        if options.choose("engine", &[("mainstem", false), ("flink", true)])? != Some(true) {
+            return Ok(None);
+        }
+        let parallelism = options.number("flink.parallelism")?;
+        if parallelism.is_some_and(|it| !(1..=FLINK_PARALLELISM_MAX).contains(&it)) {
+            return Err(SqlError::new(format!(
+                "flink.parallelism must be from 1 to {FLINK_PARALLELISM_MAX}"
+            )));
+        }
+        let interval = options
+            .span("flink.checkpoint.interval")?
+            .unwrap_or(FLINK_CHECKPOINT);
+        if !FLINK_CHECKPOINTS.contains(&interval) {
+            let [least, most] =
+                [*FLINK_CHECKPOINTS.start(), *FLINK_CHECKPOINTS.end()].map(crate::span::show);
+            return Err(SqlError::new(format!(
+                "flink.checkpoint.interval must be from {least} to {most}"
+            )));
+        }
+        Ok(Some(Self {
+            parallelism,
+            interval,
+        }))
+    }
+}
+
+/// The start of the groups and transactional ids that Flink uses for the definition with this number.
+fn prefix(view: &str, number: u64) -> String {
+    format!("{}.flink.{number}.", Job::new(view, &[]).id())
+}
+
+/// Cleans up after a view that will never run again. A cancelled job leaves transactions open, and they would hold readers back.
+pub(crate) async fn clean_up(
+    cluster: &Cluster,
+    view: &str,
+    number: u64,
+) -> Result<(), ClientError> {
+    let prefix = prefix(view, number);
+    let open = TransactionFilter {
+        states: vec!["Ongoing".to_owned()],
+        ..TransactionFilter::default()
+    };
+    for transaction in cluster.transactions(&open).await? {
+        if transaction.id.starts_with(&prefix) {
+            cluster.fence_producer(&transaction.id).await?;
+        }
+    }
+    for listed in cluster.groups().await? {
+        if listed.group.starts_with(&prefix) {
+            cluster.delete_group(&listed.group).await?;
+        }
+    }
+    Ok(())
+}
