@@ -11,6 +11,8 @@ mod connector;
 mod console;
 #[cfg(feature = "products")]
 mod demo;
+#[cfg(feature = "products")]
+mod flink;
 mod group;
 mod help;
 #[cfg(test)]
@@ -52,6 +54,8 @@ pub(crate) use connector::{
 pub(crate) use console::{AlertSources, ConsoleOptions};
 #[cfg(feature = "products")]
 pub(crate) use demo::DemoOptions;
+#[cfg(feature = "products")]
+pub(crate) use flink::FLINK_VARIABLE;
 pub(crate) use group::{GroupCommand, ResetOptions, ResetTarget};
 pub(crate) use help::{program, proposed};
 pub(crate) use origins::{Origin, parsed, parsed_from};
@@ -63,6 +67,8 @@ pub(crate) use schema::{
 pub(crate) use security::{
     AclCommand, CheckOptions, PasswordOptions, QuotaCommand, RuleOptions, UserCommand, spelled,
 };
+#[cfg(feature = "products")]
+pub(crate) use server::QueryPriority;
 pub(crate) use server::{LogFormat, ServerOptions};
 #[cfg(feature = "products")]
 pub(crate) use sql::{ResultFormat, SqlOptions, WorkerOptions};

@@ -35,6 +35,10 @@ use failure::Failure;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> std::process::ExitCode {
+    #[cfg(feature = "products")]
+    if let Some(process) = commands::sql_process::SqlProcess::requested() {
+        return process.run();
+    }
     let huge_pages = huge_pages::HeldBack::new();
     // A shell sets a variable to request completions. Then this prints them and exits.
     clap_complete::CompleteEnv::with_factory(cli::proposed)

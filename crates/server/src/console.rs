@@ -40,6 +40,7 @@ impl LoneConsole {
             connect_configs: None,
             // It serves only its own machine, like a node that shares all files.
             files: Files::Anywhere,
+            queries: None,
         };
         let monitoring = Monitoring::start(watched, shown, Some(requests))?;
         Ok(Self { router, monitoring })

@@ -20,4 +20,6 @@ pub enum PrepareError {
     /// A shared directory has no absolute path.
     #[error(transparent)]
     Directory(#[from] io::Error),
+    #[error("can't open a local socket for SQL: {0}")]
+    SqlSocket(std::io::Error),
 }

@@ -16,6 +16,7 @@ mod psql;
 mod running;
 mod services;
 mod shared_files;
+mod sql;
 mod tables;
 mod worker;
 
@@ -27,4 +28,5 @@ pub use node::{NodeOptions, NodeProducts};
 pub use running::Running;
 pub use services::{Port, ServiceOptions};
 pub use shared_files::FileOptions;
+pub use sql::{QUERY_PROCESS, SqlOptions, run_sql_process};
 pub use worker::{WorkerOptions, WorkerProducts};

@@ -1,6 +1,7 @@
 //! What jobs, connectors and the monitor add to `/metrics`.
 
 use mainstem_broker::MetricsText;
+use mainstem_child::Child;
 use mainstem_connect::TaskMetrics;
 use mainstem_monitor::{Metric, Monitor};
 use mainstem_sql::{JobState, Report, TimeReport};
@@ -32,13 +33,25 @@ pub(crate) fn write_monitor(text: &mut MetricsText, monitor: &Monitor) {
     }
 }
 
+pub(crate) fn write_crashes(text: &mut MetricsText, children: &[Child]) {
+    let name = "mainstem_sql_process_restarts_total";
+    text.family(
+        name,
+        "counter",
+        "How often the process for queries or for jobs has ended unexpectedly.",
+    );
+    for child in children {
+        text.sample(name, &[("process", child.name())], child.crashes());
+    }
+}
+
 pub(crate) fn write_jobs<'a>(
     text: &mut MetricsText,
     reports: impl ExactSizeIterator<Item = (&'a String, &'a Report)> + Clone,
 ) {
     type Value = fn(&Report) -> f64;
     #[allow(clippy::cast_precision_loss, reason = "Prometheus has only floats")]
-    let families: [(&str, &str, &str, Value); 7] = [
+    let families: [(&str, &str, &str, Value); 8] = [
         (
             "mainstem_job_up",
             "gauge",
@@ -78,6 +91,12 @@ pub(crate) fn write_jobs<'a>(
             "gauge",
             "Memory that the job's state uses.",
             |report| report.state_bytes as f64,
+        ),
+        (
+            "mainstem_job_state_disk_bytes",
+            "gauge",
+            "Size of the job's state on its worker's disk.",
+            |report| report.disk_bytes as f64,
         ),
         (
             "mainstem_job_dead_letters_total",

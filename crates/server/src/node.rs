@@ -4,14 +4,14 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, OnceLock};
 
 use mainstem_broker::{MetricsText, MoreMetrics, NodeConfig, Pages, RunningNode};
+use mainstem_child::Suspects;
 use mainstem_client::ClusterOptions;
 use mainstem_connect::Connect;
 use mainstem_console::{ConsoleOptions, Requests};
 use mainstem_ingest::Origin;
 use mainstem_monitor::alerts::AlertOptions;
 use mainstem_monitor::{Monitor, MonitorOptions};
-use mainstem_sql::{Files, Owners, Reports, Site, TopicWatch, Worker, WorkerOptions};
-use mainstem_stdx::lock;
+use mainstem_sql::{Files, Owners, Reports, Site, StateDisk, TopicWatch, WorkerOptions};
 
 use crate::catalog;
 use crate::contracts::RegistryChecker;
@@ -23,12 +23,14 @@ use crate::psql;
 use crate::running::Running;
 use crate::services::{Port, ServiceOptions, Socket, Sockets, endpoint};
 use crate::shared_files::{self, FileOptions};
+use crate::sql::{SqlOptions, SqlProcesses};
 use crate::tables::Tables;
 
 pub struct NodeOptions {
     pub alerts: AlertOptions,
     pub services: ServiceOptions,
     pub psql: Port,
+    pub sql: SqlOptions,
     /// True for a node with TLS and logins. Only then may services listen beyond loopback.
     pub is_secured: bool,
     pub files: FileOptions,
@@ -38,6 +40,9 @@ pub struct NodeOptions {
     pub origins: Vec<Origin>,
     /// See [`WorkerOptions::state_memory`].
     pub state_memory: Option<u64>,
+    /// Without a directory, it is one in the data directory.
+    pub state_disk: StateDisk,
+    pub flink: Option<mainstem_sql::FlinkOptions>,
 }
 
 /// The parts of the products that exist before the node starts.
@@ -50,9 +55,12 @@ pub struct NodeProducts {
     reports: Reports,
     sockets: Sockets,
     psql: Socket,
+    sql: SqlProcesses,
     files: Files,
     lake: Option<String>,
     state_memory: Option<u64>,
+    state_disk: StateDisk,
+    flink: Option<mainstem_sql::FlinkOptions>,
     /// What else has metrics, once the node runs.
     started: Arc<OnceLock<(Option<Connect>, Monitor)>>,
 }
@@ -67,9 +75,12 @@ impl NodeProducts {
             reports: Reports::default(),
             sockets: Sockets::bind(options.services, options.is_secured)?,
             psql: Socket::bind(psql::NAME, options.psql, options.is_secured)?,
+            sql: SqlProcesses::prepare(options.sql, config).map_err(PrepareError::SqlSocket)?,
             files: shared_files::of_node(&options.files, config)?,
             lake: options.lake,
             state_memory: options.state_memory,
+            state_disk: options.state_disk,
+            flink: options.flink,
             started: Arc::default(),
         })
     }
@@ -84,8 +95,10 @@ impl NodeProducts {
         let (router, catalog) = router.map(mainstem_catalog::gateway).unzip();
         self.catalog = catalog;
         let (reports, started) = (self.reports.clone(), self.started.clone());
+        let children = [self.sql.queries.clone(), self.sql.jobs.clone()];
         let metrics = move |text: &mut MetricsText| {
-            metrics::write_jobs(text, lock(&reports).iter());
+            metrics::write_jobs(text, reports.borrow().iter());
+            metrics::write_crashes(text, &children);
             let Some((connect, monitor)) = started.get() else {
                 return;
             };
@@ -113,12 +126,19 @@ impl NodeProducts {
         let name = format!("node {node_id}");
         let origin = node.grown_from().map(|id| format!("node {id}"));
         let is_in_cluster = node.advertised_host().is_some();
+        let mut state_disk = self.state_disk.clone();
+        state_disk
+            .directory
+            .get_or_insert(node.report.data_dir.join("sql-state"));
         WorkerOptions {
             cluster,
             files: self.files.clone(),
             site: is_in_cluster.then(|| Site::of_node(&name, &self.files).grown_from(origin)),
             owners: Owners::OfNode(node.authority()),
+            suspects: Suspects::default(),
             state_memory: self.state_memory,
+            state_disk,
+            flink: self.flink.clone(),
             helps_out: false,
             // A worker that keeps its seat doesn't leave its group, so its jobs would wait after a polite stop.
             keeps_seat: !is_in_cluster,
@@ -173,6 +193,7 @@ impl NodeProducts {
             connect: services.connect_api.clone(),
             connect_configs: Some(services.connect_configs.clone()),
             files: worker.files.clone(),
+            queries: Some(self.sql.queries.clone()),
         };
         let monitoring = Monitoring::start(watched, shown, requests)?;
         self.started
@@ -182,9 +203,10 @@ impl NodeProducts {
             warnings,
             _ingest: self.ingest.start(node, &worker.cluster, &services)?,
             _catalog: catalog::start(self.catalog, &worker, &services)?,
-            _psql: psql::start(self.psql, &worker, node)?,
+            _psql: psql::start(self.psql, &self.sql.queries, node)?,
             _monitoring: Some(monitoring),
-            _worker: Worker::start(worker)?,
+            _sql_processes: Some(self.sql.supervise(node, worker)?),
+            _worker: None,
             _services: services,
         })
     }

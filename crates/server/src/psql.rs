@@ -3,9 +3,9 @@
 use std::io;
 
 use mainstem_broker::RunningNode;
+use mainstem_child::Child;
 use mainstem_jobs::{Priority, ServiceThread};
 use mainstem_psql::PsqlOptions;
-use mainstem_sql::WorkerOptions;
 
 use crate::services::{Socket, asynchronous};
 
@@ -21,15 +21,15 @@ pub(crate) fn url(socket: &Socket, node: &RunningNode) -> Option<(&'static str, 
 
 pub(crate) fn start(
     socket: Socket,
-    worker: &WorkerOptions,
+    queries: &Child,
     node: &RunningNode,
 ) -> io::Result<Option<ServiceThread>> {
     let Some(listener) = socket.listener else {
         return Ok(None);
     };
     let options = PsqlOptions {
-        cluster: worker.cluster.clone(),
-        files: worker.files.clone(),
+        queries: queries.clone(),
+        metadata_changes: node.metadata_changes(),
         gate: node.gate.clone(),
     };
     let thread = ServiceThread::spawn(NAME, Priority::Normal, async move |stop| {

@@ -16,6 +16,7 @@ pub struct Running {
     pub(crate) _catalog: Option<ServiceThread>,
     pub(crate) _psql: Option<ServiceThread>,
     pub(crate) _monitoring: Option<Monitoring>,
-    pub(crate) _worker: Worker,
+    pub(crate) _sql_processes: Option<ServiceThread>,
+    pub(crate) _worker: Option<Worker>,
     pub(crate) _services: Services,
 }

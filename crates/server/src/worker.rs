@@ -19,6 +19,8 @@ pub struct WorkerOptions {
     pub files: Vec<PathBuf>,
     /// See [`mainstem_sql::WorkerOptions::state_memory`].
     pub state_memory: Option<u64>,
+    pub state_disk: mainstem_sql::StateDisk,
+    pub flink: Option<mainstem_sql::FlinkOptions>,
     pub services: ServiceOptions,
 }
 
@@ -33,6 +35,8 @@ impl WorkerProducts {
         let files = shared_files::of_worker(&options.files)?;
         let mut worker = mainstem_sql::WorkerOptions::of_process(options.cluster, files);
         worker.state_memory = options.state_memory;
+        worker.state_disk = options.state_disk;
+        worker.flink = options.flink;
         if let Some(name) = options.name {
             worker.id = format!("worker-{name}");
             worker.name = name;
@@ -61,7 +65,8 @@ impl WorkerProducts {
             _psql: None,
             _monitoring: None,
             _services: self.sockets.start(&self.worker, None)?,
-            _worker: Worker::start(self.worker)?,
+            _sql_processes: None,
+            _worker: Some(Worker::start(self.worker)?),
         })
     }
 }

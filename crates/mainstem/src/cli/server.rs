@@ -73,10 +73,25 @@ pub(crate) struct ServerOptions {
     #[cfg(feature = "products")]
     #[arg(long, value_name = "DIR|URL", env = "MAINSTEM_LAKE")]
     pub(crate) lake: Option<String>,
-    /// Memory for the state of all views, such as 4GiB. If they need more, the largest fails [default: half of the machine's]
     #[cfg(feature = "products")]
-    #[arg(long, value_name = "SIZE", value_parser = sql::memory)]
-    pub(crate) state_memory: Option<u64>,
+    #[command(flatten)]
+    pub(crate) state: sql::StateOptions,
+    /// Leave views, sinks and other SQL jobs to other nodes and to workers. Queries still run here.
+    #[cfg(feature = "products")]
+    #[arg(long)]
+    pub(crate) no_sql_jobs: bool,
+    /// With idle, queries get only the processor time that nothing else needs.
+    #[cfg(feature = "products")]
+    #[arg(
+        long,
+        value_name = "PRIORITY",
+        env = "MAINSTEM_QUERY_PRIORITY",
+        default_value = "idle"
+    )]
+    pub(crate) query_priority: QueryPriority,
+    #[cfg(feature = "products")]
+    #[command(flatten)]
+    pub(crate) flink: super::flink::FlinkFlags,
     /// Serve all addresses with TLS, logins and ACLs. The first start creates the certificates and the user admin.
     #[arg(long, conflicts_with = "insecure")]
     pub(crate) secure: bool,
@@ -104,4 +119,11 @@ pub(crate) struct ServerOptions {
 pub(crate) enum LogFormat {
     Text,
     Json,
+}
+
+#[cfg(feature = "products")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum QueryPriority {
+    Idle,
+    Normal,
 }

@@ -33,6 +33,8 @@ pub(crate) mod server;
 #[cfg(feature = "products")]
 mod sql;
 #[cfg(feature = "products")]
+pub(crate) mod sql_process;
+#[cfg(feature = "products")]
 mod status;
 mod storage;
 mod topic;

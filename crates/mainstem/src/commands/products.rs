@@ -2,8 +2,11 @@
 
 use mainstem_broker::NodeConfig;
 use mainstem_monitor::alerts::AlertOptions;
-use mainstem_server::{FileOptions, NodeOptions, NodeProducts, Port, PrepareError, ServiceOptions};
+use mainstem_server::{
+    FileOptions, NodeOptions, NodeProducts, Port, PrepareError, ServiceOptions, SqlOptions,
+};
 
+use super::sql_process::SqlProcess;
 use crate::address::{Listen, is_local};
 use crate::cli::{self, AlertSources, ServerOptions};
 use crate::failure::Failure;
@@ -19,15 +22,22 @@ pub(super) fn of_node(
         alerts: read_alerts(&options.alerts)?,
         services: services(&options.services),
         psql: port(options.psql),
+        sql: SqlOptions {
+            arguments: SqlProcess::arguments(options),
+            runs_jobs: !options.no_sql_jobs,
+        },
         is_secured,
         files: FileOptions {
             directories: options.files.clone(),
             properties: options.config.clone(),
+            states: options.state.disk().directory,
             is_private: listeners.iter().all(|it| is_local(&it.host, it.port)),
         },
         lake: options.lake.clone(),
         origins: options.allow_origin.clone(),
-        state_memory: options.state_memory,
+        state_memory: options.state.state_memory,
+        state_disk: options.state.disk(),
+        flink: options.flink.read()?,
     };
     Ok(NodeProducts::prepare(options, config)?)
 }
@@ -80,6 +90,9 @@ impl From<PrepareError> for Failure {
                 message,
                 "share a directory apart from the node's data, keys and properties",
             ),
+            PrepareError::SqlSocket(_) => {
+                Self::with_hint(message, "allow the node to use Unix sockets")
+            }
             PrepareError::Directory(error) => error.into(),
         }
     }

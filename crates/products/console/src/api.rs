@@ -27,6 +27,7 @@ use axum::http::{Method, StatusCode, Uri};
 use axum::routing::{any, get};
 use serde_json::Value;
 
+pub use self::sql::attend_sql;
 use crate::assets;
 use crate::http::{ApiError, Json, Routes};
 pub(crate) use login::LOGIN_PATHS;

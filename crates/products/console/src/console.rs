@@ -8,6 +8,7 @@ use axum::extract::FromRequestParts;
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use mainstem_access::{AuditAction, Grant, Operation, Resource, Rights};
+use mainstem_child::Child;
 use mainstem_client::{Cluster, ClusterOptions, when};
 use mainstem_monitor::alerts::{Alert, RULES_TOPIC, Rule, RuleDefinition, RuleOrigin, Silence};
 use mainstem_monitor::connect::ConnectClient;
@@ -40,6 +41,8 @@ pub struct ConsoleOptions {
     pub connect_configs: Option<String>,
     /// Where queries may read lakes.
     pub files: Files,
+    /// The process that calls [`crate::attend_sql`]. Without one, statements run in this process.
+    pub queries: Option<Child>,
 }
 
 struct Shared {
@@ -56,8 +59,7 @@ pub struct Console(Arc<Shared>);
 impl Console {
     /// Connects only when a request needs the cluster. The caller runs the monitor.
     pub fn new(mut options: ConsoleOptions, monitor: Monitor) -> Self {
-        "mainstem-console".clone_into(&mut options.cluster.client_id);
-        options.cluster.timeout = options.cluster.timeout.min(CLUSTER_TIMEOUT);
+        options.cluster = as_console(&options.cluster);
         Self(Arc::new(Shared {
             options,
             monitor,
@@ -174,12 +176,27 @@ impl UserConsole {
         self.clients().connect.get_or_init(client).clone()
     }
 
-    pub(crate) fn sql_session(&self) -> Session {
-        let directory = std::env::current_dir().unwrap_or_default();
-        let cluster = self.shared.options.cluster.clone();
-        let files = self.shared.options.files.clone();
-        Session::for_user(cluster, directory, files, self.rights.clone())
+    pub(crate) fn query_process(&self) -> Option<&Child> {
+        self.shared.options.queries.as_ref()
     }
+
+    pub(crate) fn sql_session(&self) -> Session {
+        let options = &self.shared.options;
+        sql_session(&options.cluster, &options.files, self.rights.clone())
+    }
+}
+
+fn as_console(cluster: &ClusterOptions) -> ClusterOptions {
+    ClusterOptions {
+        client_id: "mainstem-console".to_owned(),
+        timeout: cluster.timeout.min(CLUSTER_TIMEOUT),
+        ..cluster.clone()
+    }
+}
+
+pub(crate) fn sql_session(cluster: &ClusterOptions, files: &Files, rights: Rights) -> Session {
+    let directory = std::env::current_dir().unwrap_or_default();
+    Session::for_user(as_console(cluster), directory, files.clone(), rights)
 }
 
 /// What the monitor has found, as far as the caller may see it.

@@ -9,9 +9,9 @@ use mainstem_client::ClientError;
 use mainstem_protocol::ErrorCode;
 use mainstem_sql::{Refusal, SqlError, Unavailable};
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
-#[derive(Clone, Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct ApiError {
     #[serde(skip)]
     pub(crate) status: StatusCode,

@@ -11,5 +11,5 @@ mod routes;
 pub(crate) use crate::error::ApiError;
 pub(crate) use extract::{Json, Path, Query};
 pub(crate) use need::Need;
-pub(crate) use respond::{Download, Events, Lines, WithCookie, ndjson};
+pub(crate) use respond::{Download, Events, Lines, WithCookie, json_line, ndjson};
 pub(crate) use routes::{Routes, call};

@@ -20,6 +20,6 @@ mod slots;
 mod tokens;
 mod visible;
 
-pub use api::openapi;
+pub use api::{attend_sql, openapi};
 pub use console::{Console, ConsoleOptions};
 pub use gateway::{Requests, gateway};

@@ -9,35 +9,33 @@ use std::sync::Arc;
 
 use mainstem_access::Rights;
 use mainstem_sql::Session;
-use mainstem_web::Visitor;
 use pgwire::messages::response::{EmptyQueryResponse, ReadyForQuery, TransactionStatus};
 use pgwire::messages::startup::{BackendKeyData, ParameterStatus, SecretKey};
 
 use crate::error::{PsqlError, Result};
 use crate::limits::MESSAGE_BYTES_MAX;
-use crate::options::PsqlOptions;
 use crate::output::Output;
 use crate::recent::Recent;
+use crate::relay::{EXECUTE, METADATA_CHANGED, QUERY};
 use crate::request::{Fields, Formats, Input};
 use crate::seats::Seat;
+use crate::sessions::Sessions;
 use crate::settings::{FIXED, Settings};
 use crate::statement::{Source, split};
 use commands::Transaction;
 use extended::Prepared;
 use portal::Portal;
 
-const QUERY: u8 = b'Q';
 const PARSE: u8 = b'P';
 const BIND: u8 = b'B';
 const DESCRIBE: u8 = b'D';
-const EXECUTE: u8 = b'E';
 const CLOSE: u8 = b'C';
 const FLUSH: u8 = b'H';
 const SYNC: u8 = b'S';
 const TERMINATE: u8 = b'X';
 
 pub(crate) struct Connection<'a> {
-    options: &'a PsqlOptions,
+    sessions: &'a Sessions,
     rights: Rights,
     seat: Arc<Seat>,
     session: Session,
@@ -53,17 +51,17 @@ pub(crate) struct Connection<'a> {
 
 impl<'a> Connection<'a> {
     pub(crate) fn new(
-        options: &'a PsqlOptions,
+        sessions: &'a Sessions,
         rights: Rights,
         seat: Arc<Seat>,
         settings: Settings,
         output: &'a mut Output,
     ) -> Self {
-        let mut session = options.session(rights.clone());
+        let mut session = sessions.open(rights.clone());
         // An `Arc` of its own, whose count tells how many queries run.
         session.lease = Arc::new(seat.clone());
         Self {
-            options,
+            sessions,
             rights,
             seat,
             session,
@@ -77,7 +75,7 @@ impl<'a> Connection<'a> {
         }
     }
 
-    pub(crate) async fn serve(mut self, input: &mut Input, visitor: &Visitor) -> Result<()> {
+    pub(crate) async fn serve(mut self, input: &mut Input) -> Result<()> {
         for (name, value) in FIXED {
             self.output
                 .send(&ParameterStatus::new(name.to_owned(), value.to_owned()))?;
@@ -92,10 +90,10 @@ impl<'a> Connection<'a> {
             let (kind, body) = input.next(MESSAGE_BYTES_MAX).await?;
             match kind {
                 TERMINATE => return Ok(()),
+                METADATA_CHANGED => self.sessions.node.forget_rights(),
                 SYNC => has_failed = false,
                 FLUSH => self.output.flush().await?,
                 _ if has_failed => continue,
-                QUERY | EXECUTE if !visitor.is_current() => return Err(PsqlError::LoginEnded),
                 _ => {
                     if let Err(error) = self.until_cancelled(kind, Fields(&body), input).await {
                         has_failed = kind != QUERY;
@@ -129,7 +127,7 @@ impl<'a> Connection<'a> {
         if matches!(error, PsqlError::Cancelled | PsqlError::Timeout) {
             // The old session may have stopped in the middle of a change.
             let lease = self.session.lease.clone();
-            self.session = self.options.session(self.rights.clone());
+            self.session = self.sessions.open(self.rights.clone());
             self.session.lease = lease;
         }
         self.output.error(&error, &self.source)?;

@@ -27,6 +27,8 @@ pub(crate) enum PsqlError {
     Full(usize),
     #[error("the node is stopping")]
     Stopping,
+    #[error("the process for queries has ended, and the node's log has the cause; connect again")]
+    Crashed,
     #[error(transparent)]
     Syntax(Box<SqlError>),
     #[error(transparent)]
@@ -109,6 +111,7 @@ impl PsqlError {
             Self::Login { .. } => "28P01",
             Self::Full(_) => "53300",
             Self::Stopping => "57P01",
+            Self::Crashed => "57P02",
             Self::Syntax(_) => "42601",
             Self::Sql(error) => match error.cluster {
                 Some(Unavailable::Denied) => "42501",
@@ -138,7 +141,7 @@ impl PsqlError {
 
     /// True if the connection can't go on after a request has failed with this.
     pub(crate) fn is_fatal(&self) -> bool {
-        matches!(self, Self::Io(_) | Self::Protocol(_) | Self::LoginEnded)
+        matches!(self, Self::Io(_) | Self::Protocol(_))
     }
 }
 

@@ -1,5 +1,7 @@
 //! SQL over PostgreSQL's protocol. See `docs/adr/0038-postgresql-protocol.md`.
 //!
+//! The node does TLS and the login in [`serve`]. Its process for queries does the rest in [`Sessions`].
+//!
 //! Invariant: rows and definitions come only from a `Session` with the user's rights. A parameter never becomes SQL text.
 
 mod catalog;
@@ -12,9 +14,11 @@ mod options;
 mod output;
 mod parameters;
 mod recent;
+mod relay;
 mod request;
 mod seats;
 mod server;
+mod sessions;
 mod settings;
 mod startup;
 mod statement;
@@ -23,3 +27,4 @@ mod values;
 
 pub use options::PsqlOptions;
 pub use server::serve;
+pub use sessions::Sessions;

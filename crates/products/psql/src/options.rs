@@ -1,21 +1,13 @@
 //! What the port needs from its node.
 
-use mainstem_access::Rights;
-use mainstem_client::ClusterOptions;
-use mainstem_sql::{Files, Session};
+use mainstem_child::Child;
 use mainstem_web::Gate;
+use tokio::sync::watch;
 
 pub struct PsqlOptions {
-    /// The node's own login.
-    pub cluster: ClusterOptions,
-    /// Where queries may read lakes.
-    pub files: Files,
+    /// The process that runs [`crate::Sessions`].
+    pub queries: Child,
+    /// Gets a value after each change of a right.
+    pub metadata_changes: watch::Receiver<()>,
     pub gate: Gate,
-}
-
-impl PsqlOptions {
-    pub(crate) fn session(&self, rights: Rights) -> Session {
-        let directory = std::env::current_dir().unwrap_or_default();
-        Session::for_user(self.cluster.clone(), directory, self.files.clone(), rights)
-    }
 }

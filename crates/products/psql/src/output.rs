@@ -4,7 +4,7 @@
 
 use std::io;
 
-use bytes::BytesMut;
+use bytes::{BufMut, BytesMut};
 use datafusion::arrow::datatypes::Schema;
 use mainstem_sql::Place;
 use mainstem_web::Stream;
@@ -38,12 +38,22 @@ impl Output {
         Ok(encoded.inspect_err(|_| self.buffer.truncate(start))?)
     }
 
+    /// Adds a message that is encoded already.
+    pub(crate) fn forward(&mut self, kind: u8, body: &[u8]) {
+        self.buffer.put_u8(kind);
+        self.buffer
+            .put_u32(u32::try_from(body.len() + 4).expect("it has arrived with this length"));
+        self.buffer.put_slice(body);
+    }
+
+    /// [`Self::flush`] without a deadline.
+    pub(crate) async fn write(&mut self) -> io::Result<()> {
+        self.stream.write_all_buf(&mut self.buffer).await?;
+        self.stream.flush().await
+    }
+
     pub(crate) async fn flush(&mut self) -> Result<()> {
-        let write = async {
-            self.stream.write_all_buf(&mut self.buffer).await?;
-            self.stream.flush().await
-        };
-        Ok(tokio::time::timeout(WRITE_TIME_MAX, write)
+        Ok(tokio::time::timeout(WRITE_TIME_MAX, self.write())
             .await
             .map_err(io::Error::from)??)
     }

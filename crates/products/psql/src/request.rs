@@ -37,6 +37,14 @@ impl Input {
         }
     }
 
+    /// True if [`Self::next`] needn't wait.
+    pub(crate) fn has_message(&self) -> bool {
+        let header = self.buffer.first_chunk::<5>();
+        header.is_some_and(|&[_, length @ ..]| {
+            self.buffer.len() > u32::from_be_bytes(length) as usize
+        })
+    }
+
     /// Reads ahead until the client disconnects.
     pub(crate) async fn closed(&mut self) -> io::Error {
         while self.buffer.len() < MESSAGE_BYTES_MAX {

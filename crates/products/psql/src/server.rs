@@ -1,27 +1,24 @@
-//! Accepts connections. Each gets a thread, because planning blocks and needs a large stack.
+//! Accepts connections, logs their users in, and relays the rest. Each gets a thread, so that a large result delays no other.
 
 use std::io;
 use std::sync::Arc;
 
-use mainstem_access::Surface;
+use mainstem_access::{Rights, Surface};
 use mainstem_sql::background;
 use mainstem_web::{Guest, LimitedListener};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::connection::Connection;
 use crate::error::{PsqlError, Result};
 use crate::limits::{CLOSE_TIME_MAX, CONNECTIONS_MAX, LOGIN_TIME_MAX};
 use crate::options::PsqlOptions;
-use crate::output::Output;
-use crate::request::Input;
-use crate::seats::Seats;
+use crate::relay::{self, Purpose, halves};
+use crate::seats::CancelKey;
 use crate::startup;
 
 struct Server {
     options: PsqlOptions,
-    seats: Seats,
     /// Its only receiver is dropped when the server stops.
     running: watch::Sender<()>,
 }
@@ -31,11 +28,7 @@ pub async fn serve(listener: TcpListener, options: PsqlOptions) {
     let mut listener = LimitedListener::new(listener, CONNECTIONS_MAX, LOGIN_TIME_MAX)
         .with_gate(options.gate.clone(), Surface::Psql);
     let (running, _receiver) = watch::channel(());
-    let server = Arc::new(Server {
-        options,
-        seats: Seats::default(),
-        running,
-    });
+    let server = Arc::new(Server { options, running });
     loop {
         let (stream, guest) = listener.accept_guest().await;
         if let Err(error) = spawn(server.clone(), stream, guest) {
@@ -62,34 +55,51 @@ impl Server {
         let opening = startup::open(TcpStream::from_std(stream)?, guest);
         let (stream, first) = before_login(guest, deadline, opening).await?;
         if let Some(key) = startup::cancel_key(&first)? {
-            self.seats.cancel(key);
-            return Ok(());
+            return before_login(guest, deadline, self.cancel(key)).await;
         }
-        let (input, output) = tokio::io::split(stream);
-        let (mut input, mut output) = (Input::new(input), Output::new(output));
+        let (mut input, mut output) = halves(stream);
         let talk = async {
             let login = startup::log_in(&first, guest, &mut input, &mut output);
             let (visitor, settings) = before_login(guest, deadline, login).await?;
             let rights = visitor.rights().ok_or(PsqlError::LoginEnded)?;
-            let seat = self.seats.take(&rights)?;
-            let connection = Connection::new(&self.options, rights, seat, settings, &mut output);
+            let (changes, purpose) = (
+                self.options.metadata_changes.clone(),
+                Purpose::Session(settings),
+            );
+            let child = self
+                .options
+                .queries
+                .visit(Surface::Psql, &rights, &purpose)
+                .await?;
+            let (from_child, to_child) = halves(Box::new(child));
             tokio::select! {
-                biased;
-                ended = connection.serve(&mut input, &visitor) => ended,
+                Err(error) = relay::requests(&mut input, to_child, &visitor, changes) => Err(error),
+                ended = relay::responses(from_child, &mut output) => ended,
                 () = visitor.ended() => Err(PsqlError::LoginEnded),
                 () = self.running.closed() => Err(PsqlError::Stopping),
             }
         };
         match talk.await {
-            ended @ (Ok(()) | Err(PsqlError::Io(_))) => ended,
-            Err(error) => {
-                output.fatal(&error)?;
-                let close = async { tokio::join!(output.close(), input.discard()).0 };
-                timeout(CLOSE_TIME_MAX, close)
-                    .await
-                    .map_err(io::Error::from)?
-            }
+            Ok(()) => {}
+            Err(error @ PsqlError::Io(_)) => return Err(error),
+            Err(error) => output.fatal(&error)?,
         }
+        let close = async { tokio::join!(output.close(), input.discard()).0 };
+        timeout(CLOSE_TIME_MAX, close)
+            .await
+            .map_err(io::Error::from)?
+    }
+
+    /// The key is the only permission that this needs. A client waits for the end, so that it can't cancel its next statement.
+    async fn cancel(&self, key: CancelKey) -> Result<()> {
+        let (queries, purpose) = (&self.options.queries, Purpose::Cancel(key));
+        if queries.is_started() {
+            let mut child = queries
+                .visit(Surface::Psql, &Rights::UNRESTRICTED, &purpose)
+                .await?;
+            tokio::io::copy(&mut child, &mut tokio::io::sink()).await?;
+        }
+        Ok(())
     }
 }
 

@@ -39,7 +39,7 @@ const DEFAULTS: [(&str, &str); 9] = [
     ("max_index_keys", "32"),
 ];
 
-#[derive(Clone)]
+#[derive(Clone, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Settings {
     pub(crate) user: String,
     pub(crate) database: String,

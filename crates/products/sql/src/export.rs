@@ -21,7 +21,7 @@ use columnar::Parquet;
 /// The header of an HTTP response that has the file's warnings, as a JSON array.
 pub const WARNINGS_HEADER: &str = "mainstem-warnings";
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum FileFormat {
     /// RFC 4180 with a header. Text that a spreadsheet would run gets an apostrophe in front.
     Csv,

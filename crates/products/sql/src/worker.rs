@@ -3,12 +3,14 @@
 mod excess;
 mod homes;
 mod jobs;
+mod launch;
+mod states;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, SystemTime};
 
+use mainstem_child::Suspects;
 use mainstem_client::{Cluster, ClusterOptions, LogTable};
 use mainstem_jobs::team::{Member, Team, WORKERS};
 use mainstem_jobs::worker::{
@@ -16,11 +18,14 @@ use mainstem_jobs::worker::{
 };
 use mainstem_jobs::{Priority, ServiceThread, TopicWatch};
 use mainstem_security::{Files, Site};
-use mainstem_stdx::lock;
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
 
 use self::jobs::{Context, Run};
+pub use self::states::StateDisk;
 use crate::abilities::{self, Abilities};
 use crate::definitions::{Catalog, DEFINITIONS};
+use crate::flink::FlinkOptions;
 use crate::owners::Owners;
 use crate::report::{Report, Reporter};
 
@@ -30,17 +35,26 @@ const COUNTERS: Duration = Duration::from_secs(1);
 const LOOK: Duration = Duration::from_millis(250);
 
 /// The newest reports of a worker's jobs, for metrics.
-pub type Reports = Arc<Mutex<BTreeMap<String, Report>>>;
+pub type Reports = watch::Sender<BTreeMap<String, Report>>;
 
-/// How to run a worker.
+/// How to run a worker. A node sends this to its child process, which fills in the skipped fields.
+#[derive(Serialize, Deserialize)]
 pub struct WorkerOptions {
+    #[serde(skip)]
     pub cluster: ClusterOptions,
     pub files: Files,
     /// Set on a node of a cluster. Other nodes may have other files at the same paths.
     pub site: Option<Site>,
+    #[serde(skip)]
     pub owners: Owners,
+    /// Where views with `engine = 'flink'` run.
+    pub flink: Option<FlinkOptions>,
+    /// Which jobs may have crashed the process before this one.
+    #[serde(skip)]
+    pub suspects: Suspects,
     /// Bytes of memory for the states of all jobs. `None`: a share of the machine's memory.
     pub state_memory: Option<u64>,
+    pub state_disk: StateDisk,
     /// Whether it runs only what no other worker can.
     pub helps_out: bool,
     /// Whether a worker with the same id comes back after a restart.
@@ -50,20 +64,23 @@ pub struct WorkerOptions {
     /// For people: where it runs.
     pub name: String,
     /// The newest reports of this worker's jobs.
+    #[serde(skip)]
     pub reports: Reports,
     /// On a node, the worker sleeps until the topic of definitions exists.
+    #[serde(skip)]
     pub topics: TopicWatch,
 }
 
 impl WorkerOptions {
     /// Returns true if a report has changed.
     fn share(&self, reports: &BTreeMap<String, Report>) -> bool {
-        let mut shared = lock(&self.reports);
-        let has_changed = *shared != *reports;
-        if has_changed {
-            shared.clone_from(reports);
-        }
-        has_changed
+        self.reports.send_if_modified(|shared| {
+            let has_changed = *shared != *reports;
+            if has_changed {
+                shared.clone_from(reports);
+            }
+            has_changed
+        })
     }
 
     /// A worker that lives as long as this process.
@@ -75,7 +92,10 @@ impl WorkerOptions {
             files,
             site: None,
             owners: Owners::Unknown,
+            flink: None,
+            suspects: Suspects::default(),
             state_memory: None,
+            state_disk: StateDisk::default(),
             helps_out: false,
             keeps_seat: false,
             id: format!("process-{process}-{}", since.as_nanos()),
@@ -111,6 +131,7 @@ impl Sql {
             files: options.files.clone(),
             helps_out: options.helps_out,
             knows_owners: options.owners.are_known(),
+            has_flink: options.flink.is_some(),
             site: context.site.clone(),
         };
         let joining = Joining {
@@ -231,6 +252,7 @@ impl Definitions for Following {
             self.homeless.clear();
         }
         context.limit_states(slots);
+        context.states.sweep(slots, &self.catalog);
         context.limit_records(slots);
         let with_counters = self.counted.elapsed() >= COUNTERS;
         let reports = context.reports(slots);

@@ -2,8 +2,10 @@
 
 mod files;
 pub(super) mod objects;
+mod remote;
 mod run;
 
+use futures::StreamExt;
 use mainstem_sql::arrow::array::RecordBatch;
 use mainstem_sql::arrow::error::ArrowError;
 use mainstem_sql::{Cells, Place};
@@ -12,8 +14,10 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::console::UserConsole;
-use crate::http::{ApiError, Json, Lines, Need, Routes};
-use run::{SqlRequest, Step};
+use crate::http::{ApiError, Json, Lines, Need, Routes, json_line};
+use remote::Part;
+pub use run::attend_sql;
+use run::{Form, SqlRequest, Step};
 
 pub(super) fn routes(routes: Routes) -> Routes {
     routes.post(
@@ -81,11 +85,29 @@ async fn run(
     console: UserConsole,
     Json(request): Json<SqlRequest>,
 ) -> Result<Lines<SqlLine>, ApiError> {
-    Ok(Lines::new(run::start(&console, request, lines)?))
+    let parts = remote::start(&console, request, Form::Editor).await?;
+    Ok(Lines::encoded(
+        parts.map(|part| part.into_lines(error_line)),
+    ))
+}
+
+fn error_line(error: ApiError) -> String {
+    json_line(&SqlLine::Error {
+        error,
+        place: None,
+        confirmed: None,
+    })
+}
+
+fn parts(step: Step) -> Result<Vec<Part>, ArrowError> {
+    let part = |line: &SqlLine| Part::Bytes(json_line(line).into());
+    let lines = lines(step)?;
+    Ok(lines.iter().map(part).collect())
 }
 
 fn lines(step: Step) -> Result<Vec<SqlLine>, ArrowError> {
     Ok(vec![match step {
+        Step::End => return Ok(Vec::new()),
         Step::Listing(names, rows) => return Ok(listing(names, rows)),
         Step::Columns { schema, is_endless } => {
             let columns = schema.fields().iter().map(|field| SqlColumn {

@@ -1,6 +1,7 @@
 //! The kinds of responses. A stream is polled only as fast as its client reads, and is dropped when the client disconnects.
 
 use std::convert::Infallible;
+use std::marker::PhantomData;
 
 use axum::body::{Body, Bytes};
 use axum::http::HeaderValue;
@@ -14,7 +15,7 @@ use super::Json;
 use crate::limits::KEEP_ALIVE;
 
 /// One JSON value per line. Readers must skip empty lines.
-pub(crate) struct Lines<T>(BoxStream<'static, T>);
+pub(crate) struct Lines<T>(BoxStream<'static, Vec<u8>>, PhantomData<fn() -> T>);
 
 /// Server-sent events. Each has a name, and JSON as its data.
 pub(crate) struct Events<T>(BoxStream<'static, (&'static str, T)>);
@@ -25,9 +26,14 @@ pub(crate) struct Download(pub(crate) Bytes);
 /// JSON, and the value for `Set-Cookie`.
 pub(crate) struct WithCookie<T>(pub(crate) HeaderValue, pub(crate) T);
 
-impl<T> Lines<T> {
+impl<T: Serialize> Lines<T> {
     pub(crate) fn new(lines: impl Stream<Item = T> + Send + 'static) -> Self {
-        Self(lines.boxed())
+        Self::encoded(lines.map(|line| json_line(&line).into()))
+    }
+
+    /// Each item has whole lines with a `T`.
+    pub(crate) fn encoded(lines: impl Stream<Item = Vec<u8>> + Send + 'static) -> Self {
+        Self(lines.boxed(), PhantomData)
     }
 }
 
@@ -51,19 +57,19 @@ impl<T: Serialize> IntoResponse for WithCookie<T> {
 
 impl<T: Serialize + 'static> IntoResponse for Lines<T> {
     fn into_response(self) -> Response {
-        ndjson(
-            self.0
-                .map(|line| serde_json::to_string(&line).unwrap_or_default() + "\n")
-                .boxed(),
-        )
+        ndjson(self.0)
     }
 }
 
+pub(crate) fn json_line(value: &impl Serialize) -> String {
+    serde_json::to_string(value).unwrap_or_default() + "\n"
+}
+
 /// Streams finished lines, and an empty one whenever the stream is quiet.
-pub(crate) fn ndjson(parts: BoxStream<'static, String>) -> Response {
+pub(crate) fn ndjson(parts: BoxStream<'static, Vec<u8>>) -> Response {
     let parts = stream::unfold(parts, |mut parts| async {
         let part = tokio::time::timeout(KEEP_ALIVE, parts.next()).await;
-        let part = part.unwrap_or_else(|_| Some("\n".to_owned()))?;
+        let part = part.unwrap_or_else(|_| Some("\n".into()))?;
         Some((Ok::<_, Infallible>(part), parts))
     });
     (

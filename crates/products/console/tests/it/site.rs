@@ -258,6 +258,7 @@ async fn start_services(node: &RunningNode, cluster: ClusterOptions) -> ConsoleO
         connect: Some(Endpoint::own(&node.gate, address.parse().unwrap())),
         connect_configs: Some("shop-configs".to_owned()),
         files: Files::Anywhere,
+        queries: None,
     }
 }
 

@@ -12,9 +12,12 @@ use mainstem_registry::Registry;
 use mainstem_security::Site;
 
 use super::excess::{Held, excess};
+use super::launch::Launch;
+use super::states::States;
 use super::{WorkerOptions, homes};
 use crate::definitions::{Catalog, Definition};
 use crate::error::SqlError;
+use crate::flink::{NOT_CONNECTED, Supervisor};
 use crate::memory;
 use crate::report::{JobState, Report};
 use crate::secret::{check_secret, hide_passwords};
@@ -29,7 +32,7 @@ pub(super) struct Context {
     pub(super) site: Site,
     /// One for all jobs, because it has connections and a copy of every schema.
     registry: Registry,
-    state_memory: u64,
+    pub(super) states: States,
     record_memory: u64,
 }
 
@@ -78,7 +81,7 @@ impl Context {
             host: Host::new(options.cluster.clone(), options.topics.clone()),
             site: site.unwrap_or_else(|| Site::read(&options.files)),
             registry: Registry::new(options.cluster.clone()),
-            state_memory: options.state_memory.unwrap_or_else(memory::for_states),
+            states: States::new(&options),
             record_memory: memory::for_records(),
             options,
         }
@@ -98,7 +101,7 @@ impl Context {
         let owner = self.options.owners.admit(job, catalog);
         let descriptors = self.host.admit(Needs {
             has_owner: owner.as_ref().is_ok_and(|owner| owner.caller().is_some()),
-            reaches_outside: definition.kind == Kind::Sink,
+            reaches_outside: definition.kind == Kind::Sink || definition.is_on_flink,
         });
         let task = Run {
             definition: definition.clone(),
@@ -109,6 +112,7 @@ impl Context {
         let home = homes::check(&self.site, definition);
         let activity = match (definition.hold().map_or(home, Err), owner, &descriptors) {
             (Err(absence), owner, _) => Activity::Away(owner.err().unwrap_or(absence)),
+            (_, _, Ok(_)) if definition.is_on_flink => supervise(self, job, catalog, &task),
             (_, Err(objection), _) => Activity::Failed(objection),
             (_, _, Err(lack)) => Activity::Failed(lack.to_string()),
             (_, Ok(owner), _) => spawn(self, job, catalog, owner, task.setback.clone())
@@ -123,14 +127,22 @@ impl Context {
         slot
     }
 
-    /// Fails jobs if all states together exceed their limit. Otherwise the system would kill the whole process.
+    /// Moves states to disk if all together exceed their limit, or else fails their jobs. Otherwise the system would kill the whole process.
     pub(super) fn limit_states(&self, slots: &Slots<String, Run>) {
-        let limit = self.state_memory;
+        if let Some(space) = &self.states.space {
+            let all = || slots.current().filter_map(|(_, slot)| slot.status());
+            space.set_used_memory(all().map(Status::state_bytes).sum());
+            let crowded = over_limit(slots, Status::state_bytes, space.memory());
+            return all().for_each(|status| {
+                status.set_crowded(crowded.iter().any(|it| std::ptr::eq(it.job.1, status)));
+            });
+        }
+        let limit = self.states.memory;
         for Held { job, bytes, .. } in over_limit(slots, Status::state_bytes, limit) {
             let (own, limit, worker) = (bytes >> 20, limit >> 20, &self.options.name);
             job.1.fail(format!(
                 "its state has reached {own} MiB, and {worker} has {limit} MiB for all jobs; \
-                 nothing is lost: raise --state-memory or add a worker, then RESTART the job"
+                 nothing is lost: raise --state-memory, allow a disk with --state-dir and --state-disk, or add a worker, then RESTART the job"
             ));
         }
     }
@@ -238,6 +250,66 @@ fn principal(definition: &Definition) -> Option<Principal> {
     Some(Caller::parse(definition.owner.as_deref()?)?.principal)
 }
 
+/// The statement of a job, with the plain views that it reads.
+fn expanded(
+    (name, definition): (&str, &Definition),
+    catalog: &Catalog,
+) -> Result<Option<Statement>, SqlError> {
+    catalog.check_runnable(name)?;
+    let parsed = statement::parse(&definition.statement)?;
+    let mut statement = parsed.into_iter().next().map(|parsed| parsed.statement);
+    if let Some(Statement::CreateView { query, .. } | Statement::Insert { query, .. }) =
+        &mut statement
+    {
+        catalog.expand(query)?;
+    }
+    Ok(statement)
+}
+
+/// Starts the supervisor of a view on Flink. It starts despite an objection, because only it can stop Flink's job.
+fn supervise(
+    context: &Context,
+    job @ (name, definition): (&str, &Definition),
+    catalog: &Catalog,
+    run: &Run,
+) -> Activity {
+    let Some(flink) = context.options.flink.clone() else {
+        return Activity::Away(NOT_CONNECTED.to_owned());
+    };
+    let view = expanded(job, catalog).and_then(|statement| match statement {
+        Some(Statement::CreateView {
+            name,
+            query,
+            options,
+        }) => View::new(&name, query, options, catalog.topics()),
+        _ => Err(SqlError::new("this isn't a view")),
+    });
+    let mut view = match view {
+        Ok(view) => view,
+        Err(error) => return Activity::Failed(error.message),
+    };
+    view.edition = definition.edition;
+    let supervisor = Supervisor {
+        view,
+        number: definition.number,
+        flink,
+        cluster: context.options.cluster.clone(),
+        objection: run.objection.clone(),
+    };
+    let setback = run.setback.clone();
+    let started = context.host.start(name, move |status| async move {
+        let ended = supervisor.run(status).await;
+        if let Err(JobError::TakenOver { .. }) = ended {
+            setback.get_or_init(|| (Setback::TakenOver, Instant::now()));
+        }
+        ended
+    });
+    started.map_or_else(
+        |error| Activity::Failed(error.to_string()),
+        Activity::Started,
+    )
+}
+
 /// Starts a job from its statement.
 fn spawn(
     context: &Context,
@@ -248,14 +320,7 @@ fn spawn(
 ) -> Result<RunningJob, String> {
     let (host, registry, files) = (&context.host, &context.registry, &context.options.files);
     let explain = |error: SqlError| error.message;
-    catalog.check_runnable(name).map_err(explain)?;
-    let parsed = statement::parse(&definition.statement).map_err(explain)?;
-    let mut statement = parsed.into_iter().next().map(|parsed| parsed.statement);
-    if let Some(Statement::CreateView { query, .. } | Statement::Insert { query, .. }) =
-        &mut statement
-    {
-        catalog.expand(query).map_err(explain)?;
-    }
+    let statement = expanded((name, definition), catalog).map_err(explain)?;
     let (shared, is_owned) = ((host.clone(), registry.clone()), owner.caller().is_some());
     let noted = move |ended: Result<(), JobError>| {
         let cause = match &ended {
@@ -267,6 +332,14 @@ fn spawn(
         ended
     };
     let share = memory::for_steps(owner.caller().map(|it| &it.principal));
+    let host = Launch::new(context, name, definition)?;
+    let space = context.states.space.clone();
+    let limit = move |status: &Status| {
+        status.limit_steps(share);
+        if let Some(space) = space {
+            status.set_space(space);
+        }
+    };
     let started = match statement {
         Some(Statement::CreateView {
             name: view,
@@ -276,7 +349,7 @@ fn spawn(
             let mut view = View::new(&view, query, options, catalog.topics()).map_err(explain)?;
             view.edition = definition.edition;
             host.start(name, move |status| async move {
-                status.limit_steps(share);
+                limit(&status);
                 noted(view.run(shared, owner, status).await)
             })
         }
@@ -289,7 +362,7 @@ fn spawn(
             let mut view = view.map_err(explain)?;
             view.edition = definition.edition;
             host.start(name, move |status| async move {
-                status.limit_steps(share);
+                limit(&status);
                 noted(view.run(shared, owner, status).await)
             })
         }

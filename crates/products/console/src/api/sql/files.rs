@@ -16,7 +16,8 @@ use mainstem_sql::export::{Export, FileFormat, WARNINGS_HEADER, listing};
 use serde_json::Value;
 use tempfile::SpooledTempFile;
 
-use super::run::{self, SqlRequest, Step};
+use super::remote::{self, Part};
+use super::run::{Form, SqlRequest, Step};
 use crate::console::UserConsole;
 use crate::http::ApiError;
 use crate::limits::{
@@ -33,10 +34,15 @@ static FILES: LazyLock<Slots> = LazyLock::new(|| {
     )
 });
 
-struct ResultFile {
+/// Turns steps into the bytes of a file, where the statements run.
+pub(super) struct Encoder {
     format: FileFormat,
     /// `None` until a statement gives a result.
     export: Option<Export>,
+}
+
+struct ResultFile {
+    format: FileFormat,
     content: SpooledTempFile,
     length: usize,
     warnings: Vec<String>,
@@ -76,42 +82,58 @@ pub(super) fn accepted(headers: &HeaderMap) -> Option<FileFormat> {
 
 pub(super) async fn respond(
     console: &UserConsole,
-    mut request: SqlRequest,
+    request: SqlRequest,
     format: FileFormat,
 ) -> Result<Response, ApiError> {
     let mut file = ResultFile {
         format,
-        export: None,
         content: SpooledTempFile::new(RESULT_FILE_MEMORY_BYTES),
         length: 0,
         warnings: Vec::new(),
         _slot: FILES.take(console.rights())?,
     };
-    request.is_for_file = true;
-    let mut steps = run::start(console, request, |step| Ok(vec![step]))?;
-    while let Some(step) = steps.next().await {
-        file.take(step)?;
+    let mut parts = remote::start(console, request, Form::File(format)).await?;
+    while let Some(part) = parts.next().await {
+        match part {
+            Part::Bytes(bytes) => file.append(&bytes)?,
+            Part::Warning(warning) => file.warnings.push(warning),
+            Part::Failed(error) => return Err(error),
+        }
         // The console's other requests share this thread.
         tokio::task::yield_now().await;
     }
     file.finish()
 }
 
-impl ResultFile {
-    fn take(&mut self, step: Step) -> Result<(), ApiError> {
+impl Encoder {
+    pub(super) fn new(format: FileFormat) -> Self {
+        Self {
+            format,
+            export: None,
+        }
+    }
+
+    pub(super) fn parts(&mut self, step: Step) -> Result<Vec<Part>, ApiError> {
+        let mut parts = Vec::new();
         match step {
             Step::Columns { schema, .. } => self.begin(&schema)?,
-            Step::Rows(batch) => self.write(&batch)?,
+            Step::Rows(batch) => parts.push(self.write(&batch)?),
             Step::Listing(names, rows) => {
                 let batch = listing(names, &rows).map_err(ApiError::bad_request)?;
                 self.begin(&batch.schema())?;
-                self.write(&batch)?;
+                parts.push(self.write(&batch)?);
             }
-            Step::Warning(warning) => self.warnings.push(warning),
+            Step::Warning(warning) => parts.push(Part::Warning(warning)),
             Step::Failed(error) => return Err(error.into()),
             Step::Progress { .. } | Step::Done(_) => {}
+            Step::End => {
+                if let Some(export) = self.export.take() {
+                    parts.extend(export.warning().map(Part::Warning));
+                    parts.push(Part::Bytes(export.finish().map_err(ApiError::bad_request)?));
+                }
+            }
         }
-        Ok(())
+        Ok(parts)
     }
 
     fn begin(&mut self, schema: &Schema) -> Result<(), ApiError> {
@@ -124,12 +146,14 @@ impl ResultFile {
         }
     }
 
-    fn write(&mut self, batch: &RecordBatch) -> Result<(), ApiError> {
+    fn write(&mut self, batch: &RecordBatch) -> Result<Part, ApiError> {
         let export = self.export.as_mut().expect("columns come before rows");
         let bytes = export.write(batch).map_err(ApiError::bad_request)?;
-        self.append(&bytes)
+        Ok(Part::Bytes(bytes))
     }
+}
 
+impl ResultFile {
     fn append(&mut self, bytes: &[u8]) -> Result<(), ApiError> {
         self.length += bytes.len();
         if self.length > RESULT_FILE_BYTES_MAX {
@@ -143,10 +167,6 @@ impl ResultFile {
     }
 
     fn finish(mut self) -> Result<Response, ApiError> {
-        if let Some(export) = self.export.take() {
-            self.warnings.extend(export.warning());
-            self.append(&export.finish().map_err(ApiError::bad_request)?)?;
-        }
         self.content.rewind().map_err(no_room)?;
         let attachment = format!(
             "attachment; filename=\"result.{}\"",

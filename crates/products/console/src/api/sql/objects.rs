@@ -9,14 +9,12 @@ use mainstem_sql::arrow::error::ArrowError;
 use serde_json::{Value, json};
 
 use super::files;
-use super::run::{self, SqlRequest, Step};
+use super::remote::{self, Part};
+use super::run::{Form, SqlRequest, Step};
 use crate::console::UserConsole;
 use crate::error::ErrorResponse;
-use crate::http::{ApiError, Json, ndjson};
+use crate::http::{ApiError, Json, json_line, ndjson};
 use crate::limits::KEEP_ALIVE;
-
-/// Lines of the result, or an error.
-type Part = Result<String, ApiError>;
 
 pub(crate) async fn run(
     console: UserConsole,
@@ -31,19 +29,19 @@ pub(crate) async fn run(
         let file = files::respond(&console, request, format).await;
         return file.unwrap_or_else(refuse);
     }
-    let mut parts = match run::start(&console, request, parts) {
+    let mut parts = match remote::start(&console, request, Form::Objects).await {
         Ok(parts) => parts,
         Err(error) => return refuse(error),
     };
     // An error before the first row has a status code of its own.
     let first = match tokio::time::timeout(KEEP_ALIVE, parts.next()).await {
-        Ok(Some(Err(error))) => return refuse(error),
+        Ok(Some(Part::Failed(error))) => return refuse(error),
         first => first.ok().flatten(),
     };
     ndjson(
         stream::iter(first)
             .chain(parts)
-            .map(|part| part.unwrap_or_else(error_line))
+            .map(|part| part.into_lines(error_line))
             .boxed(),
     )
 }
@@ -53,28 +51,27 @@ fn refuse(error: ApiError) -> Response {
     (error.status, kind, error_line(error)).into_response()
 }
 
-fn line(value: &Value) -> String {
-    value.to_string() + "\n"
-}
-
 fn error_line(error: ApiError) -> String {
-    serde_json::to_string(&ErrorResponse { error }).unwrap_or_default() + "\n"
+    json_line(&ErrorResponse { error })
 }
 
-fn parts(step: Step) -> Result<Vec<Part>, ArrowError> {
-    Ok(vec![match step {
-        Step::Columns { .. } | Step::Progress { .. } | Step::Done(None) => return Ok(Vec::new()),
-        Step::Listing(names, rows) => Ok(rows
+pub(super) fn parts(step: Step) -> Result<Vec<Part>, ArrowError> {
+    let lines: String = match step {
+        Step::Columns { .. } | Step::Progress { .. } | Step::Done(None) | Step::End => {
+            return Ok(Vec::new());
+        }
+        Step::Listing(names, rows) => rows
             .into_iter()
-            .map(|row| line(&names.iter().copied().zip(row).collect()))
-            .collect()),
+            .map(|row| json_line(&names.iter().copied().zip(row).collect::<Value>()))
+            .collect(),
         Step::Rows(batch) => {
             let cells = Cells::new(&batch)?;
             let lines = (0..batch.num_rows()).map(|row| cells.json(row).map(|row| row + "\n"));
-            Ok(lines.collect::<Result<_, _>>()?)
+            lines.collect::<Result<_, _>>()?
         }
-        Step::Warning(warning) => Ok(line(&json!({ "warning": warning }))),
-        Step::Done(Some(done)) => Ok(line(&json!({ "done": done }))),
-        Step::Failed(error) => Err(error.into()),
-    }])
+        Step::Warning(warning) => json_line(&json!({ "warning": warning })),
+        Step::Done(Some(done)) => json_line(&json!({ "done": done })),
+        Step::Failed(error) => return Ok(vec![Part::Failed(error.into())]),
+    };
+    Ok(vec![Part::Bytes(lines.into())])
 }

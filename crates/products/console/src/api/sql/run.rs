@@ -1,34 +1,31 @@
-//! Runs the statements of one request. They get a thread, because planning blocks and needs a large stack.
+//! Runs the statements of one request, and encodes their results. This needs a thread, because planning blocks and needs a large stack.
 
+use std::io;
+use std::os::fd::AsFd;
 use std::panic::AssertUnwindSafe;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
-use futures::{FutureExt, Stream, StreamExt, stream};
+use futures::{FutureExt, StreamExt};
+use mainstem_child::{Visit, frame};
+use mainstem_client::ClusterOptions;
 use mainstem_sql::arrow::array::RecordBatch;
 use mainstem_sql::arrow::datatypes::SchemaRef;
 use mainstem_sql::arrow::error::ArrowError;
-use mainstem_sql::{Outcome, Rows, Session, SqlError, background, batch_bytes};
+use mainstem_sql::export::FileFormat;
+use mainstem_sql::{Files, Outcome, Rows, Session, SqlError, batch_bytes};
 use schemars::JsonSchema;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use tokio::sync::mpsc;
+use tokio::io::AsyncReadExt;
+use tokio::net::UnixStream;
+use tokio::net::unix::WriteHalf;
 
-use crate::console::UserConsole;
-use crate::http::ApiError;
-use crate::limits::{
-    PARTS_AHEAD, QUERY_PROGRESS, RESULT_ROW_BYTES_MAX, ROWS_PART_BYTES, STATEMENTS_MAX,
-};
-use crate::slots::Slots;
+use super::remote::{END, Part};
+use super::{files, objects};
+use crate::console::sql_session;
+use crate::limits::{QUERY_PROGRESS, RESULT_ROW_BYTES_MAX, ROWS_PART_BYTES};
 
-static THREADS: LazyLock<Slots> = LazyLock::new(|| {
-    Slots::new(
-        STATEMENTS_MAX,
-        "SQL requests",
-        "Try again when one has ended.",
-    )
-});
-
-#[derive(Debug, Deserialize, JsonSchema)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct SqlRequest {
     /// Statements, separated by semicolons.
@@ -39,91 +36,111 @@ pub(crate) struct SqlRequest {
     /// Refuse the request if a statement would change something.
     #[serde(default)]
     read_only: bool,
-    #[serde(skip)]
-    pub(super) is_for_file: bool,
+}
+
+/// How results are encoded.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(super) enum Form {
+    Editor,
+    Objects,
+    File(FileFormat),
 }
 
 /// What happens while statements run.
 pub(super) enum Step {
     Listing(&'static [&'static str], Vec<Vec<Value>>),
-    Columns { schema: SchemaRef, is_endless: bool },
+    Columns {
+        schema: SchemaRef,
+        is_endless: bool,
+    },
     Rows(RecordBatch),
-    Progress { records: u64, bytes: u64 },
+    Progress {
+        records: u64,
+        bytes: u64,
+    },
     Warning(String),
     Done(Option<String>),
     Failed(SqlError),
+    /// All statements have succeeded.
+    End,
 }
 
 /// Turns a step into parts of the response.
-type Format<Part> = fn(Step) -> Result<Vec<Part>, ArrowError>;
+type Format = Box<dyn FnMut(Step) -> Result<Vec<Part>, ArrowError>>;
 
-/// Dropping the stream cancels the statements.
-pub(super) fn start<Part: Send + 'static>(
-    console: &UserConsole,
-    request: SqlRequest,
-    format: Format<Part>,
-) -> Result<impl Stream<Item = Part> + use<Part>, ApiError> {
-    let slot = Arc::new(THREADS.take(console.rights())?);
-    let mut session = console.sql_session();
-    let (parts, mut receiver) = mpsc::channel(PARTS_AHEAD);
-    let run = move || {
-        session.waits = request.wait;
-        session.lease = slot.clone();
-        let run = Run {
-            session,
-            format,
-            parts,
-        };
-        match tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()
-        {
-            Ok(runtime) => runtime.block_on(run.until_cancelled(&request)),
-            Err(error) => run.fail_to_start(&error),
-        }
-        drop(slot);
-    };
-    // The thread inherits the low priority of the console's.
-    background::spawn("http-sql", run).map_err(ApiError::unavailable)?;
-    Ok(stream::poll_fn(move |context| receiver.poll_recv(context)))
-}
-
-struct Run<Part> {
-    session: Session,
-    format: Format<Part>,
-    parts: mpsc::Sender<Part>,
-}
-
-impl<Part> Run<Part> {
-    fn fail_to_start(&self, error: &std::io::Error) {
-        for part in (self.format)(Step::Failed(SqlError::new(error.to_string())))
-            .into_iter()
-            .flatten()
-        {
-            drop(self.parts.blocking_send(part));
-        }
-    }
-
-    async fn until_cancelled(mut self, request: &SqlRequest) {
-        let client = self.parts.clone();
-        let done = tokio::select! {
-            // Without this error, the response would look complete.
-            done = AssertUnwindSafe(self.statements(request)).catch_unwind() => {
-                done.unwrap_or_else(|_| Err(SqlError::new("the statement panicked")))
+impl Form {
+    fn format(self) -> Format {
+        match self {
+            Self::Editor => Box::new(super::parts),
+            Self::Objects => Box::new(objects::parts),
+            Self::File(format) => {
+                let mut file = files::Encoder::new(format);
+                Box::new(move |step| {
+                    file.parts(step)
+                        .or_else(|error| Ok(vec![Part::Failed(error)]))
+                })
             }
-            () = client.closed() => Ok(()),
-        };
-        if let Err(error) = done {
-            drop(self.send(Step::Failed(error)).await);
         }
     }
+}
 
-    async fn send(&self, step: Step) -> Result<(), SqlError> {
-        for part in (self.format)(step).map_err(|error| SqlError::new(error.to_string()))? {
-            self.parts
-                .send(part)
+/// Runs a request of a node's console in its process for queries. `cluster` is the node's own login.
+pub async fn attend_sql(visit: Visit, cluster: &ClusterOptions, files: &Files) -> io::Result<()> {
+    let session = sql_session(cluster, files, visit.rights);
+    respond(
+        session,
+        serde_json::from_value(visit.request)?,
+        visit.stream,
+    )
+    .await
+}
+
+/// The other side cancels by closing its half of the stream. This half stays open until all threads of the request have ended.
+pub(super) async fn respond(
+    mut session: Session,
+    (request, form): (SqlRequest, Form),
+    mut stream: UnixStream,
+) -> io::Result<()> {
+    session.waits = request.wait;
+    session.lease = Arc::new(stream.as_fd().try_clone_to_owned()?);
+    let (mut input, output) = stream.split();
+    let run = Run {
+        session,
+        format: form.format(),
+        is_for_file: matches!(form, Form::File(_)),
+        output,
+    };
+    tokio::select! {
+        biased;
+        _ = input.read_u8() => Ok(()),
+        sent = run.all(&request) => sent,
+    }
+}
+
+struct Run<'a> {
+    session: Session,
+    format: Format,
+    is_for_file: bool,
+    output: WriteHalf<'a>,
+}
+
+impl Run<'_> {
+    async fn all(mut self, request: &SqlRequest) -> io::Result<()> {
+        let done = AssertUnwindSafe(self.statements(request))
+            .catch_unwind()
+            .await;
+        if let Err(error) = done.unwrap_or_else(|_| Err(SqlError::new("the statement panicked"))) {
+            self.send(Step::Failed(error))
                 .await
-                .map_err(|_| SqlError::new("the client has disconnected"))?;
+                .map_err(io::Error::other)?;
+        }
+        frame::write(&mut self.output, END, &[]).await
+    }
+
+    async fn send(&mut self, step: Step) -> Result<(), SqlError> {
+        for part in (self.format)(step).map_err(|error| SqlError::new(error.to_string()))? {
+            let sent = part.write(&mut self.output).await;
+            sent.map_err(|error| SqlError::new(error.to_string()))?;
         }
         Ok(())
     }
@@ -147,10 +164,10 @@ impl<Part> Run<Part> {
             match outcome.map_err(|error| error.followed_by(rest))? {
                 Outcome::Done(message) => confirmation = Some(message),
                 Outcome::Listing(names, rows) => self.send(Step::Listing(names, rows)).await?,
-                Outcome::Rows(rows) if rows.is_endless && request.is_for_file => {
+                Outcome::Rows(rows) if rows.is_endless && self.is_for_file => {
                     return Err(mainstem_sql::export::endless());
                 }
-                Outcome::Rows(rows) if request.is_for_file => self.rows(rows).await?,
+                Outcome::Rows(rows) if self.is_for_file => self.rows(rows).await?,
                 Outcome::Rows(rows) => self.rows(rows.in_default_format()).await?,
             }
             for warning in self.session.take_warnings() {
@@ -158,10 +175,10 @@ impl<Part> Run<Part> {
             }
             self.send(Step::Done(confirmation)).await?;
         }
-        Ok(())
+        self.send(Step::End).await
     }
 
-    async fn rows(&self, mut rows: Rows) -> Result<(), SqlError> {
+    async fn rows(&mut self, mut rows: Rows) -> Result<(), SqlError> {
         let (schema, is_endless) = (rows.batches.schema(), rows.is_endless);
         self.send(Step::Columns { schema, is_endless }).await?;
         loop {

@@ -1,0 +1,64 @@
+//! The part of the port that runs in the process for queries: everything after the login.
+
+use std::io;
+use std::sync::Arc;
+
+use mainstem_access::Rights;
+use mainstem_child::{Parent, Visit};
+use mainstem_client::ClusterOptions;
+use mainstem_sql::{Files, Session};
+
+use crate::connection::Connection;
+use crate::error::PsqlError;
+use crate::relay::{CLOSED, Purpose, halves};
+use crate::seats::Seats;
+
+pub struct Sessions {
+    /// The node's own login.
+    cluster: ClusterOptions,
+    /// Where queries may read lakes.
+    files: Files,
+    pub(crate) node: Arc<Parent>,
+    seats: Seats,
+}
+
+impl Sessions {
+    pub fn new(cluster: ClusterOptions, files: Files, node: Arc<Parent>) -> Self {
+        Self {
+            cluster,
+            files,
+            node,
+            seats: Seats::default(),
+        }
+    }
+
+    /// Serves one client. It needs a thread of its own, because planning blocks.
+    pub async fn attend(&self, visit: Visit) -> io::Result<()> {
+        let settings = match serde_json::from_value(visit.request)? {
+            Purpose::Session(settings) => settings,
+            Purpose::Cancel(key) => {
+                self.seats.cancel(key);
+                return Ok(());
+            }
+        };
+        let (mut input, mut output) = halves(Box::new(visit.stream));
+        let talk = async {
+            let seat = self.seats.take(&visit.rights)?;
+            Connection::new(self, visit.rights, seat, settings, &mut output)
+                .serve(&mut input)
+                .await
+        };
+        match talk.await {
+            Ok(()) => {}
+            Err(PsqlError::Io(error)) => return Err(error),
+            Err(error) => output.fatal(&error).map_err(io::Error::other)?,
+        }
+        output.forward(CLOSED, &[]);
+        output.write().await
+    }
+
+    pub(crate) fn open(&self, rights: Rights) -> Session {
+        let directory = std::env::current_dir().unwrap_or_default();
+        Session::for_user(self.cluster.clone(), directory, self.files.clone(), rights)
+    }
+}
