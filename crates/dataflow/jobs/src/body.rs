@@ -26,6 +26,11 @@ pub trait Body: Send {
         Timing::default()
     }
 
+    /// True if the passing of time alone can give results. The body then gets a step about every second, which is committed if it changes anything.
+    fn follows_wall_clock(&self) -> bool {
+        false
+    }
+
     /// Before each step, the runtime adds the partitions that this output lacks.
     fn same_partitions(&self) -> Option<SamePartitions> {
         None

@@ -7,6 +7,7 @@ use mainstem_protocol::Str;
 
 use crate::body::Body;
 use crate::clock::{Clock, Read, Settling, Timing};
+use crate::disk::DiskError;
 use crate::dry::DryLog;
 use crate::intake::Intake;
 use crate::job::{Job, JobError};
@@ -109,17 +110,19 @@ impl<B: Body> Query<B> {
         if session.status.is_stopped() {
             return Err(JobError::Stopped);
         }
-        let cause = match stepped {
-            Ok(()) if !output.is_full() => {
+        let cause = match (state.committed.check(), stepped) {
+            (Err(cause @ DiskError::ReadsTooMuch), _) => cause.to_string(),
+            (Err(cause), _) => return Err(ledger.disk_error(session.status, cause)),
+            (_, Ok(())) if !output.is_full() => {
                 let causes: usize = output.rejected().iter().map(|it| it.cause().len()).sum();
                 // The writer copies the result.
                 reserved.shrink_to(2 * (room - output.room() + causes + state.changed_bytes()));
                 ledger.clock = clock;
                 return Ok(Some((output, reserved)));
             }
-            Ok(()) => format!("its result has more than {} MB", room >> 20),
-            Err(error) if B::is_too_large(&error) => error.to_string(),
-            Err(error) => return Err(JobError::Body(Box::new(error))),
+            (_, Ok(())) => format!("its result has more than {} MB", room >> 20),
+            (_, Err(error)) if B::is_too_large(&error) => error.to_string(),
+            (_, Err(error)) => return Err(JobError::Body(Box::new(error))),
         };
         state.abort();
         match records {
@@ -146,9 +149,11 @@ impl<B: Body> Query<B> {
         while let Some((output, reserved)) = next.take() {
             session.commit(log, &output, unprocessed).await?;
             report(session, records, &output);
-            if output.asks_for_step() {
-                // To wait for more while it holds this could deadlock.
-                drop((output, reserved));
+            let asks_for_step = output.asks_for_step();
+            // To wait for more while it holds this could deadlock.
+            drop((output, reserved));
+            session.ledger.tend(log, session.status).await?;
+            if asks_for_step {
                 next = self.compute(log, &[], session).await?;
             }
         }
@@ -167,10 +172,13 @@ impl<B: Body> Query<B> {
         // The last step before a crash may have asked for another.
         let is_due = clock.is_due() || (is_first && clock.watermark() > Clock::START);
         let has_no_input = is_first && session.inputs.lag() == 0;
-        if !is_due && !has_no_input {
+        let ticks = self.body.follows_wall_clock();
+        if !is_due && !has_no_input && !ticks {
             return Ok(());
         }
-        match self.compute(log, &[], session).await? {
+        let computed = self.compute(log, &[], session).await?;
+        let is_due = is_due || (ticks && session.ledger.state.changed(&[]).next().is_some());
+        match computed {
             Some(computed) if is_due || !computed.0.records().is_empty() => {
                 self.commit(log, session, computed, (&[], &[])).await?;
             }
@@ -238,9 +246,13 @@ impl<B: Body> Work for Query<B> {
     ) -> Result<(), JobError> {
         let (status, mut settling) = (session.status, Settling::default());
         loop {
-            status.resumed().await;
+            status.resumed_or_crowded().await;
             if status.is_stopped() {
                 return Ok(());
+            }
+            session.ledger.tend(log, status).await?;
+            if status.is_paused() {
+                continue;
             }
             let is_asked = intake.take_request();
             if is_asked || session.inputs.is_stale(log) {
@@ -253,7 +265,7 @@ impl<B: Body> Work for Query<B> {
                 }
             }
             session.inputs.pause(log, session.ledger.clock.ahead());
-            let is_still = session.ledger.clock.is_still();
+            let is_still = session.ledger.clock.is_still() && !self.body.follows_wall_clock();
             let records = intake.gather(log, session.committed_at, is_still).await?;
             if status.is_stopped() {
                 return Ok(());

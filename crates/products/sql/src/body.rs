@@ -23,7 +23,7 @@ use crate::error::SqlError;
 use crate::limits::{DEDUPE_WITHIN, IDLE_TIME};
 use crate::meaning::{Edition, digits, guarded};
 use crate::now::run_now;
-use crate::plan::{ColumnLineage, Explained, Pipeline, Plan, plan};
+use crate::plan::{ColumnLineage, Explained, Pipeline, Plan, Rules, plan};
 use crate::registry::{AvroIds, job_error};
 use crate::schema::{Column, Format, TimestampUnit, TopicSchema};
 use crate::stage::{Failed, Place, StepError};
@@ -67,6 +67,8 @@ pub struct ViewBody {
     /// The columns of the result.
     columns: SchemaRef,
     key: Vec<usize>,
+    /// See [`Plan::missing_key`].
+    pub(crate) missing_key: Option<SqlError>,
     /// The source whose partitions the result keeps.
     follows: Option<usize>,
     relays: Vec<Relay>,
@@ -108,16 +110,16 @@ impl ViewBody {
         query: &ast::Query,
         topics: &BTreeMap<String, TopicSchema>,
         topic: &str,
-        edition: Edition,
+        rules: impl Into<Rules>,
     ) -> Result<(Self, TopicSchema), SqlError> {
-        Self::planned(query, topics, (topic, None), edition)
+        Self::planned(query, topics, (topic, None), rules)
     }
 
     fn planned(
         query: &ast::Query,
         topics: &BTreeMap<String, TopicSchema>,
         (topic, tap): (&str, Option<Tap>),
-        edition: Edition,
+        rules: impl Into<Rules>,
     ) -> Result<(Self, TopicSchema), SqlError> {
         // What the thread computed before isn't part of this view.
         digits::take_warning();
@@ -125,6 +127,7 @@ impl ViewBody {
             pipeline,
             columns,
             primary_key,
+            missing_key,
             is_source,
             explained,
             watermark,
@@ -132,15 +135,17 @@ impl ViewBody {
             follows,
             lineage,
             is_corrected,
-        } = run_now(guarded(plan(query, topics, edition, tap.is_none())))??;
+        } = run_now(guarded(plan(query, topics, rules.into(), tap.is_none())))??;
         let schema = TopicSchema {
             topic: topic.to_owned(),
             format: Format::Json,
             null: None,
             fallbacks: BTreeMap::new(),
+            computed: BTreeMap::new(),
             watermark,
             closed,
             follows: follows.map(|source| pipeline.sources[source].schema.topic.clone()),
+            has_hidden_key: missing_key.is_some(),
             time_unit: TimestampUnit::Milliseconds,
             columns,
             primary_key: if is_source {
@@ -162,6 +167,7 @@ impl ViewBody {
             tap,
             columns: arrow(&schema.columns),
             key: primary_key,
+            missing_key,
             follows,
             explained,
             lineage,
@@ -177,6 +183,15 @@ impl ViewBody {
             idle: Some(IDLE_TIME),
         };
         Ok((body, schema))
+    }
+
+    /// The columns of the record key.
+    pub(crate) fn key(&self) -> &[usize] {
+        &self.key
+    }
+
+    pub(crate) fn has_lookup(&self) -> bool {
+        self.pipeline.has_lookup()
     }
 
     /// Sets the columns that become the record key, in place of those that identify a row. The key then decides the partition.
@@ -261,7 +276,7 @@ impl ViewBody {
         let first = state.scan_before(&[]).next();
         let is_older = first.is_some_and(|(key, _)| !key.starts_with(&[codec::VERSION]));
         let is_newer = state
-            .scan_before_from(&[codec::VERSION + 1])
+            .scan_before_from(&[], &[codec::VERSION + 1])
             .next()
             .is_some();
         if is_older || is_newer || (first.is_some() && state.get(&LAYOUT).is_none()) {
@@ -320,8 +335,7 @@ fn relays(pipeline: &Pipeline, topics: &BTreeMap<String, TopicSchema>) -> Vec<Re
             })
         })
     };
-    let schemas = pipeline.sources.iter().map(|source| &source.schema);
-    let timed = schemas.filter(|rows| rows.watermark.is_some() && pipeline.uses_time());
+    let timed = pipeline.timed();
     let chains = timed
         .flat_map(|rows| std::iter::successors(writer(&rows.topic), |relay| writer(&relay.input)));
     let mut relays: Vec<Relay> = chains.collect();
@@ -340,15 +354,17 @@ impl Body for ViewBody {
     type Error = BodyError;
 
     fn timing(&self) -> Timing {
-        let schemas = self.pipeline.sources.iter().map(|source| &source.schema);
-        let timed =
-            schemas.filter(|schema| schema.watermark.is_some() && self.pipeline.uses_time());
+        let timed = self.pipeline.timed();
         Timing {
             topics: timed.map(|schema| Str::from(&schema.topic)).collect(),
             idle: self.idle,
             relays: self.relays.clone(),
             awaits_first_events: !self.pipeline.writes_by_time(),
         }
+    }
+
+    fn follows_wall_clock(&self) -> bool {
+        self.pipeline.uses_wall_clock()
     }
 
     fn same_partitions(&self) -> Option<SamePartitions> {
@@ -375,7 +391,10 @@ impl Body for ViewBody {
         let inputs = self.decode(records, clock, output)?;
         let clocks = self.advance(records, clock);
         // Readers reject an event time that is long after the timestamp of its record.
-        let time = clocks.newest.max(clocks.watermark / 1000);
+        let time = match self.pipeline.uses_wall_clock() {
+            true => clocks.now,
+            false => clocks.newest.max(clocks.watermark / 1000),
+        };
         let stepped = self.pipeline.step(inputs, (clocks, output.room()), state)?;
         self.lost_digits = digits::take_warning().or(self.lost_digits);
         output.doubt = self.doubt();

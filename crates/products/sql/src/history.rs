@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::SchemaRef;
+use datafusion::catalog::streaming::StreamingTable;
 use datafusion::common::{Result, resources_datafusion_err};
 use datafusion::error::DataFusionError;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
-use datafusion::execution::{SendableRecordBatchStream, TaskContext};
+use datafusion::execution::{DiskManager, SendableRecordBatchStream, TaskContext};
 use datafusion::physical_plan::stream::RecordBatchReceiverStreamBuilder;
 use datafusion::physical_plan::streaming::PartitionStream;
 use mainstem_access::Rights;
@@ -24,6 +25,7 @@ use crate::limits::{BATCH_ROWS, BATCHES_AHEAD, SLICE_BYTES};
 use crate::reader::Reader;
 use crate::scanned::Scanned;
 use crate::schema::TopicSchema;
+use crate::window::versions;
 
 /// Reads a topic for one statement.
 #[derive(Clone, Debug)]
@@ -46,6 +48,20 @@ pub(crate) struct History {
 
 pub(crate) type Batches = Sender<Result<RecordBatch>>;
 
+impl History {
+    /// Reads all versions of a TABLE.
+    pub(crate) fn versions(&self) -> Result<StreamingTable> {
+        let visible = versions::schema(&self.schema);
+        StreamingTable::try_new(
+            visible.clone(),
+            vec![Arc::new(Self {
+                visible,
+                ..self.clone()
+            })],
+        )
+    }
+}
+
 impl PartitionStream for History {
     fn schema(&self) -> &SchemaRef {
         &self.visible
@@ -61,6 +77,7 @@ impl PartitionStream for History {
             scanned: self.scanned.clone(),
             registry: self.registry.clone(),
             reserved: MemoryConsumer::new("table").register(task.memory_pool()),
+            disk: task.runtime_env().disk_manager.clone(),
             batches: stream.tx(),
         };
         let history = self.clone();
@@ -79,6 +96,7 @@ struct Rows {
     registry: Registry,
     /// For the rows of a TABLE.
     reserved: MemoryReservation,
+    disk: Arc<DiskManager>,
     batches: Batches,
 }
 
@@ -104,7 +122,7 @@ impl Rows {
         let reader = Reader::begin(cluster, &[&self.schema.topic])
             .await
             .map_err(failed)?;
-        match self.schema.is_table() {
+        match self.schema.is_table() && !versions::is_schema(&self.visible) {
             true => self.read_table(reader).await,
             false => self.read_source(reader).await,
         }
@@ -143,14 +161,14 @@ impl Rows {
                     bytes = 0;
                     // The query may end with this batch.
                     self.note_doubts(&decoder, read);
-                    if !self.send(&decoder.finish()?.rows).await? {
+                    if !self.send_decoded(&mut decoder).await? {
                         return Ok(());
                     }
                 }
             }
         }
         self.note_doubts(&decoder, read);
-        self.send(&decoder.finish()?.rows).await.map(|_| ())
+        self.send_decoded(&mut decoder).await.map(|_| ())
     }
 
     async fn read_table(self, mut reader: Reader) -> Result<()> {
@@ -165,18 +183,29 @@ impl Rows {
                     self.note(record, cause);
                 }
             }
-            self.reserved.try_resize(latest.bytes()).map_err(|_| {
-                let topic = &self.schema.topic;
-                resources_datafusion_err!("the table in topic {topic} doesn't fit into the memory that is free for queries")
-            })?;
+            if self.reserve(latest.bytes()).is_err() {
+                latest.spill(&self.disk)?;
+                self.reserve(latest.bytes())?;
+            }
         }
         self.note_doubts(latest.decoder(), u64::MAX);
-        for batch in latest.finish()? {
-            if !self.send(&batch).await? {
-                break;
+        for part in latest.into_parts(|bytes| self.reserve(bytes))? {
+            for batch in part? {
+                if !self.send(&batch).await? {
+                    return Ok(());
+                }
             }
         }
         Ok(())
+    }
+
+    fn reserve(&self, bytes: usize) -> Result<()> {
+        self.reserved.try_resize(bytes).map_err(|_| {
+            let topic = &self.schema.topic;
+            resources_datafusion_err!(
+                "the table in topic {topic} doesn't fit into the memory that is free for queries"
+            )
+        })
     }
 
     fn note_doubts(&self, decoder: &Decoder, records: u64) {
@@ -189,13 +218,19 @@ impl Rows {
         self.broken.note(&self.schema.topic, cause, place);
     }
 
+    async fn send_decoded(&self, decoder: &mut Decoder) -> Result<bool> {
+        let changes = decoder.finish()?;
+        if !self.schema.is_table() {
+            return self.send(&changes.rows).await;
+        }
+        let versions = versions::of(&self.schema, &changes.rows, &changes.deleted)?;
+        Ok(self.batches.send(Ok(versions)).await.is_ok())
+    }
+
     /// Returns false if the query has already ended, for example because of `LIMIT 1`.
     async fn send(&self, batch: &RecordBatch) -> Result<bool> {
-        let columns = batch
-            .columns()
-            .iter()
-            .take(self.visible.fields().len())
-            .cloned();
+        let columns = self.schema.queried(true).take(self.visible.fields().len());
+        let columns = columns.map(|at| batch.column(at).clone());
         let batch = RecordBatch::try_new(self.visible.clone(), columns.collect())?;
         Ok(self.batches.send(Ok(batch)).await.is_ok())
     }

@@ -1,5 +1,7 @@
 //! The limits of this crate.
 
+use std::time::Duration;
+
 /// A day in microseconds.
 pub(crate) const DAY: i64 = 86_400_000_000;
 
@@ -37,6 +39,12 @@ pub const LOOKUP_CHECK: std::time::Duration = std::time::Duration::from_secs(1);
 pub const ENDLESS_WARNINGS_MAX: usize = 20;
 /// By default, the states of a worker's jobs together may use this share of the machine's memory.
 pub const STATE_MEMORY_PERCENT: u64 = 50;
+/// How often a worker looks for files of states that it no longer needs.
+pub const STATE_SWEEP: std::time::Duration = std::time::Duration::from_secs(60);
+/// How long a worker keeps the files of a view that runs elsewhere, in case it comes back.
+pub const UNUSED_STATE_AGE: std::time::Duration = std::time::Duration::from_secs(60 * 60);
+/// A query splits a table that doesn't fit into memory into so many temporary files. Each must fit.
+pub const SPILLED_PARTS: usize = 64;
 /// The steps of all views of a process may reserve this share of the machine's memory, but at least three times [`VIEW_MEMORY`].
 pub const STEP_MEMORY_PERCENT: u64 = 20;
 /// Records that the jobs of a worker have read and not yet committed may use this share of the machine's memory, but at least so many bytes.
@@ -80,10 +88,14 @@ pub const CLOSED_MAX: usize = 50_000;
 pub const CLOSED_SHARE: usize = 16;
 /// Bytes of a join's rows that share one timer.
 pub const TIMER_BYTES: usize = 2048;
+/// Bytes of the rows of one key that share an entry in a join under `state.ttl`.
+pub const JOIN_ENTRY_BYTES: usize = 8192;
 /// By default, `DISTINCT ON` stores a key for this long, in microseconds.
 pub const DEDUPE_WITHIN: i64 = DAY;
 /// Windows that HOP copies a row into.
 pub const HOPS_MAX: usize = 360;
+/// The most steps of `CUMULATE`: a day by the minute.
+pub const CUMULATE_STEPS_MAX: usize = 1440;
 /// Definitions that a user who isn't an admin may own, and the bytes of their statements. Every worker holds all definitions in memory.
 pub const OWNED_MAX: usize = 200;
 pub const OWNED_BYTES_MAX: usize = 1 << 20;
@@ -121,7 +133,7 @@ pub const JOIN_ROWS: usize = 1024;
 pub const QUERY_PARTS_MAX: usize = 100_000;
 /// Parts that the optimizer may turn a query into.
 pub const PLAN_PARTS_MAX: usize = 500_000;
-/// Nodes in the plan of a subquery of `IN` that is planned three times, to find its NULLs.
+/// Nodes in the plan of a subquery of `IN` that is planned up to three times, to find its NULLs.
 pub const COPIED_NODES_MAX: usize = 200;
 /// Parts of the arguments of a table function. Nested, they can double with every second part.
 pub const ARGUMENT_PARTS_MAX: usize = 32;
@@ -169,3 +181,35 @@ pub const NESTED_VALUES_PER_BYTE: usize = 4;
 pub const NESTED_VALUES_PER_PART: usize = 8;
 /// Objects with more different fields are guessed to be TEXT, because their names are probably data.
 pub const GUESSED_FIELDS_MAX: usize = 64;
+/// Computed columns of a source or table.
+pub const COMPUTED_COLUMNS_MAX: usize = 64;
+/// The last rank of a top-N in a view, and the sum of its `LIMIT` and `OFFSET`.
+pub const RANKS_MAX: u64 = 100_000;
+/// Elements that `split` and its kin make of one text.
+pub const SPLIT_PARTS_MAX: usize = 1_000_000;
+/// Bytes of a pattern such as `yyyy-MM-dd`.
+pub const TIME_PATTERN_BYTES_MAX: usize = 256;
+/// Bytes of a compiled pattern of `regexp_extract` and its kin.
+pub const COMPILED_REGEX_BYTES_MAX: usize = 1024 * 1024;
+
+/// The default time between the checkpoints of a view on Flink, and its range, in microseconds.
+pub(crate) const FLINK_CHECKPOINT: i64 = 5_000_000;
+pub(crate) const FLINK_CHECKPOINTS: std::ops::RangeInclusive<i64> = 100_000..=300_000_000;
+/// The timeout of Flink's transactions: the most that a broker allows by default.
+pub(crate) const FLINK_TRANSACTION_MS: i64 = 900_000;
+/// Flink's own limit.
+pub(crate) const FLINK_PARALLELISM_MAX: u64 = 32_768;
+/// The translation of one view.
+pub(crate) const FLINK_SCRIPT_BYTES: usize = 1 << 20;
+/// One response of Flink, and the part of an error in it that users see.
+pub(crate) const FLINK_RESPONSE_BYTES: usize = 16 << 20;
+pub(crate) const FLINK_CAUSE_CHARS: usize = 400;
+/// The causes by which the dead letters of a view on Flink are counted.
+pub(crate) const FLINK_CAUSES_MAX: usize = 100;
+/// How often a supervisor asks Flink.
+pub(crate) const FLINK_POLL: Duration = Duration::from_millis(500);
+/// One request to Flink, and one statement or savepoint there.
+pub(crate) const FLINK_REQUEST: Duration = Duration::from_secs(30);
+pub(crate) const FLINK_OPERATION: Duration = Duration::from_secs(600);
+/// How long a statement waits for Flink to start or stop a job.
+pub(crate) const FLINK_WAIT: Duration = Duration::from_secs(60);

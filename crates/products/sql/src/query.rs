@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
-use datafusion::arrow::datatypes::{Schema, SchemaRef};
+use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::catalog::TableProvider;
 use datafusion::catalog::streaming::StreamingTable;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
@@ -123,13 +123,10 @@ pub(crate) async fn start(
     let scanned = Arc::new(Scanned::default());
     let with_system_columns = names_system_column(&query);
     let context = planner_with(memory::for_query()?);
+    let mut declared = window::Declared::new(topics);
     for (name, schema) in topics {
-        let all = schema.arrow();
-        let declared = all.fields().iter().take(schema.columns.len()).cloned();
-        let visible = match with_system_columns {
-            true => all.clone(),
-            false => Arc::new(Schema::new(declared.collect::<Vec<_>>())),
-        };
+        let queried = Vec::from_iter(schema.queried(with_system_columns));
+        let visible = Arc::new(schema.arrow().project(&queried)?);
         let history = History {
             cluster: cluster.clone(),
             rights: rights.clone(),
@@ -141,6 +138,11 @@ pub(crate) async fn start(
             broken: broken.clone(),
             scanned: scanned.clone(),
         };
+        if schema.has_versions() {
+            declared
+                .versions
+                .insert(name.clone(), Arc::new(history.versions()?));
+        }
         let is_indexed = has_indexes && schema.is_table() && !with_system_columns;
         let table: Arc<dyn TableProvider> = match is_indexed {
             true => Arc::new(IndexedTable(history)),
@@ -148,6 +150,7 @@ pub(crate) async fn start(
         };
         context.register_table(quoted(name), table)?;
     }
+    declared.install(&context);
     for (name, table) in lakes {
         let rows = LakeRows::new(table, with_system_columns)?;
         let table = StreamingTable::try_new(rows.schema().clone(), vec![Arc::new(rows)])?;

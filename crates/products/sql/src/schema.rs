@@ -327,19 +327,25 @@ pub struct TopicSchema {
     pub columns: Vec<Column>,
     /// Indexes of the primary key's columns. Empty for a SOURCE.
     pub primary_key: Vec<usize>,
+    /// True if the last column is a key that a view has added to its result. Sinks copy it, but queries don't see it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_hidden_key: bool,
     /// The text that means NULL, such as `NA`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub null: Option<String>,
     /// By column name. Only columns that come from an Avro schema have one.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub fallbacks: BTreeMap<String, Fallback>,
+    /// The SQL expression of each column that isn't a field of the records, by column name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub computed: BTreeMap<String, String>,
     /// Set for the result of a view that writes closed windows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub closed: Option<ClosedWindows>,
     /// Set for the result of a view that keeps the partitions of this topic.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub follows: Option<String>,
-    /// Only a SOURCE can have one.
+    /// That of a TABLE names the time from which a version holds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub watermark: Option<Watermark>,
 }
@@ -352,7 +358,69 @@ pub const SYSTEM_COLUMNS: [(&str, ColumnType); 4] = [
     ("_time", ColumnType::Timestamp),
 ];
 
+/// The expression of a column with the processing time.
+pub(crate) const PROCESSING_TIME: &str = "PROCTIME()";
+
 impl TopicSchema {
+    /// The places of the columns that aren't computed.
+    pub(crate) fn stored_places(&self) -> Vec<usize> {
+        let is_stored = |at: &usize| !self.computed.contains_key(&self.columns[*at].name);
+        (0..self.columns.len()).filter(is_stored).collect()
+    }
+
+    /// The same topic without its computed columns: what its records hold.
+    pub fn stored(&self) -> Self {
+        let places = self.stored_places();
+        let moved = |at: usize| match at.checked_sub(self.columns.len()) {
+            Some(system) => Some(places.len() + system),
+            None => places.binary_search(&at).ok(),
+        };
+        Self {
+            columns: places.iter().map(|at| self.columns[*at].clone()).collect(),
+            primary_key: self.primary_key.iter().copied().filter_map(moved).collect(),
+            watermark: self.watermark.and_then(|it| {
+                Some(Watermark {
+                    column: moved(it.column)?,
+                    ..it
+                })
+            }),
+            computed: BTreeMap::new(),
+            ..self.clone()
+        }
+    }
+
+    /// True for a column that is declared `AS PROCTIME()`.
+    pub fn is_processing_time(&self, column: usize) -> bool {
+        let text = self
+            .columns
+            .get(column)
+            .and_then(|it| self.computed.get(&it.name));
+        text.is_some_and(|text| text == PROCESSING_TIME)
+    }
+
+    /// The columns of `SELECT *`.
+    pub fn shown(&self) -> &[Column] {
+        &self.columns[..self
+            .columns
+            .len()
+            .saturating_sub(self.has_hidden_key.into())]
+    }
+
+    /// The columns that a query can use, as indexes into [`Self::arrow`].
+    pub(crate) fn queried(&self, with_system_columns: bool) -> impl Iterator<Item = usize> {
+        let system = if with_system_columns {
+            SYSTEM_COLUMNS.len()
+        } else {
+            0
+        };
+        (0..self.shown().len()).chain((self.columns.len()..).take(system))
+    }
+
+    /// True for a TABLE that a join can read `FOR SYSTEM_TIME AS OF` an event time.
+    pub(crate) fn has_versions(&self) -> bool {
+        self.is_table() && self.watermark.is_some()
+    }
+
     /// True for a TABLE: a later record replaces the row with the same key.
     pub fn is_table(&self) -> bool {
         !self.primary_key.is_empty()
@@ -378,7 +446,11 @@ impl TopicSchema {
             .closed
             .iter()
             .flat_map(|closed| closed.bounds.iter().copied());
-        bounds.chain(self.watermark.map(|watermark| (watermark.column, 0)))
+        bounds.chain(
+            self.watermark
+                .filter(|_| !self.is_table())
+                .map(|watermark| (watermark.column, 0)),
+        )
     }
 
     /// The declared columns, then the system columns.

@@ -40,14 +40,18 @@ impl ViewBody {
     /// Adds a record to every source over its topic. Returns the lowest of their watermarks for it.
     fn push(&mut self, at: usize, record: &Record, output: &mut Output) -> Option<i64> {
         let (mut cause, mut watermark) = (None, None);
-        for ((topic, decoder), origins) in self.decoders.iter_mut().zip(&mut self.origins) {
+        let sources = self.decoders.iter_mut().zip(&self.pipeline.sources);
+        for (((topic, decoder), source), origins) in sources.zip(&mut self.origins) {
             if *topic != record.topic {
                 continue;
             }
             match decoder.push(record) {
                 Ok(()) => {
                     origins.resize(decoder.rows(), at);
-                    watermark = watermark.into_iter().chain(decoder.watermark()).min();
+                    watermark = watermark
+                        .into_iter()
+                        .chain(decoder.watermark().filter(|_| source.is_timed))
+                        .min();
                 }
                 Err(broken) => cause = Some(broken),
             }

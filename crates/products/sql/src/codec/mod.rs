@@ -21,12 +21,12 @@ mod write;
 use datafusion::arrow::datatypes::DataType;
 
 pub(crate) use read::{ColumnReader, read_integer, read_time};
-pub(crate) use write::{RowWriter, write_double, write_integer, write_null};
+pub(crate) use write::{RowWriter, with_time, write_double, write_integer, write_null};
 
 /// The first byte of every key in the state.
 pub(crate) const VERSION: u8 = 1;
 
-const NULL: u8 = 0xFF;
+pub(crate) const NULL: u8 = 0xFF;
 /// A DOUBLE or TEXT follows.
 const PRESENT: u8 = 1;
 const FALSE: u8 = 1;

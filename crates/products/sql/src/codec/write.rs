@@ -4,7 +4,7 @@ use datafusion::arrow::array::{
     Array, ArrayRef, AsArray, BooleanArray, Decimal128Array, Float64Array, Int64Array, ListArray,
     StringArray, UInt64Array,
 };
-use datafusion::arrow::compute::cast;
+use datafusion::arrow::compute::{SortOptions, cast};
 use datafusion::arrow::datatypes::{DataType, Decimal128Type, Float64Type, Int64Type, UInt64Type};
 use datafusion::arrow::error::ArrowError;
 
@@ -96,6 +96,23 @@ impl RowWriter {
         })
     }
 
+    /// Appends bytes that sort like the row in this order. They can't be read back.
+    pub(crate) fn write_sorted(&self, row: usize, order: &[SortOptions], out: &mut Vec<u8>) {
+        for (column, options) in self.columns.iter().zip(order) {
+            let start = out.len();
+            column.write(row, out);
+            // No value starts with 00 or FF, also if it is inverted.
+            let is_inverted = if out[start] == NULL {
+                options.nulls_first
+            } else {
+                options.descending
+            };
+            if is_inverted {
+                out[start..].iter_mut().for_each(|byte| *byte = !*byte);
+            }
+        }
+    }
+
     /// Appends a row.
     pub(crate) fn write(&self, row: usize, out: &mut Vec<u8>) {
         for column in &self.columns {
@@ -135,6 +152,15 @@ pub(crate) fn write_double(value: f64, out: &mut Vec<u8>) {
 
 pub(crate) fn write_null(out: &mut Vec<u8>) {
     out.push(NULL);
+}
+
+/// A time between two runs of bytes.
+pub(crate) fn with_time(before: &[u8], time: i64, after: &[u8]) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(before.len() + 1 + size_of::<i64>() + after.len());
+    bytes.extend_from_slice(before);
+    write_integer(time.into(), &mut bytes);
+    bytes.extend_from_slice(after);
+    bytes
 }
 
 fn text(value: &[u8], out: &mut Vec<u8>) {

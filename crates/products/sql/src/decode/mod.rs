@@ -2,6 +2,7 @@
 
 mod cause;
 mod column;
+mod computer;
 mod csv;
 mod debezium;
 mod direct;
@@ -35,7 +36,8 @@ use mainstem_sinks::Changes;
 use crate::limits::{EVENT_AHEAD_MAX, EVENT_TIME_END};
 use crate::schema::{Format, SYSTEM_COLUMNS, TopicSchema};
 pub use cause::Cause;
-use column::ColumnBuilder;
+pub(crate) use column::ColumnBuilder;
+use computer::Computer;
 pub(crate) use csv::{DELIMITERS, split as csv_fields};
 use debezium::Change;
 use direct::Direct;
@@ -52,7 +54,8 @@ pub(crate) use number::Number;
 use record_keys::KeyWatch;
 pub(crate) use record_keys::RecordKey;
 pub(crate) use time::{day_of_time, timestamp};
-use value::{Scalar, Value};
+use value::Scalar;
+pub(crate) use value::{TIMES, Value};
 pub(crate) use writers::Part;
 use writers::Writers;
 
@@ -61,7 +64,9 @@ type Row<'a> = Vec<Value<'a>>;
 /// Gathers rows into batches.
 #[derive(Debug)]
 pub struct Decoder {
+    /// Without the computed columns, like `builders`.
     schema: TopicSchema,
+    computer: Option<Box<Computer>>,
     arrow: SchemaRef,
     builders: Vec<ColumnBuilder>,
     deleted: Vec<bool>,
@@ -84,12 +89,17 @@ pub struct Decoder {
 impl Decoder {
     /// A decoder for a topic.
     pub fn new(schema: TopicSchema) -> Self {
+        let (all, computer) = (schema.arrow(), Computer::new(&schema));
+        let schema = if computer.is_some() {
+            schema.stored()
+        } else {
+            schema
+        };
         let declared = schema.columns.iter().map(|column| &column.column_type);
         let system = SYSTEM_COLUMNS.map(|(_, column_type)| column_type);
         let builders = declared.chain(&system).map(ColumnBuilder::new).collect();
         // A deleted row has only its key, so any column may be null.
-        let fields = schema
-            .arrow()
+        let fields = all
             .fields()
             .iter()
             .map(|field| field.as_ref().clone().with_nullable(true))
@@ -106,6 +116,7 @@ impl Decoder {
             watch: KeyWatch::default(),
             buffers: Default::default(),
             schema,
+            computer,
             builders,
             deleted: Vec::new(),
             bytes: 0,
@@ -117,7 +128,7 @@ impl Decoder {
     pub(crate) fn declared(schema: TopicSchema) -> Self {
         let count = schema.columns.len();
         let mut decoder = Self::new(schema);
-        decoder.builders.truncate(count);
+        decoder.builders.truncate(decoder.schema.columns.len());
         let fields = decoder.arrow.fields().iter().take(count).cloned();
         decoder.arrow = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
         decoder
@@ -149,6 +160,8 @@ impl Decoder {
 
     /// Why the rows so far may be wrong, for the declared columns in `used`. `is_from_start` if the decoder began with the topic's first record.
     pub(crate) fn doubts(&self, used: &[usize], is_from_start: bool) -> Vec<String> {
+        let inputs = self.computer.as_ref().map(|it| it.inputs(used));
+        let used = inputs.as_deref().unwrap_or(used);
         let mut doubts = self.doubts.report(&self.schema, used, is_from_start);
         doubts.extend(self.follower.doubt(&self.schema));
         doubts.extend(self.watch.doubts(&self.schema));
@@ -157,7 +170,7 @@ impl Decoder {
 
     /// The same for all columns.
     pub(crate) fn all_doubts(&self, is_from_start: bool) -> Vec<String> {
-        self.doubts(&Vec::from_iter(0..self.schema.columns.len()), is_from_start)
+        self.doubts(&Vec::from_iter(0..self.arrow.fields().len()), is_from_start)
     }
 
     /// Adds a record. A broken one adds nothing. A record of a TABLE without a value deletes the row of its key.
@@ -231,10 +244,15 @@ impl Decoder {
                 (Some(old), None)
             }
         };
+        // A deletion has no event time. A broken row must not delete the one that it replaces.
+        self.watermark = added
+            .as_ref()
+            .map_or(Ok(None), |row| self.watermark_of(row, record))?;
         if let Some(values) = deleted {
             self.watch_row(&values, record);
             self.append(&values, record);
             self.deleted.push(true);
+            self.computer.iter_mut().for_each(|it| it.append(true));
         }
         if let Some(values) = added {
             self.add(&values, record)?;
@@ -246,9 +264,27 @@ impl Decoder {
     fn add(&mut self, values: &[Value<'_>], record: &Record) -> Result<(), Cause> {
         self.watch_row(values, record);
         self.watermark = self.watermark_of(values, record)?;
+        self.compute(values, record)?;
         self.follower.note_row(record);
         self.append(values, record);
         self.deleted.push(false);
+        Ok(())
+    }
+
+    /// Adds the computed values of a row. Nothing may reject the row afterwards.
+    fn compute(&mut self, values: &[Value<'_>], record: &Record) -> Result<(), Cause> {
+        let Some(reads_key) = self.computer.as_ref().map(|it| it.reads_key()) else {
+            return Ok(());
+        };
+        let mut json = Vec::new();
+        let key = reads_key.then(|| Part::key(record)).flatten();
+        let system = system_values(key.map(|key| self.key_text(key, &mut json)), record);
+        if let Some(computer) = &mut self.computer {
+            self.watermark = computer
+                .compute(values, &system, record)?
+                .or(self.watermark);
+            computer.append(false);
+        }
         Ok(())
     }
 
@@ -298,12 +334,7 @@ impl Decoder {
         if values.len() < self.builders.len() {
             let mut json = Vec::new();
             let key = Part::key(record).map(|key| self.key_text(key, &mut json));
-            let system = [
-                key.map_or(Value::Null, Value::Text),
-                Value::Int(record.partition),
-                Value::BigInt(record.offset),
-                Value::Timestamp(record.timestamp.saturating_mul(1000)),
-            ];
+            let system = system_values(key, record);
             for (builder, value) in self.builders[values.len()..].iter_mut().zip(&system) {
                 builder.push(value);
             }
@@ -323,10 +354,7 @@ impl Decoder {
             }
             None => written, // `_time`
         };
-        match (0..EVENT_TIME_END).contains(&time) && time - EVENT_AHEAD_MAX <= written {
-            true => Ok(Some(time.saturating_sub(watermark.delay))),
-            false => Err(Cause::EventTime),
-        }
+        watermark_at(time, watermark.delay, record)
     }
 
     fn change<'a>(
@@ -457,10 +485,34 @@ impl Decoder {
     pub fn finish(&mut self) -> Result<Changes, ArrowError> {
         self.bytes = 0;
         let columns = self.builders.iter_mut().map(ColumnBuilder::finish);
+        let mut columns = columns.collect::<Result<Vec<_>, _>>()?;
+        if let Some(computer) = &mut self.computer {
+            computer.finish(&mut columns)?;
+        }
         Ok(Changes {
-            rows: RecordBatch::try_new(self.arrow.clone(), columns.collect::<Result<_, _>>()?)?,
+            rows: RecordBatch::try_new(self.arrow.clone(), columns)?,
             deleted: std::mem::take(&mut self.deleted).into(),
         })
+    }
+}
+
+fn system_values<'a>(
+    key: Option<Cow<'a, str>>,
+    record: &Record,
+) -> [Value<'a>; SYSTEM_COLUMNS.len()] {
+    [
+        key.map_or(Value::Null, Value::Text),
+        Value::Int(record.partition),
+        Value::BigInt(record.offset),
+        Value::Timestamp(record.timestamp.saturating_mul(1000)),
+    ]
+}
+
+fn watermark_at(time: i64, delay: i64, record: &Record) -> Result<Option<i64>, Cause> {
+    let written = record.timestamp.saturating_mul(1000);
+    match (0..EVENT_TIME_END).contains(&time) && time - EVENT_AHEAD_MAX <= written {
+        true => Ok(Some(time.saturating_sub(delay))),
+        false => Err(Cause::EventTime),
     }
 }
 

@@ -47,6 +47,11 @@ pub(crate) use cautions::cautions;
 pub(crate) use doubles::NORMAL;
 pub(crate) use filters::physical_rules;
 pub(crate) use intervals::respelled_length;
+pub(crate) use kernel::Kernel;
+pub(crate) use precedence::regroup_all;
+pub(crate) use precedence::take;
+pub(crate) use syntax::{arguments_of, call, cast};
+pub(crate) use zones::{Conversion, constant};
 
 /// The rules by which a query computes. A stored view keeps its edition, because it takes rows back by computing them again.
 ///
@@ -87,11 +92,13 @@ pub(crate) async fn plan(
         syntax::correct(&mut corrected).map_err(refusal)?;
     }
     let is_respelled = *corrected != *query;
+    crate::window::mark(&mut corrected).map_err(refusal)?;
     crate::statement::fold_capitals(state, &mut corrected).await;
     crate::nested::prepare(&mut corrected).map_err(refusal)?;
     let statement = Statement::Statement(Box::new(ast::Statement::Query(corrected)));
     let written = state.statement_to_plan(statement).await;
     let written = written.map_err(|error| with_written_call(error, query))?;
+    let written = crate::window::lower(state, written)?;
     let (plan, is_rewritten) = match edition {
         Edition::DataFusion => (written.clone(), false),
         Edition::PostgreSql => rewrite::correct(written.clone())?,

@@ -4,8 +4,8 @@ use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
     BinaryOperator, CastKind, CharacterLength, DataType, ExactNumberInfo, Expr, Function,
-    FunctionArg, FunctionArgExpr, FunctionArgumentList, FunctionArguments, Ident, ObjectName,
-    Query, Select, SelectItem, SetExpr, TableFactor, Value, VisitMut, VisitorMut,
+    FunctionArg, FunctionArgExpr, FunctionArgumentList, FunctionArguments, Ident, LimitClause,
+    ObjectName, Query, Select, SelectItem, SetExpr, TableFactor, Value, VisitMut, VisitorMut,
     visit_expressions_mut,
 };
 
@@ -56,6 +56,7 @@ impl VisitorMut for Corrector {
         for cte in recursive.flat_map(|with| &mut with.cte_tables) {
             hide_casts(&mut cte.query.body);
         }
+        fetch_as_limit(query);
         using::merge(query).map_or_else(ControlFlow::Break, ControlFlow::Continue)
     }
 
@@ -66,6 +67,28 @@ impl VisitorMut for Corrector {
             Err(error) => return ControlFlow::Break(error),
         }
         respell(expr).map_or_else(ControlFlow::Break, ControlFlow::Continue)
+    }
+}
+
+/// Turns `FETCH FIRST 3 ROWS ONLY` into `LIMIT 3`. The planner refuses the other forms.
+fn fetch_as_limit(query: &mut Query) {
+    let offset = match &query.limit_clause {
+        None => None,
+        Some(LimitClause::LimitOffset {
+            limit: None,
+            offset,
+            limit_by,
+        }) if limit_by.is_empty() => offset.clone(),
+        Some(_) => return,
+    };
+    if let Some(fetch) = query.fetch.take_if(|it| !it.with_ties && !it.percent) {
+        let one = || Expr::value(Value::Number("1".to_owned(), false));
+        let limit = Some(fetch.quantity.unwrap_or_else(one));
+        query.limit_clause = Some(LimitClause::LimitOffset {
+            limit,
+            offset,
+            limit_by: Vec::new(),
+        });
     }
 }
 
@@ -87,6 +110,7 @@ fn hide_casts(body: &mut SetExpr) {
 }
 
 fn respell(expr: &mut Expr) -> Result<(), SqlError> {
+    crate::builtin::respell(expr)?;
     let double = |expr: Expr| cast(expr, DataType::DoublePrecision);
     *expr = match expr {
         Expr::AtTimeZone {
@@ -150,7 +174,7 @@ fn is_double(number: &str) -> bool {
     })
 }
 
-fn cast(expr: Expr, data_type: DataType) -> Expr {
+pub(crate) fn cast(expr: Expr, data_type: DataType) -> Expr {
     Expr::Cast {
         kind: CastKind::Cast,
         expr: Box::new(expr),
@@ -160,7 +184,7 @@ fn cast(expr: Expr, data_type: DataType) -> Expr {
     }
 }
 
-pub(super) fn call(name: &str, arguments: Vec<Expr>) -> Expr {
+pub(crate) fn call(name: &str, arguments: Vec<Expr>) -> Expr {
     let arguments = arguments.into_iter().map(FunctionArgExpr::Expr);
     Expr::Function(Function {
         name: ObjectName::from(vec![Ident::new(name)]),
@@ -178,7 +202,7 @@ pub(super) fn call(name: &str, arguments: Vec<Expr>) -> Expr {
     })
 }
 
-pub(super) fn arguments_of(function: &Function) -> Vec<&Expr> {
+pub(crate) fn arguments_of(function: &Function) -> Vec<&Expr> {
     let FunctionArguments::List(list) = &function.args else {
         return Vec::new();
     };

@@ -17,9 +17,10 @@ use crate::encode::Cells;
 use crate::error::SqlError;
 use crate::schema::TopicSchema;
 use crate::stage::{
-    Aggregate, Changes, Decoded, Dedupe, Failed, Flow, Keyed, KeyedInput, Lookup, Place, Runner,
-    Stage, StepError, Store, Streamed, Tickets, Time, Unkeyed,
+    Aggregate, Changes, Comparison, Decoded, Dedupe, Failed, Flow, Keyed, KeyedInput, Lookup,
+    Place, RowKeys, Runner, Stage, StepError, Store, Streamed, Threshold, Tickets, Time, Unkeyed,
 };
+use crate::window::{ProcessingTime, versions};
 
 /// A topic that the query reads.
 pub(crate) struct Source {
@@ -32,6 +33,8 @@ pub(crate) struct Source {
     store: Option<Store>,
     /// True if a stage reads the changed rows.
     needs_rows: bool,
+    /// True if its event times move the watermark.
+    pub(crate) is_timed: bool,
     /// Its columns with the ticket, if its rows get one.
     ticketed: Option<SchemaRef>,
 }
@@ -62,6 +65,7 @@ pub(crate) struct Stepped {
 pub(crate) struct Pipeline {
     pub(crate) sources: Vec<Source>,
     stages: Vec<Stage>,
+    processing: Option<ProcessingTime>,
     /// The relation that has the result, and its columns there.
     result: (usize, Vec<usize>),
     /// For each relation, the columns that identify a row.
@@ -71,6 +75,13 @@ pub(crate) struct Pipeline {
 }
 
 impl Pipeline {
+    /// True if rows use a table as it is when they are processed.
+    pub(crate) fn has_lookup(&self) -> bool {
+        self.stages
+            .iter()
+            .any(|stage| matches!(stage, Stage::Lookup(_)))
+    }
+
     /// True if a state with this layout means the same here. The numbers of stages don't count: a stage without a store shifts them.
     pub(crate) fn can_read(&self, stored: &str) -> bool {
         stored == self.layout
@@ -78,6 +89,19 @@ impl Pipeline {
                 .lines()
                 .map(unnumbered)
                 .eq(self.layout.lines().map(unnumbered))
+    }
+
+    /// The topics whose watermarks the query follows.
+    pub(crate) fn timed(&self) -> impl Iterator<Item = &TopicSchema> {
+        self.sources
+            .iter()
+            .filter(|it| it.is_timed && self.uses_time())
+            .map(|it| &it.schema)
+    }
+
+    /// True if the wall clock closes the windows.
+    pub(crate) fn uses_wall_clock(&self) -> bool {
+        self.processing.as_ref().is_some_and(|it| it.is_watermark)
     }
 
     /// True if a stage needs watermarks.
@@ -89,6 +113,7 @@ impl Pipeline {
     pub(crate) fn writes_by_time(&self) -> bool {
         self.stages.iter().any(|stage| match stage {
             Stage::IntervalJoin(join) => join.writes_unmatched(),
+            Stage::Retained(_) | Stage::Distinct(_) | Stage::RowKeys(_) => false,
             stage => stage.uses_time(),
         })
     }
@@ -97,6 +122,22 @@ impl Pipeline {
     ///
     /// Fails if a stage changes more than `room` bytes of rows.
     pub(crate) fn step(
+        &mut self,
+        inputs: Vec<Decoded>,
+        (mut time, room): (Time, usize),
+        state: &mut State,
+    ) -> Result<Stepped, StepError> {
+        let Some(processing) = self.processing.clone() else {
+            return self.run(inputs, (time, room), state);
+        };
+        let has_rows = inputs.iter().any(|input| input.rows.num_rows() > 0);
+        processing.begin_step(&mut time, state)?;
+        let stepped = self.run(inputs, (time, room), state)?;
+        processing.end_step(has_rows, state);
+        Ok(stepped)
+    }
+
+    fn run(
         &mut self,
         inputs: Vec<Decoded>,
         (time, room): (Time, usize),
@@ -125,6 +166,9 @@ impl Pipeline {
                 .and_then(|watermark| input.rows.columns().get(watermark.column));
             flow.event_times
                 .push(times.and_then(AsArray::as_primitive_opt).cloned());
+            if source.schema.is_table() && source.store.is_none() {
+                input.rows = versions::of(&source.schema, &input.rows, &input.deleted)?;
+            }
             input.rows = input.rows.project(&source.columns)?;
             if let Some(schema) = &source.ticketed {
                 input.rows = Tickets::issue(flow.relations.len(), &input.rows, schema.clone())?;
@@ -228,14 +272,20 @@ pub(super) async fn build(
                         input.relation == relation && !builder.is_shared(fragment, at, input)
                     })
                 }
+                Spec::Top(top) => top.ranking.relation == relation,
+                Spec::Threshold(stage) => stage.comparison.value.0 == relation,
                 Spec::Moving(stage) => stage.input.relation == relation,
+                Spec::Distinct(stage) => stage.relation == relation,
+                Spec::Running(stage) => stage.relation == relation,
+                Spec::Retained(join) => join.sides.iter().any(|side| side.relation == relation),
                 Spec::IntervalJoin(join) => {
                     join.inputs.iter().any(|input| input.relation == relation)
                 }
                 Spec::PerWindow(stage) => stage.closing.relation == relation,
-                Spec::Aggregate { relation: read, .. } | Spec::Dedupe { relation: read, .. } => {
-                    *read == relation
-                }
+                Spec::Prepared(stage) => stage.reads.contains(&relation),
+                Spec::RowKeys { relation: read, .. }
+                | Spec::Aggregate { relation: read, .. }
+                | Spec::Dedupe { relation: read, .. } => *read == relation,
             })
     };
     let needs_rows: Vec<bool> = (0..sources).map(needs_rows).collect();
@@ -245,6 +295,9 @@ pub(super) async fn build(
             name: relation.name.clone(),
             schema: topics.get(&relation.name)?.clone(),
             columns: relation.topic_columns.clone(),
+            is_timed: store.is_none()
+                && topics.get(&relation.name)?.watermark.is_some()
+                && !walker.uses_wall_clock(),
             ticketed: relation.ticket().map(|_| relation.schema.clone()),
             store,
             needs_rows,
@@ -262,6 +315,7 @@ pub(super) async fn build(
     Ok(Pipeline {
         sources: sources.collect(),
         identities: identities.collect(),
+        processing: walker.processing.clone(),
         result,
         stages,
         layout: builder.layout,
@@ -343,6 +397,28 @@ impl Builder<'_> {
                 let runner = Runner::new(plan, leaves.collect(), context.task_ctx(), schema);
                 self.planned(fragment, runner.map_err(failed)?, tables)
             }
+            Spec::Top(top) => Ok(top.build(schema, |layout| self.reserve(layout))),
+            Spec::RowKeys {
+                relation,
+                columns,
+                expiry,
+            } => Ok(Stage::RowKeys(RowKeys {
+                expiry: *expiry,
+                relation: *relation,
+                columns: columns.clone(),
+                store: self.reserve(format!("copies of {columns:?}")),
+                schema,
+            })),
+            Spec::Threshold(stage) => Ok(self.threshold(stage.comparison.clone(), schema)),
+            Spec::Distinct(input) => Ok(super::distinct::build(input, schema, |layout| {
+                self.reserve(layout)
+            })),
+            Spec::Running(stage) => {
+                Ok(stage.build(self.relations, schema, |layout| self.reserve(layout)))
+            }
+            Spec::Retained(join) => join.build(context, self.relations, schema, |layout| {
+                self.reserve(layout)
+            }),
             Spec::Moving(stage) => {
                 let stores = stage.layouts().map(|layout| self.reserve(layout));
                 stage.build(context, schema, stores).map_err(failed)
@@ -351,6 +427,7 @@ impl Builder<'_> {
                 let join = join.build(context, schema, |layout| self.reserve(layout))?;
                 Ok(Stage::IntervalJoin(Box::new(join)))
             }
+            Spec::Prepared(stage) => Ok(stage.build(schema, |layout| self.reserve(layout))),
             Spec::PerWindow(stage) => {
                 let store = self.reserve(stage.layout());
                 stage
@@ -387,6 +464,16 @@ impl Builder<'_> {
                 schema,
             })),
         }
+    }
+
+    fn threshold(&mut self, comparison: Comparison, schema: SchemaRef) -> Stage {
+        let identity = self.relations[comparison.rows].identity.clone();
+        Stage::Threshold(Threshold {
+            rows: self.store(comparison.rows, &[comparison.compared], identity.as_deref()),
+            value: self.reserve("threshold".to_owned()),
+            comparison,
+            schema,
+        })
     }
 
     fn planned(

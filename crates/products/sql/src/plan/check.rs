@@ -10,15 +10,24 @@ use crate::error::SqlError;
 use crate::meaning::NORMAL;
 use crate::memory;
 use crate::schema::TopicSchema;
-use crate::window::Bound;
+use crate::window::{self, ProcessingTime};
+
+/// A view ignores its `ORDER BY`, but the reader of an endless query would take the changes for sorted.
+pub(super) fn check_unsorted(plan: &LogicalPlan) -> Result<(), SqlError> {
+    match plan {
+        LogicalPlan::Sort(_) => Err(SqlError::new("ORDER BY can't sort changes that never end")
+            .hint("for the first rows: ORDER BY ... LIMIT 10 EMIT CHANGES")),
+        _ => Ok(()),
+    }
+}
 
 /// Checks a plan before the optimizer replaces `now()` by a constant.
 pub(super) fn check(plan: &LogicalPlan) -> Result<(), SqlError> {
-    if let LogicalPlan::Sort(_) = plan {
-        return Err(unsupported("ORDER BY").hint("sort when you read the view"));
-    }
     find(plan, |expr| match expr {
-        Expr::ScalarFunction(call) if call.func.signature().volatility != Volatility::Immutable => {
+        Expr::ScalarFunction(call)
+            if call.func.signature().volatility != Volatility::Immutable
+                && ProcessingTime::of(expr).is_none() =>
+        {
             let name = call.func.name();
             let message = format!(
                 "{name}() isn't allowed in a materialized view, because its result changes without new records"
@@ -88,7 +97,7 @@ fn is_per_window(aggregate: &Aggregate) -> bool {
         .take(aggregate.group_expr.len());
     let has_windows = aggregate
         .input
-        .exists(|node| Ok(!Bound::starts(node).is_empty()));
+        .exists(|node| Ok(!window::times(node).is_empty()));
     has_windows.unwrap_or(false) && groups.any(|group| group.data_type().is_temporal())
 }
 

@@ -27,8 +27,15 @@ pub(super) fn describe(walker: &Walker) -> Vec<Explained> {
     let stages = walker.stages.iter().zip(results);
     let stages = stages.map(|(stage, result)| match stage {
         Spec::Plan(fragment) => planned(fragment, result, &walker.relations),
+        Spec::Top(top) => top.explain(result, &walker.relations),
+        Spec::RowKeys { relation, .. } => super::key::explain(&walker.relations[*relation], result),
+        Spec::Threshold(stage) => stage.explain(result, &walker.relations),
+        Spec::Distinct(input) => super::distinct::explain(input, result, &walker.relations),
+        Spec::Running(stage) => stage.explain(result, &walker.relations),
+        Spec::Retained(join) => join.explain(result, &walker.relations),
         Spec::Moving(stage) => stage.explain(result, &walker.relations),
         Spec::IntervalJoin(join) => join.explain(result, &walker.relations),
+        Spec::Prepared(stage) => stage.explain(&result.name, walker),
         Spec::PerWindow(stage) => stage.explain(result, &walker.relations),
         Spec::Aggregate {
             relation, groups, calls,
@@ -73,6 +80,11 @@ fn source(relation: &Relation) -> Explained {
             "TABLE",
             "the latest row of each key",
             "the last record of a key counts, so copies have no effect",
+        ),
+        None if crate::window::versions::is_schema(&relation.schema) => (
+            "Versions of TABLE",
+            "nothing",
+            "the last record of a key and time counts, so copies have no effect",
         ),
         None => (
             "SOURCE",

@@ -12,8 +12,10 @@ use datafusion::logical_expr::{
 
 use super::fragment::{Column, Fragment, Origin};
 use super::moving::is_moving;
+use super::sessions::SessionCall;
 use super::walk::{Walker, failed, index_of, over};
-use super::{totals, unsupported};
+use super::windows::closing_column;
+use super::{top, totals, unsupported};
 use crate::error::SqlError;
 
 impl Walker {
@@ -26,6 +28,9 @@ impl Walker {
             let hint = "write one view for each of them";
             return Err(unsupported("GROUPING SETS, CUBE or ROLLUP").hint(hint));
         }
+        if let Some(merged) = self.merging(aggregate) {
+            return merged;
+        }
         if let Some(rewritten) = with_plain_groups(aggregate)? {
             return self.walk(&rewritten);
         }
@@ -35,28 +40,35 @@ impl Walker {
         let is_stream = !input.growth.is_bounded && input.growth.is_append_only;
         if is_stream
             && self.may_forget(aggregate)
-            && let Some(columns) = totals::first_values(aggregate)
+            && let Some(columns) = totals::first_values(aggregate, &[])
         {
             return self.first_rows(aggregate, input, &groups, columns);
         }
-        if let Some(window) = groups
-            .iter()
-            .position(|at| input.columns[*at].windows.is_some())
-        {
+        if let Some(window) = closing_column(&input, &groups, |it| it.windows.is_some()) {
             return self.window_groups(aggregate, input, &groups, window);
+        }
+        if is_stream && let Some(firsts) = top::sorted_firsts(aggregate) {
+            return self.best_rows(aggregate, input, &groups, firsts);
         }
         if (!input.growth.is_bounded || !input.key_is_in(&groups))
             && let Some(calls) = totals::calls(aggregate, &schema, is_stream)
         {
             return self.totals(aggregate, input, &groups, calls);
         }
+        if let Some(calls) = self.distinct_calls(aggregate, &input) {
+            return self.totals(aggregate, input, &groups, calls);
+        }
         aggregated(aggregate, self.grouped(input, &groups, "GROUP BY")?)
     }
 
     pub(super) fn window(&mut self, window: &Window) -> Result<Fragment, SqlError> {
+        if let Some(call) = SessionCall::of(window) {
+            return self.session_rows(&call);
+        }
         if let Some(rewritten) = with_plain_partitions(window)? {
             return self.walk(&rewritten);
         }
+        let ranks = self.ranks.take();
         let input = self.walk(&window.input)?;
         let schema = input.plan.schema().clone();
         let partitions = partitions(window, &schema);
@@ -65,12 +77,12 @@ impl Walker {
             .ok_or_else(|| unsupported("OVER"))?;
         let is_common = |at: &usize| others.iter().all(|other| other.contains(at));
         let mut common: Vec<usize> = first.iter().copied().filter(is_common).collect();
-        if let Some(time) = common
-            .iter()
-            .position(|at| input.columns[*at].time.is_some())
-        {
+        if let Some(time) = closing_column(&input, &common, |it| it.time.is_some()) {
             common.swap(0, time);
             return self.window_rows(input, &common, |rows| partitioned(window, rows));
+        }
+        if let Some(ranks) = ranks.filter(|_| top::can_rank(&input, &common)) {
+            return self.ranked(window, input, &common, ranks);
         }
         if is_moving(window, &input) {
             return self.moving(window, input);

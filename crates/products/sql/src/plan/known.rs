@@ -6,10 +6,11 @@ use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator, Projecti
 
 use super::fragment::{Column, Fragment, Share};
 use super::missing_key::KeyPart;
+use super::top::without_sign;
 use super::walk::{index_of, over};
 use super::windows::bound_column;
 use crate::error::SqlError;
-use crate::window::Bound;
+use crate::window::{Bound, ProcessingTime};
 
 /// Learns from a condition: which columns have only one value, and which have no nulls.
 pub(super) fn note_conditions(fragment: &mut Fragment, predicate: &Expr) {
@@ -74,7 +75,10 @@ pub(super) fn project(
             let mut columns = projected.columns.iter();
             columns.position(|column| origin.is_some() && column.source() == origin)
         };
+        let is_signed =
+            |expr| before[*at].is_top_rank && index_of(&schema, without_sign(expr)) == Some(*at);
         same.or_else(equal)
+            .or_else(|| projection.expr.iter().position(is_signed))
     };
     let lost = |at: usize| KeyPart::Lost(vec![schema.qualified_field(at).into()]);
     let parts = parts.into_iter().map(|part| match part {
@@ -96,6 +100,9 @@ pub(super) fn project(
 pub(super) fn computed(schema: &DFSchema, input: &Fragment, expr: &Expr) -> Column {
     if let Some(at) = index_of(schema, expr) {
         return input.columns[at].clone();
+    }
+    if let Some(time) = ProcessingTime::of(expr) {
+        return time.column();
     }
     if let Some((bound, argument)) = Bound::of(expr) {
         return bound_column(bound, &computed(schema, input, argument));

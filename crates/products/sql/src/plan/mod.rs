@@ -2,21 +2,33 @@
 //!
 //! DataFusion parses and optimizes the query. What a stage can't keep up to date is refused by name, with a remedy.
 
+mod as_of;
 mod build;
 mod check;
 mod describe;
+mod distinct;
 mod fragment;
 mod group;
 mod interval;
 mod join;
+mod key;
 mod known;
 mod lineage;
+mod merging;
 mod missing_key;
 mod moving;
+mod prepared;
+mod processing;
 mod reach;
 mod result;
+mod retained;
+mod running;
+mod scalar;
+mod sessions;
 mod time;
+mod top;
 mod totals;
+mod ttl;
 mod unnest;
 mod walk;
 mod window_stage;
@@ -43,7 +55,7 @@ use crate::schema::{ClosedWindows, Column, TopicSchema, Watermark};
 use crate::statement::{Emit, hide_system_columns, names_system_column};
 pub(crate) use build::Pipeline;
 pub use describe::Explained;
-use fragment::{Fragment, Growth};
+use fragment::Growth;
 pub use lineage::{ColumnLineage, Origin};
 pub(crate) use result::{columns, storable};
 use walk::{Relation, Walker, failed};
@@ -61,6 +73,8 @@ pub(crate) struct Plan {
     pub(crate) columns: Vec<Column>,
     /// The columns that identify a row. Empty if rows are only added.
     pub(crate) primary_key: Vec<usize>,
+    /// Set if the last column is a hidden key: why the others are none.
+    pub(crate) missing_key: Option<SqlError>,
     /// True if rows are only added, without a bound. Readers must not store them all, even if they have a key.
     pub(crate) is_source: bool,
     /// Set if the rows are written in the order of their event time, or in that of their records.
@@ -74,6 +88,20 @@ pub(crate) struct Plan {
     pub(crate) is_corrected: bool,
 }
 
+/// What decides a view's plan, besides its query and its topics.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Rules {
+    pub(crate) edition: Edition,
+    /// The option `state.ttl`, in microseconds.
+    pub(crate) ttl: Option<i64>,
+}
+
+impl From<Edition> for Rules {
+    fn from(edition: Edition) -> Self {
+        Self { edition, ttl: None }
+    }
+}
+
 fn unsupported(what: &str) -> SqlError {
     SqlError::new(format!("{what} isn't supported in a materialized view"))
 }
@@ -82,7 +110,7 @@ fn unsupported(what: &str) -> SqlError {
 pub(crate) async fn plan(
     query: &ast::Query,
     topics: &BTreeMap<String, TopicSchema>,
-    edition: Edition,
+    Rules { edition, ttl }: Rules,
     needs_key: bool,
 ) -> Result<Plan, SqlError> {
     let context = planner_with(memory::for_view().map_err(failed)?);
@@ -91,20 +119,29 @@ pub(crate) async fn plan(
         plan.map_err(|error| explain(&error, &Vec::from_iter(topics.keys().map(String::as_str))))?;
     let (before, plan, is_corrected) = (plan.written, plan.plan, plan.is_corrected);
     check::check(&before)?;
-    check::check_distinct(&before, topics)?;
+    if ttl.is_none() {
+        check::check_distinct(&before, topics).map_err(ttl::suggest_ttl)?;
+    }
+    let plan = scalar::lower(plan, topics).map_err(failed)?;
     check::check_optimized(&plan)?;
+    let (plan, processing) = processing::bind(plan)?;
     let distinct_on = totals::distinct_on(&before);
-    let relations = relations(&plan, topics, &distinct_on).map_err(failed)?;
+    let relations =
+        relations(&plan, topics, ttl.is_some() || !distinct_on.is_empty()).map_err(failed)?;
     let mut walker = Walker {
         relations,
         stages: Vec::new(),
+        processing: None,
+        ranks: None,
         emit: Emit::of(query),
         distinct_on,
         edition,
+        ttl,
     };
+    walker.follow(processing);
     let ticketed = walker.walk(&plan)?;
     let (follows, inherited) = time::inherited(&ticketed, &walker.relations, topics).unzip();
-    let result = ticketed.clone().without_ticket()?;
+    let mut result = ticketed.clone().without_ticket()?;
     if walker.emit == Some(Emit::Final) && !result.growth.is_append_only {
         return Err(SqlError::new(
             "EMIT FINAL needs windows that close, and these rows can always change",
@@ -112,9 +149,9 @@ pub(crate) async fn plan(
         .hint("GROUP BY the window_start of TUMBLE or HOP, or leave out EMIT FINAL"));
     }
     walker.check_outer_joins(&result)?;
-    let primary_key = match needs_key {
-        true => primary_key(&before, &result)?,
-        false => Vec::new(),
+    let (primary_key, missing_key) = match needs_key {
+        true => walker.key(&before, &ticketed, &mut result)?,
+        false => check::check_unsorted(&before).map(|()| (Vec::new(), None))?,
     };
     let (watermark, closed) = time::of_result(&result, &primary_key).unzip();
     // A view's key can be null, such as the group of rows without a status.
@@ -133,6 +170,7 @@ pub(crate) async fn plan(
         pipeline: build::build(&context, walker, result, topics).await?,
         columns,
         primary_key,
+        missing_key,
         is_source,
         watermark: watermark.or(inherited),
         follows,
@@ -149,7 +187,8 @@ async fn optimized(
     edition: Edition,
 ) -> datafusion::common::Result<Meant> {
     let with_system_columns = names_system_column(query);
-    let state = context.state();
+    crate::window::Declared::new(topics).install(context);
+    let mut state = context.state();
     let mut query = Box::new(query.clone());
     if with_system_columns {
         hide_system_columns(&mut query);
@@ -165,6 +204,11 @@ async fn optimized(
         context.register_table(quoted(name), Arc::new(table))?;
     }
     let meant = meaning::plan(&state, &query, edition).await?;
+    if check::check_distinct(&meant.written, topics).is_err() {
+        // The rule would turn the values into groups, which never expire.
+        context.remove_optimizer_rule("single_distinct_aggregation_to_group_by");
+        state = context.state();
+    }
     let plan = memory::optimize(&state, &storable(meant.plan)?)?;
     let plan = crate::nested::reveal_keys(plan)?;
     Ok(Meant { plan, ..meant })
@@ -173,11 +217,7 @@ async fn optimized(
 /// The columns that a query can use. All can be null, because some joins leave rows out.
 pub(crate) fn visible(schema: &TopicSchema, with_system_columns: bool) -> SchemaRef {
     let all = schema.arrow();
-    let count = match with_system_columns {
-        true => all.fields().len(),
-        false => schema.columns.len(),
-    };
-    let fields = all.fields().iter().take(count);
+    let fields = schema.queried(with_system_columns).map(|at| all.field(at));
     let fields = fields.map(|field| Field::new(field.name(), field.data_type().clone(), true));
     Arc::new(Schema::new(fields.collect::<Vec<_>>()))
 }
@@ -186,7 +226,7 @@ pub(crate) fn visible(schema: &TopicSchema, with_system_columns: bool) -> Schema
 fn relations(
     plan: &LogicalPlan,
     topics: &BTreeMap<String, TopicSchema>,
-    distinct_on: &[BTreeSet<String>],
+    needs_time: bool,
 ) -> datafusion::common::Result<Vec<Relation>> {
     let mut used: BTreeMap<String, BTreeSet<usize>> = BTreeMap::new();
     plan.apply(|node| {
@@ -199,16 +239,24 @@ fn relations(
         }
         Ok(TreeNodeRecursion::Continue)
     })?;
-    let relation = |(name, mut columns): (String, BTreeSet<usize>)| {
+    let versioned = as_of::versioned(plan)?;
+    let relation = |(name, used): (String, BTreeSet<usize>)| {
         let schema = topics.get(&name)?;
+        if versioned.contains(&name) {
+            return as_of::relation(name, schema, used);
+        }
+        let queried = schema.queried(true).enumerate();
+        let mut columns = BTreeSet::from_iter(
+            queried.filter_map(|(at, column)| used.contains(&at).then_some(column)),
+        );
         columns.extend(&schema.primary_key);
-        // DISTINCT ON needs the event time, even if the query doesn't name it.
-        let watermark = schema.watermark.filter(|_| !distinct_on.is_empty());
+        // DISTINCT ON and state.ttl need the event time, even if the query doesn't name it.
+        let watermark = schema.watermark.filter(|_| needs_time);
         columns.extend(watermark.map(|watermark| watermark.column));
         if columns.is_empty() {
             columns.insert(0);
         }
-        let all = visible(schema, true);
+        let all = schema.arrow();
         let topic_columns: Vec<usize> = columns.into_iter().collect();
         let place = |at: &usize| topic_columns.iter().position(|column| column == at);
         let identity: Vec<usize> = schema.primary_key.iter().filter_map(place).collect();
@@ -225,7 +273,9 @@ fn relations(
             .event_times()
             .filter_map(|(at, trail)| Some((place(&at)?, trail)))
             .collect();
-        let fields = topic_columns.iter().map(|at| all.field(*at).clone());
+        let fields = topic_columns
+            .iter()
+            .map(|at| all.field(*at).clone().with_nullable(true));
         let fields = fields.chain(times.first().map(|_| time::ticket_field()));
         Some(Relation {
             name,
@@ -242,40 +292,6 @@ fn relations(
         })
     };
     Ok(used.into_iter().filter_map(relation).collect())
-}
-
-/// The key of the result's records. Empty if rows are only added and have no key.
-fn primary_key(query: &LogicalPlan, result: &Fragment) -> Result<Vec<usize>, SqlError> {
-    match result.identity() {
-        Some(key) if !key.is_empty() => Ok(key.clone()),
-        None if result.growth.is_append_only => Ok(Vec::new()),
-        None if !result.ambiguous.is_empty() => {
-            let columns = result.ambiguous.join(" and ");
-            let message = format!(
-                "two rows of this FULL JOIN can have the same key, because {columns} can be null"
-            );
-            let hint = "leave out nulls on one side: WHERE ... IS NOT NULL";
-            Err(SqlError::new(message).hint(hint))
-        }
-        None => {
-            let message = "the rows of the result have no key, so they couldn't be changed later";
-            let hint = missing_key::hint(query, result).or_else(|| unnest::key_hint(query));
-            let hint = hint
-                .as_deref()
-                .unwrap_or("GROUP BY the columns that identify a row");
-            Err(SqlError::new(message).hint(hint))
-        }
-        // There is at most one row. Any constant can be its key.
-        Some(_) => {
-            let constant = result
-                .columns
-                .iter()
-                .position(|column| column.constant.is_some());
-            let hint = "add a constant to the SELECT list, such as 'all' AS name";
-            let missing = || SqlError::new("the only row of the result has no key").hint(hint);
-            Ok(vec![constant.ok_or_else(missing)?])
-        }
-    }
 }
 
 #[cfg(test)]

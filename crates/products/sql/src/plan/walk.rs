@@ -16,15 +16,22 @@ use super::interval::JoinSpec;
 use super::known::{note_conditions, project};
 use super::missing_key::KeyPart;
 use super::moving::MovingSpec;
+use super::prepared::Prepared;
+use super::processing::check_input;
+use super::retained::RetainedSpec;
+use super::running::RunningSpec;
+use super::scalar::ThresholdSpec;
 use super::time::{EventTime, align_tickets, with_ticket};
+use super::top::{TopSpec, kept_ranks};
 use super::unsupported;
 use super::windows::{PerWindow, shared_windows};
 use crate::codec::Kind;
 use crate::error::SqlError;
 use crate::meaning::Edition;
 use crate::planner_error::explain;
-use crate::stage::{Call, DedupeTime, Leaf};
+use crate::stage::{Call, DedupeTime, DistinctInput, Leaf, Ranks, Ttl};
 use crate::statement::Emit;
+use crate::window::{Pairing, ProcessingTime};
 
 /// The rows of a topic, or the result of a stage.
 #[derive(Clone)]
@@ -58,7 +65,13 @@ pub(super) struct Walker {
     pub(super) emit: Option<Emit>,
     /// The keys of the query's `DISTINCT ON` clauses.
     pub(super) distinct_on: Vec<BTreeSet<String>>,
+    /// Set on the way from a filter down to its ranking function, which takes it.
+    pub(super) ranks: Option<Ranks>,
     pub(super) edition: Edition,
+    /// Set if the query calls `PROCTIME()`.
+    pub(super) processing: Option<ProcessingTime>,
+    /// The option `state.ttl`, in microseconds.
+    pub(super) ttl: Option<i64>,
 }
 
 /// What a stage does.
@@ -67,6 +80,7 @@ pub(super) enum Spec {
     Plan(Box<Fragment>),
     /// Keeps partial results or rows until their window closes.
     PerWindow(PerWindow),
+    Prepared(Box<Prepared>),
     /// Computes window functions in the order of event time.
     Moving(Box<MovingSpec>),
     /// Keeps partial results of each group.
@@ -82,6 +96,22 @@ pub(super) enum Spec {
         key: usize,
         time: Option<DedupeTime>,
     },
+    /// Keeps the first rows of each group, in some order.
+    Top(TopSpec),
+    /// Appends a hidden key to these columns.
+    RowKeys {
+        relation: usize,
+        columns: Vec<usize>,
+        expiry: Option<(usize, Ttl)>,
+    },
+    /// Keeps the rows that pass a comparison with a single value.
+    Threshold(ThresholdSpec),
+    /// Marks the rows that bring a value into their group.
+    Distinct(DistinctInput),
+    /// Adds totals of all earlier rows.
+    Running(RunningSpec),
+    /// Joins rows that are stored for `state.ttl`.
+    Retained(Box<RetainedSpec>),
     /// Joins two sources within a time bound.
     IntervalJoin(Box<JoinSpec>),
 }
@@ -101,6 +131,7 @@ pub(super) fn index_of(schema: &DFSchema, expr: &Expr) -> Option<usize> {
 
 impl Walker {
     pub(super) fn walk(&mut self, plan: &LogicalPlan) -> Result<Fragment, SqlError> {
+        self.ranks = self.ranks.or_else(|| kept_ranks(plan));
         match plan {
             LogicalPlan::TableScan(scan) => self.scan(scan),
             LogicalPlan::SubqueryAlias(alias) => {
@@ -112,6 +143,7 @@ impl Walker {
             }
             LogicalPlan::Filter(filter) => {
                 let input = self.walk(&filter.input)?;
+                check_input(plan, &input)?;
                 let input = self.isolate(input, std::slice::from_ref(&filter.predicate))?;
                 let mut filtered = over(plan, input)?;
                 filtered.is_scan = false;
@@ -120,23 +152,32 @@ impl Walker {
             }
             LogicalPlan::Projection(projection) => {
                 let input = self.before_windows(plan, &projection.input)?;
+                check_input(plan, &input)?;
+                let input = self.keep_time(input, &projection.expr)?;
                 let input = self.isolate(input, &projection.expr)?;
-                match input.ticket() { Some(_) => input.select_with_ticket(projection.expr.clone()), None => project(plan, projection, input), }
+                match input.ticket() {
+                    Some(_) => input.select_with_ticket(projection.expr.clone()),
+                    None => project(plan, projection, input),
+                }
             }
             LogicalPlan::Unnest(unnest) => self.unnest(unnest),
             LogicalPlan::Union(union) => self.union(plan, union),
             LogicalPlan::Join(join) => self.join(plan, join),
             LogicalPlan::Aggregate(aggregate) => self.aggregate(aggregate),
             LogicalPlan::Window(window) => self.window(window),
-            // Without a limit, the order of a subquery has no effect.
-            LogicalPlan::Sort(sort) if sort.fetch.is_none() => self.walk(&sort.input),
-            LogicalPlan::Limit(_) | LogicalPlan::Sort(_) => Err(unsupported("LIMIT").hint(
-                "use LIMIT when you read the view; for the first rows of each key: row_number() OVER (PARTITION BY ... ORDER BY ...)",
-            )),
-            LogicalPlan::EmptyRelation(_) | LogicalPlan::Values(_) => Err(unsupported(
-                "a SELECT without a table",
-            )),
-            other => Err(unsupported(&other.display().to_string())),
+            LogicalPlan::Sort(sort) => match sort.fetch {
+                Some(end) => self.sorted(sort, 0, end),
+                // The rows of a view have no order.
+                None => self.walk(&sort.input),
+            },
+            LogicalPlan::Limit(limit) => self.limit(limit),
+            LogicalPlan::EmptyRelation(_) | LogicalPlan::Values(_) => {
+                Err(unsupported("a SELECT without a table"))
+            }
+            other => match Pairing::of(other) {
+                Some(join) => self.pair(join),
+                None => Err(unsupported(&other.display().to_string())),
+            },
         }
     }
 
@@ -152,8 +193,8 @@ impl Walker {
         let mut columns = match &scan.projection {
             Some(columns) if columns.is_empty() => vec![0],
             Some(columns) => {
-                let stored = read.topic_columns.iter();
-                let stored = |at: &usize| stored.clone().position(|column| column == at);
+                let all = scan.source.schema();
+                let stored = |at: &usize| read.schema.index_of(all.field(*at).name()).ok();
                 columns.iter().filter_map(stored).collect()
             }
             None => (0..read.topic_columns.len()).collect(),
@@ -255,23 +296,9 @@ impl Walker {
         if fragment.is_scan && fragment.key.is_none() {
             return Ok(fragment);
         }
-        let (columns, unique) = (fragment.columns.clone(), fragment.unique.clone());
-        let (missing, ambiguous) = (fragment.missing.clone(), fragment.ambiguous.clone());
-        let schema = fragment.plan.schema().clone();
-        let relation = self.finish(fragment)?;
-        let read = self.read_again(relation, &schema)?;
-        let known = columns.into_iter().zip(read.columns);
-        let known = known.map(|(before, read)| Column {
-            origin: read.origin,
-            ..before
-        });
-        Ok(Fragment {
-            columns: known.collect(),
-            unique,
-            missing,
-            ambiguous,
-            ..read
-        })
+        let relation = self.finish(fragment.clone())?;
+        let read = self.read_again(relation, fragment.plan.schema())?;
+        Ok(read.with_facts_of(fragment))
     }
 
     /// Reads the result of a stage under the names that the rest of the plan uses.
@@ -349,6 +376,15 @@ impl Walker {
         }
         let width = plan.schema().fields().len();
         let has_tickets = parts.iter().any(|part| part.ticket().is_some());
+        if has_tickets {
+            parts = parts
+                .into_iter()
+                .map(|part| self.stamped(part))
+                .collect::<Result<_, _>>()?;
+        }
+        let trail = parts
+            .iter()
+            .try_fold(0, |all, part| Some(part.expiry_trail()?.max(all)));
         let parts = align_tickets(parts, width)?;
         let unique = shared_identity(&parts);
         let total: usize = parts.iter().map(|part| part.inputs.len()).sum();
@@ -363,6 +399,7 @@ impl Walker {
             is_null_free: parts.iter().all(|part| part.columns[at].is_null_free),
             time: EventTime::of_union(&parts, at),
             is_ticket: at == width,
+            stamp_trail: trail.filter(|_| at == width),
             windows: shared_windows(&parts, at),
             ..Column::default()
         });

@@ -14,7 +14,7 @@ use super::walk::{Spec, Walker, failed, index_of, renamed_leaf};
 use crate::error::SqlError;
 use crate::stage::{Call, Closing, Leaf};
 use crate::statement::Emit;
-use crate::window::{Bound, Windows};
+use crate::window::{Bound, Shape, Windows};
 
 /// How the rows of open windows grow.
 const OPEN: Growth = Growth {
@@ -49,37 +49,27 @@ impl Walker {
         node: &LogicalPlan,
         input: &LogicalPlan,
     ) -> Result<Fragment, SqlError> {
-        let (starts, emit) = (Bound::starts(node), self.emit);
-        // EMIT is about the last windows of a query. Their input must not change.
-        self.emit = emit.filter(|_| starts.is_empty());
-        let mut input = self.walk(input)?;
-        self.emit = emit;
+        let starts = Bound::starts(node);
+        let mut input = match starts.is_empty() {
+            true => self.walk(input)?,
+            false => self.walk_final(input)?,
+        };
         for (windows, time) in starts {
-            if !input.growth.is_append_only {
-                return Err(SqlError::new("windows need rows that never change, and those of a TABLE or an aggregate do")
-                    .hint("read the topic as a SOURCE with a WATERMARK, or GROUP BY date_trunc('minute', ts)"));
-            }
-            let known = computed(input.plan.schema(), &input, &time);
-            if known.padded_time.is_some() {
-                let message =
-                    format!("{time} is null in rows without a partner, so they have no window");
-                return Err(
-                    SqlError::new(message).hint("use the time of the left side of a LEFT JOIN")
-                );
-            }
-            if known.time.is_none() {
-                let name = time.try_as_col().map_or("ts", |column| column.name());
-                return Err(SqlError::new(format!(
-                    "{time} has no watermark, so its windows would never close"
-                ))
-                .hint(watermark_hint(name)));
-            }
+            check_time(&input, &time)?;
             // Only a stage without lookups checks its room before it copies rows.
             if windows.hops() > 1 && input.key.is_some() {
                 input = self.cut(input)?;
             }
         }
         Ok(input)
+    }
+
+    /// Walks an input that must not change. EMIT is only about the last windows of a query.
+    pub(super) fn walk_final(&mut self, input: &LogicalPlan) -> Result<Fragment, SqlError> {
+        let emit = self.emit.take();
+        let input = self.walk(input);
+        self.emit = emit;
+        input
     }
 
     /// GROUP BY, where `groups[window]` is a bound of windows.
@@ -111,10 +101,9 @@ impl Walker {
         calls: Vec<totals::Planned>,
     ) -> Result<Fragment, SqlError> {
         let known: Vec<Column> = groups.iter().map(|at| input.columns[*at].clone()).collect();
-        let read: Vec<usize> = groups.iter().copied().chain(input.ticket()).collect();
-        let (relation, mut key, calls) = self.arguments(input, &read, calls)?;
-        let ticket = key.split_off(groups.len()).pop();
-        let closing = self.closing(relation, (key[0], &known[0]), ticket);
+        let (closing, mut key, calls) =
+            self.window_arguments(input, groups[0], &groups[1..], calls)?;
+        key.insert(0, closing.window);
         let stage = Spec::PerWindow(PerWindow {
             closing,
             key,
@@ -126,6 +115,25 @@ impl Walker {
             self.read_again(result, &aggregate.schema)?,
             &known,
             0,
+        ))
+    }
+
+    /// Finds the relation that has a window, the other groups and the arguments of the calls.
+    pub(super) fn window_arguments(
+        &mut self,
+        input: Fragment,
+        window: usize,
+        groups: &[usize],
+        calls: Vec<totals::Planned>,
+    ) -> Result<(Closing, Vec<usize>, Vec<Call>), SqlError> {
+        let known = input.columns[window].clone();
+        let read = [&[window], groups, input.ticket().as_slice()].concat();
+        let (relation, mut key, calls) = self.arguments(input, &read, calls)?;
+        let ticket = key.split_off(1 + groups.len()).pop();
+        Ok((
+            self.closing(relation, (key.remove(0), &known), ticket),
+            key,
+            calls,
         ))
     }
 
@@ -178,7 +186,7 @@ impl Walker {
         Ok(with_known(result, &known, order))
     }
 
-    fn closing(
+    pub(super) fn closing(
         &self,
         relation: usize,
         (window, known): (usize, &Column),
@@ -203,6 +211,48 @@ impl Walker {
             },
         }
     }
+}
+
+/// Fails if nothing would close windows over this time.
+pub(super) fn check_time(input: &Fragment, time: &Expr) -> Result<(), SqlError> {
+    if !input.growth.is_append_only {
+        return Err(SqlError::new(
+            "windows need rows that never change, and those of a TABLE or an aggregate do",
+        )
+        .hint(
+            "read the topic as a SOURCE with a WATERMARK, or GROUP BY date_trunc('minute', ts)",
+        ));
+    }
+    let known = computed(input.plan.schema(), input, time);
+    if known.padded_time.is_some() {
+        let message = format!("{time} is null in rows without a partner, so they have no window");
+        return Err(SqlError::new(message).hint("use the time of the left side of a LEFT JOIN"));
+    }
+    if known.time.is_none() {
+        let name = time.try_as_col().map_or("ts", |column| column.name());
+        return Err(SqlError::new(format!(
+            "{time} has no watermark, so its windows would never close"
+        ))
+        .hint(watermark_hint(name)));
+    }
+    Ok(())
+}
+
+/// Which of these columns closes their groups. Cumulating windows share their start, so their end goes first.
+pub(super) fn closing_column(
+    input: &Fragment,
+    columns: &[usize],
+    can_close: fn(&Column) -> bool,
+) -> Option<usize> {
+    let known = || columns.iter().map(|at| &input.columns[*at]);
+    let is_end = |column: &Column| {
+        column
+            .windows
+            .is_some_and(|it| it.shape == Shape::Cumulating)
+    };
+    known()
+        .position(is_end)
+        .or_else(|| known().position(can_close))
 }
 
 /// Carries what is known about columns over to the result of a stage. Only the bounds of the `window` still follow the watermark.
@@ -260,7 +310,7 @@ pub(super) fn bound_column(bound: &Bound, argument: &Column) -> Column {
 pub(super) fn shared_windows(parts: &[Fragment], column: usize) -> Option<Windows> {
     let mut all = parts.iter().map(|part| part.columns[column].windows);
     let first = all.next()??;
-    let is_same = |other: Windows| (other.slide, other.size) == (first.slide, first.size);
+    let is_same = |other: Windows| other.is_like(first);
     all.all(|other| other.is_some_and(is_same)).then_some(first)
 }
 

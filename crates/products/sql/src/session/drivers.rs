@@ -55,8 +55,11 @@ impl Session {
             let found = catalog.get(&name);
             let rows = found.and_then(|it| it.schema.as_ref());
             Relation {
-                columns: rows.iter().flat_map(|it| &it.columns).map(field).collect(),
-                key: rows.map(|it| it.primary_key.clone()).unwrap_or_default(),
+                columns: rows.iter().flat_map(|it| it.shown()).map(field).collect(),
+                key: rows
+                    .filter(|it| !it.has_hidden_key)
+                    .map(|it| it.primary_key.clone())
+                    .unwrap_or_default(),
                 statement: found.map(|it| it.statement.clone()).unwrap_or_default(),
                 name,
                 kind,
@@ -99,6 +102,7 @@ impl Session {
             crate::statement::hide_system_columns(&mut query);
         }
         query.settings = None;
+        crate::window::mark(&mut query)?;
         crate::statement::fold_capitals(&planner.state(), &mut query).await;
         crate::nested::prepare(&mut query)?;
         let found = plan(&planner, query)
@@ -121,7 +125,16 @@ impl Session {
         let ast::SetExpr::Values(values) = &*rows.body else {
             return Ok(BTreeMap::new());
         };
-        let columns = self.columns(&into.text).await?;
+        let mut columns = self.columns(&into.text).await?;
+        if let Some(rows) = self
+            .catalog()
+            .await?
+            .topics()
+            .get(&into.text)
+            .filter(|it| !it.computed.is_empty())
+        {
+            columns = rows.stored().arrow();
+        }
         let cells = values
             .rows
             .iter()

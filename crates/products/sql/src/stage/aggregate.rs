@@ -1,7 +1,10 @@
 //! Aggregates whose groups can have many rows. The state has partial results, not the rows.
 
+mod partial;
+mod running;
+
 use bytes::Bytes;
-use datafusion::arrow::array::{Array, AsArray, BooleanArray, RecordBatch};
+use datafusion::arrow::array::{Array, AsArray, Int8Array, RecordBatch};
 use datafusion::arrow::compute::cast;
 use datafusion::arrow::datatypes::{DataType, Decimal128Type, Float64Type, Int64Type, SchemaRef};
 use datafusion::arrow::error::ArrowError;
@@ -13,6 +16,8 @@ use super::total::{Function, Total};
 use super::{Changes, Failed, Flow, Place, StepError};
 use crate::codec::{self, ColumnReader, Corrupt, Kind, RowWriter};
 use crate::encode::Cells;
+pub(super) use partial::Adder;
+pub(crate) use running::Running;
 
 /// A call of an aggregate function.
 #[derive(Clone, Debug, PartialEq)]
@@ -20,7 +25,7 @@ pub(crate) struct Call {
     pub(crate) function: Function,
     /// The column of its argument. `None` counts all rows.
     pub(crate) argument: Option<usize>,
-    /// The column of its FILTER.
+    /// The column of its FILTER, or of the factor from [`super::Distinct`].
     pub(crate) filter: Option<usize>,
 }
 
@@ -90,7 +95,7 @@ enum Argument {
 
 struct Rows {
     keys: RowWriter,
-    arguments: Vec<(Argument, Option<BooleanArray>)>,
+    arguments: Vec<(Argument, Option<Int8Array>)>,
 }
 
 impl Aggregate {
@@ -201,7 +206,11 @@ impl Aggregate {
 
     fn read(&self, rows: &RecordBatch) -> Result<Rows, ArrowError> {
         let argument = |call: &Call| {
-            let filter = call.filter.map(|at| rows.column(at).as_boolean().clone());
+            let filter = call
+                .filter
+                .map(|at| cast(rows.column(at), &DataType::Int8))
+                .transpose()?;
+            let filter = filter.map(|factors| factors.as_primitive().clone());
             let Some(at) = call.argument else {
                 return Ok((Argument::Any, filter));
             };
@@ -254,12 +263,11 @@ impl Aggregate {
     ) -> Result<(), StepError> {
         group.rows += weight;
         for (at, (argument, filter)) in rows.arguments.iter().enumerate() {
-            if filter
-                .as_ref()
-                .is_some_and(|filter| filter.is_null(row) || !filter.value(row))
-            {
-                continue;
-            }
+            let weight = match filter {
+                Some(factors) if factors.is_null(row) || factors.value(row) == 0 => continue,
+                Some(factors) => weight * i64::from(factors.value(row)),
+                None => weight,
+            };
             match (&mut group.totals[at], argument) {
                 (Total::Count(count), Argument::Any) => *count += weight,
                 (Total::Count(count), Argument::Present(column)) if column.is_valid(row) => {

@@ -22,6 +22,13 @@ impl Changes {
         }
     }
 
+    pub(crate) fn adding(added: RecordBatch) -> Self {
+        Self {
+            removed: RecordBatch::new_empty(added.schema()),
+            added,
+        }
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.removed.num_rows() + self.added.num_rows() == 0
     }

@@ -3,20 +3,31 @@
 //! A step passes the changed rows of the topics through all stages, in order. A stage is pure: what it stores is in the job's state.
 
 mod aggregate;
+mod as_of;
 mod changes;
+mod condition;
+mod counter;
+mod cumulated;
 mod dedupe;
 mod difference;
+mod distinct;
+mod expiry;
 mod interval;
 mod keyed;
 mod lookup;
 mod moving;
+mod retained;
+mod row_keys;
 mod rows;
 mod run;
+mod sessions;
 mod sketch;
 mod store;
 mod sums;
+mod threshold;
 mod tickets;
 mod timers;
+mod top;
 mod total;
 mod windowed;
 
@@ -27,18 +38,28 @@ use mainstem_jobs::State;
 
 use crate::codec::Corrupt;
 
-pub(crate) use aggregate::{Aggregate, Call};
+pub(crate) use aggregate::{Aggregate, Call, Running};
+pub(crate) use as_of::{AsOf, Versions};
 pub(crate) use changes::Changes;
+pub(crate) use condition::Condition;
+pub(crate) use cumulated::Cumulated;
 pub(crate) use dedupe::{Dedupe, DedupeTime};
+pub(crate) use distinct::{Distinct, DistinctInput};
+pub(crate) use expiry::Ttl;
 pub(crate) use interval::{IntervalJoin, JoinInput, JoinSide, Singles};
 pub(crate) use keyed::{Keyed, KeyedInput};
 pub(crate) use lookup::{Lookup, Streamed};
 pub(crate) use moving::{Moving, MovingInput, Order, Reach};
+pub(crate) use retained::{Alone, RetainedJoin, RetainedSide};
+pub(crate) use row_keys::RowKeys;
 pub(crate) use rows::Unkeyed;
 pub(crate) use run::{Leaf, Runner};
+pub(crate) use sessions::{SessionContent, Sessions};
 pub(crate) use store::{Store, Touched};
+pub(crate) use threshold::{Comparison, Threshold};
 pub(crate) use tickets::Tickets;
 pub(crate) use timers::Timers;
+pub(crate) use top::{Ranking, Ranks, Ties, Top};
 pub(crate) use total::Function;
 pub(crate) use windowed::{Closing, WindowRows, WindowState, Windowed};
 
@@ -89,6 +110,16 @@ pub(crate) struct Time {
 pub(crate) struct Failed {
     pub(crate) place: Place,
     pub(crate) cause: String,
+}
+
+impl Failed {
+    /// About the size of its dead letter.
+    fn bytes(&self) -> usize {
+        match &self.place {
+            Place::Key(key) => key.len() + self.cause.len(),
+            Place::Row { .. } => self.cause.len(),
+        }
+    }
 }
 
 /// What a failed row was computed from.
@@ -205,8 +236,17 @@ pub(crate) enum Stage {
     Lookup(Lookup),
     Moving(Box<Moving>),
     Windowed(Windowed),
+    Sessions(Box<Sessions>),
+    Cumulated(Box<Cumulated>),
+    AsOf(Box<AsOf>),
     Aggregate(Aggregate),
     Dedupe(Dedupe),
+    Distinct(Distinct),
+    Running(Running),
+    Retained(Box<RetainedJoin>),
+    Threshold(Threshold),
+    Top(Top),
+    RowKeys(RowKeys),
     IntervalJoin(Box<IntervalJoin>),
 }
 
@@ -214,9 +254,23 @@ impl Stage {
     /// True if the stage needs watermarks.
     pub(crate) fn uses_time(&self) -> bool {
         match self {
-            Self::IntervalJoin(_) | Self::Moving(_) | Self::Windowed(_) => true,
-            Self::Rows(_) | Self::Keyed(_) | Self::Lookup(_) | Self::Aggregate(_) => false,
+            Self::IntervalJoin(_)
+            | Self::Retained(_)
+            | Self::Running(_)
+            | Self::Moving(_)
+            | Self::Windowed(_)
+            | Self::Sessions(_)
+            | Self::Cumulated(_)
+            | Self::AsOf(_) => true,
+            Self::Rows(_)
+            | Self::Threshold(_)
+            | Self::Top(_)
+            | Self::Keyed(_)
+            | Self::Lookup(_)
+            | Self::Aggregate(_) => false,
             Self::Dedupe(stage) => stage.time.is_some(),
+            Self::RowKeys(stage) => stage.expiry.is_some(),
+            Self::Distinct(stage) => stage.input.ticket.is_some(),
         }
     }
 
@@ -228,8 +282,17 @@ impl Stage {
             Self::Lookup(stage) => stage.step(flow),
             Self::Moving(stage) => stage.step(flow),
             Self::Windowed(stage) => stage.step(flow),
+            Self::Sessions(stage) => stage.step(flow),
+            Self::Cumulated(stage) => stage.step(flow),
+            Self::AsOf(stage) => stage.step(flow),
             Self::Aggregate(stage) => stage.step(flow),
             Self::Dedupe(stage) => stage.step(flow),
+            Self::Distinct(stage) => stage.step(flow),
+            Self::Running(stage) => stage.step(flow),
+            Self::Retained(stage) => stage.step(flow),
+            Self::Threshold(stage) => stage.step(flow),
+            Self::Top(stage) => stage.step(flow),
+            Self::RowKeys(stage) => stage.step(flow),
             Self::IntervalJoin(stage) => stage.step(flow),
         }
     }

@@ -28,6 +28,11 @@ impl Whole {
         }
     }
 
+    pub(super) fn merge(&mut self, other: &Self) {
+        self.add(other.wrapped, 1);
+        self.carry += other.carry;
+    }
+
     /// `None` if the sum needs more than 128 bits.
     pub(super) fn value(&self) -> Option<i128> {
         (self.carry == 0).then_some(self.wrapped)
@@ -64,6 +69,20 @@ impl Real {
             f64::NEG_INFINITY => self.special[2] += weight,
             _ if value.abs() > HUGE => self.huge.add(signed / SCALE),
             _ => self.usual.add(signed),
+        }
+    }
+
+    pub(super) fn merge(&mut self, other: &Self) {
+        for (own, other) in [
+            (&mut self.usual, &other.usual),
+            (&mut self.huge, &other.huge),
+        ] {
+            for part in &other.parts {
+                own.add(*part);
+            }
+        }
+        for (own, other) in self.special.iter_mut().zip(other.special) {
+            *own += other;
         }
     }
 

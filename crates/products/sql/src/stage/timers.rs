@@ -8,6 +8,30 @@ use super::store::{PREFIX, prefix};
 use crate::codec::{self, Corrupt};
 use crate::limits::{CLOSED_MAX, CLOSED_SHARE};
 
+/// How much a stage may still close in this step.
+pub(super) struct Quota {
+    entries: usize,
+    bytes: usize,
+}
+
+impl Quota {
+    pub(super) fn of(flow: &Flow<'_>) -> Self {
+        Self {
+            entries: CLOSED_MAX,
+            bytes: (flow.room / CLOSED_SHARE).max(1),
+        }
+    }
+
+    pub(super) fn spend(&mut self, bytes: usize) {
+        self.entries = self.entries.saturating_sub(1);
+        self.bytes = self.bytes.saturating_sub(bytes);
+    }
+
+    pub(super) fn is_spent(&self) -> bool {
+        self.entries == 0 || self.bytes == 0
+    }
+}
+
 #[derive(Clone, Copy)]
 pub(crate) struct Timers {
     prefix: [u8; PREFIX],
@@ -21,10 +45,7 @@ impl Timers {
     }
 
     fn entry(self, time: i64, key: &[u8]) -> Bytes {
-        let mut entry = self.prefix.to_vec();
-        codec::write_integer(time.into(), &mut entry);
-        entry.extend_from_slice(key);
-        entry.into()
+        codec::with_time(&self.prefix, time, key).into()
     }
 
     /// Makes a key due when the watermark reaches `time`.
@@ -68,20 +89,21 @@ impl Timers {
         delay: i64,
         group: impl Fn(&[u8]) -> Result<&[u8], Corrupt>,
     ) -> Result<Vec<(Bytes, Bytes)>, Corrupt> {
-        let (mut taken, mut bytes, mut left) = (Vec::<(Bytes, Bytes)>::new(), 0, None);
+        let (mut taken, mut quota, mut left) =
+            (Vec::<(Bytes, Bytes)>::new(), Quota::of(flow), None);
         for (entry, value) in flow.state.scan(&self.prefix) {
             let due = split(entry)?.0.saturating_add(delay);
             if due > flow.time.watermark {
                 break;
             }
-            if (taken.len() >= CLOSED_MAX || bytes >= flow.room / CLOSED_SHARE)
+            if quota.is_spent()
                 && let Some((last, _)) = taken.last()
                 && group(last)? != group(entry)?
             {
                 left = Some(due);
                 break;
             }
-            bytes += entry.len() + value.len();
+            quota.spend(entry.len() + value.len());
             taken.push((Bytes::copy_from_slice(entry), Bytes::copy_from_slice(value)));
         }
         for (entry, _) in &taken {
@@ -95,6 +117,6 @@ impl Timers {
 }
 
 /// The time of an entry, and the rest of its key.
-fn split(entry: &[u8]) -> Result<(i64, &[u8]), Corrupt> {
+pub(super) fn split(entry: &[u8]) -> Result<(i64, &[u8]), Corrupt> {
     codec::read_time(entry.get(PREFIX..).ok_or(Corrupt)?)
 }

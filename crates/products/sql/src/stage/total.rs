@@ -71,6 +71,38 @@ impl Total {
         }
     }
 
+    /// Adds a total of the same kind. Windows have no sketches.
+    pub(super) fn merge(&mut self, other: Self) -> Result<(), Corrupt> {
+        match (self, other) {
+            (Self::Count(count), Self::Count(more)) => *count += more,
+            (
+                Self::Exact { count, sum },
+                Self::Exact {
+                    count: more,
+                    sum: part,
+                },
+            ) => {
+                *count += more;
+                sum.merge(&part);
+            }
+            (
+                Self::Real { count, sum },
+                Self::Real {
+                    count: more,
+                    sum: part,
+                },
+            ) => {
+                *count += more;
+                sum.merge(&part);
+            }
+            (Self::Best(best), Self::Best(other)) => {
+                *best = best.take().into_iter().chain(other).min()
+            }
+            _ => return Err(Corrupt),
+        }
+        Ok(())
+    }
+
     /// Reads a total of the same kind, and returns the rest.
     pub(super) fn read<'a>(&mut self, bytes: &'a [u8]) -> Result<&'a [u8], Corrupt> {
         match self {

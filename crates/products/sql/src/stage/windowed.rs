@@ -47,15 +47,24 @@ impl Windowed {
 }
 
 impl Closing {
+    pub(super) fn times(self, rows: &RecordBatch) -> &[i64] {
+        rows.column(self.window)
+            .as_primitive::<TimestampMicrosecondType>()
+            .values()
+    }
+
+    /// The added rows that aren't late.
+    pub(super) fn arrivals(self, flow: &mut Flow<'_>) -> Result<Option<RecordBatch>, ArrowError> {
+        let changes = flow.relations[self.relation].changes.clone();
+        changes.map(|it| self.on_time(&it.added, flow)).transpose()
+    }
+
     /// Leaves out and reports the rows whose window was closed when they arrived.
     fn on_time(self, rows: &RecordBatch, flow: &mut Flow<'_>) -> Result<RecordBatch, ArrowError> {
         let tickets = Tickets::new(rows, self.ticket);
-        let windows = rows
-            .column(self.window)
-            .as_primitive::<TimestampMicrosecondType>();
+        let windows = self.times(rows);
         let is_open = BooleanBuffer::collect_bool(rows.num_rows(), |row| {
-            let is_open =
-                windows.value(row).saturating_add(self.delay) > tickets.watermark(row, flow);
+            let is_open = windows[row].saturating_add(self.delay) > tickets.watermark(row, flow);
             if !is_open {
                 tickets.report_late(row, flow);
             }

@@ -4,11 +4,14 @@ use std::collections::BTreeMap;
 
 use mainstem_schema::SchemaType;
 
+use super::computed::{self, Computed};
+use super::connector::{self, Connector};
 use super::input::Input;
-use super::options::Options;
+use super::options::{Options, option_value};
 use super::type_names::column_type;
 use super::{Name, Parsed, Statement, WatermarkClause};
 use crate::error::{Place, SqlError};
+use crate::limits::COMPUTED_COLUMNS_MAX;
 use crate::schema::{
     Column, ColumnType, Format, SYSTEM_COLUMNS, TimestampUnit, TopicSchema, identifier,
 };
@@ -17,6 +20,7 @@ use crate::schema::{
 #[derive(Default)]
 struct List {
     columns: Vec<Column>,
+    computed: Vec<Computed>,
     key: Vec<Name>,
     watermark: Option<WatermarkClause>,
 }
@@ -111,17 +115,35 @@ fn topic(input: &mut Input<'_>, is_table: bool) -> Result<Statement, SqlError> {
     let name = new_name(input)?;
     refuse_query(input, &name, input.place())?;
     let has_list = !(input.is_next("WITH") || input.is_next(";") || input.is_at_end());
-    let List {
-        columns,
-        key,
-        watermark,
-    } = match has_list {
-        true => check_list(columns(input)?, &name, is_table)?,
-        false => List::default(),
-    };
+    let list = has_list
+        .then(|| columns(input))
+        .transpose()?
+        .unwrap_or_default();
+    skip_comment(input)?;
     let with = input.place();
     let mut options = Options::parse(input, name.place)?;
+    // Flink calls every topic a TABLE.
+    let is_stream =
+        connector::translate(&mut options)? == Some(Connector::Kafka) && list.key.is_empty();
+    let is_table = is_table && !is_stream;
+    let list = check_list(list, &name, is_table)?;
     refuse_query(input, &name, with)?;
+    declaration(name, has_list.then_some(list), options, is_table)
+}
+
+fn declaration(
+    name: Name,
+    list: Option<List>,
+    mut options: Options,
+    is_table: bool,
+) -> Result<Statement, SqlError> {
+    let has_list = list.is_some();
+    let List {
+        columns,
+        computed,
+        key,
+        watermark,
+    } = list.unwrap_or_default();
     let topic = options.take("topic");
     let topic = topic.map_or_else(|| name.text.clone(), |(topic, _)| topic);
     let format = format(&mut options, &columns, &name)?;
@@ -143,10 +165,13 @@ fn topic(input: &mut Input<'_>, is_table: bool) -> Result<Statement, SqlError> {
         primary_key: Vec::new(),
         null,
         fallbacks: BTreeMap::new(),
+        computed: BTreeMap::new(),
         watermark: None,
         closed: None,
         follows: None,
+        has_hidden_key: false,
     };
+    computed::add(&mut schema, computed)?;
     if schema.columns.is_empty() && format.schema_type().is_some() {
         let key = is_table.then(|| key.into_iter().map(|name| name.text).collect());
         return Ok(Statement::CreateFromRegistry {
@@ -173,14 +198,8 @@ fn topic(input: &mut Input<'_>, is_table: bool) -> Result<Statement, SqlError> {
     Ok(Statement::CreateTopic { name, schema })
 }
 
-/// Only a SOURCE has a watermark, and only a TABLE has a key.
+/// Only a TABLE has a key.
 fn check_list(list: List, name: &Name, is_table: bool) -> Result<List, SqlError> {
-    if let Some(watermark) = list.watermark.as_ref().filter(|_| is_table) {
-        let error =
-            SqlError::new("a TABLE has no WATERMARK, because its rows can change at any time");
-        let hint = "declare a SOURCE over the same topic for its events";
-        return Err(error.hint(hint).at(watermark.column.place));
-    }
     if !is_table && !list.key.is_empty() {
         let hint = "use CREATE TABLE if a later record replaces an earlier one with the same key";
         let error = SqlError::new("a SOURCE has no PRIMARY KEY");
@@ -234,6 +253,15 @@ fn time_unit(options: &mut Options) -> Result<TimestampUnit, SqlError> {
 
 fn set_primary_key(schema: &mut TopicSchema, key: Vec<Name>) -> Result<(), SqlError> {
     for name in key {
+        if schema.computed.contains_key(&name.text) {
+            let message = format!(
+                "\"{}\" is computed, so a record key couldn't name its row",
+                name.text
+            );
+            return Err(SqlError::new(message)
+                .hint("use fields of the records as the PRIMARY KEY")
+                .at(name.place));
+        }
         let mut columns = schema.columns.iter_mut().enumerate();
         let found = columns.find(|(_, column)| column.name == name.text);
         let unknown =
@@ -290,79 +318,104 @@ fn format(options: &mut Options, columns: &[Column], name: &Name) -> Result<Form
     }
 }
 
-/// `(name TYPE [NOT NULL] [PRIMARY KEY], ..., [PRIMARY KEY (name, ...)], [WATERMARK FOR ...])`
+/// `(name TYPE [NOT NULL] [PRIMARY KEY], name AS expression, ..., [PRIMARY KEY (name, ...)], [WATERMARK FOR ...])`
 fn columns(input: &mut Input<'_>) -> Result<List, SqlError> {
-    let (mut columns, mut primary_key) = (Vec::<Column>::new(), Vec::new());
-    let mut watermark = None;
+    let mut list = List::default();
     input.expect("(")?;
     while !input.take(")") {
         let place = input.place();
         if let Some(clause) = WatermarkClause::parse(input)? {
-            if watermark.replace(clause).is_some() {
+            if list.watermark.replace(clause).is_some() {
                 return Err(SqlError::new("a source has only one WATERMARK").at(place));
             }
         } else if input.take("PRIMARY") {
             input.expect("KEY")?;
             input.expect("(")?;
             while !input.take(")") {
-                primary_key.push(input.name()?);
+                list.key.push(input.name()?);
                 input.take(",");
             }
-        } else {
-            let (column, is_key) = column(input, &columns)?;
-            if is_key {
-                primary_key.push(Name {
-                    text: column.name.clone(),
-                    place: None,
-                });
+            if input.take("NOT") {
+                input.expect("ENFORCED")?;
             }
-            columns.push(column);
+        } else {
+            column(input, &mut list)?;
+            skip_comment(input)?;
         }
         if !input.take(",") && !input.is_next(")") {
             let hint = "a column has a name, a type, and perhaps NOT NULL and PRIMARY KEY; leave out DEFAULT and other constraints";
             return Err(input.unexpected("\",\" or \")\"").hint(hint));
         }
     }
-    Ok(List {
-        columns,
-        key: primary_key,
-        watermark,
-    })
+    Ok(list)
 }
 
-fn column(input: &mut Input<'_>, before: &[Column]) -> Result<(Column, bool), SqlError> {
+fn column(input: &mut Input<'_>, list: &mut List) -> Result<(), SqlError> {
     let name = input.name()?;
-    if SYSTEM_COLUMNS
-        .iter()
-        .any(|(system, _)| *system == name.text)
-    {
-        let message = format!("every source has the column \"{}\" already", name.text);
-        return Err(SqlError::new(message).at(name.place));
-    }
-    if before.iter().any(|column| column.name == name.text) {
-        return Err(
-            SqlError::new(format!("column \"{}\" appears twice", name.text)).at(name.place),
-        );
+    list.check_free(&name)?;
+    if input.take("AS") {
+        return list.add_computed(name, computed::expression(input)?);
     }
     let column_type = column_type(input)?;
     let (mut nullable, mut is_key) = (true, false);
     loop {
         if input.take("NOT") {
-            input.expect("NULL")?;
-            nullable = false;
+            if !(is_key && input.take("ENFORCED")) {
+                input.expect("NULL")?;
+                nullable = false;
+            }
         } else if input.take("PRIMARY") {
             input.expect("KEY")?;
             is_key = true;
         } else {
-            return Ok((
-                Column {
-                    name: name.text,
-                    column_type,
-                    nullable,
-                },
-                is_key,
-            ));
+            break;
         }
+    }
+    list.key.extend(is_key.then(|| name.clone()));
+    if input.take("METADATA") {
+        let text = computed::metadata(input, &name, &column_type)?;
+        return list.add_computed(name, text);
+    }
+    list.columns.push(Column {
+        name: name.text,
+        column_type,
+        nullable,
+    });
+    Ok(())
+}
+
+impl List {
+    fn check_free(&self, Name { text, place }: &Name) -> Result<(), SqlError> {
+        let stored = self.columns.iter().map(|it| &it.name);
+        let mut declared = stored.chain(self.computed.iter().map(|it| &it.name.text));
+        let message = if SYSTEM_COLUMNS.iter().any(|(system, _)| system == text) {
+            format!("every source has the column \"{text}\" already")
+        } else if declared.any(|name| name == text) {
+            format!("column \"{text}\" appears twice")
+        } else {
+            return Ok(());
+        };
+        Err(SqlError::new(message).at(*place))
+    }
+
+    fn add_computed(&mut self, name: Name, text: String) -> Result<(), SqlError> {
+        if self.computed.len() == COMPUTED_COLUMNS_MAX {
+            let error = SqlError::new(format!(
+                "more than {COMPUTED_COLUMNS_MAX} columns are computed"
+            ));
+            return Err(error.hint("compute the others in a VIEW").at(name.place));
+        }
+        let place = self.columns.len() + self.computed.len();
+        self.computed.push(Computed { name, place, text });
+        Ok(())
+    }
+}
+
+/// `COMMENT 'text'`. It stays in the stored statement.
+fn skip_comment(input: &mut Input<'_>) -> Result<(), SqlError> {
+    match input.take("COMMENT") {
+        true => option_value(input).map(drop),
+        false => Ok(()),
     }
 }
 

@@ -42,24 +42,6 @@ fn too_deep() -> SqlError {
     ))
 }
 
-/// Refuses Flink's temporal join by name. To accept it would promise the row that a table had at an earlier time.
-fn refuse_system_time(tokens: &[TokenWithSpan]) -> Result<(), SqlError> {
-    let tokens: Vec<_> = tokens
-        .iter()
-        .filter(|token| !matches!(token.token, Token::Whitespace(_)))
-        .collect();
-    let is_clause = |four: &&[&TokenWithSpan]| {
-        let mut words = four.iter().zip(["FOR", "SYSTEM_TIME", "AS", "OF"]);
-        words.all(|(token, word)| token.to_string().eq_ignore_ascii_case(word))
-    };
-    tokens.windows(4).find(is_clause).map_or(Ok(()), |clause| {
-        let message =
-            "FOR SYSTEM_TIME AS OF isn't supported, because a TABLE stores no old versions";
-        let hint = "leave it out: a JOIN of a SOURCE with a TABLE looks up the current row";
-        Err(SqlError::new(message).hint(hint).at(place(clause[0].span)))
-    })
-}
-
 impl<'a> Input<'a> {
     pub(super) fn new(text: &'a str, dialect: &'static Mainstem) -> Result<Self, SqlError> {
         let tokens = Tokenizer::new(dialect, text).tokenize_with_location();
@@ -70,8 +52,8 @@ impl<'a> Input<'a> {
         if let Some(span) = size::excess_nesting(&tokens) {
             return Err(too_deep().at(place(span)));
         }
-        refuse_system_time(&tokens)?;
-        windows::prepare(&mut tokens);
+
+        windows::prepare(&mut tokens)?;
         let scanner = Parser::new(dialect).with_tokens_with_locations(tokens.clone());
         if let Some(span) = operators::excess(scanner) {
             let message =
@@ -123,6 +105,11 @@ impl<'a> Input<'a> {
         while !self.is_at_end() && !self.is_next(";") {
             self.parser.next_token();
         }
+        self.since(start)
+    }
+
+    /// The text from a place to the next token.
+    pub(super) fn since(&self, start: Option<Place>) -> &'a str {
         let lines = super::line_starts(self.text);
         let [start, end] = [start, self.place()].map(|at| super::offset(self.text, &lines, at));
         self.text.get(start..end).unwrap_or_default().trim_end()

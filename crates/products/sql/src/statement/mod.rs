@@ -2,6 +2,8 @@
 
 mod capitals;
 mod columns;
+mod computed;
+mod connector;
 mod create;
 mod dialect;
 mod expansion;
@@ -14,6 +16,7 @@ mod options;
 mod postgres;
 mod relations;
 mod size;
+mod system_time;
 mod type_names;
 mod watermark;
 mod windows;
@@ -36,6 +39,7 @@ pub use line_ends::with_line_feeds;
 pub use options::Options;
 pub use postgres::parse_postgres;
 pub(crate) use relations::relations;
+pub(crate) use type_names::meaning as type_meaning;
 pub(crate) use watermark::{WatermarkClause, span};
 pub(crate) use windows::{Emit, WindowCall};
 pub(crate) use writes::generated;
@@ -116,6 +120,12 @@ pub enum Statement {
     Describe(Name),
     /// `EXPLAIN SELECT`: how a view with this query would work.
     Explain(Box<Query>),
+    /// `EXPLAIN CREATE MATERIALIZED VIEW`: the same with the view's options.
+    ExplainView {
+        name: Name,
+        query: Box<Query>,
+        options: Options,
+    },
     /// `PAUSE`, `RESUME` or `RESTART`, and the name of a view or sink.
     Control(Control, Name),
     /// `DROP SOURCE`, `TABLE`, `MATERIALIZED VIEW` or `SINK`
@@ -150,6 +160,7 @@ impl Statement {
             self,
             Query(_)
                 | Explain(_)
+                | Self::ExplainView { .. }
                 | ShowTables
                 | ShowTopics
                 | ShowJobs
@@ -326,7 +337,7 @@ fn statement(input: &mut Input<'_>) -> Result<Statement, SqlError> {
         return writes::delete(input);
     }
     if input.take("EXPLAIN") {
-        return Ok(Statement::Explain(input.query()?));
+        return explain(input);
     }
     let controls = [
         ("PAUSE", Control::Pause),
@@ -351,6 +362,25 @@ fn statement(input: &mut Input<'_>) -> Result<Statement, SqlError> {
         });
     }
     Err(unknown(input))
+}
+
+fn explain(input: &mut Input<'_>) -> Result<Statement, SqlError> {
+    let place = input.place();
+    if !input.take("CREATE") {
+        return Ok(Statement::Explain(input.query()?));
+    }
+    match create::create(input)? {
+        Statement::CreateView {
+            name,
+            query,
+            options,
+        } => Ok(Statement::ExplainView {
+            name,
+            query,
+            options,
+        }),
+        _ => Err(SqlError::new("EXPLAIN takes a SELECT or a CREATE MATERIALIZED VIEW").at(place)),
+    }
 }
 
 fn show(input: &mut Input<'_>) -> Result<Statement, SqlError> {

@@ -1,4 +1,4 @@
-//! The syntax of windows: `TUMBLE`, `HOP` and `EMIT`.
+//! The syntax of windows: their table functions, and `EMIT`.
 //!
 //! `TUMBLE(o, ts, size)` becomes the table `o` with the other arguments as hints. So whatever looks for the tables of a query finds `o`.
 
@@ -10,7 +10,7 @@ use datafusion::sql::sqlparser::ast::{
 };
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan, Whitespace};
 
-use super::{names_column, place};
+use super::{names_column, place, system_time};
 use crate::error::SqlError;
 
 const LIMIT: &str = "EMIT LIMIT";
@@ -66,11 +66,14 @@ impl Emit {
     }
 }
 
-/// A call of `TUMBLE` or `HOP`, without its table.
+/// A call of one of [`FUNCTIONS`], without its table. The gap of a session is its slide and its size.
 pub(crate) struct WindowCall {
     pub(crate) time: Expr,
     pub(crate) slide: Expr,
     pub(crate) size: Expr,
+    pub(crate) offset: Option<Expr>,
+    /// The `PARTITION BY` of a session.
+    pub(crate) keys: Vec<Expr>,
     /// True if the query names `window_time`. Other queries don't have this column, so that `SELECT *` leaves it out.
     pub(crate) has_window_time: bool,
     pub(crate) name: Ident,
@@ -85,16 +88,29 @@ impl WindowCall {
             self.slide,
             self.size,
             flag,
+            Expr::Tuple(Vec::from_iter(self.offset)),
+            Expr::Tuple(self.keys),
         ]
     }
 
     pub(crate) fn from_hints(hints: &[Expr]) -> Option<Self> {
-        let [Expr::Identifier(name), time, slide, size, Expr::Value(flag)] = hints else {
+        let [
+            Expr::Identifier(name),
+            time,
+            slide,
+            size,
+            Expr::Value(flag),
+            Expr::Tuple(offset),
+            Expr::Tuple(keys),
+        ] = hints
+        else {
             return None;
         };
         Some(Self {
             time: time.clone(),
             slide: slide.clone(),
+            offset: offset.first().cloned(),
+            keys: keys.clone(),
             size: size.clone(),
             has_window_time: flag.value == ast::Value::Boolean(true),
             name: name.clone(),
@@ -102,20 +118,20 @@ impl WindowCall {
     }
 }
 
-/// Functions that add windows to a table, here or in Flink.
+/// Functions that add windows to a table.
 const FUNCTIONS: [&str; 4] = ["TUMBLE", "HOP", "SESSION", "CUMULATE"];
 
 /// Rewrites the tokens that sqlparser would misread. It drops `TABLE` from Flink's `TUMBLE(TABLE o`. It makes `EMIT FINAL` one token, which
-/// can't be taken for an alias.
-pub(super) fn prepare(tokens: &mut [TokenWithSpan]) {
-    let is_text = |token: &&mut Token| !matches!(token, Token::Whitespace(_));
+/// can't be taken for an alias, and the `PARTITION BY` of a session an argument.
+pub(super) fn prepare(tokens: &mut [TokenWithSpan]) -> Result<(), SqlError> {
     let mut tokens: Vec<_> = tokens
         .iter_mut()
-        .map(|token| &mut token.token)
-        .filter(is_text)
+        .filter(|it| !matches!(it.token, Token::Whitespace(_)))
         .collect();
     let texts = tokens.iter().map(|token| token.to_string().to_uppercase());
     let texts: Vec<String> = texts.chain([";".to_owned()]).collect();
+    system_time::prepare(&mut tokens, &texts)?;
+    let mut tokens: Vec<_> = tokens.into_iter().map(|it| &mut it.token).collect();
     for (at, three) in texts.windows(3).enumerate() {
         match [three[0].as_str(), &three[1], &three[2]] {
             [function, "(", "TABLE"] if FUNCTIONS.contains(&function) => {
@@ -125,12 +141,24 @@ pub(super) fn prepare(tokens: &mut [TokenWithSpan]) {
                 *tokens[at] = Token::Placeholder(format!("EMIT {when}"));
                 *tokens[at + 1] = Token::Whitespace(Whitespace::Space);
             }
+            [_, "PARTITION", "BY"] if opens_session(&texts[..at]) => {
+                // `o PARTITION BY k` becomes `o, +k`.
+                *tokens[at + 1] = Token::Comma;
+                *tokens[at + 2] = Token::Plus;
+            }
             _ => {}
         }
     }
+    Ok(())
 }
 
-/// Replaces all calls of `TUMBLE` and `HOP` by their tables.
+fn opens_session(texts: &[String]) -> bool {
+    let mut before = texts.iter().rev().map(String::as_str).peekable();
+    let _ = before.next_if_eq(&"TABLE");
+    before.take(2).eq(["(", "SESSION"])
+}
+
+/// Replaces all calls of [`FUNCTIONS`] by their tables.
 pub(super) fn rewrite(query: &mut Query) -> Result<(), SqlError> {
     let has_window_time =
         names_column(query, |name| name.value.eq_ignore_ascii_case("window_time"));
@@ -147,17 +175,8 @@ struct Calls {
 impl VisitorMut for Calls {
     type Break = SqlError;
 
-    /// Flink's older spelling is `GROUP BY TUMBLE(ts, size)`.
-    fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<SqlError> {
-        let Some((name, _)) = function(expr).filter(|(name, _)| is_window(name)) else {
-            return ControlFlow::Continue(());
-        };
-        let error = SqlError::new(format!("{name} belongs in FROM"))
-            .hint("FROM TUMBLE(orders, ts, INTERVAL '1' MINUTE) GROUP BY window_start");
-        ControlFlow::Break(error.at(place(name.span)))
-    }
-
     fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<SqlError> {
+        system_time::restore(factor);
         let (call, alias) = match &*factor {
             TableFactor::Table {
                 name,
@@ -187,27 +206,20 @@ impl Calls {
         alias: Option<ast::TableAlias>,
     ) -> Result<TableFactor, SqlError> {
         let refuse = |message: &str, hint: &str| Err(SqlError::new(message).hint(hint));
-        let (table, time, slide, size) = match (name.value.to_uppercase().as_str(), arguments) {
-            ("TUMBLE", &[table, time, size]) => (table, time, size, size),
-            ("HOP", &[table, time, slide, size]) => (table, time, slide, size),
-            ("TUMBLE", _) => {
-                return refuse(
-                    "TUMBLE takes a source, its time column and a size",
-                    "TUMBLE(orders, ts, INTERVAL '1' MINUTE)",
-                );
+        let called = name.value.to_uppercase();
+        let (table, time, slide, size, rest) = match (called.as_str(), arguments) {
+            ("TUMBLE", [table, time, size, rest @ ..]) if rest.len() <= 1 => {
+                (*table, *time, *size, *size, rest)
             }
-            ("HOP", _) => {
-                return refuse(
-                    "HOP takes a source, its time column, a slide and a size",
-                    "HOP(orders, ts, INTERVAL '1' MINUTE, INTERVAL '5' MINUTE)",
-                );
+            ("HOP" | "CUMULATE", [table, time, slide, size, rest @ ..]) if rest.len() <= 1 => {
+                (*table, *time, *slide, *size, rest)
             }
-            (other, _) => {
-                return refuse(
-                    &format!("{other} windows aren't supported yet"),
-                    "use TUMBLE or HOP",
-                );
-            }
+            ("SESSION", [table, rest @ .., time, gap]) => (*table, *time, *gap, *gap, rest),
+            _ => return Err(usage(&called)),
+        };
+        let (offset, keys) = match called.as_str() {
+            "SESSION" => (None, session_keys(rest).ok_or_else(|| usage(&called))?),
+            _ => (rest.first().copied().cloned(), Vec::new()),
         };
         let Expr::Identifier(table) = table else {
             return refuse(
@@ -225,6 +237,8 @@ impl Calls {
             time: time.clone(),
             slide: slide.clone(),
             size: size.clone(),
+            offset,
+            keys,
             has_window_time: self.has_window_time,
             name: name.clone(),
         };
@@ -241,6 +255,49 @@ impl Calls {
             index_hints: Vec::new(),
         })
     }
+}
+
+fn usage(function: &str) -> SqlError {
+    let (wanted, example) = match function {
+        "TUMBLE" => (" and a size", "orders, ts, INTERVAL '1' MINUTE"),
+        "HOP" => (
+            ", a slide and a size",
+            "orders, ts, INTERVAL '1' MINUTE, INTERVAL '5' MINUTE",
+        ),
+        "CUMULATE" => (
+            ", a step and a size",
+            "orders, ts, INTERVAL '1' HOUR, INTERVAL '1' DAY",
+        ),
+        _ => (
+            " and a gap",
+            "clicks PARTITION BY visitor, ts, INTERVAL '30' MINUTE",
+        ),
+    };
+    SqlError::new(format!(
+        "{function} takes a source, its time column{wanted}"
+    ))
+    .hint(format!("{function}({example})"))
+}
+
+/// The columns of `PARTITION BY a, b` or `PARTITION BY (a, b)`, as [`prepare`] leaves them.
+fn session_keys(arguments: &[&Expr]) -> Option<Vec<Expr>> {
+    let (first, others) = match arguments {
+        [] => return Some(Vec::new()),
+        [
+            Expr::UnaryOp {
+                op: ast::UnaryOperator::Plus,
+                expr,
+            },
+            others @ ..,
+        ] => (&**expr, others),
+        _ => return None,
+    };
+    let mut keys = match first {
+        Expr::Tuple(keys) => keys.clone(),
+        key => vec![key.clone()],
+    };
+    keys.extend(others.iter().copied().cloned());
+    Some(keys)
 }
 
 fn is_window(name: &Ident) -> bool {

@@ -14,7 +14,7 @@ use datafusion::logical_expr::{
     Volatility,
 };
 
-use super::Windows;
+use super::{Shape, Windows};
 use crate::schema::ColumnType;
 use crate::span::show;
 
@@ -38,13 +38,20 @@ pub(crate) struct Bound {
 }
 
 impl Bound {
-    pub(super) fn call(windows: Windows, part: Part, argument: Expr) -> Expr {
+    pub(crate) fn call(windows: Windows, part: Part, argument: Expr) -> Expr {
         let (size, slide) = (show(windows.size), show(windows.slide));
+        let offset = match windows.offset {
+            0 => String::new(),
+            offset => format!(" from {}", show(offset)),
+        };
         let name = match part {
-            Part::Start if windows.hops() > 1 => format!("hop[{size} every {slide}]"),
-            Part::Start => format!("tumble[{size}]"),
-            Part::End => format!("end[{size}]"),
-            Part::Time => format!("time[{size}]"),
+            Part::Start if windows.shape == Shape::Cumulating => {
+                format!("cumulate[{size} by {slide}{offset}]")
+            }
+            Part::Start if windows.hops() > 1 => format!("hop[{size} every {slide}{offset}]"),
+            Part::Start => format!("tumble[{size}{offset}]"),
+            Part::End => format!("end[{}]", show(windows.reach())),
+            Part::Time => format!("time[{}]", show(windows.reach())),
         };
         let signature =
             Signature::exact(vec![ColumnType::Timestamp.arrow()], Volatility::Immutable);
@@ -81,9 +88,9 @@ impl Bound {
     /// The least that the function adds to its argument.
     pub(crate) fn shift(&self) -> i64 {
         match self.part {
-            Part::Start => 1 - self.windows.size,
-            Part::End => self.windows.size,
-            Part::Time => self.windows.size - 1,
+            Part::Start => 1 - self.windows.reach(),
+            Part::End => self.windows.reach(),
+            Part::Time => self.windows.reach() - 1,
         }
     }
 
@@ -91,22 +98,24 @@ impl Bound {
         self.part == Part::Start && self.windows.hops() > 1
     }
 
-    /// The starts of all windows of each row, from the start of its last one.
-    fn lists(&self, last: &Times) -> Result<ArrayRef> {
-        let Windows { slide, size, .. } = self.windows;
-        let all = |last: i64| {
-            (0..size / slide)
-                .rev()
-                .map(move |hop| last.saturating_sub(hop * slide))
+    /// The starts of all windows of each row, from the start of its slide.
+    fn lists(&self, own: &Times) -> Result<ArrayRef> {
+        let Windows {
+            shape, slide, size, ..
+        } = self.windows;
+        let hops = |own: i64| match shape {
+            Shape::Cumulating => 0..(size - (own - self.windows.floor(own, size))) / slide,
+            Shape::Fixed | Shape::Session => 1 - size / slide..1,
         };
-        let starts: Vec<i64> = last.values().iter().copied().flat_map(all).collect();
-        let offsets = OffsetBuffer::from_repeated_length(self.windows.hops(), last.len());
-        let field = Arc::new(Field::new_list_field(last.data_type().clone(), true));
+        let all = |own: i64| hops(own).map(move |hop| own.saturating_add(hop * slide));
+        let starts: Vec<i64> = own.values().iter().copied().flat_map(all).collect();
+        let offsets = OffsetBuffer::from_lengths(own.values().iter().map(|own| hops(*own).count()));
+        let field = Arc::new(Field::new_list_field(own.data_type().clone(), true));
         Ok(Arc::new(ListArray::try_new(
             field,
             offsets,
             Arc::new(Times::from(starts)),
-            last.nulls().cloned(),
+            own.nulls().cloned(),
         )?))
     }
 }
@@ -134,7 +143,7 @@ impl ScalarUDFImpl for Bound {
         let times: &Times = times.as_primitive();
         let (slide, shift) = (self.windows.slide, self.shift());
         let bounds: Times = match self.part {
-            Part::Start => times.unary(|time| time.saturating_sub(time.rem_euclid(slide))),
+            Part::Start => times.unary(|time| self.windows.floor(time, slide)),
             Part::End | Part::Time => times.unary(|start| start.saturating_add(shift)),
         };
         Ok(ColumnarValue::Array(match self.is_list() {

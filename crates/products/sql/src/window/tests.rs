@@ -1,8 +1,10 @@
 //! Compares windows with batch queries, whatever the steps, the order of partitions and the crashes.
 
+mod clauses;
 mod harness;
 mod joins;
 mod moving;
+mod ttl;
 
 use mainstem_client::Record;
 use mainstem_jobs::{Faults, Job, MemoryLog, Status, run};

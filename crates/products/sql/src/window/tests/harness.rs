@@ -8,6 +8,8 @@ use mainstem_jobs::{Body, Clock, Output, State};
 use mainstem_stdx::Dice;
 
 use crate::decode::Decoder;
+use crate::meaning::Edition;
+use crate::plan::Rules;
 use crate::schema::TopicSchema;
 use crate::{Cells, SqlError, Statement, ViewBody, parse};
 
@@ -47,7 +49,7 @@ pub(super) fn query(sql: &str, more: &str) -> Result<Box<ast::Query>, SqlError> 
     }
 }
 
-fn record(topic: &str, partition: i32, offset: i64, value: String) -> Record {
+pub(super) fn record(topic: &str, partition: i32, offset: i64, value: String) -> Record {
     Record {
         topic: topic.into(),
         partition,
@@ -139,12 +141,25 @@ pub(super) struct Running {
     /// Bytes that a step may write.
     pub(super) room: usize,
     state: State,
-    clock: Clock,
+    pub(super) clock: Clock,
 }
 
 impl Running {
     pub(super) fn new(sql: &str, topics: &BTreeMap<String, TopicSchema>) -> Self {
-        let (body, schema) = ViewBody::new(&query(sql, "").expect(sql), topics, "v").expect(sql);
+        Self::with_ttl(sql, topics, None)
+    }
+
+    pub(super) fn with_ttl(
+        sql: &str,
+        topics: &BTreeMap<String, TopicSchema>,
+        ttl: Option<i64>,
+    ) -> Self {
+        let rules = Rules {
+            ttl,
+            ..Edition::PostgreSql.into()
+        };
+        let (body, schema) =
+            ViewBody::of_edition(&query(sql, "").expect(sql), topics, "v", rules).expect(sql);
         let mut clock = Clock::at(0);
         if topics.contains_key("o") {
             (0..2).for_each(|partition| clock.add(("o".into(), partition)));

@@ -115,9 +115,9 @@ fn a_row_that_fails_is_in_no_frame() {
 #[test]
 fn frames_without_a_bound_are_refused_with_a_remedy() {
     for (rest, cause) in [
-        ("sum(v) OVER (ORDER BY ts) FROM o", "forever"),
+        ("stddev(v) OVER (ORDER BY ts) FROM o", "forever"),
         ("sum(v) OVER (PARTITION BY k) FROM o", "forever"),
-        ("row_number() OVER (ORDER BY ts) FROM o", "forever"),
+        ("rank() OVER (ORDER BY ts) FROM o", "forever"),
         ("lag(v) IGNORE NULLS OVER (ORDER BY ts) FROM o", "forever"),
         ("lag(v) OVER (w ORDER BY ts) FROM o", "no window w"),
         (

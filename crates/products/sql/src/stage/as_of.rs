@@ -1,0 +1,160 @@
+//! Gives each event the version that a TABLE had at its time. An event waits until the watermark has passed it.
+//!
+//! A version is the entry `key, !since -> row`, and a deletion has an empty row. The time is inverted, so the first entry of a scan is the
+//! newest version at or before a time. Once the watermark has passed a version, the older ones of its key are dropped.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use datafusion::arrow::array::{AsArray, RecordBatch, TimestampMicrosecondArray as Times};
+use datafusion::arrow::datatypes::SchemaRef;
+
+use super::store::{PREFIX, prefix};
+use super::timers::{Quota, split};
+use super::{Changes, Closing, Flow, StepError, Store, Timers};
+use crate::codec::{self, ColumnReader, Corrupt, RowWriter, with_time};
+
+/// The relation with the versions of a table, and its columns.
+#[derive(Clone, Debug)]
+pub(crate) struct Versions {
+    pub(crate) table: String,
+    pub(crate) relation: usize,
+    pub(crate) key: Vec<usize>,
+    pub(crate) values: Vec<usize>,
+    pub(crate) since: usize,
+    pub(crate) deleted: usize,
+}
+
+pub(crate) struct AsOf {
+    /// Its window is the time of the events.
+    pub(crate) closing: Closing,
+    /// The columns of the events: those of the result, then the key.
+    pub(crate) columns: Vec<usize>,
+    /// Has these columns, by the time and the key.
+    pub(crate) waiting: Store,
+    pub(crate) versions: Versions,
+    /// The number of `waiting`. The next stores have the versions and their timers.
+    pub(crate) store: u16,
+    pub(crate) result: SchemaRef,
+    pub(crate) has_warned: bool,
+}
+
+impl AsOf {
+    pub(super) fn step(&mut self, flow: &mut Flow<'_>) -> Result<Changes, StepError> {
+        if let Some(changes) = flow.relations[self.versions.relation].changes.clone() {
+            self.add_versions(&changes.added, flow)?;
+        }
+        if let Some(rows) = self.closing.arrivals(flow)? {
+            self.waiting
+                .apply(flow.state, &Changes::adding(rows.project(&self.columns)?))?;
+        }
+        let pairs = self.pairs(flow)?;
+        self.drop_old_versions(flow)?;
+        Ok(Changes::adding(pairs))
+    }
+
+    /// How far the watermark must be past a time. Then all events and versions of that time have come.
+    fn wait(&self) -> i64 {
+        self.closing.delay.max(1)
+    }
+
+    /// A late version is stored too. Without it, all later events of its key would get a wrong row.
+    fn add_versions(&mut self, rows: &RecordBatch, flow: &mut Flow<'_>) -> Result<(), StepError> {
+        let writer = |columns: &[usize]| RowWriter::new(columns.iter().map(|at| rows.column(*at)));
+        let (keys, values) = (writer(&self.versions.key)?, writer(&self.versions.values)?);
+        let times: &Times = rows.column(self.versions.since).as_primitive();
+        let deleted = rows.column(self.versions.deleted).as_boolean();
+        let (mut key, mut value) = (prefix(self.store + 1).to_vec(), Vec::new());
+        for (row, since) in times.values().iter().enumerate() {
+            key.truncate(PREFIX);
+            keys.write(row, &mut key);
+            value.clear();
+            if !deleted.value(row) {
+                values.write(row, &mut value);
+            }
+            let due = since.saturating_add(self.wait());
+            flow.state.set(&with_time(&key, !since, &[]), Some(&value));
+            Timers::new(self.store + 2).set(flow.state, due, &key);
+            if due <= flow.time.watermark_before && !std::mem::replace(&mut self.has_warned, true) {
+                let table = &self.versions.table;
+                flow.warnings.push(format!("a version of {table} came after the watermark had passed it, so some events may have got an older one; raise the view's lateness"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes the events whose wait is over, and returns them with their versions.
+    fn pairs(&self, flow: &mut Flow<'_>) -> Result<RecordBatch, StepError> {
+        let width = self.columns.len() - self.versions.key.len();
+        let mut events = self.waiting.reader(&Vec::from_iter(0..width))?;
+        let kinds = (width..self.columns.len()).map(|at| self.waiting.kind(at));
+        let kinds: Vec<_> = kinds.collect::<Result<_, _>>()?;
+        let (mut readers, mut nulls) = (Vec::new(), Vec::new());
+        for field in &self.result.fields()[width..] {
+            readers.push(ColumnReader::new(field.data_type())?);
+            codec::write_null(&mut nulls);
+        }
+        let (mut quota, mut start) = (Quota::of(flow), prefix(self.store + 1).to_vec());
+        for (entry, copies) in
+            Timers::new(self.store).take_entries(flow, self.wait(), |entry| Ok(entry))?
+        {
+            let (time, row) = split(&entry)?;
+            if quota.is_spent() {
+                flow.hold_back(time + self.wait());
+                flow.state.put(entry, copies);
+                continue;
+            }
+            let key = row.len()
+                - kinds
+                    .iter()
+                    .try_fold(row, |rest, kind| kind.skip(rest))?
+                    .len();
+            start.truncate(PREFIX);
+            start.extend_from_slice(&row[..key]);
+            codec::write_integer((!time).into(), &mut start);
+            let version = flow.state.scan_from(&start[..PREFIX + key], &start).next();
+            let version = version
+                .map(|(_, row)| row)
+                .filter(|row| !row.is_empty())
+                .unwrap_or(&nulls);
+            let before = events.rows();
+            events.push(&entry, Some(&copies))?;
+            for _ in before..events.rows() {
+                quota.spend(version.len());
+                readers
+                    .iter_mut()
+                    .try_fold(version, |rest, reader| reader.read(rest))?;
+            }
+        }
+        let mut columns = events.finish()?.columns().to_vec();
+        for reader in &mut readers {
+            columns.push(reader.finish()?);
+        }
+        Ok(RecordBatch::try_new(self.result.clone(), columns)?)
+    }
+
+    fn drop_old_versions(&self, flow: &mut Flow<'_>) -> Result<(), Corrupt> {
+        let timers = Timers::new(self.store + 2).take_due(flow)?;
+        // A late version can be older than the one that its key has kept.
+        let reached = timers
+            .last()
+            .map_or(i64::MIN, |(due, _)| *due)
+            .max(flow.time.watermark);
+        for key in timers
+            .into_iter()
+            .map(|(_, key)| key)
+            .collect::<BTreeSet<_>>()
+        {
+            let start = with_time(&key, !reached.saturating_sub(self.wait()), &[]);
+            let passed = flow.state.scan_from(&key, &start).enumerate();
+            let old = passed.filter(|(age, (_, row))| *age > 0 || row.is_empty());
+            let old: Vec<Bytes> = old
+                .map(|(_, (entry, _))| Bytes::copy_from_slice(entry))
+                .collect();
+            for entry in old {
+                flow.state.discard(entry);
+            }
+        }
+        Ok(())
+    }
+}
