@@ -30,6 +30,7 @@ mod hostile;
 mod layouts;
 mod meaning;
 mod nested;
+mod ranks;
 mod replay;
 mod running;
 
@@ -89,6 +90,11 @@ fn lines(batches: &[RecordBatch]) -> Vec<String> {
     }
     lines.sort();
     lines
+}
+
+fn without_hidden_key(row: &str) -> String {
+    let parts = row.rsplit_once(r#","_row":"#);
+    parts.map_or_else(|| row.to_owned(), |(shown, _)| format!("{shown}}}"))
 }
 
 /// The result of one query over the latest records.

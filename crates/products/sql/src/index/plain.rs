@@ -132,7 +132,7 @@ impl<'a> PlainLookup<'a> {
             _ => return None,
         };
         let name = normal(name.clone());
-        schema.columns.iter().position(|column| column.name == name)
+        schema.shown().iter().position(|column| column.name == name)
     }
 
     fn equalities(

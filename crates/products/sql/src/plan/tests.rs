@@ -35,12 +35,8 @@ fn what_isnt_served_is_refused_with_a_remedy() {
             "now() isn't allowed in a materialized view, because its result changes without new records | use a column of the records, or call it when you read the view",
         ),
         (
-            "SELECT id FROM orders ORDER BY id",
-            "ORDER BY isn't supported in a materialized view | sort when you read the view",
-        ),
-        (
             "SELECT id FROM orders LIMIT 3",
-            "LIMIT isn't supported in a materialized view | use LIMIT when you read the view; for the first rows of each key: row_number() OVER (PARTITION BY ... ORDER BY ...)",
+            "LIMIT in a view needs ORDER BY, which says what rows to keep | add ORDER BY, or use LIMIT when you read the view",
         ),
         (
             "SELECT o.id, p.id AS payment FROM orders o JOIN payments p ON o.id > p.id",
@@ -48,15 +44,15 @@ fn what_isnt_served_is_refused_with_a_remedy() {
         ),
         (
             "SELECT c.id, v.id AS view FROM clicks c JOIN views v ON c.customer = v.customer",
-            "joining two sources would store all of their rows forever | declare v as a TABLE with a PRIMARY KEY, or add a time bound to ON: v.ts BETWEEN c.ts AND c.ts + INTERVAL '1' HOUR",
+            "joining two sources would store all of their rows forever | declare v as a TABLE with a PRIMARY KEY, or add a time bound to ON: v.ts BETWEEN c.ts AND c.ts + INTERVAL '1' HOUR; or bound the state of the view: WITH (state.ttl = '30 days')",
         ),
         (
             "SELECT o.id, c.url FROM orders o LEFT JOIN clicks c ON c.customer = o.id",
-            "this join would store all rows of SOURCE c | declare c as a TABLE with a PRIMARY KEY",
+            "this join would store all rows of SOURCE c | declare c as a TABLE with a PRIMARY KEY; or bound the state of the view: WITH (state.ttl = '30 days')",
         ),
         (
-            "SELECT id FROM orders WHERE id NOT IN (SELECT order_id FROM payments)",
-            "NOT IN with a subquery isn't supported in a materialized view | use NOT EXISTS, or LEFT ANTI JOIN",
+            "SELECT id FROM orders WHERE id > ALL (SELECT order_id FROM payments)",
+            "a join without \"=\" between columns of both sides isn't supported in a materialized view | compare with one value: x > (SELECT max(y) FROM ...)",
         ),
         // The group without a customer of one side, and that of the other, would both have the key (null, null).
         (
@@ -80,7 +76,8 @@ fn what_isnt_served_is_refused_with_a_remedy() {
             super::Edition::PostgreSql,
             true,
         ));
-        let Err(error) = planned else {
+        // Only INSERT refuses a result for its missing key.
+        let Some(error) = planned.map_or_else(Some, |plan| plan.missing_key) else {
             panic!("{query} was planned");
         };
         let hint = error
@@ -100,7 +97,7 @@ fn following_the_hint_gives_a_result_its_key() {
             super::Edition::PostgreSql,
             true,
         ))
-        .map(drop),
+        .and_then(|plan| plan.missing_key.map_or(Ok(()), Err)),
         other => panic!("{other:?}"),
     };
     let (_, cases) = include_str!("../../testdata/missing-keys.txt")

@@ -242,13 +242,13 @@ impl Planned {
     }
 
     pub fn columns(&self) -> &[Column] {
-        self.schema.as_ref().map_or(&[], |schema| &schema.columns)
+        self.schema.as_ref().map_or(&[], TopicSchema::shown)
     }
 
     /// The columns of the primary key. Empty if rows are only added.
     pub fn key(&self) -> Vec<&str> {
         let key = self.schema.iter().flat_map(|schema| &schema.primary_key);
-        let columns = key.filter_map(|at| self.columns().get(*at));
+        let columns = key.filter_map(|at| self.schema.as_ref()?.columns.get(*at));
         columns.map(|column| column.name.as_str()).collect()
     }
 }

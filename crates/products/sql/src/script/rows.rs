@@ -37,7 +37,7 @@ impl Script {
             }
             vec![decoder.finish().map_err(failed)?.rows]
         };
-        let declared: Vec<usize> = (0..schema.columns.len()).collect();
+        let declared: Vec<usize> = schema.queried(false).collect();
         let mut rows = Vec::new();
         for batch in batches {
             rows.extend(texts(&batch.project(&declared).map_err(failed)?)?);
@@ -78,9 +78,11 @@ fn cell(column_type: ColumnType, time_unit: TimestampUnit, json: &str) -> Option
         primary_key: Vec::new(),
         null: None,
         fallbacks: BTreeMap::new(),
+        computed: BTreeMap::new(),
         watermark: None,
         closed: None,
         follows: None,
+        has_hidden_key: false,
     });
     let record = Record {
         topic: Str::EMPTY,

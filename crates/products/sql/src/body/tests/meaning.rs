@@ -42,9 +42,9 @@ fn as_view(query: &str, records: &[Record], edition: Edition) -> Result<String, 
     stepped.expect("computes");
     assert!(output.rejected().is_empty(), "{query}");
     let values = output.records().iter().filter_map(|it| it.value.clone());
-    Ok(shown(
-        values.map(|it| String::from_utf8_lossy(&it).into_owned()),
-    ))
+    Ok(shown(values.map(|it| {
+        super::without_hidden_key(&String::from_utf8_lossy(&it))
+    })))
 }
 
 #[test]
