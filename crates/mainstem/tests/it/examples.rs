@@ -436,6 +436,12 @@ fn sql_with_schemas_works() {
 }
 
 #[test]
+fn sql_with_ranks_and_hidden_keys() {
+    check("docs/sql/ranking.md", 0);
+    check("docs/sql/keys.md", 0);
+}
+
+#[test]
 fn sql_with_nested_data() {
     check("docs/sql/nested.md", 0);
 }
@@ -453,6 +459,11 @@ fn the_semantics_of_sql_work() {
 #[test]
 fn time_in_sql_works() {
     check("docs/sql/time.md", 0);
+}
+
+#[test]
+fn state_ttl_in_sql_works() {
+    check("docs/sql/state-ttl.md", 0);
 }
 
 #[test]

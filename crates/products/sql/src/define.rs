@@ -49,11 +49,16 @@ impl Draft<'_> {
         let view = View::new(name, query, options, self.catalog.topics())?;
         check_topic(name, &view.topic, self.catalog)?;
         let (body, result) = view.plan()?;
+        let is_on_flink = view.flink.is_some();
+        if is_on_flink {
+            crate::flink::Script::new(&view, (&body, &result), 0)?;
+        }
         let definition = Definition {
             schema: Some(result.clone()),
             dead_letters: view.dead_letters.clone(),
             reads: body.reads(),
-            is_sorted: result.closed.is_some(),
+            is_sorted: result.closed.is_some() && !is_on_flink,
+            is_on_flink,
             has_late_topic: !body.timing().topics.is_empty(),
             views,
             ..self.definition(Kind::View)
@@ -83,7 +88,7 @@ impl Draft<'_> {
         let result = self.rows(into)?;
         let views = self.catalog.expand(&mut query)?;
         let view = View::insert(name, into, query, options, self.catalog.topics())?;
-        let reads = ViewBody::new(&view.query, &view.topics, &view.topic)?
+        let reads = ViewBody::of_edition(&view.query, &view.topics, &view.topic, view.rules())?
             .0
             .reads();
         check_target(self.catalog, into, &reads)?;

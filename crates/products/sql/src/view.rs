@@ -12,10 +12,12 @@ use mainstem_registry::Registry;
 
 use crate::body::ViewBody;
 use crate::error::SqlError;
-use crate::limits::{DEDUPE_WITHIN, IDLE_TIME};
+use crate::flink;
+use crate::limits::{DEDUPE_WITHIN, IDLE_TIME, SPAN_DAYS_MAX};
 use crate::meaning::Edition;
 use crate::memory;
 use crate::owners::view_grants;
+use crate::plan::Rules;
 use crate::schema::{Column, Format, TopicSchema};
 use crate::statement::{Name, Options, span};
 
@@ -29,17 +31,21 @@ pub(crate) struct View {
     /// The topic for records and rows that can't be processed.
     pub(crate) dead_letters: String,
     /// How long windows stay open after their end, in microseconds.
-    lateness: i64,
+    pub(crate) lateness: i64,
     /// How long `DISTINCT ON` stores a key, in microseconds.
     dedupe_within: i64,
+    /// How long joins and distinct aggregates store the rows of a source, in microseconds.
+    pub(crate) ttl: Option<i64>,
     /// When a silent partition stops holding the watermark back. `None`: never.
-    idle: Option<Duration>,
+    pub(crate) idle: Option<Duration>,
     pub(crate) query: Box<ast::Query>,
     /// All sources, tables and views that the query can use.
     pub(crate) topics: Arc<BTreeMap<String, TopicSchema>>,
     /// The source or table that gets the result, if it isn't a topic of the view's own.
     pub(crate) into: Option<(Name, TopicSchema)>,
     pub(crate) edition: Edition,
+    /// Set if it runs on Flink.
+    pub(crate) flink: Option<flink::Settings>,
 }
 
 impl View {
@@ -52,13 +58,15 @@ impl View {
     ) -> Result<Self, SqlError> {
         let topic = Self::topic(name, &mut options);
         let format = options.choose("format", &[("json", Format::Json), ("avro", Format::AVRO)])?;
-        Self::writing_to(
+        let flink = flink::Settings::take(&mut options)?;
+        let view = Self::writing_to(
             (topic, format.unwrap_or(Format::Json)),
             &name.text,
             query,
             options,
             topics,
-        )
+        )?;
+        Ok(Self { flink, ..view })
     }
 
     /// Reads the options that views and `INSERT INTO` share.
@@ -72,6 +80,7 @@ impl View {
         let dead_letters = options.dead_letters(name);
         let lateness = options.span("lateness")?.unwrap_or(0);
         let dedupe_within = options.span("dedupe.within")?.unwrap_or(DEDUPE_WITHIN);
+        let ttl = state_ttl(&mut options)?;
         let idle = idle_time(&mut options)?;
         options.finish()?;
         Ok(Self {
@@ -81,10 +90,12 @@ impl View {
             dead_letters,
             lateness,
             dedupe_within,
+            ttl,
             idle,
             query,
             topics,
             into: None,
+            flink: None,
             edition: Edition::PostgreSql,
         })
     }
@@ -104,7 +115,7 @@ impl View {
         options: Options,
         topics: Arc<BTreeMap<String, TopicSchema>>,
     ) -> Result<Self, SqlError> {
-        let target = topics.get(&into.text).cloned();
+        let target = topics.get(&into.text).map(TopicSchema::stored);
         let missing = || SqlError::new(format!("there is no source or table \"{}\"", into.text));
         let target = target.ok_or_else(|| missing().at(into.place))?;
         let view = Self::writing_to(
@@ -120,11 +131,22 @@ impl View {
         })
     }
 
+    pub(crate) fn rules(&self) -> Rules {
+        Rules {
+            edition: self.edition,
+            ttl: self.ttl,
+        }
+    }
+
     /// Plans the query. Also returns the schema of its result. Fails if a view can't run it.
     pub(crate) fn plan(&self) -> Result<(ViewBody, TopicSchema), SqlError> {
         let (mut body, mut result) =
-            ViewBody::of_edition(&self.query, &self.topics, &self.topic, self.edition)?;
+            ViewBody::of_edition(&self.query, &self.topics, &self.topic, self.rules())?;
         if let Some((name, target)) = &self.into {
+            // A declared table has no column for a hidden key.
+            if let Some(missing) = body.missing_key.take() {
+                return Err(missing);
+            }
             let key = fit(&result, target).map_err(|error| error.at(name.place))?;
             body.set_key(key);
         }
@@ -132,6 +154,14 @@ impl View {
         body.dedupe_within = self.dedupe_within;
         self.check_late_topic(&body)?;
         result.format = self.format;
+        if self.flink.is_some() {
+            // Flink's tasks write side by side, so the rows aren't in the order of their event time.
+            (result.watermark, result.follows) = (None, None);
+            result
+                .closed
+                .iter_mut()
+                .for_each(|closed| closed.bounds.clear());
+        }
         Ok((body, result))
     }
 
@@ -208,6 +238,19 @@ impl View {
         let mut log = host.log(|all| all.working_for(&owner, view_grants(&job, &first)));
         drop(first);
         mainstem_jobs::run(&mut log, &job, body, &status).await
+    }
+}
+
+fn state_ttl(options: &mut Options) -> Result<Option<i64>, SqlError> {
+    let Some((text, place)) = options.take("state.ttl") else {
+        return Ok(None);
+    };
+    match span(&text, place)? {
+        // In Flink, 0 means "forever".
+        0 => Err(SqlError::new("state.ttl must be longer than 0")
+            .hint(format!("the longest is '{SPAN_DAYS_MAX} days'"))
+            .at(place)),
+        ttl => Ok(Some(ttl)),
     }
 }
 

@@ -43,6 +43,8 @@ pub(super) struct Column {
     pub(super) is_null_free: bool,
     /// The value of `row_number()`.
     pub(super) is_row_number: bool,
+    /// The rank of a [`crate::stage::Top`]. It stays part of a key as a BIGINT; other ranks mustn't, or stored views would get other keys.
+    pub(super) is_top_rank: bool,
     /// `None` if the watermark says nothing about its values.
     pub(super) time: Option<EventTime>,
     /// The same, if an outer join has added nulls. Only another join can use it.
@@ -51,6 +53,8 @@ pub(super) struct Column {
     pub(super) windows: Option<Windows>,
     /// The hidden column of [`super::time`].
     pub(super) is_ticket: bool,
+    /// Set for a ticket that gives a time to all rows without a bound: see [`super::ttl`].
+    pub(super) stamp_trail: Option<i64>,
 }
 
 impl Column {
@@ -104,6 +108,22 @@ impl Fragment {
         match qualifier {
             Some(qualifier) => format!("{}.{}", qualifier.table(), field.name()),
             None => field.name().clone(),
+        }
+    }
+
+    /// Takes over what is known about the rows of `before`, some or all of which this fragment reads from a stage.
+    pub(super) fn with_facts_of(self, before: Self) -> Self {
+        let known = before.columns.into_iter().zip(self.columns);
+        let known = known.map(|(before, read)| Column {
+            origin: read.origin,
+            ..before
+        });
+        Self {
+            columns: known.collect(),
+            unique: before.unique,
+            missing: before.missing,
+            ambiguous: before.ambiguous,
+            ..self
         }
     }
 

@@ -8,6 +8,7 @@ use datafusion::logical_expr::{Expr, Join, LogicalPlan, LogicalPlanBuilder};
 
 use super::fragment::{Column, Fragment, Growth, Input, Origin, Share};
 use super::missing_key::KeyPart;
+use super::ttl::suggest_ttl;
 use super::unsupported;
 use super::walk::{Walker, failed, index_of};
 use crate::error::SqlError;
@@ -21,25 +22,26 @@ const JOINED_BY: &str = "joined by";
 
 impl Walker {
     pub(super) fn join(&mut self, plan: &LogicalPlan, join: &Join) -> Result<Fragment, SqlError> {
-        // A NOT IN inside another condition asks whether its subquery has NULLs, with a join that compares nothing.
-        if join.null_aware || (join.join_type == JoinType::LeftMark && is_uncompared(join)) {
+        if join.null_aware {
             let hint = "use NOT EXISTS, or LEFT ANTI JOIN";
-            return Err(unsupported("NOT IN with a subquery").hint(hint));
+            return Err(unsupported("this NOT IN").hint(hint));
         }
         if let Some(rewritten) = with_plain_keys(join)? {
             return self.walk(&rewritten);
         }
         let (mut left, mut right) = (self.walk(&join.left)?, self.walk(&join.right)?);
         if !left.growth.is_bounded && !right.growth.is_bounded {
-            return self.interval_join(join, left, right);
+            // It refuses before it adds a stage.
+            return match self.interval_join(join, left.clone(), right.clone()) {
+                Err(_) if self.ttl.is_some() => self.retained_join(join, left, right),
+                planned => planned,
+            };
         }
-        check_streams(join.join_type, &left, &right)?;
-        if self.edition == Edition::PostgreSql && left.growth.is_bounded != right.growth.is_bounded
+        match check_streams(join.join_type, &left, &right)
+            .and_then(|()| self.check_lookup(join, &left, &right))
         {
-            self.check_lookup(match left.growth.is_bounded {
-                true => &join.left,
-                false => &join.right,
-            })?;
+            Err(_) if self.ttl.is_some() => return self.retained_join(join, left, right),
+            checked => checked.map_err(suggest_ttl)?,
         }
         let sides = [&mut left, &mut right].into_iter();
         sides
@@ -55,12 +57,20 @@ impl Walker {
                 pairs.push((left, right));
             }
         }
-        if pairs.is_empty() {
-            return Err(
-                unsupported("a join without \"=\" between columns of both sides")
-                    .hint("JOIN ... ON a.id = b.id"),
-            );
+        match pairs.is_empty() {
+            true => self.join_single(join, left, right),
+            false => self.join_by(plan, join.join_type, (left, right), pairs),
         }
+    }
+
+    /// Gives both sides the same key, and joins them.
+    pub(super) fn join_by(
+        &mut self,
+        plan: &LogicalPlan,
+        join_type: JoinType,
+        (mut left, mut right): (Fragment, Fragment),
+        pairs: Pairs,
+    ) -> Result<Fragment, SqlError> {
         let sides: (Vec<usize>, Vec<usize>) = pairs.iter().copied().unzip();
         if must_cut(&left, &sides.0) {
             left = self.cut(left)?;
@@ -82,11 +92,17 @@ impl Walker {
         if !self.is_stored_by(&right, &sides.1) {
             right = self.cut(right)?;
         }
-        joined(plan, join.join_type, (left, right), &pairs, &used)
+        joined(plan, join_type, (left, right), &pairs, &used)
     }
 
     /// Refuses to look up rows that are computed from a SOURCE. Nothing makes its records come before those that look them up.
-    fn check_lookup(&self, side: &LogicalPlan) -> Result<(), SqlError> {
+    fn check_lookup(&self, join: &Join, left: &Fragment, right: &Fragment) -> Result<(), SqlError> {
+        let side = match (left.growth.is_bounded, right.growth.is_bounded) {
+            _ if self.edition == Edition::DataFusion => return Ok(()),
+            (true, false) => &join.left,
+            (false, true) => &join.right,
+            _ => return Ok(()),
+        };
         let mut source = None;
         let found = side.apply(|node| {
             if let LogicalPlan::TableScan(scan) = node {
@@ -123,10 +139,6 @@ impl Walker {
             || !relation.growth.is_bounded
             || (!relation.topic_columns.is_empty() && columns.iter().all(is_in_primary_key))
     }
-}
-
-fn is_uncompared(join: &Join) -> bool {
-    join.on.is_empty() && join.filter.iter().all(|filter| !filter.any_column_refs())
 }
 
 /// Joins expressions by adding them as columns to both sides.
@@ -405,10 +417,12 @@ fn side_column(column: &Column, key: Option<Origin>, share: Share) -> Column {
         origin: key.map(|origin| (origin, share)),
         constant: column.constant.clone().filter(|_| is_whole),
         is_null_free: column.is_null_free && is_whole,
+        is_top_rank: column.is_top_rank,
         is_row_number: column.is_row_number && is_whole,
         time: column.time.filter(|_| is_whole),
         padded_time: column.padded_time,
         is_ticket: column.is_ticket,
+        stamp_trail: column.stamp_trail,
         windows: column.windows.filter(|_| is_whole),
     }
 }

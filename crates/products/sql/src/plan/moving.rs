@@ -9,6 +9,7 @@ use datafusion::logical_expr::expr::WindowFunction;
 use datafusion::logical_expr::{Expr, Window};
 use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_expr::{LexOrdering, PhysicalSortExpr};
+use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::streaming::StreamingTableExec;
 use datafusion::physical_plan::windows::WindowAggExec;
 use datafusion::physical_planner::create_window_expr;
@@ -18,8 +19,9 @@ use super::Explained;
 use super::fragment::Fragment;
 use super::group::function;
 use super::reach::reach;
+use super::running::running_total;
 use super::time::EventTime;
-use super::walk::{Relation, Spec, Walker, index_of};
+use super::walk::{Relation, Spec, Walker, failed, index_of};
 use crate::error::SqlError;
 use crate::span;
 use crate::stage::{Leaf, Moving, MovingInput, Order, Runner, Stage};
@@ -41,6 +43,16 @@ fn calls(window: &Window) -> Vec<&WindowFunction> {
     window.window_expr.iter().filter_map(function).collect()
 }
 
+/// The same node without its running totals, which need no rows.
+fn framed(window: &Window) -> Result<Window, SqlError> {
+    let mut functions = window.window_expr.clone();
+    functions.retain(|expr| running_total(expr, window.input.schema()).is_none());
+    match functions.len() == window.window_expr.len() {
+        true => Ok(window.clone()),
+        false => Window::try_new(functions, window.input.clone()).map_err(failed),
+    }
+}
+
 impl Walker {
     pub(super) fn moving(
         &mut self,
@@ -53,7 +65,8 @@ impl Walker {
         }
         let (names, calls) = (window.input.schema().clone(), calls(window));
         let input = input.select_with_ticket(names.iter().map(Expr::from).collect())?;
-        let reach = reach(&calls)?;
+        let framed = framed(window)?;
+        let reach = reach(&self::calls(&framed))?;
         let orders = calls.iter().map(|call| order(call, &names));
         let mut orders = orders.collect::<Result<Vec<_>, _>>()?;
         orders.dedup();
@@ -82,16 +95,16 @@ impl Walker {
         let count = input.columns.len();
         let spec = MovingSpec {
             input,
-            functions: window.window_expr.clone(),
+            functions: framed.window_expr,
             names,
         };
         let relation = self.add(
             Spec::Moving(Box::new(spec)),
-            &window.schema,
+            &framed.schema,
             identity,
             growth,
         )?;
-        let mut result = self.read_again(relation, &window.schema)?;
+        let mut result = self.read_again(relation, &framed.schema)?;
         let windows = known[order.time].windows;
         for (at, (column, known)) in result.columns.iter_mut().zip(known).take(count).enumerate() {
             column.is_null_free = known.is_null_free;
@@ -108,7 +121,7 @@ impl Walker {
         unique
             .into_iter()
             .for_each(|columns| result.add_unique(columns));
-        Ok(result)
+        self.running(window, result, &order)
     }
 }
 
@@ -175,9 +188,15 @@ impl MovingSpec {
             .functions
             .iter()
             .map(|expr| create_window_expr(expr, &self.names, state.execution_props()));
-        let plan =
-            WindowAggExec::try_new(functions.collect::<PlanResult<_>>()?, Arc::new(rows), false)?;
-        let runner = Runner::new(Arc::new(plan), vec![leaf], context.task_ctx(), result)?;
+        let plan: Arc<dyn ExecutionPlan> = match self.functions.is_empty() {
+            true => Arc::new(rows),
+            false => Arc::new(WindowAggExec::try_new(
+                functions.collect::<PlanResult<_>>()?,
+                Arc::new(rows),
+                false,
+            )?),
+        };
+        let runner = Runner::new(plan, vec![leaf], context.task_ctx(), result)?;
         let stage = Moving::new(self.input.clone(), runner, stores)?;
         Ok(Stage::Moving(Box::new(stage)))
     }
@@ -218,13 +237,18 @@ impl MovingSpec {
             .map(|expr| expr.schema_name().to_string())
             .collect();
         let history = match (reach.rows, reach.time) {
+            _ if functions.is_empty() => "no others".to_owned(),
             (0, time) => format!("the rows of the last {}", span::show(time)),
             (rows, 0) => format!("the last {rows} rows of each key"),
             (rows, time) => format!("the last {rows} rows and {} of each key", span::show(time)),
         };
+        let task = match functions.is_empty() {
+            true => "Sort by event time".to_owned(),
+            false => format!("Over: {}", functions.join(", ")),
+        };
         Explained {
             name: result.name.clone(),
-            plan: format!("Over: {}\n  {}", functions.join(", "), relations[*relation].name),
+            plan: format!("{task}\n  {}", relations[*relation].name),
             key: order.key.iter().map(|at| schema.field(*at).name().clone()).collect(),
             state: format!("rows ahead of the watermark, and {history}"),
             guarantee: "equals the batch query over the rows that weren't late, because a row waits for all earlier ones".to_owned(),

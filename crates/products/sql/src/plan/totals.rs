@@ -7,7 +7,7 @@ use datafusion::common::DFSchema;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::logical_expr::expr::AggregateFunction;
 use datafusion::logical_expr::{
-    Aggregate, Distinct, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder,
+    Aggregate, Distinct, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, SortExpr,
 };
 
 use super::fragment::{Column, Fragment, Growth};
@@ -26,9 +26,11 @@ pub(super) struct Planned {
     function: Function,
     argument: Option<Expr>,
     filter: Option<Expr>,
+    /// The argument, if each of its values counts once.
+    pub(super) distinct: Option<Expr>,
 }
 
-fn function(expr: &Expr) -> Option<&AggregateFunction> {
+pub(super) fn function(expr: &Expr) -> Option<&AggregateFunction> {
     match expr {
         Expr::Alias(alias) => function(&alias.expr),
         Expr::AggregateFunction(function) => Some(function),
@@ -43,41 +45,51 @@ pub(super) fn calls(
     schema: &DFSchema,
     may_sketch: bool,
 ) -> Option<Vec<Planned>> {
-    let call = |expr: &Expr| {
-        let call = function(expr)?;
-        let params = &call.params;
-        if params.distinct || !params.order_by.is_empty() {
-            return None;
-        }
-        let [argument] = &params.args[..] else {
-            return None;
-        };
-        let data_type = argument.get_type(schema).ok()?;
-        let is_number = match data_type {
-            DataType::Decimal128(_, scale) => scale <= SCALE_MAX,
-            DataType::Int64 | DataType::Float64 => true,
-            _ => false,
-        };
-        let is_plain = Kind::of(&data_type).is_some_and(|kind| kind != Kind::Nested);
-        let function = match call.func.name() {
-            "approx_distinct" if may_sketch && is_plain && !data_type.is_null() => Function::Sketch,
-            "count" => Function::Count,
-            "sum" if is_number => Function::Sum,
-            "avg" if is_number => Function::Average {
-                is_rounded: is_rounded(&call.func),
-            },
-            "min" if is_plain => Function::Min,
-            "max" if is_plain => Function::Max,
-            _ => return None,
-        };
-        let is_constant = matches!(argument, Expr::Literal(value, _) if !value.is_null());
-        Some(Planned {
-            function,
-            argument: (function != Function::Count || !is_constant).then(|| argument.clone()),
-            filter: params.filter.as_deref().cloned(),
-        })
+    let calls = aggregate.aggr_expr.iter().map(|expr| {
+        call(expr, schema, may_sketch)
+            .filter(|_| function(expr).is_some_and(|call| !call.params.distinct))
+    });
+    calls.collect()
+}
+
+/// `None` if a call needs the rows of its group.
+pub(super) fn call(expr: &Expr, schema: &DFSchema, may_sketch: bool) -> Option<Planned> {
+    let call = function(expr)?;
+    let params = &call.params;
+    if !params.order_by.is_empty() {
+        return None;
+    }
+    let [argument] = &params.args[..] else {
+        return None;
     };
-    aggregate.aggr_expr.iter().map(call).collect()
+    let data_type = argument.get_type(schema).ok()?;
+    let is_number = match data_type {
+        DataType::Decimal128(_, scale) => scale <= SCALE_MAX,
+        DataType::Int64 | DataType::Float64 => true,
+        _ => false,
+    };
+    let is_plain = Kind::of(&data_type).is_some_and(|kind| kind != Kind::Nested);
+    let function = match call.func.name() {
+        "approx_distinct" if may_sketch && is_plain && !data_type.is_null() => Function::Sketch,
+        "count" => Function::Count,
+        "sum" if is_number => Function::Sum,
+        "avg" if is_number => Function::Average {
+            is_rounded: is_rounded(&call.func),
+        },
+        "min" if is_plain => Function::Min,
+        "max" if is_plain => Function::Max,
+        _ => return None,
+    };
+    let is_constant = matches!(argument, Expr::Literal(value, _) if !value.is_null());
+    let is_distinct =
+        params.distinct && !matches!(function, Function::Min | Function::Max | Function::Sketch);
+    Some(Planned {
+        distinct: is_distinct.then(|| argument.clone()),
+        function,
+        argument: (function != Function::Count || !is_constant || is_distinct)
+            .then(|| argument.clone()),
+        filter: params.filter.as_deref().cloned(),
+    })
 }
 
 /// The column of `DISTINCT ON` that a call returns.
@@ -88,12 +100,12 @@ pub(super) fn first_value(expr: &Expr) -> Option<&Expr> {
     }
 }
 
-/// The columns of `DISTINCT ON` without an order. The planner converts it to `first_value`.
-pub(super) fn first_values(aggregate: &Aggregate) -> Option<Vec<Expr>> {
+/// The columns of a `DISTINCT ON` with this order. The planner converts it to `first_value`.
+pub(super) fn first_values(aggregate: &Aggregate, order: &[SortExpr]) -> Option<Vec<Expr>> {
     let column = |expr: &Expr| {
         let call = function(expr)?;
         let is_first = call.func.name() == "first_value"
-            && call.params.order_by.is_empty()
+            && call.params.order_by == order
             && call.params.filter.is_none()
             && call.params.null_treatment.is_none();
         match &call.params.args[..] {
@@ -152,7 +164,10 @@ impl Walker {
     ) -> Result<Fragment, SqlError> {
         let null_free = groups.iter().map(|at| input.columns[*at].is_null_free);
         let null_free: Vec<bool> = null_free.collect();
-        let (relation, columns, calls) = self.arguments(input, groups, planned)?;
+        let (relation, columns, calls) = match planned.iter().any(|call| call.distinct.is_some()) {
+            true => self.distinct_arguments(input, groups, planned)?,
+            false => self.arguments(input, groups, planned)?,
+        };
         let stage = Spec::Aggregate {
             relation,
             groups: columns,
@@ -229,6 +244,7 @@ impl Walker {
             column.time = known.time;
             column.windows = known.windows;
             column.is_ticket = known.is_ticket;
+            column.stamp_trail = known.stamp_trail;
             column.is_null_free = known.is_ticket && known.is_null_free;
         }
         for (at, copied) in copies.into_iter().enumerate() {
@@ -240,7 +256,7 @@ impl Walker {
     }
 
     /// Finds the relation that has these columns and expressions, and where. If there is none, a new stage computes them.
-    fn columns(
+    pub(super) fn columns(
         &mut self,
         input: Fragment,
         groups: &[usize],

@@ -2,6 +2,8 @@
 //!
 //! A stage needs it to judge a row by the watermark of its own partition, and to put the record aside if it's late. A ticket is valid only
 //! during its step, so it's never stored.
+//!
+//! Under `state.ttl`, the row of a stage can have a stamp instead: a ticket that leads to no record, and holds the row's event time.
 
 use std::sync::Arc;
 
@@ -19,6 +21,9 @@ const ROW_BITS: u32 = 32;
 pub(crate) struct Tickets(Option<Int64Array>);
 
 impl Tickets {
+    /// Added to a time, it gives a stamp. Stamps are negative, unlike other tickets.
+    pub(crate) const STAMP: i64 = i64::MIN / 2;
+
     /// Adds the last column of `schema` to the rows of a source.
     pub(crate) fn issue(
         source: usize,
@@ -40,6 +45,16 @@ impl Tickets {
         let tickets = self.0.as_ref().filter(|tickets| tickets.is_valid(row))?;
         let ticket = usize::try_from(tickets.value(row)).ok()?;
         Some((ticket >> ROW_BITS, ticket & ((1 << ROW_BITS) - 1)))
+    }
+
+    /// The time in the stamp of a row.
+    pub(super) fn stamped(&self, row: usize) -> Option<i64> {
+        let ticket = self
+            .0
+            .as_ref()
+            .filter(|tickets| tickets.is_valid(row))?
+            .value(row);
+        (ticket < 0).then(|| ticket - Self::STAMP)
     }
 
     /// The watermark when a row arrived, less the view's lateness. A row without a ticket is the result of an earlier stage, and is never late.

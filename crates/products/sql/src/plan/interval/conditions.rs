@@ -9,6 +9,7 @@ use crate::error::SqlError;
 use crate::plan::fragment::Fragment;
 use crate::plan::join::{key_expression, table_name};
 use crate::plan::time::watermark_hint;
+use crate::plan::ttl::suggest_ttl;
 use crate::plan::walk::index_of;
 
 /// Arrays have the left side first.
@@ -76,7 +77,7 @@ fn narrowest(bounds: &[Bound], sides: &[Fragment; 2]) -> Result<([usize; 2], i64
     };
     let closed = bounds.iter().filter_map(|bound| bound.closed(bounds));
     let best = closed.min_by_key(|(columns, low, high)| (untimed(*columns).is_some(), high - low));
-    let (columns, low, high) = best.ok_or_else(|| unbounded(bounds.first(), sides))?;
+    let (columns, low, high) = best.ok_or_else(|| suggest_ttl(unbounded(bounds.first(), sides)))?;
     if let Some((side, at)) = untimed(columns) {
         let name = side.plan.schema().field(at).name();
         let message = format!(
@@ -90,7 +91,7 @@ fn narrowest(bounds: &[Bound], sides: &[Fragment; 2]) -> Result<([usize; 2], i64
                 watermark_hint(name)
             ),
         };
-        return Err(SqlError::new(message).hint(hint));
+        return Err(suggest_ttl(SqlError::new(message).hint(hint)));
     }
     if low > high {
         let message = "the time bound of this join is empty, so no rows could match";

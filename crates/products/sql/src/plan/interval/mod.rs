@@ -9,6 +9,7 @@ use datafusion::logical_expr::{Expr, Join, LogicalPlan};
 
 use super::fragment::{Column, Fragment, Growth};
 use super::time::EventTime;
+use super::ttl::suggest_ttl;
 use super::unsupported;
 use super::walk::{Spec, Walker, failed};
 use crate::error::SqlError;
@@ -26,9 +27,9 @@ impl Walker {
     ) -> Result<Fragment, SqlError> {
         if !left.growth.is_append_only || !right.growth.is_append_only {
             let hint = "join sources or closed windows, or declare both sides as TABLEs";
-            return Err(
+            return Err(suggest_ttl(
                 unsupported("a join of a source with a UNION of sources and tables").hint(hint),
-            );
+            ));
         }
         let sides = [arranged(left, &join.left)?, arranged(right, &join.right)?];
         let conditions = Conditions::of(join, &sides)?;
@@ -117,7 +118,9 @@ fn singles(join_type: JoinType) -> Result<[Singles; 2], SqlError> {
         JoinType::LeftSemi => [Singles::Matched, Singles::None],
         JoinType::RightSemi => [Singles::None, Singles::Matched],
         JoinType::LeftMark | JoinType::RightMark => {
-            return Err(unsupported("EXISTS over a source inside OR").hint("use a LEFT JOIN"));
+            return Err(suggest_ttl(
+                unsupported("EXISTS over a source inside OR").hint("use a LEFT JOIN"),
+            ));
         }
     })
 }

@@ -6,11 +6,10 @@ use datafusion::logical_expr::Expr;
 use datafusion::prelude::SessionContext;
 
 use crate::error::SqlError;
-use crate::memory::Cost;
 use crate::plan::Explained;
 use crate::plan::walk::{Relation, failed};
 use crate::span;
-use crate::stage::{IntervalJoin, JoinInput, JoinSide, Singles};
+use crate::stage::{Condition, IntervalJoin, JoinInput, JoinSide, Singles};
 
 pub(in crate::plan) struct JoinSpec {
     pub(in crate::plan) inputs: [JoinInput; 2],
@@ -63,8 +62,7 @@ impl JoinSpec {
         let filter = filter.transpose().map_err(failed)?;
         Ok(IntervalJoin {
             sides,
-            filter_cost: Cost::of(filter.clone()),
-            filter,
+            filter: filter.map(Condition::new),
             writes_pairs: self.join_type == JoinType::Inner || self.join_type.is_outer(),
             schema,
         })

@@ -7,16 +7,12 @@ mod arrivals;
 mod pairs;
 mod side;
 
-use std::sync::Arc;
-
 use datafusion::arrow::array::{RecordBatch, UInt32Array, new_null_array};
 use datafusion::arrow::compute::{concat_batches, take_record_batch};
 use datafusion::arrow::datatypes::SchemaRef;
-use datafusion::physical_expr::PhysicalExpr;
 
 use super::run::size;
-use super::{Changes, Flow, StepError};
-use crate::memory::Cost;
+use super::{Changes, Condition, Flow, StepError};
 use arrivals::Arrivals;
 use pairs::Pairs;
 pub(crate) use side::{JoinInput, JoinSide, Singles};
@@ -27,8 +23,7 @@ const RIGHT: usize = 1;
 pub(crate) struct IntervalJoin {
     pub(crate) sides: [JoinSide; 2],
     /// The conditions besides the key and the bound.
-    pub(crate) filter: Option<Arc<dyn PhysicalExpr>>,
-    pub(crate) filter_cost: Cost,
+    pub(crate) filter: Option<Condition>,
     /// False for `EXISTS` and `NOT EXISTS`, which return rows of one side.
     pub(crate) writes_pairs: bool,
     /// The columns of the left side, then those of the right side.

@@ -4,17 +4,13 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
-use datafusion::arrow::array::{BooleanArray, RecordBatch};
+use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::compute::filter_record_batch;
-use datafusion::common::cast::as_boolean_array;
-use datafusion::physical_expr::PhysicalExpr;
 
 use super::{Arrivals, IntervalJoin, Joined, LEFT, RIGHT, Row, Singles};
 use crate::codec;
-use crate::encode::Cells;
 use crate::limits::{BATCH_BYTES, BATCH_ROWS};
-use crate::planner_error::explain;
-use crate::stage::{Failed, Flow, Place, StepError};
+use crate::stage::{Failed, Flow, StepError};
 
 /// The rows of a side that got a partner in this step.
 pub(super) struct Matched {
@@ -86,11 +82,8 @@ impl<'a> Pairs<'a> {
             start.extend_from_slice(arrivals.key(at));
             let key_end = start.len();
             codec::write_integer((*times.start()).into(), &mut start);
-            for (entry, value) in self.flow.state.scan_before_from(&start) {
-                let Some(rest) = entry.strip_prefix(&start[..key_end]) else {
-                    break;
-                };
-                let (time, _) = codec::read_time(rest)?;
+            for (entry, value) in self.flow.state.scan_before_from(&start[..key_end], &start) {
+                let (time, _) = codec::read_time(&entry[key_end..])?;
                 if time > *times.end() {
                     break;
                 }
@@ -134,7 +127,15 @@ impl<'a> Pairs<'a> {
         }
         let mut rows = RecordBatch::try_new(self.join.schema.clone(), columns)?;
         if let Some(filter) = &self.join.filter {
-            let passed = self.evaluate(filter.as_ref(), &rows)?;
+            let left = &self.join.sides[LEFT].input;
+            let passed = filter.passed(
+                &rows,
+                &[&left.key[..], &[left.time]].concat(),
+                |_, failed| {
+                    self.joined.bytes += failed.bytes();
+                    self.failed.push(failed);
+                },
+            )?;
             rows = filter_record_batch(&rows, &passed)?;
             let mut passed = passed.iter();
             self.candidates
@@ -165,39 +166,5 @@ impl<'a> Pairs<'a> {
                 None => drop(matched.stored.insert(Bytes::copy_from_slice(row.entry))),
             }
         }
-    }
-
-    /// One bad pair fails a whole batch, so a failed batch is evaluated row by row. The bad pair doesn't match.
-    fn evaluate(
-        &mut self,
-        filter: &dyn PhysicalExpr,
-        rows: &RecordBatch,
-    ) -> Result<BooleanArray, StepError> {
-        let cost = &self.join.filter_cost;
-        let evaluate = |rows: &RecordBatch| {
-            cost.admit(rows)?;
-            let passed = filter.evaluate(rows)?.into_array(rows.num_rows())?;
-            as_boolean_array(&passed).cloned()
-        };
-        if let Ok(passed) = evaluate(rows) {
-            return Ok(passed);
-        }
-        let left = &self.join.sides[LEFT].input;
-        let keys = rows.project(&[&left.key[..], &[left.time]].concat())?;
-        let keys = Cells::new(&keys)?;
-        let mut passed = Vec::new();
-        for row in 0..rows.num_rows() {
-            let result = evaluate(&rows.slice(row, 1));
-            if let Err(error) = &result {
-                let (key, cause) = (keys.json(row)?, explain(error, &[]).message);
-                self.joined.bytes += key.len() + cause.len();
-                self.failed.push(Failed {
-                    place: Place::Key(key),
-                    cause,
-                });
-            }
-            passed.push(result.is_ok_and(|passed| passed.true_count() == 1));
-        }
-        Ok(passed.into())
     }
 }

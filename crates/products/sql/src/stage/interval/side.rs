@@ -19,6 +19,7 @@ use super::Arrivals;
 use super::pairs::Matched;
 use crate::codec::{self, Corrupt};
 use crate::limits::{CLOSED_MAX, CLOSED_SHARE, TIMER_BYTES};
+use crate::stage::expiry::{read_part, write_part};
 use crate::stage::store::RowReader;
 use crate::stage::{Flow, StepError, Store, Timers};
 
@@ -185,8 +186,7 @@ impl JoinSide {
         let mut value = Vec::new();
         for row in rows {
             codec::write_integer(row.closes.into(), &mut value);
-            codec::write_integer(row.entry.len() as i128, &mut value);
-            value.extend_from_slice(row.entry);
+            write_part(row.entry, &mut value);
         }
         let due = match self.input.singles {
             Singles::Unmatched => first.closes,
@@ -263,9 +263,7 @@ fn read_timer(mut value: &[u8]) -> Result<Vec<Open<'_>>, Corrupt> {
     let mut rows = Vec::new();
     while !value.is_empty() {
         let (closes, rest) = codec::read_time(value)?;
-        let (length, rest) = codec::read_integer(rest)?;
-        let length = usize::try_from(length).map_err(|_| Corrupt)?;
-        let (entry, rest) = rest.split_at_checked(length).ok_or(Corrupt)?;
+        let (entry, rest) = read_part(rest)?;
         rows.push(Open { closes, entry });
         value = rest;
     }
