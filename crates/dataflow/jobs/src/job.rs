@@ -1,7 +1,10 @@
 //! The definition of a job, and why a job fails.
 
+use std::path::PathBuf;
+
 use mainstem_protocol::Str;
 
+use crate::disk::DiskError;
 use crate::log::LogError;
 
 /// What a job is called, and which topics it uses.
@@ -44,6 +47,11 @@ impl Job {
     }
 }
 
+/// The inverse of [`Job::state_topic`].
+pub(crate) fn name_in_state_topic(topic: &str) -> Option<&str> {
+    topic.strip_prefix("mainstem.")?.strip_suffix(".state")
+}
+
 /// The default topic for a job's dead letters.
 pub fn dead_letter_topic(job: &str) -> String {
     format!("dlq.{job}")
@@ -70,6 +78,9 @@ pub enum JobError {
         cause: Box<dyn std::error::Error + Send + Sync>,
         is_retriable: bool,
     },
+    /// The local copy of the state is of no use. The next start rebuilds it.
+    #[error("can't keep the state in {}: {cause}", path.display())]
+    Disk { path: PathBuf, cause: DiskError },
     /// The job has rows of a deleted table, and nobody can tell which ones are gone.
     #[error(
         "topic {topic} was deleted and created again, and {job} still has the rows of the old one; drop {job}, delete the topic that it writes, and create it again"
@@ -121,7 +132,7 @@ impl JobError {
         match self {
             Self::Log(error) => error.is_retriable(),
             Self::Sink { is_retriable, .. } => *is_retriable,
-            Self::Unavailable(_) => true,
+            Self::Unavailable(_) | Self::Disk { .. } => true,
             _ => false,
         }
     }

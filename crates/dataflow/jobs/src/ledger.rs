@@ -3,6 +3,9 @@
 //! The first byte of a key tells the entries of the body from those of the runtime. All of them change in the transaction of a step, so they
 //! can't disagree.
 
+mod local;
+mod stamp;
+
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -10,11 +13,13 @@ use bytes::Bytes;
 use mainstem_client::{NewRecord, NewTopic, Record};
 use mainstem_protocol::Str;
 
+use self::local::Local;
+use self::stamp::Stamp;
 use crate::clock::{Clock, EventTime};
 use crate::job::{Job, JobError};
 use crate::limits::{CAUSE_CHARS, CAUSES_MAX, IDLE_WAIT};
 use crate::lines::Lines;
-use crate::log::{Log, LogError};
+use crate::log::{Log, LogError, Topic};
 use crate::progress::{Position, Progress};
 use crate::state::State;
 use crate::status::Status;
@@ -31,6 +36,7 @@ const CLOCK: Lines = Lines {
     key: b"clock",
     words: 2,
 };
+const STAMP: &[u8] = b"stamp";
 const LATE: &[u8] = b"late";
 /// A cause of dead letters follows.
 const CAUSE: &[u8] = b"dead letters/";
@@ -48,6 +54,7 @@ const CONFIGS: [(&str, &str); 3] = [
 pub(crate) struct Ledger {
     topic: Str,
     runtime: State,
+    local: Local,
     pub(crate) state: State,
     pub(crate) progress: Progress,
     pub(crate) clock: Clock,
@@ -67,6 +74,7 @@ impl Ledger {
         let mut ledger = Self {
             topic: name.clone(),
             runtime: State::default(),
+            local: Local::default(),
             state: State::default(),
             progress: Progress::default(),
             clock: Clock::at(log.now()),
@@ -93,20 +101,9 @@ impl Ledger {
                 partitions: topic.partitions.len(),
             });
         };
-        let place = (name.clone(), 0);
-        let start = BTreeMap::from([(place.clone(), range.start)]);
-        log.assign(&BTreeMap::from([(name, topic)]), &start);
-        while log
-            .positions()
-            .get(&place)
-            .is_some_and(|next| *next < range.end)
-        {
-            for record in log.poll(IDLE_WAIT).await? {
-                ledger.load(&record)?;
-            }
-            status.set_state_bytes(ledger.state.memory());
+        if !ledger.resume(log, &topic, status).await? {
+            ledger.replay(log, &topic, None, status).await?;
         }
-        log.assign(&BTreeMap::new(), &BTreeMap::new());
         if let Some(progress) = PROGRESS.get(&ledger.runtime) {
             let progress = Progress::decode(&progress);
             ledger.progress = progress.ok_or_else(|| ledger.unreadable(range.end))?;
@@ -115,6 +112,39 @@ impl Ledger {
             ledger.clock = Clock::decode(&clock).ok_or_else(|| ledger.unreadable(range.end))?;
         }
         Ok(ledger)
+    }
+
+    /// Applies the records from a stamp on, or else all. Returns the offset at which it found that stamp.
+    async fn replay(
+        &mut self,
+        log: &mut impl Log,
+        topic: &Topic,
+        stamp: Option<&Stamp>,
+        status: &Status,
+    ) -> Result<Option<i64>, JobError> {
+        let (place, range) = ((topic.name.clone(), 0), &topic.partitions[&0]);
+        let start = BTreeMap::from([(place.clone(), stamp.map_or(range.start, |it| it.offset))]);
+        log.assign(
+            &BTreeMap::from([(topic.name.clone(), topic.clone())]),
+            &start,
+        );
+        let (stamp, mut found_at) = (stamp.map(|it| Bytes::from(it.encode())), None);
+        while log
+            .positions()
+            .get(&place)
+            .is_some_and(|next| *next < range.end)
+        {
+            for record in log.poll(IDLE_WAIT).await? {
+                self.load(&record)?;
+                self.local.tail += crate::intake::size(&record);
+                if stamp.is_some() && record.value == stamp {
+                    found_at.get_or_insert(record.offset);
+                }
+            }
+            self.tend_replay(log, status).await?;
+        }
+        log.assign(&BTreeMap::new(), &BTreeMap::new());
+        Ok(found_at)
     }
 
     pub(crate) fn unreadable(&self, offset: i64) -> JobError {
@@ -228,6 +258,9 @@ impl Ledger {
 
     /// Called after the transaction of a step.
     pub(crate) fn commit(&mut self) {
+        if self.state.committed.is_on_disk() {
+            self.local.tail += self.state.changed_bytes() + self.runtime.changed_bytes();
+        }
         self.state.commit();
         self.runtime.commit();
     }

@@ -9,7 +9,9 @@
 pub mod background;
 mod body;
 mod clock;
+mod committed;
 mod descriptors;
+mod disk;
 mod dry;
 mod group;
 mod host;
@@ -47,6 +49,7 @@ pub mod worker;
 pub use body::{Body, SamePartitions};
 pub use clock::{Clock, EventTime, Timing};
 pub use descriptors::{Descriptors, Needs, NoDescriptors};
+pub use disk::{DiskError, StateSpace};
 pub use host::Host;
 pub use inputs::Inputs;
 pub use job::{Job, JobError, dead_letter_topic, late_topic};

@@ -94,3 +94,29 @@ pub const PARTITION_AHEAD_BYTES_MIN: usize = 1024 * 1024;
 pub const STRETCH_BYTES: usize = 128 * 1024;
 /// A request to catch up waits for partitions to become idle, unless that takes longer than this.
 pub const SETTLE_TIME_MAX: Duration = Duration::from_secs(30);
+/// A state of this size gets a copy on disk even if it fits into memory, so that its job starts quickly.
+pub const COPIED_STATE_BYTES: usize = 256 * 1024 * 1024;
+/// The copy is written after this many changes, counted by their memory: about 2 million small ones. A start replays no more.
+pub const TAIL_BYTES: usize = 192 * 1024 * 1024;
+/// It is also written after this time, if anything has changed.
+pub const COPY_AGE: Duration = Duration::from_secs(10 * 60);
+/// The cache of blocks gets at most one in so many bytes of the memory for states.
+pub const BLOCK_CACHE_SHARE: u64 = 3;
+/// States leave this much of their disk free, for their own compaction and for the log.
+pub const DISK_LEFT: u64 = 1024 * 1024 * 1024;
+/// The size of a block on disk. Most reads want one small entry, but copy and check its whole block.
+pub const DISK_BLOCK_BYTES: u32 = 2048;
+/// Entries whose keys share this many first bytes are read and written together.
+pub const DISK_KEY_BYTES: usize = 16 * 1024;
+/// Files that a state on disk keeps open. Each has up to 64 MiB.
+pub const OPEN_TABLES: usize = 128;
+/// Memory for what a step reads from disk between two changes. If it needs more, the step is repeated with fewer records.
+pub const LENT_BYTES: usize = 256 * 1024 * 1024;
+/// How much of a state returns from disk to memory at a time, between steps.
+pub const LOAD_BYTES: usize = 1024 * 1024;
+/// A state returns if so many times the size of its files are free. They are smaller, because neighbouring keys share their first bytes.
+pub const LOAD_MARGIN: u64 = 3;
+/// A scan that takes this long to find its first entry has probably skipped many tombstones.
+pub const SLOW_SEEK: Duration = Duration::from_micros(100);
+/// Ranges of tombstones that a state remembers.
+pub const GAPS_MAX: usize = 1024;

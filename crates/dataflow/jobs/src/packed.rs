@@ -51,7 +51,7 @@ impl PackedMap {
     pub(crate) fn scan_from<'a>(
         &'a self,
         start: &[u8],
-    ) -> impl Iterator<Item = (&'a [u8], &'a [u8])> {
+    ) -> impl Iterator<Item = (&'a [u8], &'a [u8])> + use<'a> {
         let key = SmallBytes::new(start);
         let mut page = self.page_of(&key).map(|at| &self.pages[at]);
         let (Ok(mut next) | Err(mut next)) = page.map_or(Err(0), |page| page.search(&key));

@@ -2,19 +2,21 @@
 //!
 //! Changes stay apart until the transaction that holds them is committed. So a step can compare the state before it with the state now, and a
 //! failed transaction changes nothing.
+//!
+//! The committed entries may be on disk. If a read fails there, it finds nothing, and the runtime drops the step.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use bytes::Bytes;
 
-use crate::packed::PackedMap;
+use crate::committed::Committed;
 use crate::small::SmallBytes;
 
 /// An ordered map with the changes of the current step on top.
 #[derive(Debug, Default)]
 pub struct State {
-    committed: PackedMap,
+    pub(crate) committed: Committed,
     /// `None` removes a key.
     changes: BTreeMap<SmallBytes, Option<SmallBytes>>,
 }
@@ -46,12 +48,14 @@ impl State {
 
     /// Sets the value of a key, or removes the key.
     pub fn set(&mut self, key: &[u8], value: Option<&[u8]>) {
+        self.committed.release();
         self.changes
             .insert(SmallBytes::new(key), value.map(SmallBytes::new));
     }
 
     /// Like [`Self::set`], but returns the previous value. If that is the same, the log gets no record.
     pub fn replace(&mut self, key: SmallBytes, value: Option<SmallBytes>) -> Option<SmallBytes> {
+        self.committed.release();
         match self.changes.entry(key) {
             Entry::Occupied(mut changed) => changed.insert(value),
             Entry::Vacant(unchanged) => {
@@ -74,31 +78,33 @@ impl State {
 
     /// The entries whose keys start with `prefix`, in order, with the changes of this step.
     pub fn scan<'a>(&'a self, prefix: &[u8]) -> impl Iterator<Item = (&'a [u8], &'a [u8])> {
-        let mut committed = self.scan_before(prefix).peekable();
-        let mut changed = self.changed(prefix).peekable();
-        let next = move || {
-            let change = changed.peek().map(|(key, _)| *key);
-            let unchanged = committed.next_if(|(key, _)| change.is_none_or(|change| *key < change));
-            if let Some((key, value)) = unchanged {
-                return Some((key, Some(value)));
-            }
-            let _ = committed.next_if(|(key, _)| Some(*key) == change); // it was replaced
-            changed.next()
-        };
-        std::iter::from_fn(next).filter_map(|(key, value)| Some((key, value?)))
+        self.scan_from(prefix, prefix)
+    }
+
+    /// Like [`Self::scan`], from the key `start`, which begins with `prefix`.
+    pub fn scan_from<'a>(
+        &'a self,
+        prefix: &[u8],
+        start: &[u8],
+    ) -> impl Iterator<Item = (&'a [u8], &'a [u8])> {
+        let changed = self.changes.range(SmallBytes::new(start)..);
+        let changed = changed.map(|(key, value)| (&key[..], value.as_deref()));
+        let changed = changed.take_while(move |(key, _)| key.starts_with(prefix));
+        overlay(self.committed.scan(prefix, start), changed)
     }
 
     /// The entries whose keys started with `prefix` before this step, in order.
     pub fn scan_before<'a>(&'a self, prefix: &[u8]) -> impl Iterator<Item = (&'a [u8], &'a [u8])> {
-        self.committed.scan(prefix)
+        self.committed.scan(prefix, prefix)
     }
 
-    /// The entries from the key `start` to the end of the state as it was before this step, in order.
+    /// Like [`Self::scan_before`], from the key `start`, which begins with `prefix`.
     pub fn scan_before_from<'a>(
         &'a self,
+        prefix: &[u8],
         start: &[u8],
     ) -> impl Iterator<Item = (&'a [u8], &'a [u8])> {
-        self.committed.scan_from(start)
+        self.committed.scan(prefix, start)
     }
 
     /// The changes of this step to keys that start with `prefix`, in order. `None` removes a key.
@@ -140,6 +146,24 @@ impl State {
     pub fn memory(&self) -> usize {
         self.committed.memory()
     }
+}
+
+/// Sorted entries with sorted changes on top. `None` removes a key.
+pub(crate) fn overlay<'a>(
+    entries: impl Iterator<Item = (&'a [u8], &'a [u8])>,
+    changed: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)>,
+) -> impl Iterator<Item = (&'a [u8], &'a [u8])> {
+    let (mut entries, mut changed) = (entries.peekable(), changed.peekable());
+    let next = move || {
+        let change = changed.peek().map(|(key, _)| *key);
+        let unchanged = entries.next_if(|(key, _)| change.is_none_or(|change| *key < change));
+        if let Some((key, value)) = unchanged {
+            return Some((key, Some(value)));
+        }
+        let _ = entries.next_if(|(key, _)| Some(*key) == change); // it was replaced
+        changed.next()
+    };
+    std::iter::from_fn(next).filter_map(|(key, value)| Some((key, value?)))
 }
 
 #[cfg(test)]

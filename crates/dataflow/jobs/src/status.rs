@@ -4,13 +4,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
-use std::sync::{Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use mainstem_stdx::lock;
 use tokio::sync::watch;
 
 use crate::clock::EventTime;
+use crate::disk::StateSpace;
 use crate::job::JobError;
 use crate::problems::{Lasts, Problems};
 use crate::share::{Reserved, Share};
@@ -30,6 +31,8 @@ enum Mode {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Wanted {
     mode: Mode,
+    /// Other states need the memory.
+    is_crowded: bool,
     /// The newest request to catch up.
     pub(crate) request: u64,
 }
@@ -46,6 +49,8 @@ pub struct Status {
     committed_ms: AtomicI64,
     skipped: AtomicU64,
     state_bytes: AtomicU64,
+    disk_bytes: AtomicU64,
+    space: OnceLock<Arc<StateSpace>>,
     record_bytes: AtomicU64,
     share: OnceLock<Share>,
     has_started: AtomicBool,
@@ -69,6 +74,8 @@ impl Default for Status {
             committed_ms: AtomicI64::new(0),
             skipped: AtomicU64::new(0),
             state_bytes: AtomicU64::new(0),
+            disk_bytes: AtomicU64::new(0),
+            space: OnceLock::new(),
             record_bytes: AtomicU64::new(0),
             share: OnceLock::new(),
             has_started: AtomicBool::new(false),
@@ -78,6 +85,7 @@ impl Default for Status {
             failure: OnceLock::new(),
             wanted: watch::Sender::new(Wanted {
                 mode: Mode::Running,
+                is_crowded: false,
                 request: 1,
             }),
             reached: watch::Sender::new(0),
@@ -130,6 +138,24 @@ impl Status {
     /// The memory that the job's state uses.
     pub fn state_bytes(&self) -> u64 {
         self.state_bytes.load(Ordering::Relaxed)
+    }
+
+    /// The size of the local copy of the job's state. 0 if it has none.
+    pub fn disk_bytes(&self) -> u64 {
+        self.disk_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Lets the job's state use a disk. Call it before the job runs.
+    pub fn set_space(&self, space: Arc<StateSpace>) {
+        self.space.get_or_init(|| space);
+    }
+
+    /// Asks a job with a [`StateSpace`] to move its state to disk, or withdraws that. Other jobs ignore it.
+    pub fn set_crowded(&self, is_crowded: bool) {
+        let is_crowded = is_crowded && self.space().is_some();
+        self.wanted.send_if_modified(|wanted| {
+            !std::mem::replace(&mut wanted.is_crowded, is_crowded) && is_crowded
+        });
     }
 
     /// The memory of the records that the job has read and not yet committed.
@@ -261,6 +287,26 @@ impl Status {
         let _ = wanted.wait_for(|wanted| wanted.mode != Mode::Paused).await; // the sender is in `self`
     }
 
+    /// Like [`Self::resumed`], but also ends if the state has to leave memory.
+    pub(crate) async fn resumed_or_crowded(&self) {
+        let mut wanted = self.wanted();
+        let _ = wanted
+            .wait_for(|it| it.mode != Mode::Paused || it.is_crowded)
+            .await; // the sender is in `self`
+    }
+
+    pub(crate) fn is_crowded(&self) -> bool {
+        self.wanted.borrow().is_crowded
+    }
+
+    pub(crate) fn space(&self) -> Option<&Arc<StateSpace>> {
+        self.space.get()
+    }
+
+    pub(crate) fn set_disk_bytes(&self, bytes: u64) {
+        self.disk_bytes.store(bytes, Ordering::Relaxed);
+    }
+
     /// Waits for the memory of a step.
     pub(crate) async fn reserve(&self) -> Result<Reserved, JobError> {
         let Some(share) = self.share.get() else {
@@ -334,7 +380,7 @@ impl Status {
         self.recover();
     }
 
-    pub(crate) fn set_processed(&self, offsets: u64) {
+    pub fn set_processed(&self, offsets: u64) {
         self.processed.store(offsets, Ordering::Relaxed);
     }
 
@@ -354,7 +400,7 @@ impl Status {
         self.skipped.store(records, Ordering::Relaxed);
     }
 
-    pub(crate) fn set_dead_letters(&self, causes: BTreeMap<String, u64>) {
+    pub fn set_dead_letters(&self, causes: BTreeMap<String, u64>) {
         *lock(&self.dead_letters) = causes;
     }
 

@@ -247,6 +247,20 @@ impl Log for ClusterLog {
         }))
     }
 
+    async fn tombstone_retention(&mut self, topic: &Str) -> Result<i64, LogError> {
+        let configs = match self.claimed().cluster.topic_config(topic).await {
+            // A job needs this right only to start quickly.
+            Err(error) if error.code() == Some(ErrorCode::TopicAuthorizationFailed) => Vec::new(),
+            configs => configs?,
+        };
+        let found = configs
+            .iter()
+            .find(|(name, ..)| name == "delete.retention.ms");
+        Ok(found
+            .and_then(|(_, value, _)| value.parse().ok())
+            .unwrap_or(0))
+    }
+
     async fn create(&mut self, topic: &NewTopic) -> Result<bool, LogError> {
         let mut topic = topic.clone();
         let size = ("max.message.bytes".to_owned(), RECORD_BYTES_MAX.to_string());

@@ -58,6 +58,11 @@ pub trait Log {
     /// Looks for a topic.
     fn find(&mut self, topic: &Str) -> impl Future<Output = Result<Option<Topic>, LogError>>;
 
+    /// For how many milliseconds compaction keeps the tombstones of a topic. Kafka's default is a day.
+    fn tombstone_retention(&mut self, _topic: &Str) -> impl Future<Output = Result<i64, LogError>> {
+        async { Ok(24 * 60 * 60 * 1000) }
+    }
+
     /// Creates a topic. False if it exists already.
     fn create(&mut self, topic: &NewTopic) -> impl Future<Output = Result<bool, LogError>>;
 

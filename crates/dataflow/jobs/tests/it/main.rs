@@ -4,6 +4,7 @@
 
 mod control;
 mod crashes;
+mod disk;
 mod held;
 mod inputs;
 mod large;
