@@ -16,6 +16,7 @@ from typing import Any
 
 import duckdb
 import tomllib
+from mix import Mix
 from node import Node, Row, SqlError
 from tables import Record, Table
 
@@ -36,7 +37,9 @@ class Case:
     only: str = ""
     digits: int = 9
     warning: str = ""
+    dead_letters: bool = False
     refused: str = ""
+    mix: Mix | None = None
     compared_rows: int = 0
     failure: str = ""
 
@@ -101,6 +104,8 @@ class Trial:
         for case in self.cases:
             if case in views:
                 self.compare(case, f"SELECT * FROM {case.name}", "the view in the end")
+                if not case.dead_letters and f"dlq.{case.name}" in self.node.topics():
+                    case.failure += " the view has dead letters"
             if case.only != "view" and not case.refused:
                 self.compare(case, case.query, "the query")
 
@@ -124,6 +129,8 @@ class Trial:
                 self.node.sql(case.definition())
             case.failure = case.refused and "the view wasn't refused"
         except (SqlError, duckdb.Error) as error:
+            if case.mix:
+                case.refused = next((text for text in case.mix.refusals if text in str(error)), "")
             if not case.refused or json.dumps(case.refused)[1:-1] not in str(error):
                 case.failure = f"CREATE: {error}"
 
@@ -155,7 +162,10 @@ class Trial:
 
 def judge(name: str, options: argparse.Namespace) -> list[Case]:
     file = tomllib.loads((Path(name) if name.endswith(".toml") else CASES / f"{name}.toml").read_text())
-    cases = [Case(case, fields) if isinstance(fields, str) else Case(case, **fields) for case, fields in file["cases"].items()]
+    cases = [Case(case, fields) if isinstance(fields, str) else Case(case, **fields) for case, fields in file.get("cases", {}).items()]
+    if "mix" in file:
+        mix = Mix(**file["mix"])
+        cases += [Case(f"mix_{number}", query, options=mix.options, mix=mix) for number, query in enumerate(mix.queries(Random(options.seed)))]
     cases = [case for case in cases if re.search(options.only, case.name)]
     if not cases:
         return []
@@ -169,11 +179,20 @@ def judge(name: str, options: argparse.Namespace) -> list[Case]:
             raise
         finally:
             node.kill()
-    for case in cases:
-        if not (case.failure or case.refused or case.compared_rows):
-            case.failure = "DuckDB never found a row"
-        print(f"FAILED {name} {case.name}: {case.failure}" if case.failure else f"ok {name} {case.name}: {case.compared_rows} rows", flush=True)
+    report(name, cases)
     return cases
+
+
+def report(name: str, cases: list[Case]) -> None:
+    is_mostly_empty = 2 * sum(not case.compared_rows for case in cases) > len(cases)
+    for case in cases:
+        needs_rows = is_mostly_empty if case.mix else not case.refused
+        if needs_rows and not (case.failure or case.compared_rows):
+            case.failure = "no row was ever compared"
+        outcome = case.failure or ("refused" if case.refused else f"{case.compared_rows} rows")
+        print(f"{'FAILED' if case.failure else 'ok'} {name} {case.name}: {outcome}", flush=True)
+        if case.failure and case.mix:
+            print(f"  {case.query}")
 
 
 def main() -> None:

@@ -66,6 +66,9 @@ class Node:
         options = ["--bootstrap", self.bootstrap, "--quiet", "--retention=forever", f"--partitions={partitions}"]
         subprocess.run([self.binary, "topic", "create", name, *options], check=True, stdout=subprocess.DEVNULL)
 
+    def topics(self) -> set[str]:
+        return set(self.producer.list_topics(timeout=PATIENCE_SECONDS).topics)
+
     def send(self, records: list[dict[str, Any]]) -> None:
         errors = []
         for record in records:

@@ -60,3 +60,11 @@ SELECT 'a' AS origin, id, x FROM a UNION ALL SELECT 'b', id, x FROM b
 SELECT k FROM a UNION SELECT k FROM b
 SELECT k, count(*) AS n FROM (SELECT k FROM a UNION ALL SELECT k FROM b) GROUP BY k
 SELECT a.id, u.x FROM a JOIN (SELECT id, x, 'b' AS t FROM b UNION ALL SELECT id, x, 'a' FROM a) u ON a.id = u.id WHERE u.t = 'a'
+
+-- Subqueries that don't use the outer row
+SELECT id FROM a WHERE k > (SELECT avg(k) FROM a)
+SELECT id FROM a WHERE k <> (SELECT k FROM b WHERE id = 1)
+SELECT x, count(*) AS n FROM a WHERE x <= (SELECT min(x) FROM b) GROUP BY x HAVING count(*) = (SELECT max(k) FROM c)
+SELECT id, k - (SELECT max(k) FROM b) AS gap, (SELECT count(*) FROM c) AS n FROM a
+SELECT id FROM a WHERE k NOT IN (SELECT k FROM b)
+SELECT id FROM a WHERE id = 1 OR k NOT IN (SELECT k FROM b)

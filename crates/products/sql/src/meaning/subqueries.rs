@@ -67,6 +67,9 @@ fn with_nulls(expr: Expr, place: Place, schema: &DFSchema) -> Result<Transformed
         Expr::InSubquery(search) if !is_right(search, place, schema)? => {
             return three_valued(search).map(Transformed::yes);
         }
+        Expr::InSubquery(search) if search.negated && place == Place::Top => {
+            return with_opaque_columns(search.clone(), schema);
+        }
         _ => Place::Other,
     };
     expr.map_children(|child| with_nulls(child, below, schema))
@@ -79,9 +82,32 @@ fn is_right(search: &InSubquery, place: Place, schema: &DFSchema) -> Result<bool
     let has_nulls = search.expr.nullable(schema)? || fields.any(|field| field.is_nullable());
     Ok(match (search.negated, place) {
         (false, Place::Top | Place::Positive) => true,
-        (true, Place::Top) if !is_correlated(values) => true,
+        (true, Place::Top) if !is_correlated(values) && search.expr.any_column_refs() => true,
+        // Its join takes a NULL in any compared column for one among the values.
+        (true, Place::Top) => {
+            let is_nullable = |outer: &Expr| outer.nullable(schema).unwrap_or(true);
+            !has_nulls && !values.all_out_ref_exprs().iter().any(is_nullable)
+        }
         _ => !has_nulls,
     })
+}
+
+/// For `x > 1 AND x NOT IN (values)`, the optimizer would also demand `> 1` of the values, and so drop their NULLs.
+fn with_opaque_columns(mut search: InSubquery, schema: &DFSchema) -> Result<Transformed<Expr>> {
+    let values = search.subquery.subquery.schema().fields();
+    let has_nulls = values.iter().any(|field| field.is_nullable());
+    let sought = search.expr.transform_up(|part| match part {
+        Expr::Column(_) if has_nulls || part.nullable(schema)? => {
+            let data_type = part.get_type(schema)?;
+            Ok(Transformed::yes(normal(part, data_type)))
+        }
+        _ => Ok(Transformed::no(part)),
+    })?;
+    search.expr = Box::new(sought.data);
+    Ok(Transformed::new_transformed(
+        Expr::InSubquery(search),
+        sought.transformed,
+    ))
 }
 
 /// `x IN (values)` is true if `x` is found. Otherwise it is NULL if a value is NULL, or if `x` is NULL and there are values.

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use datafusion::common::Column as Named;
+use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::logical_expr::{Distinct, Expr, LogicalPlan};
 
 use crate::schema::Column;
@@ -43,7 +44,10 @@ fn origins(plan: &LogicalPlan) -> Vec<BTreeSet<Origin>> {
         let found = inputs.find_map(|(schema, all)| all.get(schema.maybe_index_of_column(column)?));
         found.cloned().unwrap_or_default()
     };
-    let of_expr = |expr: &Expr| expr.column_refs().into_iter().flat_map(of_column).collect();
+    let of_expr = |expr: &Expr| {
+        let columns = expr.column_refs().into_iter().flat_map(of_column);
+        columns.chain(of_subqueries(expr)).collect()
+    };
     let of_total = |expr: &Expr| match expr.any_column_refs() {
         true => of_expr(expr),
         false => rows(plan),
@@ -79,6 +83,19 @@ fn origins(plan: &LogicalPlan) -> Vec<BTreeSet<Origin>> {
         }
         _ => plan.schema().columns().iter().map(of_column).collect(),
     }
+}
+
+/// The origins of the subqueries whose values an expression uses.
+fn of_subqueries(expr: &Expr) -> Vec<Origin> {
+    let mut found = Vec::new();
+    // The closure never fails, so the walk can't either.
+    let _ = expr.apply(|part| {
+        if let Expr::ScalarSubquery(query) = part {
+            found.extend(origins(&query.subquery).into_iter().flatten());
+        }
+        Ok(TreeNodeRecursion::Continue)
+    });
+    found
 }
 
 /// The rows of everything that a plan reads.

@@ -1,10 +1,47 @@
-//! Finds the columns that a query names, and keeps system columns out of `*`.
+//! Finds the columns that a query names, renames those of a view, and keeps system columns out of `*`.
 
 use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast;
 
-use crate::schema::SYSTEM_COLUMNS;
+use super::{Emit, Name, generated};
+use crate::error::SqlError;
+use crate::schema::{SYSTEM_COLUMNS, quoted};
+
+/// The alias of the subquery that [`with_names`] makes.
+const RENAMED: &str = "$renamed";
+
+/// Gives a query the columns of `CREATE VIEW v (a, b)`.
+pub(super) fn with_names(
+    query: Box<ast::Query>,
+    names: &[Name],
+) -> Result<Box<ast::Query>, SqlError> {
+    // EMIT is refused later, and must stay visible until then.
+    if names.is_empty() || Emit::of(&query).is_some() {
+        return Ok(query);
+    }
+    let names = Vec::from_iter(names.iter().map(|name| quoted(&name.text))).join(", ");
+    let mut outer = generated(&format!(
+        "SELECT * FROM (SELECT 1) AS {} ({names})",
+        quoted(RENAMED)
+    ))?;
+    *renamed(&mut outer).expect("the text has this subquery") = *query;
+    Ok(outer)
+}
+
+fn renamed(outer: &mut ast::Query) -> Option<&mut ast::Query> {
+    let ast::SetExpr::Select(select) = outer.body.as_mut() else {
+        return None;
+    };
+    match &mut select.from.first_mut()?.relation {
+        ast::TableFactor::Derived {
+            subquery,
+            alias: Some(alias),
+            ..
+        } if alias.name.value == RENAMED => Some(subquery),
+        _ => None,
+    }
+}
 
 pub(crate) fn names_column(query: &ast::Query, is_wanted: fn(&ast::Ident) -> bool) -> bool {
     let found = ast::visit_expressions(query, |expr| {
@@ -34,6 +71,9 @@ pub(crate) fn names_system_column(query: &ast::Query) -> bool {
 
 /// Leaves system columns out of `*`. Example: `SELECT *, _offset FROM o` returns the declared columns and `_offset`.
 pub(crate) fn hide_system_columns(query: &mut ast::Query) {
+    if let Some(inner) = renamed(query) {
+        return hide_system_columns(inner);
+    }
     let ast::SetExpr::Select(select) = query.body.as_mut() else {
         return;
     };

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use mainstem_schema::SchemaType;
 
+use super::columns::with_names;
 use super::computed::{self, Computed};
 use super::connector::{self, Connector};
 use super::input::Input;
@@ -55,11 +56,10 @@ pub(super) fn create(input: &mut Input<'_>) -> Result<Statement, SqlError> {
     }
     if input.take("VIEW") {
         let name = new_name(input)?;
+        let names = input.take("(").then(|| input.names()).transpose()?;
         input.expect("AS")?;
-        return Ok(Statement::CreatePlainView {
-            name,
-            query: input.query()?,
-        });
+        let query = with_names(input.query()?, &names.unwrap_or_default())?;
+        return Ok(Statement::CreatePlainView { name, query });
     }
     Err(input.unexpected("SOURCE, TABLE, VIEW, MATERIALIZED VIEW or SINK"))
 }

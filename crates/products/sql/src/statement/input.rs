@@ -180,6 +180,16 @@ impl<'a> Input<'a> {
         }
     }
 
+    /// A list of names, after its opening parenthesis.
+    pub(super) fn names(&mut self) -> Result<Vec<Name>, SqlError> {
+        let mut names = vec![self.name()?];
+        while self.take(",") {
+            names.push(self.name()?);
+        }
+        self.expect(")")?;
+        Ok(names)
+    }
+
     /// A query inside another statement.
     pub(super) fn query(&mut self) -> Result<Box<Query>, SqlError> {
         let query = self.query_with_emit()?;

@@ -15,11 +15,7 @@ pub(super) fn insert(input: &mut Input<'_>) -> Result<Statement, SqlError> {
     let (place, mut columns) = (input.place(), Vec::new());
     let third = input.parser.peek_nth_token_ref(2).to_string();
     if matches!(third.as_str(), "," | ")") && input.take("(") {
-        columns.push(input.name()?);
-        while input.take(",") {
-            columns.push(input.name()?);
-        }
-        input.expect(")")?;
+        columns = input.names()?;
     }
     if input.is_next("VALUES") {
         let rows = input.query()?;
