@@ -9,13 +9,17 @@ import org.apache.flink.table.api.*;
  */
 public class Run {
     public static void main(String[] args) throws Exception {
-        Configuration configuration = GlobalConfiguration.loadConfiguration(args[0]);
-        EnvironmentSettings settings = EnvironmentSettings.newInstance().inStreamingMode().withConfiguration(configuration).build();
-        TableEnvironment tables = TableEnvironment.create(settings);
-        JobClient job = null;
-        for (String statement : Files.readString(Path.of(args[1])).split("\n\n")) job = tables.executeSql(statement).getJobClient().orElse(null);
+        JobClient job = submit(GlobalConfiguration.loadConfiguration(args[0]), Path.of(args[1]));
         System.out.println(job.getJobID());
         while (System.in.read() >= 0) {}
         job.stopWithSavepoint(false, null, SavepointFormatType.CANONICAL).get();
+    }
+
+    static JobClient submit(Configuration configuration, Path script) throws Exception {
+        EnvironmentSettings settings = EnvironmentSettings.newInstance().inStreamingMode().withConfiguration(configuration).build();
+        TableEnvironment tables = TableEnvironment.create(settings);
+        JobClient job = null;
+        for (String statement : Files.readString(script).split("\n\n")) job = tables.executeSql(statement).getJobClient().orElse(null);
+        return job;
     }
 }

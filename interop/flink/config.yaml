@@ -1,4 +1,4 @@
-# A cluster of one job manager and two task managers on this machine. Either task manager has room for the whole job.
+# A cluster of one job manager and two task managers on this machine. Either task manager has room for two whole jobs.
 jobmanager.rpc.address: 127.0.0.1
 jobmanager.rpc.port: {rpc}
 jobmanager.bind-host: 127.0.0.1
@@ -7,6 +7,8 @@ taskmanager.bind-host: 127.0.0.1
 rest.address: 127.0.0.1
 rest.bind-address: 127.0.0.1
 rest.port: {rest}
+sql-gateway.endpoint.rest.address: 127.0.0.1
+sql-gateway.endpoint.rest.bind-address: 127.0.0.1
 # The benchmark must see at once that a job has started.
 web.refresh-interval: 50ms
 io.tmp.dirs: {dir}
@@ -18,7 +20,7 @@ heartbeat.timeout: 5s
 # How jobs run. Results are committed with each checkpoint.
 execution.target: remote
 parallelism.default: 2
-taskmanager.numberOfTaskSlots: 2
+taskmanager.numberOfTaskSlots: 4
 taskmanager.load-balance.mode: SLOTS
 execution.checkpointing.interval: {interval}ms
 execution.checkpointing.dir: file://{dir}/checkpoints

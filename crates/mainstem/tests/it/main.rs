@@ -27,6 +27,8 @@ mod escapes;
 mod examples;
 mod files;
 #[cfg(feature = "products")]
+mod flink;
+#[cfg(feature = "products")]
 mod formats;
 #[cfg(feature = "products")]
 mod group_types;
@@ -85,6 +87,8 @@ mod sql_dialect;
 mod sql_jobs;
 #[cfg(feature = "products")]
 mod sql_live;
+#[cfg(feature = "products")]
+mod sql_processes;
 mod sql_statements;
 mod sql_time;
 #[cfg(feature = "products")]

@@ -1,9 +1,10 @@
 //! `cargo xtask interop flink`: Flink joins the demo's topics on two task managers, and one of them is killed.
 //!
 //! The demo sends orders and payments, and writes down what the join must give. `interop/flink/join.sql` is the same join in Flink's SQL.
-//! Before that, the same cluster checks our queries over time: see [`time`].
+//! Before that, the same cluster checks our queries over time: see [`time`]. Views that run on Flink are in [`engine`].
 
 mod cluster;
+mod engine;
 pub mod events;
 mod time;
 
@@ -15,6 +16,7 @@ use anyhow::{Context, Result, ensure};
 use super::cli::Mainstem;
 use super::running::{Run, wait};
 use super::systems::{Profile, Settings, System, TempDir, Which, binary};
+pub use cluster::bounded::BoundedJobs;
 pub use cluster::{Flink, Job};
 
 /// The heap of a task manager in MiB, and the time between checkpoints.
@@ -50,6 +52,10 @@ pub fn run(which: Which, profile: Profile) -> Result<()> {
     }
     let mut flink = Flink::start(dir.path().join("flink"), HEAP, INTERVAL)?;
     time::compare(&mainstem, &flink).with_context(|| flink.logs())?;
+    let (_gateway, variables) = flink.start_gateway()?;
+    engine::compare(&mainstem, &flink, &variables).with_context(|| flink.logs())?;
+    engine::demo(&mainstem, &mut flink, &variables).with_context(|| flink.logs())?;
+    flink.add_worker(HEAP)?;
     join(&mainstem, &mut flink).with_context(|| flink.logs())?;
     node.stop()
 }
@@ -95,7 +101,7 @@ fn finish(mainstem: &Mainstem, flink: &Flink, job: Job) -> Result<()> {
     wait("Flink has processed every event", DRAIN, || {
         mainstem.has_no_lag("flink")
     })?;
-    ensure!(flink.was_restarted(&job)?, "the job was never restarted");
+    ensure!(flink.was_restarted(&job.id)?, "the job was never restarted");
     flink.stop(job)
 }
 

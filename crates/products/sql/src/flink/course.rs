@@ -12,6 +12,8 @@ pub(super) const VERSION: Version = Version(1);
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Course {
     pub(super) phase: Phase,
+    /// How many jobs have ended. The next job's id is derived from it.
+    pub(super) ended: u64,
     /// The id of the last job.
     pub(super) job: String,
     /// Where that job started. While resting, where the next one starts. `None`: with the first records.

@@ -258,7 +258,14 @@ impl Manager {
             found => found?,
         };
         let state = self.0.text(&found, "state")?;
-        let runs = |vertex: &Value| vertex["tasks"]["RUNNING"] == vertex["parallelism"];
+        // A part that the optimizer has found empty finishes at once.
+        let runs = |vertex: &Value| {
+            ["RUNNING", "FINISHED"]
+                .iter()
+                .map(|state| vertex["tasks"][state].as_u64())
+                .sum::<Option<u64>>()
+                == vertex["parallelism"].as_u64()
+        };
         Ok(match state.as_str() {
             "RUNNING"
                 if found["vertices"]

@@ -192,8 +192,11 @@ impl Claimed<'_> {
                 };
             }
             Action::Rest { from, failure } => {
-                self.store(|course| (course.phase, course.from) = (Phase::Resting, from))
-                    .await?;
+                self.store(|course| {
+                    (course.phase, course.from) = (Phase::Resting, from);
+                    course.ended += 1;
+                })
+                .await?;
                 (self.last, self.is_recovering) = (None, false);
                 let is_expected = std::mem::take(&mut self.has_cancelled);
                 return failure
@@ -254,7 +257,7 @@ impl Claimed<'_> {
         if self.course.phase == Phase::Resting {
             let digest = Md5::digest(format!(
                 "{} {} {}",
-                self.of.number, self.of.view.name, next.job
+                self.of.number, self.of.view.name, next.ended
             ));
             next.job = format!("{:032x}", u128::from_be_bytes(digest.into()));
             next.is_doubtful |= has_expired(next.from.as_ref());

@@ -1,5 +1,7 @@
 //! A cluster of Flink on this machine: a job manager and two task managers, each in a process of its own.
 
+pub(super) mod bounded;
+
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
@@ -19,6 +21,8 @@ const STOP: Duration = Duration::from_secs(60);
 
 /// The heap of the job manager in MiB.
 const MANAGER_HEAP: u32 = 256;
+const GATEWAY: &str = "table.gateway.SqlGateway";
+const WORKER: &str = "runtime.taskexecutor.TaskManagerRunner";
 const MANAGER_LOG: &str = "manager.log";
 const RUNNER_LOG: &str = "runner.log";
 const SCRIPT: &str = "script.sql";
@@ -33,7 +37,7 @@ pub struct Flink {
 
 /// A running job.
 pub struct Job {
-    id: String,
+    pub(super) id: String,
     /// `interop/flink/Run.java`.
     runner: Process,
 }
@@ -48,8 +52,11 @@ fn start(dir: &Path, heap: u32, class: &str, log: &str) -> Result<Process> {
     // The configuration gives the rest to the framework.
     let heap = format!("-Xmx{}m", heap + 256);
     command.args([&heap, "-cp", &flink_class_path()?]);
-    command.arg(format!("org.apache.flink.runtime.{class}"));
-    command.arg("--configDir").arg(dir);
+    command.arg(format!("org.apache.flink.{class}"));
+    match class {
+        GATEWAY => command.env("FLINK_CONF_DIR", dir),
+        _ => command.arg("--configDir").arg(dir),
+    };
     let log = std::fs::File::create(dir.join(log))?;
     command.stdin(Stdio::null()).stdout(log.try_clone()?);
     Ok(Process(command.stderr(log).spawn()?))
@@ -67,21 +74,70 @@ impl Flink {
         let text = text.replace("{heap}", &heap.to_string());
         let text = text.replace("{interval}", &interval.as_millis().to_string());
         std::fs::write(dir.join("config.yaml"), text)?;
-        let manager = "entrypoint.StandaloneSessionClusterEntrypoint";
-        let worker = |log| start(&dir, heap, "taskexecutor.TaskManagerRunner", log);
+        let manager = "runtime.entrypoint.StandaloneSessionClusterEntrypoint";
+        let worker = |log| start(&dir, heap, WORKER, log);
         let flink = Self {
             port,
             manager: start(&dir, MANAGER_HEAP, manager, MANAGER_LOG)?,
             workers: vec![worker("worker-1.log")?, worker("worker-2.log")?],
             dir,
         };
+        flink.await_workers()?;
+        Ok(flink)
+    }
+
+    /// Replaces a task manager that was killed.
+    pub(super) fn add_worker(&mut self, heap: u32) -> Result<()> {
+        self.workers
+            .push(start(&self.dir, heap, WORKER, "worker-3.log")?);
+        self.await_workers()
+    }
+
+    fn await_workers(&self) -> Result<()> {
         wait("Flink has two task managers", START, || {
             // At first, nobody listens.
-            let found = flink.get("/taskmanagers").unwrap_or_default();
+            let found = self.get("/taskmanagers").unwrap_or_default();
             let found = found["taskmanagers"].as_array();
-            Ok(found.is_some_and(|found| found.len() == flink.workers.len()))
+            Ok(found.is_some_and(|found| found.len() == self.workers.len()))
+        })
+    }
+
+    pub(super) fn start_gateway(&self) -> Result<(Process, super::engine::Variables)> {
+        let port = free_port()?;
+        let mut config = std::fs::File::options()
+            .append(true)
+            .open(self.dir.join("config.yaml"))?;
+        writeln!(config, "sql-gateway.endpoint.rest.port: {port}")?;
+        let gateway = start(&self.dir, MANAGER_HEAP, GATEWAY, "gateway.log")?;
+        wait("Flink's gateway listens", START, || {
+            Ok(TcpStream::connect(("127.0.0.1", port)).is_ok())
         })?;
-        Ok(flink)
+        let ports = [
+            ("MAINSTEM_FLINK", port),
+            ("MAINSTEM_FLINK_MANAGER", self.port),
+        ];
+        Ok((
+            gateway,
+            ports.map(|(name, port)| (name, format!("http://127.0.0.1:{port}"))),
+        ))
+    }
+
+    /// The ids of the jobs that haven't ended.
+    pub(super) fn active_jobs(&self) -> Result<Vec<String>> {
+        let found = self.get("/jobs")?;
+        let jobs = found["jobs"]
+            .as_array()
+            .context("Flink lists its jobs")?
+            .iter();
+        let active = jobs.filter(|job| {
+            !matches!(
+                job["status"].as_str(),
+                Some("FINISHED" | "FAILED" | "CANCELED")
+            )
+        });
+        Ok(active
+            .filter_map(|job| job["id"].as_str().map(str::to_owned))
+            .collect())
     }
 
     /// Asks the job manager.
@@ -116,18 +172,13 @@ impl Flink {
         Ok(Job { id, runner })
     }
 
-    /// True once all tasks of the job are deployed and initialised.
-    pub fn is_running(&self, job: &Job) -> Result<bool> {
-        let found = self.get(&format!("/jobs/{}", job.id))?;
-        let runs = |vertex: &Value| vertex["tasks"]["RUNNING"] == vertex["parallelism"];
-        Ok(found["vertices"]
-            .as_array()
-            .is_some_and(|all| !all.is_empty() && all.iter().all(runs)))
-    }
-
     /// How many checkpoints the job has completed.
     pub fn checkpoints(&self, job: &Job) -> Result<u64> {
-        let found = self.get(&format!("/jobs/{}/checkpoints", job.id))?;
+        self.checkpoints_of(&job.id)
+    }
+
+    pub(super) fn checkpoints_of(&self, id: &str) -> Result<u64> {
+        let found = self.get(&format!("/jobs/{id}/checkpoints"))?;
         Ok(found["counts"]["completed"].as_u64().unwrap_or(0))
     }
 
@@ -140,8 +191,8 @@ impl Flink {
     }
 
     /// True if the job was ever started again.
-    pub fn was_restarted(&self, job: &Job) -> Result<bool> {
-        let found = self.get(&format!("/jobs/{}", job.id))?;
+    pub fn was_restarted(&self, id: &str) -> Result<bool> {
+        let found = self.get(&format!("/jobs/{id}"))?;
         Ok(found["timestamps"]["RESTARTING"].as_u64().unwrap_or(0) > 0)
     }
 

@@ -6,7 +6,8 @@ pub const SECOND: i64 = 1000;
 pub const MINUTE: i64 = 60 * SECOND;
 pub const HOUR: i64 = 60 * MINUTE;
 /// Enough keys to reach each of a few partitions.
-const CLOSING_KEYS: i64 = 32;
+pub const CLOSING_KEYS: i64 = 32;
+pub const CLOSING_TIME: i64 = 23 * HOUR;
 
 /// A row whose field `key` is the key of its record. `time` is in milliseconds of one day, and becomes the field `ts`.
 pub fn event(key: &str, time: i64, mut row: Value) -> String {
@@ -23,7 +24,7 @@ pub fn time_text(time: i64) -> String {
 
 /// Events at the end of the day, with negative keys. They move the watermark of each partition past all other events.
 pub fn closing(key: &str) -> impl Iterator<Item = String> {
-    (1..=CLOSING_KEYS).map(move |at| event(key, 23 * HOUR, json!({key: -at})))
+    (1..=CLOSING_KEYS).map(move |at| event(key, CLOSING_TIME, json!({key: -at})))
 }
 
 /// A number from 0 to below `limit` that looks random, and is the same in every run.

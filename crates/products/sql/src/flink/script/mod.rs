@@ -81,6 +81,12 @@ impl Script {
             &view.query,
             (result, body.key()),
         )?];
+        if inputs.values().any(|rows| !rows.is_table()) {
+            // `json.ignore-parse-errors` would also swallow the errors of chained operators, even those of the sink.
+            script
+                .settings
+                .extend(options(&[("pipeline.operator-chaining.enabled", "false")]));
+        }
         let mut letters = Vec::new();
         for (at, (called, rows)) in inputs.into_iter().enumerate() {
             let group = format!("{prefix}{at}");
