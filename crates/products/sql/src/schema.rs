@@ -362,7 +362,14 @@ pub const SYSTEM_COLUMNS: [(&str, ColumnType); 4] = [
 pub(crate) const PROCESSING_TIME: &str = "PROCTIME()";
 
 impl TopicSchema {
-    /// The places of the columns that aren't computed.
+    /// The columns that are fields of the records.
+    pub fn stored_columns(&self) -> impl Iterator<Item = &Column> {
+        self.columns
+            .iter()
+            .filter(|it| !self.computed.contains_key(&it.name))
+    }
+
+    /// Their places.
     pub(crate) fn stored_places(&self) -> Vec<usize> {
         let is_stored = |at: &usize| !self.computed.contains_key(&self.columns[*at].name);
         (0..self.columns.len()).filter(is_stored).collect()
@@ -376,7 +383,7 @@ impl TopicSchema {
             None => places.binary_search(&at).ok(),
         };
         Self {
-            columns: places.iter().map(|at| self.columns[*at].clone()).collect(),
+            columns: self.stored_columns().cloned().collect(),
             primary_key: self.primary_key.iter().copied().filter_map(moved).collect(),
             watermark: self.watermark.and_then(|it| {
                 Some(Watermark {

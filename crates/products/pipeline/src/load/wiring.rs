@@ -164,7 +164,7 @@ fn columns(
         );
     }
     let fields = mainstem_sql::schema_fields(&file.parsed);
-    for column in rows.columns.iter().filter(|_| !fields.is_empty()) {
+    for column in rows.stored_columns().filter(|_| !fields.is_empty()) {
         let exact = fields.iter().find(|(field, _)| *field == column.name);
         let field = exact.or_else(|| {
             fields

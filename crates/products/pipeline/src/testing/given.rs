@@ -6,7 +6,7 @@ use std::time::Duration;
 use mainstem_protocol::Str;
 use mainstem_sql::{Kind, TextRow, TimestampUnit, TopicSchema, named};
 
-use super::case::{json, plain, quoted, rows};
+use super::case::{json, object, plain, quoted, rows};
 use super::topic::{Inlet, field, partitions};
 use crate::Pipeline;
 use crate::diagnostic::one_of;
@@ -195,6 +195,9 @@ fn fields<'a>(reader: &mut Reader, inlet: &Inlet<'_>, node: &'a Node) -> Option<
 fn event_time(schema: &TopicSchema, row: &[&Node], written: Option<i64>) -> Option<EventTime> {
     let watermark = schema.watermark?;
     let at = match schema.columns.get(watermark.column) {
+        Some(column) if schema.computed.contains_key(&column.name) => {
+            schema.event_time(object(row.iter().copied()), written)
+        }
         Some(column) => schema.time_unit.read(&json(field(row, &column.name)?)),
         None => written,
     };

@@ -77,7 +77,7 @@ impl<'a> Inlet<'a> {
             .flat_map(|schema| &schema.fields);
         let columns = self
             .schemas()
-            .flat_map(|schema| &schema.columns)
+            .flat_map(TopicSchema::stored_columns)
             .map(|column| &column.name);
         let mut fields: Vec<&str> = columns.chain(in_schema).map(String::as_str).collect();
         if !fields.is_empty() {
@@ -123,7 +123,7 @@ impl<'a> Inlet<'a> {
     }
 
     pub(super) fn value(&self, row: &[&Node]) -> Result<Vec<u8>, EncodeError> {
-        let columns = self.schemas().take(1).flat_map(|schema| &schema.columns);
+        let columns = self.schemas().take(1).flat_map(TopicSchema::stored_columns);
         let cells = columns.map(|column| {
             field(row, &column.name)
                 .filter(|cell| json(cell) != "null")

@@ -60,6 +60,12 @@ pub enum Cause {
         "\"{column}\" has too many values, counting missing fields; declare fewer fields, or TEXT"
     )]
     TooManyValues { column: String },
+    #[error("\"{column}\" can't be computed")]
+    Computed {
+        column: String,
+        /// The error of its expression.
+        example: Option<String>,
+    },
     /// The column is `NOT NULL` or part of the primary key.
     #[error("\"{column}\" is missing")]
     Missing { column: String },
@@ -85,7 +91,7 @@ impl Cause {
     /// Removes what only one record has, so that equal causes remain.
     pub(crate) fn take_example(&mut self) -> Option<String> {
         match self {
-            Self::Type { example, .. } => example.take(),
+            Self::Type { example, .. } | Self::Computed { example, .. } => example.take(),
             _ => None,
         }
     }

@@ -13,7 +13,7 @@ use crate::schema::ColumnType;
 use crate::shape::{KEY, NestedBuilder, VALUE};
 
 #[derive(Debug)]
-pub(super) enum ColumnBuilder {
+pub(crate) enum ColumnBuilder {
     Boolean(BooleanBuilder),
     Int(Int32Builder),
     BigInt(Int64Builder),
@@ -26,7 +26,7 @@ pub(super) enum ColumnBuilder {
 }
 
 impl ColumnBuilder {
-    pub(super) fn new(column_type: &ColumnType) -> Self {
+    pub(crate) fn new(column_type: &ColumnType) -> Self {
         let nested = |parts| Self::Nested(NestedBuilder::new(column_type.arrow(), parts));
         match column_type {
             ColumnType::Boolean => Self::Boolean(BooleanBuilder::new()),
@@ -50,7 +50,7 @@ impl ColumnBuilder {
     }
 
     #[inline]
-    pub(super) fn push(&mut self, value: &Value<'_>) {
+    pub(crate) fn push(&mut self, value: &Value<'_>) {
         match (self, value) {
             (Self::Boolean(builder), Value::Boolean(value)) => builder.append_value(*value),
             (Self::Int(builder), Value::Int(value)) => builder.append_value(*value),
@@ -93,7 +93,7 @@ impl ColumnBuilder {
         }
     }
 
-    pub(super) fn finish(&mut self) -> Result<ArrayRef, ArrowError> {
+    pub(crate) fn finish(&mut self) -> Result<ArrayRef, ArrowError> {
         Ok(match self {
             Self::Boolean(builder) => Arc::new(builder.finish()),
             Self::Int(builder) => Arc::new(builder.finish()),

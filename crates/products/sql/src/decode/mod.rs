@@ -248,6 +248,10 @@ impl Decoder {
         self.watermark = added
             .as_ref()
             .map_or(Ok(None), |row| self.watermark_of(row, record))?;
+        // A broken record must not delete the row of its old key.
+        if let (Some(_), Some(values)) = (&deleted, &added) {
+            self.compute(values, record)?;
+        }
         if let Some(values) = deleted {
             self.watch_row(&values, record);
             self.append(&values, record);
@@ -263,16 +267,17 @@ impl Decoder {
 
     fn add(&mut self, values: &[Value<'_>], record: &Record) -> Result<(), Cause> {
         self.watch_row(values, record);
-        self.watermark = self.watermark_of(values, record)?;
         self.compute(values, record)?;
         self.follower.note_row(record);
         self.append(values, record);
         self.deleted.push(false);
+        self.computer.iter_mut().for_each(|it| it.append(false));
         Ok(())
     }
 
-    /// Adds the computed values of a row. Nothing may reject the row afterwards.
+    /// Finds the watermark and the computed values of a row. It adds nothing to the batch.
     fn compute(&mut self, values: &[Value<'_>], record: &Record) -> Result<(), Cause> {
+        self.watermark = self.watermark_of(values, record)?;
         let Some(reads_key) = self.computer.as_ref().map(|it| it.reads_key()) else {
             return Ok(());
         };
@@ -283,7 +288,6 @@ impl Decoder {
             self.watermark = computer
                 .compute(values, &system, record)?
                 .or(self.watermark);
-            computer.append(false);
         }
         Ok(())
     }

@@ -2,13 +2,19 @@
 
 use std::borrow::Cow;
 
+use datafusion::arrow::array::{Array, AsArray};
+use datafusion::arrow::datatypes::{
+    DataType, Date32Type, Decimal128Type, Float64Type, Int32Type, Int64Type,
+    TimestampMicrosecondType,
+};
+
 use super::number::Number;
 use super::time;
 use crate::limits::DAY;
 use crate::schema::{ColumnType, TimestampUnit};
 
 /// The years 1 to 9999, which every system can show.
-const TIMES: std::ops::Range<i64> = -719_162 * DAY..2_932_897 * DAY;
+pub(crate) const TIMES: std::ops::Range<i64> = -719_162 * DAY..2_932_897 * DAY;
 
 /// A field in the form that its format provides.
 #[derive(Clone, Debug, PartialEq)]
@@ -40,7 +46,63 @@ pub(crate) enum Value<'a> {
     Nested(Box<[Self]>),
 }
 
-impl Value<'_> {
+impl<'a> Value<'a> {
+    /// Reads a column that has the Arrow type of a [`ColumnType`].
+    pub(crate) fn at(column: &'a dyn Array, row: usize) -> Self {
+        match column.data_type() {
+            _ if column.is_null(row) => Self::Null,
+            DataType::Boolean => Self::Boolean(column.as_boolean().value(row)),
+            DataType::Int32 => Self::Int(column.as_primitive::<Int32Type>().value(row)),
+            DataType::Int64 => Self::BigInt(column.as_primitive::<Int64Type>().value(row)),
+            DataType::Float64 => Self::Double(column.as_primitive::<Float64Type>().value(row)),
+            DataType::Decimal128(..) => {
+                Self::Decimal(column.as_primitive::<Decimal128Type>().value(row))
+            }
+            DataType::Utf8 => Self::Text(column.as_string::<i32>().value(row).into()),
+            DataType::Timestamp(..) => {
+                Self::Timestamp(column.as_primitive::<TimestampMicrosecondType>().value(row))
+            }
+            DataType::Date32 => Self::Date(column.as_primitive::<Date32Type>().value(row)),
+            DataType::Struct(_) => Self::Nested(
+                column
+                    .as_struct()
+                    .columns()
+                    .iter()
+                    .map(|it| Self::at(it, row))
+                    .collect(),
+            ),
+            DataType::List(_) => {
+                let lists = column.as_list::<i32>();
+                let [start, end] =
+                    [row, row + 1].map(|at| lists.value_offsets()[at].unsigned_abs() as usize);
+                Self::Nested(
+                    (start..end)
+                        .map(|at| Self::at(lists.values(), at))
+                        .collect(),
+                )
+            }
+            other => unreachable!("no column has the type {other}"),
+        }
+    }
+
+    /// About its size in a column.
+    pub(crate) fn bytes(&self) -> usize {
+        let content = match self {
+            Self::Text(text) => text.len(),
+            Self::Nested(parts) => parts.iter().map(Self::bytes).sum(),
+            _ => 0,
+        };
+        size_of::<u32>() + content
+    }
+
+    /// The same value, without a copy of its text.
+    pub(crate) fn borrowed(&self) -> Value<'_> {
+        match self {
+            Self::Text(text) => Value::Text(Cow::Borrowed(text)),
+            other => other.clone(),
+        }
+    }
+
     pub(super) fn into_owned(self) -> Value<'static> {
         match self {
             Self::Null => Value::Null,

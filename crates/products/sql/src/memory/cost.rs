@@ -87,6 +87,11 @@ impl Cost {
     /// For expressions that run outside a plan. Call it before each evaluation.
     pub(crate) fn admit(&self, batch: &RecordBatch) -> Result<()> {
         work::check_cancelled()?;
+        self.check(batch)
+    }
+
+    /// The same where a failure blames the row, so that a cancellation must not cause one.
+    pub(crate) fn check(&self, batch: &RecordBatch) -> Result<()> {
         growth::refill();
         check_row(self.bytes(batch)?)
     }

@@ -1,7 +1,7 @@
 //! Plans the expressions that build nested values or take them apart.
 
 use datafusion::arrow::compute::can_cast_types;
-use datafusion::arrow::datatypes::Field;
+use datafusion::arrow::datatypes::{DataType, Field};
 use datafusion::common::{Column, DFSchema, Result, TableReference, plan_err};
 use datafusion::logical_expr::planner::{
     ExprPlanner, PlannerResult, RawBinaryExpr, RawFieldAccessExpr,
@@ -10,7 +10,7 @@ use datafusion::logical_expr::{Cast, Expr, ExprSchemable, GetFieldAccess, Operat
 use datafusion::sql::sqlparser::ast::BinaryOperator;
 
 use super::kernels::Comparison;
-use super::operation::{Operation, field};
+use super::operation::{Operation, field, place};
 use crate::shape::map_parts;
 
 /// Plans fields, subscripts, `ARRAY[...]`, and the operators that [`super::syntax`] writes.
@@ -109,6 +109,20 @@ pub(crate) fn correct_cast(expr: &Expr, schema: &DFSchema) -> Result<Option<Expr
     };
     let needs_json = from.is_nested() && to.is_string() && !can_cast_types(&from, &to);
     Ok(needs_json.then(|| Operation::ToJson.call([(**value).clone()])))
+}
+
+/// For `row.field`, the row and the place of the field.
+pub(crate) fn field_of_row<'a>(expr: &'a Expr, schema: &DFSchema) -> Option<(&'a Expr, usize)> {
+    let Expr::ScalarFunction(call) = expr else {
+        return None;
+    };
+    let row = call.args.first()?;
+    match (Operation::of(&call.func)?, row.get_type(schema).ok()?) {
+        (Operation::Field(name), DataType::Struct(fields)) => {
+            Some((row, place(&fields, name).ok()?))
+        }
+        _ => None,
+    }
 }
 
 /// Reads a text as a JSON array.

@@ -7,7 +7,7 @@ mod operation;
 mod syntax;
 mod unnest;
 
-pub(crate) use access::{Accessor, correct_cast};
+pub(crate) use access::{Accessor, correct_cast, field_of_row};
 pub(crate) use built::reads_nested;
 pub(crate) use operation::functions;
 pub(crate) use syntax::prepare;

@@ -54,6 +54,20 @@ impl ColumnType {
     }
 }
 
+impl TopicSchema {
+    /// The event time of a row that is given as a JSON object. It and `written`, the time of its record, are microseconds since 1970.
+    pub fn event_time(&self, json: String, written: Option<i64>) -> Option<i64> {
+        let mut decoder = Decoder::declared(Self {
+            format: Format::Json,
+            ..self.clone()
+        });
+        // No event time is ahead of this default, and it isn't one itself.
+        let written = written.unwrap_or(crate::limits::EVENT_TIME_END);
+        decoder.push(&record(json, written / 1000)).ok()?;
+        Some(decoder.watermark()? + self.watermark?.delay)
+    }
+}
+
 impl TimestampUnit {
     /// Reads a JSON value as a `TIMESTAMP` column does. Returns microseconds since 1970.
     pub fn read(self, json: &str) -> Option<i64> {
@@ -84,17 +98,21 @@ fn cell(column_type: ColumnType, time_unit: TimestampUnit, json: &str) -> Option
         follows: None,
         has_hidden_key: false,
     });
-    let record = Record {
+    let record = record(format!(r#"{{"value":{json}}}"#), 0);
+    decoder.push(&record).ok()?;
+    Some(decoder.finish().ok()?.rows)
+}
+
+fn record(json: String, timestamp: i64) -> Record {
+    Record {
         topic: Str::EMPTY,
         partition: 0,
         offset: 0,
-        timestamp: 0,
+        timestamp,
         key: None,
-        value: Some(format!(r#"{{"value":{json}}}"#).into()),
+        value: Some(json.into()),
         headers: Vec::new(),
-    };
-    decoder.push(&record).ok()?;
-    Some(decoder.finish().ok()?.rows)
+    }
 }
 
 /// Splits a JSON object. `None` for anything else.

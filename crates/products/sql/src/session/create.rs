@@ -17,7 +17,7 @@ use crate::permission::{Refusal, check_drop, check_rows, require_admin, visible}
 use crate::registry::derive;
 use crate::schema::TopicSchema;
 use crate::secret::hide_passwords;
-use crate::statement::{Name, Options, WatermarkClause, kind_of, same_text};
+use crate::statement::{Name, Options, SERVERS_OPTION, WatermarkClause, kind_of, same_text};
 
 const REPEATED_ROWS: &str = "a row can arrive twice here, after a crash or if you create the sink again; in a history, its copies have the same _partition and _offset";
 const STORED_PASSWORD: &str = "everybody who can read the cluster can read this password; ${env:MAINSTEM_DB_PASSWORD} in its place keeps it on the worker";
@@ -41,6 +41,11 @@ impl Session {
             self.adopt(name).await?;
         }
         let topic = &schema.topic;
+        if statement.contains(SERVERS_OPTION) {
+            self.warnings.push(format!(
+                "{SERVERS_OPTION} has no effect: SQL reads topic {topic} of its own cluster"
+            ));
+        }
         let exists = cluster.find_topic(topic).await?.is_some();
         let note = if exists {
             ""

@@ -11,6 +11,7 @@ use super::undeclared::{Inputs, Resolved};
 use super::{JobListing, Outcome, Session, missing, unknown};
 use crate::definitions::Definition;
 use crate::error::SqlError;
+use crate::flink;
 use crate::permission::{Refusal, allows_topic, is_reserved};
 use crate::report::{JobState, TimeReport};
 use crate::schema::{ColumnType, SYSTEM_COLUMNS, type_name};
@@ -23,7 +24,7 @@ fn texts<const N: usize>(cells: [&str; N]) -> Vec<Value> {
 }
 
 impl Session {
-    pub(super) async fn explain_view(
+    pub(super) async fn explain_query(
         &mut self,
         query: Box<ast::Query>,
     ) -> Result<Outcome, SqlError> {
@@ -31,10 +32,27 @@ impl Session {
             text: "query".to_owned(),
             place: None,
         };
+        self.explain_view(&name, query, Options::default()).await
+    }
+
+    pub(super) async fn explain_view(
+        &mut self,
+        name: &Name,
+        query: Box<ast::Query>,
+        options: Options,
+    ) -> Result<Outcome, SqlError> {
         let catalog = self.catalog().await?;
         let Resolved { query, catalog, .. } = self.resolve(query, catalog).await?;
         let topics = catalog.topics();
-        let (body, _) = View::new(&name, query, Options::default(), topics)?.plan()?;
+        let view = View::new(name, query, options, topics)?;
+        let (body, result) = view.plan()?;
+        if view.flink.is_some() {
+            let lines = flink::explain(&flink::Script::new(&view, (&body, &result), 0)?);
+            return Ok(Outcome::Listing(
+                &["script"],
+                lines.iter().map(|line| texts([line])).collect(),
+            ));
+        }
         let stages = body.explain().iter().map(|stage| {
             let plan = stage.plan.split_whitespace().collect::<Vec<_>>().join(" ");
             let key = stage.key.join(", ");
@@ -112,6 +130,9 @@ impl Session {
                 ((delay * 10.0).round() / 10.0).into(),
                 report.dead_letters.values().sum::<u64>().into(),
                 report.state_bytes.div_ceil(1 << 20).into(),
+                (report.disk_bytes > 0)
+                    .then(|| report.disk_bytes.div_ceil(1 << 20))
+                    .into(),
                 watermark.map(when::rfc3339).into(),
                 time.map(|time| time.late).into(),
                 time.and_then(TimeReport::awaited).into(),
@@ -128,6 +149,7 @@ impl Session {
             "delay_seconds",
             "dead_letters",
             "memory_mib",
+            "disk_mib",
             "watermark",
             "late",
             "waits_for",
@@ -188,7 +210,9 @@ impl Session {
         };
         let declared = schema.columns.iter().enumerate().map(|(at, column)| {
             let note = match (schema.primary_key.contains(&at), column.nullable) {
+                (true, _) if schema.has_hidden_key => "hidden key",
                 (true, _) => "primary key",
+                _ if schema.computed.contains_key(&column.name) => "computed",
                 (false, false) => "not null",
                 (false, true) => "",
             };

@@ -29,6 +29,8 @@ use crate::values::{Values, fields, row_as_json};
 
 /// A source or table, and how its records look.
 struct Target {
+    declared: TopicSchema,
+    /// Without the computed columns.
     rows: TopicSchema,
     newest: Option<Record>,
     /// The fields of the newest record. The column `orderid` can be `orderId` there.
@@ -89,7 +91,7 @@ impl Session {
             let warning = "the topic's records have keys, but only rows of a TABLE get one";
             self.warnings.push(warning.to_owned());
         }
-        let batch = self.decode(&target.rows, columns, values.fill(&computed))?;
+        let batch = self.decode(&target.declared, columns, values.fill(&computed))?;
         self.learn_keys(&mut target).await?;
         let mut records = Vec::new();
         for row in 0..batch.num_rows() {
@@ -139,6 +141,9 @@ impl Session {
             let partitions = batch
                 .column(batch.num_columns() - 1)
                 .as_primitive::<Int32Type>();
+            let batch = batch
+                .project(&target.declared.stored_places())
+                .map_err(failed)?;
             for (row, (key, partition)) in keys.iter().zip(partitions).enumerate() {
                 let form = match (target.key, key) {
                     (form @ KeyForm::Avro(_), _) | (form, None) => form,
@@ -229,7 +234,8 @@ impl Session {
             None => KeyForm::Text,
         };
         Ok(Target {
-            rows,
+            rows: rows.stored(),
+            declared: rows,
             newest,
             spellings,
             avro: None,
@@ -299,7 +305,8 @@ impl Session {
         };
         let given: Vec<usize> = (0..rows.columns.len()).filter(is_given).collect();
         self.warnings.extend(decoder.doubts(&given, false));
-        Ok(decoder.finish().map_err(failed)?.rows)
+        let all = decoder.finish().map_err(failed)?.rows;
+        all.project(&rows.stored_places()).map_err(failed)
     }
 
     /// Registers Avro schemas, and takes the form of the keys from the newest record.

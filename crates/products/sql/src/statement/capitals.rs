@@ -1,4 +1,5 @@
 //! Lets `"Species"` name the column `species`, because guessed columns are lower case and their fields often aren't.
+//! Also lets `seenAt` name the column `"seenAt"`, because quotes don't change a name in Flink.
 //!
 //! Invariant: a name changes only if it could mean nothing else, so a valid query keeps its meaning.
 
@@ -13,7 +14,7 @@ use super::dialect::Mainstem;
 use super::{normal, relations};
 use crate::schema::quoted;
 
-/// Writes quoted names in lower case if the query's tables have only that spelling.
+/// Gives a name its other spelling if the query's tables have only that one.
 pub(crate) async fn fold_capitals(state: &SessionState, query: &mut Query) {
     let mut columns = BTreeSet::new();
     for name in relations(query) {
@@ -28,9 +29,11 @@ pub(crate) async fn fold_capitals(state: &SessionState, query: &mut Query) {
     let _ = Visit::visit(&*query, &mut tables);
     let tables = &tables.0 - &columns;
     let mut uses = BTreeMap::<String, usize>::new();
-    each_quoted_column(query, &tables, |Ident { value, .. }| {
-        if !columns.contains(value) && columns.contains(&value.to_ascii_lowercase()) {
-            *uses.entry(value.clone()).or_default() += 1;
+    each_column(query, &tables, |name| {
+        let meant = normal(name.clone());
+        if !columns.contains(&meant) && other_spelling(name).is_some_and(|it| columns.contains(&it))
+        {
+            *uses.entry(meant).or_default() += 1;
         }
     });
     if uses.is_empty() {
@@ -39,19 +42,32 @@ pub(crate) async fn fold_capitals(state: &SessionState, query: &mut Query) {
     // Any other mention may define the name, as in `-n AS "N" ... ORDER BY "N"`.
     let mentions = mentions(query);
     uses.retain(|name, count| mentions.get(name) == Some(count));
-    each_quoted_column(query, &tables, |name| {
-        if uses.contains_key(&name.value) {
-            name.value.make_ascii_lowercase();
+    each_column(query, &tables, |name| {
+        if let Some(other) =
+            other_spelling(name).filter(|_| uses.contains_key(&normal(name.clone())))
+        {
+            name.value = other;
+            name.quote_style.get_or_insert('"');
         }
     });
 }
 
+/// Without quotes, only camel case counts. `Value` could mean a column that a function adds.
+fn other_spelling(name: &Ident) -> Option<String> {
+    let is_hump = |pair: &[u8]| matches!(pair, [b'a'..=b'z', b'A'..=b'Z']);
+    match name.quote_style {
+        Some(_) => Some(name.value.to_ascii_lowercase()),
+        None => name
+            .value
+            .as_bytes()
+            .windows(2)
+            .any(is_hump)
+            .then(|| name.value.clone()),
+    }
+}
+
 /// Skips the fields of a column: the case of a JSON key matters.
-fn each_quoted_column(
-    query: &mut Query,
-    tables: &BTreeSet<String>,
-    mut visit: impl FnMut(&mut Ident),
-) {
+fn each_column(query: &mut Query, tables: &BTreeSet<String>, mut visit: impl FnMut(&mut Ident)) {
     let _ = ast::visit_expressions_mut(query, |expr| {
         let name = match expr {
             Expr::Identifier(name) => Some(name),
@@ -63,20 +79,21 @@ fn each_quoted_column(
             }
             _ => None,
         };
-        if let Some(name) = name.filter(|it| it.quote_style.is_some()) {
+        if let Some(name) = name {
             visit(name);
         }
         ControlFlow::<()>::Continue(())
     });
 }
 
-/// How often each text appears in quotes. An alias may have single ones.
+/// How often each name appears. An alias may have single quotes.
 fn mentions(query: &Query) -> BTreeMap<String, usize> {
     let tokens = Tokenizer::new(&Mainstem::Lenient, &query.to_string()).tokenize();
     let mut counts = BTreeMap::new();
     for token in tokens.unwrap_or_default() {
         let text = match token {
             Token::Word(word) if word.quote_style.is_some() => word.value,
+            Token::Word(word) => word.value.to_lowercase(),
             Token::SingleQuotedString(text) => text,
             _ => continue,
         };

@@ -65,6 +65,12 @@ impl Options {
         Some((entry.name, entry.value, entry.place))
     }
 
+    /// Adds an option that stands for one in the text.
+    pub(super) fn put(&mut self, name: &str, value: &str, place: Option<Place>) {
+        let (name, value) = (name.to_owned(), value.to_owned());
+        self.entries.push(Entry { name, value, place });
+    }
+
     /// Adds a name to those that an error suggests.
     pub(crate) fn offer(&mut self, name: &'static str) {
         if !self.known.contains(&name) {

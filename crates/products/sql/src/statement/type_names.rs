@@ -5,6 +5,8 @@ use std::ops::ControlFlow;
 use datafusion::sql::sqlparser::ast::{
     DataType, ExactNumberInfo, Expr, Query, TimezoneInfo, visit_expressions_mut,
 };
+use datafusion::sql::sqlparser::keywords::Keyword;
+use datafusion::sql::sqlparser::parser::{Parser, ParserError};
 
 use super::input::Input;
 use crate::error::SqlError;
@@ -76,6 +78,9 @@ fn nested(
 
 fn plain(input: &mut Input<'_>) -> Result<ColumnType, SqlError> {
     let place = input.place();
+    if input.parser.try_parse(local_timestamp).is_ok() {
+        return Ok(ColumnType::Timestamp);
+    }
     let parsed = input.parser.parse_data_type();
     let parsed = parsed.map_err(|_| input.unexpected("a type such as BIGINT"))?;
     // A record has an array as JSON. The dialect leaves this syntax out, so that no CAST can ask for a huge array.
@@ -97,7 +102,14 @@ fn plain(input: &mut Input<'_>) -> Result<ColumnType, SqlError> {
     })
 }
 
-fn meaning(written: &DataType) -> Option<ColumnType> {
+/// The long name of Flink's `TIMESTAMP_LTZ`.
+fn local_timestamp(parser: &mut Parser<'_>) -> Result<(), ParserError> {
+    parser.expect_keyword_is(Keyword::TIMESTAMP)?;
+    parser.parse_optional_precision()?;
+    parser.expect_keywords(&[Keyword::WITH, Keyword::LOCAL, Keyword::TIME, Keyword::ZONE])
+}
+
+pub(crate) fn meaning(written: &DataType) -> Option<ColumnType> {
     use DataType as Sql;
     Some(match written {
         Sql::Boolean | Sql::Bool => ColumnType::Boolean,
@@ -118,12 +130,14 @@ fn meaning(written: &DataType) -> Option<ColumnType> {
         Sql::Varchar(_) | Sql::CharVarying(_) | Sql::CharacterVarying(_) => ColumnType::Text,
         // A record has these as text or as JSON.
         Sql::Uuid | Sql::JSON | Sql::JSONB | Sql::Bytea => ColumnType::Text,
+        Sql::Bytes(_) | Sql::Binary(_) | Sql::Varbinary(_) => ColumnType::Text,
         Sql::Time(..) | Sql::Interval { .. } => ColumnType::Text,
         Sql::Timestamp(..) | Sql::Datetime(_) => ColumnType::Timestamp,
         Sql::Date => ColumnType::Date,
         Sql::Custom(name, _) => match name.to_string().to_lowercase().as_str() {
             "smallserial" | "serial2" | "serial" | "serial4" => ColumnType::Int,
             "bigserial" | "serial8" => ColumnType::BigInt,
+            "timestamp_ltz" => ColumnType::Timestamp,
             "bpchar" | "citext" | "inet" | "cidr" | "macaddr" | "xml" => ColumnType::Text,
             _ => return None,
         },
@@ -157,6 +171,7 @@ fn rename(written: &mut DataType) {
             Some(ColumnType::Int) => Sql::Int(None),
             Some(ColumnType::BigInt) => Sql::BigInt(None),
             Some(ColumnType::Text) => Sql::Text,
+            Some(ColumnType::Timestamp) => Sql::Timestamp(Some(6), TimezoneInfo::None),
             _ => return,
         },
         _ => return,

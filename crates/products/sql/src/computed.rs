@@ -1,0 +1,125 @@
+//! Plans the computed columns of a source or table. The decoder fills them, so every reader sees them as plain columns.
+//!
+//! Invariant: an expression depends only on its record. Reading the record again gives the same row.
+
+use std::sync::Arc;
+
+use datafusion::arrow::datatypes::{Field, Schema};
+use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::{DFSchema, Result};
+use datafusion::datasource::empty::EmptyTable;
+use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan, Volatility};
+use datafusion::prelude::SessionContext;
+
+use crate::error::SqlError;
+use crate::meaning::refusal;
+use crate::memory;
+use crate::now::run_now;
+use crate::query::{frame, planner};
+use crate::schema::{ColumnType, PROCESSING_TIME, TopicSchema, type_name};
+use crate::statement::generated;
+
+const TABLE: &str = "record";
+
+/// What the next expression can name: the stored columns, the system columns, and the computed columns so far.
+pub(crate) struct Scope {
+    context: SessionContext,
+    fields: Vec<Field>,
+}
+
+/// An optimized expression.
+pub(crate) struct Planned {
+    pub(crate) expr: Expr,
+    pub(crate) input: DFSchema,
+    pub(crate) column_type: ColumnType,
+}
+
+impl Scope {
+    pub(crate) fn new(topic: &TopicSchema) -> Self {
+        let stored = topic.stored().arrow();
+        let fields = stored.fields().iter();
+        Self {
+            context: planner(),
+            fields: fields
+                .map(|it| Field::clone(it).with_nullable(true))
+                .collect(),
+        }
+    }
+
+    /// Plans a column, and adds it to the scope.
+    pub(crate) fn add(&mut self, name: &str, text: &str) -> Result<Planned> {
+        let schema = Arc::new(Schema::new(self.fields.clone()));
+        let input = DFSchema::try_from_qualified_schema(TABLE, &schema)?;
+        self.context.deregister_table(TABLE)?;
+        self.context
+            .register_table(TABLE, Arc::new(EmptyTable::new(schema)))?;
+        let text = if text == PROCESSING_TIME {
+            "_time"
+        } else {
+            text
+        };
+        // The text can end with a comment.
+        let query =
+            generated(&format!("SELECT {text}\nAS \"$value\" FROM {TABLE}")).map_err(refusal)?;
+        let (state, plan) = run_now(frame(&self.context, &query))?.into_parts();
+        check(&over_table(&plan, 0)?)?;
+        let expr = over_table(&memory::optimize(&state, &crate::plan::storable(plan)?)?, 0)?;
+        let found = expr.get_type(&input)?;
+        let Some(column_type) = ColumnType::of(&found).filter(|it| it.check().is_ok()) else {
+            let error = SqlError::new(format!(
+                "a column can't have the type {}",
+                type_name(&found)
+            ));
+            return Err(refusal(error.hint("CAST it to another type")));
+        };
+        self.fields
+            .push(Field::new(name, column_type.arrow(), true));
+        Ok(Planned {
+            expr,
+            input,
+            column_type,
+        })
+    }
+}
+
+/// A column of a plan as one expression over its table. The optimizer moves repeated parts into projections of their own.
+fn over_table(plan: &LogicalPlan, column: usize) -> Result<Expr> {
+    let projection = match plan {
+        LogicalPlan::Projection(projection) => projection,
+        LogicalPlan::TableScan(_) => return Ok(plan.schema().qualified_field(column).into()),
+        _ => return Err(refusal(beyond_record("an aggregate, OVER or UNNEST"))),
+    };
+    let input = &projection.input;
+    let inlined = projection.expr[column].clone().transform_up(|part| {
+        Ok(match part {
+            Expr::Alias(alias) => Transformed::yes(*alias.expr),
+            Expr::Column(name) => {
+                Transformed::yes(over_table(input, input.schema().index_of_column(&name)?)?)
+            }
+            other => Transformed::no(other),
+        })
+    });
+    Ok(inlined?.data)
+}
+
+fn check(expr: &Expr) -> Result<()> {
+    let checked = expr.exists(|part| match part {
+        Expr::ScalarFunction(call) if call.func.signature().volatility != Volatility::Immutable => {
+            Err(refusal(beyond_record(&format!("{}()", call.name()))))
+        }
+        Expr::Exists(_)
+        | Expr::InSubquery(_)
+        | Expr::ScalarSubquery(_)
+        | Expr::SetComparison(_) => Err(refusal(beyond_record("a subquery"))),
+        Expr::Placeholder(_) => Err(refusal(beyond_record("a parameter"))),
+        _ => Ok(false),
+    });
+    checked.map(drop)
+}
+
+fn beyond_record(what: &str) -> SqlError {
+    SqlError::new(format!(
+        "{what} isn't allowed, because a computed column has one fixed value for each record"
+    ))
+    .hint("compute it in a query; the time of the record is _time")
+}

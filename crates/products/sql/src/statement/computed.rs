@@ -1,0 +1,92 @@
+//! Columns that aren't fields of the record's value: `name AS expression` and `name TYPE METADATA FROM 'timestamp'`.
+
+use super::Name;
+use super::input::Input;
+use super::options::option_value;
+use crate::computed::Scope;
+use crate::error::SqlError;
+use crate::planner_error::explain;
+use crate::schema::{Column, ColumnType, PROCESSING_TIME, TopicSchema};
+
+/// A computed column as it was written.
+pub(super) struct Computed {
+    pub(super) name: Name,
+    /// Among all declared columns.
+    pub(super) place: usize,
+    pub(super) text: String,
+}
+
+/// Continues after `AS`.
+pub(super) fn expression(input: &mut Input<'_>) -> Result<String, SqlError> {
+    let start = input.place();
+    let parsed = input
+        .parser
+        .parse_expr()
+        .map_err(|error| input.syntax(error))?;
+    Ok(
+        match parsed.to_string().eq_ignore_ascii_case(PROCESSING_TIME) {
+            true => PROCESSING_TIME.to_owned(),
+            false => input.since(start).to_owned(),
+        },
+    )
+}
+
+/// Continues after `METADATA`. Returns the expression that has the same value.
+pub(super) fn metadata(
+    input: &mut Input<'_>,
+    name: &Name,
+    declared: &ColumnType,
+) -> Result<String, SqlError> {
+    let key = match input.take("FROM") {
+        true => option_value(input)?,
+        false => name.text.clone(),
+    };
+    input.take("VIRTUAL");
+    let (column, own) = match (key.as_str(), declared) {
+        ("timestamp", ColumnType::Timestamp | ColumnType::Date | ColumnType::Text) => {
+            ("_time", ColumnType::Timestamp)
+        }
+        ("timestamp", _) => {
+            return Err(SqlError::new("METADATA 'timestamp' is a TIMESTAMP").at(name.place));
+        }
+        ("partition", _) => ("_partition", ColumnType::Int),
+        ("offset", _) => ("_offset", ColumnType::BigInt),
+        _ => {
+            let error = SqlError::new(format!("METADATA '{key}' isn't supported"));
+            return Err(error
+                .hint("use METADATA FROM 'timestamp', 'partition' or 'offset'")
+                .at(name.place));
+        }
+    };
+    Ok(match own == *declared {
+        true => column.to_owned(),
+        false => format!("CAST({column} AS {declared})"),
+    })
+}
+
+/// Adds the columns to a schema that has only the stored ones, and no key or watermark yet.
+pub(super) fn add(schema: &mut TopicSchema, columns: Vec<Computed>) -> Result<(), SqlError> {
+    let Some(first) = columns.first() else {
+        return Ok(());
+    };
+    if schema.columns.is_empty() {
+        let error = SqlError::new("all columns are computed");
+        return Err(error
+            .hint("declare the fields of the records too")
+            .at(first.name.place));
+    }
+    let mut scope = Scope::new(schema);
+    for Computed { name, place, text } in columns {
+        let planned = scope
+            .add(&name.text, &text)
+            .map_err(|error| explain(&error, &[]).at(name.place))?;
+        schema.computed.insert(name.text.clone(), text);
+        let column = Column {
+            name: name.text,
+            column_type: planned.column_type,
+            nullable: true,
+        };
+        schema.columns.insert(place, column);
+    }
+    Ok(())
+}
