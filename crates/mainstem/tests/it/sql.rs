@@ -103,12 +103,12 @@ fn hashes_and_patterns_of_times_work_in_queries_and_views() {
     ];
     check(&node, script, &rows);
     for statement in [
-        "SELECT to_char(now(), 'YYYY-MM-DD')",
-        "SELECT (SELECT max(date_format(day, 'YYYY-MM-DD')) FROM o)",
-        "SELECT to_date(t, 'YYYY-MM-DD') FROM o",
-        "CREATE MATERIALIZED VIEW w AS SELECT to_char(day, 'YYYY-MM-DD') AS d FROM o",
+        "SELECT to_char(now(), 'HH:mm')",
+        "SELECT (SELECT max(date_format(day, 'HH:MM')) FROM o)",
+        "SELECT to_date(t, 'YYYY-MM-DD HH:mm') FROM o",
+        "CREATE MATERIALIZED VIEW w AS SELECT to_char(day, 'HH24:MM') AS d FROM o",
     ] {
-        check_error(&node, statement, "write '%Y-%m-%d' instead of 'YYYY-MM-DD'");
+        check_error(&node, statement, "has the month where the minute belongs");
     }
     let unknown = "to_char doesn't know %Q in the pattern '%Y-%Q'";
     for (statement, cause) in [
@@ -288,9 +288,7 @@ fn unsupported_queries_of_views_are_rejected_by_name() {
         "CREATE TABLE t (id BIGINT PRIMARY KEY, n BIGINT); CREATE TABLE u (id INT PRIMARY KEY);
         CREATE TABLE w (id BIGINT PRIMARY KEY, n BIGINT);";
     for (query, refused) in [
-        ("SELECT id, n FROM t ORDER BY n", "ORDER BY isn't supported"),
-        ("SELECT id, n FROM t LIMIT 1", "LIMIT isn't supported"),
-        ("SELECT n FROM t", "add t.id to the SELECT list"),
+        ("SELECT id, n FROM t LIMIT 1", "needs ORDER BY"),
         (
             "SELECT t.id, t.n, w.n FROM t JOIN w ON t.id = w.id",
             "two columns",
@@ -301,10 +299,6 @@ fn unsupported_queries_of_views_are_rejected_by_name() {
         ),
         ("SELECT id, now() AS at FROM t", "now()"),
         ("SELECT id, random() AS r FROM t", "random()"),
-        (
-            "SELECT a.id FROM t a JOIN t b ON a.id = b.n",
-            "add b.id AS b_id to the SELECT list",
-        ),
         (
             "SELECT id, (SELECT max(id) FROM u) AS m FROM t",
             "use a JOIN",
@@ -317,7 +311,6 @@ fn unsupported_queries_of_views_are_rejected_by_name() {
             "SELECT t.id, w.id AS other FROM t CROSS JOIN w",
             "JOIN ... ON",
         ),
-        ("SELECT count(*) AS n FROM t", "add a constant"),
     ] {
         check_error(
             &node,

@@ -22,6 +22,7 @@ pub(crate) fn offered() -> SessionStateBuilder {
         unicode::functions(),
         string::functions(),
         nested::functions(),
+        crate::builtin::functions(),
     ];
     let mut state = SessionStateBuilder::new().with_default_features();
     *state.higher_order_functions() = None;

@@ -72,7 +72,7 @@ impl Part {
     }
 }
 
-fn shown(as_text: bool, part: Option<&RawValue>) -> Option<String> {
+pub(crate) fn shown(as_text: bool, part: Option<&RawValue>) -> Option<String> {
     let json = part?.get();
     match json {
         "null" if as_text => None,
@@ -140,13 +140,13 @@ pub(crate) fn lists(texts: &StringArray, as_text: bool) -> Result<ListArray> {
     Ok(lists.finish())
 }
 
-fn field<'a>(json: &'a str, name: &str) -> Option<&'a RawValue> {
+pub(crate) fn field<'a>(json: &'a str, name: &str) -> Option<&'a RawValue> {
     let fields: BTreeMap<String, &RawValue> = serde_json::from_str(json).ok()?;
     fields.get(name).copied()
 }
 
 /// Negative places count from the end.
-fn element(json: &str, place: i64) -> Option<&RawValue> {
+pub(crate) fn element(json: &str, place: i64) -> Option<&RawValue> {
     let elements: Vec<&RawValue> = serde_json::from_str(json).ok()?;
     let distance = usize::try_from(place.unsigned_abs()).ok()?;
     let at = match place < 0 {

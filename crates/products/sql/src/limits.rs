@@ -183,6 +183,9 @@ pub const NESTED_VALUES_PER_PART: usize = 8;
 pub const GUESSED_FIELDS_MAX: usize = 64;
 /// Computed columns of a source or table.
 pub const COMPUTED_COLUMNS_MAX: usize = 64;
+/// The computed values of a record may have so many times its size, and so many bytes more. Batches are limited by the size of their records.
+pub const COMPUTED_GROWTH_MAX: usize = 8;
+pub const COMPUTED_BYTES_FREE: usize = 1024;
 /// The last rank of a top-N in a view, and the sum of its `LIMIT` and `OFFSET`.
 pub const RANKS_MAX: u64 = 100_000;
 /// Elements that `split` and its kin make of one text.

@@ -29,7 +29,7 @@ use mainstem_jobs::{Share, StepMemory};
 pub(crate) use cost::Cost;
 pub use extent::batch_bytes;
 pub(crate) use extent::bytes as column_bytes;
-pub(crate) use growth::grow;
+pub(crate) use growth::{grow, refill};
 pub(crate) use meter::Budget;
 pub(crate) use optimize::optimize;
 pub(crate) use patterns::{is_call_check, is_regex};

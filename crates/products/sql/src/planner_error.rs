@@ -265,7 +265,7 @@ fn foreign_function(message: &str) -> Option<SqlError> {
         }
         "array_contains" | "array_has" | "list_contains" => "use value = ANY (array)",
         "explode" | "flatten" => "use CROSS JOIN UNNEST(array) AS t (element)",
-        "json_extract" | "json_value" | "get_json_object" => "use column ->> 'field'",
+        "json_extract" | "get_json_object" => "use column ->> 'field'",
         "sha1" | "sha2" | "sha512" | "digest" => "use sha256(text) or md5(text)",
         _ => return None,
     };

@@ -1,6 +1,6 @@
-//! Explains wrong patterns of times. Without this, `to_char` returns PostgreSQL's `YYYY-MM-DD` as it is, and says only "Format error" for `%Q`.
+//! Explains wrong patterns of `strftime`. Without this, `to_char` says only "Format error" for `%Q`.
 //!
-//! For a pattern of another dialect, the error proposes a pattern of `strftime`. Nothing is translated silently, because dialects disagree: `mm` is a month or a minute.
+//! The calls that take a pattern of Java or PostgreSQL have become those of [`crate::builtin`] before.
 
 use std::sync::Arc;
 
@@ -21,41 +21,11 @@ use datafusion::optimizer::AnalyzerRule;
 use datafusion::prelude::SessionContext;
 
 use crate::error::SqlError;
-use crate::limits::CAUSE_BYTES_MAX;
 use crate::planner_error::shortened;
 
 /// All their arguments but the first are patterns.
 const FUNCTIONS: &str = "to_char to_date to_time to_unixtime to_timestamp to_timestamp_seconds \
     to_timestamp_millis to_timestamp_micros to_timestamp_nanos";
-
-/// Fields of PostgreSQL and Java, in upper case. The first one that fits counts.
-const FIELDS: [(&str, &str); 25] = [
-    ("YYYY", "%Y"),
-    ("YY", "%y"),
-    ("IYYY", "%G"),
-    ("IW", "%V"),
-    ("MONTH", "%B"),
-    ("MMMM", "%B"),
-    ("MON", "%b"),
-    ("MMM", "%b"),
-    (":MM", ":%M"),
-    ("MM", "%m"),
-    ("DAY", "%A"),
-    ("DY", "%a"),
-    ("DDD", "%j"),
-    ("DD", "%d"),
-    ("HH24", "%H"),
-    ("HH12", "%I"),
-    ("HH", "%H"),
-    ("MI", "%M"),
-    ("SS", "%S"),
-    ("MS", "%3f"),
-    ("US", "%6f"),
-    ("AM", "%p"),
-    ("PM", "%p"),
-    ("FM", ""),
-    ("\"T\"", "T"),
-];
 
 pub(crate) fn install(context: &SessionContext) {
     context.add_analyzer_rule(Arc::new(CheckTimePatterns));
@@ -83,16 +53,18 @@ impl AnalyzerRule for CheckTimePatterns {
 fn check(expr: &Expr, node: &LogicalPlan) -> Result<TreeNodeRecursion> {
     if let Expr::ScalarFunction(call) = expr
         && FUNCTIONS.split(' ').any(|name| name == call.name())
-        && let Some(pattern) = call.args.iter().skip(1).find_map(without_field)
+        && call
+            .args
+            .iter()
+            .skip(1)
+            .filter_map(constant)
+            .any(|pattern| !pattern.contains('%'))
     {
         let message = format!(
             "{} takes the patterns of strftime, whose fields start with %",
             call.name()
         );
-        let hint = match translated(pattern) {
-            Some(meant) => format!("write '{meant}' instead of '{pattern}'"),
-            None => "for example: '%Y-%m-%d %H:%M:%S'".to_owned(),
-        };
+        let hint = "for example: '%Y-%m-%d %H:%M:%S'";
         let error = SqlError::new(message).hint(hint);
         return Err(DataFusionError::External(Box::new(error)));
     }
@@ -116,10 +88,6 @@ fn never_prints(arguments: &[Expr], input: &DFSchema) -> Option<SqlError> {
 
 fn constant(argument: &Expr) -> Option<&str> {
     argument.as_literal()?.try_as_str()?
-}
-
-fn without_field(argument: &Expr) -> Option<&str> {
-    constant(argument).filter(|pattern| !pattern.contains('%'))
 }
 
 /// Returns an error if the pattern can't print values of this type.
@@ -215,26 +183,6 @@ fn wrong_pattern(arguments: &[ColumnarValue]) -> Option<SqlError> {
     patterns.find_map(|pattern| unfit_pattern(pattern, &time.data_type()))
 }
 
-/// `None` if a part of the pattern is unknown.
-fn translated(pattern: &str) -> Option<String> {
-    if !(1..=CAUSE_BYTES_MAX).contains(&pattern.len()) {
-        return None;
-    }
-    let upper = pattern.to_ascii_uppercase();
-    let (mut rest, mut meant) = (upper.as_str(), String::new());
-    while !rest.is_empty() {
-        let field = FIELDS.iter().find(|(name, _)| rest.starts_with(name));
-        let separator = || {
-            let first = rest.get(..1).filter(|first| " -/:.,_".contains(first))?;
-            Some((first, first))
-        };
-        let (name, field) = field.copied().or_else(separator)?;
-        meant += field;
-        rest = rest.strip_prefix(name)?;
-    }
-    Some(meant)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -262,20 +210,6 @@ mod tests {
         ] {
             let found = unprintable_field("%H %Y %z", &data_type);
             assert_eq!(found, field, "{data_type}");
-        }
-    }
-
-    #[test]
-    fn only_patterns_of_known_fields_get_a_proposal() {
-        for (pattern, meant) in [
-            ("YYYY-MM-DD HH24:MI:SS.MS", Some("%Y-%m-%d %H:%M:%S.%3f")),
-            ("yyyy-MM-dd HH:mm:ss", Some("%Y-%m-%d %H:%M:%S")),
-            ("FMDay, DD Mon YY", Some("%A, %d %b %y")),
-            ("YYYY-J", None),
-            ("é", None),
-            ("", None),
-        ] {
-            assert_eq!(translated(pattern).as_deref(), meant, "{pattern}");
         }
     }
 }

@@ -3,7 +3,11 @@
 //! The parser takes everything after `IS DISTINCT FROM` as its operand, and has levels of its own for `||`, `&`, `|`, `<<` and `^`.
 //! Brackets are nodes of the tree, so nothing moves across them.
 
-use datafusion::sql::sqlparser::ast::{BinaryOperator, Expr, UnaryOperator, Value};
+use std::ops::ControlFlow;
+
+use datafusion::sql::sqlparser::ast::{
+    BinaryOperator, Expr, Query, UnaryOperator, Value, visit_expressions_mut,
+};
 
 /// The level of `NOT`.
 const NOT: u8 = 3;
@@ -37,8 +41,15 @@ fn operands(expr: &mut Expr) -> (&mut Expr, &mut Expr) {
     }
 }
 
-pub(super) fn take(expr: &mut Expr) -> Expr {
+pub(crate) fn take(expr: &mut Expr) -> Expr {
     std::mem::replace(expr, Expr::value(Value::Null))
+}
+
+pub(crate) fn regroup_all(query: &mut Query) {
+    let _ = visit_expressions_mut(query, |expr| {
+        regroup(expr);
+        ControlFlow::<()>::Continue(())
+    });
 }
 
 /// Regroups an expression whose operands are grouped correctly.

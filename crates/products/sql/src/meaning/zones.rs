@@ -26,7 +26,7 @@ const YEAR_2100: i64 = 47_482 * DAY;
 const TIMES: std::ops::Range<i64> = -800_000 * DAY..3_000_000 * DAY;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-enum Conversion {
+pub(crate) enum Conversion {
     ToLocal,
     ToInstant,
 }
@@ -49,7 +49,7 @@ pub(super) fn converted(time: Expr, zone: Expr) -> Result<Expr, SqlError> {
     Ok(call(conversion.name(), vec![time, zone]))
 }
 
-fn constant(zone: &Expr) -> Option<&str> {
+pub(crate) fn constant(zone: &Expr) -> Option<&str> {
     match zone {
         Expr::Value(constant) => match &constant.value {
             ast::Value::SingleQuotedString(name) => Some(name),
@@ -123,7 +123,7 @@ fn offset(zone: Tz, instant: i64) -> Result<i64> {
 }
 
 impl Conversion {
-    fn convert(self, time: i64, zone: Tz) -> Result<i64> {
+    pub(crate) fn convert(self, time: i64, zone: Tz) -> Result<i64> {
         if self == Self::ToLocal {
             return Ok(time + offset(zone, time)?);
         }

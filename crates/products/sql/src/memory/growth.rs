@@ -30,7 +30,7 @@ thread_local! {
 }
 
 /// Starts the next batch.
-pub(super) fn refill() {
+pub(crate) fn refill() {
     ALLOWANCE.set(TEXT_GROWTH_BYTES_MAX);
     MEASURED.set(MEASURED_GROWTH_BYTES_MAX);
     work::ALLOWANCE.set(COMPARISONS_MAX);

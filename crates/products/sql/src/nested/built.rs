@@ -5,8 +5,9 @@ use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::logical_expr::{Expr, LogicalPlan, TableType};
 
 use super::operation::Operation;
+use crate::builtin::gives_nested;
 
-/// True if the plan reads a topic that has a nested column.
+/// True if the plan reads a topic that has a nested column, or gets a nested value from a function that the release lacked.
 pub(crate) fn reads_nested(plan: &LogicalPlan) -> Result<bool> {
     let end = plan.apply_with_subqueries(|node| {
         // A temporary table holds the rows of a recursion.
@@ -16,7 +17,10 @@ pub(crate) fn reads_nested(plan: &LogicalPlan) -> Result<bool> {
         {
             return Ok(TreeNodeRecursion::Stop);
         }
-        Ok(TreeNodeRecursion::Continue)
+        node.apply_expressions(|expr| match expr.exists(|part| Ok(gives_nested(part)))? {
+            true => Ok(TreeNodeRecursion::Stop),
+            false => Ok(TreeNodeRecursion::Continue),
+        })
     })?;
     Ok(end == TreeNodeRecursion::Stop)
 }
@@ -25,6 +29,7 @@ pub(crate) fn reads_nested(plan: &LogicalPlan) -> Result<bool> {
 pub(super) fn is_released(argument: &Expr) -> Result<bool> {
     let is_newer = argument.exists(|part| match part {
         Expr::Column(_) | Expr::Placeholder(_) => Ok(true),
+        _ if gives_nested(part) => Ok(true),
         Expr::ScalarSubquery(inner) => reads_nested(&inner.subquery),
         Expr::ScalarFunction(call) => Ok(!matches!(
             Operation::of(&call.func),

@@ -2,7 +2,10 @@
 
 use std::any::TypeId;
 
-use datafusion::sql::sqlparser::ast::{BinaryOperator, Expr};
+use datafusion::sql::sqlparser::ast::{
+    BinaryOperator, Expr, FunctionArg, FunctionArgExpr, FunctionArgOperator,
+    FunctionArgumentClause, FunctionArguments, JsonNullClause,
+};
 use datafusion::sql::sqlparser::dialect::{Dialect, GenericDialect, Precedence};
 use datafusion::sql::sqlparser::keywords::Keyword;
 use datafusion::sql::sqlparser::parser::{Parser, ParserError};
@@ -55,6 +58,10 @@ impl Dialect for Mainstem {
 
     /// `user` is a usual name of a field. The generic dialect reads it as a function.
     fn parse_prefix(&self, parser: &mut Parser) -> Option<Result<Expr, ParserError>> {
+        let is_object = matches!(&parser.peek_token_ref().token, Token::Word(word) if word.value.eq_ignore_ascii_case("json_object"));
+        if is_object && parser.peek_nth_token_ref(1).token == Token::LParen {
+            return Some(json_object(parser));
+        }
         let is_name = parser.peek_keyword(Keyword::USER)
             && parser.peek_nth_token_ref(1).token != Token::LParen;
         is_name.then(|| parser.parse_identifier().map(Expr::Identifier))
@@ -98,4 +105,37 @@ impl Dialect for Mainstem {
         supports_window_clause_named_window_reference,
         supports_window_function_null_treatment_arg,
     );
+}
+
+/// `JSON_OBJECT([KEY] 'a' VALUE 1, ... [ABSENT ON NULL])`. The parser's own option for this reads every argument of every call twice.
+fn json_object(parser: &mut Parser) -> Result<Expr, ParserError> {
+    let mut call = crate::meaning::call(&parser.parse_identifier()?.value, Vec::new());
+    parser.expect_token(&Token::LParen)?;
+    let member = |parser: &mut Parser| {
+        let _ = parser.parse_keyword(Keyword::KEY);
+        let name = parser.parse_expr()?;
+        parser.expect_keyword_is(Keyword::VALUE)?;
+        let arg = FunctionArgExpr::Expr(parser.parse_expr()?);
+        Ok(FunctionArg::ExprNamed {
+            name,
+            arg,
+            operator: FunctionArgOperator::Value,
+        })
+    };
+    if let Expr::Function(function) = &mut call
+        && let FunctionArguments::List(list) = &mut function.args
+    {
+        list.args = parser.parse_comma_separated0(member, Token::RParen)?;
+        for (word, clause) in [
+            (Keyword::NULL, JsonNullClause::NullOnNull),
+            (Keyword::ABSENT, JsonNullClause::AbsentOnNull),
+        ] {
+            if parser.parse_keywords(&[word, Keyword::ON, Keyword::NULL]) {
+                list.clauses
+                    .push(FunctionArgumentClause::JsonNullClause(clause));
+            }
+        }
+    }
+    parser.expect_token(&Token::RParen)?;
+    Ok(call)
 }
