@@ -442,6 +442,16 @@ fn sql_with_ranks_and_hidden_keys() {
 }
 
 #[test]
+fn sql_with_computed_columns() {
+    check("docs/sql/columns.md", 0);
+}
+
+#[test]
+fn sql_with_subqueries() {
+    check("docs/sql/subqueries.md", 0);
+}
+
+#[test]
 fn sql_with_nested_data() {
     check("docs/sql/nested.md", 0);
 }

@@ -18,7 +18,8 @@ use crate::error::SqlError;
 use crate::schema::TopicSchema;
 use crate::stage::{
     Aggregate, Changes, Comparison, Decoded, Dedupe, Failed, Flow, Keyed, KeyedInput, Lookup,
-    Place, RowKeys, Runner, Stage, StepError, Store, Streamed, Threshold, Tickets, Time, Unkeyed,
+    Place, RowKeys, Runner, Settling, Stage, StepError, Store, Streamed, Threshold, Tickets, Time,
+    Unkeyed,
 };
 use crate::window::{ProcessingTime, versions};
 
@@ -113,7 +114,9 @@ impl Pipeline {
     pub(crate) fn writes_by_time(&self) -> bool {
         self.stages.iter().any(|stage| match stage {
             Stage::IntervalJoin(join) => join.writes_unmatched(),
-            Stage::Retained(_) | Stage::Distinct(_) | Stage::RowKeys(_) => false,
+            Stage::Retained(_) | Stage::Distinct(_) | Stage::Settling(_) | Stage::RowKeys(_) => {
+                false
+            }
             stage => stage.uses_time(),
         })
     }
@@ -439,14 +442,18 @@ impl Builder<'_> {
                 relation,
                 groups,
                 calls,
-            } => Ok(Stage::Aggregate(Aggregate {
-                relation: *relation,
-                groups: groups.clone(),
-                calls: calls.clone(),
-                is_append_only: self.relations[*relation].growth.is_append_only,
-                store: self.reserve(format!("{groups:?} -> {calls:?}")),
-                schema,
-            })),
+                settling,
+            } => {
+                let totals = Aggregate {
+                    relation: *relation,
+                    groups: groups.clone(),
+                    calls: calls.clone(),
+                    is_append_only: self.relations[*relation].growth.is_append_only,
+                    store: self.reserve(format!("{groups:?} -> {calls:?}")),
+                    schema,
+                };
+                Ok(self.aggregate(totals, *settling))
+            }
             Spec::Dedupe {
                 relation,
                 columns,
@@ -473,6 +480,19 @@ impl Builder<'_> {
             value: self.reserve("threshold".to_owned()),
             comparison,
             schema,
+        })
+    }
+
+    fn aggregate(&mut self, totals: Aggregate, settling: Option<(usize, i64)>) -> Stage {
+        let Some((ticket, trail)) = settling else {
+            return Stage::Aggregate(totals);
+        };
+        let store = self.reserve("settled values".to_owned());
+        Stage::Settling(Settling {
+            totals,
+            ticket,
+            trail,
+            store,
         })
     }
 

@@ -38,7 +38,7 @@ pub(super) fn describe(walker: &Walker) -> Vec<Explained> {
         Spec::Prepared(stage) => stage.explain(&result.name, walker),
         Spec::PerWindow(stage) => stage.explain(result, &walker.relations),
         Spec::Aggregate {
-            relation, groups, calls,
+            relation, groups, calls, settling,
         } => {
             let read = &walker.relations[*relation];
             let calls: Vec<String> = calls.iter().map(|call| call.show(&read.schema)).collect();
@@ -46,7 +46,7 @@ pub(super) fn describe(walker: &Walker) -> Vec<Explained> {
                 name: result.name.clone(),
                 plan: format!("Aggregate: {}\n  {}", calls.join(", "), read.name),
                 key: names(read, groups),
-                state: "partial results of each group".to_owned(),
+                state: "partial results of each group".to_owned() + settling.map_or("", |_| "; by state.ttl: the values of rows that can still change"),
                 guarantee: "equals the batch query over all records read so far, because partial results take removed rows back exactly".to_owned(),
             }
         }

@@ -39,7 +39,7 @@ impl Walker {
         .then_some(calls)
     }
 
-    /// Like [`Self::arguments`], but the FILTER of each distinct call is the factor that a new stage computes.
+    /// Like [`Self::arguments`], but the FILTER of each distinct call is the factor that a new stage computes. Any ticket follows the groups.
     pub(super) fn distinct_arguments(
         &mut self,
         input: Fragment,
@@ -52,8 +52,8 @@ impl Walker {
             input.growth,
             Vec::from_iter(groups.iter().copied().chain(input.expiry_ticket())),
         );
-        let (relation, mut key, mut calls) = self.arguments(input, &read, planned)?;
-        let ticket = key.split_off(groups.len()).pop();
+        let (relation, key, mut calls) = self.arguments(input, &read, planned)?;
+        let ticket = key.get(groups.len()).copied();
         let mut fields = self.relations[relation].schema.fields().to_vec();
         let mut arguments = Vec::new();
         for (first, value) in values.iter().enumerate() {
@@ -80,7 +80,7 @@ impl Walker {
             DFSchema::new_with_metadata(fields.collect(), HashMap::new()).map_err(failed)?;
         let stage = DistinctInput {
             relation,
-            groups: key.clone(),
+            groups: key[..groups.len()].to_vec(),
             arguments,
             ticket,
             ttl,

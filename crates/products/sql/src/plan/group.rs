@@ -87,7 +87,12 @@ impl Walker {
         if is_moving(window, &input) {
             return self.moving(window, input);
         }
-        partitioned(window, self.grouped(input, &common, "PARTITION BY")?)
+        let may_rank =
+            !input.growth.is_bounded && window.window_expr.iter().any(|it| top::ties(it).is_some());
+        match self.grouped(input, &common, "PARTITION BY") {
+            Err(error) if may_rank => Err(error.hint(top::HINT)),
+            grouped => partitioned(window, grouped?),
+        }
     }
 
     /// Makes sure that a fragment has the key that these columns need.

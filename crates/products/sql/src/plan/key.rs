@@ -7,7 +7,7 @@ use super::walk::{Relation, Spec, Walker};
 use super::{Explained, missing_key, unnest};
 use crate::error::SqlError;
 
-const NAME: &str = "_row";
+pub(super) const NAME: &str = "_row";
 /// The key of a result that has at most one row.
 const ONLY: &str = "1";
 

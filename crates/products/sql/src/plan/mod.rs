@@ -187,7 +187,7 @@ async fn optimized(
     edition: Edition,
 ) -> datafusion::common::Result<Meant> {
     let with_system_columns = names_system_column(query);
-    crate::window::Declared::new(topics).install(context);
+    crate::window::Declared::new(query, topics).install(context);
     let mut state = context.state();
     let mut query = Box::new(query.clone());
     if with_system_columns {

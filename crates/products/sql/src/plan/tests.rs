@@ -73,7 +73,7 @@ fn what_isnt_served_is_refused_with_a_remedy() {
         let planned = run_now(super::plan(
             &parsed,
             &topics(),
-            super::Edition::PostgreSql,
+            super::Edition::PostgreSql.into(),
             true,
         ));
         // Only INSERT refuses a result for its missing key.
@@ -94,7 +94,7 @@ fn following_the_hint_gives_a_result_its_key() {
         Statement::Query(query) => run_now(super::plan(
             &query,
             &topics(),
-            super::Edition::PostgreSql,
+            super::Edition::PostgreSql.into(),
             true,
         ))
         .and_then(|plan| plan.missing_key.map_or(Ok(()), Err)),

@@ -164,11 +164,21 @@ impl Walker {
     ) -> Result<Fragment, SqlError> {
         let null_free = groups.iter().map(|at| input.columns[*at].is_null_free);
         let null_free: Vec<bool> = null_free.collect();
-        let (relation, columns, calls) = match planned.iter().any(|call| call.distinct.is_some()) {
-            true => self.distinct_arguments(input, groups, planned)?,
-            false => self.arguments(input, groups, planned)?,
-        };
+        let stores_values = !input.growth.is_append_only
+            && planned
+                .iter()
+                .any(|call| matches!(call.function, Function::Min | Function::Max));
+        let ticket = input.expiry_ticket().zip(input.expiry_trail());
+        let (ticket, trail) = ticket
+            .filter(|_| stores_values && self.ttl.is_some())
+            .unzip();
+        let (relation, mut columns, calls) =
+            match planned.iter().any(|call| call.distinct.is_some()) {
+                true => self.distinct_arguments(input, groups, planned)?,
+                false => self.arguments(input, &[groups, ticket.as_slice()].concat(), planned)?,
+            };
         let stage = Spec::Aggregate {
+            settling: columns.split_off(groups.len()).pop().zip(trail),
             relation,
             groups: columns,
             calls,

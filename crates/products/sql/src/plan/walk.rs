@@ -88,6 +88,8 @@ pub(super) enum Spec {
         relation: usize,
         groups: Vec<usize>,
         calls: Vec<Call>,
+        /// The ticket and the trail for [`crate::stage::Settling`].
+        settling: Option<(usize, i64)>,
     },
     /// Keeps the first row of each key. The key comes first.
     Dedupe {

@@ -2,6 +2,7 @@
 
 mod partial;
 mod running;
+mod settling;
 
 use bytes::Bytes;
 use datafusion::arrow::array::{Array, AsArray, Int8Array, RecordBatch};
@@ -18,6 +19,7 @@ use crate::codec::{self, ColumnReader, Corrupt, Kind, RowWriter};
 use crate::encode::Cells;
 pub(super) use partial::Adder;
 pub(crate) use running::Running;
+pub(crate) use settling::Settling;
 
 /// A call of an aggregate function.
 #[derive(Clone, Debug, PartialEq)]
@@ -30,6 +32,16 @@ pub(crate) struct Call {
 }
 
 impl Call {
+    /// The argument of `min` or `max` as bytes. The best value sorts first.
+    fn ranked(&self, values: &RowWriter, row: usize) -> Vec<u8> {
+        let mut value = Vec::new();
+        values.write(row, &mut value);
+        if self.function == Function::Max {
+            value.iter_mut().for_each(|byte| *byte = !*byte);
+        }
+        value
+    }
+
     /// Example: `sum(amount)`.
     pub(crate) fn show(&self, schema: &SchemaRef) -> String {
         let name = |at: Option<usize>| at.map(|at| schema.field(at).name().as_str());
@@ -168,29 +180,38 @@ impl Aggregate {
         changes: Option<&Changes>,
         state: &mut State,
     ) -> Result<Vec<(Vec<u8>, Group)>, StepError> {
-        let mut groups = HashMap::new();
+        // The number of each key, and that number for each row.
+        let (mut numbers, mut batches) = (HashMap::new(), Vec::new());
         let mut key = prefix(self.store).to_vec();
         // Without GROUP BY there is a row from the beginning: count(*) is 0.
         if self.groups.is_empty() && state.get(&key).is_none() {
-            groups.insert(key.clone(), self.group(None)?);
+            numbers.insert(key.clone(), 0);
         }
         let changes = changes.map(|changes| [(&changes.removed, -1), (&changes.added, 1)]);
         for (rows, weight) in changes.into_iter().flatten() {
             let read = self.read(rows)?;
-            for row in 0..rows.num_rows() {
+            let of_rows = Vec::from_iter((0..rows.num_rows()).map(|row| {
                 key.truncate(PREFIX);
                 read.keys.write(row, &mut key);
-                let group = match groups.get_mut(&key) {
-                    Some(group) => group,
-                    None => groups
-                        .entry(key.clone())
-                        .or_insert(self.group(state.get(&key))?),
-                };
-                self.add(&read, row, weight, group, state)?;
+                let (known, next) = (numbers.get(&key).copied(), numbers.len());
+                known.unwrap_or_else(|| *numbers.entry(key.clone()).or_insert(next))
+            }));
+            batches.push((read, of_rows, weight));
+        }
+        // In the order of the keys, neighbours share a page in memory or a block on disk.
+        let mut keys = Vec::from_iter(numbers);
+        keys.sort_unstable();
+        let (mut groups, mut places) = (Vec::with_capacity(keys.len()), vec![0; keys.len()]);
+        for (key, number) in keys {
+            places[number] = groups.len();
+            let group = self.group(state.get(&key))?;
+            groups.push((key, group));
+        }
+        for (read, of_rows, weight) in batches {
+            for (row, number) in of_rows.into_iter().enumerate() {
+                self.add(&read, row, weight, &mut groups[places[number]].1, state)?;
             }
         }
-        let mut groups = Vec::from_iter(groups);
-        groups.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
         Ok(groups)
     }
 
@@ -293,11 +314,7 @@ impl Aggregate {
                     sketch.add(&value);
                 }
                 (Total::Best(best), Argument::Ordered(values, column)) if column.is_valid(row) => {
-                    let mut value = Vec::new();
-                    values.write(row, &mut value);
-                    if self.calls[at].function == Function::Max {
-                        value.iter_mut().for_each(|byte| *byte = !*byte);
-                    }
+                    let value = self.calls[at].ranked(values, row);
                     if !self.is_append_only {
                         let mut entry = self.values(rows, row, at);
                         entry.extend_from_slice(&value);

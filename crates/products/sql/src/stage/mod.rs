@@ -38,7 +38,7 @@ use mainstem_jobs::State;
 
 use crate::codec::Corrupt;
 
-pub(crate) use aggregate::{Aggregate, Call, Running};
+pub(crate) use aggregate::{Aggregate, Call, Running, Settling};
 pub(crate) use as_of::{AsOf, Versions};
 pub(crate) use changes::Changes;
 pub(crate) use condition::Condition;
@@ -243,6 +243,7 @@ pub(crate) enum Stage {
     Dedupe(Dedupe),
     Distinct(Distinct),
     Running(Running),
+    Settling(Settling),
     Retained(Box<RetainedJoin>),
     Threshold(Threshold),
     Top(Top),
@@ -257,6 +258,7 @@ impl Stage {
             Self::IntervalJoin(_)
             | Self::Retained(_)
             | Self::Running(_)
+            | Self::Settling(_)
             | Self::Moving(_)
             | Self::Windowed(_)
             | Self::Sessions(_)
@@ -288,6 +290,7 @@ impl Stage {
             Self::Aggregate(stage) => stage.step(flow),
             Self::Dedupe(stage) => stage.step(flow),
             Self::Distinct(stage) => stage.step(flow),
+            Self::Settling(stage) => stage.step(flow),
             Self::Running(stage) => stage.step(flow),
             Self::Retained(stage) => stage.step(flow),
             Self::Threshold(stage) => stage.step(flow),

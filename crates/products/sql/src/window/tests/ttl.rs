@@ -15,7 +15,8 @@ fn view(sql: &str) -> Running {
     Running::with_ttl(&sql, &topics(), Some(4_000_000))
 }
 
-fn check(sql: &str, batch: &str, dice: &mut Dice) {
+/// `entries` stay in the state: the layout, the progress of a join, and what groups need.
+fn check(sql: &str, batch: &str, entries: usize, dice: &mut Dice) {
     let batch = format!("{SIDES} {batch}")
         .replace("{on time}", "AND ts + 4s >= seen")
         .replace("{near}", "AND b.t BETWEEN a.t - 4s AND a.t + 4s")
@@ -36,8 +37,7 @@ fn check(sql: &str, batch: &str, dice: &mut Dice) {
         found.sort();
         assert_eq!(found, wanted, "{sql} in steps of {size}");
         assert!(!view.late.is_empty(), "{sql}");
-        // The layout, and the progress of the join or the only group.
-        assert_eq!(view.entries(), 2, "{sql}");
+        assert_eq!(view.entries(), entries, "{sql}");
         records.sort_by_key(|record| record.partition);
     }
 }
@@ -52,8 +52,10 @@ fn partners_are_at_most_the_ttl_apart() {
         "SELECT id FROM a WHERE EXISTS (SELECT 1 FROM b WHERE a.k = b.k {near})",
         "SELECT v FROM a WHERE NOT EXISTS (SELECT 1 FROM b WHERE a.k = b.k AND a.v <> b.v {near})",
     ] {
-        check(sql, sql, &mut dice);
+        check(sql, sql, 2, &mut dice);
     }
+    let sql = "SELECT min(a.id) FILTER (WHERE b.id IS NULL) AS alone, max(b.id) AS last FROM a LEFT JOIN b ON a.k = b.k {near}";
+    check(sql, sql, 7, &mut dice);
 }
 
 #[test]
@@ -62,7 +64,7 @@ fn a_value_counts_again_after_a_period_without_it() {
         "SELECT count(DISTINCT k) AS n, sum(DISTINCT k) AS total FROM s",
         ", p AS (SELECT DISTINCT k, to_unixtime(t) / 4 AS period FROM s)
         SELECT count(k) AS n, sum(k) AS total FROM p WHERE NOT EXISTS (SELECT 1 FROM p q WHERE q.k = p.k AND q.period = p.period - 1)",
-        &mut Dice::new(6),
+        2, &mut Dice::new(6),
     );
 }
 
