@@ -17,7 +17,6 @@ use tokio::sync::{SetOnce, watch};
 use crate::blame::{Strikes, Suspects};
 use crate::limits::DECISIONS_MAX;
 use crate::link::{Access, Audited, Start, ToChild, ToNode, line};
-use crate::visit::Entrance;
 
 #[derive(Debug)]
 pub struct Parent {
@@ -44,6 +43,7 @@ impl Parent {
         let mut lines = BufReader::new(link.try_clone()?).lines();
         let first = lines.next().ok_or(io::ErrorKind::UnexpectedEof)??;
         let start: Start<Settings> = serde_json::from_str(&first)?;
+        // Bound: one question is in flight at a time.
         let (respond, responses) = mpsc::channel();
         let parent = Arc::new(Self {
             link: Mutex::new(link),
@@ -86,10 +86,10 @@ impl Parent {
         self.stop.wait().await;
     }
 
-    pub fn entrance(&self) -> io::Result<Entrance> {
+    pub(crate) fn listen(&self) -> io::Result<UnixListener> {
         let listener = UnixListener::from_std(io::stdout().as_fd().try_clone_to_owned()?.into())?;
         self.send::<()>(&ToNode::Ready);
-        Ok(Entrance(listener))
+        Ok(listener)
     }
 
     /// The node's ACLs and audit log. `None` if it has no logins.

@@ -94,9 +94,13 @@ impl Child {
 }
 
 /// Where a child accepts connections.
-pub struct Entrance(pub(crate) UnixListener);
+pub struct Entrance(UnixListener);
 
 impl Entrance {
+    pub fn open(parent: &Parent) -> io::Result<Self> {
+        parent.listen().map(Self)
+    }
+
     /// Any local process can connect to an abstract socket, so this drops all but the parent.
     pub async fn accept(&self) -> io::Result<net::UnixStream> {
         let parent = std::os::unix::process::parent_id().cast_signed();

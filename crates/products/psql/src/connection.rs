@@ -14,12 +14,12 @@ use pgwire::messages::startup::{BackendKeyData, ParameterStatus, SecretKey};
 
 use crate::error::{PsqlError, Result};
 use crate::limits::MESSAGE_BYTES_MAX;
+use crate::options::SessionOptions;
 use crate::output::Output;
 use crate::recent::Recent;
 use crate::relay::{EXECUTE, METADATA_CHANGED, QUERY};
 use crate::request::{Fields, Formats, Input};
 use crate::seats::Seat;
-use crate::sessions::Sessions;
 use crate::settings::{FIXED, Settings};
 use crate::statement::{Source, split};
 use commands::Transaction;
@@ -35,7 +35,7 @@ const SYNC: u8 = b'S';
 const TERMINATE: u8 = b'X';
 
 pub(crate) struct Connection<'a> {
-    sessions: &'a Sessions,
+    options: &'a SessionOptions,
     rights: Rights,
     seat: Arc<Seat>,
     session: Session,
@@ -51,17 +51,17 @@ pub(crate) struct Connection<'a> {
 
 impl<'a> Connection<'a> {
     pub(crate) fn new(
-        sessions: &'a Sessions,
+        options: &'a SessionOptions,
         rights: Rights,
         seat: Arc<Seat>,
         settings: Settings,
         output: &'a mut Output,
     ) -> Self {
-        let mut session = sessions.open(rights.clone());
+        let mut session = options.session(rights.clone());
         // An `Arc` of its own, whose count tells how many queries run.
         session.lease = Arc::new(seat.clone());
         Self {
-            sessions,
+            options,
             rights,
             seat,
             session,
@@ -90,7 +90,7 @@ impl<'a> Connection<'a> {
             let (kind, body) = input.next(MESSAGE_BYTES_MAX).await?;
             match kind {
                 TERMINATE => return Ok(()),
-                METADATA_CHANGED => self.sessions.node.forget_rights(),
+                METADATA_CHANGED => self.options.node.forget_rights(),
                 SYNC => has_failed = false,
                 FLUSH => self.output.flush().await?,
                 _ if has_failed => continue,
@@ -127,7 +127,7 @@ impl<'a> Connection<'a> {
         if matches!(error, PsqlError::Cancelled | PsqlError::Timeout) {
             // The old session may have stopped in the middle of a change.
             let lease = self.session.lease.clone();
-            self.session = self.sessions.open(self.rights.clone());
+            self.session = self.options.session(self.rights.clone());
             self.session.lease = lease;
         }
         self.output.error(&error, &self.source)?;

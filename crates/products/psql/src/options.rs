@@ -1,6 +1,11 @@
 //! What the port needs from its node.
 
-use mainstem_child::Child;
+use std::sync::Arc;
+
+use mainstem_access::Rights;
+use mainstem_child::{Child, Parent};
+use mainstem_client::ClusterOptions;
+use mainstem_sql::{Files, Session};
 use mainstem_web::Gate;
 use tokio::sync::watch;
 
@@ -10,4 +15,19 @@ pub struct PsqlOptions {
     /// Gets a value after each change of a right.
     pub metadata_changes: watch::Receiver<()>,
     pub gate: Gate,
+}
+
+pub(crate) struct SessionOptions {
+    /// The node's own login.
+    pub(crate) cluster: ClusterOptions,
+    /// Where queries may read lakes.
+    pub(crate) files: Files,
+    pub(crate) node: Arc<Parent>,
+}
+
+impl SessionOptions {
+    pub(crate) fn session(&self, rights: Rights) -> Session {
+        let directory = std::env::current_dir().unwrap_or_default();
+        Session::for_user(self.cluster.clone(), directory, self.files.clone(), rights)
+    }
 }

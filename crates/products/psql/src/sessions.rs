@@ -3,31 +3,29 @@
 use std::io;
 use std::sync::Arc;
 
-use mainstem_access::Rights;
 use mainstem_child::{Parent, Visit};
 use mainstem_client::ClusterOptions;
-use mainstem_sql::{Files, Session};
+use mainstem_sql::Files;
 
 use crate::connection::Connection;
 use crate::error::PsqlError;
+use crate::options::SessionOptions;
 use crate::relay::{CLOSED, Purpose, halves};
 use crate::seats::Seats;
 
 pub struct Sessions {
-    /// The node's own login.
-    cluster: ClusterOptions,
-    /// Where queries may read lakes.
-    files: Files,
-    pub(crate) node: Arc<Parent>,
+    options: SessionOptions,
     seats: Seats,
 }
 
 impl Sessions {
     pub fn new(cluster: ClusterOptions, files: Files, node: Arc<Parent>) -> Self {
         Self {
-            cluster,
-            files,
-            node,
+            options: SessionOptions {
+                cluster,
+                files,
+                node,
+            },
             seats: Seats::default(),
         }
     }
@@ -44,7 +42,7 @@ impl Sessions {
         let (mut input, mut output) = halves(Box::new(visit.stream));
         let talk = async {
             let seat = self.seats.take(&visit.rights)?;
-            Connection::new(self, visit.rights, seat, settings, &mut output)
+            Connection::new(&self.options, visit.rights, seat, settings, &mut output)
                 .serve(&mut input)
                 .await
         };
@@ -55,10 +53,5 @@ impl Sessions {
         }
         output.forward(CLOSED, &[]);
         output.write().await
-    }
-
-    pub(crate) fn open(&self, rights: Rights) -> Session {
-        let directory = std::env::current_dir().unwrap_or_default();
-        Session::for_user(self.cluster.clone(), directory, self.files.clone(), rights)
     }
 }

@@ -4,6 +4,7 @@ mod excess;
 mod homes;
 mod jobs;
 mod launch;
+mod paths;
 mod states;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,6 +43,7 @@ pub type Reports = watch::Sender<BTreeMap<String, Report>>;
 pub struct WorkerOptions {
     #[serde(skip)]
     pub cluster: ClusterOptions,
+    #[serde(with = "paths")]
     pub files: Files,
     /// Set on a node of a cluster. Other nodes may have other files at the same paths.
     pub site: Option<Site>,

@@ -5,7 +5,7 @@ use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 
 use mainstem_access::Surface;
-use mainstem_child::{Parent, Visit};
+use mainstem_child::{Entrance, Parent, Visit};
 use mainstem_psql::Sessions;
 use mainstem_sql::{Owners, TopicWatch, Worker, WorkerOptions, background};
 
@@ -58,7 +58,7 @@ async fn run_queries(node: &Arc<Parent>, options: WorkerOptions) -> io::Result<(
         options,
         psql,
     });
-    let entrance = node.entrance()?;
+    let entrance = Entrance::open(node)?;
     loop {
         let queries = queries.clone();
         let started = entrance.accept().await.and_then(|stream| {

@@ -297,7 +297,11 @@ fn supervise(
         objection: run.objection.clone(),
     };
     let setback = run.setback.clone();
-    let started = context.host.start(name, move |status| async move {
+    let launch = match Launch::new(context, name, definition) {
+        Ok(launch) => launch,
+        Err(cause) => return Activity::Failed(cause),
+    };
+    let started = launch.start(name, move |status| async move {
         let ended = supervisor.run(status).await;
         if let Err(JobError::TakenOver { .. }) = ended {
             setback.get_or_init(|| (Setback::TakenOver, Instant::now()));
@@ -332,7 +336,7 @@ fn spawn(
         ended
     };
     let share = memory::for_steps(owner.caller().map(|it| &it.principal));
-    let host = Launch::new(context, name, definition)?;
+    let launch = Launch::new(context, name, definition)?;
     let space = context.states.space.clone();
     let limit = move |status: &Status| {
         status.limit_steps(share);
@@ -348,7 +352,7 @@ fn spawn(
         }) => {
             let mut view = View::new(&view, query, options, catalog.topics()).map_err(explain)?;
             view.edition = definition.edition;
-            host.start(name, move |status| async move {
+            launch.start(name, move |status| async move {
                 limit(&status);
                 noted(view.run(shared, owner, status).await)
             })
@@ -361,7 +365,7 @@ fn spawn(
             let view = View::insert(name, &into, query, options, catalog.topics());
             let mut view = view.map_err(explain)?;
             view.edition = definition.edition;
-            host.start(name, move |status| async move {
+            launch.start(name, move |status| async move {
                 limit(&status);
                 noted(view.run(shared, owner, status).await)
             })
@@ -374,7 +378,7 @@ fn spawn(
             let mut secrets = sink.secrets().into_iter();
             secrets.try_for_each(|secret| check_secret(files, &secret))?;
             let files = files.clone();
-            host.start(name, move |status| async move {
+            launch.start(name, move |status| async move {
                 noted(sink.run(shared, files, owner, status).await)
             })
         }

@@ -19,6 +19,7 @@ use crate::memory;
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct StateDisk {
     /// `None`: a view fails instead.
+    #[serde(with = "super::paths")]
     pub directory: Option<PathBuf>,
     /// For all states together. `None`: what is free. 0 is like no directory.
     pub bytes: Option<u64>,
