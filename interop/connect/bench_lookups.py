@@ -20,13 +20,17 @@ VIEW = """CREATE TABLE orders (id BIGINT PRIMARY KEY, customer BIGINT, status TE
     SELECT id FROM big_orders WHERE false"""
 
 
+def children(process: int) -> list[int]:
+    return [int(child) for listed in Path(f"/proc/{process}/task").glob("*/children") for child in listed.read_text().split()]
+
+
 def cpu_seconds(process: int) -> float:
-    """Includes its children, because PostgreSQL has one for each connection."""
+    """Includes its children, because PostgreSQL has one for each connection, and a node runs SQL in them."""
     while True:
         try:
-            children = Path(f"/proc/{process}/task/{process}/children").read_text().split()
+            running = children(process)
             fields = Path(f"/proc/{process}/stat").read_text().rpartition(")")[2].split()
-            return sum(map(int, fields[11:15])) / os.sysconf("SC_CLK_TCK") + sum(cpu_seconds(int(child)) for child in children)
+            return sum(map(int, fields[11:15])) / os.sysconf("SC_CLK_TCK") + sum(map(cpu_seconds, running))
         except (FileNotFoundError, ProcessLookupError):
             # A child has ended meanwhile, and its time has moved to its parent.
             if not Path(f"/proc/{process}").exists():
@@ -34,7 +38,8 @@ def cpu_seconds(process: int) -> float:
 
 
 def resident_mib(server: Server) -> float:
-    return int(Path(f"/proc/{server.process.pid}/status").read_text().split("RssAnon:")[1].split()[0]) / 1024
+    family = [server.process.pid, *children(server.process.pid)]
+    return sum(int(Path(f"/proc/{process}/status").read_text().split("RssAnon:")[1].split()[0]) for process in family) / 1024
 
 
 def measure(server: Server, url: str, mode: str) -> tuple[float, float, float, float]:

@@ -230,6 +230,7 @@ def secure():
 
     password = "a long pass:wörd 1"
     admin("sql -e", "CREATE TABLE shown (id INT PRIMARY KEY); CREATE TABLE hidden (secret INT PRIMARY KEY); INSERT INTO shown VALUES (1)")
+    admin("sql -e", "INSERT INTO hidden VALUES (1)")
     admin("user create alice --password-stdin", input=password)
     admin("acl allow alice read shown")
     check("a wrong password is refused", "the password is wrong" in failure(connect, "alice", "wrong"))
@@ -238,6 +239,10 @@ def secure():
     check("the catalog hides other tables", alice.execute("SELECT table_name FROM information_schema.columns").fetchall(), [("shown",)])
     check("so does a query", failure(alice.execute, "SELECT * FROM hidden WHERE secret = %s", [1]), "42P01")
     check("a reader can't write", failure(alice.execute, "INSERT INTO shown VALUES (2)"), "42501")
+    admin("acl allow alice read hidden")
+    check("a new right counts at once", alice.execute("SELECT * FROM hidden WHERE secret = 1").fetchall(), [(1,)])
+    admin("acl deny alice read hidden")
+    check("so does a lost one", failure(alice.execute, "SELECT * FROM hidden WHERE secret = 1"), "42501")
     token = requests.post(f"https://{node.http}/api/tokens", json={"seconds": 600}, auth=(b"alice", password.encode()), headers={"x-mainstem": "1"}, verify=authority)
     others = [connect("@token", token.json()["token"]) for _ in range(49)]
     check("a token names its user", others[0].execute("SELECT current_user").fetchall(), [("alice",)])

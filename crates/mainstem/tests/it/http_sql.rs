@@ -1,6 +1,6 @@
 //! SQL over the node's HTTP port, and the metrics of views.
 
-use std::io::{Read, Write};
+use std::io::Write;
 use std::net::TcpStream;
 
 use crate::node::Node;
@@ -21,14 +21,16 @@ fn post(node: &Node, headers: &str, body: &str) -> (u16, Vec<String>) {
 }
 
 pub(crate) fn send(node: &Node, request: &str) -> String {
+    std::io::read_to_string(open(node, request)).unwrap()
+}
+
+pub(crate) fn open(node: &Node, request: &str) -> TcpStream {
     let line = node.banner.lines().find(|line| line.contains("metrics"));
     let address = line.and_then(|line| line.split("http://").nth(1));
     let address = address.and_then(|address| address.split('/').next());
     let mut stream = TcpStream::connect(address.expect("HTTP is on")).unwrap();
     stream.write_all(request.as_bytes()).unwrap();
-    let mut response = String::new();
-    stream.read_to_string(&mut response).unwrap();
-    response
+    stream
 }
 
 #[test]

@@ -6,7 +6,7 @@ use crate::connect::{JSON, request, until};
 use crate::node::Node;
 
 /// The threads of the products that the test doesn't use.
-const UNUSED: [&str; 4] = ["connect", "jobs", "psql", "registry"];
+const UNUSED: [&str; 4] = ["connect", "psql", "registry", "sql-supervisor"];
 /// The threads may still be starting during the first attempts. A thread that polls fails all of them.
 const ATTEMPTS: usize = 10;
 /// Seconds in an attempt.
@@ -14,15 +14,13 @@ const TICKS: usize = 3;
 
 /// How often each of these threads has gone to sleep.
 fn wake_ups(node: &Node, names: &[&str]) -> BTreeMap<String, u64> {
-    let threads = std::fs::read_dir(format!("/proc/{}/task", node.status("Pid:"))).unwrap();
     let count = |status: String| {
         let value = |name| status.lines().find_map(|line| line.strip_prefix(name));
         let name = value("Name:")?.trim();
         let count = value("voluntary_ctxt_switches:")?.trim().parse().ok()?;
         names.contains(&name).then(|| (name.to_owned(), count))
     };
-    threads
-        .flatten()
+    node.entries("task")
         .filter_map(|thread| std::fs::read_to_string(thread.path().join("status")).ok())
         .filter_map(count)
         .collect()

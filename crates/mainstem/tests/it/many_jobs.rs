@@ -40,8 +40,9 @@ fn start_with_limit(dir: &Path, limit: usize) -> Node {
 
 /// The node's descriptors that aren't files.
 fn sockets_and_pollers(node: &Node) -> usize {
-    let open = std::fs::read_dir(format!("/proc/{}/fd", node.status("Pid:"))).unwrap();
-    let targets = open.flatten().flat_map(|entry| entry.path().read_link());
+    let targets = node
+        .entries("fd")
+        .flat_map(|entry| entry.path().read_link());
     targets.filter(|target| !target.is_absolute()).count()
 }
 
@@ -53,9 +54,9 @@ fn call_connect(node: &Node, line: &str) -> String {
     )
 }
 
-fn create_file_sink(node: &Node) {
+fn create_file_sink(node: &Node, name: &str) {
     let config = r#"{"connector.class":"FileStreamSink","topics":"e","file":"out.txt","value.converter":"org.apache.kafka.connect.storage.StringConverter"}"#;
-    let created = call_connect(node, &format!("PUT /connectors/copy/config {config}"));
+    let created = call_connect(node, &format!("PUT /connectors/{name}/config {config}"));
     assert!(created.ends_with(" 201"), "{created}");
 }
 
@@ -103,15 +104,17 @@ fn jobs_leave_descriptors_to_clients() {
         sql(&node, &["--json"], "SELECT n FROM v7").lines() == [r#"{"n":2}"#]
     });
 
-    // Connectors have the same share.
-    create_file_sink(&node);
-    until("the refusal of the connector", || {
-        call_connect(&node, "GET /connectors/copy/status").contains("their share of 14")
-    });
-    for view in 1..4 {
-        check(&node, &format!("DROP MATERIALIZED VIEW v{view}"), &[]);
+    // Connectors have a share of their own, because they run in another process.
+    for (name, lines) in [("a", 2), ("b", 4)] {
+        create_file_sink(&node, name);
+        await_lines(dir.path(), lines);
     }
-    await_lines(dir.path(), 2);
+    create_file_sink(&node, "c");
+    until("the refusal of the connector", || {
+        call_connect(&node, "GET /connectors/c/status").contains("their share of 14")
+    });
+    call_connect(&node, "DELETE /connectors/a");
+    await_lines(dir.path(), 6);
 }
 
 #[tokio::test]
@@ -121,7 +124,7 @@ async fn idle_jobs_sleep_until_a_record_or_a_partition_comes() {
     node.must("topic create e --partitions 1");
     node.run_with(&["produce", "e"], "{}\n");
     check(&node, &format!("{SOURCE}{}", views(0..1)), &[]);
-    create_file_sink(&node);
+    create_file_sink(&node, "copy");
     await_lines(dir.path(), 1);
     assert_asleep(&node, &["v0", "copy-0"]).await;
     node.must("topic alter e --partitions 2");

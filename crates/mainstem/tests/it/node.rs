@@ -1,5 +1,6 @@
 //! Runs a node as a separate process, and commands against it.
 
+use std::fs::DirEntry;
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::{Child, ChildStderr, Command, Stdio};
@@ -68,6 +69,8 @@ impl Node {
             ("MAINSTEM_REGISTRY", "127.0.0.1:0"),
             ("MAINSTEM_CONNECT", "127.0.0.1:0"),
             ("MAINSTEM_PSQL", "127.0.0.1:0"),
+            // Other tests leave no idle time.
+            ("MAINSTEM_QUERY_PRIORITY", "normal"),
         ]);
         command.args(["-o", "group.initial.rebalance.delay.ms=0"]);
         command
@@ -128,6 +131,23 @@ impl Node {
         line.split_whitespace().nth(1).unwrap().parse().unwrap()
     }
 
+    /// Its processes for SQL.
+    pub(crate) fn children(&self) -> Vec<u32> {
+        let lists = entries(self.child.id(), "task")
+            .flat_map(|it| std::fs::read_to_string(it.path().join("children")));
+        lists
+            .collect::<String>()
+            .split_whitespace()
+            .map(|it| it.parse().unwrap())
+            .collect()
+    }
+
+    /// The entries of a folder in `/proc/PID`, for the node and its children.
+    pub(crate) fn entries(&self, folder: &str) -> impl Iterator<Item = DirEntry> {
+        let all = [self.child.id()].into_iter().chain(self.children());
+        all.flat_map(move |process| entries(process, folder))
+    }
+
     /// `kill -9`.
     pub(crate) fn kill(mut self) {
         self.child.kill().unwrap();
@@ -179,6 +199,13 @@ impl Node {
         assert_eq!(done.code, Some(0), "{arguments}: {done:?}");
         done
     }
+}
+
+fn entries(process: u32, folder: &str) -> impl Iterator<Item = DirEntry> + use<> {
+    std::fs::read_dir(format!("/proc/{process}/{folder}"))
+        .into_iter()
+        .flatten()
+        .flatten()
 }
 
 /// Sends a signal by its name.

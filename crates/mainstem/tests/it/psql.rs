@@ -31,7 +31,7 @@ const EXCHANGES: &[(&[u8], &str)] = &[
     (b"B\0a\0\0\0\0\x01\x7f\0\0\0", "E08P01 closed"),
 ];
 
-struct Client {
+pub(crate) struct Client {
     stream: TcpStream,
     cancel_key: Vec<u8>,
 }
@@ -51,13 +51,13 @@ impl Client {
         client
     }
 
-    fn log_in(node: &Node) -> Self {
+    pub(crate) fn log_in(node: &Node) -> Self {
         let mut client = Self::open(node, b"\0\x03\0\0user\0anybody\0\0");
         assert!(client.responses(b'Z').ends_with("K ZI"));
         client
     }
 
-    fn send(&mut self, kind: &[u8], body: &[u8]) {
+    pub(crate) fn send(&mut self, kind: &[u8], body: &[u8]) {
         let length = u32::try_from(body.len() + 4).unwrap().to_be_bytes();
         self.stream
             .write_all(&[kind, &length, body].concat())
@@ -65,7 +65,7 @@ impl Client {
     }
 
     /// The type of each response up to `last`, with a row's only value, an error's code, or the transaction's status.
-    fn responses(&mut self, last: u8) -> String {
+    pub(crate) fn responses(&mut self, last: u8) -> String {
         let (mut all, mut head) = (Vec::new(), [0; 5]);
         while head[0] != last {
             if let Err(error) = self.stream.read_exact(&mut head) {

@@ -1,4 +1,6 @@
 //! CPU time, wake-ups, memory and sockets of processes and kernel threads, from `/proc`.
+//!
+//! The figures of a process include its children, because a node runs SQL in them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -41,9 +43,34 @@ fn cpu_time_of(fields: &[String], first: usize) -> Result<CpuTime> {
     })
 }
 
+fn children(parent: u32) -> Result<Vec<u32>> {
+    let names = std::fs::read_dir("/proc")?.flatten();
+    let all = names.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    let parent = parent.to_string();
+    let is_child = |process: &u32| fields(*process).is_ok_and(|it| it.get(1) == Some(&parent));
+    Ok(all.filter(is_child).collect())
+}
+
+/// Measures a process and each child. A child can end meanwhile.
+fn of_family<T>(
+    process: u32,
+    measure: impl Fn(u32) -> Result<T>,
+) -> Result<impl Iterator<Item = T>> {
+    // The children of this program are what it measures, not its own cost.
+    let children = match process == std::process::id() {
+        true => Vec::new(),
+        false => children(process)?,
+    };
+    Ok([measure(process)?]
+        .into_iter()
+        .chain(children.into_iter().flat_map(measure)))
+}
+
 /// CPU time of a process so far, in all threads.
 pub fn cpu_time(process: u32) -> Result<CpuTime> {
-    cpu_time_of(&fields(process)?, OWN_TIMES)
+    let each = of_family(process, |it| cpu_time_of(&fields(it)?, OWN_TIMES))?;
+    let (user, system) = each.fold((0.0, 0.0), |sum, it| (sum.0 + it.user, sum.1 + it.system));
+    Ok(CpuTime { user, system })
 }
 
 /// CPU time of all commands that this program has run to their end.
@@ -54,16 +81,9 @@ pub fn commands_cpu_time() -> Result<CpuTime> {
 /// CPU seconds of each kernel thread so far.
 pub fn kernel_threads() -> Result<BTreeMap<u32, f64>> {
     let mut threads = BTreeMap::new();
-    for entry in std::fs::read_dir("/proc")? {
-        let name = entry?.file_name();
-        let Some(process) = name.to_str().and_then(|name| name.parse().ok()) else {
-            continue;
-        };
-        // A process can end while this reads its files.
-        let Ok(fields) = fields(process) else {
-            continue;
-        };
-        if fields.get(1) == Some(&KTHREADD.to_string()) {
+    for process in children(KTHREADD)? {
+        // A thread can end while this reads its files.
+        if let Ok(fields) = fields(process) {
             threads.insert(process, cpu_time_of(&fields, OWN_TIMES)?.system);
         }
     }
@@ -96,7 +116,7 @@ impl Work {
 
 impl Activity {
     pub fn of(process: u32) -> Result<Self> {
-        let threads = std::fs::read_dir(format!("/proc/{process}/task"))?.flatten();
+        let threads = entries(process, "task")?;
         let threads = threads.filter_map(|thread| Some((thread.path(), Work::of(&thread.path())?)));
         let activity = Self(threads.collect());
         ensure!(
@@ -122,9 +142,16 @@ impl Activity {
     }
 }
 
+fn entries(process: u32, folder: &str) -> Result<impl Iterator<Item = std::fs::DirEntry>> {
+    let folders = of_family(process, move |it| {
+        Ok(std::fs::read_dir(format!("/proc/{it}/{folder}"))?)
+    })?;
+    Ok(folders.flatten().flatten())
+}
+
 /// The open sockets of a process. Several descriptors of one socket count once.
 pub fn sockets(process: u32) -> Result<usize> {
-    let files = std::fs::read_dir(format!("/proc/{process}/fd"))?.flatten();
+    let files = entries(process, "fd")?;
     let targets = files.filter_map(|file| std::fs::read_link(file.path()).ok());
     let sockets = targets.filter(|target| target.to_string_lossy().starts_with("socket:"));
     Ok(sockets.collect::<BTreeSet<_>>().len())
@@ -139,24 +166,28 @@ fn mib(file: &str, name: &str) -> Result<f64> {
     Ok(kib / 1024.0)
 }
 
-/// Resident memory of a process in MiB.
+fn each_mib(process: u32, name: &str) -> Result<impl Iterator<Item = f64>> {
+    of_family(process, move |it| mib(&format!("/proc/{it}/status"), name))
+}
+
+/// Resident memory of a process in MiB. Code that it shares with a child counts twice.
 pub fn resident_mib(process: u32) -> Result<f64> {
-    mib(&format!("/proc/{process}/status"), "VmRSS:")
+    Ok(each_mib(process, "VmRSS:")?.sum())
 }
 
 /// The part of the resident memory that only this process can use: heap and stacks.
 pub fn anonymous_mib(process: u32) -> Result<f64> {
-    mib(&format!("/proc/{process}/status"), "RssAnon:")
+    Ok(each_mib(process, "RssAnon:")?.sum())
 }
 
 /// The part that is mapped from files, mostly code. Processes share it, and the kernel can take it back.
 pub fn mapped_mib(process: u32) -> Result<f64> {
-    mib(&format!("/proc/{process}/status"), "RssFile:")
+    Ok(each_mib(process, "RssFile:")?.sum())
 }
 
 /// The most memory that a process ever had, in MiB.
 pub fn peak_mib(process: u32) -> Result<f64> {
-    mib(&format!("/proc/{process}/status"), "VmHWM:")
+    Ok(each_mib(process, "VmHWM:")?.sum())
 }
 
 /// Memory of the machine that is available for new use, in MiB.

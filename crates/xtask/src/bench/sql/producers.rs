@@ -2,7 +2,7 @@
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use anyhow::{Context, Result, ensure};
 
@@ -54,9 +54,12 @@ pub(super) fn measure(bench: &mut Bench) -> Result<()> {
     note_latencies(bench, "a record, nothing else", milliseconds(calm));
     let http = bench.node.http()?;
     let is_over = AtomicBool::new(false);
+    let finished = AtomicU32::new(0);
+    // The process for queries must be running when the flood begins.
+    ask(&http)?;
     let busy = std::thread::scope(|scope| {
         let queries: Vec<_> = (0..QUERIES)
-            .map(|_| scope.spawn(|| ask_until(&http, &is_over)))
+            .map(|_| scope.spawn(|| ask_until(&http, &is_over, &finished)))
             .collect();
         let busy = lean::produce(load);
         is_over.store(true, Ordering::Relaxed);
@@ -66,22 +69,36 @@ pub(super) fn measure(bench: &mut Bench) -> Result<()> {
         busy
     })?;
     note_latencies(bench, "a record, during four queries", milliseconds(busy));
+    let finished = f64::from(finished.into_inner());
+    bench.report.note(
+        ("queries that finished meanwhile", "count"),
+        MAINSTEM,
+        finished,
+    );
     bench.mainstem.run(&["topic", "delete", topic, "--yes"])?;
     Ok(())
 }
 
 /// Sends the same query again and again.
-fn ask_until(http: &str, is_over: &AtomicBool) -> Result<()> {
-    while !is_over.load(Ordering::Relaxed) {
-        let mut stream = TcpStream::connect(http)?;
-        let length = BODY.len();
-        write!(
-            stream,
-            "POST /sql HTTP/1.0\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: {length}\r\n\r\n{BODY}"
-        )?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer)?;
-        ensure!(answer.contains("\"total\""), "no rows: {answer}");
+fn ask_until(http: &str, is_over: &AtomicBool, finished: &AtomicU32) -> Result<()> {
+    loop {
+        ask(http)?;
+        if is_over.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        finished.fetch_add(1, Ordering::Relaxed);
     }
+}
+
+fn ask(http: &str) -> Result<()> {
+    let mut stream = TcpStream::connect(http)?;
+    let length = BODY.len();
+    write!(
+        stream,
+        "POST /sql HTTP/1.0\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: {length}\r\n\r\n{BODY}"
+    )?;
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer)?;
+    ensure!(answer.contains("\"total\""), "no rows: {answer}");
     Ok(())
 }
