@@ -68,6 +68,10 @@ pub(super) fn hint(query: &LogicalPlan, result: &Fragment) -> Option<String> {
             additions.push("the position or key of UNNEST".to_owned());
             continue;
         }
+        // No query can select a hidden key.
+        if names.first().is_some_and(|it| it.name == super::key::NAME) {
+            return None;
+        }
         let found = lists.iter().enumerate().find_map(|(depth, list)| {
             let name = names.iter().rev().find(|name| list.can_add(name))?;
             Some((depth, name))

@@ -17,8 +17,11 @@ use super::{totals, unsupported};
 use crate::error::SqlError;
 use crate::limits::RANKS_MAX;
 use crate::stage::{Ranking, Ranks, Ties};
-pub(super) use ranks::{kept_ranks, without_sign};
+pub(super) use ranks::{kept_ranks, ties, without_sign};
 pub(super) use spec::TopSpec;
+
+/// The remedy for ranking all rows of a source.
+pub(super) const HINT: &str = "keep the first ranks of one function in a query around it (WHERE n <= 10), or declare a TABLE with a PRIMARY KEY";
 
 /// What a query asks of its input.
 struct Wanted<'a> {
@@ -66,6 +69,13 @@ impl Walker {
         };
         match &*limit.input {
             LogicalPlan::Sort(sort) => self.sorted(sort, skip, skip.saturating_add(fetch)),
+            // The optimizer drops the sorted columns here if the query only counts the rows.
+            LogicalPlan::Projection(columns) => {
+                let (mut limit, mut columns) = (limit.clone(), columns.clone());
+                limit.input = columns.input;
+                columns.input = LogicalPlan::Limit(limit).into();
+                self.walk(&LogicalPlan::Projection(columns))
+            }
             _ => Err(
                 SqlError::new("LIMIT in a view needs ORDER BY, which says what rows to keep")
                     .hint("add ORDER BY, or use LIMIT when you read the view"),

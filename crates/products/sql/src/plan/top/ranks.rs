@@ -18,17 +18,22 @@ pub(in crate::plan) fn kept_ranks(plan: &LogicalPlan) -> Option<Ranks> {
     (ranks.last < u64::MAX).then_some(Ranks { are_read, ..ranks })
 }
 
+/// `None` unless it is a ranking function.
+pub(in crate::plan) fn ties(call: &Expr) -> Option<Ties> {
+    match function(call)?.fun.name() {
+        "row_number" => Some(Ties::ByValue),
+        "rank" => Some(Ties::Sparse),
+        "dense_rank" => Some(Ties::Dense),
+        _ => None,
+    }
+}
+
 /// The ranks that pass a plan, and its columns that have them.
 fn follow(plan: &LogicalPlan) -> Option<(Ranks, Vec<Name>)> {
     let uses = |expr: &Expr, names: &[Name]| expr.column_refs().iter().any(|it| names.contains(it));
     match plan {
         LogicalPlan::Window(window) if window.window_expr.len() == 1 => {
-            let ties = match function(&window.window_expr[0])?.fun.name() {
-                "row_number" => Ties::ByValue,
-                "rank" => Ties::Sparse,
-                "dense_rank" => Ties::Dense,
-                _ => return None,
-            };
+            let ties = ties(&window.window_expr[0])?;
             let (first, last) = ALL;
             Some((
                 Ranks {
