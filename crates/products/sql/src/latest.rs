@@ -1,13 +1,18 @@
 //! The rows of a TABLE: the last record of each primary key.
 
-use std::collections::HashMap;
+mod parts;
 
-use datafusion::arrow::array::RecordBatch;
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use datafusion::arrow::array::{BooleanArray, RecordBatch};
 use datafusion::arrow::compute::interleave_record_batch;
 use datafusion::arrow::row::{OwnedRow, RowConverter, SortField};
 use datafusion::common::Result;
+use datafusion::execution::DiskManager;
 use mainstem_client::Record;
 
+use self::parts::Parts;
 use crate::decode::{Cause, Decoder};
 use crate::limits::{BATCH_ROWS, SLICE_BYTES};
 use crate::memory::batch_bytes;
@@ -19,7 +24,7 @@ const DEAD_ROWS_MIN: usize = 4 * BATCH_ROWS;
 /// Where a row is: its batch and its index there.
 type At = (usize, usize);
 
-/// Collects the latest rows. The whole table is in memory.
+/// Collects the latest rows. The whole table is in memory, unless it is spilled.
 pub(crate) struct Latest {
     decoder: Decoder,
     primary_key: Vec<usize>,
@@ -31,6 +36,8 @@ pub(crate) struct Latest {
     /// Bytes of the batches, and of the records that the decoder has.
     stored_bytes: usize,
     pending_bytes: usize,
+    /// Gets all changes after [`Self::spill`].
+    spilled: Option<Parts>,
 }
 
 pub(crate) fn record_bytes(record: &Record) -> usize {
@@ -53,6 +60,7 @@ impl Latest {
             stored: 0,
             stored_bytes: 0,
             pending_bytes: 0,
+            spilled: None,
             rows: HashMap::new(),
         })
     }
@@ -77,23 +85,60 @@ impl Latest {
         Ok(pushed)
     }
 
+    /// Moves the rows to temporary files. Later changes go there too.
+    pub(crate) fn spill(&mut self, disk: &Arc<DiskManager>) -> Result<()> {
+        self.close_batch()?;
+        for rows in self.take()? {
+            if self.spilled.is_none() {
+                self.spilled = Some(Parts::new(rows.schema_ref(), disk)?);
+            }
+            let deleted = vec![false; rows.num_rows()].into();
+            self.apply(rows, &deleted)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the table in parts. `reserve` gets the memory that a spilled part needs, while it is read.
+    pub(crate) fn into_parts(
+        mut self,
+        reserve: impl Fn(usize) -> Result<()>,
+    ) -> Result<impl Iterator<Item = Result<Vec<RecordBatch>>>> {
+        self.close_batch()?;
+        let (in_memory, spilled) = (self.take(), self.spilled.take());
+        let spilled = spilled
+            .into_iter()
+            .flat_map(|it| it.parts)
+            .map(move |part| {
+                part.read(|rows, deleted| {
+                    self.apply(rows, deleted)?;
+                    reserve(self.bytes())
+                })?;
+                self.take()
+            });
+        Ok(std::iter::once(in_memory).chain(spilled))
+    }
+
     fn close_batch(&mut self) -> Result<()> {
         let changes = self.decoder.finish()?;
-        let key = self
-            .primary_key
-            .iter()
-            .map(|at| changes.rows.column(*at).clone())
-            .collect::<Vec<_>>();
-        for (row, key) in self.converter.convert_columns(&key)?.iter().enumerate() {
-            match changes.deleted.value(row) {
+        self.pending_bytes = 0;
+        self.apply(changes.rows, &changes.deleted)
+    }
+
+    fn apply(&mut self, rows: RecordBatch, deleted: &BooleanArray) -> Result<()> {
+        let key = self.primary_key.iter().map(|at| rows.column(*at).clone());
+        let keys = self.converter.convert_columns(&Vec::from_iter(key))?;
+        if let Some(parts) = &mut self.spilled {
+            return parts.write(&rows, deleted, &keys);
+        }
+        for (row, key) in keys.iter().enumerate() {
+            match deleted.value(row) {
                 true => self.rows.remove(&key.owned()),
                 false => self.rows.insert(key.owned(), (self.batches.len(), row)),
             };
         }
-        self.stored += changes.rows.num_rows();
-        self.stored_bytes += batch_bytes(&changes.rows);
-        self.pending_bytes = 0;
-        self.batches.push(changes.rows);
+        self.stored += rows.num_rows();
+        self.stored_bytes += batch_bytes(&rows);
+        self.batches.push(rows);
         if self.stored > 2 * self.rows.len() + DEAD_ROWS_MIN {
             self.compact()?;
         }
@@ -119,11 +164,17 @@ impl Latest {
         Ok(())
     }
 
-    /// Returns the table, in the order in which its rows were written.
-    pub(crate) fn finish(mut self) -> Result<Vec<RecordBatch>> {
-        self.close_batch()?;
+    /// Takes the rows that are in memory, in the order in which they were written.
+    fn take(&mut self) -> Result<Vec<RecordBatch>> {
         self.compact()?;
-        Ok(self.batches)
+        (self.rows, self.stored, self.stored_bytes) = Default::default();
+        Ok(std::mem::take(&mut self.batches))
+    }
+
+    /// Returns the whole table.
+    pub(crate) fn finish(self) -> Result<Vec<RecordBatch>> {
+        let parts: Result<Vec<_>> = self.into_parts(|_| Ok(()))?.collect();
+        Ok(parts?.concat())
     }
 }
 
