@@ -16,6 +16,8 @@ pub struct FileOptions {
     pub directories: Vec<PathBuf>,
     /// The file that the node's properties are from.
     pub properties: Option<PathBuf>,
+    /// The directory for the states of views, if it was chosen.
+    pub states: Option<PathBuf>,
     /// True if no other machine can reach a listener of the node.
     pub is_private: bool,
 }
@@ -39,6 +41,7 @@ pub(crate) fn of_node(options: &FileOptions, config: &NodeConfig) -> Result<File
     let own = [
         Some(config.data_dir.as_path()),
         options.properties.as_deref(),
+        options.states.as_deref(),
         config.cluster_key().map(ClusterKey::path),
     ];
     for private in stores

@@ -58,22 +58,45 @@ pub(crate) struct WorkerOptions {
     /// Where sinks and connectors may use files. Can be repeated [default: the current directory]
     #[arg(long, value_name = "DIR")]
     pub(crate) files: Vec<PathBuf>,
-    /// Memory for the state of all views, such as 4GiB. If they need more, the largest fails [default: half of the machine's]
-    #[arg(long, value_name = "SIZE", value_parser = memory)]
-    pub(crate) state_memory: Option<u64>,
+    #[command(flatten)]
+    pub(crate) state: StateOptions,
+    #[command(flatten)]
+    pub(crate) flink: super::flink::FlinkFlags,
     /// Stop when the process that started the worker ends.
     #[arg(long, hide = true)]
     pub(crate) with_parent: bool,
 }
 
+#[derive(Debug, Default, clap::Args)]
+pub(crate) struct StateOptions {
+    /// Memory for the state of all views, such as 4GiB. If they need more, the largest moves to disk [default: half of the machine's]
+    #[arg(long, value_name = "SIZE", value_parser = memory)]
+    pub(crate) state_memory: Option<u64>,
+    /// Where views keep large states. It is only a cache [default: sql-state in a node's data directory; none for a worker]
+    #[arg(long, value_name = "DIR")]
+    state_dir: Option<PathBuf>,
+    /// Disk space for those states, such as 100GiB. With 0, a view fails when it outgrows memory [default: all but 1GiB of what is free]
+    #[arg(long, value_name = "SIZE", value_parser = memory)]
+    state_disk: Option<u64>,
+}
+
+impl StateOptions {
+    pub(crate) fn disk(&self) -> mainstem_sql::StateDisk {
+        mainstem_sql::StateDisk {
+            directory: self.state_dir.clone(),
+            bytes: self.state_disk,
+        }
+    }
+}
+
 /// Parses a size, with the units of alert rules. A bare number counts MiB.
-pub(super) fn memory(text: &str) -> Result<u64, &'static str> {
+fn memory(text: &str) -> Result<u64, &'static str> {
     let bytes = match text.parse::<u32>() {
         Ok(count) => Ok(u64::from(count) << 20),
         Err(_) => parse_quantity(text, Unit::Bytes).map(|bytes| bytes as u64),
     };
-    let bytes = bytes.ok().filter(|bytes| *bytes >= 1 << 20);
-    bytes.ok_or("expected a size of at least 1MiB, such as 512MiB or 4GiB")
+    let bytes = bytes.ok().filter(|bytes| *bytes >= 1 << 20 || text == "0");
+    bytes.ok_or("expected 0 or a size of at least 1MiB, such as 512MiB or 4GiB")
 }
 
 /// The name becomes part of a group instance id or of a topic, so it follows the rules for those.

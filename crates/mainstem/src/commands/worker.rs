@@ -18,7 +18,9 @@ pub(crate) async fn run(global: &Global, options: &cli::WorkerOptions) -> Result
         cluster: global.cluster_options()?,
         name: options.name.clone(),
         files: options.files.clone(),
-        state_memory: options.state_memory,
+        state_memory: options.state.state_memory,
+        state_disk: options.state.disk(),
+        flink: options.flink.read()?,
         services: services(&options.services),
     })?;
     let line = format!("{} works for {}", products.name(), global.bootstrap);

@@ -92,7 +92,7 @@ fn doctor_finds_lag_loss_a_full_disk_and_failed_jobs_and_connectors() {
     let dir = tempfile::tempdir().unwrap();
     let mut server = Node::server(&dir.path().join("data"), "127.0.0.1:0");
     server
-        .args(["--state-memory", "1MiB", "--files"])
+        .args(["--state-memory", "1MiB", "--state-disk", "0", "--files"])
         .arg(dir.path());
     let node = Node::spawn(server);
     node.must("topic create words --partitions 1");

@@ -89,6 +89,8 @@ fn help_lists_only_the_options_that_a_command_uses() {
         "--files",
         "--lake",
         "--state-memory",
+        "--state-dir",
+        "--state-disk",
         "--secure",
         "--reset-admin",
         "--insecure",

@@ -22,7 +22,7 @@ pub(crate) fn await_jobs(node: &Node, expected: &str) {
 fn the_largest_view_fails_when_memory_runs_out_and_loses_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let mut server = Node::server(dir.path(), "127.0.0.1:0");
-    server.args(["--state-memory", "1"]);
+    server.args(["--state-memory", "1", "--state-disk", "0"]);
     let mut node = Node::spawn(server);
     let log = node.listen();
     node.must("topic create words");
@@ -53,6 +53,34 @@ fn the_largest_view_fails_when_memory_runs_out_and_loses_nothing() {
         &format!("RESTART large; {total}"),
         &[r#"{"n":2001}"#],
     );
+}
+
+#[test]
+fn a_view_that_outgrows_its_memory_moves_to_disk() {
+    let dir = tempfile::tempdir().unwrap();
+    let start = || {
+        let mut server = Node::server(dir.path(), "127.0.0.1:0");
+        server
+            .args(["--state-memory", "1", "--state-dir"])
+            .arg(dir.path().join("states"));
+        Node::spawn(server)
+    };
+    let node = start();
+    node.must("topic create words");
+    let views = "CREATE SOURCE words (word TEXT) WITH (format = 'text');
+        CREATE MATERIALIZED VIEW large AS SELECT word, count(*) AS n FROM words GROUP BY word;
+        CREATE MATERIALIZED VIEW small AS SELECT 'all' AS name, count(*) AS n FROM words;";
+    check(&node, views, &[]);
+    let words: String = (0..2000).map(|word| format!("{word:01000}\n")).collect();
+    let total = "SELECT sum(n) AS n FROM large";
+    node.run_with(&["produce", "words"], &words);
+    check(&node, total, &[r#"{"n":2000}"#]);
+    assert!(dir.path().join("states/mainstem.large.state").exists());
+    assert!(!dir.path().join("states/mainstem.small.state").exists());
+    node.kill();
+    let node = start();
+    node.run_with(&["produce", "words"], &words);
+    check(&node, total, &[r#"{"n":4000}"#]);
 }
 
 #[test]

@@ -73,6 +73,9 @@ pub struct Report {
     pub committed_at_ms: Option<i64>,
     /// The memory that its state uses.
     pub state_bytes: u64,
+    /// The size of its state on the disk of its worker.
+    #[serde(default)]
+    pub disk_bytes: u64,
     /// Dead letters by cause, since the job was created.
     pub dead_letters: BTreeMap<String, u64>,
     /// `None` if its query doesn't need watermarks.
@@ -167,6 +170,7 @@ impl Report {
             delay_ms: u64::try_from(status.delay().as_millis()).unwrap_or(u64::MAX),
             committed_at_ms: status.committed_at(),
             state_bytes: status.state_bytes(),
+            disk_bytes: status.disk_bytes(),
             dead_letters: status.dead_letters(),
             event_time: status.event_time().map(TimeReport::new),
             problem: failure.or_else(|| status.open_problem()),

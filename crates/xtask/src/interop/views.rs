@@ -10,5 +10,8 @@ use super::systems::{Profile, binary};
 /// The script starts and kills its own nodes.
 pub fn run(profile: Profile) -> Result<()> {
     let script = crate::root().join("interop/views/judge.py");
-    must(Command::new(python()?).arg(script).arg(binary(profile)?))
+    let mut judge = Command::new(python()?);
+    must(judge.arg(script).arg(binary(profile)?))?;
+    // Once more, with every state on disk.
+    must(judge.arg("--node=--state-memory=0"))
 }
