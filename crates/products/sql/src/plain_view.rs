@@ -41,7 +41,7 @@ impl Catalog {
         let (topics, context, mut query) = (self.topics(), planner(), query.clone());
         let names: Vec<&str> = topics.keys().map(String::as_str).collect();
         let failed = |error: DataFusionError| explain(&error, &names);
-        crate::window::Declared::new(&topics).install(&context);
+        crate::window::Declared::new(&query, &topics).install(&context);
         let with_system_columns = names_system_column(&query);
         for name in relations(&query) {
             if let Some(rows) = topics.get(&name.text) {

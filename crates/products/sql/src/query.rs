@@ -123,7 +123,7 @@ pub(crate) async fn start(
     let scanned = Arc::new(Scanned::default());
     let with_system_columns = names_system_column(&query);
     let context = planner_with(memory::for_query()?);
-    let mut declared = window::Declared::new(topics);
+    let mut declared = window::Declared::new(&query, topics);
     for (name, schema) in topics {
         let queried = Vec::from_iter(schema.queried(with_system_columns));
         let visible = Arc::new(schema.arrow().project(&queried)?);

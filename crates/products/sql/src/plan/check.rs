@@ -10,7 +10,7 @@ use crate::error::SqlError;
 use crate::meaning::NORMAL;
 use crate::memory;
 use crate::schema::TopicSchema;
-use crate::window::{self, ProcessingTime};
+use crate::window::{self, Bound, ProcessingTime};
 
 /// A view ignores its `ORDER BY`, but the reader of an endless query would take the changes for sorted.
 pub(super) fn check_unsorted(plan: &LogicalPlan) -> Result<(), SqlError> {
@@ -95,10 +95,18 @@ fn is_per_window(aggregate: &Aggregate) -> bool {
         .fields()
         .iter()
         .take(aggregate.group_expr.len());
-    let has_windows = aggregate
-        .input
-        .exists(|node| Ok(!window::times(node).is_empty()));
-    has_windows.unwrap_or(false) && groups.any(|group| group.data_type().is_temporal())
+    let has = |is_wanted: fn(&LogicalPlan) -> bool| {
+        aggregate
+            .input
+            .exists(|node| Ok(is_wanted(node)))
+            .unwrap_or(false)
+    };
+    // The start of a session doesn't say when it closes.
+    let closes_by_start = has(|node| !Bound::starts(node).is_empty());
+    has(|node| !window::times(node).is_empty())
+        && groups.any(|group| {
+            group.data_type().is_temporal() && (closes_by_start || group.name() != "window_start")
+        })
 }
 
 /// True if some rows may not be computable, such as after a division by zero.

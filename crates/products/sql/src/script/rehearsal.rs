@@ -113,7 +113,13 @@ impl Rehearsal {
         for job in &self.jobs {
             job.run(scene, &[])?;
             let events = job.closing_events(&scene.log);
-            if !events.is_empty() {
+            let follows_wall_clock = job.body().follows_wall_clock();
+            if follows_wall_clock {
+                scene
+                    .log
+                    .advance(Duration::from_millis(CLOSING_JUMP.unsigned_abs()));
+            }
+            if follows_wall_clock || !events.is_empty() {
                 job.run(scene, &events)?;
             }
         }
@@ -235,6 +241,10 @@ impl Body for Staged<'_> {
 
     fn timing(&self) -> Timing {
         self.prepared.body().timing()
+    }
+
+    fn follows_wall_clock(&self) -> bool {
+        self.prepared.body().follows_wall_clock()
     }
 
     fn same_partitions(&self) -> Option<SamePartitions> {

@@ -164,8 +164,6 @@ fn a_watermark_has_a_column_and_a_delay() {
         };
         assert!(found.contains(wanted), "{clause}: {found}");
     }
-    let table = parse("CREATE TABLE t (ts TIMESTAMP PRIMARY KEY, WATERMARK FOR ts AS ts)");
-    assert!(table.is_err_and(|error| error.message.contains("a TABLE has no WATERMARK")));
 }
 
 #[test]

@@ -137,6 +137,7 @@ pub(super) fn prepare(tokens: &mut [TokenWithSpan]) -> Result<(), SqlError> {
             [function, "(", "TABLE"] if FUNCTIONS.contains(&function) => {
                 *tokens[at + 2] = Token::Whitespace(Whitespace::Space);
             }
+            ["DATA", "=>", "TABLE"] => *tokens[at + 2] = Token::Whitespace(Whitespace::Space),
             ["EMIT", when @ ("FINAL" | "CHANGES"), ";" | "LIMIT"] => {
                 *tokens[at] = Token::Placeholder(format!("EMIT {when}"));
                 *tokens[at + 1] = Token::Whitespace(Whitespace::Space);
@@ -153,8 +154,8 @@ pub(super) fn prepare(tokens: &mut [TokenWithSpan]) -> Result<(), SqlError> {
 }
 
 fn opens_session(texts: &[String]) -> bool {
-    let mut before = texts.iter().rev().map(String::as_str).peekable();
-    let _ = before.next_if_eq(&"TABLE");
+    let before = texts.iter().rev().map(String::as_str);
+    let before = before.skip_while(|it| ["TABLE", "=>", "DATA"].contains(it));
     before.take(2).eq(["(", "SESSION"])
 }
 
@@ -315,17 +316,30 @@ fn function(expr: &Expr) -> Option<(&Ident, Vec<&Expr>)> {
     }
 }
 
-/// The name and the arguments of a call. It has none if one of them is named.
+/// The name and the arguments of a call. It has none if named ones aren't in the order of Flink's parameters.
 fn call<'a>(
     name: &'a ObjectName,
     arguments: &'a [FunctionArg],
 ) -> Option<(&'a Ident, Vec<&'a Expr>)> {
+    let name = name.0.last()?.as_ident()?;
+    let lengths: &[&str] = match name.value.to_uppercase().as_str() {
+        "HOP" => &["SLIDE", "SIZE", "OFFSET"],
+        "CUMULATE" => &["STEP", "SIZE", "OFFSET"],
+        "SESSION" => &["GAP"],
+        _ => &["SIZE", "OFFSET"],
+    };
+    let mut parameters = ["DATA", "TIMECOL"].iter().chain(lengths);
     let arguments = arguments.iter().map(|argument| match argument {
+        FunctionArg::Named {
+            name,
+            arg: FunctionArgExpr::Expr(expr),
+            ..
+        } => name
+            .value
+            .eq_ignore_ascii_case(parameters.next()?)
+            .then_some(expr),
         FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Some(expr),
         _ => None,
     });
-    Some((
-        name.0.last()?.as_ident()?,
-        arguments.collect::<Option<_>>().unwrap_or_default(),
-    ))
+    Some((name, arguments.collect::<Option<_>>().unwrap_or_default()))
 }

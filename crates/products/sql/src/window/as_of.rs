@@ -4,13 +4,14 @@
 
 use std::sync::Arc;
 
+use datafusion::arrow::datatypes::DataType;
 use datafusion::common::{JoinType, Result};
 use datafusion::datasource::empty::EmptyTable;
 use datafusion::datasource::provider_as_source;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction};
 use datafusion::logical_expr::{
     BinaryExpr, Expr, ExprSchemable, Extension, Join, LogicalPlan, LogicalPlanBuilder, Operator,
-    TableScan, ident, lit, try_cast, when,
+    ident, lit, try_cast, when,
 };
 use datafusion::sql::sqlparser::ast::{
     self, BinaryOperator, JoinConstraint, JoinOperator, TableFactor, TableVersion,
@@ -21,7 +22,7 @@ use super::versions::{self, DELETED, SINCE};
 use super::{Declared, Pairing, ProcessingTime, renamed};
 use crate::error::SqlError;
 use crate::meaning::{call, refusal};
-use crate::schema::ColumnType;
+use crate::schema::{ColumnType, TopicSchema};
 
 pub(super) const MARKER: &str = "$as_of";
 const EXAMPLE: &str =
@@ -64,18 +65,32 @@ pub(super) fn lower(join: &Join, declared: &Declared) -> Result<Option<LogicalPl
     let conditions = &conditions[1..];
     let condition = conjunction(conditions.iter().copied().cloned()).unwrap_or(lit(true));
     if ProcessingTime::is_origin_of(time, &join.left) {
+        if let Some((name, _)) =
+            topic_of(&join.right, declared).filter(|(_, rows)| !rows.is_table())
+        {
+            let error = SqlError::new(format!("SOURCE {name} has no current rows to look up"));
+            return Err(refusal(
+                error.hint("declare it as a TABLE with a PRIMARY KEY"),
+            ));
+        }
         return Ok(Some(LogicalPlan::Join(Join {
             filter: Some(condition),
             ..join.clone()
         })));
     }
-    if time.get_type(join.left.schema()).ok() != Some(ColumnType::Timestamp.arrow()) {
+    if !matches!(
+        time.get_type(join.left.schema()),
+        Ok(DataType::Timestamp(..))
+    ) {
         let message = format!(
             "FOR SYSTEM_TIME AS OF needs a TIMESTAMP of the left side, and {time} isn't one"
         );
         return Err(refusal(SqlError::new(message).hint(EXAMPLE)));
     }
-    let mut rows = paired(join, time, conditions, declared)?;
+    let time = time
+        .clone()
+        .cast_to(&ColumnType::Timestamp.arrow(), join.left.schema())?;
+    let mut rows = paired(join, &time, conditions, declared)?;
     let mut columns: Vec<Expr> = join.schema.iter().map(Expr::from).collect();
     if join.join_type == JoinType::Inner {
         rows = rows.filter(condition)?;
@@ -98,8 +113,7 @@ fn paired(
     conditions: &[&Expr],
     declared: &Declared,
 ) -> Result<LogicalPlanBuilder> {
-    let table = scan_of(&join.right)
-        .and_then(|scan| declared.topics.get_key_value(scan.table_name.table()));
+    let table = topic_of(&join.right, declared);
     let Some((name, table)) = table.filter(|(_, table)| table.has_versions()) else {
         let error =
             SqlError::new("FOR SYSTEM_TIME AS OF an event time needs a TABLE with a WATERMARK");
@@ -139,10 +153,13 @@ fn paired(
     }
 }
 
-fn scan_of(plan: &LogicalPlan) -> Option<&TableScan> {
+fn topic_of<'a>(
+    plan: &LogicalPlan,
+    declared: &'a Declared,
+) -> Option<(&'a String, &'a TopicSchema)> {
     match plan {
-        LogicalPlan::TableScan(scan) => Some(scan),
-        LogicalPlan::SubqueryAlias(alias) => scan_of(&alias.input),
+        LogicalPlan::TableScan(scan) => declared.topics.get_key_value(scan.table_name.table()),
+        LogicalPlan::SubqueryAlias(alias) => topic_of(&alias.input, declared),
         _ => None,
     }
 }

@@ -19,6 +19,7 @@ use super::{as_of, grouped, processing};
 use crate::error::SqlError;
 use crate::meaning::refusal;
 use crate::schema::TopicSchema;
+use crate::statement::relations;
 
 /// What the planner's tables don't say about time.
 #[derive(Default)]
@@ -29,12 +30,12 @@ pub(crate) struct Declared {
 }
 
 impl Declared {
-    pub(crate) fn new(topics: &BTreeMap<String, TopicSchema>) -> Self {
-        let topics = topics
-            .iter()
-            .filter(|(_, rows)| rows.has_versions() || !rows.computed.is_empty());
+    pub(crate) fn new(query: &ast::Query, topics: &BTreeMap<String, TopicSchema>) -> Self {
+        let read = relations(query)
+            .into_iter()
+            .filter_map(|name| topics.get_key_value(&name.text));
         Self {
-            topics: topics
+            topics: read
                 .map(|(name, rows)| (name.clone(), rows.clone()))
                 .collect(),
             versions: BTreeMap::new(),

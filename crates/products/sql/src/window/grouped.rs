@@ -87,6 +87,17 @@ pub(super) fn misplaced(name: &str) -> SqlError {
 
 /// Puts the windows below an aggregate that groups by their bounds. `number` tells them from the others of the query.
 pub(super) fn lower(aggregate: &Aggregate, number: u64) -> Result<Option<LogicalPlan>> {
+    if let [Expr::GroupingSet(sets)] = &aggregate.group_expr[..]
+        && sets
+            .distinct_expr()
+            .into_iter()
+            .any(|it| bound_of(it).is_some())
+    {
+        let error = SqlError::new("a window in GROUP BY can't have GROUPING SETS, CUBE or ROLLUP");
+        return Err(refusal(
+            error.hint("put it into FROM: TUMBLE(orders, ts, INTERVAL '1' MINUTE)"),
+        ));
+    }
     let bounds = || aggregate.group_expr.iter().filter_map(bound_of);
     let Some((call, _)) = bounds().next() else {
         return Ok(None);
