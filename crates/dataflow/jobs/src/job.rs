@@ -47,11 +47,6 @@ impl Job {
     }
 }
 
-/// The inverse of [`Job::state_topic`].
-pub(crate) fn name_in_state_topic(topic: &str) -> Option<&str> {
-    topic.strip_prefix("mainstem.")?.strip_suffix(".state")
-}
-
 /// The default topic for a job's dead letters.
 pub fn dead_letter_topic(job: &str) -> String {
     format!("dlq.{job}")

@@ -25,6 +25,7 @@ mod lines;
 mod log;
 mod memory;
 mod output;
+mod overlay;
 mod packed;
 mod problems;
 mod progress;

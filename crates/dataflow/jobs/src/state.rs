@@ -11,6 +11,7 @@ use std::collections::btree_map::Entry;
 use bytes::Bytes;
 
 use crate::committed::Committed;
+use crate::overlay::overlay;
 use crate::small::SmallBytes;
 
 /// An ordered map with the changes of the current step on top.
@@ -146,24 +147,6 @@ impl State {
     pub fn memory(&self) -> usize {
         self.committed.memory()
     }
-}
-
-/// Sorted entries with sorted changes on top. `None` removes a key.
-pub(crate) fn overlay<'a>(
-    entries: impl Iterator<Item = (&'a [u8], &'a [u8])>,
-    changed: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)>,
-) -> impl Iterator<Item = (&'a [u8], &'a [u8])> {
-    let (mut entries, mut changed) = (entries.peekable(), changed.peekable());
-    let next = move || {
-        let change = changed.peek().map(|(key, _)| *key);
-        let unchanged = entries.next_if(|(key, _)| change.is_none_or(|change| *key < change));
-        if let Some((key, value)) = unchanged {
-            return Some((key, Some(value)));
-        }
-        let _ = entries.next_if(|(key, _)| Some(*key) == change); // it was replaced
-        changed.next()
-    };
-    std::iter::from_fn(next).filter_map(|(key, value)| Some((key, value?)))
 }
 
 #[cfg(test)]

@@ -24,9 +24,9 @@ use self::space::Directory;
 pub use self::space::StateSpace;
 use self::tree::Tree;
 use crate::limits::SLOW_SEEK;
+use crate::overlay::overlay;
 use crate::packed::PackedMap;
 use crate::small::SmallBytes;
-use crate::state::overlay;
 
 pub(crate) struct Disk {
     tree: Tree,

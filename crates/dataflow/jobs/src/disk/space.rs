@@ -64,7 +64,7 @@ impl StateSpace {
         {
             let modified = entry.metadata().and_then(|it| it.modified());
             if let Some(topic) = entry.file_name().to_str()
-                && let Some(job) = crate::job::name_in_state_topic(topic)
+                && let Some(job) = job_of(topic)
                 && modified.is_ok_and(|at| is_obsolete(job, at.elapsed().unwrap_or_default()))
                 && let Ok(mut directory) = self.lock(topic)
             {
@@ -111,6 +111,11 @@ impl StateSpace {
             false => Err(DiskError::Full),
         }
     }
+}
+
+/// The job of a state topic. Other files in the directory aren't ours.
+fn job_of(topic: &str) -> Option<&str> {
+    topic.strip_prefix("mainstem.")?.strip_suffix(".state")
 }
 
 /// States contain the rows of users, so nobody else may read them.
