@@ -7,6 +7,7 @@ import re
 import signal
 import sys
 import tempfile
+import tomllib
 from dataclasses import dataclass
 from datetime import UTC, date, datetime
 from decimal import Decimal
@@ -15,7 +16,6 @@ from random import Random
 from typing import Any
 
 import duckdb
-import tomllib
 from mix import Mix
 from node import Node, Row, SqlError
 from tables import Record, Table

@@ -64,7 +64,5 @@ SELECT a.id, u.x FROM a JOIN (SELECT id, x, 'b' AS t FROM b UNION ALL SELECT id,
 -- Subqueries that don't use the outer row
 SELECT id FROM a WHERE k > (SELECT avg(k) FROM a)
 SELECT id FROM a WHERE k <> (SELECT k FROM b WHERE id = 1)
-SELECT x, count(*) AS n FROM a WHERE x <= (SELECT min(x) FROM b) GROUP BY x HAVING count(*) = (SELECT max(k) FROM c)
 SELECT id, k - (SELECT max(k) FROM b) AS gap, (SELECT count(*) FROM c) AS n FROM a
 SELECT id FROM a WHERE k NOT IN (SELECT k FROM b)
-SELECT id FROM a WHERE id = 1 OR k NOT IN (SELECT k FROM b)

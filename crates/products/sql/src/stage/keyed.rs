@@ -123,8 +123,7 @@ impl KeyedInput {
     ) -> Result<usize, Corrupt> {
         if !touched.is_empty() && (self.is_unique || (self.is_linear && is_alone)) {
             for entry in touched {
-                self.before.push(&entry.key, entry.before.as_deref())?;
-                self.now.push(&entry.key, entry.now.as_deref())?;
+                entry.read_change(&mut self.before, &mut self.now)?;
             }
             return Ok(0);
         }

@@ -28,6 +28,23 @@ pub(crate) struct Touched {
     pub(crate) now: Option<SmallBytes>,
 }
 
+impl Touched {
+    /// Reads the old and the new row. If a counted row goes from 1,000 copies to 1,001, that is one added row.
+    pub(super) fn read_change(
+        &self,
+        removed: &mut RowReader,
+        added: &mut RowReader,
+    ) -> Result<(), Corrupt> {
+        if let (true, Some(before), Some(now)) = (added.is_counted, &self.before, &self.now) {
+            let more = count(now)? - count(before)?;
+            let reader = if more < 0 { removed } else { added };
+            return reader.push(&self.key, Some(&more.abs().to_be_bytes()));
+        }
+        removed.push(&self.key, self.before.as_deref())?;
+        added.push(&self.key, self.now.as_deref())
+    }
+}
+
 #[derive(Clone)]
 pub(crate) struct Store {
     pub(crate) prefix: [u8; PREFIX],
@@ -192,9 +209,8 @@ impl Store {
     pub(crate) fn changes(&self, touched: &[Touched]) -> Result<Changes, StepError> {
         let all: Vec<usize> = (0..self.schema.fields().len()).collect();
         let (mut removed, mut added) = (self.reader(&all)?, self.reader(&all)?);
-        for Touched { key, before, now } in touched {
-            removed.push(key, before.as_deref())?;
-            added.push(key, now.as_deref())?;
+        for entry in touched {
+            entry.read_change(&mut removed, &mut added)?;
         }
         Ok(Changes {
             removed: removed.finish()?,
