@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::logical_expr::{Expr, LogicalPlan};
 
@@ -10,9 +9,8 @@ use super::describe::names;
 use super::fragment::{Column, Fragment, Growth};
 use super::prepared::Prepared;
 use super::time::{EventTime, watermark_hint};
-use super::walk::{Relation, Walker, failed, index_of};
-use crate::error::SqlError;
-use crate::meaning::refusal;
+use super::walk::{Relation, Walker, index_of};
+use crate::error::{SqlError, refusal};
 use crate::schema::TopicSchema;
 use crate::stage::{AsOf, Stage, Store, Versions};
 use crate::window::{Pairing, versions};
@@ -84,11 +82,8 @@ impl Walker {
                 join.time.try_as_col().map_or("ts", |it| it.name()),
             )));
         };
-        let (relation, mut columns) = self.result(events.clone())?;
-        let ticket = events.ticket().and_then(|_| columns.pop());
-        let closing = self.closing(relation, (columns[time], &events.columns[time]), ticket);
-        let stored = self.relations[relation].schema.project(&columns);
-        let stored = SchemaRef::new(stored.map_err(|error| failed(error.into()))?);
+        let (closing, columns, stored) = self.stored_events(&events, time)?;
+        let relation = closing.relation;
         let width = own.fields().len();
         let order: Vec<usize> = [time].into_iter().chain(width..columns.len()).collect();
         let waiting = move |store| Store::new(store, stored.clone(), &order, None);

@@ -5,9 +5,9 @@ use datafusion::common::DFSchema;
 
 use super::Explained;
 use super::fragment::{Fragment, Growth};
-use super::walk::{Spec, Walker};
+use super::walk::{Spec, Walker, failed};
 use crate::error::SqlError;
-use crate::stage::Stage;
+use crate::stage::{Closing, Stage};
 
 pub(super) struct Prepared {
     /// The relations that it reads.
@@ -44,6 +44,20 @@ impl Prepared {
 }
 
 impl Walker {
+    /// For a stage that stores events: where it finds their time, their columns without the ticket, and the types of those.
+    pub(super) fn stored_events(
+        &mut self,
+        events: &Fragment,
+        time: usize,
+    ) -> Result<(Closing, Vec<usize>, SchemaRef), SqlError> {
+        let (relation, mut columns) = self.result(events.clone())?;
+        let ticket = events.ticket().and_then(|_| columns.pop());
+        let closing = self.closing(relation, (columns[time], &events.columns[time]), ticket);
+        let stored = self.relations[relation].schema.project(&columns);
+        let stored = stored.map_err(|error| failed(error.into()))?;
+        Ok((closing, columns, stored.into()))
+    }
+
     /// Adds a stage whose rows never change, and reads its result.
     pub(super) fn add_prepared(
         &mut self,

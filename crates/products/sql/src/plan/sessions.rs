@@ -1,6 +1,5 @@
 //! Plans `SESSION`: a stage that gives each event its session, or one that computes the totals of each session.
 
-use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::logical_expr::{Expr, Window, ident};
 
 use super::describe::names;
@@ -8,7 +7,7 @@ use super::fragment::Fragment;
 use super::merging::{Grouping, TOTALS, WRITTEN, mark_windows, totals_stage, with_times};
 use super::prepared::Prepared;
 use super::unsupported;
-use super::walk::{Walker, failed, index_of};
+use super::walk::{Walker, index_of};
 use super::windows::check_time;
 use crate::error::SqlError;
 use crate::span::show;
@@ -49,11 +48,8 @@ impl<'a> SessionCall<'a> {
 impl Walker {
     pub(super) fn session_rows(&mut self, call: &SessionCall<'_>) -> Result<Fragment, SqlError> {
         let (events, time, keys) = self.events(call, call.keys)?;
-        let (relation, mut columns) = self.result(events.clone())?;
-        let ticket = events.ticket().and_then(|_| columns.pop());
-        let closing = self.closing(relation, (columns[time], &events.columns[time]), ticket);
-        let stored = self.relations[relation].schema.project(&columns);
-        let stored = SchemaRef::new(stored.map_err(|error| failed(error.into()))?);
+        let (closing, columns, stored) = self.stored_events(&events, time)?;
+        let relation = closing.relation;
         let order = [&keys[..], &[time]].concat();
         let rows = move |store| Store::new(store, stored.clone(), &order, None);
         let (keys, gap) = (

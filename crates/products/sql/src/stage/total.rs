@@ -96,7 +96,7 @@ impl Total {
                 sum.merge(&part);
             }
             (Self::Best(best), Self::Best(other)) => {
-                *best = best.take().into_iter().chain(other).min()
+                *best = best.take().into_iter().chain(other).min();
             }
             _ => return Err(Corrupt),
         }
