@@ -151,22 +151,36 @@ impl<'a> Probe<'a> {
         let by_time = std::mem::take(&mut self.by_time);
         let inner = &by_time[1 - outer];
         let until = |end: i64| inner.partition_point(|(time, _)| *time < end);
-        let timeless = &inner[until(TIMELESS)..];
+        let timeless = until(TIMELESS)..inner.len();
+        // The copies of the rows before each index. With them, counting a row's partners doesn't visit any.
+        let sums = self.only_counts().then(|| {
+            let mut sums = vec![0; inner.len() + 1];
+            for (at, (_, row)) in inner.iter().enumerate() {
+                sums[at + 1] = sums[at] + self.rows[1 - outer][*row].copies;
+            }
+            sums
+        });
         for &(time, at) in &by_time[outer] {
             let (earliest, latest) = self.join.reach(time);
-            for &(_, partner) in inner[until(earliest)..until(latest + 1)]
-                .iter()
-                .chain(timeless)
-            {
+            let reached = [until(earliest)..until(latest + 1), timeless.clone()];
+            if let Some(sums) = &sums {
+                self.count(
+                    outer,
+                    at,
+                    reached
+                        .iter()
+                        .map(|rows| sums[rows.end] - sums[rows.start])
+                        .sum(),
+                );
+                continue;
+            }
+            for &(_, partner) in reached.into_iter().flat_map(|rows| &inner[rows]) {
                 if self.join.is_settled(outer, &self.rows[outer][at]) {
                     break;
                 }
                 let mut pair = [partner; 2];
                 pair[outer] = at;
-                if self.only_counts() {
-                    self.count(pair);
-                    continue;
-                }
+
                 self.bytes +=
                     self.rows[0][pair[0]].columns.len() + self.rows[1][pair[1]].columns.len();
                 self.candidates.push(pair);
@@ -194,24 +208,22 @@ impl<'a> Probe<'a> {
             .zip(weights)
             .filter(|(_, weight)| *weight != 0)
         {
-            self.count(pair);
+            self.count(0, pair[0], self.rows[1][pair[1]].copies);
+            self.count(1, pair[1], self.rows[0][pair[0]].copies);
         }
         self.bytes = 0;
         Ok(())
     }
 
-    fn count(&mut self, pair: [usize; 2]) {
-        for (side, other) in [(0, 1), (1, 0)] {
-            if self.join.sides[side].alone != Alone::Never {
-                let copies = self.rows[other][pair[other]].copies;
-                let partners = &mut self.rows[side][pair[side]].partners;
-                *partners = if self.join.sides[other].is_append_only {
-                    1
-                } else {
-                    *partners + copies
-                };
-            }
-        }
+    /// Adds partners to a row, or removes them.
+    fn count(&mut self, side: usize, row: usize, copies: i64) {
+        let most = match self.join.sides[side].alone {
+            Alone::Never => return,
+            _ if self.join.sides[1 - side].is_append_only => 1,
+            _ => i64::MAX,
+        };
+        let partners = &mut self.rows[side][row].partners;
+        *partners = most.min(*partners + copies);
     }
 
     /// Writes back the stored rows whose partners have changed, and drops all that were read.
