@@ -18,10 +18,9 @@ use mainstem_registry::Registry;
 
 use crate::body::{Tap, Tapped, ViewBody};
 use crate::broken::Broken;
-use crate::error::SqlError;
+use crate::error::{SqlError, refusal};
 use crate::history::Batches;
 use crate::limits::{BATCH_ROWS, ENDLESS_WARNINGS_MAX};
-use crate::meaning::refusal;
 use crate::memory;
 use crate::owners::view_grants;
 use crate::query::{Lease, Rows, on_own_thread};

@@ -8,16 +8,16 @@ use datafusion::arrow::datatypes::{Field, Schema};
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{DFSchema, Result};
 use datafusion::datasource::empty::EmptyTable;
-use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan, Volatility};
+use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan, Volatility, cast};
 use datafusion::prelude::SessionContext;
 
-use crate::error::SqlError;
-use crate::meaning::refusal;
+use crate::error::{SqlError, refusal};
 use crate::memory;
 use crate::now::run_now;
-use crate::query::{frame, planner};
-use crate::schema::{ColumnType, PROCESSING_TIME, TopicSchema, type_name};
-use crate::statement::generated;
+use crate::planner::{frame, planner};
+use crate::planner_error::explain;
+use crate::schema::{Column, ColumnType, PROCESSING_TIME, TopicSchema, storage_type, type_name};
+use crate::statement::{Computed, Parsed, generated, parse_with};
 
 const TABLE: &str = "record";
 
@@ -32,6 +32,38 @@ pub(crate) struct Planned {
     pub(crate) expr: Expr,
     pub(crate) input: DFSchema,
     pub(crate) column_type: ColumnType,
+}
+
+/// Parses statements that are separated by semicolons, and finds the types of their computed columns.
+pub fn parse(text: &str) -> Result<Vec<Parsed>, SqlError> {
+    parse_with(text, add_columns)
+}
+
+/// Adds the columns to a schema that has only the stored ones, and no key or watermark yet.
+fn add_columns(schema: &mut TopicSchema, columns: Vec<Computed>) -> Result<(), SqlError> {
+    let Some(first) = columns.first() else {
+        return Ok(());
+    };
+    if schema.columns.is_empty() {
+        let error = SqlError::new("all columns are computed");
+        return Err(error
+            .hint("declare the fields of the records too")
+            .at(first.name.place));
+    }
+    let mut scope = Scope::new(schema);
+    for Computed { name, place, text } in columns {
+        let planned = scope
+            .add(&name.text, &text)
+            .map_err(|error| explain(&error, &[]).at(name.place))?;
+        schema.computed.insert(name.text.clone(), text);
+        let column = Column {
+            name: name.text,
+            column_type: planned.column_type,
+            nullable: true,
+        };
+        schema.columns.insert(place, column);
+    }
+    Ok(())
 }
 
 impl Scope {
@@ -63,7 +95,11 @@ impl Scope {
             generated(&format!("SELECT {text}\nAS \"$value\" FROM {TABLE}")).map_err(refusal)?;
         let (state, plan) = run_now(frame(&self.context, &query))?.into_parts();
         check(&over_table(&plan, 0)?)?;
-        let expr = over_table(&memory::optimize(&state, &crate::plan::storable(plan)?)?, 0)?;
+        let expr = over_table(&memory::optimize(&state, &plan)?, 0)?;
+        let expr = match storage_type(&expr.get_type(&input)?) {
+            Some(stored) => cast(expr, stored),
+            None => expr,
+        };
         let found = expr.get_type(&input)?;
         let Some(column_type) = ColumnType::of(&found).filter(|it| it.check().is_ok()) else {
             let error = SqlError::new(format!(

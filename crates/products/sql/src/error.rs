@@ -1,5 +1,6 @@
 //! Errors of statements: what is wrong, where in the text, and how to fix it.
 
+use datafusion::common::DataFusionError;
 use mainstem_client::ClientError;
 use mainstem_protocol::ErrorCode;
 
@@ -91,4 +92,9 @@ impl From<ClientError> for SqlError {
             ..Self::new(error.to_string())
         }
     }
+}
+
+/// Carries an error through DataFusion.
+pub(crate) fn refusal(error: SqlError) -> DataFusionError {
+    DataFusionError::External(Box::new(error))
 }

@@ -9,8 +9,9 @@ use mainstem_sinks::{IcebergOptions, read_lake};
 
 use crate::error::SqlError;
 use crate::memory::Budget;
+use crate::planner::planner;
 use crate::planner_error::explain;
-use crate::query::{execute, planner, quoted};
+use crate::query::{execute, quoted};
 
 /// The latest row of each key in a table that a sink appends to.
 pub async fn latest_in_lake(

@@ -12,8 +12,9 @@ use crate::define::Draft;
 use crate::definitions::{Catalog, Definition};
 use crate::error::SqlError;
 use crate::now::run_now;
+use crate::planner::{frame, planner};
 use crate::planner_error::explain;
-use crate::query::{frame, planner, quoted};
+use crate::query::quoted;
 use crate::statement::{Emit, Kind, hide_system_columns, inline, names_system_column, relations};
 
 impl Catalog {

@@ -136,7 +136,8 @@ fn statement(
 #[cfg(test)]
 mod tests {
     use super::{for_changes, for_values};
-    use crate::statement::{Statement, parse};
+    use crate::computed::parse;
+    use crate::statement::Statement;
 
     #[test]
     fn a_proposal_for_changes_has_their_rows_and_their_key() {

@@ -10,7 +10,6 @@ use datafusion::catalog::streaming::StreamingTable;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Result, exec_err};
 use datafusion::execution::SendableRecordBatchStream;
-use datafusion::execution::runtime_env::RuntimeEnv;
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_plan::coop::CooperativeExec;
 use datafusion::physical_plan::execute_stream;
@@ -18,7 +17,7 @@ use datafusion::physical_plan::stream::{
     RecordBatchReceiverStreamBuilder, RecordBatchStreamAdapter,
 };
 use datafusion::physical_plan::streaming::PartitionStream as _;
-use datafusion::prelude::{DataFrame, SessionConfig, SessionContext};
+use datafusion::prelude::DataFrame;
 use datafusion::sql::sqlparser::ast;
 use futures::{StreamExt, TryStreamExt};
 use mainstem_access::Rights;
@@ -29,22 +28,18 @@ use mainstem_sinks::LakeTable;
 
 use crate::broken::Broken;
 use crate::encode::NESTED_AS_TEXT;
-use crate::error::SqlError;
-use crate::exact;
-use crate::hash;
 use crate::history::{Batches, History};
 use crate::indexed_table::IndexedTable;
-use crate::json;
 use crate::lake_rows::LakeRows;
-use crate::limits::{BATCH_ROWS, BATCHES_AHEAD};
-use crate::meaning::{self, Edition, digits, refusal};
+use crate::limits::BATCHES_AHEAD;
+use crate::meaning::digits;
 use crate::memory::{self, Budget};
+use crate::planner::{frame, planner_with};
 use crate::scanned::Scanned;
 use crate::schema::TopicSchema;
 pub use crate::schema::identifier;
 pub(crate) use crate::schema::quoted;
 use crate::statement::{hide_system_columns, names_system_column};
-use crate::time_pattern;
 use crate::window;
 
 /// The result of a query, batch by batch.
@@ -172,23 +167,6 @@ pub(crate) async fn start(
     })
 }
 
-/// Plans a query over the tables of a context.
-pub(crate) async fn frame(context: &SessionContext, query: &ast::Query) -> Result<DataFrame> {
-    let state = context.state();
-    let meant = meaning::guarded(meaning::plan(&state, query, Edition::PostgreSql));
-    frame_of(context, meant.await.map_err(refusal)??.plan)
-}
-
-/// `SELECT ... INTO` plans a table in memory, which no pool would limit.
-fn frame_of(context: &SessionContext, plan: LogicalPlan) -> Result<DataFrame> {
-    if let LogicalPlan::Ddl(_) = plan {
-        let error = SqlError::new("SELECT INTO isn't supported")
-            .hint("CREATE MATERIALIZED VIEW name AS SELECT ...");
-        return Err(refusal(error));
-    }
-    Ok(DataFrame::new(context.state(), plan))
-}
-
 /// Runs a query on its own thread, so that the caller can stop waiting at any time. The query ends when its result is dropped.
 pub(crate) fn on_own_thread(
     schema: SchemaRef,
@@ -275,72 +253,10 @@ async fn execute_noting(
     execute_stream(plan.data, state.task_ctx())
 }
 
-/// Creates a planner and executor with exact arithmetic that runs everything in one task.
-pub(crate) fn planner() -> SessionContext {
-    planner_with(Arc::default())
-}
-
-/// The same, with limits for memory.
-pub(crate) fn planner_with(memory: Arc<RuntimeEnv>) -> SessionContext {
-    let mut config = SessionConfig::new()
-        .with_target_partitions(1)
-        .with_batch_size(BATCH_ROWS);
-    // It allocates room for as many groups as the LIMIT says, and tells no pool.
-    config.options_mut().optimizer.enable_topk_aggregation = false;
-    // The executor takes `x IS NOT TRUE` for nullable, and the planner doesn't. The check would refuse such a query.
-    let execution = &mut config.options_mut().execution;
-    execution.skip_physical_aggregate_schema_check = true;
-    let parser = &mut config.options_mut().sql_parser;
-    parser.parse_float_as_decimal = true;
-    parser.collect_spans = true;
-    parser.map_string_types_to_utf8view = false;
-    let state = crate::functions::offered()
-        .with_config(config)
-        .with_runtime_env(memory)
-        .with_physical_optimizer_rules(meaning::physical_rules());
-    let mut context = SessionContext::new_with_state(state.build());
-    meaning::install(&context);
-    exact::install(&context);
-    time_pattern::install(&context);
-    memory::install(&context);
-    hash::install(&context);
-    // They parse a type from a text, without a limit on its depth or its size. A stack overflow would end the node.
-    for name in ["arrow_cast", "arrow_try_cast"] {
-        context.deregister_udf(name);
-    }
-    // They copy names into every row. A name can be long, and no meter sees it.
-    for name in ["arrow_typeof", "arrow_field", "arrow_metadata"] {
-        context.deregister_udf(name);
-    }
-    if let Err(error) = window::install(&context) {
-        tracing::warn!(%error, "TUMBLE and HOP aren't available");
-    }
-    if let Err(error) = json::install(&mut context) {
-        tracing::warn!(%error, "-> and ->> aren't available");
-    }
-    context
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[tokio::test]
-    async fn statements_that_could_end_the_node_are_refused() {
-        for (sql, wanted) in [
-            ("SELECT * INTO t FROM range(9)", "SELECT INTO"),
-            ("SELECT arrow_cast(1, 'List(Int8)')", "Invalid function"),
-            ("SELECT arrow_typeof(1)", "Invalid function"),
-            ("SELECT arrow_field(1)", "Invalid function"),
-            ("SELECT arrow_metadata(1)", "Invalid function"),
-            ("SELECT arrow_try_cast(1, 'List(Int8)')", "Invalid function"),
-        ] {
-            let context = planner();
-            let plan = context.state().create_logical_plan(sql).await;
-            let refusal = plan.and_then(|plan| frame_of(&context, plan)).unwrap_err();
-            assert!(refusal.to_string().contains(wanted), "{sql}: {refusal}");
-        }
-    }
+    use crate::planner::planner;
 
     async fn started(sql: &str) -> Rows {
         let mut topics = BTreeMap::new();

@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 
 use mainstem_jobs::{dead_letter_topic, late_topic};
 
+use crate::computed::parse;
 use crate::define::{Draft, Query, check_dead_letters};
 use crate::definitions::{Catalog, Definition};
 use crate::error::SqlError;
 use crate::query::identifier;
 use crate::sink::{Destination, SinkJob};
-use crate::statement::{Kind, Statement, parse};
+use crate::statement::{Kind, Statement};
 
 /// One definition, before and after.
 pub(crate) struct Step {

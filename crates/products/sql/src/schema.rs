@@ -515,3 +515,12 @@ pub fn identifier(name: &str) -> String {
         false => quoted(name),
     }
 }
+
+/// Finds a name exactly, or else in another case.
+pub fn named<'a, T>(all: &'a [T], name: &str, name_of: fn(&T) -> &str) -> Option<&'a T> {
+    let exact = all.iter().find(|item| name_of(item) == name);
+    exact.or_else(|| {
+        all.iter()
+            .find(|item| name_of(item).eq_ignore_ascii_case(name))
+    })
+}

@@ -38,7 +38,7 @@ use crate::limits::LAKE_INTERVAL_MS;
 use crate::owners::job_grants;
 use crate::schema::TopicSchema;
 use crate::secret::{Reference, SecretUrl};
-use crate::statement::{self, Name, Options, Statement};
+use crate::statement::{Name, Options, Statement};
 
 /// The values of the option `connector`.
 const CONNECTORS: [(&str, Connector); 12] = [
@@ -248,7 +248,9 @@ impl SinkJob {
 
     /// The sink that a definition stores.
     pub(crate) fn stored(definition: &Definition, catalog: &Catalog) -> Result<Self, SqlError> {
-        let parsed = statement::parse(&definition.statement)?.into_iter().next();
+        let parsed = crate::computed::parse(&definition.statement)?
+            .into_iter()
+            .next();
         let Some(Statement::CreateSink {
             name,
             from,

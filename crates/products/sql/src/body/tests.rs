@@ -13,12 +13,13 @@ use mainstem_jobs::{Faults, Job, MemoryLog, Status, run};
 use proptest::prelude::*;
 
 use super::ViewBody;
+use crate::computed::parse;
 use crate::decode::Decoder;
 use crate::encode::Cells;
 use crate::error::SqlError;
-use crate::query::{frame, planner};
+use crate::planner::{frame, planner};
 use crate::schema::TopicSchema;
-use crate::statement::{Statement, parse};
+use crate::statement::Statement;
 use changes::{Change, change};
 use running::Running;
 
@@ -33,6 +34,7 @@ mod nested;
 mod ranks;
 mod replay;
 mod running;
+mod subqueries;
 
 const TOPICS: &str = "
     CREATE TABLE a (id BIGINT PRIMARY KEY, k BIGINT, x TEXT);

@@ -14,7 +14,7 @@ use datafusion::logical_expr::{
 use mainstem_stdx::lock;
 
 use super::{Builtin, Memo, all};
-use crate::decode::{ColumnBuilder, Value};
+use crate::scalar::{ColumnBuilder, Value};
 use crate::schema::type_name;
 
 #[derive(Debug)]

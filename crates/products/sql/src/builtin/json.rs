@@ -7,10 +7,10 @@ use serde_json::value::RawValue;
 
 use super::Parameter::{JsonPath, Rest, Text};
 use super::{Arguments, Builtin, Computed, Memo, Returns, builtin, text_value};
-use crate::decode::Value;
 use crate::error::SqlError;
 use crate::json::{element, field, shown};
 use crate::limits::NESTING_MAX;
+use crate::scalar::Value;
 
 pub(super) const ALL: &[Builtin] = &[
     builtin(

@@ -5,9 +5,8 @@ use datafusion::common::Result;
 use super::json::Path;
 use super::pattern::{Pattern, Usage};
 use super::regexes::Search;
-use crate::error::SqlError;
+use crate::error::{SqlError, refusal};
 use crate::limits::REGEXES_MAX;
-use crate::meaning::refusal;
 
 /// Belongs to one function, so a text has one meaning in it.
 #[derive(Debug, Default)]

@@ -18,9 +18,9 @@ use std::borrow::Cow;
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::{Result, exec_err};
 
-use crate::decode::Value;
 use crate::limits::{DAY, SPLIT_PARTS_MAX};
 use crate::memory;
+use crate::scalar::Value;
 use crate::schema::ColumnType;
 pub(crate) use function::{called, functions, gives_nested};
 pub(crate) use memo::Memo;

@@ -214,7 +214,7 @@ impl Pattern {
                     text.push_str(digits);
                 }
                 Item::Name(field, names) => {
-                    text.push_str(&names[usize::from(field.of(time).unsigned_abs()) - 1])
+                    text.push_str(&names[usize::from(field.of(time).unsigned_abs()) - 1]);
                 }
                 // The leading 1 keeps the zeros.
                 Item::Fraction(width) => text

@@ -6,9 +6,9 @@ use regex::{CaptureLocations, Regex, RegexBuilder};
 
 use super::Parameter::{self, Delimiter, Text, Whole};
 use super::{Arguments, Builtin, Computed, Memo, Returns, builtin, limited, text_value};
-use crate::decode::Value;
 use crate::error::SqlError;
 use crate::limits::{COMPILED_REGEX_BYTES_MAX, PATTERN_BYTES_MAX};
+use crate::scalar::Value;
 
 pub(super) const ALL: &[Builtin] = &[
     builtin(

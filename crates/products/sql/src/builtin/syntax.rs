@@ -15,8 +15,7 @@ use super::times::{Unit, zone};
 use super::{Parameter, all};
 use crate::error::SqlError;
 use crate::limits::DAY;
-use crate::meaning::{arguments_of, call, cast, constant, take};
-use crate::statement::place;
+use crate::statement::{arguments_of, call, cast, constant, place, take};
 
 /// Rewrites an expression whose parts are rewritten already.
 pub(crate) fn respell(expr: &mut Expr) -> Result<(), SqlError> {
@@ -210,7 +209,7 @@ fn constructor(name: &str, list: &mut FunctionArgumentList) -> Result<Expr, SqlE
                 ..
             } if is_object => arguments.extend([name, json(value)]),
             FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) if !is_object => {
-                arguments.push(json(value))
+                arguments.push(json(value));
             }
             _ => return Err(wrong()),
         }

@@ -5,10 +5,11 @@ use datafusion::arrow::array::RecordBatch;
 use mainstem_client::Record;
 use serde_json::Value;
 
-use crate::decode::{Decoder, timestamp};
+use crate::decode::Decoder;
 use crate::now::run_now;
+use crate::planner::{frame, planner};
 use crate::planner_error::explain;
-use crate::query::{frame, planner};
+use crate::scalar::timestamp;
 use crate::statement::generated;
 use crate::{Cells, Statement};
 

@@ -6,9 +6,9 @@ use datafusion::common::exec_datafusion_err;
 
 use super::Parameter::{Text, Texts, Whole};
 use super::{Arguments, Builtin, Computed, Memo, Returns, builtin, limited, text_value};
-use crate::decode::Value;
 use crate::hash::hex;
 use crate::memory;
+use crate::scalar::Value;
 
 pub(super) const ALL: &[Builtin] = &[
     builtin(

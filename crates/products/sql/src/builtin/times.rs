@@ -9,10 +9,10 @@ use super::Parameter::{self, Number, Pattern, Text, Time, Whole, Zone};
 use super::pattern::Field;
 use super::pattern::Usage::{self, PrintJava, PrintPostgres, Read};
 use super::{Arguments, Builtin, Computed, Memo, Returns, builtin, text_value};
-use crate::decode::{TIMES, Value};
-use crate::error::SqlError;
+use crate::error::{SqlError, refusal};
 use crate::limits::DAY;
-use crate::meaning::{Conversion, refusal};
+use crate::scalar::{TIMES, Value};
+use crate::zone::Conversion;
 
 pub(super) const SECOND: i64 = 1_000_000;
 const MINUTE: i64 = 60 * SECOND;

@@ -61,7 +61,7 @@ fn encoded(text: &str) -> String {
         match byte {
             b' ' => encoded.push('+'),
             _ if byte.is_ascii_alphanumeric() || b".-*_".contains(&byte) => {
-                encoded.push(byte.into())
+                encoded.push(byte.into());
             }
             _ => encoded.extend(["%", &hex(&[byte]).to_ascii_uppercase()]),
         }

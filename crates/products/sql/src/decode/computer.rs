@@ -8,12 +8,12 @@ use datafusion::common::Result;
 use mainstem_client::Record;
 
 use super::Cause;
-use super::column::ColumnBuilder;
 use super::value::Value;
 use crate::computed::Scope;
 use crate::error::SqlError;
 use crate::limits::{COMPUTED_BYTES_FREE, COMPUTED_GROWTH_MAX};
 use crate::planner_error::explain;
+use crate::scalar::ColumnBuilder;
 use crate::schema::{SYSTEM_COLUMNS, TopicSchema};
 use step::{Inputs, Step};
 

@@ -105,7 +105,10 @@ impl Reading<'_> {
                 let Some(column) = column else {
                     return json.skip().map(drop);
                 };
-                let filled = Cell::scan(json).and_then(|cell| self.fill(&mut row, column, cell));
+                let filled = match self.flat_row(column, json) {
+                    Some(value) => self.claim(column).map(|()| row[column] = value),
+                    None => Cell::scan(json).and_then(|cell| self.fill(&mut row, column, cell)),
+                };
                 filled.ok_or(Expected("a value that fits"))
             })
         });
@@ -164,11 +167,24 @@ impl Reading<'_> {
         Some(column)
     }
 
+    /// Gives up if the record fills a column twice, or is the first to fill it.
+    #[inline(always)]
+    fn claim(&mut self, at: usize) -> Option<()> {
+        let was_filled = std::mem::replace(&mut self.direct.is_filled[at], true);
+        (!was_filled && self.doubts.is_seen(at)).then_some(())
+    }
+
+    #[inline(always)]
+    fn flat_row<'a>(&self, at: usize, json: &mut Scanner<'a, Expected>) -> Option<Value<'a>> {
+        match &self.topic.columns[at].column_type {
+            ColumnType::Row(fields) if self.topic.null.is_none() => flat_row(fields, json),
+            _ => None,
+        }
+    }
+
     #[inline(always)]
     fn fill<'a>(&mut self, row: &mut Row<'a>, at: usize, cell: Cell<'a>) -> Option<()> {
-        if std::mem::replace(&mut self.direct.is_filled[at], true) || !self.doubts.is_seen(at) {
-            return None;
-        }
+        self.claim(at)?;
         let has_no_marker = self.topic.null.is_none();
         let is_literal = has_no_marker && self.mapping.origins()[at].meaning.is_none();
         let column_type = &self.topic.columns[at].column_type;
@@ -259,6 +275,38 @@ impl Reading<'_> {
         }
         Some(row)
     }
+}
+
+/// Reads a ROW whose fields come in their declared order and need no conversion. Otherwise it reads nothing.
+#[inline(never)]
+fn flat_row<'a>(
+    fields: &[(String, ColumnType)],
+    json: &mut Scanner<'a, Expected>,
+) -> Option<Value<'a>> {
+    json.peek().filter(|first| *first == b'{')?;
+    let text = json.rest();
+    let (mut ahead, mut values) = (Scanner::new(text), Vec::with_capacity(fields.len()));
+    let field = |at: usize, json: &mut Scanner<'a, Expected>| {
+        let (_, column_type) = fields.get(at).filter(|(name, _)| json.accept_name(name))?;
+        match (Cell::scan(json)?, column_type) {
+            (Cell::Null, _) => Some(Value::Null),
+            (Cell::Boolean(truth), ColumnType::Boolean) => Some(Value::Boolean(truth)),
+            (Cell::Decimal(number, 0), ColumnType::BigInt) => Some(Value::BigInt(number)),
+            (Cell::Decimal(number, 0), ColumnType::Int) => number.try_into().ok().map(Value::Int),
+            (Cell::Text(text), ColumnType::Text) => Some(Value::Text(text)),
+            (Cell::Text(text), ColumnType::Timestamp) => {
+                time::usual(text.as_bytes()).map(Value::Timestamp)
+            }
+            _ => None,
+        }
+    };
+    let read = ahead.members(|json| {
+        values.push(field(values.len(), json).ok_or(Expected("a declared field"))?);
+        Ok(())
+    });
+    let is_whole = read.is_ok() && values.len() == fields.len();
+    (is_whole && json.accept(&text[..text.len() - ahead.rest().len()]))
+        .then(|| Value::Nested(values.into()))
 }
 
 /// A date or a time of Avro or Protobuf, in a column of the same type.

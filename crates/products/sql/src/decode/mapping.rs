@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::json::Names;
 use super::meaning::Meaning;
 use super::nested::{Parts, Written};
-use crate::schema::{Column, TopicSchema};
+use crate::schema::{Column, TopicSchema, named};
 
 #[derive(Clone, Debug)]
 pub(super) struct Mapping(Arc<(Vec<Origin>, Names)>);
@@ -175,13 +175,4 @@ impl Written for (&avro::Schema, avro::TypeId) {
         };
         Some((self.0, part))
     }
-}
-
-/// Finds a name exactly, or else in another case.
-pub fn named<'a, T>(all: &'a [T], name: &str, name_of: fn(&T) -> &str) -> Option<&'a T> {
-    let exact = all.iter().find(|item| name_of(item) == name);
-    exact.or_else(|| {
-        all.iter()
-            .find(|item| name_of(item).eq_ignore_ascii_case(name))
-    })
 }

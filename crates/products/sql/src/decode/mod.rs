@@ -1,7 +1,6 @@
 //! Converts records to rows. A record that doesn't fit is broken, and [`Cause`] says why. A value that only loses a detail raises a doubt.
 
 mod cause;
-mod column;
 mod computer;
 mod csv;
 mod debezium;
@@ -16,10 +15,7 @@ mod loss;
 mod mapping;
 mod meaning;
 mod nested;
-mod number;
 mod record_keys;
-mod time;
-mod value;
 mod writers;
 
 use std::borrow::Cow;
@@ -34,9 +30,9 @@ use mainstem_schema::{SchemaType, wire};
 use mainstem_sinks::Changes;
 
 use crate::limits::{EVENT_AHEAD_MAX, EVENT_TIME_END};
+use crate::scalar::{ColumnBuilder, Value, number, time, value};
 use crate::schema::{Format, SYSTEM_COLUMNS, TopicSchema};
 pub use cause::Cause;
-pub(crate) use column::ColumnBuilder;
 use computer::Computer;
 pub(crate) use csv::{DELIMITERS, split as csv_fields};
 use debezium::Change;
@@ -46,16 +42,12 @@ use envelope::InlineSchemas;
 pub(crate) use guess::{guess_changes, guess_rows, is_change_event, key_fields};
 use keys::Follower;
 pub(crate) use keys::names as key_names;
-pub use mapping::named;
 use mapping::{Mapping, Origin};
 pub(crate) use mapping::{avro_row, without_null};
 pub(crate) use meaning::Meaning;
-pub(crate) use number::Number;
 use record_keys::KeyWatch;
 pub(crate) use record_keys::RecordKey;
-pub(crate) use time::{day_of_time, timestamp};
 use value::Scalar;
-pub(crate) use value::{TIMES, Value};
 pub(crate) use writers::Part;
 use writers::Writers;
 

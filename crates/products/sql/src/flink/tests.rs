@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use super::course::{Action, Checkpoint, Course, Phase, Seen};
 use super::{Script, explain};
+use crate::computed::parse;
 use crate::error::SqlError;
-use crate::statement::{Statement, parse};
+use crate::statement::Statement;
 use crate::view::View;
 
 const INPUTS: &str = "

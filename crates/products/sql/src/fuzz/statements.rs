@@ -12,7 +12,8 @@ use mainstem_stdx::Dice;
 
 use super::{below, drive, pick, shuffle};
 use crate::memory::Budget;
-use crate::query::{execute, planner, quoted};
+use crate::planner::planner;
+use crate::query::{execute, quoted};
 use crate::schema::TopicSchema;
 use crate::{Parsed, Script, Statement, ViewBody, body, parse, window};
 
@@ -120,7 +121,7 @@ impl Corpus {
         }
         let runtime = tokio::runtime::Builder::new_current_thread().build()?;
         runtime.block_on(async {
-            let frame = crate::query::frame(&context, query).await?;
+            let frame = crate::planner::frame(&context, query).await?;
             execute(frame, &Budget::of_queries()).await.map(drop)
         })
     }

@@ -31,7 +31,7 @@ mod zones;
 
 use std::panic::AssertUnwindSafe;
 
-use datafusion::common::{DataFusionError, Result};
+use datafusion::common::Result;
 use datafusion::execution::SessionState;
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::prelude::SessionContext;
@@ -40,7 +40,7 @@ use datafusion::sql::sqlparser::ast;
 use futures::FutureExt;
 use serde::{Deserialize, Serialize};
 
-use crate::error::SqlError;
+use crate::error::{SqlError, refusal};
 use crate::planner_error::with_written_call;
 pub(crate) use average::is_rounded;
 pub(crate) use cautions::cautions;
@@ -49,9 +49,6 @@ pub(crate) use filters::physical_rules;
 pub(crate) use intervals::respelled_length;
 pub(crate) use kernel::Kernel;
 pub(crate) use precedence::regroup_all;
-pub(crate) use precedence::take;
-pub(crate) use syntax::{arguments_of, call, cast};
-pub(crate) use zones::{Conversion, constant};
 
 /// The rules by which a query computes. A stored view keeps its edition, because it takes rows back by computing them again.
 ///
@@ -117,8 +114,4 @@ pub(crate) async fn guarded<T>(planning: impl Future<Output = T>) -> Result<T, S
         SqlError::new("the planner panicked, so the statement didn't run")
             .hint("this is a bug; the log names its place")
     })
-}
-
-pub(crate) fn refusal(error: SqlError) -> DataFusionError {
-    DataFusionError::External(Box::new(error))
 }

@@ -6,8 +6,10 @@
 use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
-    BinaryOperator, Expr, Query, UnaryOperator, Value, visit_expressions_mut,
+    BinaryOperator, Expr, Query, UnaryOperator, visit_expressions_mut,
 };
+
+use crate::statement::take;
 
 /// The level of `NOT`.
 const NOT: u8 = 3;
@@ -39,10 +41,6 @@ fn operands(expr: &mut Expr) -> (&mut Expr, &mut Expr) {
         | Expr::IsNotDistinctFrom(left, right) => (left, right),
         _ => unreachable!("an expression with a level has two operands"),
     }
-}
-
-pub(crate) fn take(expr: &mut Expr) -> Expr {
-    std::mem::replace(expr, Expr::value(Value::Null))
 }
 
 pub(crate) fn regroup_all(query: &mut Query) {

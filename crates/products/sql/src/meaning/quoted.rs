@@ -14,7 +14,7 @@ use super::kernel::Kernel;
 use super::meeting::{Meeting, Role};
 use super::rewrite::{Effect, type_of};
 use super::times::is_timestamp;
-use crate::decode::{Number, day_of_time, timestamp};
+use crate::scalar::{Number, day_of_time, timestamp};
 
 const PRECISION: u8 = 38;
 /// The digits after the point of a column of text that is compared with a DECIMAL.

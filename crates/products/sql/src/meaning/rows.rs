@@ -3,10 +3,9 @@
 use datafusion::sql::sqlparser::ast::helpers::attached_token::AttachedToken;
 use datafusion::sql::sqlparser::ast::{BinaryOperator, CaseWhen, Expr, UnaryOperator};
 
-use super::syntax::arguments_of;
 use crate::error::SqlError;
 use crate::limits::QUERY_PARTS_MAX;
-use crate::statement::written_parts;
+use crate::statement::{arguments_of, written_parts};
 
 /// Counts the parts that it copies, because nested comparisons would multiply them.
 #[derive(Default)]

@@ -3,17 +3,15 @@
 use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
-    BinaryOperator, CastKind, CharacterLength, DataType, ExactNumberInfo, Expr, Function,
-    FunctionArg, FunctionArgExpr, FunctionArgumentList, FunctionArguments, Ident, LimitClause,
-    ObjectName, Query, Select, SelectItem, SetExpr, TableFactor, Value, VisitMut, VisitorMut,
-    visit_expressions_mut,
+    BinaryOperator, CharacterLength, DataType, ExactNumberInfo, Expr, LimitClause, Query, Select,
+    SelectItem, SetExpr, TableFactor, Value, VisitMut, VisitorMut, visit_expressions_mut,
 };
 
-use super::precedence::{regroup, take};
+use super::precedence::regroup;
 use super::rows::{Expander, too_large};
 use super::{ignored, using, zones};
 use crate::error::SqlError;
-use crate::statement::is_too_large;
+use crate::statement::{arguments_of, call, cast, is_too_large, take};
 
 /// The most digits of a DECIMAL.
 const PRECISION: i64 = 38;
@@ -172,43 +170,4 @@ fn is_double(number: &str) -> bool {
     scale.is_none_or(|(fraction, exponent)| {
         !(0..=PRECISION).contains(&(fraction - i64::from(exponent)))
     })
-}
-
-pub(crate) fn cast(expr: Expr, data_type: DataType) -> Expr {
-    Expr::Cast {
-        kind: CastKind::Cast,
-        expr: Box::new(expr),
-        data_type,
-        array: false,
-        format: None,
-    }
-}
-
-pub(crate) fn call(name: &str, arguments: Vec<Expr>) -> Expr {
-    let arguments = arguments.into_iter().map(FunctionArgExpr::Expr);
-    Expr::Function(Function {
-        name: ObjectName::from(vec![Ident::new(name)]),
-        uses_odbc_syntax: false,
-        parameters: FunctionArguments::None,
-        args: FunctionArguments::List(FunctionArgumentList {
-            duplicate_treatment: None,
-            args: arguments.map(FunctionArg::Unnamed).collect(),
-            clauses: Vec::new(),
-        }),
-        filter: None,
-        null_treatment: None,
-        over: None,
-        within_group: Vec::new(),
-    })
-}
-
-pub(crate) fn arguments_of(function: &Function) -> Vec<&Expr> {
-    let FunctionArguments::List(list) = &function.args else {
-        return Vec::new();
-    };
-    let plain = list.args.iter().filter_map(|argument| match argument {
-        FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Some(expr),
-        _ => None,
-    });
-    plain.collect()
 }

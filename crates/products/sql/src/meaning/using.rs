@@ -12,9 +12,8 @@ use datafusion::sql::sqlparser::ast::{
     WildcardAdditionalOptions,
 };
 
-use super::syntax::call;
 use crate::error::SqlError;
-use crate::statement::normal;
+use crate::statement::{call, normal};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kept {

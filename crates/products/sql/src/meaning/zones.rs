@@ -8,28 +8,16 @@ use datafusion::arrow::array::timezone::Tz;
 use datafusion::arrow::array::{Array, ArrayRef, AsArray, TimestampMicrosecondArray};
 use datafusion::arrow::compute::{CastOptions, cast_with_options};
 use datafusion::arrow::datatypes::{DataType, TimestampMicrosecondType};
-use datafusion::arrow::temporal_conversions::as_datetime_with_timezone;
-use datafusion::common::{Result, exec_datafusion_err, exec_err};
+use datafusion::common::{Result, exec_err};
 use datafusion::prelude::SessionContext;
 use datafusion::sql::sqlparser::ast::{self, BinaryOperator, Expr, TimezoneInfo};
 
 use super::kernel::Kernel;
 use super::refusal;
-use super::syntax::{arguments_of, call};
 use super::times::TIMESTAMP;
 use crate::error::SqlError;
-use crate::limits::DAY;
-
-/// The built-in rules of daylight saving time end here.
-const YEAR_2100: i64 = 47_482 * DAY;
-/// About the years 200 BC to 10000.
-const TIMES: std::ops::Range<i64> = -800_000 * DAY..3_000_000 * DAY;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Conversion {
-    ToLocal,
-    ToInstant,
-}
+use crate::statement::{arguments_of, call, constant};
+use crate::zone::Conversion;
 
 pub(super) fn install(context: &SessionContext) {
     for conversion in [Conversion::ToLocal, Conversion::ToInstant] {
@@ -47,16 +35,6 @@ pub(super) fn converted(time: Expr, zone: Expr) -> Result<Expr, SqlError> {
         false => Conversion::ToLocal,
     };
     Ok(call(conversion.name(), vec![time, zone]))
-}
-
-pub(crate) fn constant(zone: &Expr) -> Option<&str> {
-    match zone {
-        Expr::Value(constant) => match &constant.value {
-            ast::Value::SingleQuotedString(name) => Some(name),
-            _ => None,
-        },
-        _ => None,
-    }
 }
 
 /// True if the expression shows that it is a local time. A column is always an instant.
@@ -106,34 +84,6 @@ fn parse(name: &str) -> Result<Tz, SqlError> {
         _ => format!("there is no time zone '{name:.40}'"),
     };
     Err(SqlError::new(message).hint("name a place, such as 'Europe/Berlin', or 'UTC'"))
-}
-
-/// How far the zone's clocks are ahead of UTC at an instant, in microseconds.
-fn offset(zone: Tz, instant: i64) -> Result<i64> {
-    let at = |instant: i64| {
-        let time = as_datetime_with_timezone::<TimestampMicrosecondType>(instant, zone);
-        let time = time.filter(|_| TIMES.contains(&instant));
-        let time = time.ok_or_else(|| exec_datafusion_err!("a time is out of range"))?;
-        Result::<i64>::Ok(time.naive_local().and_utc().timestamp_micros() - instant)
-    };
-    if instant >= YEAR_2100 && at(YEAR_2100 - DAY)? != at(YEAR_2100 - 183 * DAY)? {
-        return exec_err!("daylight saving time in {zone} is known only until 2099");
-    }
-    at(instant)
-}
-
-impl Conversion {
-    pub(crate) fn convert(self, time: i64, zone: Tz) -> Result<i64> {
-        if self == Self::ToLocal {
-            return Ok(time + offset(zone, time)?);
-        }
-        // A time that the clocks show twice gets the offset after their change. One that they skip gets the offset before.
-        let after = offset(zone, time.saturating_add(DAY))?;
-        match offset(zone, time - after)? == after {
-            true => Ok(time - after),
-            false => Ok(time - offset(zone, time - DAY)?),
-        }
-    }
 }
 
 impl Kernel for Conversion {

@@ -8,10 +8,12 @@ use datafusion::sql::sqlparser::ast;
 use futures::StreamExt;
 
 use super::{Budget, batch_bytes};
+use crate::computed::parse;
 use crate::limits::{JOIN_ROWS, SLICE_BYTES};
+use crate::planner::planner;
 use crate::planner_error::explain;
-use crate::query::{execute, planner};
-use crate::statement::{Statement, parse};
+use crate::query::execute;
+use crate::statement::Statement;
 use crate::{SqlError, ViewBody, background};
 
 const EXPANDED: &str = "parts when its names are expanded";
@@ -46,7 +48,7 @@ async fn run(sql: &str) -> Result<usize, SqlError> {
     let query = query(sql)?;
     let count = async {
         let context = planner();
-        let frame = crate::query::frame(&context, &query).await?;
+        let frame = crate::planner::frame(&context, &query).await?;
         let (mut batches, mut rows) = (execute(frame, &budget).await?, 0);
         while let Some(batch) = batches.next().await.transpose()? {
             assert!(batch.num_rows() == 1 || batch_bytes(&batch) <= SLICE_BYTES);

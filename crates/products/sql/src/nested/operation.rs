@@ -13,9 +13,8 @@ use datafusion::logical_expr::{
 };
 
 use super::kernels::{self, Comparison};
-use crate::decode::named;
 use crate::json;
-use crate::schema::type_name;
+use crate::schema::{named, type_name};
 use crate::shape::{element_type, map_parts};
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -11,9 +11,10 @@ use mainstem_access::{
 use mainstem_stdx::Secret;
 
 use super::*;
+use crate::computed::parse;
 use crate::define::Draft;
 use crate::owners::Owners;
-use crate::statement::{Statement, parse};
+use crate::statement::Statement;
 
 #[derive(Debug, Default)]
 struct Node {

@@ -10,8 +10,7 @@ use super::group::function;
 use super::time::EventTime;
 use super::walk::{Walker, failed};
 use crate::codec::{self, Corrupt};
-use crate::error::SqlError;
-use crate::meaning::refusal;
+use crate::error::{SqlError, refusal};
 use crate::stage::Time;
 use crate::window::{self, Pairing, ProcessingTime};
 

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use crate::computed::parse;
 use crate::now::run_now;
 use crate::schema::TopicSchema;
-use crate::statement::{Statement, parse};
+use crate::statement::Statement;
 
 const TOPICS: &str = "
     CREATE TABLE orders (id BIGINT PRIMARY KEY, customer BIGINT, amount DOUBLE);

@@ -9,10 +9,10 @@ use mainstem_schema::protobuf::model::{self as proto, Label, Role};
 use mainstem_schema::{Schema, avro, protobuf};
 use serde_json::Value;
 
-use crate::decode::{Meaning, avro_row, named, without_null};
+use crate::decode::{Meaning, avro_row, without_null};
 use crate::error::SqlError;
 use crate::limits::{NESTING_MAX, TYPE_PARTS_MAX};
-use crate::schema::{Column, ColumnType, Fallback, SYSTEM_COLUMNS, TopicSchema};
+use crate::schema::{Column, ColumnType, Fallback, SYSTEM_COLUMNS, TopicSchema, named};
 use crate::statement::WatermarkClause;
 
 /// A top-level field of a schema.

@@ -6,11 +6,12 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 use super::Session;
+use crate::computed::parse;
 use crate::error::SqlError;
 use crate::permission::{Refusal, require_admin};
 use crate::schema::TopicSchema;
 use crate::script::Planned;
-use crate::statement::{Kind, Name, Statement, parse, same_text};
+use crate::statement::{Kind, Name, Statement, same_text};
 
 /// A definition of a script or a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

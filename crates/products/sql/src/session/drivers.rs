@@ -14,12 +14,13 @@ use datafusion::sql::sqlparser::ast;
 use super::Session;
 use super::undeclared::Resolved;
 use crate::broken::Broken;
+use crate::computed::parse;
 use crate::error::SqlError;
 use crate::history::Batches;
 use crate::planner_error::explain;
 use crate::query::{self, Rows, quoted};
 use crate::schema::Column;
-use crate::statement::{Kind, Name, Statement, parse, relations};
+use crate::statement::{Kind, Name, Statement, relations};
 use crate::{meaning, memory};
 
 /// Something that the user can query.
@@ -151,7 +152,9 @@ impl Session {
 
     /// A planner without tables. It has the functions and the memory limits of all queries.
     pub fn planner() -> Result<SessionContext, SqlError> {
-        Ok(query::planner_with(memory::for_query().map_err(failed)?))
+        Ok(crate::planner::planner_with(
+            memory::for_query().map_err(failed)?,
+        ))
     }
 
     /// Runs a query over the tables that the caller has put into a [`Self::planner`].

@@ -9,14 +9,16 @@ use mainstem_access::Operation;
 
 use super::sample::Sample;
 use super::{Session, retention};
-use crate::decode::{Decoder, Number};
+use crate::computed::parse;
+use crate::decode::Decoder;
 use crate::definitions::{Catalog, Definition};
 use crate::error::SqlError;
 use crate::permission::allows_topic;
 use crate::query::{identifier, quoted};
 use crate::registry::derive;
+use crate::scalar::Number;
 use crate::schema::{Column, ColumnType, Format, TopicSchema};
-use crate::statement::{Kind, Name, Statement, generated, kind_of, normal, parse, relations};
+use crate::statement::{Kind, Name, Statement, generated, kind_of, normal, relations};
 
 /// The endings of names that people take for files.
 const FILES: [&str; 9] = [

@@ -16,14 +16,14 @@ use super::output::create_output;
 use super::sample::Sample;
 use super::undeclared::Inputs;
 use super::{Outcome, Session, retention};
-use crate::decode::{Decoder, Part, named};
+use crate::decode::{Decoder, Part};
 use crate::define::{check_target, unknown};
 use crate::encode::Cells;
 use crate::error::SqlError;
 use crate::limits::{BATCH_BYTES, DELETED_ROWS_MAX};
 use crate::permission::check_write;
 use crate::registry::{AvroIds, avro_record};
-use crate::schema::{Format, TopicSchema};
+use crate::schema::{Format, TopicSchema, named};
 use crate::statement::Name;
 use crate::values::{Values, fields, row_as_json};
 

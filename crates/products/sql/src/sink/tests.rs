@@ -29,14 +29,16 @@ pub(super) fn rows(column: &str, primary_key: &[usize]) -> TopicSchema {
         }],
         primary_key: primary_key.to_vec(),
         fallbacks: BTreeMap::new(),
+        computed: BTreeMap::new(),
         closed: None,
         follows: None,
+        has_hidden_key: false,
         watermark: None,
     }
 }
 
 fn sink_of(from: TopicSchema, options: &str) -> Result<SinkJob, SqlError> {
-    let mut parsed = statement::parse(&format!("CREATE SINK s FROM t WITH ({options})"))?;
+    let mut parsed = crate::computed::parse(&format!("CREATE SINK s FROM t WITH ({options})"))?;
     let Statement::CreateSink { name, options, .. } = parsed.remove(0).statement else {
         panic!("not a sink");
     };

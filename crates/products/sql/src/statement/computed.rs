@@ -3,17 +3,18 @@
 use super::Name;
 use super::input::Input;
 use super::options::option_value;
-use crate::computed::Scope;
 use crate::error::SqlError;
-use crate::planner_error::explain;
-use crate::schema::{Column, ColumnType, PROCESSING_TIME, TopicSchema};
+use crate::schema::{ColumnType, PROCESSING_TIME, TopicSchema};
+
+/// Adds computed columns to a schema. That needs the planner, which depends on this module.
+pub(crate) type AddColumns = fn(&mut TopicSchema, Vec<Computed>) -> Result<(), SqlError>;
 
 /// A computed column as it was written.
-pub(super) struct Computed {
-    pub(super) name: Name,
+pub(crate) struct Computed {
+    pub(crate) name: Name,
     /// Among all declared columns.
-    pub(super) place: usize,
-    pub(super) text: String,
+    pub(crate) place: usize,
+    pub(crate) text: String,
 }
 
 /// Continues after `AS`.
@@ -62,31 +63,4 @@ pub(super) fn metadata(
         true => column.to_owned(),
         false => format!("CAST({column} AS {declared})"),
     })
-}
-
-/// Adds the columns to a schema that has only the stored ones, and no key or watermark yet.
-pub(super) fn add(schema: &mut TopicSchema, columns: Vec<Computed>) -> Result<(), SqlError> {
-    let Some(first) = columns.first() else {
-        return Ok(());
-    };
-    if schema.columns.is_empty() {
-        let error = SqlError::new("all columns are computed");
-        return Err(error
-            .hint("declare the fields of the records too")
-            .at(first.name.place));
-    }
-    let mut scope = Scope::new(schema);
-    for Computed { name, place, text } in columns {
-        let planned = scope
-            .add(&name.text, &text)
-            .map_err(|error| explain(&error, &[]).at(name.place))?;
-        schema.computed.insert(name.text.clone(), text);
-        let column = Column {
-            name: name.text,
-            column_type: planned.column_type,
-            nullable: true,
-        };
-        schema.columns.insert(place, column);
-    }
-    Ok(())
 }

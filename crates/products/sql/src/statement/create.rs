@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use mainstem_schema::SchemaType;
 
 use super::columns::with_names;
-use super::computed::{self, Computed};
+use super::computed::{self, AddColumns, Computed};
 use super::connector::{self, Connector};
 use super::input::Input;
 use super::options::{Options, option_value};
@@ -37,15 +37,15 @@ fn new_name(input: &mut Input<'_>) -> Result<Name, SqlError> {
 }
 
 /// Continues after `CREATE`.
-pub(super) fn create(input: &mut Input<'_>) -> Result<Statement, SqlError> {
+pub(super) fn create(input: &mut Input<'_>, add: AddColumns) -> Result<Statement, SqlError> {
     if input.is_next("TEMPORARY") {
         return Err(SqlError::new("CREATE TEMPORARY isn't supported yet").at(input.place()));
     }
     if input.take("SOURCE") {
-        return topic(input, false);
+        return topic(input, false, add);
     }
     if input.take("TABLE") {
-        return topic(input, true);
+        return topic(input, true, add);
     }
     if input.take("SINK") {
         return sink(input);
@@ -68,6 +68,7 @@ pub(super) fn create(input: &mut Input<'_>) -> Result<Statement, SqlError> {
 pub(super) fn replace(
     input: &mut Input<'_>,
     place: Option<Place>,
+    add: AddColumns,
     since: impl Fn(Option<Place>, &Input<'_>) -> String,
 ) -> Result<Statement, SqlError> {
     input.expect("REPLACE")?;
@@ -77,7 +78,7 @@ pub(super) fn replace(
             .hint("DROP it and CREATE it again")
             .at(start));
     }
-    let (statement, rest) = (create(input)?, since(start, input));
+    let (statement, rest) = (create(input, add)?, since(start, input));
     Ok(Statement::Replace {
         create: Box::new(Parsed {
             statement,
@@ -111,7 +112,7 @@ fn sink(input: &mut Input<'_>) -> Result<Statement, SqlError> {
     })
 }
 
-fn topic(input: &mut Input<'_>, is_table: bool) -> Result<Statement, SqlError> {
+fn topic(input: &mut Input<'_>, is_table: bool, add: AddColumns) -> Result<Statement, SqlError> {
     let name = new_name(input)?;
     refuse_query(input, &name, input.place())?;
     let has_list = !(input.is_next("WITH") || input.is_next(";") || input.is_at_end());
@@ -128,7 +129,7 @@ fn topic(input: &mut Input<'_>, is_table: bool) -> Result<Statement, SqlError> {
     let is_table = is_table && !is_stream;
     let list = check_list(list, &name, is_table)?;
     refuse_query(input, &name, with)?;
-    declaration(name, has_list.then_some(list), options, is_table)
+    declaration(name, has_list.then_some(list), options, is_table, add)
 }
 
 fn declaration(
@@ -136,6 +137,7 @@ fn declaration(
     list: Option<List>,
     mut options: Options,
     is_table: bool,
+    add: AddColumns,
 ) -> Result<Statement, SqlError> {
     let has_list = list.is_some();
     let List {
@@ -171,7 +173,7 @@ fn declaration(
         follows: None,
         has_hidden_key: false,
     };
-    computed::add(&mut schema, computed)?;
+    add(&mut schema, computed)?;
     if schema.columns.is_empty() && format.schema_type().is_some() {
         let key = is_table.then(|| key.into_iter().map(|name| name.text).collect());
         return Ok(Statement::CreateFromRegistry {

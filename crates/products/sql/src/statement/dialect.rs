@@ -109,7 +109,7 @@ impl Dialect for Mainstem {
 
 /// `JSON_OBJECT([KEY] 'a' VALUE 1, ... [ABSENT ON NULL])`. The parser's own option for this reads every argument of every call twice.
 fn json_object(parser: &mut Parser) -> Result<Expr, ParserError> {
-    let mut call = crate::meaning::call(&parser.parse_identifier()?.value, Vec::new());
+    let mut call = super::call(&parser.parse_identifier()?.value, Vec::new());
     parser.expect_token(&Token::LParen)?;
     let member = |parser: &mut Parser| {
         let _ = parser.parse_keyword(Keyword::KEY);

@@ -64,7 +64,7 @@ pub(crate) fn inline(query: &mut Query, views: &[(&str, &str)]) -> Result<(), Sq
 fn query_of(text: &str, number: u64) -> Result<Query, SqlError> {
     let parse = |dialect| {
         let mut input = Input::elsewhere(text, dialect, number)?;
-        match statement(&mut input)? {
+        match statement(&mut input, |_, _| Ok(()))? {
             Statement::CreatePlainView { query, .. } if input.is_at_end() => Ok(*query),
             _ => Err(SqlError::new("this isn't a VIEW")),
         }

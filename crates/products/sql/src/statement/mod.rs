@@ -7,6 +7,7 @@ mod connector;
 mod create;
 mod dialect;
 mod expansion;
+mod expressions;
 mod inline;
 mod input;
 mod line_ends;
@@ -31,7 +32,11 @@ use crate::error::{Place, SqlError};
 use crate::schema::{Format, TopicSchema};
 pub(crate) use capitals::fold_capitals;
 pub(crate) use columns::{hide_system_columns, names_column, names_system_column};
+use computed::AddColumns;
+pub(crate) use computed::Computed;
+pub(crate) use connector::SERVERS_OPTION;
 pub(crate) use create::missing_columns;
+pub(crate) use expressions::{arguments_of, call, cast, constant, take};
 pub(crate) use inline::inline;
 use input::Input;
 pub(crate) use input::{normal, place, same_text};
@@ -240,10 +245,11 @@ const FIRST_WORDS: [&str; 12] = [
 ];
 
 /// Parses statements that are separated by semicolons.
-pub fn parse(text: &str) -> Result<Vec<Parsed>, SqlError> {
-    match parse_in(text, &dialect::Mainstem::Strict) {
+pub(crate) fn parse_with(text: &str, add: AddColumns) -> Result<Vec<Parsed>, SqlError> {
+    match parse_in(text, &dialect::Mainstem::Strict, add) {
         Err(error) if error.message != input::TOO_DEEP => {
-            parse_in(text, &dialect::Mainstem::Lenient).map_err(|error| advise_quotes(error, text))
+            parse_in(text, &dialect::Mainstem::Lenient, add)
+                .map_err(|error| advise_quotes(error, text))
         }
         parsed => parsed,
     }
@@ -267,7 +273,11 @@ fn advise_quotes(error: SqlError, text: &str) -> SqlError {
     }
 }
 
-fn parse_in(text: &str, dialect: &'static dialect::Mainstem) -> Result<Vec<Parsed>, SqlError> {
+fn parse_in(
+    text: &str,
+    dialect: &'static dialect::Mainstem,
+    add: AddColumns,
+) -> Result<Vec<Parsed>, SqlError> {
     let mut input = Input::new(text, dialect)?;
     let lines = line_starts(text);
     let mut statements = Vec::new();
@@ -282,8 +292,8 @@ fn parse_in(text: &str, dialect: &'static dialect::Mainstem) -> Result<Vec<Parse
             text.get(range).unwrap_or_default().trim_end().to_owned()
         };
         let statement = match input.parser.parse_keywords(&[Keyword::CREATE, Keyword::OR]) {
-            true => create::replace(&mut input, place, since)?,
-            false => statement(&mut input)?,
+            true => create::replace(&mut input, place, add, since)?,
+            false => statement(&mut input, add)?,
         };
         if !input.is_at_end() && !input.is_next(";") {
             return Err(input.unexpected("the end of the statement, or \";\""));
@@ -313,9 +323,9 @@ fn offset(text: &str, lines: &[usize], place: Option<Place>) -> usize {
     column.map_or(text.len(), |(column, _)| line + column)
 }
 
-fn statement(input: &mut Input<'_>) -> Result<Statement, SqlError> {
+fn statement(input: &mut Input<'_>, add: AddColumns) -> Result<Statement, SqlError> {
     if input.take("CREATE") {
-        return create::create(input);
+        return create::create(input, add);
     }
     if input.is_next("SELECT")
         || input.is_next("WITH")
@@ -337,7 +347,7 @@ fn statement(input: &mut Input<'_>) -> Result<Statement, SqlError> {
         return writes::delete(input);
     }
     if input.take("EXPLAIN") {
-        return explain(input);
+        return explain(input, add);
     }
     let controls = [
         ("PAUSE", Control::Pause),
@@ -364,12 +374,12 @@ fn statement(input: &mut Input<'_>) -> Result<Statement, SqlError> {
     Err(unknown(input))
 }
 
-fn explain(input: &mut Input<'_>) -> Result<Statement, SqlError> {
+fn explain(input: &mut Input<'_>, add: AddColumns) -> Result<Statement, SqlError> {
     let place = input.place();
     if !input.take("CREATE") {
         return Ok(Statement::Explain(input.query()?));
     }
-    match create::create(input)? {
+    match create::create(input, add)? {
         Statement::CreateView {
             name,
             query,

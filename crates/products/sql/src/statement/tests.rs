@@ -1,6 +1,7 @@
 //! Statements in, trees or errors with their place out.
 
-use super::{Statement, parse};
+use super::Statement;
+use crate::computed::parse;
 
 #[test]
 fn a_source_has_columns_and_a_topic() {

@@ -20,9 +20,9 @@ use datafusion::sql::sqlparser::ast::{
 use super::marker::Marker;
 use super::versions::{self, DELETED, SINCE};
 use super::{Declared, Pairing, ProcessingTime, renamed};
-use crate::error::SqlError;
-use crate::meaning::{call, refusal};
+use crate::error::{SqlError, refusal};
 use crate::schema::{ColumnType, TopicSchema};
+use crate::statement::call;
 
 pub(super) const MARKER: &str = "$as_of";
 const EXAMPLE: &str =

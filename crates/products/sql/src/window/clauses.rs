@@ -16,8 +16,7 @@ use datafusion::sql::sqlparser::ast::{self, TableFactor, VisitMut, VisitorMut};
 
 use super::marker::Marker;
 use super::{as_of, grouped, processing};
-use crate::error::SqlError;
-use crate::meaning::refusal;
+use crate::error::{SqlError, refusal};
 use crate::schema::TopicSchema;
 use crate::statement::relations;
 

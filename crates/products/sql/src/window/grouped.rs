@@ -14,8 +14,7 @@ use datafusion::sql::sqlparser::tokenizer::{Location, Span};
 
 use super::marker::Marker;
 use super::{Windows, assign};
-use crate::error::SqlError;
-use crate::meaning::refusal;
+use crate::error::{SqlError, refusal};
 use crate::schema::ColumnType;
 use crate::statement::place;
 

@@ -22,9 +22,8 @@ use datafusion::prelude::SessionContext;
 use datafusion::sql::sqlparser::ast::TableFactor;
 use datafusion::sql::sqlparser::tokenizer::Span;
 
-use crate::error::SqlError;
+use crate::error::{SqlError, refusal};
 use crate::limits::{CUMULATE_STEPS_MAX, HOPS_MAX, SPAN_DAYS_MAX};
-use crate::meaning::refusal;
 use crate::schema::ColumnType;
 use crate::span;
 use crate::statement::{WindowCall, place};

@@ -22,7 +22,7 @@ use crate::memory;
 use crate::report::{JobState, Report};
 use crate::secret::{check_secret, hide_passwords};
 use crate::sink::SinkJob;
-use crate::statement::{self, Kind, Statement};
+use crate::statement::{Kind, Statement};
 use crate::view::View;
 
 /// What the jobs of one worker share.
@@ -256,7 +256,7 @@ fn expanded(
     catalog: &Catalog,
 ) -> Result<Option<Statement>, SqlError> {
     catalog.check_runnable(name)?;
-    let parsed = statement::parse(&definition.statement)?;
+    let parsed = crate::computed::parse(&definition.statement)?;
     let mut statement = parsed.into_iter().next().map(|parsed| parsed.statement);
     if let Some(Statement::CreateView { query, .. } | Statement::Insert { query, .. }) =
         &mut statement

@@ -8,8 +8,8 @@ use mainstem_protocol::Str;
 use mainstem_stdx::Dice;
 
 use super::replay::values;
+use crate::computed::parse;
 use crate::script::{Rehearsal, Scene, Script, Trouble};
-use crate::statement::parse;
 
 const SOURCES: &str = "
     CREATE SOURCE o (id BIGINT, ts TIMESTAMP, WATERMARK FOR ts AS ts - INTERVAL '1' HOUR);

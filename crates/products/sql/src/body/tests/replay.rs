@@ -7,7 +7,8 @@ use mainstem_jobs::{Faults, Job, MemoryLog, Status, run};
 use mainstem_stdx::Dice;
 
 use crate::body::ViewBody;
-use crate::statement::{Statement, parse};
+use crate::computed::parse;
+use crate::statement::Statement;
 
 const SOURCES: &str = "
     CREATE SOURCE o (id BIGINT, ts TIMESTAMP, WATERMARK FOR ts AS ts - INTERVAL '2' HOUR);

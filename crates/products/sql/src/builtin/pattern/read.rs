@@ -6,8 +6,8 @@ use jiff::civil::{Date, Time};
 
 use super::{Field, Item, Pattern};
 use crate::builtin::times::{SECOND, micros};
-use crate::decode::{TIMES, timestamp};
-use crate::meaning::Conversion;
+use crate::scalar::{TIMES, timestamp};
+use crate::zone::Conversion;
 
 #[derive(Default)]
 struct Reading<'a> {

@@ -13,9 +13,9 @@ use datafusion::logical_expr::{Expr, ExprSchemable, Operator};
 use datafusion::physical_expr::{PhysicalExpr, create_physical_expr};
 
 use crate::builtin::{self, Builtin, Memo};
-use crate::decode::{ColumnBuilder, Value};
 use crate::memory::Cost;
 use crate::nested::field_of_row;
+use crate::scalar::{ColumnBuilder, Value};
 use crate::schema::ColumnType;
 
 /// The stored, system and earlier computed values of a row.

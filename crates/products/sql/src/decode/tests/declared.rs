@@ -4,9 +4,10 @@ use datafusion::arrow::array::{Array, StringArray};
 use datafusion::arrow::compute::cast;
 
 use super::*;
+use crate::computed::parse;
 use crate::decode::value::{Scalar, convert};
 use crate::encode::Cells;
-use crate::statement::{Statement, parse};
+use crate::statement::Statement;
 
 fn decoder(declaration: &str) -> Decoder {
     let parsed = parse(&format!("CREATE {declaration}")).unwrap().remove(0);
@@ -355,7 +356,7 @@ fn a_column_and_a_cast_agree() {
                 &column_type,
                 TimestampUnit::Milliseconds,
             );
-            let mut builder = crate::decode::ColumnBuilder::new(&column_type);
+            let mut builder = crate::scalar::ColumnBuilder::new(&column_type);
             builder.push(&found.unwrap_or_else(|| panic!("{text} as {column_type}")));
             assert_eq!(&builder.finish().unwrap(), &wanted, "{text}");
             compared += 1;

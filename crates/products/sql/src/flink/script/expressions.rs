@@ -91,7 +91,7 @@ impl Printer {
             .ok_or_else(|| refusal(format!("a CAST to {to}")))?;
         let micros = string(value)
             .filter(|_| meant == ColumnType::Timestamp)
-            .and_then(crate::decode::timestamp);
+            .and_then(crate::scalar::timestamp);
         if let Some(time) = micros.and_then(|it| jiff::Timestamp::from_microsecond(it).ok()) {
             return Ok(format!(
                 "TIMESTAMP '{}'",

@@ -16,9 +16,9 @@ use datafusion::logical_expr::{
 
 use super::checks::OnlyValue;
 use super::threshold::{Compared, reads_only};
-use crate::error::SqlError;
+use crate::error::{SqlError, refusal};
 use crate::limits::COPIED_NODES_MAX;
-use crate::meaning::{Kernel, refusal};
+use crate::meaning::Kernel;
 use crate::plan::unsupported;
 use crate::schema::TopicSchema;
 

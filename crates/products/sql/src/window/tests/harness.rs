@@ -106,7 +106,7 @@ pub(super) fn rows(records: &[Record]) -> Vec<String> {
 }
 
 pub(super) fn batch_answer(sql: &str, events: &[Record]) -> Vec<String> {
-    let context = crate::query::planner();
+    let context = crate::planner::planner();
     for (name, records) in [("o", events), ("t", &names())] {
         let mut decoder = Decoder::declared(topics()[name].clone());
         for record in records {
@@ -120,8 +120,12 @@ pub(super) fn batch_answer(sql: &str, events: &[Record]) -> Vec<String> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .build()
         .unwrap();
-    let answer =
-        runtime.block_on(async { crate::query::frame(&context, &query).await?.collect().await });
+    let answer = runtime.block_on(async {
+        crate::planner::frame(&context, &query)
+            .await?
+            .collect()
+            .await
+    });
     let mut rows = Vec::new();
     for batch in answer.expect(sql) {
         let cells = Cells::new(&batch).unwrap();

@@ -19,7 +19,7 @@ pub(crate) fn timestamp(text: &str) -> Option<i64> {
 }
 
 /// A shortcut for [`timestamp`]: `2026-01-31T12:00:00.123456Z`, also with a space, with a shorter fraction, or without the `Z`.
-pub(super) fn usual(text: &[u8]) -> Option<i64> {
+pub(crate) fn usual(text: &[u8]) -> Option<i64> {
     let (head, rest) = text.split_first_chunk::<19>()?;
     let [b'-', b'-', b'T' | b' ', b':', b':'] = [head[4], head[7], head[10], head[13], head[16]]
     else {
@@ -47,7 +47,7 @@ pub(super) fn usual(text: &[u8]) -> Option<i64> {
 }
 
 /// Days since 1970 of the date as it is written. An instant in UTC or in a named zone must be at midnight, or its day would be a guess.
-pub(super) fn date(text: &str) -> Option<i32> {
+pub(crate) fn date(text: &str) -> Option<i32> {
     let text = text.trim();
     if let Ok(date) = text.parse() {
         return days(date);

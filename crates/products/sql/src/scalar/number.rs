@@ -41,7 +41,7 @@ impl Number {
     }
 
     /// True if the number is this DOUBLE, rounded to the number's digits. This is the quick test: it also returns false if it can't tell.
-    pub(super) fn is_rounding_of(self, double: f64) -> bool {
+    pub(crate) fn is_rounding_of(self, double: f64) -> bool {
         // Powers of ten up to 10^22 are exact, so the error can be computed.
         let (Ok(digits), 0..=22) = (i64::try_from(self.unscaled), self.scale) else {
             return false;

@@ -1,4 +1,4 @@
-//! Converts one field to the value of a column. The conversion is exact or fails, except for what [`super::loss`] finds. Nothing is guessed.
+//! Converts one field to the value of a column. The conversion is exact or fails, except for what [`crate::decode`] finds. Nothing is guessed.
 
 use std::borrow::Cow;
 
@@ -103,7 +103,7 @@ impl<'a> Value<'a> {
         }
     }
 
-    pub(super) fn into_owned(self) -> Value<'static> {
+    pub(crate) fn into_owned(self) -> Value<'static> {
         match self {
             Self::Null => Value::Null,
             Self::Text(text) => Value::Text(text.into_owned().into()),
@@ -129,7 +129,7 @@ pub(crate) fn convert<'a>(
         return Some(Value::Null);
     }
     match *column_type {
-        // See `super::nested`.
+        // See `decode/nested.rs`.
         ColumnType::Array(_) | ColumnType::Row(_) | ColumnType::Map(..) => None,
         ColumnType::Text => Some(Value::Text(match scalar {
             Scalar::Text(text) | Scalar::Number(text) => text,
@@ -172,12 +172,12 @@ pub(crate) fn convert<'a>(
 }
 
 /// Converts microseconds since 1970.
-pub(super) fn instant(micros: i64) -> Option<Value<'static>> {
+pub(crate) fn instant(micros: i64) -> Option<Value<'static>> {
     TIMES.contains(&micros).then_some(Value::Timestamp(micros))
 }
 
 /// Converts a number of days since 1970.
-pub(super) fn day(days: &str) -> Option<Value<'static>> {
+pub(crate) fn day(days: &str) -> Option<Value<'static>> {
     let days: i32 = days.parse().ok()?;
     let micros = i64::from(days).checked_mul(DAY)?;
     TIMES.contains(&micros).then_some(Value::Date(days))
@@ -228,7 +228,7 @@ fn boolean(text: &str) -> Option<bool> {
 }
 
 /// The digits of a time that is a number, even in quotes. Text with fewer than nine digits could be a date, such as `20260131`.
-pub(super) fn count<'a>(scalar: &'a Scalar<'_>) -> Option<&'a str> {
+pub(crate) fn count<'a>(scalar: &'a Scalar<'_>) -> Option<&'a str> {
     match scalar {
         Scalar::Number(text) => Some(text),
         Scalar::Text(text) => {
