@@ -1,5 +1,7 @@
 //! A materialized view as a job: its query runs on records as they come, and its result goes to a topic.
 
+mod engine;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +14,6 @@ use mainstem_registry::Registry;
 
 use crate::body::ViewBody;
 use crate::error::SqlError;
-use crate::flink;
 use crate::limits::{DEDUPE_WITHIN, IDLE_TIME, SPAN_DAYS_MAX};
 use crate::meaning::Edition;
 use crate::memory;
@@ -45,7 +46,7 @@ pub(crate) struct View {
     pub(crate) into: Option<(Name, TopicSchema)>,
     pub(crate) edition: Edition,
     /// Set if it runs on Flink.
-    pub(crate) flink: Option<flink::Settings>,
+    pub(crate) flink: Option<engine::OnFlink>,
 }
 
 impl View {
@@ -58,7 +59,7 @@ impl View {
     ) -> Result<Self, SqlError> {
         let topic = Self::topic(name, &mut options);
         let format = options.choose("format", &[("json", Format::Json), ("avro", Format::AVRO)])?;
-        let flink = flink::Settings::take(&mut options)?;
+        let flink = engine::OnFlink::take(&mut options)?;
         let view = Self::writing_to(
             (topic, format.unwrap_or(Format::Json)),
             &name.text,

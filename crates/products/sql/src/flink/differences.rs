@@ -17,6 +17,7 @@ pub(super) enum Difference {
     Late,
     Changes,
     Copies,
+    Sessions,
     Ties,
     Expiry,
     Versions,
@@ -57,6 +58,7 @@ impl Difference {
             Self::Copies => {
                 "copies: DISTINCT ON ignores dedupe.within, and stores keys for state.ttl, or else forever"
             }
+            Self::Sessions => "SESSION: a WHERE can apply before the sessions are formed",
             Self::Ties => "ties: any of the rows with an equal ORDER BY can come first",
             Self::Expiry => {
                 "state.ttl: it counts the time on Flink's clocks, and groups, ranks and the rows of tables expire too"
@@ -75,7 +77,7 @@ pub(crate) fn explain(script: &Script) -> Vec<String> {
     let client = BTreeMap::from([("bootstrap.servers".to_owned(), "HOST:PORT".to_owned())]);
     let statements = script
         .set_statements()
-        .chain(script.definitions(&client))
+        .chain(script.definitions(&client, &script.settings))
         .chain([script.insert.clone()]);
     let text = statements.map(|it| it + ";\n").collect::<String>();
     let heading = "-- Where Flink's result can differ:".to_owned();

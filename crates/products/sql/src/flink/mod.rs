@@ -19,9 +19,6 @@ use mainstem_client::{ClientError, Cluster, TransactionFilter};
 use mainstem_jobs::Job;
 use serde::{Deserialize, Serialize};
 
-use crate::error::SqlError;
-use crate::limits::{FLINK_CHECKPOINT, FLINK_CHECKPOINTS, FLINK_PARALLELISM_MAX};
-use crate::statement::Options;
 pub(crate) use course::Course;
 pub(crate) use differences::explain;
 pub(crate) use script::Script;
@@ -45,44 +42,6 @@ pub struct FlinkOptions {
 impl std::fmt::Debug for FlinkOptions {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         out.debug_struct("FlinkOptions").finish_non_exhaustive()
-    }
-}
-
-/// The options of a view on Flink.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Settings {
-    /// `None`: the gateway's default.
-    parallelism: Option<u64>,
-    /// The time between checkpoints, in microseconds.
-    interval: i64,
-}
-
-impl Settings {
-    /// `None` unless `engine = 'flink'`.
-    pub(crate) fn take(options: &mut Options) -> Result<Option<Self>, SqlError> {
-        if options.choose("engine", &[("mainstem", false), ("flink", true)])? != Some(true) {
-            return Ok(None);
-        }
-        let parallelism = options.number("flink.parallelism")?;
-        if parallelism.is_some_and(|it| !(1..=FLINK_PARALLELISM_MAX).contains(&it)) {
-            return Err(SqlError::new(format!(
-                "flink.parallelism must be from 1 to {FLINK_PARALLELISM_MAX}"
-            )));
-        }
-        let interval = options
-            .span("flink.checkpoint.interval")?
-            .unwrap_or(FLINK_CHECKPOINT);
-        if !FLINK_CHECKPOINTS.contains(&interval) {
-            let [least, most] =
-                [*FLINK_CHECKPOINTS.start(), *FLINK_CHECKPOINTS.end()].map(crate::span::show);
-            return Err(SqlError::new(format!(
-                "flink.checkpoint.interval must be from {least} to {most}"
-            )));
-        }
-        Ok(Some(Self {
-            parallelism,
-            interval,
-        }))
     }
 }
 

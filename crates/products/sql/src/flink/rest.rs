@@ -194,22 +194,16 @@ impl Gateway {
         Ok(Handle(format!("/sessions/{}", handle.await?)))
     }
 
-    /// The directory for savepoints. Fails if checkpoints wouldn't outlast their job.
-    pub(super) async fn savepoints(&self, session: &Handle) -> Result<String, FlinkError> {
-        let found = self.0.get(&session.0).await?;
-        let setting = |names: [&str; 2]| {
-            names
-                .into_iter()
-                .find_map(|name| found["properties"][name].as_str())
-        };
-        let checkpoints = setting(["execution.checkpointing.dir", "state.checkpoints.dir"])
-            .ok_or(FlinkError::NoCheckpoints)?;
-        Ok(setting([
-            "execution.checkpointing.savepoint-dir",
-            "state.savepoints.dir",
-        ])
-        .unwrap_or(checkpoints)
-        .to_owned())
+    /// The session's own settings, and those from the gateway's configuration.
+    pub(super) async fn settings(
+        &self,
+        session: &Handle,
+    ) -> Result<BTreeMap<String, String>, FlinkError> {
+        let (found, field) = (self.0.get(&session.0).await?, "properties");
+        serde_json::from_value(found[field].clone()).map_err(|_| FlinkError::Response {
+            service: self.0.service,
+            field,
+        })
     }
 
     pub(super) async fn run(

@@ -279,8 +279,20 @@ impl Claimed<'_> {
     }
 
     async fn run_script(&mut self, session: &Handle, mut next: Course) -> Result<(), FlinkError> {
-        next.savepoints = self.gateway.savepoints(session).await?;
-        for statement in self.script.definitions(&self.of.flink.client) {
+        let settings = self.gateway.settings(session).await?;
+        let setting = |names: [&str; 2]| {
+            names
+                .into_iter()
+                .find_map(|name| settings.get(name).cloned())
+        };
+        let checkpoints = setting(["execution.checkpointing.dir", "state.checkpoints.dir"])
+            .ok_or(FlinkError::NoCheckpoints)?;
+        next.savepoints = setting([
+            "execution.checkpointing.savepoint-dir",
+            "state.savepoints.dir",
+        ])
+        .unwrap_or(checkpoints);
+        for statement in self.script.definitions(&self.of.flink.client, &settings) {
             self.gateway.run(session, &statement).await?;
         }
         let (is_first, old) = (self.course.phase == Phase::Resting, self.course.clone());

@@ -159,7 +159,7 @@ impl Printer {
             match part {
                 Expr::Identifier(word) => names.extend([self.spelling(word)]),
                 Expr::CompoundIdentifier(words) => {
-                    names.extend(words.last().map(|it| self.spelling(it)))
+                    names.extend(words.last().map(|it| self.spelling(it)));
                 }
                 _ => {}
             }

@@ -274,39 +274,44 @@ impl Printer {
                     self.subquery(subquery)?
                 ));
             }
-            Expr::Like {
-                negated,
-                any: false,
-                expr,
-                pattern,
-                escape_char,
-            }
-            | Expr::ILike {
-                negated,
-                any: false,
-                expr,
-                pattern,
-                escape_char,
-            } => {
-                let fold = if matches!(predicate, Expr::ILike { .. }) {
-                    "LOWER"
-                } else {
-                    ""
-                };
-                // Flink has no escape character by default.
-                let escape = escape_char
-                    .as_ref()
-                    .map_or(Ok(text("\\")), |it| constant(&it.value))?;
-                return Ok(format!(
-                    "{fold}({}) {}LIKE {fold}({}) ESCAPE {escape}",
-                    self.expr(expr)?,
-                    not(negated),
-                    self.expr(pattern)?
-                ));
-            }
-            other => return Err(refusal(other)),
+            other => return self.like(other),
         };
         Ok(format!("{} {test}", self.expr(value)?))
+    }
+
+    fn like(&mut self, predicate: &Expr) -> Sql {
+        let (Expr::Like {
+            negated,
+            any: false,
+            expr,
+            pattern,
+            escape_char,
+        }
+        | Expr::ILike {
+            negated,
+            any: false,
+            expr,
+            pattern,
+            escape_char,
+        }) = predicate
+        else {
+            return Err(refusal(predicate));
+        };
+        let fold = if matches!(predicate, Expr::ILike { .. }) {
+            "LOWER"
+        } else {
+            ""
+        };
+        let like = if *negated { "NOT LIKE" } else { "LIKE" };
+        // Flink has no escape character by default.
+        let escape = escape_char
+            .as_ref()
+            .map_or(Ok(text("\\")), |it| constant(&it.value))?;
+        Ok(format!(
+            "{fold}({}) {like} {fold}({}) ESCAPE {escape}",
+            self.expr(expr)?,
+            self.expr(pattern)?
+        ))
     }
 }
 

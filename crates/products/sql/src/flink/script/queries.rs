@@ -44,7 +44,7 @@ impl Printer {
                 .push(of.clone());
             match of {
                 ColumnType::Row(fields) => {
-                    left.extend(fields.iter().map(|(called, of)| (called, of)))
+                    left.extend(fields.iter().map(|(called, of)| (called, of)));
                 }
                 ColumnType::Array(inner) | ColumnType::Map(_, inner) => left.push((called, inner)),
                 _ => {}
@@ -275,7 +275,7 @@ impl Printer {
                 if !named.is_empty()
                     && ["tumble", "hop"].contains(&&*call.name.value.to_lowercase()) =>
             {
-                keys.extend(missing)
+                keys.extend(missing);
             }
             _ => {}
         }
@@ -384,6 +384,7 @@ impl Printer {
             "CUMULATE" => ("CUMULATE", Some(&call.slide)),
             other => return Err(refusal(other)),
         };
+        self.note_if(function == "SESSION", Difference::Sessions);
         let keys = match self.list(&call.keys, Self::expr)? {
             keys if keys.is_empty() => keys,
             keys => format!(" PARTITION BY ({keys})"),
