@@ -10,7 +10,7 @@ use datafusion::logical_expr::{
     ColumnarValue, Expr, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
 
-pub(super) trait Kernel: Debug + Eq + Hash + Send + Sync + Sized + 'static {
+pub(crate) trait Kernel: Debug + Eq + Hash + Send + Sync + Sized + 'static {
     fn name(&self) -> &str;
 
     /// All columns have the same length.
