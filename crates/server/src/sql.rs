@@ -76,7 +76,7 @@ impl SqlProcesses {
             let first_use = async {
                 worker.topics.until_it_may_exist(DEFINITIONS).await;
                 self.jobs.start();
-                std::future::pending().await
+                std::future::pending::<()>().await;
             };
             let control = async {
                 tokio::select! {

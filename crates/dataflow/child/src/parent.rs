@@ -68,7 +68,7 @@ impl Parent {
         for message in messages {
             match message {
                 ToChild::Allowed(is_allowed) => {
-                    respond.send(is_allowed).expect("`self` has the receiver")
+                    respond.send(is_allowed).expect("`self` has the receiver");
                 }
                 ToChild::MetadataChanged => {
                     self.forget_rights();
@@ -86,6 +86,7 @@ impl Parent {
         self.stop.wait().await;
     }
 
+    #[allow(clippy::disallowed_methods, reason = "this prints nothing")]
     pub(crate) fn listen(&self) -> io::Result<UnixListener> {
         let listener = UnixListener::from_std(io::stdout().as_fd().try_clone_to_owned()?.into())?;
         self.send::<()>(&ToNode::Ready);
