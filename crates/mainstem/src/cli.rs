@@ -178,7 +178,7 @@ impl Global {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Run a node.
-    Server(ServerOptions),
+    Server(Box<ServerOptions>),
     #[cfg(feature = "products")]
     /// Show what runs, and what is wrong now.
     Status(StatusOptions),

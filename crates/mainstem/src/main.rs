@@ -65,7 +65,7 @@ fn main() -> std::process::ExitCode {
 
 fn run(mut cli: cli::Cli) -> std::process::ExitCode {
     let result = match cli.command {
-        Command::Server(options) => return commands::server::run(options),
+        Command::Server(options) => return commands::server::run(*options),
         other => prepare(&mut cli.global, &other).and_then(|()| run_client(&cli.global, other)),
     };
     match result {
