@@ -28,7 +28,7 @@ fn of_call(call: &WindowFunction) -> Result<Reach, SqlError> {
         "lead" => Err(looks_ahead(name).hint("use lag() in the later row")),
         "row_number" | "rank" | "dense_rank" | "percent_rank" | "cume_dist" | "ntile" => {
             Err(unbounded(name)
-                .hint("add window_start to PARTITION BY, or declare a TABLE with a PRIMARY KEY"))
+                .hint("keep the first ranks in a query around it (WHERE n <= 10), add window_start to PARTITION BY, or declare a TABLE with a PRIMARY KEY"))
         }
         "lag" if call.params.null_treatment == Some(NullTreatment::IgnoreNulls) => {
             Err(unbounded(name).hint("replace IGNORE NULLS by WHERE ... IS NOT NULL"))
