@@ -123,7 +123,7 @@ impl Committed {
                     space.lock(topic)?,
                     &self.memory,
                     label,
-                )?))
+                )?));
             }
         }
         Ok(())

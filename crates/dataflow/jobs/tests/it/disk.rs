@@ -113,7 +113,7 @@ fn a_start_trusts_only_a_copy_that_fits_the_topic() {
             "the head isn't read",
             |it| {
                 it.log
-                    .delete_before(STATE, 0, it.log.records(STATE).last().unwrap().offset)
+                    .delete_before(STATE, 0, it.log.records(STATE).last().unwrap().offset);
             },
             true,
         ),
