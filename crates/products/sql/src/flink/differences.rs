@@ -53,7 +53,7 @@ impl Difference {
                 "late rows: event time has milliseconds; watermarks move on a timer, so other rows are late, and no topic gets them"
             }
             Self::Changes => {
-                "changes: an update can be a deletion and then a new row; a total over no rows has no row"
+                "changes: an update is a deletion and then a new row; a total over no rows has no row"
             }
             Self::Copies => {
                 "copies: DISTINCT ON ignores dedupe.within, and stores keys for state.ttl, or else forever"
@@ -77,7 +77,7 @@ pub(crate) fn explain(script: &Script) -> Vec<String> {
     let client = BTreeMap::from([("bootstrap.servers".to_owned(), "HOST:PORT".to_owned())]);
     let statements = script
         .set_statements()
-        .chain(script.definitions(&client, &script.settings))
+        .chain(script.definitions(&client))
         .chain([script.insert.clone()]);
     let text = statements.map(|it| it + ";\n").collect::<String>();
     let heading = "-- Where Flink's result can differ:".to_owned();

@@ -292,7 +292,7 @@ impl Claimed<'_> {
             "state.savepoints.dir",
         ])
         .unwrap_or(checkpoints);
-        for statement in self.script.definitions(&self.of.flink.client, &settings) {
+        for statement in self.script.definitions(&self.of.flink.client) {
             self.gateway.run(session, &statement).await?;
         }
         let (is_first, old) = (self.course.phase == Phase::Resting, self.course.clone());

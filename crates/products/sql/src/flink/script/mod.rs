@@ -108,12 +108,7 @@ impl Script {
             output::letters(&view.dead_letters, &prefix),
         ]);
         script.insert = format!("EXECUTE STATEMENT SET BEGIN\n{};\nEND", inserts.join(";\n"));
-        bounded(
-            script
-                .definitions(&BTreeMap::new(), &script.settings)
-                .collect::<String>()
-                + &script.insert,
-        )?;
+        bounded(script.definitions(&BTreeMap::new()).collect::<String>() + &script.insert)?;
         script.differences = printer.differences;
         script
             .differences
@@ -131,24 +126,15 @@ impl Script {
     }
 
     /// The statements before [`Self::insert`]. `client` has properties for Flink's Kafka clients, which can't replace ours.
-    /// `settings` are those of the gateway's session.
     pub(super) fn definitions(
         &self,
         client: &BTreeMap<String, String>,
-        settings: &BTreeMap<String, String>,
     ) -> impl Iterator<Item = String> {
         let tables = self.tables.iter().map(|table| {
             let client = client
                 .iter()
                 .map(|(key, value)| (format!("properties.{key}"), value.clone()));
-            let mut options: BTreeMap<_, _> = client.chain(table.options.clone()).collect();
-            // Otherwise Flink deals the changes of a single task out to all writers, and those of one key lose their order.
-            if options.contains_key("sink.buffer-flush.max-rows") {
-                let tasks = settings
-                    .get("parallelism.default")
-                    .map_or("1", String::as_str);
-                options.insert("sink.parallelism".to_owned(), tasks.to_owned());
-            }
+            let options: BTreeMap<_, _> = client.chain(table.options.clone()).collect();
             let options = options
                 .iter()
                 .map(|(key, value)| format!("{} = {}", text(key), text(value)));

@@ -103,12 +103,10 @@ pub(super) fn result(rows: &TopicSchema, prefix: &str) -> Table {
             .columns
             .push("PRIMARY KEY (`$key`) NOT ENFORCED".to_owned());
         table.options.remove("key.fields");
-        // The buffer merges the deletion and the insertion that make up an update. Each checkpoint flushes it.
-        table.options.extend(options(&[
-            ("connector", "upsert-kafka"),
-            ("sink.buffer-flush.max-rows", "10000"),
-            ("sink.buffer-flush.interval", "1 h"),
-        ]));
+        // No `sink.buffer-flush`: with it, Flink spreads the changes of a single task over all writers, and those of one key lose their order.
+        table
+            .options
+            .extend(options(&[("connector", "upsert-kafka")]));
     }
     table
 }
