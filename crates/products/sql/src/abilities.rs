@@ -40,6 +40,8 @@ pub(crate) struct Abilities {
     /// It runs in a node, so it can check the rights of a job's owner.
     #[serde(default)]
     pub(crate) knows_owners: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_flink: bool,
     #[serde(default, skip_serializing_if = "Site::is_empty")]
     pub(crate) site: Site,
 }
@@ -55,6 +57,7 @@ impl Abilities {
             files: Files::Below(Vec::new()),
             helps_out: false,
             knows_owners: false,
+            has_flink: false,
             site: Site::default(),
         })
     }
@@ -74,6 +77,10 @@ pub(crate) fn suited(team: &[Abilities], ids: &[&str], job: &Definition) -> Vec<
         (0..team.len()).filter(|at| suits(&team[*at])).collect()
     };
     let or = |first: Vec<usize>, second| if first.is_empty() { second } else { first };
+    if job.is_on_flink {
+        // A worker without Flink only reports that the view waits.
+        return or(able(&|one| one.has_flink), able(&|_| true));
+    }
     if let Some(home) = &team.iter().find_map(|one| job.home_in(&one.site)) {
         // A worker without the files only reports that the sink waits.
         let at_home = able(&|one| one.allow(file) && one.site.has(home));
@@ -131,6 +138,7 @@ mod tests {
                 files: Files::Below(vec!["/srv".into()]),
                 helps_out: false,
                 knows_owners: true,
+                has_flink: false,
                 site: serde_json::from_value(site).unwrap(),
             }
         };
@@ -183,6 +191,7 @@ mod tests {
             files: Files::Below(vec![directory.into()]),
             helps_out,
             knows_owners: false,
+            has_flink: false,
             site: Site::default(),
         };
         let team = [may("/srv", false), may("/home/ada", true)];
@@ -200,6 +209,7 @@ mod tests {
             files: Files::Anywhere,
             helps_out: false,
             knows_owners,
+            has_flink: false,
             site: Site::default(),
         });
         let able = |is_owned| [0, 1].map(|worker| suits(&team, worker, None, is_owned));
@@ -212,6 +222,7 @@ mod tests {
         for files in [Files::Below(vec!["/srv".into()]), Files::Anywhere] {
             let abilities = Abilities {
                 knows_owners: true,
+                has_flink: false,
                 site: Site::of_node("node 1", &Files::Anywhere),
                 files,
                 helps_out: true,

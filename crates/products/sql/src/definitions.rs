@@ -88,6 +88,9 @@ pub(crate) struct Definition {
     /// True if a user has agreed that this sink empties its table for the topic `refills_from`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_rebuilt: bool,
+    /// True for a view with `engine = 'flink'`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_on_flink: bool,
     /// Set if this only stands in for a stored definition that this release can't read.
     #[serde(skip)]
     pub(crate) unreadable: Option<Unreadable>,
@@ -127,6 +130,7 @@ impl Definition {
             is_inferred: false,
             waits_for: None,
             is_rebuilt: false,
+            is_on_flink: false,
             unreadable: None,
         }
     }

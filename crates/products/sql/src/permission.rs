@@ -27,6 +27,8 @@ pub enum Refusal {
     NoTopic { topic: String },
     #[error("only an admin may use a SINK, because it reaches files, secrets and other systems")]
     Sink,
+    #[error("only an admin may run a view on Flink, because Flink has a login of its own")]
+    Flink,
     #[error("only its owner or an admin may drop {name}")]
     NotOwner { name: String },
     #[error("{name} is computed from topics that you may not read")]
@@ -43,7 +45,9 @@ impl Refusal {
             Self::Denied(_) => "ask an admin to grant it",
             Self::Reserved { .. } | Self::Internal { .. } => "choose another topic",
             Self::NoTopic { .. } => "use only letters, digits, '.', '_' and '-'",
-            Self::Sink | Self::NotOwner { .. } | Self::Inputs { .. } => "ask an admin",
+            Self::Sink | Self::Flink | Self::NotOwner { .. } | Self::Inputs { .. } => {
+                "ask an admin"
+            }
             Self::Taken { .. } => "choose another name",
             Self::TooMany => "DROP those that you don't need",
         }
@@ -123,6 +127,9 @@ pub(crate) fn check_job(
     }
     if job.kind == Kind::Sink {
         require_admin(rights, Refusal::Sink)?;
+    }
+    if job.is_on_flink {
+        require_admin(rights, Refusal::Flink)?;
     }
     let unknown = || Refusal::Inputs {
         name: name.to_owned(),

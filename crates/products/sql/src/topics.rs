@@ -3,12 +3,12 @@
 use std::time::{Duration, Instant};
 
 use mainstem_client::{ClientError, Cluster, NewTopic, TopicDetail};
-use mainstem_protocol::ErrorCode;
+use mainstem_protocol::{ErrorCode, Str};
 
 use crate::schema::TopicSchema;
 
 /// The largest request that a node accepts by default. Joined rows and dead letters can be larger than the records that they come from.
-const RECORD_BYTES_MAX: &str = "104857600";
+pub(crate) const RECORD_BYTES_MAX: &str = "104857600";
 
 /// How long to wait for a topic after its creation, and how often to check.
 const CREATION_MAX: Duration = Duration::from_secs(2);
@@ -44,4 +44,12 @@ pub(crate) async fn find(cluster: &Cluster, name: &str) -> Result<TopicDetail, C
         }
         tokio::time::sleep(CREATION_CHECK).await;
     }
+}
+
+/// The partitions of a topic. Empty if it doesn't exist.
+pub(crate) async fn places(cluster: &Cluster, topic: &str) -> Result<Vec<(Str, i32)>, ClientError> {
+    let found = cluster.find_topic(topic).await?.into_iter();
+    let partitions = found.flat_map(|found| found.partitions);
+    let places = partitions.map(|partition| (Str::from(topic), partition.index));
+    Ok(places.collect())
 }

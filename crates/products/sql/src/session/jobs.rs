@@ -198,7 +198,7 @@ impl Session {
     }
 
     /// Stores a change of a job that exists.
-    async fn change(
+    pub(super) async fn change(
         &mut self,
         name: &str,
         change: impl Fn(Definition) -> Definition,
@@ -230,11 +230,15 @@ impl Session {
         let definitions = &mut self.connected().await?.definitions;
         let catalog = definitions.catalog().await?;
         decide(&catalog).await?;
-        definitions.change(decide).await?;
+        if let Some(found) = catalog.get(&name.text) {
+            self.stop_on_flink(&name.text, found).await?;
+        }
+        self.connected().await?.definitions.change(decide).await?;
         let Some(found) = catalog.get(&name.text) else {
             return Ok(());
         };
         self.audit("sql.drop", &name.text, Some(&found.statement), None);
+        self.clean_up_after_flink(&name.text, found).await?;
         match found.is_job() {
             true => self.remove_state(name).await,
             false => Ok(()),
@@ -328,6 +332,11 @@ impl Session {
                 reached => reached == state,
             };
             if report.is_some_and(is_done) {
+                if state == JobState::Paused
+                    && catalog.get(&name.text).is_some_and(|it| it.is_on_flink)
+                {
+                    self.await_end_on_flink(&name.text).await?;
+                }
                 return Ok(Outcome::Done(format!("{done} {}", name.text)));
             }
             tokio::time::sleep(GLANCE).await;

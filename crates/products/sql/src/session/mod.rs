@@ -5,6 +5,7 @@
 mod create;
 mod declared;
 mod drivers;
+mod flink;
 mod jobs;
 mod lakes;
 mod lookup;
@@ -27,8 +28,7 @@ use std::time::Duration;
 use datafusion::error::DataFusionError;
 use datafusion::sql::sqlparser::ast;
 use mainstem_access::{AuditAction, Operation, Rights};
-use mainstem_client::{ClientError, Cluster, ClusterOptions, LogTable};
-use mainstem_protocol::Str;
+use mainstem_client::{Cluster, ClusterOptions, LogTable};
 use mainstem_security::Files;
 use serde_json::Value;
 
@@ -43,6 +43,7 @@ use crate::query::{self, Rows};
 use crate::report::{JobState, Report};
 use crate::secret::hide_passwords;
 use crate::statement::{Emit, Kind, Name, Parsed, Statement, normal};
+use crate::topics::places;
 use crate::worker::Worker;
 pub use declared::Defined;
 pub use drivers::Relation;
@@ -224,7 +225,12 @@ impl Session {
             } => self.insert_values(&into, &columns, &rows).await,
             Statement::Delete { from, rows } => self.delete(&from, rows).await,
             Statement::Query(query) => Ok(Outcome::Rows(self.query(query).await?)),
-            Statement::Explain(query) => self.explain_view(query).await,
+            Statement::Explain(query) => self.explain_query(query).await,
+            Statement::ExplainView {
+                name,
+                query,
+                options,
+            } => self.explain_view(&name, query, options).await,
             Statement::ShowTables => self.show_tables().await,
             Statement::ShowTopics => self.show_topics().await,
             Statement::ShowJobs => self.show_jobs().await,
@@ -386,14 +392,6 @@ fn missing(name: &Name, catalog: &Catalog) -> SqlError {
         Some(meant) => error.hint(format!("did you mean \"{meant}\"?")),
         None => error.hint("SHOW TABLES and SHOW JOBS list what there is"),
     }
-}
-
-/// The partitions of a topic. Empty if it doesn't exist.
-async fn places(cluster: &Cluster, topic: &str) -> Result<Vec<(Str, i32)>, ClientError> {
-    let found = cluster.find_topic(topic).await?.into_iter();
-    let partitions = found.flat_map(|found| found.partitions);
-    let places = partitions.map(|partition| (Str::from(topic), partition.index));
-    Ok(places.collect())
 }
 
 /// Fails if a query reads a name whose definition this release can't read.

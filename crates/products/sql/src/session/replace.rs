@@ -242,6 +242,9 @@ impl Session {
 
     /// Stops the old jobs, and keeps them from starting again.
     async fn hold(&mut self, name: &str, steps: &mut [Step]) -> Result<(), SqlError> {
+        for step in &*steps {
+            self.stop_on_flink(&step.name, &step.old).await?;
+        }
         let held = |old: &Definition| Definition {
             waits_for: Some(name.to_owned()),
             restarts: old.restarts + 1,
@@ -300,6 +303,7 @@ impl Session {
             let input = input.and_then(|input| input.new.schema.clone());
             let step = &mut steps[at];
             if step.starts_over() {
+                self.clean_up_after_flink(&step.name, &step.old).await?;
                 self.delete_state(&step.name).await?;
             }
             for topic in step.side_topics(all) {

@@ -8,6 +8,7 @@ use super::{GLANCE, Outcome, Session};
 use crate::abilities::{check_name, is_lacking};
 use crate::definitions::Definition;
 use crate::error::SqlError;
+use crate::limits::FLINK_WAIT;
 use crate::report::{JobState, Report};
 use crate::statement::Name;
 
@@ -79,10 +80,16 @@ impl Session {
                 Some(report.run) == run
                     && workers.any(|worker| worker.client_id == report.worker_id)
             };
+            // Flink plans for seconds before it refuses a query.
+            let patience = if catalog.get(name).is_some_and(|it| it.is_on_flink) {
+                FLINK_WAIT
+            } else {
+                START
+            };
             let is_settled = |report: &Report| {
                 report.state != JobState::Starting
                     || report.problem.is_some()
-                    || began.elapsed() > START
+                    || began.elapsed() > patience
             };
             match found.filter(is_current) {
                 Some(report) if is_settled(&report) => return Ok(report),
