@@ -149,6 +149,15 @@ impl Report {
         })
     }
 
+    /// The geometric mean of a contender's medians in this unit.
+    pub fn geometric_mean(&self, unit: &str, contender: &str) -> f64 {
+        let rows = self.rows.iter().filter(|row| row.unit == unit);
+        let logarithms: Vec<f64> = rows
+            .filter_map(|row| Some(row.spread(contender)?.1.ln()))
+            .collect();
+        (logarithms.iter().sum::<f64>() / logarithms.len() as f64).exp()
+    }
+
     /// A table with only the median of each contender.
     pub fn medians(&self, contenders: &[&'static str]) -> String {
         let (names, columns) = (contenders.join(" | "), "--:|".repeat(contenders.len()));
@@ -231,6 +240,8 @@ mod tests {
         assert_eq!(report.table(&["ours", "theirs"]), expected);
         let expected = "| what | ours |\n|---|--:|\n| in, CPU-s | 2.00 |\n| in, MB/s | 8.00 |\n| idle, MiB | – |\n";
         assert_eq!(report.medians(&["ours"]), expected);
+        report.note_rate(("out", "MB/s"), "ours", 2.0);
+        assert!((report.geometric_mean("MB/s", "ours") - 4.0).abs() < 1e-9);
     }
 
     #[test]

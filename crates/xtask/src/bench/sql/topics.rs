@@ -51,8 +51,7 @@ pub fn fill(mainstem: &Mainstem, orders: i64) -> Result<()> {
         )
     });
     send(mainstem, "timed_payments", timed.chain(closing("order_id")))?;
-    mainstem.run(&["sql", "-e", TABLES])?;
-    Ok(())
+    TABLES.iter().try_for_each(|table| table.declare(mainstem))
 }
 
 fn event(id: i64, fields: &str, time: i64) -> String {
