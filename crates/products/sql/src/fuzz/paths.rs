@@ -14,7 +14,13 @@ use crate::schema::{Format, TopicSchema};
 use crate::{Cells, Statement, parse};
 
 /// A field's type in Avro and in Protobuf, the types of columns for it, and its values. `#` is any digit, and `~` a space.
-const KINDS: [[&str; 4]; 12] = [
+const KINDS: [[&str; 4]; 13] = [
+    [
+        r#""string""#,
+        "string",
+        "ROW<x~INT,y~TEXT> ROW<x~BIGINT,y~TIMESTAMP> ROW<x~BOOLEAN,y~DOUBLE>",
+        r#"{"x":214748364#,"y":"\u00e#"} ~{"x":-#,~"y":"2026-01-3#~00:00:00.#"~} {"x":true,"y":null} {"x":#} {"y":"","x":0#} {"x":1,"y":null,"x":2}"#,
+    ],
     [
         r#""long""#,
         "int64",
@@ -107,9 +113,9 @@ fn word<'a>(dice: &mut Dice, words: &'a str) -> &'a str {
 fn topic(dice: &mut Dice, kinds: [[&str; 4]; 3]) -> TopicSchema {
     let [a, b, c] = kinds.map(|kind| {
         if dice.is_one_in(5) {
-            "TEXT"
+            "TEXT".to_owned()
         } else {
-            word(dice, kind[2])
+            word(dice, kind[2]).replace('~', " ")
         }
     });
     let (kind, more) = match dice.below(8) {

@@ -268,28 +268,10 @@ pub(super) async fn build(
     let needs_rows = |relation: usize| {
         let is_result = result.0 == relation;
         is_result
-            || walker.stages.iter().any(|stage| match stage {
-                Spec::Plan(fragment) => {
-                    let mut inputs = fragment.inputs.iter().enumerate();
-                    inputs.any(|(at, input)| {
-                        input.relation == relation && !builder.is_shared(fragment, at, input)
-                    })
-                }
-                Spec::Top(top) => top.ranking.relation == relation,
-                Spec::Threshold(stage) => stage.comparison.value.0 == relation,
-                Spec::Moving(stage) => stage.input.relation == relation,
-                Spec::Distinct(stage) => stage.relation == relation,
-                Spec::Running(stage) => stage.relation == relation,
-                Spec::Retained(join) => join.sides.iter().any(|side| side.relation == relation),
-                Spec::IntervalJoin(join) => {
-                    join.inputs.iter().any(|input| input.relation == relation)
-                }
-                Spec::PerWindow(stage) => stage.closing.relation == relation,
-                Spec::Prepared(stage) => stage.reads.contains(&relation),
-                Spec::RowKeys { relation: read, .. }
-                | Spec::Aggregate { relation: read, .. }
-                | Spec::Dedupe { relation: read, .. } => *read == relation,
-            })
+            || walker
+                .stages
+                .iter()
+                .any(|stage| builder.needs_rows(stage, relation))
     };
     let needs_rows: Vec<bool> = (0..sources).map(needs_rows).collect();
     let sources = walker.relations.iter().zip(stores).zip(needs_rows);
@@ -350,6 +332,30 @@ impl Builder<'_> {
         }
     }
 
+    /// True if the stage reads the changed rows of this relation.
+    fn needs_rows(&self, stage: &Spec, relation: usize) -> bool {
+        match stage {
+            Spec::Plan(fragment) => {
+                let mut inputs = fragment.inputs.iter().enumerate();
+                inputs.any(|(at, input)| {
+                    input.relation == relation && !self.is_shared(fragment, at, input)
+                })
+            }
+            Spec::Top(top) => top.ranking.relation == relation,
+            Spec::Threshold(stage) => stage.comparison.value.0 == relation,
+            Spec::Moving(stage) => stage.input.relation == relation,
+            Spec::Distinct(stage) => stage.relation == relation,
+            Spec::Running(stage) => stage.relation == relation,
+            Spec::Retained(join) => join.sides.iter().any(|side| side.relation == relation),
+            Spec::IntervalJoin(join) => join.inputs.iter().any(|input| input.relation == relation),
+            Spec::PerWindow(stage) => stage.closing.relation == relation,
+            Spec::Prepared(stage) => stage.reads.contains(&relation),
+            Spec::RowKeys { relation: read, .. }
+            | Spec::Aggregate { relation: read, .. }
+            | Spec::Dedupe { relation: read, .. } => *read == relation,
+        }
+    }
+
     /// True if the stage uses the rows that the TABLE's own store has.
     fn is_shared(&self, fragment: &Fragment, at: usize, input: &Input) -> bool {
         let key = key_columns(fragment, at, input);
@@ -382,6 +388,7 @@ impl Builder<'_> {
         self.stores - 2
     }
 
+    #[expect(clippy::too_many_lines, reason = "one arm for each kind of stage")]
     async fn stage(
         &mut self,
         context: &SessionContext,

@@ -122,13 +122,14 @@ fn a_total_over_nothing_is_a_row() {
 }
 
 #[test]
-fn ambiguous_keys_are_refused() {
-    for query in [
-        "SELECT a.k, b.k IS NULL AS alone, count(*) AS n FROM a LEFT JOIN b ON a.k = b.k AND b.id > a.id GROUP BY a.k, b.k",
-        "SELECT k, count(DISTINCT id) AS n FROM s GROUP BY k",
-    ] {
-        assert!(view(query).is_err(), "{query}");
-    }
+fn ambiguous_rows_get_a_hidden_key() {
+    let query = "SELECT a.k, b.k IS NULL AS alone, count(*) AS n FROM a LEFT JOIN b ON a.k = b.k AND b.id > a.id GROUP BY a.k, b.k";
+    assert!(view(query).unwrap().1.has_hidden_key);
+}
+
+#[test]
+fn distinct_values_without_a_bound_are_refused() {
+    assert!(view("SELECT k, count(DISTINCT id) AS n FROM s GROUP BY k").is_err());
 }
 
 #[test]
