@@ -165,7 +165,11 @@ impl ScalarUDFImpl for ToChar {
         self.usual.return_type(types)
     }
 
-    fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+    fn invoke_with_args(&self, mut args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        // For a constant time, DataFusion would use only the first row's pattern.
+        if let [time, ColumnarValue::Array(patterns)] = &mut args.args[..] {
+            *time = ColumnarValue::Array(time.to_array(patterns.len())?);
+        }
         let values = args.args.clone();
         self.usual.invoke_with_args(args).map_err(|error| {
             wrong_pattern(&values).map_or(error, |cause| DataFusionError::External(Box::new(cause)))

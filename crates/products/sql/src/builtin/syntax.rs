@@ -74,7 +74,8 @@ fn rename(function: &mut Function) {
     };
     let new = match (name_of(function).as_str(), pattern) {
         ("date_format", Some(_)) => "java_date_format",
-        ("to_char", Some(_)) => "postgresql_to_char",
+        // A pattern without a letter is for numbers, so the error must name the types.
+        ("to_char", Some(pattern)) if pattern.contains(char::is_alphabetic) => "postgresql_to_char",
         ("to_timestamp", Some(_)) => "text_to_timestamp",
         ("to_date", Some(_)) => "text_to_date",
         ("from_unixtime", Some(second)) if second.parse::<Tz>().is_err() => "java_from_unixtime",

@@ -172,6 +172,7 @@ impl Session {
         }
     }
 
+    #[expect(clippy::too_many_lines, reason = "one arm for each statement")]
     async fn dispatch(&mut self, parsed: Parsed) -> Result<Outcome, SqlError> {
         let (place, text) = (parsed.place, parsed.text);
         match parsed.statement {
