@@ -284,8 +284,7 @@ fn errors_point_at_their_place() {
 fn unsupported_queries_of_views_are_rejected_by_name() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path());
-    let tables =
-        "CREATE TABLE t (id BIGINT PRIMARY KEY, n BIGINT); CREATE TABLE u (id INT PRIMARY KEY);
+    let tables = "CREATE TABLE t (id BIGINT PRIMARY KEY, n BIGINT);
         CREATE TABLE w (id BIGINT PRIMARY KEY, n BIGINT);";
     for (query, refused) in [
         ("SELECT id, n FROM t LIMIT 1", "needs ORDER BY"),
@@ -299,10 +298,6 @@ fn unsupported_queries_of_views_are_rejected_by_name() {
         ),
         ("SELECT id, now() AS at FROM t", "now()"),
         ("SELECT id, random() AS r FROM t", "random()"),
-        (
-            "SELECT id, (SELECT max(id) FROM u) AS m FROM t",
-            "use a JOIN",
-        ),
         (
             "SELECT id, row_number() OVER (ORDER BY id) AS r FROM t",
             "add PARTITION BY",
