@@ -36,7 +36,7 @@ pub(crate) struct DemoOptions {
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = crate::spelling::node_count)]
     pub(crate) nodes: usize,
     /// Run the views of orders-payments on the Flink that MAINSTEM_FLINK and MAINSTEM_FLINK_MANAGER name.
-    #[arg(long, conflicts_with = "template")]
+    #[arg(long = "on-flink", conflicts_with = "template")]
     pub(crate) flink: bool,
     /// Kill the nodes and the worker again and again with kill -9, and disturb the database.
     #[arg(long)]

@@ -112,7 +112,7 @@ pub(super) fn demo(mainstem: &Mainstem, flink: &mut Flink, variables: &Variables
     let mut demo = Command::new(&mainstem.binary);
     demo.args([
         "demo",
-        "--flink",
+        "--on-flink",
         "--chaos",
         "--headless",
         "--nodes=3",
