@@ -1,7 +1,7 @@
 //! The functions of Flink that DataFusion lacks, and the patterns of times in Java and PostgreSQL.
 //!
 //! Each function is a row of a table, and computes one value. [`function`] runs it over columns, and the decoder runs it for computed columns.
-//! Invariant: a name that DataFusion has keeps its meaning for every call that it accepts.
+//! Invariant: DataFusion's functions keep their meaning for every call that they accept.
 
 mod function;
 mod json;

@@ -111,7 +111,7 @@ impl Fragment {
         }
     }
 
-    /// Takes over what is known about the rows of `before`, some or all of which this fragment reads from a stage.
+    /// Copies the known facts of `before`. This fragment reads some or all of its rows from a stage.
     pub(super) fn with_facts_of(self, before: Self) -> Self {
         let known = before.columns.into_iter().zip(self.columns);
         let known = known.map(|(before, read)| Column {
