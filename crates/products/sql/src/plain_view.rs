@@ -1,6 +1,6 @@
 //! Plain views: queries with a name. They store no rows, and run with the rights of their reader.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::SchemaRef;
@@ -15,6 +15,7 @@ use crate::now::run_now;
 use crate::planner::{frame, planner};
 use crate::planner_error::explain;
 use crate::query::quoted;
+use crate::schema::TopicSchema;
 use crate::statement::{Emit, Kind, hide_system_columns, inline, names_system_column, relations};
 
 impl Catalog {
@@ -39,25 +40,33 @@ impl Catalog {
 
     /// The columns of an expanded query. It reads no record.
     pub(crate) fn columns_of(&self, query: &Query) -> Result<SchemaRef, SqlError> {
-        let (topics, context, mut query) = (self.topics(), planner(), query.clone());
-        let names: Vec<&str> = topics.keys().map(String::as_str).collect();
-        let failed = |error: DataFusionError| explain(&error, &names);
-        crate::window::Declared::new(&query, &topics).install(&context);
-        let with_system_columns = names_system_column(&query);
-        for name in relations(&query) {
-            if let Some(rows) = topics.get(&name.text) {
-                let table = EmptyTable::new(crate::plan::visible(rows, with_system_columns));
-                context
-                    .register_table(quoted(&name.text), Arc::new(table))
-                    .map_err(failed)?;
-            }
-        }
-        if with_system_columns {
-            hide_system_columns(&mut query);
-        }
-        let frame = run_now(frame(&context, &query)).map_err(failed)?;
-        Ok(frame.schema().inner().clone())
+        columns_over(query, &self.topics())
     }
+}
+
+/// See [`Catalog::columns_of`].
+pub(crate) fn columns_over(
+    query: &Query,
+    topics: &BTreeMap<String, TopicSchema>,
+) -> Result<SchemaRef, SqlError> {
+    let (context, mut query) = (planner(), query.clone());
+    let names: Vec<&str> = topics.keys().map(String::as_str).collect();
+    let failed = |error: DataFusionError| explain(&error, &names);
+    crate::window::Declared::new(&query, topics).install(&context);
+    let with_system_columns = names_system_column(&query);
+    for name in relations(&query) {
+        if let Some(rows) = topics.get(&name.text) {
+            let table = EmptyTable::new(crate::plan::visible(rows, with_system_columns));
+            context
+                .register_table(quoted(&name.text), Arc::new(table))
+                .map_err(failed)?;
+        }
+    }
+    if with_system_columns {
+        hide_system_columns(&mut query);
+    }
+    let frame = run_now(frame(&context, &query)).map_err(failed)?;
+    Ok(frame.schema().inner().clone())
 }
 
 impl Draft<'_> {

@@ -1,6 +1,7 @@
 //! A materialized view as a job: its query runs on records as they come, and its result goes to a topic.
 
 mod engine;
+mod insert;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,7 +20,7 @@ use crate::meaning::Edition;
 use crate::memory;
 use crate::owners::view_grants;
 use crate::plan::Rules;
-use crate::schema::{Column, Format, TopicSchema};
+use crate::schema::{Format, TopicSchema};
 use crate::statement::{Name, Options, span};
 
 /// The definition of a view.
@@ -119,6 +120,7 @@ impl View {
         let target = topics.get(&into.text).map(TopicSchema::stored);
         let missing = || SqlError::new(format!("there is no source or table \"{}\"", into.text));
         let target = target.ok_or_else(|| missing().at(into.place))?;
+        let query = insert::aligned(query, &target, &topics)?;
         let view = Self::writing_to(
             (target.topic.clone(), target.format),
             name,
@@ -148,7 +150,7 @@ impl View {
             if let Some(missing) = body.missing_key.take() {
                 return Err(missing);
             }
-            let key = fit(&result, target).map_err(|error| error.at(name.place))?;
+            let key = insert::fit(&result, target).map_err(|error| error.at(name.place))?;
             body.set_key(key);
         }
         (body.lateness, body.idle) = (self.lateness, self.idle);
@@ -270,76 +272,4 @@ fn idle_time(options: &mut Options) -> Result<Option<Duration>, SqlError> {
             .at(place));
     }
     Ok(Some(time))
-}
-
-/// Checks whether the rows of a query fit into a source or table. Returns the columns of the result that become the record key.
-fn fit(result: &TopicSchema, target: &TopicSchema) -> Result<Vec<usize>, SqlError> {
-    if !matches!(target.format, Format::Json | Format::AVRO) {
-        return Err(SqlError::new(
-            "INSERT writes JSON or Avro, and this topic has another format",
-        ));
-    }
-    for column in &result.columns {
-        let name = &column.name;
-        let found = target.columns.iter().find(|found| found.name == *name);
-        match found {
-            None => {
-                let names = target.columns.iter().map(|column| column.name.as_str());
-                let names: Vec<&str> = names.collect();
-                return Err(
-                    SqlError::new(format!("there is no column \"{name}\" to insert into"))
-                        .hint(format!("name each column with AS: {}", names.join(", "))),
-                );
-            }
-            Some(found) if found.column_type != column.column_type => {
-                let (from, to) = (&column.column_type, &found.column_type);
-                return Err(SqlError::new(format!(
-                    "\"{name}\" is {from} in the query, but {to} in the table"
-                ))
-                .hint(format!("CAST({name} AS {to}) AS {name}")));
-            }
-            Some(_) => {}
-        }
-    }
-    let place = |column: &Column| {
-        result
-            .columns
-            .iter()
-            .position(|found| found.name == column.name)
-    };
-    for column in &target.columns {
-        if !column.nullable && place(column).is_none() {
-            return Err(SqlError::new(format!(
-                "column \"{}\" must be filled",
-                column.name
-            )));
-        }
-    }
-    let key = target
-        .primary_key
-        .iter()
-        .filter_map(|at| target.columns.get(*at));
-    let key: Vec<usize> = key.filter_map(place).collect();
-    let mut own = result.primary_key.clone();
-    own.sort_unstable();
-    let mut wanted = key.clone();
-    wanted.sort_unstable();
-    match (result.is_table(), target.is_table()) {
-        (true, false) => Err(SqlError::new(
-            "the rows of this query change later, and a SOURCE can't take rows back",
-        )
-        .hint("insert into a TABLE")),
-        (true, true) if own != wanted => {
-            let names = own.iter().filter_map(|at| result.columns.get(*at));
-            let names: Vec<&str> = names.map(|column| column.name.as_str()).collect();
-            Err(
-                SqlError::new("the table has another primary key than the rows of this query")
-                    .hint(format!(
-                        "declare the table with PRIMARY KEY ({})",
-                        names.join(", ")
-                    )),
-            )
-        }
-        _ => Ok(key),
-    }
 }

@@ -12,7 +12,7 @@ use crate::schema::{SYSTEM_COLUMNS, quoted};
 const RENAMED: &str = "$renamed";
 
 /// Gives a query the columns of `CREATE VIEW v (a, b)`.
-pub(super) fn with_names(
+pub(crate) fn with_names(
     query: Box<ast::Query>,
     names: &[Name],
 ) -> Result<Box<ast::Query>, SqlError> {

@@ -31,7 +31,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::{Place, SqlError};
 use crate::schema::{Format, TopicSchema};
 pub(crate) use capitals::fold_capitals;
-pub(crate) use columns::{hide_system_columns, names_column, names_system_column};
+pub(crate) use columns::{hide_system_columns, names_column, names_system_column, with_names};
 use computed::AddColumns;
 pub(crate) use computed::Computed;
 pub(crate) use connector::SERVERS_OPTION;
