@@ -34,6 +34,10 @@ pub(crate) fn explain(error: &DataFusionError, tables: &[&str]) -> SqlError {
             SqlError::new("IN, EXISTS, ANY and ALL with a subquery work only in WHERE and HAVING")
                 .hint("compare (SELECT count(*) ...) instead")
         }
+        DataFusionError::NotImplemented(message) if message.starts_with("FETCH") => {
+            SqlError::new("FETCH takes only the form FETCH FIRST n ROWS ONLY, without LIMIT")
+                .hint("for WITH TIES, filter on rank() OVER (ORDER BY ...) <= n")
+        }
         DataFusionError::NotImplemented(message) => {
             SqlError::new(format!("not supported yet: {message}"))
         }
@@ -122,6 +126,10 @@ fn plan(message: &str, tables: &[&str]) -> SqlError {
     if message.starts_with("Dot access not supported") {
         return SqlError::new("a point needs the name of a field after it")
             .hint("write a name that is a keyword in double quotes");
+    }
+    if message.starts_with("Correlated scalar subquery must be aggregated") {
+        return SqlError::new(message)
+            .hint("use a LEFT JOIN, or select an aggregate such as max()");
     }
     if message.starts_with("Cannot infer common") || message.starts_with("Cannot coerce") {
         return SqlError::new(with_sql_types(message));

@@ -20,7 +20,7 @@ use datafusion::logical_expr::{
 use datafusion::optimizer::AnalyzerRule;
 use datafusion::prelude::SessionContext;
 
-use crate::error::SqlError;
+use crate::error::{SqlError, refusal};
 use crate::planner_error::shortened;
 
 /// All their arguments but the first are patterns.
@@ -166,6 +166,9 @@ impl ScalarUDFImpl for ToChar {
     }
 
     fn invoke_with_args(&self, mut args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        if let [_, patterns] = &args.args[..] {
+            check_dialect(patterns)?;
+        }
         // For a constant time, DataFusion would use only the first row's pattern.
         if let [time, ColumnarValue::Array(patterns)] = &mut args.args[..] {
             *time = ColumnarValue::Array(time.to_array(patterns.len())?);
@@ -174,6 +177,26 @@ impl ScalarUDFImpl for ToChar {
         self.usual.invoke_with_args(args).map_err(|error| {
             wrong_pattern(&values).map_or(error, |cause| DataFusionError::External(Box::new(cause)))
         })
+    }
+}
+
+/// Fails for a computed pattern of Java or PostgreSQL, which `strftime` would print as it is. Plain words, such as `today`, pass.
+fn check_dialect(patterns: &ColumnarValue) -> Result<()> {
+    let is_field = |word: &str| {
+        let start = word.get(..2).unwrap_or_default();
+        ["yy", "mm", "dd", "hh"]
+            .iter()
+            .any(|field| start.eq_ignore_ascii_case(field))
+    };
+    let is_foreign = |pattern: &str| {
+        !pattern.contains('%') && pattern.split(|c: char| !c.is_alphabetic()).any(is_field)
+    };
+    let patterns = cast(&patterns.to_array(1)?, &DataType::Utf8)?;
+    match patterns.as_string::<i32>().iter().flatten().any(is_foreign) {
+        true => Err(refusal(SqlError::new(
+            "a computed pattern must be one of strftime; for others, call java_date_format or postgresql_to_char",
+        ))),
+        false => Ok(()),
     }
 }
 
