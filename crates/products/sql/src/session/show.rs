@@ -130,13 +130,13 @@ impl Session {
                 ((delay * 10.0).round() / 10.0).into(),
                 report.dead_letters.values().sum::<u64>().into(),
                 report.state_bytes.div_ceil(1 << 20).into(),
-                (report.disk_bytes > 0)
-                    .then(|| report.disk_bytes.div_ceil(1 << 20))
-                    .into(),
                 watermark.map(when::rfc3339).into(),
                 time.map(|time| time.late).into(),
                 time.and_then(TimeReport::awaited).into(),
                 state.into(),
+                (report.disk_bytes > 0)
+                    .then(|| report.disk_bytes.div_ceil(1 << 20))
+                    .into(),
             ]
         };
         let columns = &[
@@ -149,11 +149,11 @@ impl Session {
             "delay_seconds",
             "dead_letters",
             "memory_mib",
-            "disk_mib",
             "watermark",
             "late",
             "waits_for",
             "state",
+            "disk_mib",
         ];
         let listings = self.listings().await?.into_iter();
         Ok(Outcome::Listing(columns, listings.map(row).collect()))
