@@ -176,9 +176,15 @@ impl Bench {
     /// The CPU seconds and the seconds until a new view has caught up.
     fn time_view(&self, query: &Query, result: &str) -> Result<(f64, f64)> {
         let (cpu, began) = (self.node_cpu()?, Instant::now());
+        // As in Flink, no partition counts as idle, and nothing expires during a run.
+        let ttl = if query.needs_ttl {
+            ", state.ttl = '30 days'"
+        } else {
+            ""
+        };
         let create = format!(
-            "CREATE MATERIALIZED VIEW {result} {} AS {}",
-            query.options, query.sql
+            "CREATE MATERIALIZED VIEW {result} WITH (idle.timeout = 'off'{ttl}) AS {}",
+            query.sql
         );
         self.mainstem.run(&["sql", "--wait", "-e", &create])?;
         Ok((self.node_cpu()? - cpu, began.elapsed().as_secs_f64()))

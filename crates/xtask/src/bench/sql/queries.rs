@@ -45,8 +45,7 @@ pub struct Query {
     pub(super) case: Case,
     pub name: &'static str,
     pub sql: &'static str,
-    /// The view's `WITH` clause.
-    pub(super) options: &'static str,
+    pub(super) needs_ttl: bool,
     /// The columns of the result, and its key if rows change.
     pub(super) columns: &'static str,
     pub(super) key: Option<&'static str>,
@@ -61,7 +60,7 @@ impl Query {
         case: Case::Auctions,
         name: "",
         sql: "",
-        options: "",
+        needs_ttl: false,
         columns: "",
         key: None,
         closes_by: None,

@@ -8,9 +8,6 @@ const LOTS: f64 = 1.0 / LOT_EVERY as f64;
 const MEMBERS: f64 = 1.0 / MEMBER_EVERY as f64;
 const FEES: f64 = 1.0 / FEE_EVERY as f64;
 
-/// Nothing expires during a run, as in Flink.
-const TTL: &str = "WITH ('state.ttl' = '30 days')";
-
 pub const QUERIES: [Query; 19] = [
     Query {
         name: "q0 nested rows",
@@ -35,7 +32,7 @@ pub const QUERIES: [Query; 19] = [
         sql: "SELECT m.nick, m.land, o.lot, o.cents FROM offers o JOIN members m ON o.buyer = m.id
             WHERE o.app = 'Desk' AND m.land IN ('DE', 'NL', 'SE')",
         columns: "nick STRING, land STRING, lot BIGINT, cents BIGINT",
-        options: TTL,
+        needs_ttl: true,
         events: 1.0 + MEMBERS,
         ..Query::DEFAULT
     },
@@ -45,7 +42,7 @@ pub const QUERIES: [Query; 19] = [
             SELECT l.shelf, max(o.cents) AS best FROM lots l JOIN offers o ON o.lot = l.id AND o.ts >= l.ts AND o.ts <= l.closes GROUP BY l.id, l.shelf
             ) GROUP BY shelf",
         columns: "shelf BIGINT, mean DOUBLE",
-        options: TTL,
+        needs_ttl: true,
         key: Some("shelf"),
         events: 1.0 + LOTS,
         ..Query::DEFAULT
@@ -90,7 +87,7 @@ pub const QUERIES: [Query; 19] = [
             FROM lots l JOIN offers o ON o.lot = l.id AND o.ts >= l.ts AND o.ts <= l.closes
             ) WHERE place = 1",
         columns: "id BIGINT, title STRING, vendor BIGINT, buyer BIGINT, cents BIGINT, note STRING",
-        options: TTL,
+        needs_ttl: true,
         key: Some("id"),
         events: 1.0 + LOTS,
         ..Query::DEFAULT
@@ -129,7 +126,7 @@ pub const QUERIES: [Query; 19] = [
             count(DISTINCT lot) FILTER (WHERE cents > 9000000) AS high_lots
             FROM offers GROUP BY app, DATE_FORMAT(ts, 'dd.MM.yyyy')",
         columns: "app STRING, dated STRING, latest STRING, n BIGINT, buyers BIGINT, low_buyers BIGINT, high_buyers BIGINT, lots BIGINT, low_lots BIGINT, high_lots BIGINT",
-        options: TTL,
+        needs_ttl: true,
         key: Some("app, dated"),
         ..Query::DEFAULT
     },
@@ -163,7 +160,7 @@ pub const QUERIES: [Query; 19] = [
         name: "q20 wide join",
         sql: "SELECT o.lot, o.buyer, o.cents, o.app, o.link, o.note, l.title, l.vendor, l.closes FROM offers o JOIN lots l ON o.lot = l.id WHERE l.shelf = 3",
         columns: "lot BIGINT, buyer BIGINT, cents BIGINT, app STRING, link STRING, note STRING, title STRING, vendor BIGINT, closes TIMESTAMP(3)",
-        options: TTL,
+        needs_ttl: true,
         events: 1.0 + LOTS,
         ..Query::DEFAULT
     },
