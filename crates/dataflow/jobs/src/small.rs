@@ -17,9 +17,14 @@ pub struct SmallBytes {
 impl SmallBytes {
     #[inline]
     pub fn new(bytes: &[u8]) -> Self {
-        let (mut head, length) = ([0; INLINE + 1], bytes.len().min(INLINE));
-        head[..length].copy_from_slice(&bytes[..length]);
-        head[INLINE] = bytes.len().min(INLINE + 1) as u8;
+        let length = bytes.len().min(INLINE + 1) as u64;
+        let words = [
+            padded_word(bytes, 0),
+            padded_word(bytes, 8),
+            (padded_word(bytes, 16) & !0xFF) | length,
+        ];
+        let mut head = [0; INLINE + 1];
+        head.copy_from_slice(words.map(u64::to_be_bytes).as_flattened());
         let long = (bytes.len() > INLINE).then(|| bytes.into());
         Self { head, long }
     }
@@ -32,15 +37,28 @@ impl SmallBytes {
     /// Compares the first `length` of `bytes` with these. Having the bytes after them saves a copy.
     #[inline]
     pub(crate) fn order_of(&self, bytes: &[u8], length: usize) -> Ordering {
-        if let Some(first) = bytes.first_chunk() {
-            let beyond = u64::MAX.unbounded_shr(8 * length.min(8) as u32);
-            let word = u64::from_be_bytes(*first) & !beyond;
-            if word != self.word(0) {
-                return word.cmp(&self.word(0));
+        for (at, word) in bytes.as_chunks().0.iter().take(2).enumerate() {
+            let beyond = u64::MAX.unbounded_shr(8 * length.saturating_sub(8 * at).min(8) as u32);
+            let word = u64::from_be_bytes(*word) & !beyond;
+            if word != self.word(at) {
+                return word.cmp(&self.word(at));
             }
         }
         bytes[..length].cmp(self)
     }
+}
+
+/// Eight bytes from `start`, with zeros for those that are missing. A copy of a variable length would need a call.
+#[inline]
+fn padded_word(bytes: &[u8], start: usize) -> u64 {
+    let end = bytes.len().min(start + 8);
+    let last = match bytes[..end].last_chunk() {
+        Some(word) => u64::from_be_bytes(*word),
+        None => bytes
+            .iter()
+            .fold(0, |word, byte| (word << 8) | u64::from(*byte)),
+    };
+    last.unbounded_shl(8 * (start + 8 - end) as u32)
 }
 
 impl Deref for SmallBytes {

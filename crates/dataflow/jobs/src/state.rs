@@ -70,11 +70,13 @@ impl State {
     }
 
     /// Removes a key that this step may have added. Then the log gets neither the entry nor a tombstone.
-    pub fn discard(&mut self, key: Bytes) {
-        match self.get_before(&key) {
-            Some(_) => self.remove(key),
-            None => drop(self.changes.remove(&SmallBytes::new(&key))),
-        }
+    pub fn discard(&mut self, key: &[u8]) {
+        let key = SmallBytes::new(key);
+        self.committed.release();
+        match self.committed.get(&key) {
+            Some(_) => self.changes.insert(key, None),
+            None => self.changes.remove(&key),
+        };
     }
 
     /// The entries whose keys start with `prefix`, in order, with the changes of this step.

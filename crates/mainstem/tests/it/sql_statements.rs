@@ -36,6 +36,12 @@ fn play(dir: &Path, transcript: &str) -> Node {
 }
 
 #[test]
+fn a_job_matches_its_columns_or_names_the_remedy() {
+    let dir = tempfile::tempdir().unwrap();
+    play(dir.path(), include_str!("sql_statements/jobs.txt"));
+}
+
+#[test]
 fn topics_need_no_declaration() {
     let dir = tempfile::tempdir().unwrap();
     play(dir.path(), include_str!("sql_statements/undeclared.txt"));

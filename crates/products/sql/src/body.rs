@@ -227,6 +227,11 @@ impl ViewBody {
         Ok(())
     }
 
+    /// See [`Pipeline::check_bounds`].
+    pub(crate) fn check_bounds(&self) -> Result<(), SqlError> {
+        self.pipeline.check_bounds()
+    }
+
     /// The names of the sources, tables and views that the view reads.
     pub(crate) fn reads(&self) -> Vec<String> {
         let sources = self.pipeline.sources.iter();

@@ -52,6 +52,8 @@ impl Draft<'_> {
         let is_on_flink = view.flink.is_some();
         if is_on_flink {
             crate::flink::Script::new(&view, (&body, &result), 0)?;
+        } else {
+            body.check_bounds()?;
         }
         let definition = Definition {
             schema: Some(result.clone()),
@@ -93,6 +95,7 @@ impl Draft<'_> {
             .reads();
         check_target(self.catalog, into, &reads)?;
         let (body, rows) = view.plan()?;
+        body.check_bounds()?;
         let definition = Definition {
             dead_letters: view.dead_letters.clone(),
             reads,

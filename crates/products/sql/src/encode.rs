@@ -1,5 +1,7 @@
 //! Writes rows as JSON text, with all digits.
 
+use std::ops::Range;
+
 use datafusion::arrow::array::{
     Array, ArrayRef, AsArray, ListArray, RecordBatch, StringArray, StringBuilder,
 };
@@ -317,21 +319,26 @@ fn check_length(row: &str) -> Result<(), ArrowError> {
 
 fn timestamp(micros: i64, out: &mut String) -> Option<()> {
     let time = Offset::UTC.to_datetime(jiff::Timestamp::from_microsecond(micros).ok()?);
-    let mut part = |before: char, number: i64, width: usize| {
-        out.push(before);
-        padded(itoa::Buffer::new().format(number), width, out);
+    let (mut text, fraction) = (*b"\"0000-00-00T00:00:00.000000", micros % 1_000_000);
+    let mut put = |digits: Range<usize>, mut number: i64| {
+        for digit in text[digits].iter_mut().rev() {
+            *digit += (number % 10) as u8;
+            number /= 10;
+        }
     };
-    part('"', time.year().into(), 4);
-    part('-', time.month().into(), 2);
-    part('-', time.day().into(), 2);
-    part('T', time.hour().into(), 2);
-    part(':', time.minute().into(), 2);
-    part(':', time.second().into(), 2);
-    match micros % 1_000_000 {
-        0 => {}
-        fraction if fraction % 1000 == 0 => part('.', fraction / 1000, 3),
-        fraction => part('.', fraction, 6),
-    }
+    put(1..5, time.year().into());
+    put(6..8, time.month().into());
+    put(9..11, time.day().into());
+    put(12..14, time.hour().into());
+    put(15..17, time.minute().into());
+    put(18..20, time.second().into());
+    put(21..27, fraction);
+    let length = match fraction {
+        0 => 20,
+        _ if fraction % 1000 == 0 => 24,
+        _ => 27,
+    };
+    out.push_str(std::str::from_utf8(&text[..length]).ok()?);
     out.push_str("Z\"");
     Some(())
 }

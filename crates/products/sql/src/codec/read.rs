@@ -193,16 +193,25 @@ pub(crate) fn read_integer(bytes: &[u8]) -> Result<(i128, &[u8]), Corrupt> {
 
 fn integer(tag: u8, bytes: &[u8]) -> Result<(i128, &[u8]), Corrupt> {
     let (digits, rest) = bytes.split_at_checked(length(tag)?).ok_or(Corrupt)?;
-    let mut value = [if tag >= ZERO { 0 } else { 0xFF }; 16];
-    value[16 - digits.len()..].copy_from_slice(digits);
-    Ok((i128::from_be_bytes(value), rest))
+    // Most integers are positive, fit into a word, and have other bytes after them.
+    if let (ZERO.., ..=8, Some(word)) = (tag, digits.len(), bytes.first_chunk()) {
+        let value = u64::from_be_bytes(*word).unbounded_shr(64 - 8 * u32::from(tag - ZERO));
+        return Ok((value.into(), rest));
+    }
+    let sign = -i128::from(tag < ZERO);
+    Ok((
+        digits
+            .iter()
+            .fold(sign, |value, digit| (value << 8) | i128::from(*digit)),
+        rest,
+    ))
 }
 
 fn text(bytes: &[u8]) -> Result<(Cow<'_, [u8]>, &[u8]), Corrupt> {
     let mut escaped = Vec::new();
     let mut rest = bytes;
     loop {
-        let zero = rest.iter().position(|byte| *byte == 0).ok_or(Corrupt)?;
+        let zero = memchr::memchr(0, rest).ok_or(Corrupt)?;
         let (part, after) = rest.split_at(zero);
         match after {
             [_, END, after @ ..] if escaped.is_empty() => return Ok((part.into(), after)),

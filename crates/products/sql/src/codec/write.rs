@@ -11,6 +11,8 @@ use datafusion::arrow::error::ArrowError;
 use super::{END, ESCAPED, FALSE, Kind, MINUS_ONE, NULL, PRESENT, TRUE, ZERO};
 use crate::shape::elements;
 
+const INTEGER_BYTES_MAX: usize = 1 + size_of::<i128>();
+
 enum Values {
     Null,
     Boolean(BooleanArray),
@@ -121,17 +123,20 @@ impl RowWriter {
     }
 }
 
+#[inline]
 pub(crate) fn write_integer(value: i128, out: &mut Vec<u8>) {
     let magnitude = if value < 0 { !value } else { value };
     let length = 16 - (magnitude.leading_zeros() / 8) as usize;
     // At most 16, so it fits.
     let tag = length as u8;
-    out.push(match value < 0 {
+    let first = match value < 0 {
         true => MINUS_ONE - tag,
         false => ZERO + tag,
-    });
+    };
     // Copying a fixed length needs no call.
-    let end = out.len() + length;
+    let end = out.len() + 1 + length;
+    out.reserve(INTEGER_BYTES_MAX);
+    out.push(first);
     out.extend_from_slice(&value.unbounded_shl(128 - 8 * u32::from(tag)).to_be_bytes());
     out.truncate(end);
 }
@@ -156,7 +161,7 @@ pub(crate) fn write_null(out: &mut Vec<u8>) {
 
 /// A time between two runs of bytes.
 pub(crate) fn with_time(before: &[u8], time: i64, after: &[u8]) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(before.len() + 1 + size_of::<i64>() + after.len());
+    let mut bytes = Vec::with_capacity(before.len() + INTEGER_BYTES_MAX + after.len());
     bytes.extend_from_slice(before);
     write_integer(time.into(), &mut bytes);
     bytes.extend_from_slice(after);
@@ -166,7 +171,7 @@ pub(crate) fn with_time(before: &[u8], time: i64, after: &[u8]) -> Vec<u8> {
 fn text(value: &[u8], out: &mut Vec<u8>) {
     out.push(PRESENT);
     let mut rest = value;
-    while let Some(zero) = rest.iter().position(|byte| *byte == 0) {
+    while let Some(zero) = memchr::memchr(0, rest) {
         out.extend_from_slice(&rest[..=zero]);
         out.push(ESCAPED);
         rest = &rest[zero + 1..];

@@ -14,6 +14,7 @@ use super::mapping::Mapping;
 use super::value::{self, Scalar, Value};
 use super::{Cause, Decoder, Part, Row, envelope, field, json, stand_in, time};
 use crate::limits::{DAY, EXPECTED_FIELDS_MAX, EXPECTED_NAME_BYTES_MAX};
+use crate::scalar::ColumnBuilder;
 use crate::schema::{ColumnType, Format, TopicSchema};
 
 /// The powers of ten that the scale of a cell can need.
@@ -42,6 +43,7 @@ struct Reading<'r> {
     topic: &'r TopicSchema,
     mapping: &'r Mapping,
     doubts: &'r Doubts,
+    builders: &'r [ColumnBuilder],
     record: &'r Record,
 }
 
@@ -57,6 +59,7 @@ impl Decoder {
             topic: &self.schema,
             mapping: &self.by_name,
             doubts: &self.doubts,
+            builders: &self.builders,
             record,
         };
         match self.schema.format {
@@ -105,6 +108,10 @@ impl Reading<'_> {
                 let Some(column) = column else {
                     return json.skip().map(drop);
                 };
+                if self.ignores_text(column) && json.peek() == Some(b'"') {
+                    self.claim(column).ok_or(Expected("a new field"))?;
+                    return json.skip().map(drop);
+                }
                 let filled = match self.flat_row(column, json) {
                     Some(value) => self.claim(column).map(|()| row[column] = value),
                     None => Cell::scan(json).and_then(|cell| self.fill(&mut row, column, cell)),
@@ -172,6 +179,15 @@ impl Reading<'_> {
     fn claim(&mut self, at: usize) -> Option<()> {
         let was_filled = std::mem::replace(&mut self.direct.is_filled[at], true);
         (!was_filled && self.doubts.is_seen(at)).then_some(())
+    }
+
+    /// True if any text fits a column, and nobody reads it.
+    #[inline(always)]
+    fn ignores_text(&self, at: usize) -> bool {
+        matches!(self.builders[at], ColumnBuilder::Unread(..))
+            && matches!(self.topic.columns[at].column_type, ColumnType::Text)
+            && self.topic.null.is_none()
+            && self.mapping.origins()[at].meaning.is_none()
     }
 
     #[inline(always)]

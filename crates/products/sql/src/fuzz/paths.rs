@@ -264,12 +264,14 @@ fn case(dice: &mut Dice, format: Format) -> Case {
 /// Returns how many records took the fast path.
 fn compare(case: &Case) -> usize {
     let schemas = load(&case.writers);
-    let [mut fast, mut plain] = [(); 2].map(|()| {
+    let [mut fast, mut plain, narrow] = [(); 3].map(|()| {
         let new = Decoder::new(case.topic.clone());
         (1..)
             .zip(&schemas)
             .fold(new, |decoder, (id, it)| decoder.with_writer(id, it.clone()))
     });
+    let used = Vec::from_iter((0..case.topic.columns.len()).step_by(3));
+    let mut narrow = narrow.reading(&used);
     let (mut taken, seen) = (0, |it: &Decoder| {
         (it.all_doubts(true), it.watermark(), it.bytes())
     });
@@ -277,6 +279,11 @@ fn compare(case: &Case) -> usize {
         let pushed = fast.push_directly(record).inspect(|_| taken += 1);
         let pushed = pushed.unwrap_or_else(|| fast.push_plainly(record));
         assert_eq!(pushed, plain.push_plainly(record), "{record:?}");
+        assert_eq!(
+            (narrow.push(record), seen(&narrow)),
+            (pushed, seen(&plain)),
+            "{record:?}"
+        );
         assert_eq!(seen(&fast), seen(&plain), "{record:?}");
     }
     let (fast, plain) = (fast.finish().unwrap(), plain.finish().unwrap());
@@ -288,6 +295,10 @@ fn compare(case: &Case) -> usize {
         assert_eq!(cells.0.json(row).unwrap(), cells.1.json(row).unwrap());
     }
     assert_eq!((&fast.rows, &fast.deleted), (&plain.rows, &plain.deleted));
+    assert_eq!(
+        narrow.finish().unwrap().rows.project(&used).unwrap(),
+        plain.rows.project(&used).unwrap()
+    );
     taken
 }
 

@@ -49,7 +49,7 @@ impl Walker {
     pub(super) fn session_rows(&mut self, call: &SessionCall<'_>) -> Result<Fragment, SqlError> {
         let (events, time, keys) = self.events(call, call.keys)?;
         let (closing, columns, stored) = self.stored_events(&events, time)?;
-        let relation = closing.relation;
+        let (relation, longest) = (closing.relation, self.ttl);
         let order = [&keys[..], &[time]].concat();
         let rows = move |store| Store::new(store, stored.clone(), &order, None);
         let (keys, gap) = (
@@ -68,6 +68,7 @@ impl Walker {
                     columns: columns.clone(),
                     store: rows(store + 2),
                     result,
+                    longest,
                 };
                 Stage::Sessions(Box::new(Sessions {
                     closing,
@@ -75,6 +76,7 @@ impl Walker {
                     gap,
                     store,
                     content,
+                    has_warned: false,
                 }))
             }),
         };
@@ -117,6 +119,7 @@ impl Walker {
                     gap,
                     store,
                     content,
+                    has_warned: false,
                 }))
             }),
         };

@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use datafusion::arrow::array::{
     ArrayRef, BooleanBuilder, Date32Builder, Decimal128Builder, Float64Builder, Int32Builder,
-    Int64Builder, StringBuilder, TimestampMicrosecondBuilder,
+    Int64Builder, StringBuilder, TimestampMicrosecondBuilder, new_null_array,
 };
+use datafusion::arrow::datatypes::DataType;
 use datafusion::arrow::error::ArrowError;
 
 use super::value::Value;
@@ -23,6 +24,8 @@ pub(crate) enum ColumnBuilder {
     Timestamp(TimestampMicrosecondBuilder),
     Date(Date32Builder),
     Nested(Box<NestedBuilder<Self>>),
+    /// Counts the values of a column that nobody reads, and gives nulls.
+    Unread(DataType, usize),
 }
 
 impl ColumnBuilder {
@@ -61,6 +64,7 @@ impl ColumnBuilder {
             (Self::Timestamp(builder), Value::Timestamp(value)) => builder.append_value(*value),
             (Self::Date(builder), Value::Date(value)) => builder.append_value(*value),
             (Self::Nested(builder), Value::Nested(parts)) => Self::push_parts(builder, parts),
+            (Self::Unread(_, rows), _) => *rows += 1,
             (builder, value) => {
                 debug_assert_eq!(*value, Value::Null, "a value has the type of its column");
                 builder.push_null();
@@ -81,6 +85,7 @@ impl ColumnBuilder {
 
     fn push_null(&mut self) {
         match self {
+            Self::Unread(_, rows) => *rows += 1,
             Self::Nested(builder) => builder.push_null(Self::push_null),
             Self::Boolean(builder) => builder.append_null(),
             Self::Int(builder) => builder.append_null(),
@@ -107,6 +112,7 @@ impl ColumnBuilder {
             Self::Text(builder) => Arc::new(builder.finish()),
             Self::Timestamp(builder) => Arc::new(builder.finish()),
             Self::Date(builder) => Arc::new(builder.finish()),
+            Self::Unread(data_type, rows) => new_null_array(data_type, std::mem::take(rows)),
             Self::Nested(builder) => builder.finish(Self::finish)?,
         })
     }

@@ -1,25 +1,28 @@
 //! Aggregates whose groups can have many rows. The state has partial results, not the rows.
 
+mod arguments;
 mod partial;
 mod running;
 mod settling;
 
 use bytes::Bytes;
-use datafusion::arrow::array::{Array, AsArray, Int8Array, RecordBatch};
-use datafusion::arrow::compute::cast;
-use datafusion::arrow::datatypes::{DataType, Decimal128Type, Float64Type, Int64Type, SchemaRef};
-use datafusion::arrow::error::ArrowError;
+use datafusion::arrow::array::{Array, RecordBatch};
+use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::common::HashMap;
-use mainstem_jobs::State;
+use mainstem_jobs::{SmallBytes, State};
 
 use super::store::{PREFIX, prefix};
 use super::total::{Function, Total};
 use super::{Changes, Failed, Flow, Place, StepError};
 use crate::codec::{self, ColumnReader, Corrupt, Kind, RowWriter};
 use crate::encode::Cells;
+use arguments::{Argument, Rows};
 pub(super) use partial::Adder;
 pub(crate) use running::Running;
 pub(crate) use settling::Settling;
+
+/// Room for the totals of most groups.
+const USUAL_TOTALS_BYTES: usize = 64;
 
 /// A call of an aggregate function.
 #[derive(Clone, Debug, PartialEq)]
@@ -32,14 +35,13 @@ pub(crate) struct Call {
 }
 
 impl Call {
-    /// The argument of `min` or `max` as bytes. The best value sorts first.
-    fn ranked(&self, values: &RowWriter, row: usize) -> Vec<u8> {
-        let mut value = Vec::new();
-        values.write(row, &mut value);
+    /// Appends the argument of `min` or `max` as bytes. The best value sorts first.
+    fn write_ranked(&self, values: &RowWriter, row: usize, out: &mut Vec<u8>) {
+        let start = out.len();
+        values.write(row, out);
         if self.function == Function::Max {
-            value.iter_mut().for_each(|byte| *byte = !*byte);
+            out[start..].iter_mut().for_each(|byte| *byte = !*byte);
         }
-        value
     }
 
     /// Example: `sum(amount)`.
@@ -76,7 +78,7 @@ pub(crate) struct Aggregate {
 
 /// A group that changed in this step.
 struct Group {
-    before: Option<Bytes>,
+    before: Option<SmallBytes>,
     rows: i64,
     totals: Vec<Total>,
     /// Calls whose best value was removed.
@@ -86,28 +88,13 @@ struct Group {
 impl Group {
     /// Its value in the state.
     fn written(&self) -> Vec<u8> {
-        let mut stored = Vec::new();
+        let mut stored = Vec::with_capacity(USUAL_TOTALS_BYTES);
         codec::write_integer(self.rows.into(), &mut stored);
         self.totals
             .iter()
             .for_each(|total| total.write(&mut stored));
         stored
     }
-}
-
-/// The arguments of a call, row by row.
-enum Argument {
-    Any,
-    Exact(Vec<Option<i128>>),
-    Real(Vec<Option<f64>>),
-    /// The column decides only which rows count.
-    Present(datafusion::arrow::array::ArrayRef),
-    Ordered(RowWriter, datafusion::arrow::array::ArrayRef),
-}
-
-struct Rows {
-    keys: RowWriter,
-    arguments: Vec<(Argument, Option<Int8Array>)>,
 }
 
 impl Aggregate {
@@ -147,7 +134,7 @@ impl Aggregate {
         state: &mut State,
     ) -> Result<(), StepError> {
         for (key, group) in self.changed(changes, state)? {
-            state.put(key.into(), group.written().into());
+            state.set(&key, Some(&group.written()));
         }
         Ok(())
     }
@@ -161,7 +148,7 @@ impl Aggregate {
         let mut rows = Vec::with_capacity(entries.len());
         for (key, stored) in entries {
             match self.cells(&self.load(Some(&stored))?.1) {
-                Ok(cells) => rows.push((key.into(), cells)),
+                Ok(cells) => rows.push((SmallBytes::new(&key), cells)),
                 Err(cause) => flow.failed.push(Failed {
                     place: Place::Key(self.show(&key)?),
                     cause: cause.to_owned(),
@@ -179,36 +166,44 @@ impl Aggregate {
         &self,
         changes: Option<&Changes>,
         state: &mut State,
-    ) -> Result<Vec<(Vec<u8>, Group)>, StepError> {
-        // The number of each key, and that number for each row.
-        let (mut numbers, mut batches) = (HashMap::new(), Vec::new());
-        let mut key = prefix(self.store).to_vec();
-        // Without GROUP BY there is a row from the beginning: count(*) is 0.
-        if self.groups.is_empty() && state.get(&key).is_none() {
-            numbers.insert(key.clone(), 0);
-        }
+    ) -> Result<Vec<(SmallBytes, Group)>, StepError> {
         let changes = changes.map(|changes| [(&changes.removed, -1), (&changes.added, 1)]);
+        let (mut bytes, mut ends, mut batches) = (Vec::new(), vec![0], Vec::new());
         for (rows, weight) in changes.into_iter().flatten() {
             let read = self.read(rows)?;
-            let of_rows = Vec::from_iter((0..rows.num_rows()).map(|row| {
-                key.truncate(PREFIX);
-                read.keys.write(row, &mut key);
-                let (known, next) = (numbers.get(&key).copied(), numbers.len());
-                known.unwrap_or_else(|| *numbers.entry(key.clone()).or_insert(next))
+            ends.extend((0..rows.num_rows()).map(|row| {
+                bytes.extend_from_slice(&prefix(self.store));
+                read.keys.write(row, &mut bytes);
+                bytes.len()
             }));
-            batches.push((read, of_rows, weight));
+            batches.push((read, rows.num_rows(), weight));
         }
+        // The number of each key, and that number for each row.
+        let (only, mut numbers) = (prefix(self.store), HashMap::new());
+        // Without GROUP BY there is a row from the beginning: count(*) is 0.
+        if self.groups.is_empty() && state.get(&only).is_none() {
+            numbers.insert(&only[..], 0);
+        }
+        let of_rows = Vec::from_iter(ends.windows(2).map(|ends| {
+            let next = numbers.len();
+            *numbers.entry(&bytes[ends[0]..ends[1]]).or_insert(next)
+        }));
         // In the order of the keys, neighbours share a page in memory or a block on disk.
-        let mut keys = Vec::from_iter(numbers);
-        keys.sort_unstable();
+        let mut keys = Vec::from_iter(
+            numbers
+                .into_iter()
+                .map(|(key, number)| (SmallBytes::new(key), number)),
+        );
+        keys.sort_unstable_by(|one, other| one.0.cmp(&other.0));
         let (mut groups, mut places) = (Vec::with_capacity(keys.len()), vec![0; keys.len()]);
         for (key, number) in keys {
             places[number] = groups.len();
             let group = self.group(state.get(&key))?;
             groups.push((key, group));
         }
-        for (read, of_rows, weight) in batches {
-            for (row, number) in of_rows.into_iter().enumerate() {
+        let mut of_rows = of_rows.into_iter();
+        for (read, rows, weight) in batches {
+            for (row, number) in (0..rows).zip(&mut of_rows) {
                 self.add(&read, row, weight, &mut groups[places[number]].1, state)?;
             }
         }
@@ -218,50 +213,10 @@ impl Aggregate {
     fn group(&self, before: Option<&[u8]>) -> Result<Group, Corrupt> {
         let (rows, totals) = self.load(before)?;
         Ok(Group {
-            before: before.map(Bytes::copy_from_slice),
+            before: before.map(SmallBytes::new),
             rows,
             totals,
             stale: Vec::new(),
-        })
-    }
-
-    fn read(&self, rows: &RecordBatch) -> Result<Rows, ArrowError> {
-        let argument = |call: &Call| {
-            let filter = call
-                .filter
-                .map(|at| cast(rows.column(at), &DataType::Int8))
-                .transpose()?;
-            let filter = filter.map(|factors| factors.as_primitive().clone());
-            let Some(at) = call.argument else {
-                return Ok((Argument::Any, filter));
-            };
-            let column = rows.column(at);
-            let argument = match (call.function, column.data_type()) {
-                (Function::Count, _) => Argument::Present(column.clone()),
-                (Function::Min | Function::Max | Function::Sketch, _) => {
-                    Argument::Ordered(RowWriter::new([column])?, column.clone())
-                }
-                (_, DataType::Float64) => {
-                    Argument::Real(column.as_primitive::<Float64Type>().iter().collect())
-                }
-                (_, DataType::Decimal128(..)) => {
-                    Argument::Exact(column.as_primitive::<Decimal128Type>().iter().collect())
-                }
-                _ => {
-                    let column = cast(column, &DataType::Int64)?;
-                    let values = column.as_primitive::<Int64Type>().iter();
-                    Argument::Exact(values.map(|value| value.map(i128::from)).collect())
-                }
-            };
-            Ok((argument, filter))
-        };
-        Ok(Rows {
-            keys: RowWriter::new(self.groups.iter().map(|at| rows.column(*at)))?,
-            arguments: self
-                .calls
-                .iter()
-                .map(argument)
-                .collect::<Result<_, ArrowError>>()?,
         })
     }
 
@@ -309,23 +264,24 @@ impl Aggregate {
                 (Total::Sketch(sketch), Argument::Ordered(values, column))
                     if column.is_valid(row) =>
                 {
-                    let mut value = Vec::new();
+                    let mut value = rows.scratch();
                     values.write(row, &mut value);
                     sketch.add(&value);
                 }
                 (Total::Best(best), Argument::Ordered(values, column)) if column.is_valid(row) => {
-                    let value = self.calls[at].ranked(values, row);
+                    let mut value = rows.scratch();
+                    self.calls[at].write_ranked(values, row, &mut value);
                     if !self.is_append_only {
                         let mut entry = self.values(rows, row, at);
                         entry.extend_from_slice(&value);
                         count(state, entry, weight)?;
                     }
                     if weight < 0 {
-                        if best.as_ref() == Some(&value) {
+                        if best.as_ref() == Some(&*value) {
                             group.stale.push(at);
                         }
-                    } else if best.as_ref().is_none_or(|best| value < *best) {
-                        *best = Some(value);
+                    } else if best.as_ref().is_none_or(|best| *value < *best) {
+                        best.get_or_insert_default().clone_from(&value);
                     }
                 }
                 _ => {}
@@ -384,17 +340,16 @@ impl Aggregate {
         flow: &mut Flow<'_>,
         is_known: bool,
     ) -> Result<Option<Vec<u8>>, StepError> {
-        let entry = Bytes::copy_from_slice(key);
         // Without GROUP BY there is always one row.
         if group.rows == 0 && !self.groups.is_empty() {
             if group.before.is_some() {
-                flow.state.remove(entry);
+                flow.state.set(key, None);
             }
             return Ok(None);
         }
         let stored = group.written();
         if group.before.as_deref() != Some(&stored) {
-            flow.state.put(entry, Bytes::from(stored));
+            flow.state.set(key, Some(&stored));
         }
         match self.cells(&group.totals) {
             Ok(cells) => Ok(Some(cells)),
@@ -409,7 +364,7 @@ impl Aggregate {
     }
 
     fn cells(&self, totals: &[Total]) -> Result<Vec<u8>, &'static str> {
-        let mut cells = Vec::new();
+        let mut cells = Vec::with_capacity(USUAL_TOTALS_BYTES);
         let results = self.schema.fields().iter().skip(self.groups.len());
         for ((call, total), field) in self.calls.iter().zip(totals).zip(results) {
             total.result(call.function, field.data_type(), &mut cells)?;
@@ -417,7 +372,7 @@ impl Aggregate {
         Ok(cells)
     }
 
-    fn batch(&self, rows: &[(Vec<u8>, Vec<u8>)]) -> Result<RecordBatch, StepError> {
+    fn batch(&self, rows: &[(SmallBytes, Vec<u8>)]) -> Result<RecordBatch, StepError> {
         let fields = self.schema.fields().iter();
         let readers = fields.map(|field| ColumnReader::new(field.data_type()));
         let mut readers: Vec<ColumnReader> = readers.collect::<Result<_, _>>()?;
@@ -437,7 +392,7 @@ impl Aggregate {
         self.calls
             .iter()
             .for_each(|_| codec::write_null(&mut nulls));
-        let batch = self.batch(&[(key.to_vec(), nulls)])?;
+        let batch = self.batch(&[(SmallBytes::new(key), nulls)])?;
         let groups: Vec<usize> = (0..self.groups.len()).collect();
         Ok(Cells::new(&batch.project(&groups)?)?.json(0)?)
     }

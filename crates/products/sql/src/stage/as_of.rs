@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use datafusion::arrow::array::{AsArray, RecordBatch, TimestampMicrosecondArray as Times};
+use datafusion::arrow::compute::{concat_batches, sort_to_indices, take_arrays, take_record_batch};
 use datafusion::arrow::datatypes::SchemaRef;
 
 use super::store::{PREFIX, prefix};
@@ -44,11 +45,14 @@ impl AsOf {
         if let Some(changes) = flow.relations[self.versions.relation].changes.clone() {
             self.add_versions(&changes.added, flow)?;
         }
+        let (mut events, reached) = self.take_waiting(flow)?;
         if let Some(rows) = self.closing.arrivals(flow)? {
-            self.waiting
-                .apply(flow.state, &Changes::adding(rows.project(&self.columns)?))?;
+            events = concat_batches(
+                self.waiting.schema(),
+                [&events, &rows.project(&self.columns)?],
+            )?;
         }
-        let pairs = self.pairs(flow)?;
+        let pairs = self.pairs(&events, reached, flow)?;
         self.drop_old_versions(flow)?;
         Ok(Changes::adding(pairs))
     }
@@ -83,50 +87,66 @@ impl AsOf {
         Ok(())
     }
 
-    /// Removes the events whose wait is over, and returns them with their versions.
-    fn pairs(&self, flow: &mut Flow<'_>) -> Result<RecordBatch, StepError> {
+    /// Removes the stored events whose wait is over. Also returns the watermark up to which events can be written in order.
+    fn take_waiting(&self, flow: &mut Flow<'_>) -> Result<(RecordBatch, i64), StepError> {
+        let mut events = self
+            .waiting
+            .reader(&Vec::from_iter(0..self.columns.len()))?;
+        let taken = Timers::new(self.store).take_entries(flow, self.wait(), |entry| Ok(entry))?;
+        let mut reached = flow.time.watermark;
+        for (entry, copies) in taken {
+            // If events are left for the next step, the watermark can be just before those that were taken.
+            reached = reached.max(split(&entry)?.0 + self.wait());
+            events.push(&entry, Some(&copies))?;
+        }
+        Ok((events.finish()?, reached))
+    }
+
+    /// Returns the events whose wait is over with their versions, and stores the others. In a replay, these are few.
+    fn pairs(
+        &self,
+        events: &RecordBatch,
+        reached: i64,
+        flow: &mut Flow<'_>,
+    ) -> Result<RecordBatch, StepError> {
         let width = self.columns.len() - self.versions.key.len();
-        let mut events = self.waiting.reader(&Vec::from_iter(0..width))?;
-        let kinds = (width..self.columns.len()).map(|at| self.waiting.kind(at));
-        let kinds: Vec<_> = kinds.collect::<Result<_, _>>()?;
+        let keys = RowWriter::new(&events.columns()[width..])?;
+        let times: &Times = events.column(self.waiting.key[0]).as_primitive();
+        let order = sort_to_indices(times, None, None)?;
         let (mut readers, mut nulls) = (Vec::new(), Vec::new());
         for field in &self.result.fields()[width..] {
             readers.push(ColumnReader::new(field.data_type())?);
             codec::write_null(&mut nulls);
         }
-        let (mut quota, mut start) = (Quota::of(flow), prefix(self.store + 1).to_vec());
-        for (entry, copies) in
-            Timers::new(self.store).take_entries(flow, self.wait(), |entry| Ok(entry))?
-        {
-            let (time, row) = split(&entry)?;
-            if quota.is_spent() {
-                flow.hold_back(time + self.wait());
-                flow.state.put(entry, copies);
-                continue;
+        let mut quota = Quota::of(flow).besides(events.num_rows());
+        let (mut start, mut paired) = (prefix(self.store + 1).to_vec(), 0);
+        for row in order.values().iter().map(|row| *row as usize) {
+            let due = times.value(row).saturating_add(self.wait());
+            if due > reached {
+                break;
             }
-            let key = row.len()
-                - kinds
-                    .iter()
-                    .try_fold(row, |rest, kind| kind.skip(rest))?
-                    .len();
+            if quota.is_spent() {
+                flow.hold_back(due);
+                break;
+            }
             start.truncate(PREFIX);
-            start.extend_from_slice(&row[..key]);
-            codec::write_integer((!time).into(), &mut start);
-            let version = flow.state.scan_from(&start[..PREFIX + key], &start).next();
+            keys.write(row, &mut start);
+            let key_end = start.len();
+            codec::write_integer((!times.value(row)).into(), &mut start);
+            let version = flow.state.scan_from(&start[..key_end], &start).next();
             let version = version
                 .map(|(_, row)| row)
                 .filter(|row| !row.is_empty())
                 .unwrap_or(&nulls);
-            let before = events.rows();
-            events.push(&entry, Some(&copies))?;
-            for _ in before..events.rows() {
-                quota.spend(version.len());
-                readers
-                    .iter_mut()
-                    .try_fold(version, |rest, reader| reader.read(rest))?;
-            }
+            quota.spend(version.len());
+            readers
+                .iter_mut()
+                .try_fold(version, |rest, reader| reader.read(rest))?;
+            paired += 1;
         }
-        let mut columns = events.finish()?.columns().to_vec();
+        let left = take_record_batch(events, &order.slice(paired, order.len() - paired))?;
+        self.waiting.apply(flow.state, &Changes::adding(left))?;
+        let mut columns = take_arrays(&events.columns()[..width], &order.slice(0, paired), None)?;
         for reader in &mut readers {
             columns.push(reader.finish()?);
         }
@@ -152,7 +172,7 @@ impl AsOf {
                 .map(|(_, (entry, _))| Bytes::copy_from_slice(entry))
                 .collect();
             for entry in old {
-                flow.state.discard(entry);
+                flow.state.discard(&entry);
             }
         }
         Ok(())

@@ -262,7 +262,7 @@ impl Counters {
     fn store(mut self, key: &[u8], buffer: &mut Vec<u8>, state: &mut State) {
         self.retain(|period| period[1..].iter().any(|rows| *rows != 0));
         if self.numbers.len() == self.calls {
-            return state.discard(key.to_vec().into());
+            return state.discard(key);
         }
         buffer.clear();
         for number in self.numbers {

@@ -41,7 +41,7 @@ impl RowKeys {
         };
         expiring.schedule(timers, flow.state);
         for entry in Expiring::take_due(timers, flow)? {
-            flow.state.discard(entry);
+            flow.state.discard(&entry);
         }
         Ok(keyed)
     }

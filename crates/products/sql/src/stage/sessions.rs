@@ -27,6 +27,7 @@ pub(crate) struct Sessions {
     /// The store of the open sessions. The next one has their timers.
     pub(crate) store: u16,
     pub(crate) content: SessionContent,
+    pub(crate) has_warned: bool,
 }
 
 /// Either result starts with the times of a session's last and first event.
@@ -38,6 +39,8 @@ pub(crate) enum SessionContent {
         columns: Vec<usize>,
         store: Store,
         result: SchemaRef,
+        /// The view's `state.ttl`. An event that is further from the first one starts a new session.
+        longest: Option<i64>,
     },
 }
 
@@ -51,7 +54,7 @@ struct Event {
 }
 
 /// Sessions sort by their end.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Session {
     last: i64,
     first: i64,
@@ -70,8 +73,15 @@ impl Session {
         })
     }
 
+    fn store(&self, state: &mut State) {
+        state.set(
+            &with_time(&self.key, !self.first, &[]),
+            Some(&with_time(&[], self.last, &self.totals)),
+        );
+    }
+
     fn remove(&self, state: &mut State) {
-        state.discard(with_time(&self.key, !self.first, &[]).into());
+        state.discard(&with_time(&self.key, !self.first, &[]));
     }
 }
 
@@ -148,17 +158,48 @@ impl Sessions {
         let totals = adder
             .map(|adder| adder.add(parts, rows, state))
             .transpose()?;
-        state.set(
-            &with_time(key, !first, &[]),
-            Some(&with_time(&[], last, &totals.unwrap_or_default())),
-        );
+        let session = Session {
+            last,
+            first,
+            key: key.clone(),
+            totals: SmallBytes::new(&totals.unwrap_or_default()),
+        };
+        session.store(state);
         if touched.pop_if(|oldest| oldest.first == first).is_none() {
-            self.set_timer(key, [first, last], state);
+            self.set_timer(key, [first, self.end(&session, state)?.0], state);
         }
         for absorbed in touched {
             absorbed.remove(state);
         }
         Ok(())
+    }
+
+    /// True if a key that never pauses would have all of its events stored.
+    pub(crate) fn is_unbounded(&self) -> bool {
+        matches!(self.content, SessionContent::Rows { longest: None, .. })
+    }
+
+    /// The time of the last event that fits into a session, and that of the next one if it is too long.
+    ///
+    /// They are at most a gap apart, so both are final when the session is due.
+    fn end(&self, session: &Session, state: &State) -> Result<(i64, Option<i64>), Corrupt> {
+        let (store, limit) = match &self.content {
+            SessionContent::Rows {
+                store,
+                longest: Some(longest),
+                ..
+            } if session.last - session.first > *longest => (store, session.first + longest),
+            _ => return Ok((session.last, None)),
+        };
+        let key = [&store.prefix, &session.key[PREFIX..]].concat();
+        let mut last = session.first.max(limit - self.gap);
+        for (entry, _) in state.scan_from(&key, &with_time(&key, last, &[])) {
+            match codec::read_time(&entry[key.len()..])?.0 {
+                next if next > limit => return Ok((last, Some(next))),
+                time => last = time,
+            }
+        }
+        Err(Corrupt)
     }
 
     /// The watermark from which no event can extend a session.
@@ -171,7 +212,7 @@ impl Sessions {
     }
 
     /// The sessions that have ended, in that order. They are still stored, but have no timers.
-    fn closed(&self, flow: &mut Flow<'_>) -> Result<Vec<Session>, Corrupt> {
+    fn closed(&mut self, flow: &mut Flow<'_>) -> Result<Vec<Session>, Corrupt> {
         let timers = Timers::new(self.store + 1).take_due(flow)?;
         // If timers are left for the next step, the watermark can be just before those that were taken.
         let reached = timers
@@ -184,14 +225,42 @@ impl Sessions {
             let Some(value) = flow.state.get(&with_time(key, !first, &[])) else {
                 continue; // absorbed by an earlier session
             };
-            let session = Session::read(key, first, value)?;
-            match self.due(session.last) <= reached {
-                true => closed.push(session),
-                false => self.set_timer(key, [first, session.last], flow.state),
+            let mut open = Some(Session::read(key, first, value)?);
+            while let Some(mut session) = open.take() {
+                let (last, next) = self.end(&session, flow.state)?;
+                if self.due(last) > reached {
+                    self.set_timer(key, [session.first, last], flow.state);
+                    break;
+                }
+                open = next.map(|next| self.split(&mut session, [last, next], flow));
+                closed.push(session);
             }
         }
         closed.sort_unstable();
+        // The rest of a split session can start where an absorbed one did, whose timer is still there.
+        closed.dedup();
         Ok(closed)
+    }
+
+    /// Ends a session with the event at `last`. Returns the rest.
+    fn split(
+        &mut self,
+        session: &mut Session,
+        [last, next]: [i64; 2],
+        flow: &mut Flow<'_>,
+    ) -> Session {
+        let rest = Session {
+            first: next,
+            ..session.clone()
+        };
+        session.last = last;
+        session.store(flow.state);
+        rest.store(flow.state);
+        if !std::mem::replace(&mut self.has_warned, true) {
+            flow.warnings
+                .push("a session lasted longer than state.ttl, so it was split".to_owned());
+        }
+        rest
     }
 
     fn postpone(&self, session: &Session, flow: &mut Flow<'_>) {
@@ -240,7 +309,7 @@ impl Sessions {
                 taken.push(Bytes::copy_from_slice(entry));
             }
             for entry in taken {
-                flow.state.discard(entry);
+                flow.state.discard(&entry);
             }
             lasts.resize(reader.rows(), session.last);
             firsts.resize(reader.rows(), session.first);

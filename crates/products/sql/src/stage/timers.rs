@@ -22,6 +22,14 @@ impl Quota {
         }
     }
 
+    /// Adds the rows that a step has brought. If more may close than arrive, they don't pile up.
+    pub(super) fn besides(self, entries: usize) -> Self {
+        Self {
+            entries: self.entries + entries,
+            ..self
+        }
+    }
+
     pub(super) fn spend(&mut self, bytes: usize) {
         self.entries = self.entries.saturating_sub(1);
         self.bytes = self.bytes.saturating_sub(bytes);
@@ -107,7 +115,7 @@ impl Timers {
             taken.push((Bytes::copy_from_slice(entry), Bytes::copy_from_slice(value)));
         }
         for (entry, _) in &taken {
-            flow.state.discard(entry.clone());
+            flow.state.discard(entry);
         }
         if let Some(due) = left {
             flow.hold_back(due);

@@ -64,7 +64,7 @@ impl Settling {
                 let mut entry = prefix(self.store).to_vec();
                 codec::write_integer(time.into(), &mut entry);
                 write_part(&self.totals.values(&read, row, call), &mut entry);
-                entry.extend(self.totals.calls[call].ranked(values, row));
+                self.totals.calls[call].write_ranked(values, row, &mut entry);
                 count(flow.state, entry, weight)?;
             }
         }

@@ -60,7 +60,7 @@ impl Dedupe {
             first.push(at);
         }
         for (_, entry) in timers.take_due(flow)? {
-            flow.state.discard(entry);
+            flow.state.discard(&entry);
         }
         Ok(first)
     }

@@ -2,7 +2,6 @@
 
 use std::ops::Range;
 
-use bytes::Bytes;
 use datafusion::arrow::array::Array;
 use datafusion::arrow::buffer::NullBuffer;
 use mainstem_jobs::State;
@@ -237,10 +236,10 @@ impl<'a> Writes<'a> {
     }
 
     pub(super) fn apply(self, state: &mut State) {
-        let bytes = Bytes::from(self.bytes);
+        let bytes = self.bytes;
         for (start, value) in self.entries {
             match value.is_empty() {
-                true => state.discard(bytes.slice(start..value.start)),
+                true => state.discard(&bytes[start..value.start]),
                 false => state.set(&bytes[start..value.start], Some(&bytes[value])),
             }
         }

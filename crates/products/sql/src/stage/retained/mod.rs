@@ -102,7 +102,7 @@ impl RetainedJoin {
         }
         expiring.schedule(timers, flow.state);
         for entry in Expiring::take_due(timers, flow)? {
-            flow.state.discard(entry);
+            flow.state.discard(&entry);
         }
         progress.watermark = before.watermark.max(flow.time.watermark);
         if progress != before {

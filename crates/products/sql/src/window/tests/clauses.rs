@@ -155,3 +155,37 @@ fn the_wall_clock_closes_a_window_once_even_if_it_goes_back() {
         ]
     );
 }
+
+#[test]
+fn a_session_that_stores_its_events_is_split_after_the_ttl() {
+    let sql = "SELECT id, to_unixtime(window_start) AS s, to_unixtime(window_end) AS e FROM SESSION(o, ts, INTERVAL '2' SECOND)";
+    for (seed, ttl) in (0..12).zip([1, 2, 5, 20].into_iter().cycle()) {
+        let mut dice = Dice::new(seed);
+        let times = Vec::from_iter((0..90).map(|id| id + i64::from(dice.below(5))));
+        let mut sessions: Vec<(i64, i64)> = Vec::new();
+        for &time in std::collections::BTreeSet::from_iter(&times) {
+            match sessions.last_mut() {
+                Some((first, last)) if time - *last <= 2 && time - *first <= ttl => *last = time,
+                _ => sessions.push((time, time)),
+            }
+        }
+        let mut wanted = Vec::from_iter(times.iter().enumerate().map(|(id, time)| {
+            let (first, last) = sessions.iter().find(|(_, last)| time <= last).unwrap();
+            format!(r#"{{"id":{id},"s":{first},"e":{}}}"#, last + 2)
+        }));
+        wanted.sort();
+        let records = Vec::from_iter(
+            (0..)
+                .zip(times)
+                .map(|(id, time)| event(id, id as i32 % 2, 1000 * time)),
+        );
+        let mut view = Running::with_ttl(sql, &topics(), Some(ttl * 1_000_000));
+        view.room = 4000;
+        for step in records.chunks([1, 7, 90][seed as usize % 3]) {
+            view.step(step);
+            assert!(view.entries() < 30 + ttl as usize, "seed {seed}");
+        }
+        view.step(&[event(-1, 0, END), event(-2, 1, END)]);
+        assert_eq!(rows(&view.written), wanted, "seed {seed}");
+    }
+}
