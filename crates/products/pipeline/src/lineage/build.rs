@@ -92,28 +92,42 @@ impl Builder<'_> {
                 self.copies.push((from, node));
             }
             self.graph.edges.insert((from, node));
-            for lineage in &definition.lineage {
-                let origins = lineage
-                    .origins
-                    .iter()
-                    .filter(|origin| origin.relation == read.name);
-                let to = (node, Some(lineage.column.clone()));
-                self.graph.links.extend(
-                    origins.map(|origin| ((from, Some(origin.column.clone())), to.clone())),
-                );
-            }
+            self.link_origins(read, definition);
         }
+        self.link_origins(definition, definition);
         let result = script.get(definition.writes.as_ref().unwrap_or(&definition.name));
         let Some(topic) = result.and_then(Planned::topic) else {
             return;
         };
         if definition.kind != Kind::View || self.find(NodeKind::Topic, topic).is_some() {
             let topic = self.node(NodeKind::Topic, topic);
-            self.add_columns(topic, self.graph.nodes[node].columns.clone());
+            let mut stored = self.graph.nodes[node].columns.clone();
+            stored.retain(|name| {
+                definition
+                    .schema
+                    .iter()
+                    .all(|it| !it.computed.contains_key(name))
+            });
+            self.add_columns(topic, stored);
             self.copies.push(match definition.kind {
                 Kind::Source | Kind::Table => (topic, node),
                 Kind::View | Kind::PlainView | Kind::Insert | Kind::Sink => (node, topic),
             });
+        }
+    }
+
+    /// Links the columns of a definition to their origins in `read`. For a computed column, that is its own definition.
+    fn link_origins(&mut self, read: &Planned, definition: &Planned) {
+        let (from, node) = (self.defined(read), self.defined(definition));
+        for lineage in &definition.lineage {
+            let origins = lineage
+                .origins
+                .iter()
+                .filter(|origin| origin.relation == read.name);
+            let to = (node, Some(lineage.column.clone()));
+            self.graph
+                .links
+                .extend(origins.map(|origin| ((from, Some(origin.column.clone())), to.clone())));
         }
     }
 

@@ -138,7 +138,11 @@ impl Graph {
         };
         Self {
             nodes: nodes.iter().map(narrowed).collect(),
-            edges: links.clone().map(|(from, to)| (from.0, to.0)).collect(),
+            edges: links
+                .clone()
+                .map(|(from, to)| (from.0, to.0))
+                .filter(|(from, to)| from != to)
+                .collect(),
             links: links.collect(),
         }
     }

@@ -4,11 +4,12 @@
 
 use std::collections::BTreeSet;
 
-use datafusion::common::Column as Named;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::{Column as Named, Result};
 use datafusion::logical_expr::{Distinct, Expr, LogicalPlan};
 
-use crate::schema::Column;
+use crate::computed::Scope;
+use crate::schema::{Column, TopicSchema};
 
 /// A column of a source, table or view.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,6 +32,24 @@ pub(super) fn trace(plan: &LogicalPlan, columns: &[Column]) -> Vec<ColumnLineage
         origins,
     };
     columns.iter().zip(origins(plan)).map(lineage).collect()
+}
+
+/// The origins of the computed columns of a source or table. They are among its own columns.
+pub(crate) fn trace_computed(name: &str, topic: &TopicSchema) -> Result<Vec<ColumnLineage>> {
+    let (mut scope, mut all) = (None, Vec::new());
+    for column in &topic.columns {
+        if let Some(text) = topic.computed.get(&column.name) {
+            let planned = scope
+                .get_or_insert_with(|| Scope::new(topic))
+                .add(&column.name, text)?;
+            let inputs = planned.expr.column_refs().into_iter();
+            all.push(ColumnLineage {
+                column: column.name.clone(),
+                origins: inputs.flat_map(|it| origin(name, &it.name)).collect(),
+            });
+        }
+    }
+    Ok(all)
 }
 
 /// The origins of each column of a plan.

@@ -59,6 +59,7 @@ use crate::schema::{ClosedWindows, Column, TopicSchema, Watermark};
 use crate::statement::{Emit, hide_system_columns, names_system_column};
 pub use describe::Explained;
 use fragment::Growth;
+pub(crate) use lineage::trace_computed;
 pub use lineage::{ColumnLineage, Origin};
 pub(crate) use pipeline::Pipeline;
 pub(crate) use result::{columns, storable};

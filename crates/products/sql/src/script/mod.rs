@@ -16,7 +16,8 @@ use crate::definitions::{Catalog, Definition};
 use crate::disorder::Disorder;
 use crate::error::SqlError;
 use crate::now::run_now;
-use crate::plan::{ColumnLineage, Explained};
+use crate::plan::{ColumnLineage, Explained, trace_computed};
+use crate::planner_error::explain;
 use crate::registry::derive;
 use crate::schema::{Column, TopicSchema};
 use crate::sink::Destination;
@@ -58,7 +59,7 @@ pub struct Planned {
     pub destination: Option<Destination>,
     /// The stages of a view or an `INSERT`.
     pub explained: Vec<Explained>,
-    /// The origins of the columns of a view or an `INSERT`.
+    /// The origins of the columns of a view or an `INSERT`, or of computed columns.
     pub lineage: Vec<ColumnLineage>,
 }
 
@@ -209,6 +210,9 @@ impl Script {
             run_now(view.register(body, self.registry.clone()))?;
             view.topics = Arc::default();
             self.views.push(view);
+        } else if let Some(rows) = &definition.schema {
+            planned.lineage =
+                trace_computed(&name.text, rows).map_err(|error| explain(&error, &[]))?;
         }
         self.indexes
             .insert(name.text.clone(), self.definitions.len());
