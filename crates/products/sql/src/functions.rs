@@ -29,7 +29,10 @@ pub(crate) fn offered() -> SessionStateBuilder {
     state
         .with_file_formats(Vec::new())
         .with_scalar_functions(functions.concat())
-        .with_relation_planners(vec![Arc::new(nested::Unnester)])
+        .with_relation_planners(vec![
+            Arc::new(nested::Unnester),
+            Arc::new(crate::meaning::ColumnAliases),
+        ])
         .with_expr_planners(vec![
             Arc::new(nested::Accessor),
             Arc::new(core::planner::CoreFunctionPlanner::default()),

@@ -2,6 +2,7 @@
 //!
 //! One pass corrects the syntax tree, and one the plan. Both run before the optimizer, and refuse what they can't correct.
 
+mod aliases;
 mod average;
 mod cautions;
 mod choices;
@@ -42,6 +43,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::{SqlError, refusal};
 use crate::planner_error::with_written_call;
+pub(crate) use aliases::ColumnAliases;
 pub(crate) use average::is_rounded;
 pub(crate) use cautions::cautions;
 pub(crate) use doubles::NORMAL;
@@ -92,6 +94,9 @@ pub(crate) async fn plan(
     crate::window::mark(&mut corrected).map_err(refusal)?;
     crate::statement::fold_capitals(state, &mut corrected).await;
     crate::nested::prepare(&mut corrected).map_err(refusal)?;
+    if edition == Edition::PostgreSql {
+        aliases::move_into_queries(&mut corrected).map_err(refusal)?;
+    }
     let statement = Statement::Statement(Box::new(ast::Statement::Query(corrected)));
     let written = state.statement_to_plan(statement).await;
     let written = written.map_err(|error| with_written_call(error, query))?;

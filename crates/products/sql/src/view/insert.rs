@@ -81,7 +81,7 @@ pub(super) fn fit(result: &TopicSchema, target: &TopicSchema) -> Result<Vec<usiz
                 return Err(SqlError::new(format!(
                     "\"{name}\" is {from} in the query, but {to} in the table"
                 ))
-                .hint(format!("CAST({name} AS {to}) AS {name}")));
+                .hint(format!("CAST({name} AS {to}) AS {name}, or the same around the expression of that column")));
             }
             Some(_) => {}
         }
@@ -113,7 +113,7 @@ pub(super) fn fit(result: &TopicSchema, target: &TopicSchema) -> Result<Vec<usiz
         (true, false) => Err(SqlError::new(
             "the rows of this query change later, and a SOURCE can't take rows back",
         )
-        .hint("insert into a TABLE")),
+        .hint("insert into a TABLE with a PRIMARY KEY")),
         (true, true) if own != wanted => {
             let names = own.iter().filter_map(|at| result.columns.get(*at));
             let names: Vec<&str> = names.map(|column| column.name.as_str()).collect();
