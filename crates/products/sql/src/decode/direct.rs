@@ -2,11 +2,12 @@
 //!
 //! For a record that is broken, or that would raise a new doubt, it gives up, and the plain path decides. `fuzz/paths.rs` compares the two.
 
+mod object;
+
 use std::borrow::Cow;
 
 use mainstem_client::Record;
 use mainstem_schema::avro::{Logical, TimeUnit};
-use mainstem_schema::scanner::{Expected, Scanner};
 use mainstem_schema::{Cell, Schema};
 
 use super::doubts::Doubts;
@@ -16,6 +17,7 @@ use super::{Cause, Decoder, Part, Row, envelope, field, json, stand_in, time};
 use crate::limits::{DAY, EXPECTED_FIELDS_MAX, EXPECTED_NAME_BYTES_MAX};
 use crate::scalar::ColumnBuilder;
 use crate::schema::{ColumnType, Format, TopicSchema};
+use object::{Shortcut, Spelling};
 
 /// The powers of ten that the scale of a cell can need.
 const TENS: [i64; 19] = {
@@ -31,10 +33,18 @@ const TENS: [i64; 19] = {
 #[derive(Debug, Default)]
 pub(super) struct Direct {
     /// The fields of the previous record, with their columns under `mapping`.
-    expected: Vec<(String, Option<usize>)>,
+    expected: Vec<Field>,
     mapping: Option<Mapping>,
     is_filled: Vec<bool>,
     spare: Row<'static>,
+}
+
+#[derive(Debug, Default)]
+struct Field {
+    name: String,
+    column: Option<usize>,
+    spelling: Option<Spelling>,
+    shortcut: Shortcut,
 }
 
 /// Reads one record.
@@ -94,35 +104,6 @@ impl Decoder {
 }
 
 impl Reading<'_> {
-    fn json(mut self, text: &[u8]) -> Option<Row<'_>> {
-        let (mut row, mut position) = (self.start(), 0);
-        let read = Scanner::whole(text, |json| {
-            json.members(|json| {
-                let column = match self.direct.expected.get(position) {
-                    Some((name, column)) if json.accept_name(name) => *column,
-                    _ => self
-                        .column(position, &json.name()?)
-                        .ok_or(Expected("a field of one column"))?,
-                };
-                position += 1;
-                let Some(column) = column else {
-                    return json.skip().map(drop);
-                };
-                if self.ignores_text(column) && json.peek() == Some(b'"') {
-                    self.claim(column).ok_or(Expected("a new field"))?;
-                    return json.skip().map(drop);
-                }
-                let filled = match self.flat_row(column, json) {
-                    Some(value) => self.claim(column).map(|()| row[column] = value),
-                    None => Cell::scan(json).and_then(|cell| self.fill(&mut row, column, cell)),
-                };
-                filled.ok_or(Expected("a value that fits"))
-            })
-        });
-        read.ok()?;
-        self.finish(row)
-    }
-
     fn binary<'a>(mut self, writer: &'a Schema, payload: &'a [u8]) -> Option<Row<'a>> {
         let (mut row, mut positions) = (self.start(), 0..);
         writer.cells(payload, |name, cell| {
@@ -154,22 +135,26 @@ impl Reading<'_> {
 
     /// The column of a field, if it has one. Gives up if it has several.
     fn column(&mut self, position: usize, name: &str) -> Option<Option<usize>> {
-        let expected = &mut self.direct.expected;
-        if let Some((_, column)) = expected.get(position).filter(|(known, _)| known == name) {
-            return Some(*column);
+        if let Some(known) = self
+            .direct
+            .expected
+            .get(position)
+            .filter(|it| it.name == name)
+        {
+            return Some(known.column);
         }
         let mut columns = self.mapping.names().like(name).map(|(_, column)| *column);
         let (column, None) = (columns.next(), columns.next()) else {
             return None;
         };
         if position < EXPECTED_FIELDS_MAX && name.len() <= EXPECTED_NAME_BYTES_MAX {
-            match expected.get_mut(position) {
-                Some(known) => {
-                    name.clone_into(&mut known.0);
-                    known.1 = column;
-                }
-                None => expected.push((name.to_owned(), column)),
-            }
+            let shortcut = column.map_or(Shortcut::None, |at| self.shortcut(at));
+            let expected = &mut self.direct.expected;
+            let at = position.min(expected.len());
+            expected.resize_with(expected.len().max(at + 1), Field::default);
+            let known = &mut expected[at];
+            name.clone_into(&mut known.name);
+            (known.column, known.spelling, known.shortcut) = (column, Spelling::of(name), shortcut);
         }
         Some(column)
     }
@@ -179,23 +164,6 @@ impl Reading<'_> {
     fn claim(&mut self, at: usize) -> Option<()> {
         let was_filled = std::mem::replace(&mut self.direct.is_filled[at], true);
         (!was_filled && self.doubts.is_seen(at)).then_some(())
-    }
-
-    /// True if any text fits a column, and nobody reads it.
-    #[inline(always)]
-    fn ignores_text(&self, at: usize) -> bool {
-        matches!(self.builders[at], ColumnBuilder::Unread(..))
-            && matches!(self.topic.columns[at].column_type, ColumnType::Text)
-            && self.topic.null.is_none()
-            && self.mapping.origins()[at].meaning.is_none()
-    }
-
-    #[inline(always)]
-    fn flat_row<'a>(&self, at: usize, json: &mut Scanner<'a, Expected>) -> Option<Value<'a>> {
-        match &self.topic.columns[at].column_type {
-            ColumnType::Row(fields) if self.topic.null.is_none() => flat_row(fields, json),
-            _ => None,
-        }
     }
 
     #[inline(always)]
@@ -291,38 +259,6 @@ impl Reading<'_> {
         }
         Some(row)
     }
-}
-
-/// Reads a ROW whose fields come in their declared order and need no conversion. Otherwise it reads nothing.
-#[inline(never)]
-fn flat_row<'a>(
-    fields: &[(String, ColumnType)],
-    json: &mut Scanner<'a, Expected>,
-) -> Option<Value<'a>> {
-    json.peek().filter(|first| *first == b'{')?;
-    let text = json.rest();
-    let (mut ahead, mut values) = (Scanner::new(text), Vec::with_capacity(fields.len()));
-    let field = |at: usize, json: &mut Scanner<'a, Expected>| {
-        let (_, column_type) = fields.get(at).filter(|(name, _)| json.accept_name(name))?;
-        match (Cell::scan(json)?, column_type) {
-            (Cell::Null, _) => Some(Value::Null),
-            (Cell::Boolean(truth), ColumnType::Boolean) => Some(Value::Boolean(truth)),
-            (Cell::Decimal(number, 0), ColumnType::BigInt) => Some(Value::BigInt(number)),
-            (Cell::Decimal(number, 0), ColumnType::Int) => number.try_into().ok().map(Value::Int),
-            (Cell::Text(text), ColumnType::Text) => Some(Value::Text(text)),
-            (Cell::Text(text), ColumnType::Timestamp) => {
-                time::usual(text.as_bytes()).map(Value::Timestamp)
-            }
-            _ => None,
-        }
-    };
-    let read = ahead.members(|json| {
-        values.push(field(values.len(), json).ok_or(Expected("a declared field"))?);
-        Ok(())
-    });
-    let is_whole = read.is_ok() && values.len() == fields.len();
-    (is_whole && json.accept(&text[..text.len() - ahead.rest().len()]))
-        .then(|| Value::Nested(values.into()))
 }
 
 /// A date or a time of Avro or Protobuf, in a column of the same type.

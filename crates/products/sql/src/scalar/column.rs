@@ -52,7 +52,7 @@ impl ColumnBuilder {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn push(&mut self, value: &Value<'_>) {
         match (self, value) {
             (Self::Boolean(builder), Value::Boolean(value)) => builder.append_value(*value),

@@ -78,19 +78,18 @@ impl Arrivals {
             let slot = &self.slots[at];
             (key(slot), slot.time, &self.columns[slot.columns.clone()])
         };
-        // Comparing the first bytes as a number is much faster. It also leaves the rows of a key in their order, which is nearly that of time.
+        // Comparing the first bytes as a number is much faster. No key is a prefix of another, so they identify a short one.
         let head = |key: &[u8]| {
             key.iter()
                 .chain(&[0; 8])
                 .take(8)
                 .fold(0, |head, byte| (head << 8) | u64::from(*byte))
         };
-        let mut order: Vec<(u64, usize)> = self
-            .slots
-            .iter()
-            .map(|slot| key(slot).map_or(0, head))
-            .zip(0..)
-            .collect();
+        let heads = self.slots.iter().map(|slot| match key(slot) {
+            Some(key) if key.len() <= 8 => (head(key), slot.time),
+            other => (other.map_or(0, head), 0),
+        });
+        let mut order: Vec<((u64, i64), usize)> = heads.zip(0..).collect();
         order.sort_by_key(|(head, _)| *head);
         for same in order.chunk_by_mut(|one, other| one.0 == other.0) {
             same.sort_by_key(|(_, at)| whole(*at));
