@@ -46,6 +46,7 @@ mod reader;
 mod rebuild;
 mod registry;
 mod report;
+mod result_columns;
 mod scalar;
 mod scanned;
 mod schema;

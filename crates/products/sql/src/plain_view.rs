@@ -1,22 +1,15 @@
 //! Plain views: queries with a name. They store no rows, and run with the rights of their reader.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::collections::BTreeSet;
 
 use datafusion::arrow::datatypes::SchemaRef;
-use datafusion::datasource::empty::EmptyTable;
-use datafusion::error::DataFusionError;
 use datafusion::sql::sqlparser::ast::Query;
 
 use crate::define::Draft;
 use crate::definitions::{Catalog, Definition};
 use crate::error::SqlError;
-use crate::now::run_now;
-use crate::planner::{frame, planner};
-use crate::planner_error::explain;
-use crate::query::quoted;
-use crate::schema::TopicSchema;
-use crate::statement::{Emit, Kind, hide_system_columns, inline, names_system_column, relations};
+use crate::result_columns::columns_over;
+use crate::statement::{Emit, Kind, inline, relations};
 
 impl Catalog {
     /// Puts the plain views that a query reads into it. Returns their names, with those of the views that they read.
@@ -42,31 +35,6 @@ impl Catalog {
     pub(crate) fn columns_of(&self, query: &Query) -> Result<SchemaRef, SqlError> {
         columns_over(query, &self.topics())
     }
-}
-
-/// See [`Catalog::columns_of`].
-pub(crate) fn columns_over(
-    query: &Query,
-    topics: &BTreeMap<String, TopicSchema>,
-) -> Result<SchemaRef, SqlError> {
-    let (context, mut query) = (planner(), query.clone());
-    let names: Vec<&str> = topics.keys().map(String::as_str).collect();
-    let failed = |error: DataFusionError| explain(&error, &names);
-    crate::window::Declared::new(&query, topics).install(&context);
-    let with_system_columns = names_system_column(&query);
-    for name in relations(&query) {
-        if let Some(rows) = topics.get(&name.text) {
-            let table = EmptyTable::new(crate::plan::visible(rows, with_system_columns));
-            context
-                .register_table(quoted(&name.text), Arc::new(table))
-                .map_err(failed)?;
-        }
-    }
-    if with_system_columns {
-        hide_system_columns(&mut query);
-    }
-    let frame = run_now(frame(&context, &query)).map_err(failed)?;
-    Ok(frame.schema().inner().clone())
 }
 
 impl Draft<'_> {

@@ -1,6 +1,6 @@
 //! The columns of a topic's rows: the declared ones, then the system columns that every source has.
 
-mod types;
+mod column_type;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,8 +9,8 @@ use datafusion::arrow::datatypes::{Field, Schema, SchemaRef};
 use mainstem_schema::SchemaType;
 use serde::{Deserialize, Serialize};
 
-pub use types::ColumnType;
-pub(crate) use types::{TypeError, storage_type, type_name};
+pub use column_type::ColumnType;
+pub(crate) use column_type::{TypeError, storage_type, type_name};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Column {

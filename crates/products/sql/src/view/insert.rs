@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use datafusion::sql::sqlparser::ast::{Query, SelectItem};
 
 use crate::error::SqlError;
-use crate::plain_view::columns_over;
+use crate::result_columns::columns_over;
 use crate::schema::{Column, Format, TopicSchema};
 use crate::statement::{Name, with_names};
 
