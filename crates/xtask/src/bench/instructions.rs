@@ -16,7 +16,7 @@ use super::loads::{LARGE, MEDIUM, SINGLE};
 use super::node::{self, Node};
 use super::sql::{queries::QUERIES, topics};
 use super::{CONTENDERS, builds};
-use crate::interop::running::wait;
+use crate::interop::running::{Process, wait};
 use crate::interop::{Mainstem, Profile, TempDir, binary, free_port, must};
 
 const EXPECTED: &str = "crates/xtask/src/bench/instructions.toml";
@@ -86,6 +86,7 @@ fn count_all(binary: PathBuf) -> Result<Counts> {
         settings.binary = Some(wrapper);
         let files = dir.path().join("files").display().to_string();
         settings.options.extend([
+            "--no-sql-jobs".to_owned(),
             "--connect".to_owned(),
             connect.clone(),
             "--files".to_owned(),
@@ -107,14 +108,7 @@ fn count_all(binary: PathBuf) -> Result<Counts> {
         bootstrap: node.system.bootstrap(),
     };
     topics::fill(&mainstem, ORDERS)?;
-    for (at, query) in QUERIES.iter().enumerate() {
-        let create = format!("CREATE MATERIALIZED VIEW result{at} AS {}", query.sql);
-        counter.count(format!("{}: an order", query.name), || {
-            mainstem.run(&["sql", "--wait", "-e", &create])?;
-            Ok(ORDERS.unsigned_abs())
-        })?;
-        mainstem.run(&["sql", "-e", &format!("DROP MATERIALIZED VIEW result{at}")])?;
-    }
+    let views = count_views(&mainstem)?;
     counter.count("file sink: an order".to_owned(), || {
         let options = format!(
             "connector.class=file-sink file={}/files/out",
@@ -124,6 +118,32 @@ fn count_all(binary: PathBuf) -> Result<Counts> {
         Ok(ORDERS.unsigned_abs())
     })?;
     node.system.stop()?;
+    Ok(counter.counts.into_iter().chain(views).collect())
+}
+
+/// Views run in a worker, because Callgrind doesn't follow a node into its child processes.
+fn count_views(mainstem: &Mainstem) -> Result<Counts> {
+    let dir = TempDir::new("bench-instructions-worker")?;
+    let mut worker = Command::new(write_wrapper(dir.path(), &mainstem.binary)?);
+    worker.args(["worker", "--bootstrap", &mainstem.bootstrap]);
+    let worker = Process(worker.current_dir(dir.path()).spawn()?);
+    // This view waits for the worker's start, which must not count.
+    let first = "CREATE MATERIALIZED VIEW started AS SELECT count(*) AS n FROM orders";
+    mainstem.run(&["sql", "--wait", "--timeout", "2m", "-e", first])?;
+    mainstem.run(&["sql", "-e", "DROP MATERIALIZED VIEW started"])?;
+    let mut counter = Counter {
+        process: worker.0.id(),
+        dir: dir.path(),
+        counts: Counts::new(),
+    };
+    for (at, query) in QUERIES.iter().enumerate() {
+        let create = format!("CREATE MATERIALIZED VIEW result{at} AS {}", query.sql);
+        counter.count(format!("{}: an order", query.name), || {
+            mainstem.run(&["sql", "--wait", "-e", &create])?;
+            Ok(ORDERS.unsigned_abs())
+        })?;
+        mainstem.run(&["sql", "-e", &format!("DROP MATERIALIZED VIEW result{at}")])?;
+    }
     Ok(counter.counts)
 }
 
