@@ -70,7 +70,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: mainstem }
       containers:
         - name: mainstem
-          image: registry.example/mainstem:0.1.0
+          image: registry.example/mainstem:0.4.0
           args:
             - server
             - --secure
