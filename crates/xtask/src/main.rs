@@ -38,7 +38,7 @@ enum Task {
     Interop(interop::Options),
     /// Kill the nodes of a cluster under eight families of clients, and check that nothing is lost.
     Cluster(interop::cluster::Options),
-    /// Break the network, processes and disks of a cluster under load, and write a report (docs/fire.md).
+    /// Break the network, processes and disks of a cluster under load, and write a report (docs/contributing/fire.md).
     Fire(fire::Options),
     /// Start nodes of Mainstem or Apache Kafka, and kill and restart them as the standard input says.
     Nodes(interop::launcher::Options),

@@ -1,4 +1,4 @@
-//! `cargo xtask fire`: real nodes under load, while networks, processes and disks fail. See `docs/fire.md`.
+//! `cargo xtask fire`: real nodes under load, while networks, processes and disks fail. See `docs/contributing/fire.md`.
 //!
 //! `schedule` decides what fails, `trial` does it to the `cluster` and judges, and `report` draws the result. All of it runs in a `sandbox`.
 

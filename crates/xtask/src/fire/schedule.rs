@@ -12,7 +12,7 @@ pub type Host = usize;
 pub const HOSTS: [Host; 4] = [1, 2, 3, 4];
 pub const FOUNDERS: [Host; 3] = [1, 2, 3];
 
-/// What `--faults` chooses from. `docs/fire.md` describes each.
+/// What `--faults` chooses from. `docs/contributing/fire.md` describes each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Kind {
     Isolate,

@@ -89,9 +89,9 @@ fn map(root: &Path) -> Result<Vec<Finding>> {
     Ok(found)
 }
 
-/// Every external crate has a line in docs/dependencies.md.
+/// Every external crate has a line in docs/contributing/dependencies.md.
 fn external(root: &Path) -> Result<Vec<Finding>> {
-    let text = std::fs::read_to_string(root.join("docs/dependencies.md"))?;
+    let text = std::fs::read_to_string(root.join("docs/contributing/dependencies.md"))?;
     let rows: Vec<&str> = text
         .lines()
         .filter_map(|line| line.strip_prefix("| ")?.split(" |").next())
@@ -109,7 +109,7 @@ fn external(root: &Path) -> Result<Vec<Finding>> {
                     let what = format!(
                         "{dependency} (used by {name}) is missing; say why we use it and what you rejected"
                     );
-                    found.push(Finding::new("docs/dependencies.md", what));
+                    found.push(Finding::new("docs/contributing/dependencies.md", what));
                 }
             }
         }

@@ -11,7 +11,7 @@
 //! | markup | the console's pages never turn text into markup |
 //! | layers | crates depend on lower layers only; core crates use no clock, files, threads or randomness |
 //! | cycles | modules of a crate import each other in one direction |
-//! | dependencies | every external crate has a line in `docs/dependencies.md` |
+//! | dependencies | every external crate has a line in `docs/contributing/dependencies.md` |
 //! | documents | `ARCHITECTURE.md` lists every crate once, in layer order; paths and links in documents lead somewhere |
 //! | reachable | links lead from `README.md` to every page in `docs/` |
 //! | examples | a test runs the examples of every page in `docs/`, unless the page says why it can't |
