@@ -417,7 +417,12 @@ fn the_introduction_to_sql_works() {
 
 #[test]
 fn the_reference_of_sql_works() {
-    check("docs/sql/reference.md", 4);
+    check("docs/sql/reference.md", 0);
+}
+
+#[test]
+fn the_page_about_sinks_works() {
+    check("docs/sql/sinks.md", 4);
 }
 
 #[test]
