@@ -83,7 +83,7 @@ def machines() -> None:
 
 
 def check_version(image: str) -> None:
-    assert image.endswith(sh("mainstem --version").strip().replace(" ", ":")), f"{image} isn't the binary's version"
+    assert image.endswith("mainstem:" + sh("mainstem --version").split()[1]), f"{image} isn't the binary's version"
 
 
 def compose_container(service: Json) -> Container:

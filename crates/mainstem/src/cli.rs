@@ -80,7 +80,7 @@ pub(crate) use verify::VerifyOptions;
 #[derive(Debug, Parser)]
 #[command(
     name = "mainstem",
-    version,
+    version = env!("VERSION_WITH_COMMIT"),
     propagate_version = true,
     disable_help_subcommand = true
 )]

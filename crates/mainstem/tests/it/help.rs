@@ -1,5 +1,6 @@
 //! Tests help texts, and options that all commands share.
 
+use std::path::Path;
 use std::process::Command;
 
 use crate::node::{BINARY, Node, run};
@@ -27,6 +28,20 @@ fn below(help: &str, heading: &str) -> Vec<String> {
 fn help_works_as_a_command() {
     assert_eq!(said("help"), said("--help"));
     assert_eq!(said("help topic create"), said("topic create --help"));
+}
+
+#[test]
+fn the_version_names_the_commit_of_a_clone() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let mut git = Command::new("git");
+    git.arg("--git-dir").arg(root.join(".git"));
+    let head = git.args(["rev-parse", "HEAD"]).output().ok();
+    let commit = match head.filter(|it| it.status.success()) {
+        Some(head) => format!(" ({})", String::from_utf8_lossy(&head.stdout[..8])),
+        None => String::new(),
+    };
+    let version = env!("CARGO_PKG_VERSION");
+    assert_eq!(said("--version"), format!("mainstem {version}{commit}\n"));
 }
 
 #[test]
