@@ -23,7 +23,7 @@ const DIFFERENCES: &str = "
 | `acks=all` waits until the records are | on disk (`durability=page-cache` restores Kafka's behaviour) | in the page cache |
 | `listeners` | port 9092, loopback only; other addresses need [TLS and logins](security/tls.md), or `--insecure` | port 9092, all interfaces |
 | `advertised.listeners`, if the node listens on all addresses | the address on which the client reached the node ([more](network.md)) | the host name |
-| replication factor of internal topics | 1 | 3, which needs three brokers |
+| replication factor of internal topics | 1 on a lone node, 3 in a [cluster](cluster.md) | 3, which needs three brokers |
 | `process.roles` | `broker,controller` | must be set |
 | `node.id` | 1 | must be set |
 | `queued.max.request.bytes` | 512 MiB, for requests and responses | no limit, for requests only |
