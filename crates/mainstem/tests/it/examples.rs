@@ -1,12 +1,10 @@
 //! Runs the examples of the documentation as a reader does: every block, word for word, in three terminals. One has the node, one has the SQL
 //! shell, and one runs everything else.
 //!
-//! Only the surroundings differ: free ports replace the usual ones, and `cargo` finds the binary that is already built. `UPDATE=1` writes what
-//! the examples print into the pages.
+//! Only the surroundings differ: free ports replace the usual ones. `UPDATE=1` writes what the examples print into the pages.
 
 mod page;
 
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 
@@ -28,13 +26,6 @@ const SERVERS: [(u16, &str); 5] = [
 ];
 /// What the SQL shell prints when it waits for a line.
 const PROMPTS: [&str; 2] = ["sql> ", "  -> "];
-const CARGO: &str = r#"#!/bin/sh
-case "$*" in
-    "install --locked --path crates/mainstem") ;;
-    "run --release -- "*) shift 3; exec mainstem "$@" ;;
-    *) exit 1 ;;
-esac
-"#;
 
 fn usual(port: u16) -> String {
     format!("127.0.0.1:{port}")
@@ -85,9 +76,6 @@ impl Reader {
         let bin = dir.path().join("bin");
         std::fs::create_dir(&bin).unwrap();
         std::os::unix::fs::symlink(BINARY, bin.join("mainstem")).unwrap();
-        std::fs::write(bin.join("cargo"), CARGO).unwrap();
-        let executable = std::fs::Permissions::from_mode(0o755);
-        std::fs::set_permissions(bin.join("cargo"), executable).unwrap();
         let reserved = SERVERS.map(|_| reserve_port());
         let address = |socket: &TcpSocket| socket.local_addr().unwrap().to_string();
         Self {
