@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 
 use crate::interop::{Against, Profile, Which, binary, class_path, lost_markers, python_with};
 
-const FOLDER: &str = "interop/connect";
+pub const FOLDER: &str = "interop/connect";
 /// These check something that Apache Kafka doesn't have, or that doesn't depend on the log.
 const MAINSTEM_ONLY: &[&str] = &[
     "attach",
@@ -134,7 +134,8 @@ pub fn script(file: &str, mainstem: &Path) -> Result<Command> {
     Ok(command)
 }
 
-fn checks() -> Result<Vec<String>> {
+/// The names of all checks, in order.
+pub fn checks() -> Result<Vec<String>> {
     let mut names = Vec::new();
     for entry in std::fs::read_dir(crate::root().join(FOLDER))? {
         let file = entry?.file_name().to_string_lossy().into_owned();

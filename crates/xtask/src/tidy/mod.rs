@@ -13,9 +13,11 @@
 //! | cycles | modules of a crate import each other in one direction |
 //! | dependencies | every external crate has a line in `docs/contributing/dependencies.md` |
 //! | documents | `ARCHITECTURE.md` lists every crate once, in layer order; paths and links in documents lead somewhere |
+//! | checks | `interop/README.md` lists every script of `cargo xtask connect` |
 //! | reachable | links lead from `README.md` to every page in `docs/` |
 //! | examples | a test runs the examples of every page in `docs/`, unless the page says why it can't |
 
+mod checks;
 mod cycles;
 mod documents;
 mod examples;
@@ -76,6 +78,7 @@ fn check(root: &Path) -> Result<Vec<Finding>> {
         let source = std::fs::read_to_string(root.join(&path))?;
         found.extend(markup::check(&path.to_string_lossy(), &source));
     }
+    found.extend(checks::check(root)?);
     found.extend(layers::check(root)?);
     found.extend(documents::check(root)?);
     Ok(found)

@@ -3,7 +3,7 @@
 use super::cycles;
 use super::documents::{links, paths};
 use super::layers::banned;
-use super::{examples, markup, reachable, sleeping, text};
+use super::{checks, examples, markup, reachable, sleeping, text};
 
 #[test]
 fn the_repository_is_tidy() {
@@ -201,6 +201,21 @@ fn a_page_with_examples_needs_a_test_or_a_reason() {
     check("docs/a.md", "```\nls\n```\n", Some("docs/a.md:1"));
     let reason = "<!-- No test runs these examples: they need root. -->";
     check("docs/a.md", &format!("{reason}\n{sh}"), None);
+}
+
+#[test]
+fn the_table_of_checks_follows_the_scripts() {
+    let page = |rows: &str| format!("a\n\n| check | what it does |\n|---|---|\n{rows}\n| b |\n");
+    let rows = [
+        checks::row("one", "\"\"\"One line.\"\"\"\n").unwrap(),
+        checks::row("two", "\"\"\"First.\n\nSecond.\n\"\"\"\n").unwrap(),
+    ];
+    assert_eq!(
+        checks::with_rows(&page("| `gone` | Stale. |\n"), &rows.concat()),
+        Some(page("| `one` | One line. |\n| `two` | First. |\n"))
+    );
+    assert_eq!(checks::row("bare", "import json\n"), None);
+    assert_eq!(checks::with_rows("no table\n", ""), None);
 }
 
 /// Everything above the log is an optional feature, so that work on the broker builds fast.
