@@ -1,4 +1,4 @@
-//! Rules about documentation: the list of crates, the list of dependencies, paths and links.
+//! Rules about documentation: the list of crates, the list of dependencies, the size of the changelog, paths and links.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -19,9 +19,14 @@ const OUTSIDE_DOCS: [&str; 8] = [
     "fuzz/README.md",
 ];
 
+/// People read the changelog whole, so it stays short.
+const CHANGELOG_BYTES_MAX: usize = 8000;
+
 pub(super) fn check(root: &Path) -> Result<Vec<Finding>> {
     let mut found = map(root)?;
     found.extend(external(root)?);
+    let changes = std::fs::read_to_string(root.join("CHANGELOG.md"))?;
+    found.extend(changelog(&changes));
     let mut documents = Vec::from(OUTSIDE_DOCS.map(PathBuf::from));
     documents.extend(files(root, "docs", &["md"])?);
     let runner = std::fs::read_to_string(root.join(examples::RUNNER))?;
@@ -44,6 +49,16 @@ pub(super) fn check(root: &Path) -> Result<Vec<Finding>> {
     }
     found.extend(reachable::check(&pages));
     Ok(found)
+}
+
+pub(super) fn changelog(text: &str) -> Option<Finding> {
+    let bytes = text.len();
+    (bytes > CHANGELOG_BYTES_MAX).then(|| {
+        let what = format!(
+            "{bytes} bytes; the limit is {CHANGELOG_BYTES_MAX}. Shorten older releases, and put the details of breaks into docs/upgrades.md"
+        );
+        Finding::new("CHANGELOG.md", what)
+    })
 }
 
 /// ARCHITECTURE.md has a heading for every crate, in layer order.

@@ -13,6 +13,7 @@
 //! | cycles | modules of a crate import each other in one direction |
 //! | dependencies | every external crate has a line in `docs/contributing/dependencies.md` |
 //! | documents | `ARCHITECTURE.md` lists every crate once, in layer order; paths and links in documents lead somewhere |
+//! | changelog | `CHANGELOG.md` has at most 8 KB |
 //! | checks | `interop/README.md` lists every script of `cargo xtask connect` |
 //! | reachable | links lead from `README.md` to every page in `docs/` |
 //! | examples | a test runs the examples of every page in `docs/`, unless the page says why it can't |

@@ -1,7 +1,7 @@
 //! Checks that the repository is tidy, and that every rule detects a violation.
 
 use super::cycles;
-use super::documents::{links, paths};
+use super::documents::{changelog, links, paths};
 use super::layers::banned;
 use super::{checks, examples, markup, reachable, sleeping, text};
 
@@ -201,6 +201,12 @@ fn a_page_with_examples_needs_a_test_or_a_reason() {
     check("docs/a.md", "```\nls\n```\n", Some("docs/a.md:1"));
     let reason = "<!-- No test runs these examples: they need root. -->";
     check("docs/a.md", &format!("{reason}\n{sh}"), None);
+}
+
+#[test]
+fn the_changelog_has_a_limit() {
+    assert!(changelog(&"a".repeat(8000)).is_none());
+    assert!(changelog(&"a".repeat(8001)).is_some());
 }
 
 #[test]
