@@ -9,6 +9,7 @@ mod authority;
 mod delegation;
 mod filter;
 mod host;
+pub mod own_names;
 mod policy;
 mod principal;
 mod resource;

@@ -9,21 +9,25 @@ use crate::Operation::{
     All, Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, Read, Write,
 };
 use crate::ResourceType::{Group, Topic, TransactionalId};
+use crate::own_names::{
+    ALERTS_TOPIC, AUDIT_TOPIC, CONNECT_TOPICS, DEFINITIONS_TOPIC, OFFSETS_TOPIC, PIPELINES_TOPIC,
+    PREFIX as JOBS, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC,
+};
 use crate::{Acl, Pattern, Principal, Resource, ResourceType, Rights};
 
 /// Topics that hold secrets, or whose records the node acts on with its own rights.
+///
+/// Users keep the ACLs that they got, so this list can't grow. A new topic must be internal, or start with [`JOBS`].
 const ADMIN_TOPICS: [&str; 8] = [
-    "__consumer_offsets",
-    "__mainstem_audit",
-    "__transaction_state",
-    "connect-configs",
-    "connect-offsets",
-    "connect-status",
-    "mainstem.definitions",
-    "mainstem.pipelines",
+    OFFSETS_TOPIC,
+    AUDIT_TOPIC,
+    TRANSACTIONS_TOPIC,
+    CONNECT_TOPICS[0],
+    CONNECT_TOPICS[1],
+    CONNECT_TOPICS[2],
+    DEFINITIONS_TOPIC,
+    PIPELINES_TOPIC,
 ];
-/// The state topics, groups and transactional ids of jobs start with this.
-const JOBS: &str = "mainstem.";
 /// The group of Connect's workers. Its transactional ids start with it.
 const CONNECT: &str = "mainstem-connect";
 /// The same for workers whose topics start with [`JOBS`].
@@ -125,8 +129,8 @@ fn operator(principal: &Principal) -> Vec<Acl> {
             .map(|kind| Acl::allow(principal, All, Pattern::every(kind))),
     );
     for pattern in [
-        Pattern::literal(Topic, "_schemas"),
-        Pattern::literal(Topic, "__mainstem_alerts"),
+        Pattern::literal(Topic, SCHEMAS_TOPIC),
+        Pattern::literal(Topic, ALERTS_TOPIC),
         Pattern::prefixed(Topic, JOBS),
     ] {
         let changes = [Write, Create, Delete, Alter, AlterConfigs];

@@ -2,6 +2,7 @@
 //!
 //! Changes go to the controller, and are repeated if it moves. If a broker rejects one, the error has the broker's message.
 
+use mainstem_access::own_names;
 use mainstem_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use mainstem_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use mainstem_protocol::messages::metadata_response::MetadataResponseTopic;
@@ -77,12 +78,7 @@ impl TopicDetail {
 
     /// The same for a topic that may not exist.
     pub fn is_internal_name(name: &str) -> bool {
-        name.starts_with('_')
-            || name.starts_with("mainstem.")
-            || matches!(
-                name,
-                "connect-configs" | "connect-offsets" | "connect-status"
-            )
+        name.starts_with('_') || own_names::purpose(name).is_some()
     }
 }
 

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use mainstem_access::own_names::METADATA_TOPIC;
 use mainstem_protocol::Str;
 use mainstem_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use mainstem_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
@@ -383,7 +384,7 @@ impl Cluster {
     async fn quorum_on(connection: &Connection) -> Result<QuorumDetail, ClientError> {
         let request = |_| DescribeQuorumRequest {
             topics: vec![describe_quorum_request::TopicData {
-                topic_name: Str::from_static("__cluster_metadata"),
+                topic_name: Str::from_static(METADATA_TOPIC),
                 partitions: vec![describe_quorum_request::PartitionData { partition_index: 0 }],
             }],
         };

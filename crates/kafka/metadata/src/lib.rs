@@ -10,7 +10,8 @@ pub mod limits;
 pub mod stream;
 
 pub use image::{
-    AUDIT_TOPIC, Acls, AppliedQuota, ApplyError, Broker, Changed, ClientQuotas, ConfigResource,
-    Endpoint, EntityName, METADATA_TOPIC, MetadataImage, OffsetAndEpoch, PartitionState,
-    QuotaEntity, QuotaKey, Topic, Users, credential_record, is_internal, read_acl, redacted,
+    Acls, AppliedQuota, ApplyError, Broker, Changed, ClientQuotas, ConfigResource, Endpoint,
+    EntityName, MetadataImage, OffsetAndEpoch, PartitionState, QuotaEntity, QuotaKey, Topic, Users,
+    credential_record, read_acl, redacted,
 };
+pub use mainstem_access::own_names::{self, AUDIT_TOPIC, METADATA_TOPIC, is_internal};

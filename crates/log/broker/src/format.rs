@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use mainstem_access::own_names::METADATA_DIR;
 use mainstem_metadata::control::{FirstLevelError, check_first_levels, first_levels};
 use mainstem_metadata::credential_record;
 use mainstem_security::sasl::ScramUser;
@@ -13,7 +14,7 @@ use mainstem_storage::log_dir::{self, MetaProperties, read_meta, write_meta};
 
 use crate::clock::random_uuid;
 use crate::controller::{ImportedSecurity, write_first_snapshot};
-use crate::log_dirs::{DataDirError, METADATA_DIR, keep_names, missing_above};
+use crate::log_dirs::{DataDirError, keep_names, missing_above};
 
 /// What a directory is formatted for.
 #[derive(Clone, Debug, Default)]

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
-use mainstem_metadata::METADATA_TOPIC;
+use mainstem_access::own_names::{METADATA_DIR, METADATA_TOPIC, is_own_folder};
 use mainstem_protocol::Uuid;
 use mainstem_stdx::lock;
 use mainstem_storage::disk::{Disk, Entry, is_disk_full, is_no_descriptor};
@@ -32,11 +32,8 @@ use crate::config::Properties;
 use crate::descriptors::MaybeNoDescriptor;
 pub use journal::Replay;
 
-pub(crate) const METADATA_DIR: &str = "__cluster_metadata-0";
 /// The file in the metadata log's directory that Apache Kafka keeps its quorum state in.
 pub(crate) const QUORUM_STATE: &str = "quorum-state";
-/// The folder of a voter's Raft log.
-const QUORUM_DIR: &str = "__mainstem_quorum-0";
 const DELETE_SUFFIX: &str = "-delete";
 const STRAY_SUFFIX: &str = "-stray";
 
@@ -67,8 +64,19 @@ pub(crate) struct LogDirs {
 /// The topic and the index, if an entry of the log directory has a name like a partition.
 fn partition_of(entry: &Entry) -> Option<(&str, i32)> {
     let (topic, index) = entry.name.rsplit_once('-')?;
-    let may_be = entry.is_dir && entry.name != METADATA_DIR && entry.name != QUORUM_DIR;
+    let may_be = entry.is_dir && !is_own_folder(&entry.name);
     may_be.then_some((topic, index.parse().ok()?))
+}
+
+/// The name of a partition's directory, such as `orders-0`.
+///
+/// Stored metadata can have a topic `__mainstem_quorum`. Its first partition gets the ending `-00`, so it never touches the quorum's log.
+pub(crate) fn folder_of(topic: &str, index: i32) -> String {
+    let usual = format!("{topic}-{index}");
+    match is_own_folder(&usual) {
+        true => usual + "0",
+        false => usual,
+    }
 }
 
 fn is_partition(entry: &Entry) -> bool {
@@ -303,7 +311,6 @@ impl LogDirs {
     }
 
     fn rename(&self, path: &Path, suffix: &str) -> Result<PathBuf, DataDirError> {
-        self.check_no_metadata(path)?;
         let name = path
             .file_name()
             .map(|name| name.to_string_lossy().into_owned())
@@ -317,16 +324,6 @@ impl LogDirs {
         self.disk.rename(path, &renamed).map_err(disk_error)?;
         self.disk.sync_dir(&self.dir).map_err(disk_error)?;
         Ok(renamed)
-    }
-
-    /// Rejects the directories of the metadata log and of the quorum, which no topic may use.
-    fn check_no_metadata(&self, path: &Path) -> Result<(), DataDirError> {
-        if path != self.dir.join(METADATA_DIR) && path != self.dir.join(QUORUM_DIR) {
-            return Ok(());
-        }
-        let path = path.to_owned();
-        let what = "a topic has the name of the metadata log".to_owned();
-        Err(LogDirError::Damaged { path, what }.into())
     }
 
     fn doom(&self, path: &Path) -> Result<(), DataDirError> {
@@ -368,7 +365,7 @@ impl LogDirs {
     }
 
     pub(crate) fn path_of(&self, topic: &str, index: i32) -> PathBuf {
-        self.dir.join(format!("{topic}-{index}"))
+        self.dir.join(folder_of(topic, index))
     }
 
     pub(crate) fn error(&self, cause: std::io::Error) -> DataDirError {

@@ -35,4 +35,4 @@ pub use limits::TICK;
 pub use quorum::Quorum;
 pub use recovery::Survivor;
 pub use roster::{JoinError, Seat};
-pub use store::{Founding, QUORUM_DIR, Store, StoreError, Stored, Write, Written};
+pub use store::{Founding, Store, StoreError, Stored, Write, Written};

@@ -17,6 +17,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use mainstem_metadata::own_names::QUORUM_DIR;
 use mainstem_metadata::stream::SnapshotId;
 use mainstem_metadata::{Changed, MetadataImage};
 use mainstem_protocol::Uuid;
@@ -31,7 +32,6 @@ use crate::limits::{SEGMENT_BYTES, SNAPSHOT_BYTES, VOTERS, VOTERS_MAX};
 use crate::roster::{Roster, Seat};
 use crate::snapshot::{Base, Capture, Snapshot};
 
-pub const QUORUM_DIR: &str = "__mainstem_quorum-0";
 const STATE: &str = "state";
 const SNAPSHOT: &str = "snapshot";
 /// Nothing in this log depends on the time.

@@ -9,6 +9,7 @@ mod small;
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
+use mainstem_access::own_names::{METADATA_TOPIC, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use serde_json::{Value, json};
 
 use crate::cli::{DumpOptions, Global, LogCommand, RecordKind};
@@ -114,9 +115,9 @@ fn kind_of(file: &Path) -> RecordKind {
     let dir = dir.map(|name| name.to_string_lossy().into_owned());
     let dir = dir.unwrap_or_default();
     match dir.rsplit_once('-').map(|(topic, _)| topic) {
-        Some("__cluster_metadata") => RecordKind::ClusterMetadata,
-        Some("__consumer_offsets") => RecordKind::ConsumerOffsets,
-        Some("__transaction_state") => RecordKind::TransactionState,
+        Some(METADATA_TOPIC) => RecordKind::ClusterMetadata,
+        Some(OFFSETS_TOPIC) => RecordKind::ConsumerOffsets,
+        Some(TRANSACTIONS_TOPIC) => RecordKind::TransactionState,
         _ => RecordKind::Records,
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use mainstem_access::own_names;
 use mainstem_client::{
     ClientError, Cluster, ConfigChange, NewTopic, OffsetSpec, PartitionDetail, TopicDetail,
 };
@@ -365,7 +366,7 @@ async fn alter(
 }
 
 /// The topic with all views and sinks. A cluster of Apache Kafka has it, too, if it has workers.
-const DEFINITIONS: &str = "mainstem.definitions";
+const DEFINITIONS: &str = own_names::DEFINITIONS_TOPIC;
 
 async fn delete(global: &Global, cluster: &Cluster, name: &str) -> Result<(), Failure> {
     let topic = existing_topic(cluster, name).await?;

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
+use mainstem_access::own_names;
 use mainstem_client::{Cluster, ClusterOptions, OffsetSpec, TransactionError};
 use mainstem_stdx::Backoff;
 use tokio::sync::{Mutex, Notify};
@@ -24,7 +25,7 @@ use crate::{RegistryError, StoreError};
 pub(crate) use snapshot::Snapshot;
 use writer::Writer;
 
-const TOPIC: &str = "_schemas";
+const TOPIC: &str = own_names::SCHEMAS_TOPIC;
 
 #[derive(Debug)]
 pub(crate) struct Store {

@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use std::sync::OnceLock;
 use std::time::{Duration, SystemTime};
 
+use mainstem_access::own_names;
 use mainstem_client::stored::{Unreadable, Version, field};
 use mainstem_client::{Cluster, LogTable, TableError};
 use mainstem_security::{Home, Site};
@@ -22,7 +23,7 @@ use crate::schema::TopicSchema;
 use crate::statement::Kind;
 
 /// The topic with all definitions. It is also the transactional id of those who change it.
-pub const DEFINITIONS: &str = "mainstem.definitions";
+pub const DEFINITIONS: &str = own_names::DEFINITIONS_TOPIC;
 
 const VERSION: Version = Version(1);
 

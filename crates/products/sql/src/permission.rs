@@ -2,6 +2,7 @@
 //!
 //! Invariant: a job has grants for its own state topic, so [`check_job`] must cover every topic that a statement can choose.
 
+use mainstem_access::own_names;
 use mainstem_access::{Caller, Denied, Operation, Resource, Rights};
 use mainstem_jobs::{Job, late_topic};
 
@@ -12,7 +13,7 @@ use crate::schema::TopicSchema;
 use crate::statement::{Kind, kind_of};
 
 /// A job with one of these transactional ids would fence everybody who changes a definition or applies a pipeline.
-const OWN_WRITERS: [&str; 2] = [DEFINITIONS, "mainstem.pipelines"];
+const OWN_WRITERS: [&str; 2] = [DEFINITIONS, own_names::PIPELINES_TOPIC];
 
 /// Why a caller may not do something.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -70,7 +71,7 @@ pub fn is_admin(rights: &Rights) -> bool {
 
 /// Definitions, reports and the states of jobs. They hold passwords, and rows of any other topic.
 pub(crate) fn is_reserved(topic: &str) -> bool {
-    topic.starts_with("mainstem.")
+    topic.starts_with(own_names::PREFIX)
 }
 
 /// For filtering lists. A wildcard in an ACL doesn't open Mainstem's own topics.
@@ -161,7 +162,7 @@ pub(crate) fn check_write(rights: &Rights, topic: &str) -> Result<(), Refusal> {
         return Err(Refusal::Internal { topic });
     }
     require_topic(rights, Operation::Write, topic)?;
-    if topic == "_schemas" {
+    if topic == own_names::SCHEMAS_TOPIC {
         require_admin(rights, reserved(topic))?;
     }
     Ok(())

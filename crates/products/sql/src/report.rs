@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use mainstem_access::own_names;
 use mainstem_client::stored::{Version, field};
 use mainstem_client::{
     ClientError, Cluster, Deliveries, LogTable, NewRecord, Producer, ProducerOptions,
@@ -15,7 +16,7 @@ use crate::error::SqlError;
 use crate::topics::create_topic;
 
 /// The topic with the newest report of each job.
-pub(crate) const REPORTS: &str = "mainstem.status";
+pub(crate) const REPORTS: &str = own_names::REPORTS_TOPIC;
 
 const VERSION: Version = Version(1);
 

@@ -26,7 +26,8 @@ use crate::config::{
     topic_config,
 };
 use crate::limits::NODES_MIN;
-use crate::{AUDIT_TOPIC, ConfigResource, METADATA_TOPIC, MetadataImage, is_internal};
+use crate::own_names::is_reserved;
+use crate::{AUDIT_TOPIC, ConfigResource, MetadataImage, is_internal};
 
 /// Checks that a resource is valid, and that its type has configurations. Whether a topic exists is checked after its values, see
 /// [`check_topic`].
@@ -149,7 +150,7 @@ pub(super) fn check_together(
     }
     if let Some(contract) = Contract::of(topic, values) {
         contract.check_divert_topic(|name| {
-            let is_taken = name == topic || name == METADATA_TOPIC || is_internal(name);
+            let is_taken = name == topic || is_reserved(name) || is_internal(name);
             !is_taken && check_topic_name(name).is_ok()
         })?;
     }

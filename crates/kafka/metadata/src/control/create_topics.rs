@@ -20,7 +20,8 @@ use super::{Decision, MutationQuota};
 use crate::config::{check_topic_value, listed_topic_configs};
 use crate::image::partition_record;
 use crate::limits::{PARTITIONS_PER_REQUEST_MAX, RECORDS_PER_REQUEST_MAX, TOPIC_NAME_BYTES_MAX};
-use crate::{AUDIT_TOPIC, ConfigResource, METADATA_TOPIC, MetadataImage, PartitionState, Topic};
+use crate::own_names::{is_reserved, purpose};
+use crate::{ConfigResource, MetadataImage, PartitionState, Topic};
 
 /// Defaults for what a request leaves out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -177,7 +178,7 @@ pub fn check_topic_name(name: &str) -> Result<(), TopicNameError> {
 
 /// Checks that a topic name is valid and not in use.
 fn check_name(names: &Names<'_>, name: &Str) -> Result<(), CreateTopicError> {
-    if *name == METADATA_TOPIC || *name == AUDIT_TOPIC {
+    if is_reserved(name) {
         let name = name.clone();
         return Err(CreateTopicError::Reserved { name });
     }
@@ -186,7 +187,9 @@ fn check_name(names: &Names<'_>, name: &Str) -> Result<(), CreateTopicError> {
         let name = name.clone();
         return Err(CreateTopicError::Exists { name });
     }
-    match names.folded.get(&fold(name)) {
+    // A user's `__consumer.offsets` or `mainstem_definitions` must not keep the node from creating its own topic.
+    let is_obstacle = |other: &&&Str| purpose(name).is_none() || purpose(other).is_some();
+    match names.folded.get(&fold(name)).filter(is_obstacle) {
         Some(other) => Err(CreateTopicError::Collides {
             name: name.clone(),
             other: (*other).clone(),

@@ -16,9 +16,8 @@ use super::removal::unregister;
 use crate::config::cluster::{GROW, GROWN_FROM, TASK};
 use crate::image::partition_record;
 use crate::limits::{LOST_CHANGES_MAX, PRODUCER_ID_BLOCK};
+use crate::own_names::TRANSACTIONS_TOPIC;
 use crate::{ConfigResource, MetadataImage, PartitionState};
-
-const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 
 /// A lone node serves every partition of its image, also those that a directory from Apache Kafka places elsewhere.
 pub fn growth_records(

@@ -28,6 +28,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use imbl::OrdMap;
+use mainstem_access::own_names::is_internal;
 use mainstem_protocol::{Str, Uuid};
 
 use crate::config::TopicTable;
@@ -146,20 +147,6 @@ impl Topic {
     pub fn is_internal(&self) -> bool {
         is_internal(&self.name)
     }
-}
-
-/// The name of the metadata log. No topic has it.
-pub const METADATA_TOPIC: &str = "__cluster_metadata";
-
-/// The topic of the audit log. Clients can only read it.
-pub const AUDIT_TOPIC: &str = "__mainstem_audit";
-
-/// True for the names of internal topics, which belong to the node itself.
-pub fn is_internal(topic: &str) -> bool {
-    matches!(
-        topic,
-        "__consumer_offsets" | "__transaction_state" | "__share_group_state" | AUDIT_TOPIC
-    )
 }
 
 /// What a configuration belongs to.

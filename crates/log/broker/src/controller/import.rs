@@ -11,6 +11,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use mainstem_access::own_names::METADATA_DIR;
 use mainstem_metadata::stream::SnapshotId;
 use mainstem_protocol::batch::BatchHeader;
 use mainstem_protocol::messages::MetadataRecord;
@@ -18,7 +19,6 @@ use mainstem_protocol::messages::MetadataRecord;
 use super::metadata_log::MetadataLogError;
 use super::replay::Replayed;
 use crate::limits::IMPORTED_FILE_BYTES_MAX;
-use crate::log_dirs::METADATA_DIR;
 
 /// Why another node's metadata can't be used.
 #[derive(Debug, thiserror::Error)]

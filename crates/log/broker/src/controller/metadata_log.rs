@@ -16,6 +16,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use mainstem_access::own_names::METADATA_DIR;
 use mainstem_metadata::control::{StoredLevelError, first_levels};
 use mainstem_metadata::stream::{
     Fold, RECORDS_PER_BATCH, SnapshotId, StreamError, Voters, encode_records, leader_change,
@@ -35,7 +36,7 @@ use super::snapshots;
 use super::upkeep::{SnapshotLimits, Snapshots};
 use crate::clock::now_ms;
 use crate::descriptors::patiently;
-use crate::log_dirs::{METADATA_DIR, QUORUM_STATE};
+use crate::log_dirs::QUORUM_STATE;
 
 /// Why the metadata log cannot be used.
 #[derive(Debug, thiserror::Error)]

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use mainstem_access::own_names::OFFSETS_TOPIC;
 use mainstem_coordinator::group::consumer::{ConsumerReply, ConsumerRequest};
 use mainstem_coordinator::group::share::{ShareReply, ShareRequest};
 use mainstem_coordinator::group::streams::{StreamsReply, StreamsRequest};
@@ -18,9 +19,6 @@ use mainstem_storage::Verification;
 use super::{Coordinator, EncodeError, Machine, ShardInputs};
 use crate::config::Properties;
 use crate::partition::{Conditions, Marker};
-
-/// The topic for committed offsets.
-pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 pub(crate) type GroupCoordinator = Coordinator<Groups>;
 

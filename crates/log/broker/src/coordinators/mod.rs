@@ -19,9 +19,10 @@ mod shard;
 mod share_states;
 mod transactions;
 
-pub(crate) use groups::{GroupCoordinator, OFFSETS_TOPIC};
-pub(crate) use share_states::{SHARE_STATE_TOPIC, ShareStates, StateRequest};
-pub(crate) use transactions::{TRANSACTIONS_TOPIC, TransactionCoordinator};
+pub(crate) use groups::GroupCoordinator;
+pub(crate) use mainstem_access::own_names::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
+pub(crate) use share_states::{ShareStates, StateRequest};
+pub(crate) use transactions::TransactionCoordinator;
 
 use std::collections::BTreeMap;
 use std::error::Error;

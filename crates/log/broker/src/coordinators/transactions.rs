@@ -1,6 +1,7 @@
 //! Runs the transaction coordinator: its records are in `__transaction_state`.
 
 use bytes::Bytes;
+use mainstem_access::own_names::TRANSACTIONS_TOPIC;
 use mainstem_coordinator::transaction::{
     TransactionInput, TransactionJob, TransactionRecord, TransactionRecordError,
     TransactionSettings, TransactionVersion, Transactions,
@@ -12,9 +13,6 @@ use mainstem_protocol::batch::{BatchBuilder, BatchOptions, RecordRef, Records};
 use super::markers::MarkerWriter;
 use super::{Coordinator, EncodeError, Machine, ShardInputs};
 use crate::config::Properties;
-
-/// The topic for the states of transactions.
-pub(crate) const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 
 pub(crate) type TransactionCoordinator = Coordinator<Transactions>;
 

@@ -5,9 +5,8 @@ use std::collections::{HashMap, HashSet};
 use mainstem_access::Operation::{Create, Describe};
 use mainstem_access::Resource;
 use mainstem_metadata::control::check_topic_name;
-use mainstem_metadata::{
-    AUDIT_TOPIC, METADATA_TOPIC, MetadataImage, PartitionState, Topic, is_internal,
-};
+use mainstem_metadata::own_names::is_reserved;
+use mainstem_metadata::{MetadataImage, PartitionState, Topic, is_internal};
 use mainstem_protocol::messages::create_topics_request::CreatableTopic;
 use mainstem_protocol::messages::metadata_request::MetadataRequestTopic;
 use mainstem_protocol::messages::metadata_response::{
@@ -84,9 +83,7 @@ fn missing_topics(cx: &RequestContext, request: &MetadataRequest) -> Vec<Str> {
         .filter_map(|topic| topic.name.as_ref());
     let mut seen = HashSet::new();
     names
-        .filter(|name| {
-            image.topic(name).is_none() && **name != METADATA_TOPIC && **name != AUDIT_TOPIC
-        })
+        .filter(|name| image.topic(name).is_none() && !is_reserved(name))
         .filter(|name| seen.insert(*name))
         .cloned()
         .collect()

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use mainstem_access::own_names::QUORUM_TOPIC;
 use mainstem_metadata::control::{
     Registration, bootstrap, lead_partitions, prepare_audit_topic, register_broker, unfence_broker,
 };
@@ -26,7 +27,7 @@ use crate::connection_limits::Connections;
 use crate::controller::{MetadataLog, SnapshotLimits};
 use crate::fetch_sessions::FetchSessions;
 use crate::limits::{AUDIT_STOP, SYNC_THREADS};
-use crate::log_dirs::{DataDirError, LogDirs};
+use crate::log_dirs::{DataDirError, LogDirs, folder_of};
 use crate::node::Node;
 use crate::threads::Core;
 
@@ -149,7 +150,7 @@ pub(super) fn open_partitions(
     let mut names = HashSet::new();
     for topic in image.topics() {
         let here = applier.placed_here(topic);
-        names.extend(here.map(|index| format!("{}-{index}", topic.name)));
+        names.extend(here.map(|index| folder_of(&topic.name, index)));
     }
     // While a member was away, a topic may have been deleted or replaced, or its replica may have left. A directory from elsewhere is kept.
     let was_ours = |directory: &str| {
@@ -226,6 +227,11 @@ pub(super) fn report(node: &Node, repairs: Vec<Repair>) -> StartReport {
     }
     warnings.extend(node.listeners.iter().flat_map(super::listening::warnings));
     let image = node.metadata.load();
+    if image.topic(QUORUM_TOPIC).is_some() {
+        warnings.push(format!(
+            "topic {QUORUM_TOPIC} has a reserved name, and isn't the log of the quorum; remove it with: mainstem topic delete {QUORUM_TOPIC}"
+        ));
+    }
     StartReport {
         node_id: node.node_id,
         cluster_id: node.cluster_id.to_string(),

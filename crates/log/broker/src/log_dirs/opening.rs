@@ -35,7 +35,6 @@ impl LogDirs {
         journal: Option<&Arc<Journal>>,
     ) -> Result<OpenedLog, DataDirError> {
         let path = self.path_of(topic, index);
-        self.check_no_metadata(&path)?;
         let (exists, found) = patiently(|| self.look_at(&path))?;
         // Without an id, the directory was created just before a crash.
         let same = exists && found.is_none_or(|found| found == topic_id);

@@ -49,6 +49,7 @@ mod mutate;
 mod mutations;
 mod no_authorizer;
 mod offsets;
+mod own_names;
 mod permissions;
 mod power_failure;
 mod properties;

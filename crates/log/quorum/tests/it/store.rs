@@ -2,7 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use mainstem_quorum::{Fault, Options, QUORUM_DIR, Quorum, Store, StoreError};
+use mainstem_metadata::own_names::QUORUM_DIR;
+use mainstem_quorum::{Fault, Options, Quorum, Store, StoreError};
 use mainstem_storage::disk::{Disk, MemDisk};
 
 use crate::{Cluster, DATA, Node, founding, has_setting, new_disk, options, seat, setting, shared};

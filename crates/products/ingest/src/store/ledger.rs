@@ -8,6 +8,7 @@
 
 use std::rc::Rc;
 
+use mainstem_access::own_names;
 use mainstem_access::{Grant, Operation, Resource};
 use mainstem_client::when::now_ms;
 use mainstem_client::{
@@ -25,7 +26,7 @@ use crate::limits::{PATIENCE, RECEIPT_IDLE_WAIT, RECEIPT_LIFETIME_MS, RECEIPT_PA
 use crate::records::Run;
 use crate::refusal::Refusal;
 
-const TOPIC: &str = "mainstem.http-receipts";
+const TOPIC: &str = own_names::RECEIPTS_TOPIC;
 
 pub(crate) struct Ledger {
     node_id: i32,

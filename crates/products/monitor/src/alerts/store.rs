@@ -1,6 +1,7 @@
 //! Rules and silences that all monitors of a cluster share, in a compacted topic. Only a write creates the topic.
 
 use mainstem_access::Caller;
+use mainstem_access::own_names;
 use mainstem_client::stored::{Unreadable, VERSION_FIELD, Version};
 use mainstem_client::{Cluster, LogTable, TableError, TableWriter};
 use serde::Serialize;
@@ -11,7 +12,7 @@ use super::limits::{ENTRY_BYTES, STORED};
 use super::{RuleDefinition, Silence};
 
 /// The topic of stored rules and silences, and the transactional id of its writers.
-pub const RULES_TOPIC: &str = "__mainstem_alerts";
+pub const RULES_TOPIC: &str = own_names::ALERTS_TOPIC;
 
 /// Entries of version 1 don't state it, because release 6ac3f61d drops a rule with any other field.
 const VERSION: Version = Version(1);

@@ -1,5 +1,6 @@
 //! The pipelines that `mainstem pipeline apply` has stored: their names and their members.
 
+use mainstem_access::own_names;
 use mainstem_client::LogTable;
 use mainstem_client::stored::field;
 
@@ -7,7 +8,7 @@ use super::{FlowEdge, FlowKind, FlowNode, Pipeline};
 use crate::model::{AppliedPipeline, Claim};
 
 /// The topic of applied pipelines, and the transactional id of its writers.
-pub const PIPELINES: &str = "mainstem.pipelines";
+pub const PIPELINES: &str = own_names::PIPELINES_TOPIC;
 /// In that topic, the key of a pipeline is this and its name.
 pub const PIPELINE_KEY: &str = "pipeline/";
 

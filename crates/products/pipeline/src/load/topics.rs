@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use mainstem_metadata::config::{check_topic_value, listed_topic_configs, topic_config};
 use mainstem_metadata::control::check_topic_name;
+use mainstem_metadata::own_names;
 use mainstem_monitor::Unit;
 use mainstem_monitor::alerts::parse_quantity;
 use mainstem_schema::{Schema, SchemaType};
@@ -104,7 +105,7 @@ fn check(reader: &mut Reader, node: &Node, topic: &Topic) {
             );
             reader.report(&entry.place(), message, "remove this key, or \"external\"");
         }
-    } else if topic.name.starts_with("__") || topic.name == "_schemas" {
+    } else if topic.name.starts_with("__") || topic.name == own_names::SCHEMAS_TOPIC {
         reader.report(
             &topic.place,
             format!("the name {} is reserved for the cluster", topic.name),

@@ -1,6 +1,7 @@
 //! Runs the share coordinator: its records are in `__share_group_state`.
 
 use bytes::Bytes;
+use mainstem_access::own_names::SHARE_STATE_TOPIC;
 use mainstem_coordinator::Offset;
 use mainstem_coordinator::share::state::{
     StateInput, StateJob, StateRecord, StateRecordError, StoredStates,
@@ -10,8 +11,6 @@ use mainstem_protocol::ErrorCode;
 use mainstem_protocol::batch::{BatchBuilder, BatchOptions, RecordRef, Records};
 
 use crate::coordinators::{EncodeError, Machine, ShardInputs};
-
-pub(crate) const SHARE_STATE_TOPIC: &str = "__share_group_state";
 
 impl Machine for StoredStates {
     const TOPIC: &'static str = SHARE_STATE_TOPIC;

@@ -4,11 +4,11 @@ mod machine;
 mod remote;
 mod wire;
 
-pub(crate) use machine::SHARE_STATE_TOPIC;
 pub(crate) use wire::StateRequest;
 
 use std::sync::Arc;
 
+use mainstem_access::own_names::SHARE_STATE_TOPIC;
 use mainstem_coordinator::share::state::{Operation, StateInput, StateReply, StoredStates};
 use mainstem_coordinator::share::{SharePartition, ShareState, StateSummary, StateWrite};
 use mainstem_protocol::ErrorCode;

@@ -1,5 +1,6 @@
 //! How far the dead letters of jobs and contracts are put back. Connect stores that itself for connectors.
 
+use mainstem_access::own_names;
 use mainstem_client::{
     ClientError, Cluster, LogTable, OffsetSpec, ReadError, TableError, TransactionError,
 };
@@ -12,7 +13,7 @@ use crate::http::ApiError;
 use crate::limits::CLUSTER_TIMEOUT;
 
 /// A key is the owner, the id of its topic of dead letters and a partition. Its value is the next offset: format version 1 is a bare number.
-pub(super) const REDRIVES: &str = "__mainstem_redrives";
+pub(super) const REDRIVES: &str = own_names::REDRIVES_TOPIC;
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum RedriveError {

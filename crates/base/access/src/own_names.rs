@@ -1,0 +1,83 @@
+//! The names that the node uses for itself: its topics, and the folders of its data directory that look like partitions.
+//!
+//! Invariant: this is the only list. A new topic of the node gets a row in [`TOPICS`], which decides how it is protected.
+//!
+//! The other entries of a data directory, such as `sql-state`, don't end with a number. So no partition can have their names.
+
+/// The log of a lone node's metadata.
+pub const METADATA_TOPIC: &str = "__cluster_metadata";
+pub const METADATA_DIR: &str = "__cluster_metadata-0";
+/// The Raft log of a cluster's metadata.
+pub const QUORUM_TOPIC: &str = "__mainstem_quorum";
+pub const QUORUM_DIR: &str = "__mainstem_quorum-0";
+
+/// The audit log. Clients can only read it.
+pub const AUDIT_TOPIC: &str = "__mainstem_audit";
+pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
+pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
+pub const SHARE_STATE_TOPIC: &str = "__share_group_state";
+
+pub const SCHEMAS_TOPIC: &str = "_schemas";
+pub const ALERTS_TOPIC: &str = "__mainstem_alerts";
+pub const REDRIVES_TOPIC: &str = "__mainstem_redrives";
+pub const DEFINITIONS_TOPIC: &str = "mainstem.definitions";
+pub const PIPELINES_TOPIC: &str = "mainstem.pipelines";
+pub const REPORTS_TOPIC: &str = "mainstem.status";
+pub const RECEIPTS_TOPIC: &str = "mainstem.http-receipts";
+/// Connect's topics, unless an option renames them.
+pub const CONNECT_TOPICS: [&str; 3] = ["connect-configs", "connect-offsets", "connect-status"];
+/// Every topic that starts with this belongs to a product. So do the groups and transactional ids of jobs.
+pub const PREFIX: &str = "mainstem.";
+
+/// What the node uses a name for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    /// A log that isn't a topic has the folder of its partition 0. No topic may have the name.
+    Folder,
+    /// The broker writes it. A wildcard in an ACL doesn't allow a change.
+    Internal,
+    /// A product writes it as a client. Another system may take the product's place, so ordinary ACLs decide.
+    Product,
+}
+
+pub const TOPICS: [(&str, Purpose); 16] = [
+    (METADATA_TOPIC, Purpose::Folder),
+    (QUORUM_TOPIC, Purpose::Folder),
+    (AUDIT_TOPIC, Purpose::Internal),
+    (OFFSETS_TOPIC, Purpose::Internal),
+    (TRANSACTIONS_TOPIC, Purpose::Internal),
+    (SHARE_STATE_TOPIC, Purpose::Internal),
+    (SCHEMAS_TOPIC, Purpose::Product),
+    (ALERTS_TOPIC, Purpose::Product),
+    (REDRIVES_TOPIC, Purpose::Product),
+    (DEFINITIONS_TOPIC, Purpose::Product),
+    (PIPELINES_TOPIC, Purpose::Product),
+    (REPORTS_TOPIC, Purpose::Product),
+    (RECEIPTS_TOPIC, Purpose::Product),
+    (CONNECT_TOPICS[0], Purpose::Product),
+    (CONNECT_TOPICS[1], Purpose::Product),
+    (CONNECT_TOPICS[2], Purpose::Product),
+];
+
+/// `None` for the topics of users.
+pub fn purpose(topic: &str) -> Option<Purpose> {
+    let row = TOPICS.iter().find(|(name, _)| *name == topic);
+    let by_prefix = || topic.starts_with(PREFIX).then_some(Purpose::Product);
+    row.map(|(_, purpose)| *purpose).or_else(by_prefix)
+}
+
+/// True for the topics that the broker writes. Kafka's protocol calls them internal.
+pub fn is_internal(topic: &str) -> bool {
+    // Every Produce calls this.
+    topic.starts_with("__") && purpose(topic) == Some(Purpose::Internal)
+}
+
+/// True if no client may create a topic with this name.
+pub fn is_reserved(topic: &str) -> bool {
+    topic == AUDIT_TOPIC || purpose(topic) == Some(Purpose::Folder)
+}
+
+/// True for a folder that is named like a partition, but holds the metadata.
+pub fn is_own_folder(folder: &str) -> bool {
+    folder.strip_suffix("-0").and_then(purpose) == Some(Purpose::Folder)
+}

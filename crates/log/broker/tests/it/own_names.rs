@@ -1,0 +1,90 @@
+//! Tests that no topic of a user gets in the way of the node's own topics and folders.
+
+use mainstem_access::own_names::{Purpose, QUORUM_DIR, QUORUM_TOPIC, TOPICS, is_reserved};
+use mainstem_protocol::ErrorCode;
+use mainstem_protocol::messages::CreateTopicsRequest;
+use mainstem_protocol::messages::create_topics_request::CreatableTopic;
+
+use crate::kafka_directory::{OTHER_ID, directory, image, snapshot, topic_records};
+use crate::power_failure::delete_topic;
+use crate::wire::{Wire, batch, code, node, produce, topic};
+
+pub(crate) fn create(wire: &mut Wire, name: &str) -> ErrorCode {
+    let topics = vec![CreatableTopic {
+        name: name.into(),
+        num_partitions: 1,
+        replication_factor: 1,
+        ..CreatableTopic::default()
+    }];
+    let request = CreateTopicsRequest {
+        topics,
+        ..CreateTopicsRequest::default()
+    };
+    ErrorCode::from_code(wire.ask(7, &request).topics[0].error_code)
+}
+
+#[test]
+fn no_topic_gets_the_folder_of_the_metadata() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(dir.path());
+    let mut wire = Wire::to(&node);
+    for (name, _) in TOPICS.iter().filter(|(_, it)| *it == Purpose::Folder) {
+        assert_eq!(create(&mut wire, name), ErrorCode::InvalidRequest, "{name}");
+        let on_demand = topic(&mut wire, name).topics[0].error_code;
+        assert_eq!(on_demand, ErrorCode::UnknownTopicOrPartition.code());
+    }
+    node.stop().unwrap();
+}
+
+#[test]
+fn a_similar_name_blocks_only_the_topics_of_users() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(dir.path());
+    let mut wire = Wire::to(&node);
+    let names = TOPICS.iter().map(|(name, _)| *name);
+    let names = names.filter(|name| !is_reserved(name) && name.contains(['.', '_']));
+    let own = names.chain(["mainstem.totals.state"]);
+    let own = own.map(|name| (name, ErrorCode::None));
+    for (name, expected) in own.chain([("eu.orders", ErrorCode::InvalidTopicException)]) {
+        let similar = match name.contains('.') {
+            true => name.replace('.', "_"),
+            false => name.replace('_', "."),
+        };
+        assert_eq!(create(&mut wire, &similar), ErrorCode::None, "{similar}");
+        assert_eq!(create(&mut wire, name), expected, "{name}");
+    }
+    node.stop().unwrap();
+}
+
+#[test]
+fn a_stored_topic_with_the_name_of_the_quorum_leaves_its_folder_alone() {
+    let records = [image(), topic_records(QUORUM_TOPIC, OTHER_ID)].concat();
+    let name = "00000000000000000100-0000000005.checkpoint";
+    let dir = directory(&[(name, &snapshot(&[1], &records))]);
+    let witness = dir.path().join(QUORUM_DIR).join("witness");
+    let is_warning = |warning: &String| warning.contains(QUORUM_TOPIC);
+
+    let first = node(dir.path());
+    assert!(first.report.warnings.iter().any(is_warning));
+    std::fs::create_dir(dir.path().join(QUORUM_DIR)).unwrap();
+    std::fs::write(&witness, "kept").unwrap();
+    for name in ["orders", QUORUM_TOPIC] {
+        let produced = produce(&mut Wire::to(&first), name, batch(b"one"));
+        assert_eq!(code(&produced), ErrorCode::None, "{name}");
+    }
+    first.abort();
+
+    let second = node(dir.path());
+    let mut wire = Wire::to(&second);
+    assert_eq!(
+        produce(&mut wire, QUORUM_TOPIC, batch(b"two")).base_offset,
+        1
+    );
+    delete_topic(&mut wire, QUORUM_TOPIC);
+    second.stop().unwrap();
+
+    let third = node(dir.path());
+    assert!(!third.report.warnings.iter().any(is_warning));
+    third.stop().unwrap();
+    assert_eq!(std::fs::read_to_string(witness).unwrap(), "kept");
+}
