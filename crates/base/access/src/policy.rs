@@ -1,8 +1,11 @@
 //! Decides whether a caller may do something, with the semantics of Apache Kafka's `StandardAuthorizer`.
+//!
+//! There is one more rule: only an admin, or an ACL with its exact name, may change an internal topic.
 
 use std::collections::BTreeSet;
 use std::fmt;
 
+use crate::own_names::is_internal;
 use crate::{
     Acl, AclSet, Caller, Operation, PatternType, Permission, Principal, Resource, ResourceType,
 };
@@ -12,6 +15,8 @@ use crate::{
 pub enum Verdict<'a> {
     SuperUser,
     DeniedBy(&'a Acl),
+    /// It changes an internal topic, and only a wildcard, a prefix or the default would allow that.
+    OnlyForAdmins,
     AllowedBy(&'a Acl),
     /// The resource has no ACL for anybody, so `allow.everyone.if.no.acl.found` decided.
     NoAclFound {
@@ -26,7 +31,7 @@ impl Verdict<'_> {
         match self {
             Self::SuperUser | Self::AllowedBy(_) => true,
             Self::NoAclFound { is_allowed } => is_allowed,
-            Self::DeniedBy(_) | Self::NotGranted => false,
+            Self::DeniedBy(_) | Self::OnlyForAdmins | Self::NotGranted => false,
         }
     }
 }
@@ -40,6 +45,9 @@ impl fmt::Display for Verdict<'_> {
             Self::NoAclFound { is_allowed } => write!(
                 out,
                 "the resource has no ACL, and allow.everyone.if.no.acl.found is {is_allowed}"
+            ),
+            Self::OnlyForAdmins => out.write_str(
+                "a change of an internal topic needs ALTER on the cluster, or an ACL with the topic's name",
             ),
             Self::NotGranted => out.write_str("no ACL allows it"),
         }
@@ -81,7 +89,7 @@ impl Policy {
         if self.is_super_user(&caller.principal) {
             return Verdict::SuperUser;
         }
-        let mut allowed_by = None;
+        let (mut allowed_by, mut is_named) = (None, false);
         for acl in acls
             .on(resource, caller)
             .filter(|acl| acl.covers(operation))
@@ -90,14 +98,39 @@ impl Policy {
                 Permission::Deny => return Verdict::DeniedBy(acl),
                 Permission::Allow => allowed_by = allowed_by.or(Some(acl)),
             }
+            is_named |= *acl.pattern.name == *resource.name;
         }
-        match allowed_by {
+        let verdict = match allowed_by {
             Some(acl) => Verdict::AllowedBy(acl),
             None if acls.guards(resource) => Verdict::NotGranted,
             None => Verdict::NoAclFound {
                 is_allowed: self.allows_if_no_acl,
             },
+        };
+        match verdict.is_allowed() && !is_named && self.withholds(acls, caller, operation, resource)
+        {
+            true => Verdict::OnlyForAdmins,
+            false => verdict,
         }
+    }
+
+    /// True if this changes an internal topic, and the caller is no admin. A right on the cluster doesn't allow that either.
+    ///
+    /// A DENY in the roles wouldn't do: users keep the ACLs that they got before a topic was invented.
+    pub fn withholds(
+        &self,
+        acls: &AclSet,
+        caller: &Caller,
+        operation: Operation,
+        resource: Resource<'_>,
+    ) -> bool {
+        use Operation::{Alter, AlterConfigs, Create, Delete, Write};
+        resource.kind == ResourceType::Topic
+            && matches!(operation, Write | Create | Delete | Alter | AlterConfigs)
+            && is_internal(resource.name)
+            && !self
+                .decide(acls, caller, Alter, Resource::CLUSTER)
+                .is_allowed()
     }
 
     /// True if the caller may perform the operation on at least one resource of a type (KIP-679). No operation is implied.

@@ -288,6 +288,20 @@ fn each_role_has_its_rights_and_only_an_admin_can_gain_more() {
 }
 
 #[test]
+fn an_operator_can_change_no_topic_of_the_node() {
+    let alice = caller("alice", "10.0.0.1");
+    let acls = AclSet::from_iter(Role::Operator.acls(&alice.principal));
+    for (name, purpose) in own_names::TOPICS {
+        // Operators redrive dead letters, and a folder's name is no topic.
+        let is_open = name == own_names::REDRIVES_TOPIC || purpose == own_names::Purpose::Folder;
+        for operation in [Write, Create, Delete, Alter, AlterConfigs] {
+            let verdict = Policy::default().decide(&acls, &alice, operation, Resource::topic(name));
+            assert_eq!(verdict.is_allowed(), is_open, "{operation} {name}");
+        }
+    }
+}
+
+#[test]
 fn no_name_adds_a_grant_to_a_delegation() {
     let forged = "+2,2,6,secret";
     for name in ["", "*", "jörg,1", forged, "User:admin@::1"] {

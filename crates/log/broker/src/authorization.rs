@@ -126,6 +126,7 @@ impl Access {
         Check {
             restricted,
             operation,
+            has_cluster_right: false,
         }
     }
 
@@ -189,6 +190,8 @@ pub(crate) struct Check<'a> {
     /// `None` allows everything.
     restricted: Option<&'a Restricted>,
     operation: Operation,
+    /// See [`Self::or_cluster`].
+    has_cluster_right: bool,
 }
 
 impl Check<'_> {
@@ -215,12 +218,11 @@ impl Check<'_> {
             (TopicKey::Name(name), _) => self.topic(name),
             (TopicKey::Id(id), Some(restricted)) => {
                 let image = restricted.decisions.authorizer.metadata.load();
-                self.topic(
-                    &image
-                        .topic_by_id(*id)
-                        .ok_or(ErrorCode::UnknownTopicId)?
-                        .name,
-                )
+                match image.topic_by_id(*id) {
+                    Some(topic) => self.topic(&topic.name),
+                    None if self.has_cluster_right => Ok(()),
+                    None => Err(ErrorCode::UnknownTopicId),
+                }
             }
         }
     }
@@ -234,20 +236,33 @@ impl Check<'_> {
         }
     }
 
-    /// Allows everything to a caller who may perform `operation` on the cluster.
+    /// Allows everything to a caller who may perform `operation` on the cluster, except what [`Policy::withholds`].
     pub(crate) fn or_cluster(self, operation: Operation) -> Self {
-        let has_it = Self { operation, ..self }.allows(Resource::CLUSTER);
         Self {
-            restricted: self.restricted.filter(|_| !has_it),
+            has_cluster_right: Self { operation, ..self }.allows(Resource::CLUSTER),
             ..self
         }
+    }
+
+    fn is_allowed_by_cluster(self, decisions: &Decisions, resource: Resource<'_>) -> bool {
+        let Authorizer {
+            policy, metadata, ..
+        } = &*decisions.authorizer;
+        self.has_cluster_right
+            && !policy.withholds(
+                metadata.load().acls().index(),
+                &decisions.caller,
+                self.operation,
+                resource,
+            )
     }
 
     /// For filtering lists: a denial isn't audited.
     pub(crate) fn allows(self, resource: Resource<'_>) -> bool {
         self.restricted.is_none_or(|Restricted { decisions, .. }| {
             let (authorizer, caller) = (&decisions.authorizer, &decisions.caller);
-            decisions.is_granted(self.operation, resource)
+            self.is_allowed_by_cluster(decisions, resource)
+                || decisions.is_granted(self.operation, resource)
                 || authorizer.allows(caller, self.operation, resource)
         })
     }
@@ -292,7 +307,8 @@ impl Check<'_> {
         else {
             return Ok(());
         };
-        if decisions.allows(operation, resource) {
+        if self.is_allowed_by_cluster(decisions, resource) || decisions.allows(operation, resource)
+        {
             return Ok(());
         }
         if denials.fetch_add(1, Ordering::Relaxed) < AUDITED_DENIALS_MAX {

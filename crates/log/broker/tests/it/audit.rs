@@ -62,7 +62,11 @@ pub(crate) fn events(wire: &mut Wire, partition: i32) -> Vec<Value> {
     events
 }
 
-fn alter(wire: &mut Wire, (resource_type, name): (i8, &str), (key, value): (&str, &str)) -> i16 {
+pub(crate) fn alter(
+    wire: &mut Wire,
+    (resource_type, name): (i8, &str),
+    (key, value): (&str, &str),
+) -> i16 {
     let config = AlterableConfig {
         name: Str::from(key),
         config_operation: 0,
@@ -79,7 +83,7 @@ fn alter(wire: &mut Wire, (resource_type, name): (i8, &str), (key, value): (&str
     wire.ask(1, &request).responses[0].error_code
 }
 
-fn grow(wire: &mut Wire, name: &str, count: i32) -> i16 {
+pub(crate) fn grow(wire: &mut Wire, name: &str, count: i32) -> i16 {
     let topics = vec![CreatePartitionsTopic {
         name: Str::from(name),
         count,

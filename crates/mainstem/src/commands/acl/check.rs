@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 
 use mainstem_access::{
-    Acl, AclSet, Caller, Operation, Pattern, Policy, Resource, ResourceType, Verdict,
+    Acl, AclSet, Caller, Operation, Pattern, Policy, Resource, ResourceType, Verdict, own_names,
 };
 use mainstem_client::{AclSettings, Cluster, OPEN_BY_DEFAULT, SUPER_USERS};
 use mainstem_protocol::ErrorCode;
@@ -41,7 +41,7 @@ pub(super) async fn run(
             );
         }
     }
-    if is_granted_by_cluster(options) {
+    if is_granted_by_cluster(options) || own_names::is_internal(&options.resource.name) {
         acls.extend(cluster.acls(&applying_to(&Pattern::cluster())).await?);
     }
     let (acls, settings) = (AclSet::from_iter(acls), AclSettings::of(cluster).await?);
@@ -77,9 +77,13 @@ fn decide<'a>(policy: &Policy, acls: &'a AclSet, options: &CheckOptions) -> Verd
     let address = options.host.unwrap_or(Ipv4Addr::UNSPECIFIED.into());
     let caller = Caller::new(options.who.clone(), address);
     let (kind, name) = (options.resource.kind, &*options.resource.name);
-    let own = policy.decide(acls, &caller, options.operation, Resource { kind, name });
+    let resource = Resource { kind, name };
+    let own = policy.decide(acls, &caller, options.operation, resource);
     let wide = policy.decide(acls, &caller, options.operation, Resource::CLUSTER);
     match is_granted_by_cluster(options) && !own.is_allowed() && wide.is_allowed() {
+        true if policy.withholds(acls, &caller, options.operation, resource) => {
+            Verdict::OnlyForAdmins
+        }
         true => wide,
         false => own,
     }

@@ -3,6 +3,7 @@
 mod callers;
 mod consumer_groups;
 mod escalation;
+mod internal_topics;
 mod requests;
 mod share_offsets;
 mod streams;
