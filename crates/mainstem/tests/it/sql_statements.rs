@@ -148,6 +148,16 @@ fn each_statement_needs_the_rights_for_what_it_does() {
     }
     secured.must("acl allow ann create later");
     out("CREATE VIEW later AS SELECT 1");
+    let takeover = "CREATE SOURCE payouts (n BIGINT) WITH (topic = 'orders')";
+    secured.must("topic create payouts");
+    for right in ["create", "read", "write"] {
+        refused(
+            takeover,
+            &format!("{} on topic payouts", right.to_uppercase()),
+        );
+        secured.must(&format!("acl allow ann {right} payouts"));
+    }
+    out(takeover);
     for grant in [
         "read v",
         "write v",

@@ -171,6 +171,11 @@ impl Definition {
     pub(crate) fn is_job(&self) -> bool {
         matches!(self.kind, Kind::View | Kind::Insert | Kind::Sink)
     }
+
+    /// True if a query for `name` gets other rows than those of the topic with that name.
+    pub(crate) fn hides(&self, name: &str) -> bool {
+        self.kind == Kind::PlainView || self.schema.as_ref().is_some_and(|it| it.topic != name)
+    }
 }
 
 /// All definitions by name.

@@ -195,7 +195,7 @@ pub(crate) fn check_new(
         return Ok(());
     }
     // It would hide a later topic of its name from all who can see it.
-    if new.kind == Kind::PlainView {
+    if new.hides(name) {
         check_create(rights, name)?;
     }
     if new.is_job() && OWN_WRITERS.contains(&Job::new(name, &[]).id().as_str()) {
@@ -209,6 +209,12 @@ pub(crate) fn check_new(
         true => Ok(()),
         false => Err(Refusal::TooMany),
     }
+}
+
+/// The author of a definition with an existing topic's name gets what others insert, and decides what they read.
+pub(crate) fn check_hiding(rights: &Rights, topic: &str) -> Result<(), Refusal> {
+    require_topic(rights, Operation::Read, topic)?;
+    require_topic(rights, Operation::Write, topic)
 }
 
 /// Whoever could create a job may pause, resume and restart it.

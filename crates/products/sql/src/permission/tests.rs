@@ -59,6 +59,7 @@ fn node() -> Arc<Node> {
         literal("ann", Read, "masked"),
         literal("ann", Write, "inbox"),
         literal("ann", Create, "inbox"),
+        literal("ann", Create, "s"),
         literal("ann", All, "totals"),
         literal("ann", All, "dlq.totals"),
         literal("wild", All, "*"),
@@ -137,6 +138,10 @@ const CREATIONS: &str = "
 ann  | CREATE SOURCE s (n INT) WITH (topic = 'orders') |
 ann  | CREATE SOURCE s (n INT) WITH (topic = 'inbox') |
 ann  | CREATE SOURCE s (n INT) WITH (topic = 'secret') | READ on topic secret
+ann  | CREATE SOURCE payouts (n INT) WITH (topic = 'inbox') | CREATE on topic payouts
+ann  | CREATE TABLE payouts (n INT PRIMARY KEY) WITH (topic = 'inbox') | CREATE on topic payouts
+ann  | VIEW payouts WITH (topic = 'totals', errors.deadletterqueue.topic.name = 'dlq.totals') AS SELECT n FROM orders | CREATE on topic payouts
+wild | CREATE SOURCE secret (n INT) WITH (topic = 'inbox') | CREATE on topic secret
 wild | CREATE SOURCE s (n INT) WITH (topic = 'mainstem.definitions') | only an admin
 wild | CREATE SOURCE s (n INT) WITH (topic = 'mainstem.masked.state') | only an admin
 ann  | VIEW totals AS SELECT n FROM orders |

@@ -171,6 +171,8 @@ impl Session {
         let created = self
             .create(&name, (&statement, Inputs::Query(&query)), same, new)
             .await?;
+        let hidden = self.hidden_topics(vec![into.text.clone()], &shown).await?;
+        self.warnings.extend(hidden);
         let started = self.started(&name, created).await?;
         self.warn_of_disorder(&name, started).await
     }

@@ -6,6 +6,7 @@ mod create;
 mod declared;
 mod drivers;
 mod flink;
+mod hiding;
 mod jobs;
 mod lakes;
 mod lookup;

@@ -9,6 +9,7 @@ use mainstem_access::{Operation, Rights};
 use mainstem_client::{Cluster, ConfigChange, NewTopic, OffsetSpec};
 use mainstem_jobs::Job;
 
+use super::hiding::check_new_name;
 use super::jobs::STOP;
 use super::output::{check_empty, has_records};
 use super::store::new_sources;
@@ -74,6 +75,10 @@ impl Session {
         }
         let steps = self.steps(name, (&statement, &create.text), (&all, &inferred))?;
         let cluster = self.connected().await?.cluster.clone();
+        let mut hiding = None;
+        if let Some(own) = steps.iter().find(|step| step.name == name.text) {
+            hiding = check_new_name(&cluster, &self.rights, &own.name, &own.new).await?;
+        }
         let effects = self
             .effects(&cluster, &steps, &inferred.added_to(all.clone()))
             .await?;
@@ -87,7 +92,8 @@ impl Session {
             });
         }
         let done = self.rebuild(&name.text, steps, (&all, &inferred)).await?;
-        self.warnings.extend(inferred.warnings);
+        self.warnings
+            .extend(inferred.warnings.into_iter().chain(hiding));
         if let Inputs::Query(query) = inputs {
             self.warnings.extend(cautions(query));
         } else if let Statement::CreateTopic { schema, .. } = &statement {

@@ -1,8 +1,11 @@
 //! Stores a new definition with its inferred sources, if its name is free and the user has the rights.
 
+use std::sync::OnceLock;
+
 use mainstem_access::Rights;
 
 use super::Session;
+use super::hiding::check_new_name;
 use super::undeclared::{Inferred, Inputs};
 use crate::define::{Draft, Query, check_dead_letters};
 use crate::definitions::{Catalog, Change, Definition, Definitions};
@@ -50,6 +53,7 @@ impl Session {
             new_sources(&self.rights, &inferred, &mut all)?;
             check_new(&self.rights, (&name.text, &definition), &all)?;
         }
+        let hiding = OnceLock::new();
         let decide = async |all: &Catalog| -> Result<Vec<Change>, SqlError> {
             if exists(name, &same, (all, &visible(&self.rights, all.clone())))? {
                 return Ok(Vec::new());
@@ -60,6 +64,8 @@ impl Session {
             definition.number = all.next_number();
             definition.owner = self.rights.caller().map(ToString::to_string);
             check_new(&self.rights, (&name.text, &definition), all)?;
+            let warning = check_new_name(&cluster, &self.rights, &name.text, &definition).await?;
+            hiding.get_or_init(|| warning);
             check_dead_letters(&definition, all).map_err(|error| error.at(name.place))?;
             if let Some(query) = query {
                 self.prepare(&cluster, query).await?;
@@ -72,6 +78,7 @@ impl Session {
             self.audit("sql.create", name, None, Some(&source.statement));
         }
         self.warnings.extend(inferred.warnings);
+        self.warnings.extend(hiding.into_inner().flatten());
         self.audit("sql.create", &name.text, None, Some(statement));
         Ok(true)
     }

@@ -82,12 +82,9 @@ impl Session {
                 }
             }
         }
-        if !views.is_empty() {
-            let topics = self.readable_topics().await?;
-            let hiding = views.iter().filter(|view| topics.contains(view));
-            let warning = |view| format!("{view} is a VIEW, which hides the topic of that name");
-            inferred.warnings.extend(hiding.map(warning));
-        }
+        inferred
+            .warnings
+            .extend(self.hidden_topics(views, &catalog).await?);
         Ok(Resolved {
             query,
             catalog: inferred.added_to(catalog),
@@ -118,7 +115,7 @@ impl Session {
         catalog.columns_of(&query)
     }
 
-    async fn readable_topics(&mut self) -> Result<Vec<String>, SqlError> {
+    pub(super) async fn readable_topics(&mut self) -> Result<Vec<String>, SqlError> {
         let mut topics = self.connected().await?.cluster.topics().await?;
         topics.retain(|it| {
             !it.counts_as_internal() && allows_topic(&self.rights, Operation::Read, &it.name)
@@ -139,7 +136,12 @@ impl Session {
             Inputs::Name(name) => vec![name.clone()],
             Inputs::Query(query) => relations(query),
         };
-        self.infer_names(names, inputs, catalog).await
+        let texts = names.iter().map(|name| name.text.clone()).collect();
+        let mut inferred = self.infer_names(names, inputs, catalog).await?;
+        inferred
+            .warnings
+            .extend(self.hidden_topics(texts, catalog).await?);
+        Ok(inferred)
     }
 
     async fn infer_names(

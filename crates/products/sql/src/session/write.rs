@@ -39,6 +39,8 @@ struct Target {
     /// The topic's latest schema, unless SQL has registered it.
     foreign: Option<Latest>,
     key: KeyForm,
+    /// The warning if its name hides a topic.
+    hiding: Vec<String>,
 }
 
 /// How a record key shows the primary key.
@@ -72,6 +74,7 @@ impl Session {
         rows: &ast::Query,
     ) -> Result<Outcome, SqlError> {
         let mut target = self.target(into).await?;
+        self.warnings.append(&mut target.hiding);
         let values = Values::new(&target.rows, columns, rows)?;
         let mut computed = String::new();
         if let Some(query) = values.query()? {
@@ -241,6 +244,11 @@ impl Session {
             avro: None,
             foreign,
             key,
+            // The warnings of an inferred source are about reading it.
+            hiding: match inferred.sources.is_empty() {
+                true => inferred.warnings,
+                false => Vec::new(),
+            },
         })
     }
 
