@@ -1,14 +1,18 @@
 //! Hides a value when in doubt. A wrong match costs little, so these tests are wide.
 
+use std::convert::Infallible;
+
 use mainstem_stdx::{DISTINCT_SECRET_BYTES, HIDDEN};
 use percent_encoding::percent_decode_str;
 
 use super::Secrets;
+use crate::providers::substitute;
 
 /// Parts of the names of secret options, and of secret parameters inside a value.
 const SECRET_WORDS: &str = "passw pwd passphrase secret token credential jaas user.info authorization apikey api.key api_key private accountkey keystore.key keyfile";
 /// A longer segment in the path of an HTTP URL is taken for a token, as in Slack's webhooks.
 const SEGMENT_BYTES_MAX: usize = 19;
+const BLANK: char = '\0';
 
 /// The value of an option as people may see it. Collects what it hides. `is_declared` is true if the option is known to be secret.
 pub fn show(option: &str, value: &str, is_declared: bool, secrets: &mut Secrets) -> String {
@@ -124,4 +128,52 @@ pub fn mask_urls(value: &str, secrets: &mut Secrets) -> String {
         .map(|mark| format!("{mark}{HIDDEN}"))
         .unwrap_or_default();
     format!("{scheme}://{login}{}{parameters}", segments.join("/"))
+}
+
+/// Replaces each character by a star. Placeholders stay.
+pub fn star_all(value: &str) -> String {
+    star_literals(value, stars)
+}
+
+/// Hides what [`mask_urls`] hides, but keeps the length, the user, the names of parameters, and placeholders.
+pub fn star_url(url: &str) -> String {
+    star_literals(url, |url| {
+        let (place, parameters) = url.split_at(url.find(['?', ';']).unwrap_or(url.len()));
+        let segment = |(index, text): (usize, &str)| match (index, text.rsplit_once('@')) {
+            // A login without a password is a token.
+            (2, Some((login, host))) if !login.contains(':') => format!("{}@{host}", stars(login)),
+            (3.., _) if text.replace(BLANK, "").len() > SEGMENT_BYTES_MAX => stars(text),
+            _ => text.to_owned(),
+        };
+        let parameter = |text: &str| {
+            let (name, value) =
+                text.split_at(text.find('=').map_or(text.len().min(1), |at| at + 1));
+            name.to_owned() + &stars(value)
+        };
+        let place: Vec<_> = place.split('/').enumerate().map(segment).collect();
+        let mut starts: Vec<_> = parameters
+            .match_indices(['?', ';', '&'])
+            .map(|it| it.0)
+            .collect();
+        starts.push(parameters.len());
+        let parameters = starts
+            .windows(2)
+            .map(|at| parameter(&parameters[at[0]..at[1]]));
+        place.join("/") + &parameters.collect::<String>()
+    })
+}
+
+fn stars(text: &str) -> String {
+    "*".repeat(text.chars().count())
+}
+
+/// `star` sees [`BLANK`] for each character of a placeholder, and must keep the number of characters.
+fn star_literals(value: &str, star: fn(&str) -> String) -> String {
+    let Ok(blanked) = substitute(value, |placeholder| {
+        Ok::<_, Infallible>(Some(placeholder.text.chars().map(|_| BLANK).collect()))
+    });
+    let starred = star(&blanked);
+    let all = value.chars().zip(blanked.chars()).zip(starred.chars());
+    all.map(|((own, blank), starred)| if blank == BLANK { own } else { starred })
+        .collect()
 }

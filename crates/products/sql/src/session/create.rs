@@ -16,7 +16,7 @@ use crate::error::SqlError;
 use crate::permission::{Refusal, check_drop, check_rows, require_admin, visible};
 use crate::registry::derive;
 use crate::schema::TopicSchema;
-use crate::secret::hide_passwords;
+use crate::secret::hide_sure_passwords;
 use crate::statement::{Name, Options, SERVERS_OPTION, WatermarkClause, kind_of, same_text};
 
 const REPEATED_ROWS: &str = "a row can arrive twice here, after a crash or if you create the sink again; in a history, its copies have the same _partition and _offset";
@@ -234,7 +234,7 @@ impl Session {
             .await?;
         let started = self.started(name, created).await?;
         let notes = [
-            (hide_passwords(&statement) != statement).then_some(STORED_PASSWORD),
+            (hide_sure_passwords(&statement) != statement).then_some(STORED_PASSWORD),
             may_repeat.into_inner().then_some(REPEATED_ROWS),
         ];
         let notes = notes.into_iter().flatten();

@@ -170,6 +170,38 @@ fn secrets_and_files_follow_the_rules_of_the_worker() {
 }
 
 #[test]
+fn the_tokens_of_an_http_sink_are_hidden() {
+    for (given, wanted) in [
+        (
+            "url='https://a/b?api_key=abc&x'",
+            "url='https://a/b?api_key=***&*'",
+        ),
+        (
+            "url='https://tok@a/T0/01234567890123456789'",
+            "url='https://***@a/T0/********************'",
+        ),
+        (
+            "url='https://a/${env:A}?k=${file:/b?c}'",
+            "url='https://a/${env:A}?k=${file:/b?c}'",
+        ),
+        ("url='${env:A}?k=ä'", "url='${env:A}?k=*'"),
+        (
+            "HEADERS = 'A: b''c|D:${env:E}'",
+            "HEADERS = '**********${env:E}'",
+        ),
+        (
+            "url = 'postgres://a/b?sslmode=require'",
+            "url = 'postgres://a/b?sslmode=require'",
+        ),
+    ] {
+        let sink = |option| format!("CREATE SINK s FROM t WITH (connector = 'http', {option})");
+        assert_eq!(hide_passwords(&sink(given)), sink(wanted));
+        let query = format!("SELECT * FROM t WHERE {given}");
+        assert_eq!(hide_passwords(&query), query);
+    }
+}
+
+#[test]
 fn the_passwords_of_connectors_are_hidden() {
     for (text, wanted) in [
         (
