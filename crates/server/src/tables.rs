@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::path::Path;
 
 use mainstem_broker::{RunningNode, TopicTable};
-use mainstem_connect::{Connect, Kept, KeptConnector};
+use mainstem_connect::{Connect, KEPT_PARTITION_BY, Kept, KeptConnector};
 use mainstem_sql::Files;
 use tokio::sync::watch;
 
@@ -125,7 +125,7 @@ fn connector(table: &TopicTable, lake: &[(&'static str, String)]) -> KeptConnect
         ("topics", &table.topic),
         ("iceberg.control.commit.interval-ms", &table.commit_ms),
         ("iceberg.tables.default-id-columns", ids),
-        ("iceberg.tables.default-partition-by", &table.partition_by),
+        (KEPT_PARTITION_BY, &table.partition_by),
         ("iceberg.tables.record-columns-enabled", "true"),
         ("iceberg.tables.upsert-mode-enabled", is_upsert),
     ];

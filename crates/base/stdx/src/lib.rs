@@ -6,6 +6,7 @@ pub mod float;
 mod lock;
 mod nearest;
 mod offset_waiters;
+pub mod partitioning;
 pub mod properties;
 mod secret;
 pub mod text;

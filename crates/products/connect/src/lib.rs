@@ -29,5 +29,6 @@ pub use connect::Connect;
 pub use kept::{Kept, KeptConnector};
 pub use metrics::TaskMetrics;
 pub use options::ConnectOptions;
+pub use plan::options::KEPT_PARTITION_BY;
 pub use plan::secrets::Variables;
 pub use readable::ReadableConnector;

@@ -1,6 +1,7 @@
 //! The partitions of a new table.
 
 use iceberg::spec::{PartitionSpec, Schema, TableMetadata, Transform};
+use mainstem_stdx::partitioning::{self, Field, Function};
 
 /// A column, and how its values become partitions.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -14,49 +15,34 @@ pub struct PartitionField {
 
 impl PartitionField {
     /// Why [`Self::parse_list`] fails.
-    pub const EXPECTED: &str =
-        "expected columns, year(c), month(c), day(c), hour(c), bucket(c, N) or truncate(c, N)";
+    pub const EXPECTED: &str = partitioning::EXPECTED;
 
     /// Reads a list such as `region, day(at), bucket(id, 16)`.
     pub fn parse_list(text: &str) -> Option<Vec<Self>> {
-        let mut is_inside = false;
-        let items = text.split(|symbol| {
-            is_inside = symbol == '(' || (is_inside && symbol != ')');
-            symbol == ',' && !is_inside
-        });
-        items
-            .map(str::trim)
-            .filter(|item| !item.is_empty())
-            .map(Self::parse)
-            .collect()
+        Some(
+            partitioning::parse(text)?
+                .into_iter()
+                .map(Self::new)
+                .collect(),
+        )
     }
 
-    fn parse(text: &str) -> Option<Self> {
-        let (function, arguments) = match text.split_once('(') {
-            Some((function, rest)) => (function.trim(), rest.strip_suffix(')')?),
-            None => ("identity", text),
+    fn new(field: Field<'_>) -> Self {
+        let (transform, suffix) = match field.function {
+            Function::Identity => (Transform::Identity, ""),
+            Function::Year => (Transform::Year, "_year"),
+            Function::Month => (Transform::Month, "_month"),
+            Function::Day => (Transform::Day, "_day"),
+            Function::Hour => (Transform::Hour, "_hour"),
+            Function::Bucket(size) => (Transform::Bucket(size), "_bucket"),
+            Function::Truncate(size) => (Transform::Truncate(size), "_trunc"),
         };
-        let (column, size) = match arguments.split_once(',') {
-            Some((column, size)) => (column, Some(size.trim().parse::<i32>().ok()?)),
-            None => (arguments, None),
-        };
-        let (transform, suffix) = match (function, size) {
-            ("identity", None) => (Transform::Identity, ""),
-            ("year" | "years", None) => (Transform::Year, "_year"),
-            ("month" | "months", None) => (Transform::Month, "_month"),
-            ("day" | "days", None) => (Transform::Day, "_day"),
-            ("hour" | "hours", None) => (Transform::Hour, "_hour"),
-            ("bucket", Some(size @ 1..)) => (Transform::Bucket(size.unsigned_abs()), "_bucket"),
-            ("truncate", Some(size @ 1..)) => (Transform::Truncate(size.unsigned_abs()), "_trunc"),
-            _ => return None,
-        };
-        let column = column.trim().to_owned();
-        Some(Self {
-            text: text.to_owned(),
-            column,
+        Self {
+            text: field.text.to_owned(),
+            column: field.column.to_owned(),
             transform,
             suffix,
-        })
+        }
     }
 
     /// As it was written.

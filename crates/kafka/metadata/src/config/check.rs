@@ -2,6 +2,7 @@
 
 use super::definitions::BROKER_BOUNDS;
 use super::rules::check_alone;
+use super::table::{PARTITION_BY, check_partition_by};
 use super::{BrokerConfig, ConfigError, ValueType, topic_config};
 
 /// The requirements on a value.
@@ -85,6 +86,9 @@ pub fn check_topic_value(name: &str, value: &str) -> Result<(), ConfigError> {
     check_type(name, row.value_type, value)?;
     if name.ends_with(".replication.throttled.replicas") {
         return check_replicas(name, value);
+    }
+    if name == PARTITION_BY {
+        return check_partition_by(value);
     }
     let wanted = Wanted {
         name,

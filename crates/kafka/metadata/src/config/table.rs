@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 
 use mainstem_protocol::Str;
+use mainstem_security::providers::placeholders;
+use mainstem_stdx::partitioning;
 
 use super::contract::row;
 use super::{ConfigError, TopicConfig, ValueType};
@@ -11,7 +13,7 @@ use super::{ConfigError, TopicConfig, ValueType};
 pub const TABLE: &str = "mainstem.table";
 const COMMIT_MS: &str = "mainstem.table.commit.ms";
 const DEFAULT_COMMIT_MS: &str = "60000";
-const PARTITION_BY: &str = "mainstem.table.partition.by";
+pub(super) const PARTITION_BY: &str = "mainstem.table.partition.by";
 /// The names of the table, its connector and its dead letters contain the topic's.
 const TOPIC_BYTES_MAX: usize = 190;
 
@@ -82,4 +84,17 @@ impl TopicTable {
             ),
         })
     }
+}
+
+pub(super) fn check_partition_by(value: &str) -> Result<(), ConfigError> {
+    let rule = match partitioning::parse(value) {
+        _ if placeholders(value).next().is_some() => "a topic's property can't have a placeholder",
+        None => partitioning::EXPECTED,
+        Some(_) => return Ok(()),
+    };
+    Err(ConfigError::Rule {
+        name: PARTITION_BY.to_owned(),
+        value: value.to_owned(),
+        rule: rule.to_owned(),
+    })
 }

@@ -52,6 +52,17 @@ fn errors_name_the_property_and_its_value() {
         "delete,shred",
         "cleanup.policy = \"shred\" is none of compact, delete",
     );
+    check(
+        "mainstem.table.partition.by",
+        "day(${env:PASSWORD})",
+        "mainstem.table.partition.by = day(${env:PASSWORD}): a topic's property can't have a placeholder",
+    );
+    check(
+        "mainstem.table.partition.by",
+        "week(",
+        "mainstem.table.partition.by = week(: expected columns, year(c), month(c), day(c), hour(c), bucket(c, N) or truncate(c, N)",
+    );
+    check_topic_value("mainstem.table.partition.by", "region, bucket(id, 16)").unwrap();
     check("retention", "1", "unknown property retention");
     check_topic_value("cleanup.policy", "compact, delete").unwrap();
     check_topic_value("cleanup.policy", "").unwrap();

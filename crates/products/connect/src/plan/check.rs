@@ -47,7 +47,11 @@ pub(crate) fn check(environment: &Environment, given: &Properties) -> Checked {
         sections: Vec::new(),
         problems: Vec::new(),
     };
+    let is_kept = given.contains_key(options::KEPT_AT);
     for (option, value) in &mut checker.properties {
+        if is_kept && option == options::KEPT_PARTITION_BY {
+            continue;
+        }
         match checker
             .secrets
             .resolve(option, value, &environment.files, &environment.variables)

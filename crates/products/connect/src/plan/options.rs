@@ -9,6 +9,8 @@ const INT16_MAX: i64 = 0x7fff;
 
 /// Marks a connector that the nodes keep. See [`crate::Kept`].
 pub(crate) const KEPT_AT: &str = "mainstem.kept.at";
+/// In a kept connector, this option has the text of a topic's property. Its author may be no admin, so it's never resolved.
+pub const KEPT_PARTITION_BY: &str = "iceberg.tables.default-partition-by";
 
 /// For all connectors.
 pub(crate) const COMMON: &[OptionDef] = &[

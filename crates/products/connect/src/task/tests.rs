@@ -168,6 +168,17 @@ fn task(class: &str, options: &[(&str, &str)]) -> Task {
     }
 }
 
+#[test]
+fn the_text_of_a_topics_property_is_never_resolved() {
+    let secret = (crate::KEPT_PARTITION_BY, "${env:CARGO_PKG_NAME}");
+    let is_read = |options: &[(&str, &str)]| {
+        let secrets = task("down", options).plan.secrets;
+        secrets.hide("mainstem-connect") != "mainstem-connect"
+    };
+    assert!(is_read(&[secret]));
+    assert!(!is_read(&[secret, ("mainstem.kept.at", "1")]));
+}
+
 fn fresh_log(partitions: usize) -> MemoryLog {
     DATABASE.take();
     let log = MemoryLog::default();
