@@ -177,6 +177,10 @@ impl SignOn {
         require("sub", id["sub"].is_string())?;
         let party = &id["azp"];
         require("azp", party.is_null() || *party == self.settings.client_id)?;
+        // OpenID Connect Core, 3.1.3.7: with several audiences, only `azp` tells that the token was issued to this client.
+        let mut audiences = id["aud"].as_array().into_iter().flatten();
+        let is_only_ours = audiences.all(|audience| *audience == self.settings.client_id);
+        require("azp", is_only_ours || !party.is_null())?;
         let info = self.user_info(&endpoints, &tokens, &id).await?;
         Ok(Login {
             principal: Principal::user(&self.admit(&id, &info)?),
