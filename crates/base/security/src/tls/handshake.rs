@@ -8,7 +8,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 
-use super::limits::{ALERT_LINGER, HANDSHAKE_GRACE, HANDSHAKES_MAX};
+use super::limits::{ALERT_LINGER, HANDSHAKE_GRACE, HANDSHAKE_STALL_MAX, HANDSHAKES_MAX};
 use super::workers::Workers;
 use super::{HandshakeError, ServerStream};
 use crate::network_of;
@@ -17,14 +17,18 @@ use crate::network_of;
 const HANDSHAKE_RECORD: u8 = 0x16;
 
 /// All listeners share them. They may use every core that has nothing else to do.
-static WORKERS: LazyLock<Arc<Workers>> =
-    LazyLock::new(|| Workers::new(std::thread::available_parallelism().map_or(1, usize::from)));
+static WORKERS: LazyLock<Arc<Workers>> = LazyLock::new(|| {
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    Workers::new(cores).with_stand_in(HANDSHAKE_STALL_MAX)
+});
 
 /// The slots for handshakes in flight.
 pub(super) struct Handshakes(Semaphore);
 
 impl Default for Handshakes {
     fn default() -> Self {
+        // The first handshake may come from a thread with a low priority, which the stand-in would inherit.
+        LazyLock::force(&WORKERS);
         Self(Semaphore::new(HANDSHAKES_MAX))
     }
 }

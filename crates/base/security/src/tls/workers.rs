@@ -5,7 +5,8 @@
 //! Invariants:
 //! - Networks take turns, so a flood from one delays a step of another by one step.
 //! - The caller owns its future. Dropping it closes the socket at once, however far the workers lag.
-//! - A thread starts only when a step finds no idle one. So a process without TLS has none.
+//! - A worker starts only when a step finds no idle one. So a process without TLS has none.
+//! - On an overloaded machine, the workers may get no time for seconds. Then one thread with the usual priority stands in.
 
 use std::collections::{HashMap, VecDeque};
 use std::net::IpAddr;
@@ -14,6 +15,7 @@ use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, PoisonError, Weak};
 use std::task::{Context, Wake, Waker};
+use std::time::{Duration, Instant};
 
 use mainstem_stdx::lock;
 use rustix::process::{getpid, getpriority_process, setpriority_process};
@@ -26,6 +28,8 @@ pub(super) struct Workers {
     threads_max: usize,
     state: Mutex<State>,
     has_work: Condvar,
+    /// Wakes the stand-in.
+    has_backlog: Condvar,
 }
 
 #[derive(Default)]
@@ -36,6 +40,8 @@ struct State {
     turns: VecDeque<IpAddr>,
     threads: usize,
     idle_threads: usize,
+    /// Since when steps are ready, and no worker has taken one.
+    stalled_since: Option<Instant>,
 }
 
 /// `None` once it has ended.
@@ -54,7 +60,33 @@ impl Workers {
             threads_max,
             state: Mutex::default(),
             has_work: Condvar::new(),
+            has_backlog: Condvar::new(),
         })
+    }
+
+    /// Starts the thread that takes steps while the workers have taken none for `stall_max`. It has the caller's priority.
+    pub(super) fn with_stand_in(self: Arc<Self>, stall_max: Duration) -> Arc<Self> {
+        let workers = self.clone();
+        let thread = std::thread::Builder::new().name("handshakes-late".to_owned());
+        // Without it, handshakes only wait longer.
+        let _ = thread.spawn(move || workers.stand_in(stall_max));
+        self
+    }
+
+    fn stand_in(&self, stall_max: Duration) {
+        loop {
+            let is_idle = |state: &mut State| state.stalled_since.is_none();
+            let state = self.has_backlog.wait_while(lock(&self.state), is_idle);
+            let mut state = state.unwrap_or_else(PoisonError::into_inner);
+            let stall = state.stalled_since.map(|since| since.elapsed());
+            let rest = stall_max.saturating_sub(stall.unwrap_or_default());
+            let task = rest.is_zero().then(|| state.pop()).flatten();
+            drop(state);
+            match task {
+                Some(task) => task.step(),
+                None => std::thread::sleep(rest),
+            }
+        }
     }
 
     /// Returns `None` if the future panics. The future can't use timers, because a worker has no runtime.
@@ -86,6 +118,7 @@ impl Workers {
         }
         drop(state);
         self.has_work.notify_one();
+        self.has_backlog.notify_one();
     }
 
     fn serve(&self) {
@@ -104,6 +137,7 @@ impl Workers {
         let mut state = lock(&self.state);
         loop {
             if let Some(task) = state.pop() {
+                state.stalled_since = state.stalled_since.map(|_| Instant::now());
                 return task;
             }
             state.idle_threads += 1;
@@ -128,6 +162,7 @@ impl State {
             .is_some()
         {}
         tasks.push_back(task);
+        self.stalled_since.get_or_insert_with(Instant::now);
     }
 
     fn pop(&mut self) -> Option<Arc<Task>> {
@@ -139,6 +174,7 @@ impl State {
         } else {
             self.turns.push_back(network);
         }
+        self.stalled_since.take_if(|_| self.turns.is_empty());
         task
     }
 }

@@ -88,3 +88,13 @@ async fn a_worker_survives_a_panic() {
     );
     assert_eq!(workers.run(network, async { 7 }).await, Some(7));
 }
+
+#[tokio::test]
+async fn a_step_runs_although_the_workers_get_no_time() {
+    let workers = Workers::new(0).with_stand_in(std::time::Duration::from_millis(1));
+    for number in 0..2 {
+        let step = workers.run(IpAddr::from([10, 0, 0, 1]), async move { number });
+        let done = tokio::time::timeout(std::time::Duration::from_secs(60), step).await;
+        assert_eq!(done, Ok(Some(number)));
+    }
+}
