@@ -4,7 +4,11 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
+use mainstem_security::tls::{TlsConnector, TlsSettings};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
 use crate::node::Node;
+use crate::secured::Secured;
 
 /// Requests, and their responses as [`Client::responses`] spells them. A request starts with its type, and `|` separates them.
 const EXCHANGES: &[(&[u8], &str)] = &[
@@ -141,4 +145,22 @@ fn a_full_node_refuses_clients_and_still_cancels() {
 
     client.send(b"Q", &vec![b' '; 2 << 20]);
     assert_eq!(client.responses(b'Z'), "E54000 closed");
+}
+
+#[tokio::test]
+async fn a_cancel_ends_its_tls_session_properly() {
+    let dir = tempfile::tempdir().unwrap();
+    let secured = Secured::start(dir.path(), &[]);
+    let plain = Client::open(&secured.node, &80_877_103_u32.to_be_bytes()).stream;
+    plain.set_nonblocking(true).unwrap();
+    let mut plain = tokio::net::TcpStream::from_std(plain).unwrap();
+    assert_eq!(plain.read_u8().await.unwrap(), b'S');
+    let authority = dir.path().join("ca.pem");
+    let settings = TlsSettings::of(&[("ssl.ca.location", authority.to_str().unwrap())]);
+    let connector = TlsConnector::new(&settings).unwrap();
+    let mut stream = connector.connect("127.0.0.1", plain).await.unwrap();
+    let request = [16, 80_877_102, 1, 2].map(u32::to_be_bytes).concat();
+    stream.write_all(&request).await.unwrap();
+    stream.flush().await.unwrap();
+    assert_eq!(stream.read_to_end(&mut Vec::new()).await.unwrap(), 0);
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use mainstem_access::{Rights, Surface};
 use mainstem_sql::background;
 use mainstem_web::{Guest, LimitedListener};
+use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -53,9 +54,14 @@ impl Server {
     async fn attend(&self, stream: std::net::TcpStream, guest: &Guest) -> Result<()> {
         let deadline = Instant::now() + LOGIN_TIME_MAX;
         let opening = startup::open(TcpStream::from_std(stream)?, guest);
-        let (stream, first) = before_login(guest, deadline, opening).await?;
+        let (mut stream, first) = before_login(guest, deadline, opening).await?;
         if let Some(key) = startup::cancel_key(&first)? {
-            return before_login(guest, deadline, self.cancel(key)).await;
+            let cancel = async {
+                self.cancel(key).await?;
+                // Without TLS's own goodbye, libpq reports that the cancel has failed.
+                Ok(stream.shutdown().await?)
+            };
+            return before_login(guest, deadline, cancel).await;
         }
         let (mut input, mut output) = halves(stream);
         let talk = async {
