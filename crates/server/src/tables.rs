@@ -1,7 +1,9 @@
 //! Topics as tables: the node keeps an Iceberg sink for each topic that sets `mainstem.table`.
 
 use std::convert::Infallible;
-use std::path::Path;
+use std::fs::DirBuilder;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
 
 use mainstem_broker::{RunningNode, TopicTable};
 use mainstem_connect::{Connect, KEPT_PARTITION_BY, Kept, KeptConnector};
@@ -14,14 +16,21 @@ use crate::limits::{TABLES_CHECK, TABLES_PAUSE};
 pub(crate) struct Tables {
     /// The options that tell new connectors where the lake is. Empty if the node shares no folder.
     lake: Vec<(&'static str, String)>,
+    /// On a node with logins, the lake's folder. The users of this machine must not read there what the ACLs deny them.
+    private: Option<PathBuf>,
     wanted: Box<dyn Fn() -> (i64, Vec<TopicTable>) + Send>,
     changes: watch::Receiver<()>,
 }
 
 impl Tables {
     pub(crate) fn new(node: &RunningNode, lake: Option<String>, files: &Files) -> Self {
+        let lake = lake_options(lake, files).unwrap_or_default();
+        let folder = lake.iter().find_map(|(_, place)| local_folder(place));
         Self {
-            lake: lake_options(lake, files).unwrap_or_default(),
+            private: folder
+                .filter(|_| node.authority().is_some())
+                .and_then(|folder| files.permit_path(folder).ok()),
+            lake,
             wanted: Box::new(node.follow_tables()),
             changes: node.metadata_changes(),
         }
@@ -65,6 +74,10 @@ impl Tables {
                 .first()
                 .map(|_| "Connect is off; give it an address with --connect HOST:PORT".to_owned());
         };
+        if let Some(folder) = self.private.as_ref().filter(|_| !tables.is_empty()) {
+            // An existing folder keeps its mode. If this fails, so does the connector, and its status has the cause.
+            let _ = DirBuilder::new().recursive(true).mode(0o700).create(folder);
+        }
         let named = |table: &TopicTable| {
             (
                 format!("table-{}", table.topic),
@@ -106,6 +119,12 @@ fn lake_options(lake: Option<String>, files: &Files) -> Option<Vec<(&'static str
         }
         Some(folder) => vec![(WAREHOUSE, absolute(folder.as_ref())?)],
     })
+}
+
+/// The folder of a warehouse on this machine. `None` for a bucket, which has rights of its own.
+fn local_folder(warehouse: &str) -> Option<&Path> {
+    let path = Path::new(warehouse.strip_prefix("file:").unwrap_or(warehouse));
+    path.is_absolute().then_some(path)
 }
 
 fn connector(table: &TopicTable, lake: &[(&'static str, String)]) -> KeptConnector {

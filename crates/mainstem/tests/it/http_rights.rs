@@ -8,7 +8,7 @@ use mainstem_stdx::transcript;
 
 use crate::connect::{JSON, check_file, until};
 use crate::node::{Node, run};
-use crate::secured::{PASSWORD, Secured, fails};
+use crate::secured::{PASSWORD, Secured, fails, succeeded};
 
 /// The password in the configurations of connectors.
 const MARKED: &str = "open-sesame";
@@ -185,4 +185,16 @@ fn a_node_with_logins_never_shares_its_own_files() {
             .current_dir(dir.path());
         fails(command, 2, &["would let connectors and sinks reach"]);
     }
+}
+
+#[test]
+fn the_lake_of_a_node_with_logins_is_private() {
+    let dir = tempfile::tempdir().unwrap();
+    let secured = start(dir.path(), "warn");
+    secured.must("topic create orders --set mainstem.table=append");
+    succeeded(run(secured.admin("produce orders"), "{}\n"));
+    let lake = dir.path().join("files/lake");
+    until("the lake exists", || lake.exists());
+    let mode = std::os::unix::fs::MetadataExt::mode(&lake.metadata().unwrap());
+    assert_eq!(mode & 0o777, 0o700);
 }
