@@ -14,8 +14,8 @@ use crate::error::PrepareError;
 /// What decides which files a node shares, besides its [`NodeConfig`].
 pub struct FileOptions {
     pub directories: Vec<PathBuf>,
-    /// The file that the node's properties are from.
-    pub properties: Option<PathBuf>,
+    /// The files that options name, and that may hold secrets: the node's properties, and Flink's login.
+    pub settings: Vec<PathBuf>,
     /// The directory for the states of views, if it was chosen.
     pub states: Option<PathBuf>,
     /// True if no other machine can reach a listener of the node.
@@ -33,6 +33,7 @@ pub(crate) fn of_node(options: &FileOptions, config: &NodeConfig) -> Result<File
     }
     let mut secrets = config.properties.secret_files();
     secrets.extend(config.properties.identity_files());
+    secrets.extend(options.settings.iter().cloned());
     let listeners = config.listeners().unwrap_or_default();
     let stores = listeners.iter().flat_map(|listener| {
         let options = ["ssl.keystore.location", "ssl.truststore.location", CRL_FILE];
@@ -40,7 +41,6 @@ pub(crate) fn of_node(options: &FileOptions, config: &NodeConfig) -> Result<File
     });
     let own = [
         Some(config.data_dir.as_path()),
-        options.properties.as_deref(),
         options.states.as_deref(),
         config.cluster_key().map(ClusterKey::path),
     ];

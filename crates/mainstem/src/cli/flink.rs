@@ -31,7 +31,7 @@ pub(crate) struct FlinkFlags {
         env = "MAINSTEM_FLINK_CLIENT",
         requires = "flink"
     )]
-    flink_client: Option<std::path::PathBuf>,
+    pub(crate) flink_client: Option<std::path::PathBuf>,
 }
 
 impl FlinkFlags {

@@ -18,6 +18,7 @@ pub(super) fn of_node(
     is_secured: bool,
 ) -> Result<NodeProducts, Failure> {
     let listeners = config.listeners().unwrap_or_default();
+    let settings = [&options.config, &options.flink.flink_client];
     let options = NodeOptions {
         alerts: read_alerts(&options.alerts)?,
         services: services(&options.services),
@@ -29,7 +30,7 @@ pub(super) fn of_node(
         is_secured,
         files: FileOptions {
             directories: options.files.clone(),
-            properties: options.config.clone(),
+            settings: settings.into_iter().flatten().cloned().collect(),
             states: options.state.disk().directory,
             is_private: listeners.iter().all(|it| is_local(&it.host, it.port)),
         },

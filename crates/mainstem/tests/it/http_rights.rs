@@ -185,6 +185,15 @@ fn a_node_with_logins_never_shares_its_own_files() {
             .current_dir(dir.path());
         fails(command, 2, &["would let connectors and sinks reach"]);
     }
+    std::fs::create_dir(dir.path().join("files")).unwrap();
+    std::fs::write(dir.path().join("files/login"), "").unwrap();
+    let flink = "--flink http://127.0.0.1:1 --flink-manager http://127.0.0.1:1 --flink-client";
+    for option in ["--config", flink] {
+        let mut command = Node::server(&dir.path().join("data"), "127.0.0.1:0");
+        let arguments = format!("--secure --files files {option} files/login");
+        command.args(arguments.split(' ')).current_dir(dir.path());
+        fails(command, 2, &["would let connectors", "files/login"]);
+    }
 }
 
 #[test]
