@@ -2,6 +2,7 @@
 //!
 //! `RELEASE_BINARY=PATH` tests that binary instead of the one that cargo built.
 
+mod cluster;
 mod data;
 mod names;
 mod program;
@@ -30,6 +31,7 @@ fn releases() -> PathBuf {
 /// A working directory, in which shell lines find `mainstem` and the node that runs there.
 struct Shell {
     node: Option<Node>,
+    others: cluster::Others,
     dir: TempDir,
     programs: TempDir,
 }
@@ -41,22 +43,30 @@ impl Shell {
         std::os::unix::fs::symlink(binary, programs.path().join("mainstem")).unwrap();
         Self {
             node: None,
+            others: cluster::Others::default(),
             dir,
             programs,
         }
     }
 
-    /// Kills the node, if there is one, and starts another.
-    fn start(&mut self, options: &str) {
-        self.node = None;
-        self.node = Some(self.spawn(options));
+    fn kill(&mut self) {
+        (self.node, self.others) = Default::default();
     }
 
-    fn spawn(&self, options: &str) -> Node {
-        let addresses = "--listen 127.0.0.1:0 --http 127.0.0.1:0";
-        let mut server = self.command(&format!("exec mainstem server {addresses} {options}"));
+    /// Kills the nodes, if there are any, and starts another.
+    fn start(&mut self, options: &str) {
+        self.kill();
+        self.node = Some(self.spawn(".", 0, options));
+    }
+
+    fn spawn(&self, folder: &str, port: u16, options: &str) -> Node {
+        let addresses = format!("--listen 127.0.0.1:{port} --http 127.0.0.1:0");
+        let line = format!("mkdir -p {folder}; cd {folder}; exec mainstem server {addresses}");
+        let mut server = self.command(&format!("{line} {options}"));
         server.envs(["MAINSTEM_REGISTRY", "MAINSTEM_CONNECT"].map(|name| (name, "127.0.0.1:0")));
         server.env("MAINSTEM_PSQL", "127.0.0.1:0");
+        // Other tests leave no idle time.
+        server.env("MAINSTEM_QUERY_PRIORITY", "normal");
         let mut node = Node::spawn(server);
         node.listen();
         node

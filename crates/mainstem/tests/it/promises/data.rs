@@ -3,19 +3,25 @@
 use std::fs::File;
 
 use bytes::BytesMut;
+use mainstem_protocol::ErrorCode;
 use serde::Deserialize;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
+use super::cluster::{self, Ports};
 use super::{Shell, releases};
-use crate::cluster::together;
 use crate::connect::until;
-use crate::examples::reserve_port;
 use crate::wire::{Wire, produce_request};
 
 #[derive(Deserialize)]
 struct Steps {
     /// The node's properties.
     options: Vec<String>,
+    /// Its other arguments.
+    #[serde(default)]
+    flags: Vec<String>,
+    /// Only a cluster has them.
+    #[serde(default)]
+    ports: Vec<Ports>,
     steps: Vec<Step>,
 }
 
@@ -39,28 +45,8 @@ enum Action {
     Sqlite(String),
     /// A topic whose last batch is sent again, as by a producer that missed the response. The input is the last offset.
     Resend(String),
-}
-
-/// Starts the directory as the founder of a cluster. Returns the two empty nodes, which work in other directories.
-fn grow(shell: &mut Shell, options: &str) -> [Shell; 2] {
-    let (mut others, ports) = (
-        [Shell::new(), Shell::new()],
-        [(); 3].map(|()| reserve_port()),
-    );
-    let addresses = ports
-        .each_ref()
-        .map(|it| it.local_addr().unwrap().to_string());
-    shell.run("mainstem cluster key > key", "");
-    let (list, key) = (addresses.join(","), shell.dir.path().join("key"));
-    let options = format!(
-        "{options} -o broker.session.timeout.ms=8000 --cluster {list} --cluster-key {}",
-        key.display()
-    );
-    let shells = [&*shell, &others[0], &others[1]];
-    let mut nodes =
-        together(|at| shells[at].spawn(&format!("{options} --cluster-listen {}", addresses[at])));
-    (others[1].node, others[0].node, shell.node) = (nodes.pop(), nodes.pop(), nodes.pop());
-    others
+    /// A frame with the heartbeat of a group's member, which goes to its coordinator. The row has its `error`.
+    Heartbeat(Vec<u8>),
 }
 
 fn check(archive: &str, grows: bool) {
@@ -68,10 +54,17 @@ fn check(archive: &str, grows: bool) {
     let mut packed = zip::ZipArchive::new(File::open(releases().join(archive)).unwrap()).unwrap();
     packed.extract(shell.dir.path()).unwrap();
     let steps = std::fs::read(shell.dir.path().join("steps.json")).unwrap();
-    let Steps { options, steps } = serde_json::from_slice(&steps).unwrap();
-    let options = format!("--data-dir data -o {}", options.join(" -o "));
-    let others = grows.then(|| grow(&mut shell, &options));
-    if others.is_none() {
+    let Steps {
+        options,
+        flags,
+        ports,
+        steps,
+    } = serde_json::from_slice(&steps).unwrap();
+    let (options, flags) = (options.join(" -o "), flags.join(" "));
+    let options = format!("--data-dir data -o {options} {flags}");
+    if grows || !ports.is_empty() {
+        cluster::start(&mut shell, &options, &ports);
+    } else {
         shell.start(&options);
     }
     for step in &steps {
@@ -116,6 +109,9 @@ fn perform(shell: &Shell, step: &Step) -> Vec<String> {
             resend(&mut wire, topic, step.input.parse().unwrap());
             Vec::new()
         }
+        Action::Heartbeat(frame) => {
+            vec![json!({"error": heartbeat(shell, frame).code()}).to_string()]
+        }
     }
 }
 
@@ -127,6 +123,26 @@ fn resend(wire: &mut Wire, topic: &str, offset: i64) {
     let response = wire.ask(9, &produce_request(topic, batch.freeze()));
     let result = &response.responses[0].partition_responses[0];
     assert_eq!((result.error_code, result.base_offset), (0, base_offset));
+}
+
+/// Tries all nodes, until the coordinator has loaded its groups.
+fn heartbeat(shell: &Shell, frame: &[u8]) -> ErrorCode {
+    let mut nodes = shell.node.iter().chain(&shell.others.nodes).cycle();
+    let mut error = ErrorCode::None;
+    until("the coordinator", || {
+        let mut wire = Wire::to(nodes.next().unwrap());
+        assert!(wire.send(frame));
+        // The error follows the header and the throttle time.
+        let response = wire.frame().unwrap();
+        error = ErrorCode::from_code(i16::from_be_bytes([response[9], response[10]]));
+        !matches!(
+            error,
+            ErrorCode::NotCoordinator
+                | ErrorCode::CoordinatorLoadInProgress
+                | ErrorCode::CoordinatorNotAvailable
+        )
+    });
+    error
 }
 
 fn archives() -> impl Iterator<Item = &'static str> {
@@ -141,5 +157,9 @@ fn the_data_of_every_release_opens_whole() {
 
 #[test]
 fn the_data_of_every_release_grows_into_a_cluster() {
-    archives().for_each(|archive| check(archive, true));
+    // Growth copies topics and metadata. These archives are a cluster already, or add only what is inside topics and files.
+    let left_out = ["cluster.zip", "disk.zip", "lake.zip", "views.zip"];
+    archives()
+        .filter(|archive| !left_out.iter().any(|name| archive.ends_with(name)))
+        .for_each(|archive| check(archive, true));
 }

@@ -6,6 +6,7 @@
 //! | call | names |
 //! |---|---|
 //! | `server OPTIONS` | none: it starts the node for the following calls |
+//! | `cluster OPTIONS` | none: it starts three nodes instead |
 //! | `run LINE` | the exit code of the shell line, HTTP statuses, and the keys and types of its JSON |
 //! | `until LINE` | the same, once the line succeeds |
 //! | `list KEY LINE` | the values of that key in its JSON |
@@ -14,7 +15,7 @@
 //! | `openapi LINE` | the routes, parameters and schemas that it prints |
 
 use super::names::{self, Names};
-use super::{FROZEN, Shell, releases};
+use super::{FROZEN, Shell, cluster, releases};
 use crate::connect::until;
 
 const INDENT: &str = "    ";
@@ -45,6 +46,10 @@ fn perform(shell: &mut Shell, call: &str) -> (Names, String) {
         "" | "#" => Default::default(),
         "server" => {
             shell.start(rest);
+            Default::default()
+        }
+        "cluster" => {
+            cluster::start(shell, rest, &[]);
             Default::default()
         }
         "run" => read(rest, &names::of_json),

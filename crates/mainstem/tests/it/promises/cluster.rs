@@ -1,0 +1,116 @@
+//! Three nodes for a shell. The first works in its directory, and the others in the folders `2` and `3` of it.
+
+use std::path::Path;
+
+use serde::Deserialize;
+use tokio::net::TcpSocket;
+
+use super::Shell;
+use crate::cluster::together;
+use crate::examples::reserve_port;
+use crate::node::Node;
+
+const FOLDERS: [&str; 3] = [".", "2", "3"];
+const HOST: &str = "127.0.0.1";
+
+#[derive(Clone, Copy, Deserialize)]
+pub(super) struct Ports {
+    kafka: u16,
+    cluster: u16,
+}
+
+/// The second and the third node, and the reserved ports of all.
+#[derive(Default)]
+pub(super) struct Others {
+    pub(super) nodes: Vec<Node>,
+    sockets: Vec<TcpSocket>,
+}
+
+impl Others {
+    /// The port has five digits, like the recorded one that it replaces.
+    fn reserve(&mut self) -> u16 {
+        loop {
+            let socket = reserve_port();
+            let port = socket.local_addr().unwrap().port();
+            self.sockets.push(socket);
+            if port >= 10_000 {
+                return port;
+            }
+        }
+    }
+}
+
+/// Kills the shell's nodes, and starts three. `recorded` has the ports of a cluster whose directories are there already.
+pub(super) fn start(shell: &mut Shell, options: &str, recorded: &[Ports]) {
+    shell.kill();
+    let mut others = Others::default();
+    let ports = FOLDERS.map(|_| Ports {
+        kafka: others.reserve(),
+        cluster: others.reserve(),
+    });
+    let moves = recorded.iter().zip(ports);
+    let moves = moves.flat_map(|(old, new)| [(old.kafka, new.kafka), (old.cluster, new.cluster)]);
+    let moves: Vec<_> = moves.collect();
+    for folder in &FOLDERS[..recorded.len()] {
+        move_ports(&shell.dir.path().join(folder).join("data"), &moves);
+    }
+    shell.run("[ -e key ] || mainstem cluster key > key", "");
+    let list = ports.map(|it| format!("{HOST}:{}", it.cluster));
+    let options = format!(
+        "{options} -o broker.session.timeout.ms=8000 --cluster {} --cluster-key {}",
+        list.join(","),
+        shell.dir.path().join("key").display()
+    );
+    others.nodes = together(|at| {
+        let options = format!("{options} --cluster-listen {}", list[at]);
+        shell.spawn(FOLDERS[at], ports[at].kafka, &options)
+    });
+    shell.node = Some(others.nodes.remove(0));
+    shell.others = others;
+}
+
+/// Replaces the ports in a member's directory. Voters find each other by their stored addresses, and a test can't count on any fixed port.
+fn move_ports(data: &Path, moves: &[(u16, u16)]) {
+    let quorum = data.join("__mainstem_quorum-0").read_dir().unwrap();
+    let files = quorum.map(|it| it.unwrap().path());
+    for file in files.chain([data.join("mainstem-cluster.json")]) {
+        let mut bytes = std::fs::read(&file).unwrap();
+        let change = |part: &mut [u8]| replace_ports(part, moves);
+        match file.extension().or(file.file_name()).unwrap().to_str() {
+            Some("json") => change(&mut bytes),
+            Some("snapshot") => {
+                let (body, sum) = bytes.split_last_chunk_mut().unwrap();
+                change(body);
+                *sum = crc32c::crc32c(body).to_be_bytes();
+            }
+            Some("log") => {
+                let mut rest = &mut bytes[..];
+                // A batch has its length at byte 8, and at byte 17 the checksum of what follows.
+                while !rest.is_empty() {
+                    let length = u32::from_be_bytes(rest[8..12].try_into().unwrap());
+                    let batch = rest.split_off_mut(..12 + length as usize).unwrap();
+                    let (head, body) = batch.split_at_mut(21);
+                    change(body);
+                    head[17..].copy_from_slice(&crc32c::crc32c(body).to_be_bytes());
+                }
+            }
+            _ => continue,
+        }
+        std::fs::write(file, bytes).unwrap();
+    }
+}
+
+/// A roster has an address as text. In a broker's registration, two bytes follow the host.
+fn replace_ports(bytes: &mut [u8], moves: &[(u16, u16)]) {
+    let spellings = |port: u16| [format!(":{port}").into_bytes(), port.to_be_bytes().into()];
+    let hosts: Vec<_> = memchr::memmem::find_iter(bytes, HOST).collect();
+    for at in hosts {
+        let rest = &mut bytes[at + HOST.len()..];
+        let mut pairs = moves
+            .iter()
+            .flat_map(|&(old, new)| spellings(old).into_iter().zip(spellings(new)));
+        if let Some((_, new)) = pairs.find(|(old, _)| rest.starts_with(old)) {
+            rest[..new.len()].copy_from_slice(&new);
+        }
+    }
+}
