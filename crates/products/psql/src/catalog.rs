@@ -18,6 +18,7 @@ use mainstem_sql::{Rows, Session};
 use crate::error::Result;
 use crate::settings::Settings;
 use crate::syntax::{part, value_of};
+use mainstem_sql::walk;
 use relations::Relations;
 
 /// What the catalog of one query shows.
@@ -37,7 +38,7 @@ pub(crate) fn is_asked(query: &Query) -> bool {
         }
     };
     let mut has_tables = false;
-    let table = ast::visit_relations(query, |name| {
+    let table = walk::relations(query, |name| {
         has_tables = true;
         stop_if(tables::is_named(name))
     });
@@ -50,7 +51,7 @@ pub(crate) fn is_asked(query: &Query) -> bool {
         _ => false,
     };
     table.is_break()
-        || (!has_tables && ast::visit_expressions(query, |it| stop_if(is_ours(it))).is_break())
+        || (!has_tables && walk::expressions(query, |it| stop_if(is_ours(it))).is_break())
 }
 
 pub(crate) async fn query(
@@ -61,11 +62,11 @@ pub(crate) async fn query(
 ) -> Result<Rows> {
     rewrite::for_planner(&mut query);
     let (mut named, mut constants) = (BTreeSet::new(), BTreeSet::new());
-    let _ = ast::visit_relations(&query, |name| {
+    let _ = walk::relations(&query, |name| {
         named.insert(part(name, 0));
         ControlFlow::<()>::Continue(())
     });
-    let _ = ast::visit_expressions(&query, |expr| {
+    let _ = walk::expressions(&query, |expr| {
         if let Some(ast::Value::Number(text, _) | ast::Value::SingleQuotedString(text)) =
             value_of(expr)
         {

@@ -5,8 +5,9 @@ use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
     AccessExpr, Distinct, Expr, Ident, ObjectName, OrderByKind, Query, Select, SelectItem, SetExpr,
-    VisitMut, VisitorMut,
+    VisitorMut,
 };
+use mainstem_sql::walk;
 
 use crate::limits::COLUMNS_MAX;
 use crate::syntax::{normal, part, take};
@@ -113,7 +114,7 @@ pub(crate) fn name_of(expr: &Expr) -> String {
 
 /// Turns `public.orders` into `orders`, unless a CTE has that name.
 pub(crate) fn drop_schemas(query: &mut Query) {
-    let _ = query.visit(&mut Schemas { ctes: Vec::new() });
+    let _ = walk::visit_mut(query, &mut Schemas { ctes: Vec::new() });
 }
 
 struct Schemas {

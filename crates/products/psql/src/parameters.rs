@@ -5,8 +5,9 @@ use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
     self, ArrayElemTypeDef, BinaryOperator, DataType, ExactNumberInfo, Expr, LimitClause, Query,
-    TimezoneInfo, VisitMut, VisitorMut,
+    TimezoneInfo, VisitorMut,
 };
+use mainstem_sql::walk;
 use pgwire::api::Type;
 
 use crate::error::{PsqlError, Result, check_limit};
@@ -78,7 +79,7 @@ pub(crate) fn find(query: Option<&mut Query>, declared: &[i32]) -> Vec<Parameter
             .collect(),
     );
     if let Some(query) = query {
-        let _ = query.visit(&mut found);
+        let _ = walk::visit_mut(query, &mut found);
     }
     found.0
 }
@@ -133,7 +134,7 @@ impl VisitorMut for Found {
 
 /// Turns `a = ANY($1)` into `a IN ($1)`, so that the planner finds the type of the elements.
 pub(crate) fn unlist(query: &mut Query) {
-    let _ = ast::visit_expressions_mut(query, |expr| {
+    let _ = walk::expressions_mut(query, |expr| {
         if let Some((left, list, negated)) = membership(expr)
             && index(list).is_some()
         {
@@ -144,11 +145,14 @@ pub(crate) fn unlist(query: &mut Query) {
 }
 
 pub(crate) fn bind(query: &mut Query, values: &[(Type, Value)]) -> Result<()> {
-    let bound = query.visit(&mut Binder {
-        values,
-        count: 0,
-        bytes: 0,
-    });
+    let bound = walk::visit_mut(
+        query,
+        &mut Binder {
+            values,
+            count: 0,
+            bytes: 0,
+        },
+    );
     bound.break_value().map_or(Ok(()), Err)
 }
 

@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
-use mainstem_child::{Parent, Visit};
+use mainstem_child::Parent;
 use mainstem_client::ClusterOptions;
 use mainstem_sql::Files;
 

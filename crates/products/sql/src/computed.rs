@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{Field, Schema};
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, Result};
 use datafusion::datasource::empty::EmptyTable;
 use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan, Volatility, cast};
@@ -18,6 +18,7 @@ use crate::planner::{frame, planner};
 use crate::planner_error::explain;
 use crate::schema::{Column, ColumnType, PROCESSING_TIME, TopicSchema, storage_type, type_name};
 use crate::statement::{Computed, Parsed, generated, parse_with};
+use crate::tree::Tree;
 
 const TABLE: &str = "record";
 
@@ -126,7 +127,7 @@ fn over_table(plan: &LogicalPlan, column: usize) -> Result<Expr> {
         _ => return Err(refusal(beyond_record("an aggregate, OVER or UNNEST"))),
     };
     let input = &projection.input;
-    let inlined = projection.expr[column].clone().transform_up(|part| {
+    let inlined = projection.expr[column].clone().rewrite_up(|part| {
         Ok(match part {
             Expr::Alias(alias) => Transformed::yes(*alias.expr),
             Expr::Column(name) => {
@@ -139,7 +140,7 @@ fn over_table(plan: &LogicalPlan, column: usize) -> Result<Expr> {
 }
 
 fn check(expr: &Expr) -> Result<()> {
-    let checked = expr.exists(|part| match part {
+    let checked = expr.any_node(|part| match part {
         Expr::ScalarFunction(call) if call.func.signature().volatility != Volatility::Immutable => {
             Err(refusal(beyond_record(&format!("{}()", call.name()))))
         }

@@ -11,6 +11,7 @@ use mainstem_client::ClientError;
 use crate::error::{Place, SqlError};
 use crate::limits::CAUSE_BYTES_MAX;
 use crate::schema::type_name;
+use crate::walk;
 
 /// `tables` are the names to suggest if a table doesn't exist.
 pub(crate) fn explain(error: &DataFusionError, tables: &[&str]) -> SqlError {
@@ -196,7 +197,7 @@ pub(crate) fn with_written_call(
         return error;
     };
     let mut calls = BTreeSet::new();
-    let _ = sqlparser::ast::visit_expressions(query, |expr| {
+    let _ = walk::expressions(query, |expr| {
         if let sqlparser::ast::Expr::Function(call) = expr
             && call.name.to_string().eq_ignore_ascii_case(function)
         {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::catalog::TableProvider;
 use datafusion::catalog::streaming::StreamingTable;
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::common::{Result, exec_err};
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::logical_expr::LogicalPlan;
@@ -40,6 +40,7 @@ use crate::schema::TopicSchema;
 pub use crate::schema::identifier;
 pub(crate) use crate::schema::quoted;
 use crate::statement::{hide_system_columns, names_system_column};
+use crate::tree::{PlanTree, Tree};
 use crate::window;
 
 /// The result of a query, batch by batch.
@@ -232,7 +233,7 @@ async fn execute_noting(
 ) -> Result<SendableRecordBatchStream> {
     let (state, plan) = frame.into_parts();
     let plan = memory::optimize(&state, &memory::slice_patterns(plan)?)?;
-    plan.apply_with_subqueries(|node| {
+    plan.walk_with_subqueries(|node| {
         if let LogicalPlan::TableScan(scan) = node {
             let all = 0..scan.source.schema().fields().len();
             let is_used = |at: &usize| scan.projection.as_ref().is_none_or(|it| it.contains(at));
@@ -244,7 +245,7 @@ async fn execute_noting(
         .query_planner()
         .create_physical_plan(&plan, &state)
         .await?;
-    let plan = budget.meter(plan)?.transform_up(|node| {
+    let plan = budget.meter(plan)?.rewrite_up(|node| {
         Ok(match node.children().len() {
             0 | 1 => Transformed::no(node),
             _ => Transformed::yes(Arc::new(CooperativeExec::new(node)) as _),

@@ -9,7 +9,7 @@ use datafusion::arrow::compute::cast;
 use datafusion::arrow::datatypes::{DataType, TimeUnit};
 use datafusion::arrow::util::display::{ArrayFormatter, FormatOptions};
 use datafusion::common::config::ConfigOptions;
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{DFSchema, DataFusionError, Result, ScalarValue};
 use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::utils::merge_schema;
@@ -22,6 +22,7 @@ use datafusion::prelude::SessionContext;
 
 use crate::error::{SqlError, refusal};
 use crate::planner_error::shortened;
+use crate::tree::{PlanTree, Tree};
 
 /// All their arguments but the first are patterns.
 const FUNCTIONS: &str = "to_char to_date to_time to_unixtime to_timestamp to_timestamp_seconds \
@@ -43,8 +44,8 @@ impl AnalyzerRule for CheckTimePatterns {
     }
 
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
-        plan.apply_with_subqueries(|node| {
-            node.apply_expressions(|expr| expr.apply(|part| check(part, node)))
+        plan.walk_with_subqueries(|node| {
+            node.walk_expressions(|expr| expr.walk(|part| check(part, node)))
         })?;
         Ok(plan)
     }

@@ -5,8 +5,9 @@ use std::ops::ControlFlow;
 use datafusion::functions_aggregate::all_default_aggregate_functions;
 use datafusion::sql::sqlparser::ast::{
     Expr, GroupByExpr, Ident, JoinOperator, Query, Select, SelectItem, SetExpr, TableFactor,
-    TableWithJoins, Visit, Visitor,
+    TableWithJoins, Visitor,
 };
+use mainstem_sql::walk;
 
 use super::tables;
 use crate::names::name_of;
@@ -75,10 +76,7 @@ fn is_empty(table: &TableFactor) -> bool {
 
 /// True if the columns have an aggregate outside their subqueries.
 pub(super) fn aggregates(select: &Select) -> bool {
-    select
-        .projection
-        .visit(&mut Aggregates { depth: 0 })
-        .is_break()
+    walk::visit(&select.projection, &mut Aggregates { depth: 0 }).is_break()
 }
 
 struct Aggregates {

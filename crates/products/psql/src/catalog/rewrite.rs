@@ -7,8 +7,9 @@ use std::ops::ControlFlow;
 use datafusion::sql::sqlparser::ast::{
     AccessExpr, BinaryOperator, DataType, Expr, Function, FunctionArg, FunctionArgExpr,
     FunctionArguments, Ident, ObjectName, Query, Select, SelectItem, SetExpr, Subscript,
-    UnaryOperator, Value, VisitMut, VisitorMut,
+    UnaryOperator, Value, VisitorMut,
 };
+use mainstem_sql::walk;
 
 use super::{empty, tables};
 use crate::names::{name_columns, name_of};
@@ -18,7 +19,7 @@ use crate::syntax::{
 use crate::values::read::{self, elements};
 
 pub(super) fn for_planner(query: &mut Query) {
-    let _ = query.visit(&mut Rewriter);
+    let _ = walk::visit_mut(query, &mut Rewriter);
 }
 
 struct Rewriter;

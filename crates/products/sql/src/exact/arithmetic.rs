@@ -5,7 +5,7 @@ use datafusion::arrow::compute::kernels::numeric::{add, mul, sub};
 use datafusion::arrow::datatypes::DataType;
 use datafusion::arrow::error::ArrowError;
 use datafusion::common::config::ConfigOptions;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
@@ -17,12 +17,14 @@ use datafusion::logical_expr::{
 use datafusion::optimizer::AnalyzerRule;
 use datafusion::physical_expr_common::datum::apply;
 
+use crate::tree::{PlanTree, Tree};
+
 #[derive(Debug)]
 pub(super) struct ExactArithmetic;
 
 impl AnalyzerRule for ExactArithmetic {
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
-        plan.transform_up_with_subqueries(exact_plan)
+        plan.rewrite_with_subqueries(exact_plan)
             .map(|plan| plan.data)
     }
 
@@ -36,12 +38,12 @@ fn exact_plan(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let schema = merge_schema(&plan.inputs());
     let rewrite = |expr: Expr| {
         let name = names.save(&expr);
-        let expr = expr.transform_up(|expr| exact_expr(expr, &schema))?;
+        let expr = expr.rewrite_up(|expr| exact_expr(expr, &schema))?;
         Ok(expr.update_data(|expr| name.restore(expr)))
     };
-    let plan = plan.map_expressions(|expr| match expr {
+    let plan = plan.rewrite_expressions(|expr| match expr {
         // Each expression of a CUBE or ROLLUP is a column with its own name.
-        Expr::GroupingSet(_) => expr.map_children(rewrite),
+        Expr::GroupingSet(_) => expr.rewrite_children(rewrite),
         _ => rewrite(expr),
     })?;
     plan.map_data(LogicalPlan::recompute_schema)

@@ -8,7 +8,7 @@ use datafusion::arrow::compute::cast;
 use datafusion::arrow::datatypes::{DataType, Float64Type};
 use datafusion::common::Result;
 use datafusion::common::config::ConfigOptions;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::function::AccumulatorArgs;
 use datafusion::logical_expr::{
     Accumulator, AggregateUDF, AggregateUDFImpl, EmitTo, Expr, ExprSchemable, GroupsAccumulator,
@@ -17,6 +17,7 @@ use datafusion::logical_expr::{
 use datafusion::optimizer::AnalyzerRule;
 
 use super::sum::passes;
+use crate::tree::{PlanTree, Tree};
 
 #[derive(Debug)]
 pub(super) struct ExactExtremes;
@@ -39,7 +40,7 @@ impl AnalyzerRule for ExactExtremes {
     }
 
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
-        let rewritten = plan.transform_up_with_subqueries(|node| {
+        let rewritten = plan.rewrite_with_subqueries(|node| {
             let LogicalPlan::Aggregate(aggregate) = &node else {
                 return Ok(Transformed::no(node));
             };
@@ -55,7 +56,7 @@ impl AnalyzerRule for ExactExtremes {
                 }
                 Ok(Transformed::no(expr))
             };
-            node.map_expressions(|expr| expr.transform_up(replace))
+            node.rewrite_expressions(|expr| expr.rewrite_up(replace))
         });
         Ok(rewritten?.data)
     }

@@ -10,7 +10,7 @@ use datafusion::arrow::array::{ArrayRef, AsArray};
 use datafusion::arrow::compute::filter;
 use datafusion::arrow::datatypes::{DataType, Field, FieldRef, Schema};
 use datafusion::common::config::ConfigOptions;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::function::{PartitionEvaluatorArgs, WindowUDFFieldArgs};
@@ -23,6 +23,8 @@ use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::aggregate::{AggregateExprBuilder, AggregateFunctionExpr};
 use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_expr::utils::collect_columns;
+
+use crate::tree::{PlanTree, Tree};
 
 /// Replaces the aggregates that would show one of the faults.
 #[derive(Debug)]
@@ -52,14 +54,14 @@ impl AnalyzerRule for ExactFrames {
     }
 
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
-        let rewritten = plan.transform_up_with_subqueries(|node| {
+        let rewritten = plan.rewrite_with_subqueries(|node| {
             let LogicalPlan::Window(window) = &node else {
                 return Ok(Transformed::no(node));
             };
             let (schema, names) = (window.input.schema().clone(), NamePreserver::new(&node));
-            node.map_expressions(|expr| {
+            node.rewrite_expressions(|expr| {
                 let name = names.save(&expr);
-                let expr = expr.transform_up(|expr| per_frame(expr, &schema))?;
+                let expr = expr.rewrite_up(|expr| per_frame(expr, &schema))?;
                 Ok(expr.update_data(|expr| name.restore(expr)))
             })
         });

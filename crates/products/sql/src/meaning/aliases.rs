@@ -7,10 +7,11 @@ use datafusion::logical_expr::planner::{
     PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning,
 };
 use datafusion::logical_expr::{Expr, LogicalPlanBuilder};
-use datafusion::sql::sqlparser::ast::{Query, TableFactor, VisitMut, VisitorMut};
+use datafusion::sql::sqlparser::ast::{Query, TableFactor, VisitorMut};
 
 use crate::error::SqlError;
 use crate::statement::{Name, normal, with_names};
+use crate::walk;
 
 #[derive(Debug)]
 pub(crate) struct ColumnAliases;
@@ -58,7 +59,9 @@ impl RelationPlanner for ColumnAliases {
 
 /// Moves the names of `WITH t (a, b)` into its query, where [`ColumnAliases`] finds them.
 pub(super) fn move_into_queries(query: &mut Query) -> Result<(), SqlError> {
-    query.visit(&mut Mover).break_value().map_or(Ok(()), Err)
+    walk::visit_mut(query, &mut Mover)
+        .break_value()
+        .map_or(Ok(()), Err)
 }
 
 struct Mover;

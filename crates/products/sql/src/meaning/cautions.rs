@@ -4,15 +4,16 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow::{self, Continue};
 
 use datafusion::sql::sqlparser::ast::{
-    Distinct, Expr, Ident, OrderByKind, Query, Select, SelectItem, SetExpr, TableFactor, Visit,
-    Visitor, visit_expressions,
+    Distinct, Expr, Ident, OrderByKind, Query, Select, SelectItem, SetExpr, TableFactor, Visitor,
 };
+
+use crate::walk;
 
 const LOST_ORDER: &str = "the ORDER BY of a subquery or CTE without LIMIT has no effect; put it in the outer query, in OVER (...), or in the aggregate: string_agg(x, ',' ORDER BY y)";
 
 pub(crate) fn cautions(query: &Query) -> Vec<String> {
     let mut cautions = Cautions::default();
-    let _ = query.visit(&mut cautions);
+    let _ = walk::visit(query, &mut cautions);
     cautions.0.into_iter().collect()
 }
 
@@ -89,7 +90,7 @@ fn is_name(expr: &Expr) -> bool {
 /// The names without a table that an expression uses.
 fn names(expr: &Expr) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
-    let _: ControlFlow<()> = visit_expressions(expr, |expr| {
+    let _: ControlFlow<()> = walk::expressions(expr, |expr| {
         if let Expr::Identifier(name) = expr {
             names.insert(key(name));
         }

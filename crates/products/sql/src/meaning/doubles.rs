@@ -8,7 +8,7 @@ use std::sync::Arc;
 use datafusion::arrow::array::{ArrayRef, AsArray, Decimal128Array, Float64Array};
 use datafusion::arrow::compute::{binary, cast};
 use datafusion::arrow::datatypes::{DataType, Decimal128Type, Float32Type, Float64Type};
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, DFSchema, Result, exec_err};
 use datafusion::logical_expr::{self as logical, Cast, Expr, LogicalPlan, ScalarUDF, TryCast};
 
@@ -16,6 +16,7 @@ use super::formula::{is_open, to_double};
 use super::kernel::Kernel;
 use super::meeting::{Meeting, chooses};
 use super::rewrite::{Effect, type_of};
+use crate::tree::{PlanTree, Tree};
 
 /// The name of the function that [`normal`] calls. It never fails.
 pub(crate) const NORMAL: &str = "normal";
@@ -76,8 +77,8 @@ pub(super) fn plain_result(plan: LogicalPlan) -> Result<LogicalPlan> {
         Some((Double::Normal, [inner])) => Ok(Transformed::yes(inner.clone())),
         _ => Ok(Transformed::no(expr)),
     };
-    let plan = plan.map_expressions(|expr| match expr {
-        Expr::Alias(_) => expr.map_children(plain),
+    let plan = plan.rewrite_expressions(|expr| match expr {
+        Expr::Alias(_) => expr.rewrite_children(plain),
         _ => Ok(Transformed::no(expr)),
     });
     Ok(plan?.data)

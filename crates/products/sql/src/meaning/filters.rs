@@ -6,13 +6,14 @@ use std::sync::Arc;
 
 use datafusion::common::Result;
 use datafusion::common::config::ConfigOptions;
-use datafusion::common::tree_node::TreeNode;
 use datafusion::physical_expr::expressions::{Column, Literal};
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_optimizer::optimizer::PhysicalOptimizer;
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::projection::ProjectionExec;
+
+use crate::tree::Tree;
 
 type Rule = Arc<dyn PhysicalOptimizerRule + Send + Sync>;
 
@@ -39,9 +40,9 @@ impl PhysicalOptimizerRule for FiltersFirst {
             let mut columns = projection.expr().iter();
             columns.any(|column| !column.expr.is::<Column>() && !column.expr.is::<Literal>())
         };
-        let is_at_risk = plan.exists(|node| {
+        let is_at_risk = plan.any_node(|node| {
             Ok(node.downcast_ref().is_some_and(computes)
-                && node.exists(|below| Ok(below.is::<FilterExec>()))?)
+                && node.any_node(|below| Ok(below.is::<FilterExec>()))?)
         })?;
         match is_at_risk {
             true => Ok(plan),

@@ -4,10 +4,11 @@ use std::ops::ControlFlow::{self, Break, Continue};
 
 use datafusion::sql::sqlparser::ast::{
     Expr, FunctionArg, FunctionArgExpr, FunctionArguments, JoinOperator, Select, SelectItem,
-    TableFactor, visit_expressions,
+    TableFactor,
 };
 
 use crate::error::SqlError;
+use crate::walk;
 
 pub(super) fn check_table(table: &TableFactor) -> ControlFlow<SqlError> {
     match table {
@@ -47,8 +48,8 @@ pub(super) fn check_select(select: &Select) -> ControlFlow<SqlError> {
         ),
         false => Continue(()),
     };
-    visit_expressions(&select.projection, check)?;
-    visit_expressions(&select.having, check)
+    walk::expressions(&select.projection, check)?;
+    walk::expressions(&select.having, check)
 }
 
 /// The parser reads `1_000` as the number 1 with the alias `_000`.
@@ -66,7 +67,7 @@ fn has_split_number(item: &SelectItem) -> bool {
         Expr::Value(value) if value.span.end == alias.span.start => Break(()),
         _ => Continue(()),
     };
-    starts_with_digit && visit_expressions(expr, touches).is_break()
+    starts_with_digit && walk::expressions(expr, touches).is_break()
 }
 
 fn counts_a_table(expr: &Expr) -> bool {

@@ -5,12 +5,13 @@
 use std::collections::BTreeSet;
 
 use datafusion::arrow::datatypes::DataType;
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::common::{DFSchema, Result};
 use datafusion::logical_expr::{Expr, Operator};
 
 use super::rewrite::{Effect, type_of};
 use super::{doubles, formula, intervals, quoted, times, windows};
+use crate::tree::Tree;
 
 /// Returns what replaces one value of a meeting.
 type Conversion = fn(&Expr, &DataType, &Meeting) -> Option<(Expr, Effect)>;
@@ -78,7 +79,7 @@ pub(super) fn convert(expr: &Expr, schema: &DFSchema) -> Result<Option<(Expr, Ef
         has_clock: false,
     });
     let mut types = Vec::new();
-    expr.apply_children(|child| {
+    expr.walk_children(|child| {
         let meeting = &mut meetings[usize::from(is_result(expr, types.len()))];
         let data_type = type_of(child, schema);
         meeting.has_words |= data_type.is_string() && !quoted::is_number(child);
@@ -90,7 +91,7 @@ pub(super) fn convert(expr: &Expr, schema: &DFSchema) -> Result<Option<(Expr, Ef
         Ok(TreeNodeRecursion::Continue)
     })?;
     let (mut replacements, mut effect) = (Vec::new(), None);
-    expr.apply_children(|child| {
+    expr.walk_children(|child| {
         let at = replacements.len();
         let meeting = &meetings[usize::from(is_result(expr, at))];
         let mut conversions = CONVERSIONS.iter();
@@ -104,7 +105,7 @@ pub(super) fn convert(expr: &Expr, schema: &DFSchema) -> Result<Option<(Expr, Ef
         return Ok(None);
     };
     let mut replacements = replacements.into_iter();
-    let converted = expr.clone().map_children(|child| {
+    let converted = expr.clone().rewrite_children(|child| {
         let replacement = replacements.next().flatten();
         Ok(replacement.map_or(Transformed::no(child), Transformed::yes))
     });

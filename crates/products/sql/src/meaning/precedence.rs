@@ -5,11 +5,10 @@
 
 use std::ops::ControlFlow;
 
-use datafusion::sql::sqlparser::ast::{
-    BinaryOperator, Expr, Query, UnaryOperator, visit_expressions_mut,
-};
+use datafusion::sql::sqlparser::ast::{BinaryOperator, Expr, Query, UnaryOperator};
 
 use crate::statement::take;
+use crate::walk;
 
 /// The level of `NOT`.
 const NOT: u8 = 3;
@@ -44,7 +43,7 @@ fn operands(expr: &mut Expr) -> (&mut Expr, &mut Expr) {
 }
 
 pub(crate) fn regroup_all(query: &mut Query) {
-    let _ = visit_expressions_mut(query, |expr| {
+    let _ = walk::expressions_mut(query, |expr| {
         regroup(expr);
         ControlFlow::<()>::Continue(())
     });

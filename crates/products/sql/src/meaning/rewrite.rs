@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use datafusion::arrow::datatypes::DataType;
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion, TreeNodeRewriter};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion, TreeNodeRewriter};
 use datafusion::common::{Column, DFSchema, Result};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::utils::merge_schema;
@@ -16,6 +16,7 @@ use super::{
     average, conditions, doubles, formula, intervals, meeting, quoted, regexes, relations,
     subqueries, text, times, widths, windows,
 };
+use crate::tree::{PlanTree, Tree};
 
 /// Returns what replaces an expression whose arguments are correct already.
 type Rule = fn(&Expr, &DFSchema) -> Result<Option<Expr>>;
@@ -64,7 +65,7 @@ struct Rewriter {
 
 /// Also returns [`super::Meant::is_corrected`].
 pub(super) fn correct(plan: LogicalPlan) -> Result<(LogicalPlan, bool)> {
-    plan.apply_with_subqueries(|node| {
+    plan.walk_with_subqueries(|node| {
         relations::check_recursion(node).map(|()| TreeNodeRecursion::Continue)
     })?;
     let plan = widths::correct(plan)?;
@@ -74,7 +75,7 @@ pub(super) fn correct(plan: LogicalPlan) -> Result<(LogicalPlan, bool)> {
     };
     let plan = plan
         .data
-        .transform_up_with_subqueries(|node| rewriter.node(node))?;
+        .rewrite_with_subqueries(|node| rewriter.node(node))?;
     Ok((doubles::plain_result(plan.data)?, rewriter.is_corrected))
 }
 
@@ -90,16 +91,16 @@ impl Rewriter {
         let mut rewrite = |expr: Expr| {
             let name = names.save(&expr);
             let fixed = has_fixed_types.then(|| type_of(&expr, &schema));
-            let expr = expr.transform_up(|expr| self.expression(expr, &schema))?;
+            let expr = expr.rewrite_up(|expr| self.expression(expr, &schema))?;
             match (expr.transformed, fixed) {
                 (false, _) => Ok(expr),
                 (true, Some(fixed)) => expr.map_data(|expr| expr.cast_to(&fixed, &schema)),
                 (true, None) => Ok(expr.update_data(|expr| name.restore(expr))),
             }
         };
-        let mapped = node.map_expressions(|expr| match expr {
+        let mapped = node.rewrite_expressions(|expr| match expr {
             // Each expression of a CUBE or ROLLUP is a column with its own name.
-            Expr::GroupingSet(_) => expr.map_children(&mut rewrite),
+            Expr::GroupingSet(_) => expr.rewrite_children(&mut rewrite),
             _ => rewrite(expr),
         });
         node = mapped?.data;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::DataType;
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::expr::{Exists, InSubquery};
 use datafusion::logical_expr::utils::split_conjunction;
@@ -16,6 +16,7 @@ use super::doubles::normal;
 use super::refusal;
 use crate::error::SqlError;
 use crate::limits::COPIED_NODES_MAX;
+use crate::tree::{PlanTree, Tree};
 
 /// What a condition's place makes of NULL.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -36,7 +37,7 @@ pub(super) fn correct(node: &LogicalPlan) -> Result<Option<LogicalPlan>> {
     }
     let schema = filter.input.schema();
     let condition = with_nulls(filter.predicate.clone(), Place::Top, schema)?;
-    condition.data.apply(|expr| match expr {
+    condition.data.walk(|expr| match expr {
         Expr::Exists(exists) => check(&exists.subquery.subquery, true),
         Expr::InSubquery(search) => check(&search.subquery.subquery, false),
         Expr::SetComparison(search) => check(&search.subquery.subquery, true),
@@ -51,7 +52,7 @@ fn has_subquery(expr: &Expr) -> bool {
         use Expr::{Exists, InSubquery, SetComparison};
         Ok(matches!(expr, Exists(_) | InSubquery(_) | SetComparison(_)))
     };
-    expr.exists(is_subquery).unwrap_or(true)
+    expr.any_node(is_subquery).unwrap_or(true)
 }
 
 fn is_correlated(plan: &LogicalPlan) -> bool {
@@ -72,7 +73,7 @@ fn with_nulls(expr: Expr, place: Place, schema: &DFSchema) -> Result<Transformed
         }
         _ => Place::Other,
     };
-    expr.map_children(|child| with_nulls(child, below, schema))
+    expr.rewrite_children(|child| with_nulls(child, below, schema))
 }
 
 /// True if DataFusion's join gives the right rows.
@@ -96,7 +97,7 @@ fn is_right(search: &InSubquery, place: Place, schema: &DFSchema) -> Result<bool
 fn with_opaque_columns(mut search: InSubquery, schema: &DFSchema) -> Result<Transformed<Expr>> {
     let values = search.subquery.subquery.schema().fields();
     let has_nulls = values.iter().any(|field| field.is_nullable());
-    let sought = search.expr.transform_up(|part| match part {
+    let sought = search.expr.rewrite_up(|part| match part {
         Expr::Column(_) if has_nulls || part.nullable(schema)? => {
             let data_type = part.get_type(schema)?;
             Ok(Transformed::yes(normal(part, data_type)))
@@ -114,7 +115,7 @@ fn with_opaque_columns(mut search: InSubquery, schema: &DFSchema) -> Result<Tran
 fn three_valued(search: &InSubquery) -> Result<Expr> {
     let values = &search.subquery.subquery;
     let mut nodes = 0;
-    values.apply_with_subqueries(|_| {
+    values.walk_with_subqueries(|_| {
         nodes += 1;
         Ok(TreeNodeRecursion::Continue)
     })?;
@@ -151,7 +152,7 @@ fn check(values: &LogicalPlan, mut any_row: bool) -> Result<TreeNodeRecursion> {
         Err(refusal(SqlError::new(message).hint(hint)))
     };
     let mut is_top = true;
-    values.apply(|node| {
+    values.walk(|node| {
         if !is_correlated(node) {
             return Ok(TreeNodeRecursion::Jump);
         }

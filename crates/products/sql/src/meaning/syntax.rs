@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
     BinaryOperator, CharacterLength, DataType, ExactNumberInfo, Expr, LimitClause, Query, Select,
-    SelectItem, SetExpr, TableFactor, Value, VisitMut, VisitorMut, visit_expressions_mut,
+    SelectItem, SetExpr, TableFactor, Value, VisitorMut,
 };
 
 use super::precedence::regroup;
@@ -12,6 +12,7 @@ use super::rows::{Expander, too_large};
 use super::{ignored, using, zones};
 use crate::error::SqlError;
 use crate::statement::{arguments_of, call, cast, is_too_large, take};
+use crate::walk;
 
 /// The most digits of a DECIMAL.
 const PRECISION: i64 = 38;
@@ -23,12 +24,12 @@ struct Corrector {
 
 pub(super) fn correct(query: &mut Query) -> Result<(), SqlError> {
     // A pass of its own, because the next one turns operators into calls.
-    let _ = visit_expressions_mut(query, |expr| {
+    let _ = walk::expressions_mut(query, |expr| {
         regroup(expr);
         ControlFlow::<()>::Continue(())
     });
     let mut corrector = Corrector::default();
-    if let ControlFlow::Break(error) = query.visit(&mut corrector) {
+    if let ControlFlow::Break(error) = walk::visit_mut(query, &mut corrector) {
         return Err(error);
     }
     // Each use of a CTE or an alias repeats the copies.

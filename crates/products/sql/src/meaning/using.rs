@@ -8,12 +8,13 @@ use std::ops::ControlFlow;
 use datafusion::sql::sqlparser::ast::{
     BinaryOperator, ExcludeSelectItem, Expr, Ident, JoinConstraint, JoinOperator, ObjectName,
     OrderBy, OrderByKind, Query, ReplaceSelectElement, ReplaceSelectItem, Select, SelectItem,
-    SelectItemQualifiedWildcardKind, SetExpr, TableFactor, TableWithJoins, VisitMut, VisitorMut,
+    SelectItemQualifiedWildcardKind, SetExpr, TableFactor, TableWithJoins, VisitorMut,
     WildcardAdditionalOptions,
 };
 
 use crate::error::SqlError;
 use crate::statement::{call, normal};
+use crate::walk;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kept {
@@ -88,13 +89,13 @@ fn merge_in(select: &mut Select, order: Option<&mut OrderBy>) -> Result<(), SqlE
         }
     }
     if !scope.columns.is_empty() {
-        let _ = select.visit(&mut scope);
+        let _ = walk::visit_mut(select, &mut scope);
         if let Some(OrderByKind::Expressions(keys)) = order.map(|order| &mut order.kind) {
             for key in keys {
                 // A plain name means a column of the result, if there is one.
                 if !matches!(&key.expr, Expr::Identifier(name) if outputs.contains(&normal(name.clone())))
                 {
-                    let _ = key.visit(&mut scope);
+                    let _ = walk::visit_mut(key, &mut scope);
                 }
             }
         }
@@ -178,7 +179,7 @@ impl Scope {
                 matches!(kept, Kept::Right | Kept::Both) || (kept == Kept::Left && sorts_first);
             match constraint {
                 JoinConstraint::On(condition) => {
-                    let _ = condition.visit(self);
+                    let _ = walk::visit_mut(condition, self);
                 }
                 JoinConstraint::Natural if is_misleading && (has_star || kept != Kept::Left) => {
                     let error = unsupported("with NATURAL");

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use datafusion::arrow::datatypes::DataType;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::utils::merge_schema;
@@ -13,6 +13,7 @@ use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator, binary_e
 
 use super::meeting::chooses;
 use super::rewrite::type_of;
+use crate::tree::{PlanTree, Tree};
 
 /// PostgreSQL's type for what is a whole number here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,11 +29,11 @@ struct Widths(BTreeMap<Column, Width>);
 
 pub(super) fn correct(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let (mut widths, mut is_changed) = (Widths::default(), false);
-    plan.transform_up_with_subqueries(|node| {
+    plan.rewrite_with_subqueries(|node| {
         let (names, schema) = (NamePreserver::new(&node), merge_schema(&node.inputs()));
-        let node = node.map_expressions(|expr| {
+        let node = node.rewrite_expressions(|expr| {
             let name = names.save(&expr);
-            let expr = expr.transform_up(|expr| Ok(widths.divide(expr, &schema)))?;
+            let expr = expr.rewrite_up(|expr| Ok(widths.divide(expr, &schema)))?;
             Ok(match expr.transformed {
                 true => expr.update_data(|expr| name.restore(expr)),
                 false => expr,

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use datafusion::arrow::array::RecordBatch;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DataFusionError, Result, internal_err};
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryPool, MemoryReservation};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
@@ -18,6 +18,7 @@ use super::cost::check_row;
 use super::demand::{Demand, Tally};
 use super::{growth, work};
 use crate::limits::{BATCH_ROWS, SLICE_BYTES};
+use crate::tree::Tree;
 
 type Plan = Arc<dyn ExecutionPlan>;
 
@@ -32,7 +33,7 @@ pub(crate) struct Budget {
 impl Budget {
     /// Adds the meters. The reader of the result gets one, too.
     pub(crate) fn meter(&self, plan: Plan) -> Result<Plan> {
-        let plan = plan.transform_up(|mut node| {
+        let plan = plan.rewrite_up(|mut node| {
             let demands = Demand::of(node.as_ref());
             if demands.is_empty() {
                 return Ok(Transformed::no(node));

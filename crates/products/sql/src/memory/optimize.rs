@@ -4,7 +4,7 @@
 //! each of these doubles the plan.
 
 use datafusion::arrow::datatypes::DataType;
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{Result, ScalarValue, plan_err};
 use datafusion::execution::SessionState;
 use datafusion::logical_expr::{Distinct, Expr, LogicalPlan};
@@ -12,11 +12,12 @@ use datafusion::logical_expr::{Distinct, Expr, LogicalPlan};
 use super::cost::heap_bytes;
 use super::growth;
 use crate::limits::{CENTROIDS_MAX, PART_BYTES, PLAN_PARTS_MAX};
+use crate::tree::{PlanTree, Tree};
 
 pub(crate) fn optimize(state: &SessionState, plan: &LogicalPlan) -> Result<LogicalPlan> {
     Scales::default().plan(plan)?;
     let plan = growth::folding(|| state.optimize(plan))?;
-    plan.apply_with_subqueries(|node| node.apply_expressions(|expr| expr.apply(check_centroids)))?;
+    plan.walk_with_subqueries(|node| node.walk_expressions(|expr| expr.walk(check_centroids)))?;
     Ok(plan)
 }
 
@@ -96,7 +97,7 @@ impl Scales {
         let inputs: Vec<Vec<Weight>> = inputs.collect::<Result<_>>()?;
         self.leaves += usize::from(inputs.is_empty());
         let leaves = self.leaves - before;
-        plan.apply_subqueries(|query| self.plan(query).map(|_| TreeNodeRecursion::Continue))?;
+        plan.walk_subqueries(|query| self.plan(query).map(|_| TreeNodeRecursion::Continue))?;
         let column = |name: &datafusion::common::Column| {
             let mut inputs = plan.inputs().into_iter().zip(&inputs);
             inputs.find_map(|(input, weights)| {
@@ -106,7 +107,7 @@ impl Scales {
             })
         };
         let mut own = Vec::new();
-        plan.apply_expressions(|expr| {
+        plan.walk_expressions(|expr| {
             let weight = weigh(expr, &column)?;
             own.push(weight);
             self.add(match plan {
@@ -173,7 +174,7 @@ fn weigh(
         _ => Weight::constant(1),
     };
     let mut at = 0;
-    expr.apply_children(|child| {
+    expr.walk_children(|child| {
         weight = weight.plus(weigh(child, column)?, copies(expr, at));
         at += 1;
         Ok(TreeNodeRecursion::Continue)

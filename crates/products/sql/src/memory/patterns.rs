@@ -7,7 +7,7 @@ use datafusion::arrow::array::AsArray;
 use datafusion::arrow::compute::cast;
 use datafusion::arrow::datatypes::{DataType, FieldRef};
 use datafusion::common::config::ConfigOptions;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::utils::take_function_args;
 use datafusion::common::{Result, exec_err};
 use datafusion::logical_expr::Operator::{
@@ -23,6 +23,7 @@ use datafusion::optimizer::AnalyzerRule;
 use super::slices::{is_sliced, pattern_of};
 use super::work::{self, Syntax};
 use crate::limits::{CALL_PATTERN_BYTES_MAX, PATTERN_BYTES_MAX, REGEXES_MAX};
+use crate::tree::{PlanTree, Tree};
 
 /// Passes each pattern through [`Checked`]. The optimizer removes that again from a constant that passes. Also adds the limits of [`work`].
 #[derive(Debug)]
@@ -30,11 +31,11 @@ pub(super) struct LimitPatterns;
 
 impl AnalyzerRule for LimitPatterns {
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
-        let limited = plan.transform_up_with_subqueries(|plan| {
+        let limited = plan.rewrite_with_subqueries(|plan| {
             let names = NamePreserver::new(&plan);
-            plan.map_expressions(|expr| {
+            plan.rewrite_expressions(|expr| {
                 let name = names.save(&expr);
-                let expr = expr.transform_up(limit)?;
+                let expr = expr.rewrite_up(limit)?;
                 Ok(expr.update_data(|expr| name.restore(expr)))
             })
         });

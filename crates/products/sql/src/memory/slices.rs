@@ -9,7 +9,7 @@ use datafusion::arrow::array::AsArray;
 use datafusion::arrow::compute::{cast, concat};
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{
@@ -18,6 +18,7 @@ use datafusion::logical_expr::{
 
 use super::work::check_cancelled;
 use crate::limits::REGEXES_MAX;
+use crate::tree::{PlanTree, Tree};
 
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Sliced(Arc<ScalarUDF>);
@@ -30,11 +31,11 @@ pub(crate) fn slice_patterns(plan: LogicalPlan) -> Result<LogicalPlan> {
         }
         other => Ok(Transformed::no(other)),
     };
-    let sliced = plan.transform_up_with_subqueries(|plan| {
+    let sliced = plan.rewrite_with_subqueries(|plan| {
         let names = NamePreserver::new(&plan);
-        plan.map_expressions(|expr| {
+        plan.rewrite_expressions(|expr| {
             let name = names.save(&expr);
-            Ok(expr.transform_up(slice)?.update_data(|it| name.restore(it)))
+            Ok(expr.rewrite_up(slice)?.update_data(|it| name.restore(it)))
         })
     });
     Ok(sliced?.data)

@@ -4,7 +4,6 @@ use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, FieldRef};
-use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{Result, ScalarValue, exec_err, internal_err};
 use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::{
@@ -14,6 +13,7 @@ use datafusion::logical_expr::{
 
 use super::growth::Argument;
 use crate::limits::{CHEAP_PATTERN_STATES, COMPARISONS_MAX, PATTERN_BYTES_MAX, REGEX_STATES_MAX};
+use crate::tree::Tree;
 
 /// Bytes that `memcmp` compares in the time of one comparison of characters.
 const VECTOR_BYTES: u64 = 32;
@@ -175,7 +175,7 @@ pub(super) fn limit_search(text: &mut Expr, pattern: &Expr, syntax: Syntax) -> R
         return Ok(());
     }
     // Copies of nested searches would double with each level, and a copy of `random()` has another value.
-    let is_nested = pattern.exists(|part| {
+    let is_nested = pattern.any_node(|part| {
         Ok(match part {
             Expr::ScalarFunction(call) => is_search(call),
             Expr::ScalarSubquery(_) | Expr::InSubquery(_) | Expr::Exists(_) => true,

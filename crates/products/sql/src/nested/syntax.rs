@@ -9,13 +9,13 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use datafusion::sql::sqlparser::ast::{
     AccessExpr, BinaryOperator, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, Join,
     JoinConstraint, JoinOperator, ObjectName, Query, Select, SelectItem, TableAlias,
-    TableAliasColumnDef, TableFactor, TableFunctionArgs, TableWithJoins, Value, VisitMut,
-    VisitorMut, visit_expressions,
+    TableAliasColumnDef, TableFactor, TableFunctionArgs, TableWithJoins, Value, VisitorMut,
 };
 
 use crate::error::SqlError;
 use crate::limits::NESTING_MAX;
 use crate::statement::{names_column, normal};
+use crate::walk;
 
 struct Preparer {
     /// The names of the tables so far. Any other name before a point is a column.
@@ -32,12 +32,14 @@ pub(crate) fn prepare(query: &mut Query) -> Result<(), SqlError> {
         builds_rows: builds_rows(query),
         names_value: names_column(query, |name| name.value.eq_ignore_ascii_case("value")),
     };
-    query.visit(&mut preparer).break_value().map_or(Ok(()), Err)
+    walk::visit_mut(query, &mut preparer)
+        .break_value()
+        .map_or(Ok(()), Err)
 }
 
 fn builds_rows(query: &Query) -> bool {
     let is_builder = |name: String| ["struct", "named_struct", "row"].contains(&name.as_str());
-    let found = visit_expressions(query, |expr| match expr {
+    let found = walk::expressions(query, |expr| match expr {
         Expr::Function(call) if is_builder(call.name.to_string().to_lowercase()) => Break(()),
         Expr::Struct { .. } | Expr::Dictionary(_) => Break(()),
         _ => Continue(()),
@@ -153,7 +155,7 @@ impl VisitorMut for Preparer {
             enclose_unnests(&mut next);
             select.from.push(next);
         }
-        let unnests = visit_expressions(&select.projection, |expr| match expr {
+        let unnests = walk::expressions(&select.projection, |expr| match expr {
             Expr::Function(call) if call.name.to_string() == "unnest" => Break(()),
             _ => Continue(()),
         });

@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use datafusion::arrow::datatypes::{DataType, Fields};
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, Result, TableReference, UnnestOptions, plan_err};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::planner::{
@@ -21,6 +21,8 @@ use super::syntax::{enclosed, is_unnest};
 use crate::schema::type_name;
 use crate::shape::{KEY, VALUE, element_type, map_parts};
 use crate::statement::normal;
+use crate::tree::{PlanTree, Tree};
+use crate::walk;
 
 /// The column of WITH ORDINALITY, before it gets its name.
 pub(crate) const POSITION: &str = "$position";
@@ -79,7 +81,7 @@ fn is_plain_join(join: &Join) -> bool {
         return false;
     };
     let is_alone = |argument: &ast::Expr| {
-        let first = ast::visit_expressions(argument, |part| match part {
+        let first = walk::expressions(argument, |part| match part {
             ast::Expr::Subquery(_) => ControlFlow::Break(true),
             ast::Expr::Identifier(_) | ast::Expr::CompoundIdentifier(_) => {
                 ControlFlow::Break(false)
@@ -290,7 +292,7 @@ fn hide_keys(input: LogicalPlan) -> Result<LogicalPlan> {
             LogicalPlan::Aggregate(_) | LogicalPlan::Distinct(_) | LogicalPlan::Window(_)
         ))
     };
-    if !input.exists(makes_key)? {
+    if !input.any_node(makes_key)? {
         return Ok(input);
     }
     let hidden = input.schema().columns().into_iter().map(|it| {
@@ -309,15 +311,15 @@ pub(crate) fn reveal_keys(plan: LogicalPlan) -> Result<LogicalPlan> {
         }
         other => Ok(Transformed::no(other)),
     };
-    if !plan.exists(|node| Ok(matches!(node, LogicalPlan::Unnest(_))))? {
+    if !plan.any_node(|node| Ok(matches!(node, LogicalPlan::Unnest(_))))? {
         return Ok(plan);
     }
-    let revealed = plan.transform_up(|node| {
+    let revealed = plan.rewrite_up(|node| {
         let names = NamePreserver::new(&node);
-        node.map_expressions(|expr| {
+        node.rewrite_expressions(|expr| {
             let name = names.save(&expr);
             Ok(expr
-                .transform_up(reveal)?
+                .rewrite_up(reveal)?
                 .update_data(|expr| name.restore(expr)))
         })
     });

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 
 use super::describe::names;
@@ -13,12 +13,13 @@ use super::walk::{Relation, Walker, index_of};
 use crate::error::{SqlError, refusal};
 use crate::schema::TopicSchema;
 use crate::stage::{AsOf, Stage, Store, Versions};
+use crate::tree::Tree;
 use crate::window::{Pairing, versions};
 
 /// The tables whose versions a plan reads.
 pub(super) fn versioned(plan: &LogicalPlan) -> datafusion::common::Result<BTreeSet<String>> {
     let mut tables = BTreeMap::new();
-    plan.apply(|node| {
+    plan.walk(|node| {
         if let LogicalPlan::TableScan(scan) = node {
             let (name, is_versioned) = (
                 scan.table_name.table(),

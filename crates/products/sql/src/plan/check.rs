@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, Volatility};
 
 use super::unsupported;
@@ -10,6 +10,7 @@ use crate::error::SqlError;
 use crate::meaning::NORMAL;
 use crate::memory;
 use crate::schema::TopicSchema;
+use crate::tree::{PlanTree, Tree};
 use crate::window::{self, Bound, ProcessingTime};
 
 /// A view ignores its `ORDER BY`, but the reader of an endless query would take the changes for sorted.
@@ -59,12 +60,12 @@ pub(super) fn check_distinct(
 ) -> Result<(), SqlError> {
     let mut refused = None;
     let is_distinct = |expr: &Expr| {
-        expr.exists(|expr| {
+        expr.any_node(|expr| {
             let is_distinct = matches!(expr, Expr::AggregateFunction(call) if call.params.distinct);
             Ok(is_distinct)
         })
     };
-    let _ = plan.apply_with_subqueries(|node| {
+    let _ = plan.walk_with_subqueries(|node| {
         let LogicalPlan::Aggregate(aggregate) = node else {
             return Ok(TreeNodeRecursion::Continue);
         };
@@ -72,7 +73,7 @@ pub(super) fn check_distinct(
         if !calls.any(|call| is_distinct(call).unwrap_or(false)) || is_per_window(aggregate) {
             return Ok(TreeNodeRecursion::Continue);
         }
-        aggregate.input.apply(|input| {
+        aggregate.input.walk(|input| {
             if let LogicalPlan::TableScan(scan) = input
                 && let Some(schema) = topics.get(scan.table_name.table())
                 && !schema.is_table()
@@ -98,7 +99,7 @@ fn is_per_window(aggregate: &Aggregate) -> bool {
     let has = |is_wanted: fn(&LogicalPlan) -> bool| {
         aggregate
             .input
-            .exists(|node| Ok(is_wanted(node)))
+            .any_node(|node| Ok(is_wanted(node)))
             .unwrap_or(false)
     };
     // The start of a session doesn't say when it closes.
@@ -112,9 +113,12 @@ fn is_per_window(aggregate: &Aggregate) -> bool {
 /// True if some rows may not be computable, such as after a division by zero.
 pub(super) fn may_fail(plan: &LogicalPlan) -> bool {
     let can_fail = |expr: &Expr| {
-        is_fallible(expr) || expr.exists(|part| Ok(only_runs_out(part))).unwrap_or(true)
+        is_fallible(expr)
+            || expr
+                .any_node(|part| Ok(only_runs_out(part)))
+                .unwrap_or(true)
     };
-    let found = plan.exists(|node| Ok(node.expressions().iter().any(can_fail)));
+    let found = plan.any_node(|node| Ok(node.expressions().iter().any(can_fail)));
     found.unwrap_or(true)
 }
 
@@ -142,7 +146,7 @@ pub(super) fn is_fallible(expr: &Expr) -> bool {
         Expr::Cast(_) | Expr::Negative(_) => false,
         _ => true,
     };
-    expr.exists(|expr| Ok(!is_safe(expr))).unwrap_or(true)
+    expr.any_node(|expr| Ok(!is_safe(expr))).unwrap_or(true)
 }
 
 fn find(plan: &LogicalPlan, refuse: impl Fn(&Expr) -> Option<SqlError>) -> Result<(), SqlError> {
@@ -155,6 +159,6 @@ fn find(plan: &LogicalPlan, refuse: impl Fn(&Expr) -> Option<SqlError>) -> Resul
         })
     };
     // The closures never fail, so the walk can't either.
-    let _ = plan.apply_with_subqueries(|node| node.apply_expressions(|expr| expr.apply(&mut look)));
+    let _ = plan.walk_with_subqueries(|node| node.walk_expressions(|expr| expr.walk(&mut look)));
     refused.map_or(Ok(()), Err)
 }

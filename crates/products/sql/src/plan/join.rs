@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{Column as Name, JoinType};
 use datafusion::logical_expr::{Expr, Join, LogicalPlan, LogicalPlanBuilder};
 
@@ -13,6 +13,7 @@ use super::unsupported;
 use super::walk::{Walker, failed, index_of};
 use crate::error::SqlError;
 use crate::meaning::Edition;
+use crate::tree::Tree;
 
 /// The start of the names of columns that [`with_plain_keys`] adds.
 const JOINED_BY: &str = "joined by";
@@ -101,7 +102,7 @@ impl Walker {
             _ => return Ok(()),
         };
         let mut source = None;
-        let found = side.apply(|node| {
+        let found = side.walk(|node| {
             if let LogicalPlan::TableScan(scan) = node {
                 let mut sources = self.relations.iter().filter(|it| !it.growth.is_bounded);
                 source = source.or(sources.find(|it| it.name == scan.table_name.table()));

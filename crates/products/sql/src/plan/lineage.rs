@@ -4,12 +4,13 @@
 
 use std::collections::BTreeSet;
 
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{Column as Named, Result};
 use datafusion::logical_expr::{Distinct, Expr, LogicalPlan};
 
 use crate::computed::Scope;
 use crate::schema::{Column, TopicSchema};
+use crate::tree::Tree;
 
 /// A column of a source, table or view.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -108,7 +109,7 @@ fn origins(plan: &LogicalPlan) -> Vec<BTreeSet<Origin>> {
 fn of_subqueries(expr: &Expr) -> Vec<Origin> {
     let mut found = Vec::new();
     // The closure never fails, so the walk can't either.
-    let _ = expr.apply(|part| {
+    let _ = expr.walk(|part| {
         if let Expr::ScalarSubquery(query) = part {
             found.extend(origins(&query.subquery).into_iter().flatten());
         }

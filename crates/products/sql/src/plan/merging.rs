@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{Field, FieldRef, SchemaRef};
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, TableReference};
 use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, Projection, ident};
 
@@ -20,6 +20,7 @@ use crate::schema::ColumnType;
 use crate::span::show;
 use crate::stage::{self, Call, Closing, Cumulated, Stage};
 use crate::statement::Emit;
+use crate::tree::Tree;
 use crate::window::{Bound, FIRST, Part, START, Shape, Windows, renamed};
 
 pub(super) const TOTALS: &str = "partial results of each group in open windows";
@@ -225,7 +226,7 @@ fn below(aggregate: &Aggregate) -> Option<(Vec<&LogicalPlan>, &LogicalPlan)> {
 
 /// Turns an expression over a projection or alias into one over its input.
 fn inlined(expr: Expr, node: &LogicalPlan) -> Option<Expr> {
-    let inlined = expr.transform_up(|part| {
+    let inlined = expr.rewrite_up(|part| {
         let Expr::Column(name) = &part else {
             return Ok(Transformed::no(part));
         };

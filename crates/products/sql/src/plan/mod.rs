@@ -42,7 +42,7 @@ use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{Field, Schema, SchemaRef};
 use datafusion::common::TableReference;
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::datasource::MemTable;
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::prelude::SessionContext;
@@ -57,6 +57,7 @@ use crate::planner_error::explain;
 use crate::query::quoted;
 use crate::schema::{ClosedWindows, Column, TopicSchema, Watermark};
 use crate::statement::{Emit, hide_system_columns, names_system_column};
+use crate::tree::Tree;
 pub use describe::Explained;
 use fragment::Growth;
 pub(crate) use lineage::trace_computed;
@@ -234,7 +235,7 @@ fn relations(
     needs_time: bool,
 ) -> datafusion::common::Result<Vec<Relation>> {
     let mut used: BTreeMap<String, BTreeSet<usize>> = BTreeMap::new();
-    plan.apply(|node| {
+    plan.walk(|node| {
         if let LogicalPlan::TableScan(scan) = node {
             let columns = used.entry(scan.table_name.table().to_owned()).or_default();
             match &scan.projection {

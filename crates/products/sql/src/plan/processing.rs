@@ -1,7 +1,7 @@
 //! `PROCTIME()` in a view. If windows use it, it takes the place of the watermark, and the view ignores event time.
 
 use datafusion::arrow::datatypes::Schema;
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use mainstem_jobs::State;
 
@@ -12,6 +12,7 @@ use super::walk::{Walker, failed};
 use crate::codec::{self, Corrupt};
 use crate::error::{SqlError, refusal};
 use crate::stage::Time;
+use crate::tree::{PlanTree, Tree};
 use crate::window::{self, Pairing, ProcessingTime};
 
 /// The key of the state's entry that has the next processing time. The wall clock can go back, but closed windows must stay closed.
@@ -20,7 +21,7 @@ const NEXT: [u8; 3] = [codec::VERSION, 0xFF, 0xFE];
 /// Gives the calls in a plan a time that the view sets. `None` if there are no calls.
 pub(super) fn bind(plan: LogicalPlan) -> Result<(LogicalPlan, Option<ProcessingTime>), SqlError> {
     if !plan
-        .exists(|node| Ok(ProcessingTime::is_called_by(node)))
+        .any_node(|node| Ok(ProcessingTime::is_called_by(node)))
         .map_err(failed)?
     {
         return Ok((plan, None));
@@ -32,9 +33,9 @@ pub(super) fn bind(plan: LogicalPlan) -> Result<(LogicalPlan, Option<ProcessingT
             None => Transformed::no(expr),
         })
     };
-    let bound = plan.transform_up(|node| match node {
+    let bound = plan.rewrite_up(|node| match node {
         LogicalPlan::Projection(_) | LogicalPlan::Filter(_) => {
-            node.map_expressions(|expr| expr.transform_up(rebind))
+            node.rewrite_expressions(|expr| expr.rewrite_up(rebind))
         }
         _ if ProcessingTime::is_called_by(&node) => Err(refusal(misplaced())),
         _ => Ok(Transformed::no(node)),
@@ -58,7 +59,7 @@ fn misplaced() -> SqlError {
 
 fn is_watermark(plan: &LogicalPlan) -> Result<bool, SqlError> {
     let (mut is_used, mut has_event_time) = (false, false);
-    let walked = plan.apply(|node| {
+    let walked = plan.walk(|node| {
         let is_processing = |time: &Expr| {
             node.inputs()
                 .iter()

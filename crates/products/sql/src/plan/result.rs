@@ -2,11 +2,12 @@
 
 use datafusion::arrow::datatypes::Schema;
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, LogicalPlanBuilder, cast};
 
 use crate::error::SqlError;
 use crate::schema::{Column, ColumnType, SYSTEM_COLUMNS, storage_type};
+use crate::tree::Tree;
 
 /// Returns the columns of a result. Fails if a topic can't store one of them.
 pub(crate) fn columns(schema: &Schema, never_null: &[usize]) -> Result<Vec<Column>, SqlError> {
@@ -68,7 +69,7 @@ pub(crate) fn storable(plan: LogicalPlan) -> Result<LogicalPlan> {
 ///
 /// Example: `to_timestamp(day)` has nanoseconds, and a topic stores microseconds.
 fn with_storable_groups(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
-    let below = plan.map_children(with_storable_groups)?;
+    let below = plan.rewrite_children(with_storable_groups)?;
     let below = match below.transformed {
         true => below.map_data(LogicalPlan::recompute_schema)?,
         false => below,

@@ -17,6 +17,7 @@ use crate::codec::Kind;
 use crate::error::SqlError;
 use crate::meaning::is_rounded;
 use crate::stage::{Call, DedupeTime, Function};
+use crate::tree::PlanTree;
 
 /// An average has four more digits after the point than its argument, and a decimal has at most 38.
 const SCALE_MAX: i8 = 34;
@@ -120,7 +121,7 @@ pub(super) fn first_values(aggregate: &Aggregate, order: &[SortExpr]) -> Option<
 pub(super) fn distinct_on(plan: &LogicalPlan) -> Vec<BTreeSet<String>> {
     let mut keys = Vec::new();
     // The closure never fails, so the walk can't either.
-    let _ = plan.apply_with_subqueries(|node| {
+    let _ = plan.walk_with_subqueries(|node| {
         if let LogicalPlan::Distinct(Distinct::On(distinct)) = node {
             keys.push(names(&distinct.on_expr));
         }

@@ -1,6 +1,5 @@
 //! UNNEST in a view. A row that is taken back is unnested again, so the stage stores nothing.
 
-use datafusion::common::tree_node::TreeNode;
 use datafusion::logical_expr::builder::unnest_with_options;
 use datafusion::logical_expr::{LogicalPlan, Unnest};
 
@@ -11,6 +10,7 @@ use super::walk::{Walker, failed};
 use crate::error::SqlError;
 use crate::nested::POSITION;
 use crate::shape::KEY;
+use crate::tree::Tree;
 
 impl Walker {
     /// Copies each row for its elements, or into the windows of HOP.
@@ -64,7 +64,7 @@ fn is_mark(column: &str) -> bool {
 
 /// The remedy for a result without a key, if nothing tells the elements of an array apart.
 pub(super) fn key_hint(query: &LogicalPlan) -> Option<String> {
-    let lacks_mark = query.exists(|node| {
+    let lacks_mark = query.any_node(|node| {
         Ok(matches!(node, LogicalPlan::Unnest(it) if !it.exec_columns.iter().any(|list| is_mark(&list.name))))
     });
     let hint = "number the elements: CROSS JOIN UNNEST(...) WITH ORDINALITY AS i (..., n); then select n and the key of the table";

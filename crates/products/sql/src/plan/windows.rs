@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan};
 
 use super::fragment::{Column, Fragment, Growth, Share};
@@ -14,6 +14,7 @@ use super::walk::{Spec, Walker, failed, index_of, renamed_leaf};
 use crate::error::SqlError;
 use crate::stage::{Call, Closing, Leaf};
 use crate::statement::Emit;
+use crate::tree::Tree;
 use crate::window::{Bound, Shape, Windows};
 
 /// How the rows of open windows grow.
@@ -318,7 +319,7 @@ pub(super) fn shared_windows(parts: &[Fragment], column: usize) -> Option<Window
 pub(super) fn copies(plan: &LogicalPlan) -> usize {
     let mut copies = 1;
     // The closure never fails, so the walk can't either.
-    let _ = plan.apply(|node| {
+    let _ = plan.walk(|node| {
         copies = Bound::starts(node)
             .iter()
             .map(|(windows, _)| windows.hops())

@@ -45,6 +45,7 @@ use crate::report::{JobState, Report};
 use crate::secret::hide_passwords;
 use crate::statement::{Emit, Kind, Name, Parsed, Statement, normal};
 use crate::topics::places;
+use crate::walk;
 use crate::worker::Worker;
 pub use declared::Defined;
 pub use drivers::Relation;
@@ -405,7 +406,7 @@ fn check_inputs(query: &ast::Query, catalog: &Catalog) -> Result<(), SqlError> {
 
 /// True if a query reads this table.
 fn names_table(query: &ast::Query, name: &str) -> bool {
-    let found = ast::visit_relations(query, |relation| {
+    let found = walk::relations(query, |relation| {
         let last = relation.0.last().and_then(|part| part.as_ident());
         match last.is_some_and(|ident| normal(ident.clone()) == name) {
             true => ControlFlow::Break(()),

@@ -19,6 +19,7 @@ use crate::registry::derive;
 use crate::scalar::Number;
 use crate::schema::{Column, ColumnType, Format, TopicSchema};
 use crate::statement::{Kind, Name, Statement, generated, kind_of, normal, relations};
+use crate::walk;
 
 /// The endings of names that people take for files.
 const FILES: [&str; 9] = [
@@ -284,7 +285,7 @@ fn check_spelling(name: &Name, topics: &[String], catalog: &Catalog) -> Result<(
 /// Warns of the columns of a query that may be numbers, but compare as text.
 fn doubts(query: &ast::Query, rows: &TopicSchema, sample: &Sample) -> Vec<String> {
     let mut named = Vec::new();
-    let _ = ast::visit_expressions(query, |expr| {
+    let _ = walk::expressions(query, |expr| {
         match expr {
             ast::Expr::Identifier(name) => named.push(normal(name.clone())),
             ast::Expr::CompoundIdentifier(parts) => named.extend(parts.last().cloned().map(normal)),

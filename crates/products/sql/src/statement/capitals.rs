@@ -7,12 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
 use datafusion::execution::SessionState;
-use datafusion::sql::sqlparser::ast::{self, Expr, Ident, Query, TableFactor, Visit, Visitor};
+use datafusion::sql::sqlparser::ast::{self, Expr, Ident, Query, TableFactor, Visitor};
 use datafusion::sql::sqlparser::tokenizer::{Token, Tokenizer};
 
 use super::dialect::Mainstem;
 use super::{normal, relations};
 use crate::schema::quoted;
+use crate::walk;
 
 /// Gives a name its other spelling if the query's tables have only that one.
 pub(crate) async fn fold_capitals(state: &SessionState, query: &mut Query) {
@@ -26,7 +27,7 @@ pub(crate) async fn fold_capitals(state: &SessionState, query: &mut Query) {
         }
     }
     let mut tables = Tables::default();
-    let _ = Visit::visit(&*query, &mut tables);
+    let _ = walk::visit(&*query, &mut tables);
     let tables = &tables.0 - &columns;
     let mut uses = BTreeMap::<String, usize>::new();
     each_column(query, &tables, |name| {
@@ -68,7 +69,7 @@ fn other_spelling(name: &Ident) -> Option<String> {
 
 /// Skips the fields of a column: the case of a JSON key matters.
 fn each_column(query: &mut Query, tables: &BTreeSet<String>, mut visit: impl FnMut(&mut Ident)) {
-    let _ = ast::visit_expressions_mut(query, |expr| {
+    let _ = walk::expressions_mut(query, |expr| {
         let name = match expr {
             Expr::Identifier(name) => Some(name),
             Expr::CompoundIdentifier(parts) => {

@@ -7,6 +7,7 @@ use datafusion::sql::sqlparser::ast;
 use super::{Emit, Name, generated};
 use crate::error::SqlError;
 use crate::schema::{SYSTEM_COLUMNS, quoted};
+use crate::walk;
 
 /// The alias of the subquery that [`with_names`] makes.
 const RENAMED: &str = "$renamed";
@@ -44,7 +45,7 @@ fn renamed(outer: &mut ast::Query) -> Option<&mut ast::Query> {
 }
 
 pub(crate) fn names_column(query: &ast::Query, is_wanted: fn(&ast::Ident) -> bool) -> bool {
-    let found = ast::visit_expressions(query, |expr| {
+    let found = walk::expressions(query, |expr| {
         let name = match expr {
             ast::Expr::Identifier(name) => Some(name),
             ast::Expr::CompoundIdentifier(parts) => parts.last(),

@@ -5,13 +5,14 @@ use std::ops::ControlFlow::{self, Break, Continue};
 
 use datafusion::sql::sqlparser::ast::{
     Expr, Ident, ObjectName, Query, Select, SelectItem, SetExpr, TableFactor, Value, Visit,
-    Visitor, WindowType, visit_expressions,
+    Visitor, WindowType,
 };
 
 use crate::limits::{ARGUMENT_PARTS_MAX, PART_BYTES, QUERY_PARTS_MAX, TABLE_PARTS};
+use crate::walk;
 
 pub(crate) fn is_too_large(query: &Query) -> bool {
-    query.visit(&mut Parts::default()).is_break()
+    walk::visit(query, &mut Parts::default()).is_break()
 }
 
 #[derive(Default)]
@@ -42,7 +43,7 @@ impl Parts {
 
     fn add_structs(&mut self, select: &Select) -> ControlFlow<()> {
         let mut widest = 1;
-        visit_expressions(&select.projection, |expr| {
+        walk::expressions(&select.projection, |expr| {
             if makes_struct(expr) {
                 widest = written(expr).max(widest);
             }
@@ -63,7 +64,7 @@ impl Parts {
             }
         }
         let by_position = |text: &str| sizes.get(text.parse::<usize>().ok()?.checked_sub(1)?);
-        visit_expressions(clause, |expr| {
+        walk::expressions(clause, |expr| {
             let size = match expr {
                 Expr::Identifier(name) => aliases.get(&key(name)),
                 Expr::Value(value) => match &value.value {
@@ -114,7 +115,7 @@ impl Visitor for Parts {
         // Windows can build on each other.
         let windows = written(&select.named_window);
         self.add(windows.saturating_mul(select.named_window.len()))?;
-        visit_expressions(select, |expr| match expr {
+        walk::expressions(select, |expr| match expr {
             Expr::Function(call) if call.over.as_ref().is_some_and(names_window) => {
                 self.add(windows)
             }
@@ -151,9 +152,9 @@ impl Visitor for Parts {
     /// The planner simplifies the arguments of a table function at once, before the size of a plan is checked.
     fn pre_visit_table_factor(&mut self, table: &TableFactor) -> ControlFlow<()> {
         match table {
-            TableFactor::Table { args, .. } => args.visit(&mut Arguments::default()),
-            TableFactor::Function { args, .. } => args.visit(&mut Arguments::default()),
-            TableFactor::TableFunction { expr, .. } => expr.visit(&mut Arguments::default()),
+            TableFactor::Table { args, .. } => walk::visit(args, &mut Arguments::default()),
+            TableFactor::Function { args, .. } => walk::visit(args, &mut Arguments::default()),
+            TableFactor::TableFunction { expr, .. } => walk::visit(expr, &mut Arguments::default()),
             _ => Continue(()),
         }
     }
@@ -226,7 +227,7 @@ fn key(name: &Ident) -> String {
 /// The parts of some syntax as it is written.
 pub(crate) fn written(syntax: &impl Visit) -> usize {
     let mut parts = 0;
-    let _: ControlFlow<()> = visit_expressions(syntax, |expr| {
+    let _: ControlFlow<()> = walk::expressions(syntax, |expr| {
         parts += own(expr);
         Continue(())
     });

@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow;
 
-use datafusion::sql::sqlparser::ast::{ObjectName, Query, visit_relations_mut};
+use datafusion::sql::sqlparser::ast::{ObjectName, Query};
 
 use super::dialect::Mainstem;
 use super::input::{Input, check_size};
@@ -11,6 +11,7 @@ use super::{
 };
 use crate::error::SqlError;
 use crate::schema::quoted;
+use crate::walk;
 
 /// `views` are names and `CREATE VIEW` statements, each after those that it reads.
 pub(crate) fn inline(query: &mut Query, views: &[(&str, &str)]) -> Result<(), SqlError> {
@@ -51,7 +52,7 @@ pub(crate) fn inline(query: &mut Query, views: &[(&str, &str)]) -> Result<(), Sq
         with.cte_tables.extend(own.cte_tables);
     }
     query.with = Some(with);
-    let _ = visit_relations_mut(query, |ObjectName(parts)| {
+    let _ = walk::relations_mut(query, |ObjectName(parts)| {
         let word = |at: usize| parts.get(at)?.as_ident().cloned().map(normal);
         if word(0).as_deref() == Some("public") && word(1).is_some_and(|name| is_view(&name)) {
             parts.remove(0);

@@ -6,17 +6,16 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
-    Expr, NamedWindowDefinition, NamedWindowExpr, Query, Select, VisitMut, VisitorMut, WindowSpec,
-    WindowType,
+    Expr, NamedWindowDefinition, NamedWindowExpr, Query, Select, VisitorMut, WindowSpec, WindowType,
 };
 
 use super::{normal, place};
 use crate::error::SqlError;
+use crate::walk;
 
 /// Copies the clauses of named windows into the windows that extend them.
 pub(super) fn resolve(query: &mut Query) -> Result<(), SqlError> {
-    query
-        .visit(&mut Scopes(Vec::new()))
+    walk::visit_mut(query, &mut Scopes(Vec::new()))
         .break_value()
         .map_or(Ok(()), Err)
 }

@@ -2,14 +2,15 @@
 
 use std::ops::ControlFlow;
 
-use datafusion::sql::sqlparser::ast::{Query, TableFactor, Visit, Visitor};
+use datafusion::sql::sqlparser::ast::{Query, TableFactor, Visitor};
 
 use super::{Name, normal, place};
+use crate::walk;
 
 /// Each name once, without table functions and the names of `WITH` clauses. Example: `a.b` for `FROM a.b`, but `b` for `FROM public.b`.
 pub(crate) fn relations(query: &Query) -> Vec<Name> {
     let mut found = Relations::default();
-    let _ = query.visit(&mut found);
+    let _ = walk::visit(query, &mut found);
     found.names
 }
 

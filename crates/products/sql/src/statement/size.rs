@@ -2,11 +2,12 @@
 
 use std::ops::ControlFlow;
 
-use datafusion::sql::sqlparser::ast::{Query, TableFactor, Visit, Visitor};
+use datafusion::sql::sqlparser::ast::{Query, TableFactor, Visitor};
 use datafusion::sql::sqlparser::keywords::Keyword::INTERVAL;
 use datafusion::sql::sqlparser::tokenizer::{Span, Token, TokenWithSpan};
 
 use crate::limits::{PARENTHESES_MAX, TABLES_MAX};
+use crate::walk;
 
 /// The first token that is nested too deeply. The parser's own limit misses types, `JSON_TABLE`, and `INTERVAL INTERVAL ...`.
 pub(super) fn excess_nesting(tokens: &[TokenWithSpan]) -> Option<Span> {
@@ -29,7 +30,7 @@ pub(super) fn excess_nesting(tokens: &[TokenWithSpan]) -> Option<Span> {
 }
 
 pub(super) fn has_too_many_tables(query: &Query) -> bool {
-    query.visit(&mut Tables(0)).is_break()
+    walk::visit(query, &mut Tables(0)).is_break()
 }
 
 /// Counts the tables and subqueries in all `FROM` clauses.

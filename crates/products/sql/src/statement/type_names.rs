@@ -2,9 +2,7 @@
 
 use std::ops::ControlFlow;
 
-use datafusion::sql::sqlparser::ast::{
-    DataType, ExactNumberInfo, Expr, Query, TimezoneInfo, visit_expressions_mut,
-};
+use datafusion::sql::sqlparser::ast::{DataType, ExactNumberInfo, Expr, Query, TimezoneInfo};
 use datafusion::sql::sqlparser::keywords::Keyword;
 use datafusion::sql::sqlparser::parser::{Parser, ParserError};
 
@@ -12,6 +10,7 @@ use super::input::Input;
 use crate::error::SqlError;
 use crate::limits::NESTING_MAX;
 use crate::schema::{ColumnType, TypeError};
+use crate::walk;
 
 /// The type of a declared column.
 pub(super) fn column_type(input: &mut Input<'_>) -> Result<ColumnType, SqlError> {
@@ -147,7 +146,7 @@ pub(crate) fn meaning(written: &DataType) -> Option<ColumnType> {
 
 /// Renames the types in casts that the planner doesn't know. The others keep their meaning, because the states of views depend on it.
 pub(super) fn rename_in_casts(query: &mut Query) {
-    let _ = visit_expressions_mut(query, |expr| {
+    let _ = walk::expressions_mut(query, |expr| {
         match expr {
             Expr::Cast { data_type, .. } => rename(data_type),
             Expr::TypedString(constant) => rename(&mut constant.data_type),

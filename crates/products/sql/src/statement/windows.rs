@@ -6,12 +6,13 @@ use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
     self, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, ObjectName, Query,
-    TableFactor, VisitMut, VisitorMut,
+    TableFactor, VisitorMut,
 };
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan, Whitespace};
 
 use super::{names_column, place, system_time};
 use crate::error::SqlError;
+use crate::walk;
 
 const LIMIT: &str = "EMIT LIMIT";
 
@@ -163,8 +164,7 @@ fn opens_session(texts: &[String]) -> bool {
 pub(super) fn rewrite(query: &mut Query) -> Result<(), SqlError> {
     let has_window_time =
         names_column(query, |name| name.value.eq_ignore_ascii_case("window_time"));
-    query
-        .visit(&mut Calls { has_window_time })
+    walk::visit_mut(query, &mut Calls { has_window_time })
         .break_value()
         .map_or(Ok(()), Err)
 }

@@ -8,7 +8,7 @@ use datafusion::arrow::array::{
 use datafusion::arrow::buffer::OffsetBuffer;
 use datafusion::arrow::datatypes::{DataType, Field};
 use datafusion::common::Result;
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::logical_expr::{
     ColumnarValue, Expr, LogicalPlan, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
     Volatility,
@@ -17,6 +17,7 @@ use datafusion::logical_expr::{
 use super::{Shape, Windows};
 use crate::schema::ColumnType;
 use crate::span::show;
+use crate::tree::{PlanTree, Tree};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Part {
@@ -81,7 +82,7 @@ impl Bound {
             Ok(TreeNodeRecursion::Continue)
         };
         // The closure never fails, so the walk can't either.
-        let _ = node.apply_expressions(|expr| expr.apply(&mut look));
+        let _ = node.walk_expressions(|expr| expr.walk(&mut look));
         found
     }
 

@@ -8,17 +8,19 @@ use std::sync::Arc;
 
 use datafusion::catalog::TableProvider;
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::execution::SessionState;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::prelude::SessionContext;
-use datafusion::sql::sqlparser::ast::{self, TableFactor, VisitMut, VisitorMut};
+use datafusion::sql::sqlparser::ast::{self, TableFactor, VisitorMut};
 
 use super::marker::Marker;
 use super::{as_of, grouped, processing};
 use crate::error::{SqlError, refusal};
 use crate::schema::TopicSchema;
 use crate::statement::relations;
+use crate::tree::{PlanTree, Tree};
+use crate::walk;
 
 /// What the planner's tables don't say about time.
 #[derive(Default)]
@@ -52,7 +54,9 @@ impl Declared {
 }
 
 pub(crate) fn mark(query: &mut ast::Query) -> Result<(), SqlError> {
-    query.visit(&mut Marks).break_value().map_or(Ok(()), Err)
+    walk::visit_mut(query, &mut Marks)
+        .break_value()
+        .map_or(Ok(()), Err)
 }
 
 pub(crate) fn lower(state: &SessionState, plan: LogicalPlan) -> Result<LogicalPlan> {
@@ -61,7 +65,7 @@ pub(crate) fn lower(state: &SessionState, plan: LogicalPlan) -> Result<LogicalPl
         .get_extension::<Declared>()
         .unwrap_or_default();
     let mut aggregates = 0;
-    let lowered = plan.transform_up_with_subqueries(|node| {
+    let lowered = plan.rewrite_with_subqueries(|node| {
         let lowered = match &node {
             LogicalPlan::TableScan(scan) => processing::lower(scan, &declared, state)?,
             LogicalPlan::Join(join) => as_of::lower(join, &declared)?,
@@ -75,7 +79,7 @@ pub(crate) fn lower(state: &SessionState, plan: LogicalPlan) -> Result<LogicalPl
     })?;
     lowered
         .data
-        .apply_with_subqueries(|node| node.apply_expressions(|expr| expr.apply(refuse_marker)))?;
+        .walk_with_subqueries(|node| node.walk_expressions(|expr| expr.walk(refuse_marker)))?;
     Ok(lowered.data)
 }
 

@@ -17,6 +17,7 @@ use super::{Windows, assign};
 use crate::error::{SqlError, refusal};
 use crate::schema::ColumnType;
 use crate::statement::place;
+use crate::walk;
 
 const FUNCTIONS: [&str; 3] = ["tumble", "hop", "session"];
 /// The endings of the functions that return a bound, and the columns that have it.
@@ -48,8 +49,8 @@ pub(super) fn mark(select: &mut ast::Select) {
             bounds.extend(name_of(expr).and_then(|used| names.iter().position(|it| *it == used)));
             ControlFlow::<()>::Continue(())
         };
-        let _ = ast::visit_expressions(&select.projection, &mut note);
-        let _ = ast::visit_expressions(&select.having, &mut note);
+        let _ = walk::expressions(&select.projection, &mut note);
+        let _ = walk::expressions(&select.having, &mut note);
         groups.extend(bounds.into_iter().map(|at| {
             let name = ObjectName::from(vec![Ident::new(&names[at])]);
             ast::Expr::Function(ast::Function {

@@ -9,7 +9,6 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use datafusion::arrow::array::TimestampMicrosecondArray as Times;
 use datafusion::arrow::datatypes::{DataType, Field, FieldRef};
 use datafusion::common::Result;
-use datafusion::common::tree_node::TreeNode;
 use datafusion::execution::{FunctionRegistry, SessionState};
 use datafusion::logical_expr::{
     ColumnarValue, Distinct, Expr, LogicalPlan, LogicalPlanBuilder, ReturnFieldArgs,
@@ -18,6 +17,7 @@ use datafusion::logical_expr::{
 
 use super::{Bound, Declared, Edge};
 use crate::schema::ColumnType;
+use crate::tree::Tree;
 
 const NAME: &str = "proctime";
 
@@ -62,7 +62,7 @@ impl ProcessingTime {
     /// True if this node itself calls the function.
     pub(crate) fn is_called_by(node: &LogicalPlan) -> bool {
         let calls = |expr: &Expr| {
-            expr.exists(|part| Ok(Self::of(part).is_some()))
+            expr.any_node(|part| Ok(Self::of(part).is_some()))
                 .unwrap_or(false)
         };
         node.expressions().iter().any(calls)

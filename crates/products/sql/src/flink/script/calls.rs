@@ -5,12 +5,13 @@ use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
     Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, NamedWindowDefinition,
-    NamedWindowExpr, WindowFrameBound, WindowSpec, WindowType, visit_expressions,
+    NamedWindowExpr, WindowFrameBound, WindowSpec, WindowType,
 };
 
 use super::expressions::string;
 use super::{Difference, Printer, Sql, refusal};
 use crate::schema::ColumnType;
+use crate::walk;
 
 /// Functions with the same name and the same results in Flink.
 const EQUAL: &str = "coalesce count dense_rank hop hop_end hop_rowtime hop_start if ifnull lag max min nullif proctime rank row_number session \
@@ -155,7 +156,7 @@ impl Printer {
     /// The columns and fields that an expression names.
     pub(super) fn names_in(&self, expr: &Expr) -> BTreeSet<String> {
         let mut names = BTreeSet::new();
-        let _ = visit_expressions(expr, |part| {
+        let _ = walk::expressions(expr, |part| {
             match part {
                 Expr::Identifier(word) => names.extend([self.spelling(word)]),
                 Expr::CompoundIdentifier(words) => {

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::common::{Column, DFSchema, JoinConstraint, JoinType, NullEquality, Result};
 use datafusion::functions_aggregate::expr_fn::{count, min};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
@@ -21,6 +21,7 @@ use crate::limits::COPIED_NODES_MAX;
 use crate::meaning::Kernel;
 use crate::plan::unsupported;
 use crate::schema::TopicSchema;
+use crate::tree::{PlanTree, Tree};
 
 struct Lowering<'a> {
     topics: &'a BTreeMap<String, TopicSchema>,
@@ -36,7 +37,7 @@ pub(in crate::plan) fn lower(
     topics: &BTreeMap<String, TopicSchema>,
 ) -> Result<LogicalPlan> {
     let mut lowering = Lowering { topics, names: 0 };
-    let lowered = plan.transform_up_with_subqueries(|node| {
+    let lowered = plan.rewrite_with_subqueries(|node| {
         let columns = node.schema().clone();
         Ok(match lowering.node(&node)? {
             Some(lowered) => Transformed::yes(with_columns(lowered, &columns)?),
@@ -74,7 +75,7 @@ impl Lowering<'_> {
 
     /// Replaces subqueries by columns.
     fn extract(&mut self, expr: Expr, found: &mut Found) -> Result<Expr> {
-        let replaced = expr.transform_down(|expr| {
+        let replaced = expr.rewrite_down(|expr| {
             let Some(query) = value_query(&expr) else {
                 return Ok(Transformed::no(expr));
             };
@@ -112,7 +113,7 @@ impl Lowering<'_> {
 
     fn reads_source(&self, plan: &LogicalPlan) -> Result<bool> {
         let is_source = |name: &str| self.topics.get(name).is_some_and(|topic| !topic.is_table());
-        plan.exists(|node| {
+        plan.any_node(|node| {
             Ok(matches!(node, LogicalPlan::TableScan(scan) if is_source(scan.table_name.table())))
         })
     }
@@ -179,7 +180,7 @@ impl Lowering<'_> {
             return Ok(None);
         };
         let mut nodes = 0;
-        search.right.apply(|_| {
+        search.right.walk(|_| {
             nodes += 1;
             Ok(TreeNodeRecursion::Continue)
         })?;
@@ -302,7 +303,7 @@ fn value_query(expr: &Expr) -> Option<&Arc<LogicalPlan>> {
 }
 
 fn has_value(expr: &Expr) -> bool {
-    expr.exists(|part| Ok(value_query(part).is_some()))
+    expr.any_node(|part| Ok(value_query(part).is_some()))
         .unwrap_or(false)
 }
 
