@@ -10,7 +10,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use mainstem_client::Record;
 use mainstem_jobs::{Body, Clock, Output, State};
-use mainstem_sql::{Statement, ViewBody, parse};
+use mainstem_sql::{Statement, parse, plan_view};
 
 const TOPICS: &str = "
     CREATE TABLE orders (order_id BIGINT PRIMARY KEY, customer TEXT, amount DECIMAL(10,2));
@@ -78,7 +78,7 @@ fn main() {
             let Statement::Query(query) = parse(query).expect("valid").remove(0).statement else {
                 return;
             };
-            let (mut view, _) = ViewBody::new(&query, &topics, "v").expect("plans");
+            let (mut view, _) = plan_view(&query, &topics, "v").expect("plans");
             let mut state = State::default();
             let steps = steps(rows, size);
             let (mut read, mut written) = (0, 0);

@@ -11,7 +11,6 @@ use bytes::Bytes;
 use datafusion::arrow::datatypes::{Field, Schema, SchemaRef};
 use datafusion::arrow::error::ArrowError;
 use datafusion::common::HashSet;
-use datafusion::sql::sqlparser::ast;
 use mainstem_client::Record;
 use mainstem_jobs::{Body, Clock, Job, JobError, Output, Relay, SamePartitions, State, Timing};
 use mainstem_protocol::Str;
@@ -21,9 +20,9 @@ use crate::codec;
 use crate::decode::Decoder;
 use crate::error::SqlError;
 use crate::limits::{DEDUPE_WITHIN, IDLE_TIME};
-use crate::meaning::{Edition, digits, guarded};
-use crate::now::run_now;
-use crate::plan::{ColumnLineage, Explained, Pipeline, Plan, Rules, plan};
+use crate::meaning::digits;
+use crate::pipeline::Pipeline;
+use crate::planned::{ColumnLineage, Explained, Plan};
 use crate::registry::{AvroIds, job_error};
 use crate::schema::{Column, Format, TimestampUnit, TopicSchema};
 use crate::stage::{Failed, Place, StepError};
@@ -74,7 +73,7 @@ pub struct ViewBody {
     relays: Vec<Relay>,
     explained: Vec<Explained>,
     pub(crate) lineage: Vec<ColumnLineage>,
-    /// True if ordinary values can give another result than with [`Edition::DataFusion`].
+    /// True if ordinary values can give another result than with `Edition::DataFusion`.
     pub(crate) is_corrected: bool,
     /// For each source, the index of the record that each row comes from.
     origins: Vec<Vec<usize>>,
@@ -97,32 +96,13 @@ pub struct ViewBody {
 }
 
 impl ViewBody {
-    /// Plans a view that writes to `topic`. Also returns the schema of its result. It's a SOURCE if rows are only added.
-    pub fn new(
-        query: &ast::Query,
+    /// A view that writes to `topic`, or to `tap` if there is one. Also returns the schema of its result. It's a SOURCE if rows are only added.
+    pub(crate) fn new(
+        plan: Plan,
         topics: &BTreeMap<String, TopicSchema>,
         topic: &str,
-    ) -> Result<(Self, TopicSchema), SqlError> {
-        Self::of_edition(query, topics, topic, Edition::PostgreSql)
-    }
-
-    pub(crate) fn of_edition(
-        query: &ast::Query,
-        topics: &BTreeMap<String, TopicSchema>,
-        topic: &str,
-        rules: impl Into<Rules>,
-    ) -> Result<(Self, TopicSchema), SqlError> {
-        Self::planned(query, topics, (topic, None), rules)
-    }
-
-    fn planned(
-        query: &ast::Query,
-        topics: &BTreeMap<String, TopicSchema>,
-        (topic, tap): (&str, Option<Tap>),
-        rules: impl Into<Rules>,
-    ) -> Result<(Self, TopicSchema), SqlError> {
-        // What the thread computed before isn't part of this view.
-        digits::take_warning();
+        tap: Option<Tap>,
+    ) -> (Self, TopicSchema) {
         let Plan {
             pipeline,
             columns,
@@ -135,7 +115,7 @@ impl ViewBody {
             follows,
             lineage,
             is_corrected,
-        } = run_now(guarded(plan(query, topics, rules.into(), tap.is_none())))??;
+        } = plan;
         let schema = TopicSchema {
             topic: topic.to_owned(),
             format: Format::Json,
@@ -182,7 +162,7 @@ impl ViewBody {
             dedupe_within: DEDUPE_WITHIN,
             idle: Some(IDLE_TIME),
         };
-        Ok((body, schema))
+        (body, schema)
     }
 
     /// The columns of the record key.

@@ -2,7 +2,6 @@
 //!
 //! Invariant: after each step, the rows with `+` minus those with `-` are the query's result. A `LIMIT` can cut the last step short.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use datafusion::arrow::array::{ArrayRef, RecordBatch, StringArray};
@@ -10,7 +9,6 @@ use datafusion::arrow::compute::concat_batches;
 use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use datafusion::common::{Result, resources_datafusion_err};
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
-use datafusion::sql::sqlparser::ast;
 use mainstem_access::Rights;
 use mainstem_client::ClusterOptions;
 use mainstem_jobs::Status;
@@ -19,26 +17,27 @@ use mainstem_registry::Registry;
 use crate::body::{Tap, Tapped, ViewBody};
 use crate::broken::Broken;
 use crate::error::{SqlError, refusal};
+use crate::grants::view_grants;
 use crate::history::Batches;
 use crate::limits::{BATCH_ROWS, ENDLESS_WARNINGS_MAX};
 use crate::memory;
-use crate::owners::view_grants;
-use crate::query::{Lease, Rows, on_own_thread};
+use crate::result::{Lease, Rows, on_own_thread};
 use crate::schema::{Format, TopicSchema};
-use crate::statement::Emit;
 
 /// No stored job has this name, because no topic can.
 const JOB: &str = "the query";
 
 /// Starts a query that ends only when its result is dropped, at its `LIMIT`, or with an error.
+///
+/// `plan` makes the view that writes to the tap.
 pub(crate) fn start(
-    query: &ast::Query,
-    topics: &BTreeMap<String, TopicSchema>,
+    plan: &dyn Fn(Tap) -> Result<(ViewBody, TopicSchema), SqlError>,
+    limit: Option<usize>,
     (cluster, rights): (&ClusterOptions, &Rights),
     lease: Lease,
 ) -> Result<Rows> {
     let tap = Tap::default();
-    let (body, result) = ViewBody::tapped(query, topics, tap.clone()).map_err(refusal)?;
+    let (body, result) = plan(tap.clone()).map_err(refusal)?;
     let body = body.with_registry(
         Registry::new(cluster.clone()).with_rights(rights),
         Format::Json,
@@ -52,7 +51,7 @@ pub(crate) fn start(
         schema: schema.clone(),
         broken: broken.clone(),
         warnings: Vec::new(),
-        left: Emit::limit(query),
+        left: limit,
         state: MemoryConsumer::new("changes").register(&memory::for_query()?.memory_pool),
     };
     let batches = on_own_thread(schema, lease, async move |batches: &Batches| {

@@ -9,9 +9,11 @@ use mainstem_jobs::Body;
 use crate::body::ViewBody;
 use crate::definitions::{Catalog, Definition};
 use crate::error::SqlError;
+use crate::plan;
 use crate::schema::TopicSchema;
 use crate::sink::SinkJob;
 use crate::statement::{Kind, Name, Options, kind_of, same_text};
+use crate::stored_sink::stored_sink;
 use crate::view::View;
 
 /// A statement that is about to join a catalog.
@@ -90,7 +92,7 @@ impl Draft<'_> {
         let result = self.rows(into)?;
         let views = self.catalog.expand(&mut query)?;
         let view = View::insert(name, into, query, options, self.catalog.topics())?;
-        let reads = ViewBody::of_edition(&view.query, &view.topics, &view.topic, view.rules())?
+        let reads = plan::view_by(&view.query, &view.topics, &view.topic, view.rules())?
             .0
             .reads();
         check_target(self.catalog, into, &reads)?;
@@ -202,7 +204,7 @@ pub(crate) fn check_target(
 }
 
 fn table_of(definition: &Definition, catalog: &Catalog) -> Option<String> {
-    Some(SinkJob::stored(definition, catalog).ok()?.table())
+    Some(stored_sink(definition, catalog).ok()?.table())
 }
 
 /// Fails if a file sink and another sink have one path. Their lines would mix, or damage the other one's database.
@@ -236,7 +238,7 @@ fn check_alone(name: &Name, sink: &SinkJob, catalog: &Catalog) -> Result<(), Sql
         if other == name.text {
             continue;
         }
-        let stored = SinkJob::stored(definition, catalog);
+        let stored = stored_sink(definition, catalog);
         if stored.is_ok_and(|stored| stored.has_same_table(sink)) {
             let message = format!("the SINK {other} writes to this table already");
             let hint = "choose another one: WITH (table = '...')";

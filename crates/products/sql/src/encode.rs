@@ -107,8 +107,7 @@ impl<'a> Cells<'a> {
         Ok(())
     }
 
-    /// Uses Arrow's formatter for every type.
-    #[cfg(test)]
+    /// Uses Arrow's formatter for every type. Tests compare the fast path with it.
     pub(crate) fn plain(mut self) -> Self {
         for column in &mut self.columns {
             column.typed = Typed::Other;

@@ -11,7 +11,8 @@ use crate::error::SqlError;
 use crate::memory::Budget;
 use crate::planner::planner;
 use crate::planner_error::explain;
-use crate::query::{execute, quoted};
+use crate::query::execute;
+use crate::schema::quoted;
 
 /// The latest row of each key in a table that a sink appends to.
 pub async fn latest_in_lake(

@@ -6,7 +6,7 @@ use mainstem_schema::SchemaType;
 
 use crate::decode::{guess_changes, guess_rows, key_fields};
 use crate::limits::PROPOSED_NAME_BYTES_MAX;
-use crate::query::identifier;
+use crate::schema::identifier;
 use crate::schema::{ColumnType, SYSTEM_COLUMNS};
 use crate::statement::Kind;
 

@@ -1,111 +1,39 @@
 //! Finite queries: a `SELECT` over the records that topics have when it begins.
 
 use std::collections::BTreeMap;
-use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
-use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::catalog::TableProvider;
 use datafusion::catalog::streaming::StreamingTable;
+use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
-use datafusion::common::{Result, exec_err};
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_plan::coop::CooperativeExec;
 use datafusion::physical_plan::execute_stream;
-use datafusion::physical_plan::stream::{
-    RecordBatchReceiverStreamBuilder, RecordBatchStreamAdapter,
-};
 use datafusion::physical_plan::streaming::PartitionStream as _;
 use datafusion::prelude::DataFrame;
 use datafusion::sql::sqlparser::ast;
-use futures::{StreamExt, TryStreamExt};
+use futures::StreamExt;
 use mainstem_access::Rights;
 use mainstem_client::ClusterOptions;
-use mainstem_jobs::background;
 use mainstem_registry::Registry;
 use mainstem_sinks::LakeTable;
 
 use crate::broken::Broken;
-use crate::encode::NESTED_AS_TEXT;
 use crate::history::{Batches, History};
 use crate::indexed_table::IndexedTable;
 use crate::lake_rows::LakeRows;
-use crate::limits::BATCHES_AHEAD;
 use crate::meaning::digits;
 use crate::memory::{self, Budget};
 use crate::planner::{frame, planner_with};
+use crate::result::{Lease, Rows, on_own_thread};
 use crate::scanned::Scanned;
 use crate::schema::TopicSchema;
-pub use crate::schema::identifier;
-pub(crate) use crate::schema::quoted;
+use crate::schema::quoted;
 use crate::statement::{hide_system_columns, names_system_column};
 use crate::tree::{PlanTree, Tree};
 use crate::window;
-
-/// The result of a query, batch by batch.
-pub struct Rows {
-    pub batches: SendableRecordBatchStream,
-    /// Records that the query couldn't use. Complete after the last batch.
-    pub broken: Arc<Broken>,
-    pub scanned: Arc<Scanned>,
-    /// Why the rows may be old.
-    pub warnings: Vec<String>,
-    /// True for `EMIT CHANGES`. The reader should pass on each batch at once, and then [`Self::new_warnings`].
-    pub is_endless: bool,
-    pub(crate) told: usize,
-    /// True for a finite query over topics without nested columns.
-    pub(crate) has_flat_input: bool,
-}
-
-impl Rows {
-    pub(crate) fn new(batches: SendableRecordBatchStream, broken: Arc<Broken>) -> Self {
-        Self {
-            batches,
-            broken,
-            scanned: Arc::default(),
-            warnings: Vec::new(),
-            is_endless: false,
-            told: 0,
-            has_flat_input: false,
-        }
-    }
-
-    /// For the outputs of release 6ac3f61d: [`crate::Cells`] then writes arrays and rows as text, unless the query reads nested data.
-    #[must_use]
-    pub fn in_default_format(mut self) -> Self {
-        if self.has_flat_input {
-            let schema = self.batches.schema();
-            let marked = self.batches.map_ok(|mut batch| {
-                batch
-                    .schema_metadata_mut()
-                    .insert(NESTED_AS_TEXT.into(), String::new());
-                batch
-            });
-            self.batches = Box::pin(RecordBatchStreamAdapter::new(schema, marked));
-        }
-        self
-    }
-
-    /// The warnings of an endless query since the last call. Other queries have none before their end.
-    pub fn new_warnings(&mut self) -> Vec<String> {
-        if !self.is_endless {
-            return Vec::new();
-        }
-        let doubts = self.broken.doubts().split_off(self.told);
-        self.told += doubts.len();
-        [std::mem::take(&mut self.warnings), doubts].concat()
-    }
-
-    /// Why the rows may be wrong or old. Complete after the last batch.
-    pub fn all_warnings(&self) -> Vec<String> {
-        let untold = self.broken.doubts().split_off(self.told);
-        [untold, self.warnings.clone()].concat()
-    }
-}
-
-/// What a query keeps until its thread has ended. A cancelled query ends only when its current function returns.
-pub type Lease = Arc<dyn Send + Sync>;
 
 /// Starts a query over these sources, tables and views, and over tables in lakes.
 pub(crate) async fn start(
@@ -166,38 +94,6 @@ pub(crate) async fn start(
         has_flat_input,
         ..Rows::new(batches, broken)
     })
-}
-
-/// Runs a query on its own thread, so that the caller can stop waiting at any time. The query ends when its result is dropped.
-pub(crate) fn on_own_thread(
-    schema: SchemaRef,
-    lease: Lease,
-    work: impl AsyncFnOnce(&Batches) -> Result<()> + Send + 'static,
-) -> Result<SendableRecordBatchStream> {
-    let batches = RecordBatchReceiverStreamBuilder::new(schema, BATCHES_AHEAD);
-    let sender = batches.tx();
-    background::spawn_low("query", move || {
-        // A strong sender would keep the result open.
-        let result = sender.downgrade();
-        memory::cancel_when(move || result.upgrade().is_none_or(|sender| sender.is_closed()));
-        let run = AssertUnwindSafe(|| {
-            let mut runtime = tokio::runtime::Builder::new_current_thread();
-            runtime.enable_all().build()?.block_on(async {
-                tokio::select! {
-                    ended = work(&sender) => ended,
-                    () = sender.closed() => Ok(()),
-                }
-            })
-        });
-        // Without this error, a partial result would look complete.
-        let ended =
-            std::panic::catch_unwind(run).unwrap_or_else(|_| exec_err!("the query panicked"));
-        if let Err(error) = ended {
-            let _ = sender.blocking_send(Err(error));
-        }
-        drop(lease);
-    })?;
-    Ok(batches.build())
 }
 
 pub(crate) async fn send_all(frame: DataFrame, sender: &Batches, broken: &Broken) -> Result<()> {

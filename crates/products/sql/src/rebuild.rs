@@ -8,9 +8,10 @@ use crate::computed::parse;
 use crate::define::{Draft, Query, check_dead_letters};
 use crate::definitions::{Catalog, Definition};
 use crate::error::SqlError;
-use crate::query::identifier;
-use crate::sink::{Destination, SinkJob};
+use crate::schema::identifier;
+use crate::sink::Destination;
 use crate::statement::{Kind, Statement};
+use crate::stored_sink::stored_sink;
 
 /// One definition, before and after.
 pub(crate) struct Step {
@@ -160,7 +161,7 @@ fn emptied(
     (before, after): (&Catalog, &Catalog),
     steps: &[Step],
 ) -> Result<Option<String>, SqlError> {
-    let destination = SinkJob::stored(sink, after)?.destination();
+    let destination = stored_sink(sink, after)?.destination();
     let rows = |catalog: &Catalog| catalog.get(sink.reads.first()?)?.schema.clone();
     let Some((old, new)) = rows(before)
         .zip(rows(after))

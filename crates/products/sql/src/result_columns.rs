@@ -12,8 +12,8 @@ use crate::error::SqlError;
 use crate::now::run_now;
 use crate::planner::{frame, planner};
 use crate::planner_error::explain;
-use crate::query::quoted;
 use crate::schema::TopicSchema;
+use crate::schema::quoted;
 use crate::statement::{hide_system_columns, names_system_column, relations};
 
 /// The columns of a query that names no plain view. It reads no record.

@@ -32,13 +32,13 @@ use self::plan::{Plan, System};
 use self::records::Records;
 use self::server::Server;
 use crate::decode::Decoder;
-use crate::definitions::{Catalog, Definition};
 use crate::error::SqlError;
+use crate::grants::job_grants;
 use crate::limits::LAKE_INTERVAL_MS;
-use crate::owners::job_grants;
 use crate::schema::TopicSchema;
 use crate::secret::{Reference, SecretUrl};
-use crate::statement::{Name, Options, Statement};
+use crate::statement::{Name, Options};
+use futures::future::LocalBoxFuture;
 
 /// The values of the option `connector`.
 const CONNECTORS: [(&str, Connector); 12] = [
@@ -150,7 +150,7 @@ pub(crate) struct SinkJob {
     /// True if a new sink may write to a target that has rows.
     keeps_rows: bool,
     refills: bool,
-    /// See [`Definition::refills_from`].
+    /// See `Definition::refills_from`.
     refills_from: Option<String>,
     pub(crate) dead_letters: String,
 }
@@ -246,27 +246,13 @@ impl SinkJob {
         Ok(self)
     }
 
-    /// The sink that a definition stores.
-    pub(crate) fn stored(definition: &Definition, catalog: &Catalog) -> Result<Self, SqlError> {
-        let parsed = crate::computed::parse(&definition.statement)?
-            .into_iter()
-            .next();
-        let Some(Statement::CreateSink {
-            name,
-            from,
-            options,
-        }) = parsed.map(|parsed| parsed.statement)
-        else {
-            return Err(SqlError::new("this isn't a sink"));
-        };
-        let source = catalog.topics().get(&from.text).cloned();
-        let source = source.ok_or_else(|| SqlError::new(format!("{} doesn't exist", from.text)))?;
-        let sink = Self::new(&name, source, options, definition.directory.as_ref())?;
-        Ok(Self {
-            refills: sink.refills || definition.is_rebuilt,
-            refills_from: definition.refills_from.clone(),
-            ..sink
-        })
+    /// Lets a sink that was rebuilt refill its target. `from` is the id of the topic for which it may do so.
+    pub(crate) fn refilling(self, is_rebuilt: bool, from: Option<String>) -> Self {
+        Self {
+            refills: self.refills || is_rebuilt,
+            refills_from: from,
+            ..self
+        }
     }
 
     /// True if another sink writes to the same table.
@@ -402,7 +388,19 @@ impl SinkJob {
     }
 
     /// Copies records until the job is stopped.
-    pub(crate) async fn run(
+    ///
+    /// The future is boxed, so the loop over the records is compiled here, with optimisation.
+    pub(crate) fn run(
+        self,
+        shared: (Host, Registry),
+        files: Files,
+        owner: Rights,
+        status: Arc<Status>,
+    ) -> LocalBoxFuture<'static, Result<(), JobError>> {
+        Box::pin(self.copy(shared, files, owner, status))
+    }
+
+    async fn copy(
         self,
         (host, registry): (Host, Registry),
         files: Files,

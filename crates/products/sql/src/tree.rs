@@ -49,7 +49,10 @@ pub trait PlanTree: Sized {
     fn walk_subqueries(&self, each: impl FnMut(&Self) -> Walked) -> Walked;
     fn walk_with_subqueries(&self, each: impl FnMut(&Self) -> Walked) -> Walked;
     fn rewrite_expressions(self, each: impl FnMut(Expr) -> Rewritten<Expr>) -> Rewritten<Self>;
-    fn rewrite_with_subqueries(self, each: impl FnMut(Self) -> Rewritten<Self>) -> Rewritten<Self>;
+    fn rewrite_up_with_subqueries(
+        self,
+        each: impl FnMut(Self) -> Rewritten<Self>,
+    ) -> Rewritten<Self>;
 }
 
 impl PlanTree for LogicalPlan {
@@ -70,7 +73,7 @@ impl PlanTree for LogicalPlan {
     }
 
     /// Rewrites each node after its children and its subqueries.
-    fn rewrite_with_subqueries(
+    fn rewrite_up_with_subqueries(
         self,
         mut each: impl FnMut(Self) -> Rewritten<Self>,
     ) -> Rewritten<Self> {

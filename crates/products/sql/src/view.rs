@@ -15,13 +15,15 @@ use mainstem_registry::Registry;
 
 use crate::body::ViewBody;
 use crate::error::SqlError;
+use crate::grants::view_grants;
 use crate::limits::{DEDUPE_WITHIN, IDLE_TIME, SPAN_DAYS_MAX};
 use crate::meaning::Edition;
 use crate::memory;
-use crate::owners::view_grants;
+use crate::plan;
 use crate::plan::Rules;
 use crate::schema::{Format, TopicSchema};
 use crate::statement::{Name, Options, span};
+use crate::view_job::run_view;
 
 /// The definition of a view.
 #[derive(Clone, Debug)]
@@ -144,7 +146,7 @@ impl View {
     /// Plans the query. Also returns the schema of its result. Fails if a view can't run it.
     pub(crate) fn plan(&self) -> Result<(ViewBody, TopicSchema), SqlError> {
         let (mut body, mut result) =
-            ViewBody::of_edition(&self.query, &self.topics, &self.topic, self.rules())?;
+            plan::view_by(&self.query, &self.topics, &self.topic, self.rules())?;
         if let Some((name, target)) = &self.into {
             // A declared table has no column for a hidden key.
             if let Some(missing) = body.missing_key.take() {
@@ -173,7 +175,7 @@ impl View {
         if self.edition == Edition::PostgreSql {
             return None;
         }
-        let cause = match ViewBody::new(&self.query, &self.topics, &self.topic) {
+        let cause = match plan::view(&self.query, &self.topics, &self.topic) {
             Ok((body, _)) if !body.is_corrected => return None,
             Ok(_) => "its results can differ from those of the same SELECT".to_owned(),
             Err(error) => error.message,
@@ -240,7 +242,7 @@ impl View {
         };
         let mut log = host.log(|all| all.working_for(&owner, view_grants(&job, &first)));
         drop(first);
-        mainstem_jobs::run(&mut log, &job, body, &status).await
+        run_view(&mut log, &job, &body, &status).await
     }
 }
 

@@ -9,8 +9,9 @@ use crate::definitions::{Definition, Definitions};
 use crate::error::SqlError;
 use crate::report::{Report, read_reports};
 use crate::secret::hide_passwords;
-use crate::sink::{Destination, SinkJob};
+use crate::sink::Destination;
 use crate::statement::Kind;
+use crate::stored_sink::stored_sink;
 
 /// A job's definition and its current report, without passwords.
 #[derive(Clone, Debug)]
@@ -84,7 +85,7 @@ impl JobWatch {
                     .filter_map(|name| topic(name))
                     .collect(),
                 destination: match definition.kind {
-                    Kind::Sink => SinkJob::stored(definition, &catalog)
+                    Kind::Sink => stored_sink(definition, &catalog)
                         .ok()
                         .map(|sink| sink.destination()),
                     _ => {

@@ -1,16 +1,10 @@
 //! The output of a step for `SELECT ... EMIT CHANGES`: the changed rows themselves, in place of records.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use datafusion::sql::sqlparser::ast;
 use mainstem_jobs::Output;
 use mainstem_stdx::lock;
 
-use super::ViewBody;
-use crate::error::SqlError;
-use crate::meaning::Edition;
-use crate::schema::TopicSchema;
 use crate::stage::Changes;
 
 /// Holds the result of the latest step. A step that is repeated replaces it.
@@ -41,16 +35,5 @@ impl Tap {
 
     pub(crate) fn take(&self) -> Tapped {
         std::mem::take(&mut lock(&self.0))
-    }
-}
-
-impl ViewBody {
-    /// Plans a view without a topic. Its rows need no key.
-    pub(crate) fn tapped(
-        query: &ast::Query,
-        topics: &BTreeMap<String, TopicSchema>,
-        tap: Tap,
-    ) -> Result<(Self, TopicSchema), SqlError> {
-        Self::planned(query, topics, ("", Some(tap)), Edition::PostgreSql)
     }
 }

@@ -17,6 +17,7 @@ use crate::computed::parse;
 use crate::decode::Decoder;
 use crate::encode::Cells;
 use crate::error::SqlError;
+use crate::plan;
 use crate::planner::{frame, planner};
 use crate::schema::TopicSchema;
 use crate::statement::Statement;
@@ -69,7 +70,7 @@ fn select(query: &str) -> Box<Query> {
 }
 
 fn view(query: &str) -> Result<(ViewBody, TopicSchema), SqlError> {
-    ViewBody::new(&select(query), &topics(), "v")
+    plan::view(&select(query), &topics(), "v")
 }
 
 fn record(topic: &str, key: &str, value: Option<String>) -> Record {

@@ -96,7 +96,7 @@ impl Decoder {
         Ok(())
     }
 
-    #[cfg(test)]
+    /// Adds a schema without a registry.
     pub(crate) fn with_writer(mut self, id: i32, writer: std::sync::Arc<Schema>) -> Self {
         self.writers.insert(&self.schema, id.into(), writer);
         self

@@ -24,7 +24,7 @@ pub(super) struct ExactArithmetic;
 
 impl AnalyzerRule for ExactArithmetic {
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
-        plan.rewrite_with_subqueries(exact_plan)
+        plan.rewrite_up_with_subqueries(exact_plan)
             .map(|plan| plan.data)
     }
 

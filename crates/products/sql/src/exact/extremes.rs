@@ -40,7 +40,7 @@ impl AnalyzerRule for ExactExtremes {
     }
 
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
-        let rewritten = plan.rewrite_with_subqueries(|node| {
+        let rewritten = plan.rewrite_up_with_subqueries(|node| {
             let LogicalPlan::Aggregate(aggregate) = &node else {
                 return Ok(Transformed::no(node));
             };

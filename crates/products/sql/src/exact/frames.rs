@@ -54,7 +54,7 @@ impl AnalyzerRule for ExactFrames {
     }
 
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
-        let rewritten = plan.rewrite_with_subqueries(|node| {
+        let rewritten = plan.rewrite_up_with_subqueries(|node| {
             let LogicalPlan::Window(window) = &node else {
                 return Ok(Transformed::no(node));
             };

@@ -12,9 +12,11 @@ use mainstem_stdx::Dice;
 
 use super::{below, drive, pick, shuffle};
 use crate::memory::Budget;
+use crate::plan;
 use crate::planner::planner;
-use crate::query::{execute, quoted};
+use crate::query::execute;
 use crate::schema::TopicSchema;
+use crate::schema::quoted;
 use crate::{Parsed, Script, Statement, ViewBody, body, parse, window};
 
 const NUMBERS: &str = "0 -1 1.5 38 39 128 2147483648 9223372036854775807 -9223372036854775808 18446744073709551615 \
@@ -101,7 +103,7 @@ impl Corpus {
     fn plan(&self, parsed: Parsed) -> bool {
         match &parsed.statement {
             Statement::Query(query) | Statement::Explain(query) => {
-                let is_view = ViewBody::new(query, &self.topics, "v").is_ok();
+                let is_view = plan::view(query, &self.topics, "v").is_ok();
                 self.plan_query(query).is_ok() || is_view
             }
             Statement::CreateTopic { .. } => Script::plan(vec![parsed], &BTreeMap::new()).is_ok(),

@@ -5,7 +5,6 @@
 //! Invariant: an index has the rows that a scan of the same records would give. Callers check the right to read the topic.
 
 mod follow;
-mod plain;
 #[cfg(test)]
 mod tests;
 
@@ -29,7 +28,6 @@ use crate::limits::INDEXES_MAX;
 use crate::reader::Place;
 use crate::schema::TopicSchema;
 use crate::topics;
-pub(crate) use plain::PlainLookup;
 
 static INDEXES: Mutex<Vec<Arc<Index>>> = Mutex::new(Vec::new());
 

@@ -5,7 +5,6 @@ use mainstem_client::Record;
 
 use super::*;
 use crate::decode::Decoder;
-use crate::decode::tests::record;
 
 const LIMIT: usize = 4 << 20;
 
@@ -26,8 +25,13 @@ async fn an_index_stops_at_its_memory_limit_and_tells_look_ups() {
     let reserved = MemoryConsumer::new("index").register(&pool);
     let text = "x".repeat(1000);
     let records = Vec::from_iter((0..20_000).map(|id| Record {
+        topic: "t".into(),
+        partition: 0,
+        offset: 0,
+        timestamp: 0,
         key: Some(id.to_string().into()),
-        ..record(0, &format!(r#"{{"id":{id},"x":"{text}"}}"#))
+        value: Some(format!(r#"{{"id":{id},"x":"{text}"}}"#).into()),
+        headers: Vec::new(),
     }));
 
     follow::load(&index, &mut decoder, &records[..100], &reserved).unwrap();

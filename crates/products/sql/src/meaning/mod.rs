@@ -30,6 +30,7 @@ mod widths;
 mod windows;
 mod zones;
 
+use std::collections::BTreeSet;
 use std::panic::AssertUnwindSafe;
 
 use datafusion::common::Result;
@@ -43,6 +44,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::{SqlError, refusal};
 use crate::planner_error::with_written_call;
+use crate::schema::quoted;
+use crate::statement;
 pub(crate) use aliases::ColumnAliases;
 pub(crate) use average::is_rounded;
 pub(crate) use cautions::cautions;
@@ -92,7 +95,7 @@ pub(crate) async fn plan(
     }
     let is_respelled = *corrected != *query;
     crate::window::mark(&mut corrected).map_err(refusal)?;
-    crate::statement::fold_capitals(state, &mut corrected).await;
+    fold_capitals(state, &mut corrected).await;
     crate::nested::prepare(&mut corrected).map_err(refusal)?;
     if edition == Edition::PostgreSql {
         aliases::move_into_queries(&mut corrected).map_err(refusal)?;
@@ -119,4 +122,18 @@ pub(crate) async fn guarded<T>(planning: impl Future<Output = T>) -> Result<T, S
         SqlError::new("the planner panicked, so the statement didn't run")
             .hint("this is a bug; the log names its place")
     })
+}
+
+/// Spells the names in a query as its tables do.
+pub(crate) async fn fold_capitals(state: &SessionState, query: &mut ast::Query) {
+    let mut columns = BTreeSet::new();
+    for name in statement::relations(query) {
+        // The planner reports an unknown table.
+        if let Ok(schema) = state.schema_for_ref(quoted(&name.text))
+            && let Ok(Some(table)) = schema.table(&name.text).await
+        {
+            columns.extend(table.schema().fields().iter().map(|it| it.name().clone()));
+        }
+    }
+    statement::fold_capitals(query, &columns);
 }

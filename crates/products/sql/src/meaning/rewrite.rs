@@ -75,7 +75,7 @@ pub(super) fn correct(plan: LogicalPlan) -> Result<(LogicalPlan, bool)> {
     };
     let plan = plan
         .data
-        .rewrite_with_subqueries(|node| rewriter.node(node))?;
+        .rewrite_up_with_subqueries(|node| rewriter.node(node))?;
     Ok((doubles::plain_result(plan.data)?, rewriter.is_corrected))
 }
 

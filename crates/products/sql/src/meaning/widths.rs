@@ -29,7 +29,7 @@ struct Widths(BTreeMap<Column, Width>);
 
 pub(super) fn correct(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let (mut widths, mut is_changed) = (Widths::default(), false);
-    plan.rewrite_with_subqueries(|node| {
+    plan.rewrite_up_with_subqueries(|node| {
         let (names, schema) = (NamePreserver::new(&node), merge_schema(&node.inputs()));
         let node = node.rewrite_expressions(|expr| {
             let name = names.save(&expr);

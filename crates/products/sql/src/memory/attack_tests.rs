@@ -10,6 +10,7 @@ use futures::StreamExt;
 use super::{Budget, batch_bytes};
 use crate::computed::parse;
 use crate::limits::{JOIN_ROWS, SLICE_BYTES};
+use crate::plan;
 use crate::planner::planner;
 use crate::planner_error::explain;
 use crate::query::execute;
@@ -449,7 +450,7 @@ fn the_states_of_new_groups_and_partitions_count_before_they_exist() {
 #[test]
 fn the_plan_of_a_view_has_the_same_limit() {
     let sql = chain("SELECT 'a' AS t", "SELECT t || t AS t FROM @", 40) + " SELECT * FROM w";
-    let plan = move || ViewBody::new(&query(&sql).unwrap(), &BTreeMap::new(), "v").err();
+    let plan = move || plan::view(&query(&sql).unwrap(), &BTreeMap::new(), "v").err();
     let refusal = background::spawn("view", plan).unwrap().join().unwrap();
     assert!(refusal.unwrap().message.contains(PLAN));
 }

@@ -31,7 +31,7 @@ pub(super) struct LimitPatterns;
 
 impl AnalyzerRule for LimitPatterns {
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
-        let limited = plan.rewrite_with_subqueries(|plan| {
+        let limited = plan.rewrite_up_with_subqueries(|plan| {
             let names = NamePreserver::new(&plan);
             plan.rewrite_expressions(|expr| {
                 let name = names.save(&expr);

@@ -31,7 +31,7 @@ pub(crate) fn slice_patterns(plan: LogicalPlan) -> Result<LogicalPlan> {
         }
         other => Ok(Transformed::no(other)),
     };
-    let sliced = plan.rewrite_with_subqueries(|plan| {
+    let sliced = plan.rewrite_up_with_subqueries(|plan| {
         let names = NamePreserver::new(&plan);
         plan.rewrite_expressions(|expr| {
             let name = names.save(&expr);

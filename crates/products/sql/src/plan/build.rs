@@ -7,11 +7,11 @@ use datafusion::prelude::SessionContext;
 
 use super::check::may_fail;
 use super::fragment::{Fragment, Input};
-use super::pipeline::{Pipeline, Source};
 use super::time::TICKET;
 use super::walk::{Relation, Spec, Walker, failed};
 use super::windows::copies;
 use crate::error::SqlError;
+use crate::pipeline::{Pipeline, Source};
 use crate::schema::TopicSchema;
 use crate::stage::{
     Aggregate, Comparison, Dedupe, Keyed, KeyedInput, Lookup, RowKeys, Runner, Settling, Stage,

@@ -3,21 +3,7 @@
 use super::build::key_columns;
 use super::fragment::Fragment;
 use super::walk::{Relation, Spec, Walker};
-
-/// A stage of a view.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Explained {
-    /// The topic that it reads, or `stage 1`.
-    pub name: String,
-    /// What it computes, as an indented plan.
-    pub plan: String,
-    /// The columns whose equal values are computed together. Empty if each row is computed alone.
-    pub key: Vec<String>,
-    /// What bounds its state.
-    pub state: String,
-    /// What its result promises, and why.
-    pub guarantee: String,
-}
+use crate::planned::Explained;
 
 const CORRECTED: &str = "equals the batch query over all records read so far, because each change computes its keys again";
 

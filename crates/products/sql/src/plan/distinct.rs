@@ -7,12 +7,12 @@ use datafusion::arrow::datatypes::{DataType, Field, SchemaRef};
 use datafusion::common::{DFSchema, TableReference};
 use datafusion::logical_expr::{Aggregate, Expr};
 
-use super::Explained;
 use super::describe::names;
 use super::fragment::Fragment;
 use super::totals::{self, Planned};
 use super::walk::{Relation, Spec, Walker, failed};
 use crate::error::SqlError;
+use crate::planned::Explained;
 use crate::span;
 use crate::stage::{Call, Distinct, DistinctInput, Stage};
 

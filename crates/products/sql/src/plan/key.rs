@@ -4,8 +4,9 @@ use datafusion::logical_expr::{LogicalPlan, lit};
 
 use super::fragment::Fragment;
 use super::walk::{Relation, Spec, Walker};
-use super::{Explained, missing_key, unnest};
+use super::{missing_key, unnest};
 use crate::error::SqlError;
+use crate::planned::Explained;
 
 pub(super) const NAME: &str = "_row";
 /// The key of a result that has at most one row.

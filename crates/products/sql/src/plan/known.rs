@@ -102,7 +102,7 @@ pub(super) fn computed(schema: &DFSchema, input: &Fragment, expr: &Expr) -> Colu
         return input.columns[at].clone();
     }
     if let Some(time) = ProcessingTime::of(expr) {
-        return time.column();
+        return super::processing::column(time);
     }
     if let Some((bound, argument)) = Bound::of(expr) {
         return bound_column(bound, &computed(schema, input, argument));

@@ -9,23 +9,9 @@ use datafusion::common::{Column as Named, Result};
 use datafusion::logical_expr::{Distinct, Expr, LogicalPlan};
 
 use crate::computed::Scope;
+use crate::planned::{ColumnLineage, Origin};
 use crate::schema::{Column, TopicSchema};
 use crate::tree::Tree;
-
-/// A column of a source, table or view.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Origin {
-    pub relation: String,
-    /// `*` if only the number of rows matters, as in `count(*)`.
-    pub column: String,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ColumnLineage {
-    pub column: String,
-    /// Empty for a constant.
-    pub origins: BTreeSet<Origin>,
-}
 
 pub(super) fn trace(plan: &LogicalPlan, columns: &[Column]) -> Vec<ColumnLineage> {
     let lineage = |(column, origins): (&Column, _)| ColumnLineage {

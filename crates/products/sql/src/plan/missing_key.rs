@@ -5,7 +5,7 @@ use datafusion::logical_expr::{Distinct, Expr, LogicalPlan};
 
 use super::fragment::Fragment;
 use crate::nested::POSITION;
-use crate::query::identifier;
+use crate::schema::identifier;
 use crate::shape::KEY;
 
 /// One of the columns that would identify a row together.

@@ -18,7 +18,6 @@ mod lineage;
 mod merging;
 mod missing_key;
 mod moving;
-mod pipeline;
 mod prepared;
 mod processing;
 mod reach;
@@ -49,20 +48,22 @@ use datafusion::prelude::SessionContext;
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast;
 
+use crate::body::{Tap, ViewBody};
 use crate::error::SqlError;
 use crate::meaning::{self, Edition, Meant};
+use crate::meaning::{digits, guarded};
 use crate::memory;
+use crate::now::run_now;
+use crate::planned::Plan;
 use crate::planner::planner_with;
 use crate::planner_error::explain;
-use crate::query::quoted;
-use crate::schema::{ClosedWindows, Column, TopicSchema, Watermark};
+use crate::schema::ClosedWindows;
+use crate::schema::TopicSchema;
+use crate::schema::quoted;
 use crate::statement::{Emit, hide_system_columns, names_system_column};
 use crate::tree::Tree;
-pub use describe::Explained;
 use fragment::Growth;
 pub(crate) use lineage::trace_computed;
-pub use lineage::{ColumnLineage, Origin};
-pub(crate) use pipeline::Pipeline;
 pub(crate) use result::{columns, storable};
 use walk::{Relation, Walker, failed};
 
@@ -70,28 +71,6 @@ use walk::{Relation, Walker, failed};
 thread_local! {
     /// The tables that this thread has declared to the planner.
     pub(crate) static DECLARED: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
-}
-
-/// A planned view.
-pub(crate) struct Plan {
-    pub(crate) pipeline: Pipeline,
-    /// The columns of the result.
-    pub(crate) columns: Vec<Column>,
-    /// The columns that identify a row. Empty if rows are only added.
-    pub(crate) primary_key: Vec<usize>,
-    /// Set if the last column is a hidden key: why the others are none.
-    pub(crate) missing_key: Option<SqlError>,
-    /// True if rows are only added, without a bound. Readers must not store them all, even if they have a key.
-    pub(crate) is_source: bool,
-    /// Set if the rows are written in the order of their event time, or in that of their records.
-    pub(crate) watermark: Option<Watermark>,
-    /// The source whose partitions the result keeps. If set, the pipeline's rows end with their ticket.
-    pub(crate) follows: Option<usize>,
-    pub(crate) closed: Option<ClosedWindows>,
-    pub(crate) explained: Vec<Explained>,
-    pub(crate) lineage: Vec<ColumnLineage>,
-    /// See [`Meant::is_corrected`].
-    pub(crate) is_corrected: bool,
 }
 
 /// What decides a view's plan, besides its query and its topics.
@@ -110,6 +89,46 @@ impl From<Edition> for Rules {
 
 fn unsupported(what: &str) -> SqlError {
     SqlError::new(format!("{what} isn't supported in a materialized view"))
+}
+
+/// Plans a view that writes to `topic`. Also returns the schema of its result.
+pub fn view(
+    query: &ast::Query,
+    topics: &BTreeMap<String, TopicSchema>,
+    topic: &str,
+) -> Result<(ViewBody, TopicSchema), SqlError> {
+    view_by(query, topics, topic, Edition::PostgreSql)
+}
+
+pub(crate) fn view_by(
+    query: &ast::Query,
+    topics: &BTreeMap<String, TopicSchema>,
+    topic: &str,
+    rules: impl Into<Rules>,
+) -> Result<(ViewBody, TopicSchema), SqlError> {
+    let plan = plan_now(query, topics, rules.into(), true)?;
+    Ok(ViewBody::new(plan, topics, topic, None))
+}
+
+/// Plans a view without a topic. Its rows need no key.
+pub(crate) fn tapped_view(
+    query: &ast::Query,
+    topics: &BTreeMap<String, TopicSchema>,
+    tap: Tap,
+) -> Result<(ViewBody, TopicSchema), SqlError> {
+    let plan = plan_now(query, topics, Edition::PostgreSql.into(), false)?;
+    Ok(ViewBody::new(plan, topics, "", Some(tap)))
+}
+
+fn plan_now(
+    query: &ast::Query,
+    topics: &BTreeMap<String, TopicSchema>,
+    rules: Rules,
+    needs_key: bool,
+) -> Result<Plan, SqlError> {
+    // What the thread computed before isn't part of this view.
+    digits::take_warning();
+    run_now(guarded(plan(query, topics, rules, needs_key)))?
 }
 
 /// Plans a query over these sources, tables and views. Fails if a view can't run it.

@@ -15,7 +15,6 @@ use datafusion::physical_plan::windows::WindowAggExec;
 use datafusion::physical_planner::create_window_expr;
 use datafusion::prelude::SessionContext;
 
-use super::Explained;
 use super::fragment::Fragment;
 use super::group::function;
 use super::reach::reach;
@@ -23,6 +22,7 @@ use super::running::running_total;
 use super::time::EventTime;
 use super::walk::{Relation, Spec, Walker, failed, index_of};
 use crate::error::SqlError;
+use crate::planned::Explained;
 use crate::span;
 use crate::stage::{Leaf, Moving, MovingInput, Order, Runner, Stage};
 

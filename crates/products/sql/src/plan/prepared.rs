@@ -3,10 +3,10 @@
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::common::DFSchema;
 
-use super::Explained;
 use super::fragment::{Fragment, Growth};
 use super::walk::{Spec, Walker, failed};
 use crate::error::SqlError;
+use crate::planned::Explained;
 use crate::stage::{Closing, Stage};
 
 pub(super) struct Prepared {

@@ -3,20 +3,14 @@
 use datafusion::arrow::datatypes::Schema;
 use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::logical_expr::{Expr, LogicalPlan};
-use mainstem_jobs::State;
 
 use super::fragment::{Column, Fragment};
 use super::group::function;
 use super::time::EventTime;
 use super::walk::{Walker, failed};
-use crate::codec::{self, Corrupt};
 use crate::error::{SqlError, refusal};
-use crate::stage::Time;
 use crate::tree::{PlanTree, Tree};
 use crate::window::{self, Pairing, ProcessingTime};
-
-/// The key of the state's entry that has the next processing time. The wall clock can go back, but closed windows must stay closed.
-const NEXT: [u8; 3] = [codec::VERSION, 0xFF, 0xFE];
 
 /// Gives the calls in a plan a time that the view sets. `None` if there are no calls.
 pub(super) fn bind(plan: LogicalPlan) -> Result<(LogicalPlan, Option<ProcessingTime>), SqlError> {
@@ -108,34 +102,14 @@ impl Walker {
     }
 }
 
-impl ProcessingTime {
-    pub(super) fn column(&self) -> Column {
-        Column {
-            time: self.is_watermark.then_some(EventTime {
-                trail: 0,
-                is_sorted: false,
-                is_original: false,
-            }),
-            is_null_free: true,
-            ..Column::default()
-        }
-    }
-
-    /// Sets the time for the rows of a step.
-    pub(super) fn begin_step(&self, time: &mut Time, state: &State) -> Result<(), Corrupt> {
-        let stored = state.get(&NEXT).map(codec::read_time).transpose()?;
-        let before = stored.map_or(mainstem_jobs::Clock::START, |(next, _)| next);
-        self.set(before.max(time.now.saturating_mul(1000)));
-        if self.is_watermark {
-            (time.watermark_before, time.watermark) = (before, self.get());
-        }
-        Ok(())
-    }
-
-    /// A step that changes nothing else stores no time either, so a silent view writes nothing.
-    pub(super) fn end_step(&self, has_rows: bool, state: &mut State) {
-        if has_rows || state.changed(&[]).next().is_some() {
-            state.set(&NEXT, Some(&codec::with_time(&[], self.get(), &[])));
-        }
+pub(super) fn column(time: &ProcessingTime) -> Column {
+    Column {
+        time: time.is_watermark.then_some(EventTime {
+            trail: 0,
+            is_sorted: false,
+            is_original: false,
+        }),
+        is_null_free: true,
+        ..Column::default()
     }
 }

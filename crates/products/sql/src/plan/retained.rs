@@ -7,12 +7,12 @@ use datafusion::common::{JoinType, NullEquality};
 use datafusion::logical_expr::{Expr, Join};
 use datafusion::prelude::SessionContext;
 
-use super::Explained;
 use super::describe::names;
 use super::fragment::{Fragment, Growth};
 use super::time::with_ticket;
 use super::walk::{Relation, Spec, Walker, failed, index_of};
 use crate::error::SqlError;
+use crate::planned::Explained;
 use crate::span;
 use crate::stage::{Alone, Condition, RetainedJoin, RetainedSide, Stage, Ttl};
 

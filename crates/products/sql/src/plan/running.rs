@@ -10,13 +10,13 @@ use datafusion::logical_expr::{
     Expr, Window, WindowFrameBound, WindowFrameUnits, WindowFunctionDefinition, lit,
 };
 
-use super::Explained;
 use super::describe::names;
 use super::fragment::{Column, Fragment};
 use super::group::function;
 use super::totals::{self, Planned};
 use super::walk::{Relation, Spec, Walker, failed};
 use crate::error::SqlError;
+use crate::planned::Explained;
 use crate::stage::{Aggregate, Call, Order, Running, Stage};
 
 /// See [`Running`].

@@ -4,11 +4,11 @@ use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::arrow::error::ArrowError;
 use datafusion::prelude::SessionContext;
 
-use super::Explained;
 use super::describe::names;
 use super::walk::{Relation, failed};
 use super::windows::{PerWindow, Stored};
 use crate::error::SqlError;
+use crate::planned::Explained;
 use crate::stage::{
     Aggregate, Keyed, KeyedInput, Runner, Store, Timers, WindowRows, WindowState, Windowed,
 };

@@ -18,8 +18,10 @@ use crate::computed::parse;
 use crate::error::SqlError;
 use crate::history::Batches;
 use crate::planner_error::explain;
-use crate::query::{self, Rows, quoted};
+use crate::query;
+use crate::result::Rows;
 use crate::schema::Column;
+use crate::schema::quoted;
 use crate::statement::{Kind, Name, Statement, relations};
 use crate::{meaning, memory};
 
@@ -104,7 +106,7 @@ impl Session {
         }
         query.settings = None;
         crate::window::mark(&mut query)?;
-        crate::statement::fold_capitals(&planner.state(), &mut query).await;
+        crate::meaning::fold_capitals(&planner.state(), &mut query).await;
         crate::nested::prepare(&mut query)?;
         let found = plan(&planner, query)
             .await
@@ -168,7 +170,7 @@ impl Session {
         let work = async move |batches: &Batches| {
             query::send_all(frame, batches, &Broken::default()).await
         };
-        let batches = query::on_own_thread(schema, self.lease.clone(), work);
+        let batches = crate::result::on_own_thread(schema, self.lease.clone(), work);
         Ok(Rows::new(batches.map_err(failed)?, Arc::default()))
     }
 }

@@ -9,8 +9,8 @@ use super::{Session, names_table};
 use crate::definitions::Catalog;
 use crate::error::SqlError;
 use crate::permission::{Refusal, allows_topic, require_admin};
-use crate::sink::SinkJob;
 use crate::statement::{Kind, normal};
+use crate::stored_sink::stored_sink;
 
 impl Session {
     /// The sinks that write to a lake, from a topic that `reader` may read.
@@ -18,7 +18,7 @@ impl Session {
         let (catalog, mut writers) = (self.catalog().await?, Vec::new());
         for (name, definition) in catalog.jobs() {
             if definition.kind == Kind::Sink
-                && let Ok(sink) = SinkJob::stored(definition, &catalog)
+                && let Ok(sink) = stored_sink(definition, &catalog)
                 && let Some(options) = sink.lake()
                 && allows_topic(reader, Operation::Read, &sink.from.topic)
             {
@@ -48,7 +48,7 @@ pub(super) async fn open(
             continue;
         }
         require_admin(rights, Refusal::Sink)?;
-        let sink = SinkJob::stored(definition, catalog)?;
+        let sink = stored_sink(definition, catalog)?;
         let Some(options) = sink.lake() else {
             let from = definition.reads.join(", ");
             let message = format!("{name} is a SINK to another system, so read it there");

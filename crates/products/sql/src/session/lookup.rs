@@ -9,10 +9,11 @@ use mainstem_access::Operation;
 
 use super::Session;
 use crate::error::SqlError;
-use crate::index::{Index, PlainLookup};
+use crate::index::Index;
 use crate::limits::LOOKUP_CHECK;
 use crate::permission::require_topic;
-use crate::query::Rows;
+use crate::plain_lookup::PlainLookup;
+use crate::result::Rows;
 
 /// An index that had all committed records, of a name that still had this definition.
 pub(super) struct Checked {

@@ -40,8 +40,9 @@ use crate::error::SqlError;
 use crate::meaning::cautions;
 use crate::permission::{self, allows_topic, require_topic};
 use crate::planner_error::explain;
-use crate::query::{self, Rows};
+use crate::query;
 use crate::report::{JobState, Report};
+use crate::result::Rows;
 use crate::secret::hide_passwords;
 use crate::statement::{Emit, Kind, Name, Parsed, Statement, normal};
 use crate::topics::places;
@@ -113,7 +114,7 @@ pub struct Session {
     /// Whether `CREATE` waits until a worker has started the job.
     pub awaits_start: bool,
     /// Each query keeps a copy, which can outlive the session.
-    pub lease: query::Lease,
+    pub lease: crate::result::Lease,
 }
 
 impl Session {
@@ -323,7 +324,10 @@ impl Session {
         let user = (&self.options, &self.rights);
         let lease = self.lease.clone();
         let rows = match Emit::of(&query) {
-            Some(_) => changes::start(&query, &topics, user, lease),
+            Some(_) => {
+                let plan = |tap| crate::plan::tapped_view(&query, &topics, tap);
+                changes::start(&plan, Emit::limit(&query), user, lease)
+            }
             None => query::start(query, &topics, lakes, user, (lease, self.has_indexes)).await,
         };
         let names: Vec<&str> = topics.keys().map(String::as_str).collect();

@@ -19,8 +19,8 @@ use crate::definitions::{Catalog, Change, Definition};
 use crate::error::SqlError;
 use crate::meaning::cautions;
 use crate::permission::{check_drop, check_job, check_new, require_topic, visible};
-use crate::query::identifier;
 use crate::rebuild::{self, Step, affected};
+use crate::schema::identifier;
 use crate::statement::{Kind, Name, Parsed, Statement, same_text};
 use crate::topics;
 

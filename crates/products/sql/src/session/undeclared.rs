@@ -14,10 +14,10 @@ use crate::decode::Decoder;
 use crate::definitions::{Catalog, Definition};
 use crate::error::SqlError;
 use crate::permission::allows_topic;
-use crate::query::{identifier, quoted};
 use crate::registry::derive;
 use crate::scalar::Number;
 use crate::schema::{Column, ColumnType, Format, TopicSchema};
+use crate::schema::{identifier, quoted};
 use crate::statement::{Kind, Name, Statement, generated, kind_of, normal, relations};
 use crate::walk;
 

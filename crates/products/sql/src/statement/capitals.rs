@@ -6,29 +6,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
-use datafusion::execution::SessionState;
-use datafusion::sql::sqlparser::ast::{self, Expr, Ident, Query, TableFactor, Visitor};
+use datafusion::sql::sqlparser::ast::{Expr, Ident, Query, TableFactor, Visitor};
 use datafusion::sql::sqlparser::tokenizer::{Token, Tokenizer};
 
 use super::dialect::Mainstem;
-use super::{normal, relations};
-use crate::schema::quoted;
+use super::normal;
 use crate::walk;
 
-/// Gives a name its other spelling if the query's tables have only that one.
-pub(crate) async fn fold_capitals(state: &SessionState, query: &mut Query) {
-    let mut columns = BTreeSet::new();
-    for name in relations(query) {
-        // The planner reports an unknown table.
-        if let Ok(schema) = state.schema_for_ref(quoted(&name.text))
-            && let Ok(Some(table)) = schema.table(&name.text).await
-        {
-            columns.extend(table.schema().fields().iter().map(|it| it.name().clone()));
-        }
-    }
+/// Gives a name its other spelling if only that one is among the `columns` of the query's tables.
+pub(crate) fn fold_capitals(query: &mut Query, columns: &BTreeSet<String>) {
     let mut tables = Tables::default();
     let _ = walk::visit(&*query, &mut tables);
-    let tables = &tables.0 - &columns;
+    let tables = &tables.0 - columns;
     let mut uses = BTreeMap::<String, usize>::new();
     each_column(query, &tables, |name| {
         let meant = normal(name.clone());

@@ -65,7 +65,7 @@ pub(crate) fn lower(state: &SessionState, plan: LogicalPlan) -> Result<LogicalPl
         .get_extension::<Declared>()
         .unwrap_or_default();
     let mut aggregates = 0;
-    let lowered = plan.rewrite_with_subqueries(|node| {
+    let lowered = plan.rewrite_up_with_subqueries(|node| {
         let lowered = match &node {
             LogicalPlan::TableScan(scan) => processing::lower(scan, &declared, state)?,
             LogicalPlan::Join(join) => as_of::lower(join, &declared)?,

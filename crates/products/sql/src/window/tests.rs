@@ -232,7 +232,7 @@ fn other_queries_dont_see_tickets() {
 fn wrong_windows_are_refused_with_a_remedy() {
     for case in include_str!("../../testdata/windows-refused.txt").split("\n\n") {
         let (sql, wanted) = case.trim().split_once('\n').unwrap();
-        let planned = query(sql, "").and_then(|query| crate::ViewBody::new(&query, &topics(), "v"));
+        let planned = query(sql, "").and_then(|query| crate::plan::view(&query, &topics(), "v"));
         let error = planned.err().expect(sql);
         assert_eq!(error.message, wanted);
         assert!(error.hint.is_some(), "{sql}");

@@ -21,8 +21,8 @@ use crate::flink::{NOT_CONNECTED, Supervisor};
 use crate::memory;
 use crate::report::{JobState, Report};
 use crate::secret::{check_secret, hide_passwords};
-use crate::sink::SinkJob;
 use crate::statement::{Kind, Statement};
+use crate::stored_sink::stored_sink;
 use crate::view::View;
 
 /// What the jobs of one worker share.
@@ -371,7 +371,7 @@ fn spawn(
             })
         }
         Some(Statement::CreateSink { .. }) => {
-            let sink = SinkJob::stored(definition, catalog).map_err(explain)?;
+            let sink = stored_sink(definition, catalog).map_err(explain)?;
             if let Some(path) = sink.file() {
                 files.permit_path(&path)?;
             }

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::meaning::Edition;
+use crate::plan;
 
 const HINT: &str = "existing views with this query would stop after an upgrade";
 
@@ -16,7 +17,7 @@ fn every_view_reads_the_state_of_earlier_versions() {
     for case in cases.split("\n\n") {
         let (sql, stored) = case.split_once('\n').unwrap_or((case, ""));
         let pipelines = [Edition::DataFusion, Edition::PostgreSql].map(|edition| {
-            let planned = ViewBody::of_edition(&select(sql), &topics, "v", edition);
+            let planned = plan::view_by(&select(sql), &topics, "v", edition);
             planned
                 .unwrap_or_else(|error| panic!("{sql}: {error:?}"))
                 .0

@@ -5,6 +5,7 @@ use mainstem_jobs::{Body, Clock, Output, State};
 use super::*;
 use crate::meaning::{Edition, digits, guarded};
 use crate::now::run_now;
+use crate::plan;
 use crate::planner_error::explain;
 use crate::statement::{Name, Options};
 use crate::view::View;
@@ -36,7 +37,7 @@ fn shown(rows: impl IntoIterator<Item = String>) -> String {
 }
 
 fn as_view(query: &str, records: &[Record], edition: Edition) -> Result<String, SqlError> {
-    let (mut body, _) = ViewBody::of_edition(&select(query), &topics(), "v", edition)?;
+    let (mut body, _) = plan::view_by(&select(query), &topics(), "v", edition)?;
     let (mut state, mut output) = (State::default(), Output::default());
     let stepped = body.step(records, &mut Clock::at(0), &mut state, &mut output);
     stepped.expect("computes");
@@ -168,7 +169,7 @@ fn queries_and_views_warn_if_rounding_leaves_few_digits() {
         let query = format!("SELECT 'all' AS name, {columns} AS n FROM t");
         try_batch(&query, &latest).expect("computes");
         assert_eq!(digits::take_warning().is_some(), warns, "{query}");
-        let (mut body, _) = ViewBody::new(&select(&query), &topics(), "v").expect("plans");
+        let (mut body, _) = plan::view(&select(&query), &topics(), "v").expect("plans");
         let (mut state, mut output) = (State::default(), Output::default());
         let stepped = body.step(&records, &mut Clock::at(0), &mut state, &mut output);
         stepped.expect("computes");
@@ -179,7 +180,7 @@ fn queries_and_views_warn_if_rounding_leaves_few_digits() {
 #[test]
 fn a_panic_of_the_planner_is_an_error() {
     let query = select("SELECT id, n * 1e6 AS n FROM t");
-    let planned = ViewBody::of_edition(&query, &topics(), "v", Edition::DataFusion);
+    let planned = plan::view_by(&query, &topics(), "v", Edition::DataFusion);
     assert!(planned.is_err_and(|error| error.message.contains("panicked")));
     assert_eq!(run_now(guarded(async { 7 })), Ok(7));
 }

@@ -8,6 +8,7 @@ use mainstem_stdx::Dice;
 
 use crate::body::ViewBody;
 use crate::computed::parse;
+use crate::plan;
 use crate::statement::Statement;
 
 const SOURCES: &str = "
@@ -62,7 +63,7 @@ fn finish(log: &MemoryLog, query: &str, idle: Option<Duration>, faults: Faults) 
         panic!("{query}");
     };
     let body = || {
-        let (body, _) = ViewBody::new(&query, &super::topics_of(SOURCES), "v").expect("plans");
+        let (body, _) = plan::view(&query, &super::topics_of(SOURCES), "v").expect("plans");
         ViewBody { idle, ..body }
     };
     let (job, status) = (Job::new("v", &["o", "p"]), Status::default());

@@ -6,8 +6,8 @@ use datafusion::logical_expr::Expr;
 use datafusion::prelude::SessionContext;
 
 use crate::error::SqlError;
-use crate::plan::Explained;
 use crate::plan::walk::{Relation, failed};
+use crate::planned::Explained;
 use crate::span;
 use crate::stage::{Condition, IntervalJoin, JoinInput, JoinSide, Singles};
 

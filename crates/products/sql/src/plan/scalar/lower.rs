@@ -37,7 +37,7 @@ pub(in crate::plan) fn lower(
     topics: &BTreeMap<String, TopicSchema>,
 ) -> Result<LogicalPlan> {
     let mut lowering = Lowering { topics, names: 0 };
-    let lowered = plan.rewrite_with_subqueries(|node| {
+    let lowered = plan.rewrite_up_with_subqueries(|node| {
         let columns = node.schema().clone();
         Ok(match lowering.node(&node)? {
             Some(lowered) => Transformed::yes(with_columns(lowered, &columns)?),

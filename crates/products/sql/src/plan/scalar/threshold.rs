@@ -7,9 +7,10 @@ use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, Operator};
 
 use crate::codec::Kind;
 use crate::error::SqlError;
-use crate::plan::describe::{Explained, names};
+use crate::plan::describe::names;
 use crate::plan::fragment::{Fragment, Growth};
 use crate::plan::walk::{Relation, Spec, Walker};
+use crate::planned::Explained;
 use crate::stage::Comparison;
 
 pub(in crate::plan) struct ThresholdSpec {

@@ -3,8 +3,8 @@
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::logical_expr::SortExpr;
 
-use crate::plan::Explained;
 use crate::plan::walk::Relation;
+use crate::planned::Explained;
 use crate::stage::{Ranking, Ranks, Stage, Ties, Top};
 
 pub(in crate::plan) struct TopSpec {

@@ -9,6 +9,7 @@ use mainstem_stdx::Dice;
 
 use crate::decode::Decoder;
 use crate::meaning::Edition;
+use crate::plan;
 use crate::plan::Rules;
 use crate::schema::TopicSchema;
 use crate::{Cells, SqlError, Statement, ViewBody, parse};
@@ -163,7 +164,7 @@ impl Running {
             ..Edition::PostgreSql.into()
         };
         let (body, schema) =
-            ViewBody::of_edition(&query(sql, "").expect(sql), topics, "v", rules).expect(sql);
+            plan::view_by(&query(sql, "").expect(sql), topics, "v", rules).expect(sql);
         let mut clock = Clock::at(0);
         if topics.contains_key("o") {
             (0..2).for_each(|partition| clock.add(("o".into(), partition)));

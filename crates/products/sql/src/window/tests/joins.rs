@@ -234,7 +234,7 @@ fn joins_that_cant_run_are_refused_with_a_remedy() {
     for (from, remedy) in cases {
         let parsed = query(&expand(&format!("SELECT a.id FROM {from}"), [""; 2]), "");
         let error = parsed
-            .and_then(|query| crate::ViewBody::new(&query, &topics(), "v"))
+            .and_then(|query| crate::plan::view(&query, &topics(), "v"))
             .err()
             .expect(from);
         assert!(

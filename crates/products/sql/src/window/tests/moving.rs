@@ -148,7 +148,7 @@ fn frames_without_a_bound_are_refused_with_a_remedy() {
     ] {
         let query = query(&whole(&format!("SELECT {rest}")), "");
         let error = query
-            .and_then(|query| crate::ViewBody::new(&query, &topics(), "v"))
+            .and_then(|query| crate::plan::view(&query, &topics(), "v"))
             .err()
             .expect(rest);
         assert!(

@@ -1,5 +1,7 @@
 //! The stages of a view, and how a step passes through them.
 
+mod processing;
+
 use datafusion::arrow::array::AsArray;
 use datafusion::arrow::datatypes::SchemaRef;
 use mainstem_jobs::State;
@@ -19,13 +21,13 @@ pub(crate) struct Source {
     /// The decoded columns that the query uses.
     pub(crate) columns: Vec<usize>,
     /// The rows, if it's a TABLE.
-    pub(super) store: Option<Store>,
+    pub(crate) store: Option<Store>,
     /// True if a stage reads the changed rows.
-    pub(super) needs_rows: bool,
+    pub(crate) needs_rows: bool,
     /// True if its event times move the watermark.
     pub(crate) is_timed: bool,
     /// Its columns with the ticket, if its rows get one.
-    pub(super) ticketed: Option<SchemaRef>,
+    pub(crate) ticketed: Option<SchemaRef>,
 }
 
 impl Source {
@@ -54,12 +56,12 @@ pub(crate) struct Stepped {
 /// All stages of a query.
 pub(crate) struct Pipeline {
     pub(crate) sources: Vec<Source>,
-    pub(super) stages: Vec<Stage>,
-    pub(super) processing: Option<ProcessingTime>,
+    pub(crate) stages: Vec<Stage>,
+    pub(crate) processing: Option<ProcessingTime>,
     /// The relation that has the result, and its columns there.
-    pub(super) result: (usize, Vec<usize>),
+    pub(crate) result: (usize, Vec<usize>),
     /// For each relation, the columns that identify a row.
-    pub(super) identities: Vec<Vec<usize>>,
+    pub(crate) identities: Vec<Vec<usize>>,
     /// Says how the state is laid out. Another layout can't read it. The state has a copy, so `crates/products/sql/testdata/layouts.txt` pins this text.
     pub(crate) layout: String,
 }
@@ -136,9 +138,9 @@ impl Pipeline {
             return self.run(inputs, (time, room), state);
         };
         let has_rows = inputs.iter().any(|input| input.rows.num_rows() > 0);
-        processing.begin_step(&mut time, state)?;
+        processing::begin_step(&processing, &mut time, state)?;
         let stepped = self.run(inputs, (time, room), state)?;
-        processing.end_step(has_rows, state);
+        processing::end_step(&processing, has_rows, state);
         Ok(stepped)
     }
 

@@ -12,8 +12,8 @@ use datafusion::sql::sqlparser::ast::{
     TableFactor, UnaryOperator, Value, WildcardAdditionalOptions,
 };
 
-use super::{Index, Key};
 use crate::codec::RowWriter;
+use crate::index::{Index, Key};
 use crate::schema::{Column, ColumnType, TopicSchema};
 use crate::statement::normal;
 
