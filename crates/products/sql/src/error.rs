@@ -4,7 +4,7 @@ use datafusion::common::DataFusionError;
 use mainstem_client::ClientError;
 use mainstem_protocol::ErrorCode;
 
-use crate::secret::hide_passwords;
+use crate::hide;
 
 /// A range of characters in one line of the SQL text. Lines and columns count from 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,7 +44,7 @@ impl SqlError {
     /// Hides passwords, because a message can quote the statement.
     pub fn new(message: impl Into<String>) -> Self {
         Self {
-            message: hide_passwords(&message.into()),
+            message: hide::secrets(&message.into(), hide::may_be_password),
             place: None,
             hint: None,
             cluster: None,

@@ -23,6 +23,7 @@ mod functions;
 mod fuzz;
 mod grants;
 mod hash;
+mod hide;
 mod history;
 mod index;
 mod indexed_table;

@@ -10,8 +10,10 @@ use mainstem_connectors::CONNECTORS;
 use mainstem_plugin::{Direction, OptionType};
 use mainstem_security::Files;
 use mainstem_security::providers::{ReadError, Scope, read_property, read_whole};
-use mainstem_security::redact::{self, Secrets, doubt};
+use mainstem_security::redact::Secrets;
 use mainstem_sinks::{MysqlServer, PostgresServer, SinkError, without_ssl_mode};
+
+use crate::hide;
 
 /// Sinks that others create may read only environment variables with this prefix.
 const SHARED: &str = "MAINSTEM_";
@@ -127,85 +129,14 @@ pub(crate) fn is_password(option: &str) -> bool {
     options.any(|known| known.kind == OptionType::Password && known.covers(option))
 }
 
-/// Replaces the passwords in URLs and in the options of sinks by as many stars, so that a text can be shown. References stay.
-///
-/// A sink's headers and the parameters of its HTTP URLs may hold a token, so they are hidden too.
+/// Hides the secrets in a statement, so that it can be shown. See [`hide::secrets`].
 pub fn hide_passwords(text: &str) -> String {
-    let (text, lower) = (hide_sure_passwords(text), text.to_lowercase());
-    // A query may compare a column with such a name.
-    if !lower.contains("sink") || !lower.contains("connector") {
-        return text;
-    }
-    hide_values(&text, |name| {
-        if name.ends_with("headers") || name.contains(".header.") {
-            return Some(doubt::star_all);
-        }
-        (name.ends_with("url") || name.ends_with("uri")).then_some(star_http_url)
-    })
+    hide::secrets(text, is_password)
 }
 
 /// Hides only what is certainly a password.
 pub(crate) fn hide_sure_passwords(text: &str) -> String {
-    hide_values(&redact::hide_passwords(text), |name| {
-        // A URL has lost its password already.
-        (is_password(name) && !name.ends_with(".uri")).then_some(star_password)
-    })
-}
-
-fn star_password(value: &str) -> String {
-    match value.contains("${") && value.ends_with('}') {
-        true => value.to_owned(),
-        false => "*".repeat(value.chars().count()),
-    }
-}
-
-fn star_http_url(url: &str) -> String {
-    match url.trim_start().to_lowercase().starts_with("http") || url.starts_with("${") {
-        true => doubt::star_url(url),
-        false => url.to_owned(),
-    }
-}
-
-/// Returns a value as people may see it.
-type Hide = fn(&str) -> String;
-
-/// Hides the value of each `name = value` in a text, if `choose` has a way for its name.
-fn hide_values(text: &str, choose: fn(&str) -> Option<Hide>) -> String {
-    let (mut shown, mut rest) = (String::with_capacity(text.len()), text);
-    while let Some((before, after)) = rest.split_once('=') {
-        let is_in_name = |it: char| it.is_alphanumeric() || "._-\"".contains(it);
-        let name = before.trim_end().trim_end_matches('\'');
-        let name = name.rsplit(|it| !is_in_name(it)).next().unwrap_or_default();
-        let name = name.replace('"', "").to_lowercase();
-        shown.extend([before, "="]);
-        rest = after;
-        if let Some(hide) = choose(&name) {
-            let (start, value, end) = split_value(after);
-            shown.extend([start, &hide(value)]);
-            rest = end;
-        }
-    }
-    shown + rest
-}
-
-/// The text before an option's value, the value without its quotes, and the rest.
-fn split_value(text: &str) -> (&str, &str, &str) {
-    let trimmed = text.trim_start();
-    let (rest, length) = match trimmed.strip_prefix('\'') {
-        Some(rest) => (rest, closing_quote(rest)),
-        None => (trimmed, trimmed.find([' ', '\n', ',', ')'])),
-    };
-    let (value, end) = rest.split_at(length.unwrap_or(rest.len()));
-    (&text[..text.len() - rest.len()], value, end)
-}
-
-/// Two quotes stand for one.
-fn closing_quote(text: &str) -> Option<usize> {
-    let mut at = text.find('\'')?;
-    while text[at + 1..].starts_with('\'') {
-        at += 2 + text[at + 2..].find('\'')?;
-    }
-    Some(at)
+    hide::passwords(text, is_password)
 }
 
 /// A URL or another option, with references to secrets.
@@ -344,6 +275,14 @@ fn encoded(byte: u8) -> String {
 #[cfg(test)]
 mod tests {
     use super::{Files, SecretUrl, database_of};
+
+    #[test]
+    fn errors_hide_every_password_of_a_sink() {
+        let options = super::CONNECTORS.iter().flat_map(|it| it.options);
+        for option in options.filter(|it| super::is_password(it.name)) {
+            assert!(super::hide::may_be_password(option.name), "{}", option.name);
+        }
+    }
 
     #[test]
     fn a_secret_may_come_through_a_named_pipe() {
