@@ -85,7 +85,7 @@ fn view_rows(reader: &mut Reader, view: &Planned, node: &Node) -> Option<Claim> 
         check_field(reader, entry, &names, &[]);
         let column = named(view.columns(), &entry.key, |column| &column.name)?;
         let (value, column_type) = (json(entry), &column.column_type);
-        let Some(json) = column_type.normalize(&value) else {
+        let Some(json) = mainstem_sql::normalize(column_type, &value) else {
             return reader.refuse(
                 entry,
                 format!("column {:?} can't hold {value}", column.name),

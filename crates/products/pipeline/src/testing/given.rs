@@ -130,7 +130,7 @@ fn record(reader: &mut Reader, inlet: &Inlet<'_>, partitions: i32, node: &Node) 
     };
     let written = node.get("_time").and_then(|time| {
         reader.parsed(time, "a time such as 2026-01-01T12:00:00Z", |_| {
-            TimestampUnit::Milliseconds.read(&json(time))
+            mainstem_sql::read_time(TimestampUnit::Milliseconds, &json(time))
         })
     });
     let timed = inlet.schemas().filter(|schema| schema.watermark.is_some());
@@ -196,9 +196,9 @@ fn event_time(schema: &TopicSchema, row: &[&Node], written: Option<i64>) -> Opti
     let watermark = schema.watermark?;
     let at = match schema.columns.get(watermark.column) {
         Some(column) if schema.computed.contains_key(&column.name) => {
-            schema.event_time(object(row.iter().copied()), written)
+            mainstem_sql::event_time(schema, object(row.iter().copied()), written)
         }
-        Some(column) => schema.time_unit.read(&json(field(row, &column.name)?)),
+        Some(column) => mainstem_sql::read_time(schema.time_unit, &json(field(row, &column.name)?)),
         None => written,
     };
     Some(EventTime {

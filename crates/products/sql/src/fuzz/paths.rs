@@ -4,14 +4,16 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use mainstem_client::Record;
+use mainstem_dialect::computed::parse;
+use mainstem_rows::encode::Cells;
+use mainstem_rows::schema::{Format, TopicSchema};
 use mainstem_schema::{Schema, SchemaType, wire};
 use mainstem_stdx::Dice;
+use mainstem_syntax::statement::Statement;
+use mainstem_views::decode::Decoder;
 
 use super::records::damaged;
 use super::{below, drive, pick, shuffle};
-use crate::decode::Decoder;
-use crate::schema::{Format, TopicSchema};
-use crate::{Cells, Statement, parse};
 
 /// A field's type in Avro and in Protobuf, the types of columns for it, and its values. `#` is any digit, and `~` a space.
 const KINDS: [[&str; 4]; 13] = [

@@ -2,12 +2,15 @@
 
 use bytes::Bytes;
 use mainstem_client::Record;
+use mainstem_dialect::computed::parse;
+use mainstem_rows::encode::Cells;
+use mainstem_rows::schema::TopicSchema;
 use mainstem_stdx::Dice;
+use mainstem_syntax::statement::Statement;
+use mainstem_views::decode::Decoder;
 
 use super::{below, drive, pick, shuffle};
-use crate::decode::Decoder;
-use crate::schema::TopicSchema;
-use crate::{Cells, Statement, parse, proposal};
+use crate::define::proposal;
 
 const COLUMNS: &str = "id BIGINT, n INT, ok BOOLEAN, v DOUBLE, m DECIMAL(38,2), w NUMERIC(38,10), x TEXT, day DATE, ts TIMESTAMP";
 const ROW: &str = r#"{"id":1,"n":2,"ok":true,"v":1.5,"m":"12.50","w":3,"x":{"a":[1]},"day":"2026-01-31","ts":"1970-01-01T08:00:00Z"}"#;

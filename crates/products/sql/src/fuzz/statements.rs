@@ -7,17 +7,19 @@ use datafusion::datasource::MemTable;
 use datafusion::sql::sqlparser::ast;
 use datafusion::sql::sqlparser::dialect::GenericDialect;
 use datafusion::sql::sqlparser::tokenizer::{Token, Tokenizer};
+use mainstem_dialect::computed::parse;
+use mainstem_dialect::memory::Budget;
+use mainstem_dialect::planner::planner;
 use mainstem_jobs::background;
+use mainstem_rows::schema::{TopicSchema, quoted};
 use mainstem_stdx::Dice;
+use mainstem_syntax::statement::{Parsed, Statement};
 
 use super::{below, drive, pick, shuffle};
-use crate::memory::Budget;
 use crate::plan;
-use crate::planner::planner;
 use crate::query::execute;
-use crate::schema::TopicSchema;
-use crate::schema::quoted;
-use crate::{Parsed, Script, Statement, ViewBody, body, parse, window};
+use crate::script::Script;
+use crate::tests::{views, windows};
 
 const NUMBERS: &str = "0 -1 1.5 38 39 128 2147483648 9223372036854775807 -9223372036854775808 18446744073709551615 \
     99999999999999999999999999999999999999999 0.00000000000000000000000000000000000000001 1e308 1e-400 1e99999999999 NULL";
@@ -123,7 +125,7 @@ impl Corpus {
         }
         let runtime = tokio::runtime::Builder::new_current_thread().build()?;
         runtime.block_on(async {
-            let frame = crate::planner::frame(&context, query).await?;
+            let frame = mainstem_dialect::planner::frame(&context, query).await?;
             execute(frame, &Budget::of_queries()).await.map(drop)
         })
     }
@@ -135,8 +137,8 @@ fn corpora() -> Vec<Corpus> {
     let queries = cases.split("\n\n").filter_map(|case| case.lines().next());
     vec![
         Corpus::new((script, queries.map(str::to_owned).collect())),
-        Corpus::new(body::tests::samples()),
-        Corpus::new(window::tests::samples()),
+        Corpus::new(views::samples()),
+        Corpus::new(windows::samples()),
         Corpus::of_page(include_str!("../../../../../docs/sql/reference.md")),
     ]
 }

@@ -4,17 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::logical_expr::{Expr, LogicalPlan};
+use mainstem_dialect::tree::Tree;
+use mainstem_dialect::window::{Pairing, versions};
+use mainstem_rows::schema::TopicSchema;
+use mainstem_syntax::error::{SqlError, refusal};
+use mainstem_views::stage::{AsOf, Stage, Store, Versions};
 
 use super::describe::names;
 use super::fragment::{Column, Fragment, Growth};
 use super::prepared::Prepared;
 use super::time::{EventTime, watermark_hint};
 use super::walk::{Relation, Walker, index_of};
-use crate::error::{SqlError, refusal};
-use crate::schema::TopicSchema;
-use crate::stage::{AsOf, Stage, Store, Versions};
-use crate::tree::Tree;
-use crate::window::{Pairing, versions};
 
 /// The tables whose versions a plan reads.
 pub(super) fn versioned(plan: &LogicalPlan) -> datafusion::common::Result<BTreeSet<String>> {

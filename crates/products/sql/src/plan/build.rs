@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::prelude::SessionContext;
+use mainstem_rows::schema::TopicSchema;
+use mainstem_syntax::error::SqlError;
+use mainstem_views::pipeline::{Pipeline, Source};
+use mainstem_views::stage::{
+    Aggregate, Comparison, Dedupe, Keyed, KeyedInput, Lookup, RowKeys, Runner, Settling, Stage,
+    Store, Streamed, Threshold, Unkeyed,
+};
 
 use super::check::may_fail;
 use super::fragment::{Fragment, Input};
 use super::time::TICKET;
 use super::walk::{Relation, Spec, Walker, failed};
 use super::windows::copies;
-use crate::error::SqlError;
-use crate::pipeline::{Pipeline, Source};
-use crate::schema::TopicSchema;
-use crate::stage::{
-    Aggregate, Comparison, Dedupe, Keyed, KeyedInput, Lookup, RowKeys, Runner, Settling, Stage,
-    Store, Streamed, Threshold, Unkeyed,
-};
 
 /// Numbers the stores, and remembers by which columns each TABLE is stored.
 struct Builder<'a> {

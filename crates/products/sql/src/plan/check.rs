@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, Volatility};
+use mainstem_dialect::meaning::NORMAL;
+use mainstem_dialect::memory;
+use mainstem_dialect::tree::{PlanTree, Tree};
+use mainstem_dialect::window::{self, Bound, ProcessingTime};
+use mainstem_rows::schema::TopicSchema;
+use mainstem_syntax::error::SqlError;
 
 use super::unsupported;
-use crate::error::SqlError;
-use crate::meaning::NORMAL;
-use crate::memory;
-use crate::schema::TopicSchema;
-use crate::tree::{PlanTree, Tree};
-use crate::window::{self, Bound, ProcessingTime};
 
 /// A view ignores its `ORDER BY`, but the reader of an endless query would take the changes for sorted.
 pub(super) fn check_unsorted(plan: &LogicalPlan) -> Result<(), SqlError> {

@@ -1,9 +1,10 @@
 //! What `EXPLAIN` shows: the stages of a view, what each one stores, and what its result promises.
 
+use mainstem_views::planned::Explained;
+
 use super::build::key_columns;
 use super::fragment::Fragment;
 use super::walk::{Relation, Spec, Walker};
-use crate::planned::Explained;
 
 const CORRECTED: &str = "equals the batch query over all records read so far, because each change computes its keys again";
 
@@ -67,7 +68,7 @@ fn source(relation: &Relation) -> Explained {
             "the latest row of each key",
             "the last record of a key counts, so copies have no effect",
         ),
-        None if crate::window::versions::is_schema(&relation.schema) => (
+        None if mainstem_dialect::window::versions::is_schema(&relation.schema) => (
             "Versions of TABLE",
             "nothing",
             "the last record of a key and time counts, so copies have no effect",

@@ -6,15 +6,15 @@ use std::sync::Arc;
 use datafusion::arrow::datatypes::{DataType, Field, SchemaRef};
 use datafusion::common::{DFSchema, TableReference};
 use datafusion::logical_expr::{Aggregate, Expr};
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::span;
+use mainstem_views::planned::Explained;
+use mainstem_views::stage::{Call, Distinct, DistinctInput, Stage};
 
 use super::describe::names;
 use super::fragment::Fragment;
 use super::totals::{self, Planned};
 use super::walk::{Relation, Spec, Walker, failed};
-use crate::error::SqlError;
-use crate::planned::Explained;
-use crate::span;
-use crate::stage::{Call, Distinct, DistinctInput, Stage};
 
 impl Walker {
     /// The calls of an aggregate, if counters and partial results can compute all of them.

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::LogicalPlan;
+use mainstem_dialect::window::Windows;
+use mainstem_views::stage::Leaf;
 
 use super::missing_key::KeyPart;
 use super::time::EventTime;
-use crate::stage::Leaf;
-use crate::window::Windows;
 
 /// For each input of a fragment, the column that a value is copied from.
 pub(super) type Origin = Vec<usize>;
@@ -43,7 +43,7 @@ pub(super) struct Column {
     pub(super) is_null_free: bool,
     /// The value of `row_number()`.
     pub(super) is_row_number: bool,
-    /// The rank of a [`crate::stage::Top`]. It stays part of a key as a BIGINT; other ranks mustn't, or stored views would get other keys.
+    /// The rank of a [`mainstem_views::stage::Top`]. It stays part of a key as a BIGINT; other ranks mustn't, or stored views would get other keys.
     pub(super) is_top_rank: bool,
     /// `None` if the watermark says nothing about its values.
     pub(super) time: Option<EventTime>,

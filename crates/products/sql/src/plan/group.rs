@@ -9,6 +9,7 @@ use datafusion::logical_expr::{
     Aggregate, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, Window, WindowFrameBound,
     WindowFrameUnits,
 };
+use mainstem_syntax::error::SqlError;
 
 use super::fragment::{Column, Fragment, Origin};
 use super::moving::is_moving;
@@ -16,7 +17,6 @@ use super::sessions::SessionCall;
 use super::walk::{Walker, failed, index_of, over};
 use super::windows::closing_column;
 use super::{top, totals, unsupported};
-use crate::error::SqlError;
 
 impl Walker {
     pub(super) fn aggregate(&mut self, aggregate: &Aggregate) -> Result<Fragment, SqlError> {

@@ -5,15 +5,15 @@ use std::sync::Arc;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{Column as Name, JoinType};
 use datafusion::logical_expr::{Expr, Join, LogicalPlan, LogicalPlanBuilder};
+use mainstem_dialect::meaning::Edition;
+use mainstem_dialect::tree::Tree;
+use mainstem_syntax::error::SqlError;
 
 use super::fragment::Fragment;
 use super::joined::{Pairs, joined};
 use super::ttl::suggest_ttl;
 use super::unsupported;
 use super::walk::{Walker, failed, index_of};
-use crate::error::SqlError;
-use crate::meaning::Edition;
-use crate::tree::Tree;
 
 /// The start of the names of columns that [`with_plain_keys`] adds.
 const JOINED_BY: &str = "joined by";

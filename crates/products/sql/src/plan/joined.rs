@@ -2,11 +2,11 @@
 
 use datafusion::common::{JoinType, Result as PlanResult};
 use datafusion::logical_expr::{Expr, Join, LogicalPlan, LogicalPlanBuilder};
+use mainstem_syntax::error::SqlError;
 
 use super::fragment::{Column, Fragment, Growth, Input, Origin, Share};
 use super::missing_key::KeyPart;
 use super::walk::failed;
-use crate::error::SqlError;
 
 /// Columns of the left and right side that a join compares.
 pub(super) type Pairs = Vec<(usize, usize)>;

@@ -1,12 +1,12 @@
 //! The key of a result. If its columns don't identify its rows, the key is one more column, which queries don't see.
 
 use datafusion::logical_expr::{LogicalPlan, lit};
+use mainstem_syntax::error::SqlError;
+use mainstem_views::planned::Explained;
 
 use super::fragment::Fragment;
 use super::walk::{Relation, Spec, Walker};
 use super::{missing_key, unnest};
-use crate::error::SqlError;
-use crate::planned::Explained;
 
 pub(super) const NAME: &str = "_row";
 /// The key of a result that has at most one row.

@@ -3,14 +3,14 @@
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator, Projection};
+use mainstem_dialect::window::{Bound, ProcessingTime};
+use mainstem_syntax::error::SqlError;
 
 use super::fragment::{Column, Fragment, Share};
 use super::missing_key::KeyPart;
 use super::top::without_sign;
 use super::walk::{index_of, over};
 use super::windows::bound_column;
-use crate::error::SqlError;
-use crate::window::{Bound, ProcessingTime};
 
 /// Learns from a condition: which columns have only one value, and which have no nulls.
 pub(super) fn note_conditions(fragment: &mut Fragment, predicate: &Expr) {

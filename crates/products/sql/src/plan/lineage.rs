@@ -7,11 +7,10 @@ use std::collections::BTreeSet;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{Column as Named, Result};
 use datafusion::logical_expr::{Distinct, Expr, LogicalPlan};
-
-use crate::computed::Scope;
-use crate::planned::{ColumnLineage, Origin};
-use crate::schema::{Column, TopicSchema};
-use crate::tree::Tree;
+use mainstem_dialect::computed::Scope;
+use mainstem_dialect::tree::Tree;
+use mainstem_rows::schema::{Column, TopicSchema};
+use mainstem_views::planned::{ColumnLineage, Origin};
 
 pub(super) fn trace(plan: &LogicalPlan, columns: &[Column]) -> Vec<ColumnLineage> {
     let lineage = |(column, origins): (&Column, _)| ColumnLineage {

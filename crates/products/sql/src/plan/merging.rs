@@ -8,6 +8,13 @@ use datafusion::arrow::datatypes::{Field, FieldRef, SchemaRef};
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, TableReference};
 use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, Projection, ident};
+use mainstem_dialect::tree::Tree;
+use mainstem_dialect::window::{Bound, FIRST, Part, START, Shape, Windows, renamed};
+use mainstem_rows::schema::ColumnType;
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::span::show;
+use mainstem_syntax::statement::Emit;
+use mainstem_views::stage::{self, Call, Closing, Cumulated, Stage};
 
 use super::fragment::Fragment;
 use super::prepared::Prepared;
@@ -15,13 +22,6 @@ use super::sessions::SessionCall;
 use super::time::EventTime;
 use super::totals::{self, Planned};
 use super::walk::{Walker, failed};
-use crate::error::SqlError;
-use crate::schema::ColumnType;
-use crate::span::show;
-use crate::stage::{self, Call, Closing, Cumulated, Stage};
-use crate::statement::Emit;
-use crate::tree::Tree;
-use crate::window::{Bound, FIRST, Part, START, Shape, Windows, renamed};
 
 pub(super) const TOTALS: &str = "partial results of each group in open windows";
 pub(super) const WRITTEN: &str = "a window is written once, when the watermark closes it; it equals the batch query over its rows that weren't late";

@@ -2,11 +2,11 @@
 
 use datafusion::common::{Column as Name, DFSchema};
 use datafusion::logical_expr::{Distinct, Expr, LogicalPlan};
+use mainstem_dialect::nested::POSITION;
+use mainstem_rows::schema::identifier;
+use mainstem_rows::shape::KEY;
 
 use super::fragment::Fragment;
-use crate::nested::POSITION;
-use crate::schema::identifier;
-use crate::shape::KEY;
 
 /// One of the columns that would identify a row together.
 #[derive(Clone, Debug)]

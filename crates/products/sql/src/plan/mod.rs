@@ -22,6 +22,7 @@ mod prepared;
 mod processing;
 mod reach;
 mod result;
+pub(crate) mod result_columns;
 mod retained;
 mod running;
 mod scalar;
@@ -48,22 +49,19 @@ use datafusion::prelude::SessionContext;
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast;
 
-use crate::body::{Tap, ViewBody};
-use crate::error::SqlError;
-use crate::meaning::{self, Edition, Meant};
-use crate::meaning::{digits, guarded};
-use crate::memory;
-use crate::now::run_now;
-use crate::planned::Plan;
-use crate::planner::planner_with;
-use crate::planner_error::explain;
-use crate::schema::ClosedWindows;
-use crate::schema::TopicSchema;
-use crate::schema::quoted;
-use crate::statement::{Emit, hide_system_columns, names_system_column};
-use crate::tree::Tree;
 use fragment::Growth;
 pub(crate) use lineage::trace_computed;
+use mainstem_dialect::meaning::{self, Edition, Meant, digits, guarded};
+use mainstem_dialect::memory;
+use mainstem_dialect::now::run_now;
+use mainstem_dialect::planner::planner_with;
+use mainstem_dialect::tree::Tree;
+use mainstem_rows::schema::{ClosedWindows, TopicSchema, quoted};
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::planner_error::explain;
+use mainstem_syntax::statement::{Emit, hide_system_columns, names_system_column};
+use mainstem_views::body::{Tap, ViewBody};
+use mainstem_views::planned::Plan;
 pub(crate) use result::{columns, storable};
 use walk::{Relation, Walker, failed};
 
@@ -212,7 +210,7 @@ async fn optimized(
     edition: Edition,
 ) -> datafusion::common::Result<Meant> {
     let with_system_columns = names_system_column(query);
-    crate::window::Declared::new(query, topics).install(context);
+    mainstem_dialect::window::Declared::new(query, topics).install(context);
     let mut state = context.state();
     let mut query = Box::new(query.clone());
     if with_system_columns {
@@ -235,7 +233,7 @@ async fn optimized(
         state = context.state();
     }
     let plan = memory::optimize(&state, &storable(meant.plan)?)?;
-    let plan = crate::nested::reveal_keys(plan)?;
+    let plan = mainstem_dialect::nested::reveal_keys(plan)?;
     Ok(Meant { plan, ..meant })
 }
 

@@ -14,6 +14,10 @@ use datafusion::physical_plan::streaming::StreamingTableExec;
 use datafusion::physical_plan::windows::WindowAggExec;
 use datafusion::physical_planner::create_window_expr;
 use datafusion::prelude::SessionContext;
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::span;
+use mainstem_views::planned::Explained;
+use mainstem_views::stage::{Leaf, Moving, MovingInput, Order, Runner, Stage};
 
 use super::fragment::Fragment;
 use super::group::function;
@@ -21,10 +25,6 @@ use super::reach::reach;
 use super::running::running_total;
 use super::time::EventTime;
 use super::walk::{Relation, Spec, Walker, failed, index_of};
-use crate::error::SqlError;
-use crate::planned::Explained;
-use crate::span;
-use crate::stage::{Leaf, Moving, MovingInput, Order, Runner, Stage};
 
 pub(super) struct MovingSpec {
     pub(super) input: MovingInput,

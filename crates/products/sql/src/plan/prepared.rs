@@ -2,12 +2,12 @@
 
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::common::DFSchema;
+use mainstem_syntax::error::SqlError;
+use mainstem_views::planned::Explained;
+use mainstem_views::stage::{Closing, Stage};
 
 use super::fragment::{Fragment, Growth};
 use super::walk::{Spec, Walker, failed};
-use crate::error::SqlError;
-use crate::planned::Explained;
-use crate::stage::{Closing, Stage};
 
 pub(super) struct Prepared {
     /// The relations that it reads.

@@ -3,14 +3,14 @@
 use datafusion::arrow::datatypes::Schema;
 use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::logical_expr::{Expr, LogicalPlan};
+use mainstem_dialect::tree::{PlanTree, Tree};
+use mainstem_dialect::window::{self, Pairing, ProcessingTime};
+use mainstem_syntax::error::{SqlError, refusal};
 
 use super::fragment::{Column, Fragment};
 use super::group::function;
 use super::time::EventTime;
 use super::walk::{Walker, failed};
-use crate::error::{SqlError, refusal};
-use crate::tree::{PlanTree, Tree};
-use crate::window::{self, Pairing, ProcessingTime};
 
 /// Gives the calls in a plan a time that the view sets. `None` if there are no calls.
 pub(super) fn bind(plan: LogicalPlan) -> Result<(LogicalPlan, Option<ProcessingTime>), SqlError> {

@@ -3,11 +3,12 @@
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::expr::{NullTreatment, WindowFunction};
 use datafusion::logical_expr::{Expr, WindowFrame, WindowFrameBound, WindowFrameUnits};
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::limits::SPAN_DAYS_MAX;
+use mainstem_syntax::span;
+use mainstem_views::stage::Reach;
 
-use crate::error::SqlError;
-use crate::limits::{FRAME_ROWS_MAX, SPAN_DAYS_MAX};
-use crate::span;
-use crate::stage::Reach;
+use crate::limits::FRAME_ROWS_MAX;
 
 const BOUNDED: &str = "use a frame such as ROWS BETWEEN 9 PRECEDING AND CURRENT ROW";
 

@@ -4,10 +4,9 @@ use datafusion::arrow::datatypes::Schema;
 use datafusion::common::Result;
 use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, LogicalPlanBuilder, cast};
-
-use crate::error::SqlError;
-use crate::schema::{Column, ColumnType, SYSTEM_COLUMNS, storage_type};
-use crate::tree::Tree;
+use mainstem_dialect::tree::Tree;
+use mainstem_rows::schema::{Column, ColumnType, SYSTEM_COLUMNS, storage_type};
+use mainstem_syntax::error::SqlError;
 
 /// Returns the columns of a result. Fails if a topic can't store one of them.
 pub(crate) fn columns(schema: &Schema, never_null: &[usize]) -> Result<Vec<Column>, SqlError> {

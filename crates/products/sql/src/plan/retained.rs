@@ -6,15 +6,15 @@ use datafusion::arrow::datatypes::{Schema, SchemaRef};
 use datafusion::common::{JoinType, NullEquality};
 use datafusion::logical_expr::{Expr, Join};
 use datafusion::prelude::SessionContext;
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::span;
+use mainstem_views::planned::Explained;
+use mainstem_views::stage::{Alone, Condition, RetainedJoin, RetainedSide, Stage, Ttl};
 
 use super::describe::names;
 use super::fragment::{Fragment, Growth};
 use super::time::with_ticket;
 use super::walk::{Relation, Spec, Walker, failed, index_of};
-use crate::error::SqlError;
-use crate::planned::Explained;
-use crate::span;
-use crate::stage::{Alone, Condition, RetainedJoin, RetainedSide, Stage, Ttl};
 
 pub(super) struct RetainedSpec {
     pub(super) sides: [RetainedSide; 2],

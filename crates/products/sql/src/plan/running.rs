@@ -9,15 +9,15 @@ use datafusion::logical_expr::expr::AggregateFunction;
 use datafusion::logical_expr::{
     Expr, Window, WindowFrameBound, WindowFrameUnits, WindowFunctionDefinition, lit,
 };
+use mainstem_syntax::error::SqlError;
+use mainstem_views::planned::Explained;
+use mainstem_views::stage::{Aggregate, Call, Order, Running, Stage};
 
 use super::describe::names;
 use super::fragment::{Column, Fragment};
 use super::group::function;
 use super::totals::{self, Planned};
 use super::walk::{Relation, Spec, Walker, failed};
-use crate::error::SqlError;
-use crate::planned::Explained;
-use crate::stage::{Aggregate, Call, Order, Running, Stage};
 
 /// See [`Running`].
 pub(super) struct RunningSpec {

@@ -1,6 +1,11 @@
 //! Plans `SESSION`: a stage that gives each event its session, or one that computes the totals of each session.
 
 use datafusion::logical_expr::{Expr, Window, ident};
+use mainstem_dialect::window::{Edge, FIRST, START, Windows, renamed};
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::span::show;
+use mainstem_syntax::statement::Emit;
+use mainstem_views::stage::{SessionContent, Sessions, Stage, Store};
 
 use super::describe::names;
 use super::fragment::Fragment;
@@ -9,11 +14,6 @@ use super::prepared::Prepared;
 use super::unsupported;
 use super::walk::{Walker, index_of};
 use super::windows::check_time;
-use crate::error::SqlError;
-use crate::span::show;
-use crate::stage::{SessionContent, Sessions, Stage, Store};
-use crate::statement::Emit;
-use crate::window::{Edge, FIRST, START, Windows, renamed};
 
 /// The call of `SESSION` that a node of the plan computes.
 pub(super) struct SessionCall<'a> {

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::computed::parse;
-use crate::now::run_now;
-use crate::schema::TopicSchema;
-use crate::statement::Statement;
+use mainstem_dialect::computed::parse;
+use mainstem_dialect::now::run_now;
+use mainstem_rows::schema::TopicSchema;
+use mainstem_syntax::statement::Statement;
 
 const TOPICS: &str = "
     CREATE TABLE orders (id BIGINT PRIMARY KEY, customer BIGINT, amount DOUBLE);

@@ -1,18 +1,18 @@
 //! Event time in a plan: which columns have it, and the hidden column that leads from a row back to its record.
 //!
-//! A fragment over a source with a watermark has one more column than the query: see [`crate::stage::Tickets`].
+//! A fragment over a source with a watermark has one more column than the query: see [`mainstem_views::stage::Tickets`].
 
 use std::collections::BTreeMap;
 
 use datafusion::arrow::datatypes::{DataType, Field, Schema};
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::logical_expr::{Expr, LogicalPlan, Projection, lit};
+use mainstem_rows::schema::{ClosedWindows, TopicSchema, Watermark};
+use mainstem_syntax::error::SqlError;
 
 use super::fragment::Fragment;
 use super::known::project;
 use super::walk::{Relation, failed};
-use crate::error::SqlError;
-use crate::schema::{ClosedWindows, TopicSchema, Watermark};
 
 /// The name of the hidden column.
 pub(super) const TICKET: &str = "$ticket";

@@ -9,15 +9,15 @@ use datafusion::logical_expr::expr::AggregateFunction;
 use datafusion::logical_expr::{
     Aggregate, Distinct, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, SortExpr,
 };
+use mainstem_dialect::meaning::is_rounded;
+use mainstem_dialect::tree::PlanTree;
+use mainstem_rows::codec::Kind;
+use mainstem_syntax::error::SqlError;
+use mainstem_views::stage::{Call, DedupeTime, Function};
 
 use super::fragment::{Column, Fragment, Growth};
 use super::time::with_ticket;
 use super::walk::{Spec, Walker, failed, index_of};
-use crate::codec::Kind;
-use crate::error::SqlError;
-use crate::meaning::is_rounded;
-use crate::stage::{Call, DedupeTime, Function};
-use crate::tree::PlanTree;
 
 /// An average has four more digits after the point than its argument, and a decimal has at most 38.
 const SCALE_MAX: i8 = 34;

@@ -4,13 +4,13 @@
 
 use datafusion::arrow::datatypes::DataType;
 use datafusion::logical_expr::{Expr, cast, lit};
+use mainstem_syntax::error::SqlError;
+use mainstem_views::stage::{Tickets, Ttl};
 
 use super::fragment::{Column, Fragment};
 use super::known::computed;
 use super::time::TICKET;
 use super::walk::Walker;
-use crate::error::SqlError;
-use crate::stage::{Tickets, Ttl};
 
 /// Adds the option to the remedies of a refusal.
 pub(super) fn suggest_ttl(error: SqlError) -> SqlError {

@@ -2,12 +2,12 @@
 
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::{LogicalPlan, Union};
+use mainstem_syntax::error::SqlError;
 
 use super::fragment::{Column, Fragment, Growth, Share};
 use super::time::{EventTime, align_tickets, with_ticket};
 use super::walk::{Walker, failed};
 use super::windows::shared_windows;
-use crate::error::SqlError;
 
 impl Walker {
     pub(super) fn union(

@@ -2,15 +2,15 @@
 
 use datafusion::logical_expr::builder::unnest_with_options;
 use datafusion::logical_expr::{LogicalPlan, Unnest};
+use mainstem_dialect::nested::POSITION;
+use mainstem_dialect::tree::Tree;
+use mainstem_rows::shape::KEY;
+use mainstem_syntax::error::SqlError;
 
 use super::fragment::{Column, Fragment};
 use super::missing_key::KeyPart;
 use super::unsupported;
 use super::walk::{Walker, failed};
-use crate::error::SqlError;
-use crate::nested::POSITION;
-use crate::shape::KEY;
-use crate::tree::Tree;
 
 impl Walker {
     /// Copies each row for its elements, or into the windows of HOP.
@@ -59,7 +59,7 @@ impl Walker {
 }
 
 fn is_mark(column: &str) -> bool {
-    [KEY, POSITION, crate::window::START].contains(&column)
+    [KEY, POSITION, mainstem_dialect::window::START].contains(&column)
 }
 
 /// The remedy for a result without a key, if nothing tells the elements of an array apart.

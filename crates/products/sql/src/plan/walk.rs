@@ -9,6 +9,13 @@ use datafusion::common::{Column as Name, DFSchema, Result as PlanResult};
 use datafusion::datasource::provider_as_source;
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, TableScan};
 use datafusion::sql::TableReference;
+use mainstem_dialect::meaning::Edition;
+use mainstem_dialect::window::{Pairing, ProcessingTime};
+use mainstem_rows::codec::Kind;
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::planner_error::explain;
+use mainstem_syntax::statement::Emit;
+use mainstem_views::stage::{Call, DedupeTime, DistinctInput, Leaf, Ranks, Ttl};
 
 use super::check::is_fallible;
 use super::fragment::{Column, Fragment, Growth, Input, Share};
@@ -25,13 +32,6 @@ use super::time::EventTime;
 use super::top::{TopSpec, kept_ranks};
 use super::unsupported;
 use super::windows::PerWindow;
-use crate::codec::Kind;
-use crate::error::SqlError;
-use crate::meaning::Edition;
-use crate::planner_error::explain;
-use crate::stage::{Call, DedupeTime, DistinctInput, Leaf, Ranks, Ttl};
-use crate::statement::Emit;
-use crate::window::{Pairing, ProcessingTime};
 
 /// The rows of a topic, or the result of a stage.
 #[derive(Clone)]
@@ -88,7 +88,7 @@ pub(super) enum Spec {
         relation: usize,
         groups: Vec<usize>,
         calls: Vec<Call>,
-        /// The ticket and the trail for [`crate::stage::Settling`].
+        /// The ticket and the trail for [`mainstem_views::stage::Settling`].
         settling: Option<(usize, i64)>,
     },
     /// Keeps the first row of each key. The key comes first.

@@ -3,16 +3,16 @@
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::arrow::error::ArrowError;
 use datafusion::prelude::SessionContext;
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::statement::Emit;
+use mainstem_views::planned::Explained;
+use mainstem_views::stage::{
+    Aggregate, Keyed, KeyedInput, Runner, Store, Timers, WindowRows, WindowState, Windowed,
+};
 
 use super::describe::names;
 use super::walk::{Relation, failed};
 use super::windows::{PerWindow, Stored};
-use crate::error::SqlError;
-use crate::planned::Explained;
-use crate::stage::{
-    Aggregate, Keyed, KeyedInput, Runner, Store, Timers, WindowRows, WindowState, Windowed,
-};
-use crate::statement::Emit;
 
 impl PerWindow {
     /// What the entries of its stores mean.

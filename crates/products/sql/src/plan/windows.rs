@@ -4,6 +4,11 @@ use std::sync::Arc;
 
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan};
+use mainstem_dialect::tree::Tree;
+use mainstem_dialect::window::{Bound, Shape, Windows};
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::statement::Emit;
+use mainstem_views::stage::{Call, Closing, Leaf};
 
 use super::fragment::{Column, Fragment, Growth, Share};
 use super::group::aggregated;
@@ -11,11 +16,6 @@ use super::known::computed;
 use super::time::{EventTime, watermark_hint};
 use super::totals;
 use super::walk::{Spec, Walker, failed, index_of, renamed_leaf};
-use crate::error::SqlError;
-use crate::stage::{Call, Closing, Leaf};
-use crate::statement::Emit;
-use crate::tree::Tree;
-use crate::window::{Bound, Shape, Windows};
 
 /// How the rows of open windows grow.
 const OPEN: Growth = Growth {

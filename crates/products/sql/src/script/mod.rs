@@ -8,24 +8,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
+use mainstem_dialect::now::run_now;
+use mainstem_exec::sink::Destination;
 use mainstem_registry::Registry;
+use mainstem_rows::schema::{Column, TopicSchema};
 use mainstem_schema::Schema;
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::planner_error::explain;
+use mainstem_syntax::statement::{Kind, Name, Parsed, Statement};
+use mainstem_views::planned::{ColumnLineage, Explained};
+use mainstem_views::registry::derive;
 
+use crate::catalog::definitions::{Catalog, Definition};
+use crate::define::disorder::Disorder;
 use crate::define::{Draft, Query, check_dead_letters};
-use crate::definitions::{Catalog, Definition};
-use crate::disorder::Disorder;
-use crate::error::SqlError;
-use crate::now::run_now;
+use crate::jobs::view::View;
 use crate::plan::trace_computed;
-use crate::planned::{ColumnLineage, Explained};
-use crate::planner_error::explain;
-use crate::registry::derive;
-use crate::schema::{Column, TopicSchema};
-use crate::sink::Destination;
-use crate::statement::{Kind, Name, Parsed, Statement};
-use crate::view::View;
 pub use rehearsal::{Rehearsal, Scene, Trouble};
-pub use rows::{TextRow, text_row};
+pub use rows::{TextRow, event_time, normalize, read_time, text_row};
 
 /// Definitions that fit together.
 #[derive(Clone, Debug)]
@@ -185,7 +185,7 @@ impl Script {
                 None,
             ),
             Statement::CreateWithoutColumns { .. } => {
-                return Err(crate::statement::missing_columns(&name));
+                return Err(mainstem_syntax::statement::missing_columns(&name));
             }
             Statement::CreateView { query, options, .. } => {
                 with_query(draft.view(&name, query, options)?)
@@ -297,7 +297,8 @@ mod tests {
                 "CREATE MATERIALIZED VIEW v{at} AS SELECT a FROM s{at}; CREATE SOURCE s{at} (a INT);"
             )
         };
-        let statements = crate::parse(&(0..10).map(pair).collect::<String>()).unwrap();
+        let statements =
+            mainstem_dialect::computed::parse(&(0..10).map(pair).collect::<String>()).unwrap();
         DECLARED.set(0);
         let script = Script::plan(statements, &BTreeMap::new()).unwrap();
         assert_eq!(DECLARED.get(), 10);

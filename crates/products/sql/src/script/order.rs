@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::statement::{Parsed, Statement, relations};
+
 use super::ScriptError;
-use crate::error::SqlError;
-use crate::statement::{Parsed, Statement, relations};
-use crate::view::View;
+use crate::jobs::view::View;
 
 /// For each statement, the indexes of those that it uses.
 pub(super) fn needs(statements: &[Parsed]) -> Vec<Vec<usize>> {

@@ -4,17 +4,17 @@ use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use mainstem_client::{NewRecord, Record};
+use mainstem_dialect::now::run_now;
 use mainstem_jobs::{
     Body, Clock, Faults, Job, JobError, Log, MemoryLog, Output, SamePartitions, State, Status,
     Timing,
 };
 use mainstem_protocol::Str;
 use mainstem_stdx::{Dice, lock};
+use mainstem_syntax::error::SqlError;
+use mainstem_views::body::{BodyError, ViewBody};
 
 use super::Script;
-use crate::body::{BodyError, ViewBody};
-use crate::error::SqlError;
-use crate::now::run_now;
 
 /// How far the watermark jumps past the newest record when the input ends: ten years, in milliseconds.
 const CLOSING_JUMP: i64 = 3653 * 24 * 60 * 60 * 1000;

@@ -5,16 +5,17 @@ use std::collections::BTreeMap;
 use datafusion::arrow::array::{AsArray, RecordBatch};
 use datafusion::arrow::datatypes::TimestampMicrosecondType;
 use mainstem_client::Record;
+use mainstem_dialect::now::run_now;
 use mainstem_protocol::Str;
+use mainstem_rows::encode::Cells;
+use mainstem_rows::schema::{Column, ColumnType, Format, TimestampUnit, TopicSchema};
+use mainstem_syntax::error::SqlError;
+use mainstem_views::decode::Decoder;
+use mainstem_views::latest::Latest;
+use mainstem_views::registry::sql_error;
 use serde_json::value::RawValue;
 
 use super::Script;
-use crate::decode::Decoder;
-use crate::encode::Cells;
-use crate::error::SqlError;
-use crate::latest::Latest;
-use crate::now::run_now;
-use crate::schema::{Column, ColumnType, Format, TimestampUnit, TopicSchema};
 
 /// The JSON text of each value, by column. A parsed number would lose the digits of a long decimal.
 pub type TextRow = BTreeMap<String, String>;
@@ -24,14 +25,14 @@ impl Script {
     pub fn rows(&self, schema: &TopicSchema, records: &[Record]) -> Result<Vec<TextRow>, SqlError> {
         let batches = if schema.is_table() {
             let mut latest = Latest::new(schema.clone()).map_err(failed)?;
-            run_now(latest.decoder().prepare(&self.registry, records))?;
+            run_now(latest.decoder().prepare(&self.registry, records)).map_err(sql_error)?;
             for record in records {
                 let _ = latest.push(record).map_err(failed)?;
             }
             latest.finish().map_err(failed)?
         } else {
             let mut decoder = Decoder::new(schema.clone());
-            run_now(decoder.prepare(&self.registry, records))?;
+            run_now(decoder.prepare(&self.registry, records)).map_err(sql_error)?;
             for record in records {
                 let _ = decoder.push(record);
             }
@@ -46,37 +47,31 @@ impl Script {
     }
 }
 
-impl ColumnType {
-    /// The JSON that a column of this type has for `json`. `None` if the value doesn't fit. Example: `12.50` for `12.5`.
-    pub fn normalize(&self, json: &str) -> Option<String> {
-        let cell = cell(self.clone(), TimestampUnit::Milliseconds, json)?;
-        texts(&cell).ok()?.pop()?.into_values().next()
-    }
+/// The JSON that a column of this type has for `json`. `None` if the value doesn't fit. Example: `12.50` for `12.5`.
+pub fn normalize(column_type: &ColumnType, json: &str) -> Option<String> {
+    let cell = cell(column_type.clone(), TimestampUnit::Milliseconds, json)?;
+    texts(&cell).ok()?.pop()?.into_values().next()
 }
 
-impl TopicSchema {
-    /// The event time of a row that is given as a JSON object. It and `written`, the time of its record, are microseconds since 1970.
-    pub fn event_time(&self, json: String, written: Option<i64>) -> Option<i64> {
-        let mut decoder = Decoder::declared(Self {
-            format: Format::Json,
-            ..self.clone()
-        });
-        // No event time is ahead of this default, and it isn't one itself.
-        let written = written.unwrap_or(crate::limits::EVENT_TIME_END);
-        decoder.push(&record(json, written / 1000)).ok()?;
-        Some(decoder.watermark()? + self.watermark?.delay)
-    }
+/// The event time of a row that is given as a JSON object. It and `written`, the time of its record, are microseconds since 1970.
+pub fn event_time(schema: &TopicSchema, json: String, written: Option<i64>) -> Option<i64> {
+    let mut decoder = Decoder::declared(TopicSchema {
+        format: Format::Json,
+        ..schema.clone()
+    });
+    // No event time is ahead of this default, and it isn't one itself.
+    let written = written.unwrap_or(mainstem_views::limits::EVENT_TIME_END);
+    decoder.push(&record(json, written / 1000)).ok()?;
+    Some(decoder.watermark()? + schema.watermark?.delay)
 }
 
-impl TimestampUnit {
-    /// Reads a JSON value as a `TIMESTAMP` column does. Returns microseconds since 1970.
-    pub fn read(self, json: &str) -> Option<i64> {
-        let cell = cell(ColumnType::Timestamp, self, json)?;
-        cell.column(0)
-            .as_primitive::<TimestampMicrosecondType>()
-            .iter()
-            .next()?
-    }
+/// Reads a JSON value as a `TIMESTAMP` column does. Returns microseconds since 1970.
+pub fn read_time(unit: TimestampUnit, json: &str) -> Option<i64> {
+    let cell = cell(ColumnType::Timestamp, unit, json)?;
+    cell.column(0)
+        .as_primitive::<TimestampMicrosecondType>()
+        .iter()
+        .next()?
 }
 
 fn cell(column_type: ColumnType, time_unit: TimestampUnit, json: &str) -> Option<RecordBatch> {

@@ -3,21 +3,23 @@
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use datafusion::sql::sqlparser::ast;
+use mainstem_exec::secret::hide_sure_passwords;
 use mainstem_plugin::Guarantee;
 use mainstem_registry::Registry;
+use mainstem_rows::schema::TopicSchema;
 use mainstem_security::Site;
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::statement::{
+    Name, Options, SERVERS_OPTION, WatermarkClause, kind_of, same_text,
+};
+use mainstem_views::registry::derive;
 
 use super::undeclared::Inputs;
 use super::{Outcome, Session, check_inputs, retention};
+use crate::catalog::definitions::{Catalog, Change, Definition};
+use crate::catalog::permission::{Refusal, check_drop, check_rows, require_admin, visible};
+use crate::define::disorder::Disorder;
 use crate::define::{Draft, free_insert_name};
-use crate::definitions::{Catalog, Change, Definition};
-use crate::disorder::Disorder;
-use crate::error::SqlError;
-use crate::permission::{Refusal, check_drop, check_rows, require_admin, visible};
-use crate::registry::derive;
-use crate::schema::TopicSchema;
-use crate::secret::hide_sure_passwords;
-use crate::statement::{Name, Options, SERVERS_OPTION, WatermarkClause, kind_of, same_text};
 
 const REPEATED_ROWS: &str = "a row can arrive twice here, after a crash or if you create the sink again; in a history, its copies have the same _partition and _offset";
 const STORED_PASSWORD: &str = "everybody who can read the cluster can read this password; ${env:MAINSTEM_DB_PASSWORD} in its place keeps it on the worker";

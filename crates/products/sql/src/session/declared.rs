@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use mainstem_dialect::computed::parse;
+use mainstem_rows::schema::TopicSchema;
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::statement::{Kind, Name, Statement, same_text};
 use serde::{Deserialize, Serialize};
 
 use super::Session;
-use crate::computed::parse;
-use crate::error::SqlError;
-use crate::permission::{Refusal, require_admin};
-use crate::schema::TopicSchema;
+use crate::catalog::permission::{Refusal, require_admin};
 use crate::script::Planned;
-use crate::statement::{Kind, Name, Statement, same_text};
 
 /// A definition of a script or a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -10,20 +10,20 @@ use datafusion::logical_expr::LogicalPlan;
 use datafusion::prelude::{DataFrame, SQLOptions, SessionContext};
 use datafusion::sql::parser;
 use datafusion::sql::sqlparser::ast;
+use futures::future::LocalBoxFuture;
+use mainstem_dialect::computed::parse;
+use mainstem_dialect::{meaning, memory};
+use mainstem_exec::history::Batches;
+use mainstem_exec::result::Rows;
+use mainstem_rows::schema::{Column, quoted};
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::planner_error::explain;
+use mainstem_syntax::statement::{Kind, Name, Statement, relations};
+use mainstem_views::broken::Broken;
 
 use super::Session;
 use super::undeclared::Resolved;
-use crate::broken::Broken;
-use crate::computed::parse;
-use crate::error::SqlError;
-use crate::history::Batches;
-use crate::planner_error::explain;
 use crate::query;
-use crate::result::Rows;
-use crate::schema::Column;
-use crate::schema::quoted;
-use crate::statement::{Kind, Name, Statement, relations};
-use crate::{meaning, memory};
 
 /// Something that the user can query.
 pub struct Relation {
@@ -51,72 +51,76 @@ impl Relation {
 
 impl Session {
     /// [`Self::relations`] with what their definitions store.
-    pub async fn browse(&mut self) -> Result<Vec<Relation>, SqlError> {
-        let (names, catalog) = (self.relations().await?, self.catalog().await?);
-        let field = |it: &Column| Field::new(&it.name, it.column_type.arrow(), it.nullable);
-        let relation = |(name, kind): (String, Option<Kind>)| {
-            let found = catalog.get(&name);
-            let rows = found.and_then(|it| it.schema.as_ref());
-            Relation {
-                columns: rows.iter().flat_map(|it| it.shown()).map(field).collect(),
-                key: rows
-                    .filter(|it| !it.has_hidden_key)
-                    .map(|it| it.primary_key.clone())
-                    .unwrap_or_default(),
-                statement: found.map(|it| it.statement.clone()).unwrap_or_default(),
-                name,
-                kind,
-            }
-        };
-        Ok(names.into_iter().map(relation).collect())
+    pub fn browse(&mut self) -> LocalBoxFuture<'_, Result<Vec<Relation>, SqlError>> {
+        Box::pin(async move {
+            let (names, catalog) = (self.relations().await?, self.catalog().await?);
+            let field = |it: &Column| Field::new(&it.name, it.column_type.arrow(), it.nullable);
+            let relation = |(name, kind): (String, Option<Kind>)| {
+                let found = catalog.get(&name);
+                let rows = found.and_then(|it| it.schema.as_ref());
+                Relation {
+                    columns: rows.iter().flat_map(|it| it.shown()).map(field).collect(),
+                    key: rows
+                        .filter(|it| !it.has_hidden_key)
+                        .map(|it| it.primary_key.clone())
+                        .unwrap_or_default(),
+                    statement: found.map(|it| it.statement.clone()).unwrap_or_default(),
+                    name,
+                    kind,
+                }
+            };
+            Ok(names.into_iter().map(relation).collect())
+        })
     }
 
     /// The types that follow from a statement, by names such as `$1`. A query with a mistake has none, and fails when it runs.
-    pub async fn parameter_types(
+    pub fn parameter_types(
         &mut self,
         statement: Statement,
-    ) -> Result<BTreeMap<String, DataType>, SqlError> {
-        let query = match statement {
-            Statement::InsertValues {
-                into,
-                columns,
-                rows,
-            } => return self.inserted_types(&into, &columns, &rows).await,
-            Statement::Query(rows) | Statement::Explain(rows) | Statement::Delete { rows, .. } => {
-                rows
+    ) -> LocalBoxFuture<'_, Result<BTreeMap<String, DataType>, SqlError>> {
+        Box::pin(async move {
+            let query = match statement {
+                Statement::InsertValues {
+                    into,
+                    columns,
+                    rows,
+                } => return self.inserted_types(&into, &columns, &rows).await,
+                Statement::Query(rows)
+                | Statement::Explain(rows)
+                | Statement::Delete { rows, .. } => rows,
+                _ => return Ok(BTreeMap::new()),
+            };
+            let catalog = self.catalog().await?;
+            let Resolved {
+                mut query, catalog, ..
+            } = self.resolve(query, catalog).await?;
+            let (topics, planner) = (catalog.topics(), Self::planner()?);
+            let with_system_columns = mainstem_syntax::statement::names_system_column(&query);
+            for name in relations(&query) {
+                if let Some(rows) = topics.get(&name.text) {
+                    let table = EmptyTable::new(crate::plan::visible(rows, with_system_columns));
+                    planner
+                        .register_table(quoted(&name.text), Arc::new(table))
+                        .map_err(failed)?;
+                }
             }
-            _ => return Ok(BTreeMap::new()),
-        };
-        let catalog = self.catalog().await?;
-        let Resolved {
-            mut query, catalog, ..
-        } = self.resolve(query, catalog).await?;
-        let (topics, planner) = (catalog.topics(), Self::planner()?);
-        let with_system_columns = crate::statement::names_system_column(&query);
-        for name in relations(&query) {
-            if let Some(rows) = topics.get(&name.text) {
-                let table = EmptyTable::new(crate::plan::visible(rows, with_system_columns));
-                planner
-                    .register_table(quoted(&name.text), Arc::new(table))
-                    .map_err(failed)?;
+            if with_system_columns {
+                mainstem_syntax::statement::hide_system_columns(&mut query);
             }
-        }
-        if with_system_columns {
-            crate::statement::hide_system_columns(&mut query);
-        }
-        query.settings = None;
-        crate::window::mark(&mut query)?;
-        crate::meaning::fold_capitals(&planner.state(), &mut query).await;
-        crate::nested::prepare(&mut query)?;
-        let found = plan(&planner, query)
-            .await
-            .ok()
-            .and_then(|it| it.get_parameter_types().ok());
-        Ok(found
-            .into_iter()
-            .flatten()
-            .filter_map(|(name, found)| Some((name, found?)))
-            .collect())
+            query.settings = None;
+            mainstem_dialect::window::mark(&mut query)?;
+            mainstem_dialect::meaning::fold_capitals(&planner.state(), &mut query).await;
+            mainstem_dialect::nested::prepare(&mut query)?;
+            let found = plan(&planner, query)
+                .await
+                .ok()
+                .and_then(|it| it.get_parameter_types().ok());
+            Ok(found
+                .into_iter()
+                .flatten()
+                .filter_map(|(name, found)| Some((name, found?)))
+                .collect())
+        })
     }
 
     async fn inserted_types(
@@ -154,24 +158,26 @@ impl Session {
 
     /// A planner without tables. It has the functions and the memory limits of all queries.
     pub fn planner() -> Result<SessionContext, SqlError> {
-        Ok(crate::planner::planner_with(
+        Ok(mainstem_dialect::planner::planner_with(
             memory::for_query().map_err(failed)?,
         ))
     }
 
     /// Runs a query over the tables that the caller has put into a [`Self::planner`].
-    pub async fn query_in(
-        &self,
-        planner: &SessionContext,
+    pub fn query_in<'a>(
+        &'a self,
+        planner: &'a SessionContext,
         query: Box<ast::Query>,
-    ) -> Result<Rows, SqlError> {
-        let frame = DataFrame::new(planner.state(), plan(planner, query).await?);
-        let schema = frame.schema().inner().clone();
-        let work = async move |batches: &Batches| {
-            query::send_all(frame, batches, &Broken::default()).await
-        };
-        let batches = crate::result::on_own_thread(schema, self.lease.clone(), work);
-        Ok(Rows::new(batches.map_err(failed)?, Arc::default()))
+    ) -> LocalBoxFuture<'a, Result<Rows, SqlError>> {
+        Box::pin(async move {
+            let frame = DataFrame::new(planner.state(), plan(planner, query).await?);
+            let schema = frame.schema().inner().clone();
+            let work = async move |batches: &Batches| {
+                query::send_all(frame, batches, &Broken::default()).await
+            };
+            let batches = mainstem_exec::result::on_own_thread(schema, self.lease.clone(), work);
+            Ok(Rows::new(batches.map_err(failed)?, Arc::default()))
+        })
     }
 }
 

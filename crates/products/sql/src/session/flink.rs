@@ -4,14 +4,14 @@ use std::time::Instant;
 
 use mainstem_client::LogTable;
 use mainstem_jobs::Job;
+use mainstem_syntax::error::SqlError;
 
 use super::jobs::STOP;
 use super::{GLANCE, Session};
-use crate::definitions::Definition;
-use crate::error::SqlError;
-use crate::flink::{Course, clean_up};
+use crate::catalog::definitions::Definition;
+use crate::jobs::flink::{Course, clean_up};
+use crate::jobs::report::JobState;
 use crate::limits::FLINK_WAIT;
-use crate::report::JobState;
 
 impl Session {
     /// Pauses a view on Flink, and waits until its job has ended. Does nothing for other definitions.

@@ -2,11 +2,11 @@
 
 use mainstem_access::Rights;
 use mainstem_client::Cluster;
+use mainstem_syntax::error::SqlError;
 
 use super::Session;
-use crate::definitions::{Catalog, Definition};
-use crate::error::SqlError;
-use crate::permission::check_hiding;
+use crate::catalog::definitions::{Catalog, Definition};
+use crate::catalog::permission::check_hiding;
 
 impl Session {
     /// A warning for each of these names that hides a topic which the user could read. It sends no request if none can.

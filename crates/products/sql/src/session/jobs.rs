@@ -8,14 +8,14 @@ use mainstem_client::{ClientError, Cluster, OffsetSpec};
 use mainstem_jobs::{Job, late_topic};
 use mainstem_protocol::{ErrorCode, Str};
 use mainstem_security::Files;
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::statement::{Control, Kind, Name};
 
 use super::{GLANCE, JobListing, Outcome, Session, missing, places};
-use crate::definitions::{Catalog, Definition};
-use crate::error::SqlError;
-use crate::permission::{check_control, check_drop, visible};
-use crate::report::{JobState, Report, Reporter, read_reports};
-use crate::statement::{Control, Kind, Name};
-use crate::worker::{Worker, WorkerOptions};
+use crate::catalog::definitions::{Catalog, Definition};
+use crate::catalog::permission::{check_control, check_drop, visible};
+use crate::jobs::report::{JobState, Report, Reporter, read_reports};
+use crate::jobs::worker::{Worker, WorkerOptions};
 
 /// How long a worker may take to stop a job.
 pub(super) const STOP: Duration = Duration::from_secs(5);

@@ -4,13 +4,13 @@ use datafusion::sql::sqlparser::ast;
 use mainstem_access::{Operation, Rights};
 use mainstem_security::Files;
 use mainstem_sinks::{LakeOptions, LakeTable, LakeWriter, TableName};
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::statement::{Kind, normal};
 
 use super::{Session, names_table};
-use crate::definitions::Catalog;
-use crate::error::SqlError;
-use crate::permission::{Refusal, allows_topic, require_admin};
-use crate::statement::{Kind, normal};
-use crate::stored_sink::stored_sink;
+use crate::catalog::definitions::Catalog;
+use crate::catalog::permission::{Refusal, allows_topic, require_admin};
+use crate::jobs::stored_sink::stored_sink;
 
 impl Session {
     /// The sinks that write to a lake, from a topic that `reader` may read.

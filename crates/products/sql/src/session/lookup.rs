@@ -6,14 +6,14 @@ use std::time::Instant;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::sql::sqlparser::ast;
 use mainstem_access::Operation;
+use mainstem_exec::index::Index;
+use mainstem_exec::result::Rows;
+use mainstem_syntax::error::SqlError;
 
 use super::Session;
-use crate::error::SqlError;
-use crate::index::Index;
+use crate::catalog::permission::require_topic;
 use crate::limits::LOOKUP_CHECK;
-use crate::permission::require_topic;
-use crate::plain_lookup::PlainLookup;
-use crate::result::Rows;
+use crate::query::plain_lookup::PlainLookup;
 
 /// An index that had all committed records, of a name that still had this definition.
 pub(super) struct Checked {

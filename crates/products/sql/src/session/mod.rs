@@ -19,6 +19,7 @@ mod show;
 mod start;
 mod store;
 mod undeclared;
+pub(crate) mod values;
 mod write;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,23 +34,24 @@ use mainstem_client::{Cluster, ClusterOptions, LogTable};
 use mainstem_security::Files;
 use serde_json::Value;
 
-use crate::changes;
+use crate::catalog::definitions::{Catalog, Definition, Definitions};
+use crate::catalog::permission::{self, allows_topic, require_topic};
 use crate::define::unknown;
-use crate::definitions::{Catalog, Definition, Definitions};
-use crate::error::SqlError;
-use crate::meaning::cautions;
-use crate::permission::{self, allows_topic, require_topic};
-use crate::planner_error::explain;
+use crate::jobs::report::{JobState, Report};
+use crate::jobs::worker::Worker;
 use crate::query;
-use crate::report::{JobState, Report};
-use crate::result::Rows;
-use crate::secret::hide_passwords;
-use crate::statement::{Emit, Kind, Name, Parsed, Statement, normal};
-use crate::topics::places;
-use crate::walk;
-use crate::worker::Worker;
 pub use declared::Defined;
 pub use drivers::Relation;
+use futures::future::LocalBoxFuture;
+use mainstem_dialect::meaning::cautions;
+use mainstem_exec::changes;
+use mainstem_exec::result::Rows;
+use mainstem_exec::secret::hide_passwords;
+use mainstem_exec::topics::places;
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::planner_error::explain;
+use mainstem_syntax::statement::{Emit, Kind, Name, Parsed, Statement, normal};
+use mainstem_syntax::walk;
 use undeclared::Resolved;
 
 /// How often to check the progress of a job.
@@ -114,7 +116,7 @@ pub struct Session {
     /// Whether `CREATE` waits until a worker has started the job.
     pub awaits_start: bool,
     /// Each query keeps a copy, which can outlive the session.
-    pub lease: crate::result::Lease,
+    pub lease: mainstem_exec::result::Lease,
 }
 
 impl Session {
@@ -157,22 +159,24 @@ impl Session {
     }
 
     /// Runs a statement.
-    pub async fn run(&mut self, parsed: Parsed) -> Result<Outcome, SqlError> {
-        self.warnings.clear();
-        if let Statement::Query(query) = &parsed.statement
-            && let Some(rows) = self.look_up(query).await?
-        {
-            return Ok(Outcome::Rows(rows));
-        }
-        // The next look-up must see what this statement writes or reads.
-        self.checked.clear();
-        let Statement::Replace { create, forced } = parsed.statement else {
-            return Box::pin(self.dispatch(parsed)).await;
-        };
-        match Box::pin(self.replace(&create, forced)).await? {
-            Some(outcome) => Ok(outcome),
-            None => Box::pin(self.dispatch(*create)).await,
-        }
+    pub fn run(&mut self, parsed: Parsed) -> LocalBoxFuture<'_, Result<Outcome, SqlError>> {
+        Box::pin(async move {
+            self.warnings.clear();
+            if let Statement::Query(query) = &parsed.statement
+                && let Some(rows) = self.look_up(query).await?
+            {
+                return Ok(Outcome::Rows(rows));
+            }
+            // The next look-up must see what this statement writes or reads.
+            self.checked.clear();
+            let Statement::Replace { create, forced } = parsed.statement else {
+                return Box::pin(self.dispatch(parsed)).await;
+            };
+            match Box::pin(self.replace(&create, forced)).await? {
+                Some(outcome) => Ok(outcome),
+                None => Box::pin(self.dispatch(*create)).await,
+            }
+        })
     }
 
     #[expect(clippy::too_many_lines, reason = "one arm for each statement")]

@@ -1,15 +1,15 @@
 //! Checks and creates the topic and the schemas for the result of a job.
 
 use mainstem_client::{ClientError, Cluster, OffsetSpec};
+use mainstem_exec::topics::{self, create_topic};
 use mainstem_jobs::{Body, grow_topic};
 use mainstem_protocol::ErrorCode;
+use mainstem_rows::schema::TopicSchema;
+use mainstem_syntax::error::SqlError;
 
 use super::{Session, places};
+use crate::catalog::permission::{Refusal, is_admin};
 use crate::define::Query;
-use crate::error::SqlError;
-use crate::permission::{Refusal, is_admin};
-use crate::schema::TopicSchema;
-use crate::topics::{self, create_topic};
 
 impl Session {
     /// Checks the result of a query, and creates its schemas and its topic.

@@ -2,16 +2,17 @@
 
 use mainstem_access::{AuditAction, Operation};
 use mainstem_client::Cluster;
+use mainstem_rows::schema::Format;
 use mainstem_schema::SchemaType;
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::statement::{Name, missing_columns};
+use mainstem_views::decode::{Part, is_change_event};
+use mainstem_views::registry::sql_error;
 
 use super::Session;
 use super::sample::Sample;
-use crate::decode::{Part, is_change_event};
-use crate::error::SqlError;
-use crate::permission::{check_rows, require_topic};
-use crate::proposal::{self, Proposed};
-use crate::schema::Format;
-use crate::statement::{Name, missing_columns};
+use crate::catalog::permission::{check_rows, require_topic};
+use crate::define::proposal::{self, Proposed};
 
 impl Session {
     /// The error for a source without columns.
@@ -67,9 +68,14 @@ impl Session {
             return Ok(proposal::for_changes(name, topic, &values, key));
         }
         let kind = match self.registry().latest(&format!("{topic}-value")).await {
-            Ok(latest) if is_plain && crate::schema_fields(&latest.schema).is_empty() => None,
+            Ok(latest)
+                if is_plain
+                    && mainstem_views::registry::schema_fields(&latest.schema).is_empty() =>
+            {
+                None
+            }
             Ok(latest) => Some(latest.schema.schema_type()),
-            Err(error) if error.is_retriable() => return Err(error.into()),
+            Err(error) if error.is_retriable() => return Err(sql_error(error)),
             Err(_) => None,
         };
         let statement = match kind {

@@ -7,7 +7,12 @@ use std::time::Instant;
 
 use mainstem_access::{Operation, Rights};
 use mainstem_client::{Cluster, ConfigChange, NewTopic, OffsetSpec};
+use mainstem_dialect::meaning::cautions;
+use mainstem_exec::topics;
 use mainstem_jobs::Job;
+use mainstem_rows::schema::identifier;
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::statement::{Kind, Name, Parsed, Statement, same_text};
 
 use super::hiding::check_new_name;
 use super::jobs::STOP;
@@ -15,14 +20,9 @@ use super::output::{check_empty, has_records};
 use super::store::new_sources;
 use super::undeclared::{Inferred, Inputs};
 use super::{GLANCE, Outcome, Session, places, retention};
-use crate::definitions::{Catalog, Change, Definition};
-use crate::error::SqlError;
-use crate::meaning::cautions;
-use crate::permission::{check_drop, check_job, check_new, require_topic, visible};
-use crate::rebuild::{self, Step, affected};
-use crate::schema::identifier;
-use crate::statement::{Kind, Name, Parsed, Statement, same_text};
-use crate::topics;
+use crate::catalog::definitions::{Catalog, Change, Definition};
+use crate::catalog::permission::{check_drop, check_job, check_new, require_topic, visible};
+use crate::define::rebuild::{self, Step, affected};
 
 impl Session {
     /// `forced` is the statement that confirms this one. Returns `None` if there is nothing to replace.

@@ -3,14 +3,15 @@
 use std::time::Instant;
 
 use mainstem_client::{Cluster, OffsetSpec};
+use mainstem_exec::reader::Reader;
 use mainstem_registry::Registry;
+use mainstem_rows::schema::TopicSchema;
+use mainstem_syntax::error::SqlError;
+use mainstem_views::decode::{Decoder, RecordKey, key_names};
+use mainstem_views::limits::SAMPLE_RECORDS;
 
 use super::places;
-use crate::decode::{Decoder, RecordKey, key_names};
-use crate::error::SqlError;
-use crate::limits::{SAMPLE_RECORDS, SAMPLE_TIME_MAX};
-use crate::reader::Reader;
-use crate::schema::TopicSchema;
+use crate::limits::SAMPLE_TIME_MAX;
 
 /// The warnings for a new TABLE.
 pub(super) async fn will_lose(

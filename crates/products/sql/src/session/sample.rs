@@ -5,9 +5,10 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use mainstem_client::{ClientError, Cluster, Record};
+use mainstem_exec::reader::Reader;
+use mainstem_views::limits::SAMPLE_RECORDS;
 
-use crate::limits::{GUESSED_RECORDS, SAMPLE_BYTES_MAX, SAMPLE_RECORDS, SAMPLE_TIME_MAX};
-use crate::reader::Reader;
+use crate::limits::{GUESSED_RECORDS, SAMPLE_BYTES_MAX, SAMPLE_TIME_MAX};
 
 /// Records with a value, by partition and offset.
 #[derive(Default)]

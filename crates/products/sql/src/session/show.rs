@@ -5,19 +5,19 @@ use std::time::Duration;
 use datafusion::sql::sqlparser::ast;
 use mainstem_access::Operation;
 use mainstem_client::when;
+use mainstem_exec::secret::hide_passwords;
+use mainstem_rows::schema::{ColumnType, SYSTEM_COLUMNS, type_name};
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::statement::{Kind, Name, Options};
 use serde_json::Value;
 
 use super::undeclared::{Inputs, Resolved};
 use super::{JobListing, Outcome, Session, missing, unknown};
-use crate::definitions::Definition;
-use crate::error::SqlError;
-use crate::flink;
-use crate::permission::{Refusal, allows_topic, is_reserved};
-use crate::report::{JobState, TimeReport};
-use crate::schema::{ColumnType, SYSTEM_COLUMNS, type_name};
-use crate::secret::hide_passwords;
-use crate::statement::{Kind, Name, Options};
-use crate::view::View;
+use crate::catalog::definitions::Definition;
+use crate::catalog::permission::{Refusal, allows_topic, is_reserved};
+use crate::jobs::flink;
+use crate::jobs::report::{JobState, TimeReport};
+use crate::jobs::view::View;
 
 fn texts<const N: usize>(cells: [&str; N]) -> Vec<Value> {
     cells.map(Value::from).into()

@@ -3,14 +3,14 @@
 use std::time::{Duration, Instant};
 
 use mainstem_jobs::team::WORKERS;
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::statement::Name;
 
 use super::{GLANCE, Outcome, Session};
-use crate::abilities::{check_name, is_lacking};
-use crate::definitions::Definition;
-use crate::error::SqlError;
+use crate::catalog::definitions::Definition;
+use crate::jobs::abilities::{check_name, is_lacking};
+use crate::jobs::report::{JobState, Report};
 use crate::limits::FLINK_WAIT;
-use crate::report::{JobState, Report};
-use crate::statement::Name;
 
 /// How long a worker may take to start a new job. After that, the session starts a worker.
 const START: Duration = Duration::from_secs(3);

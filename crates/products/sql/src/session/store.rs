@@ -3,16 +3,16 @@
 use std::sync::OnceLock;
 
 use mainstem_access::Rights;
+use mainstem_dialect::meaning::cautions;
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::statement::{Kind, Name};
 
 use super::Session;
 use super::hiding::check_new_name;
 use super::undeclared::{Inferred, Inputs};
+use crate::catalog::definitions::{Catalog, Change, Definition, Definitions};
+use crate::catalog::permission::{Refusal, check_new, visible};
 use crate::define::{Draft, Query, check_dead_letters};
-use crate::definitions::{Catalog, Change, Definition, Definitions};
-use crate::error::SqlError;
-use crate::meaning::cautions;
-use crate::permission::{Refusal, check_new, visible};
-use crate::statement::{Kind, Name};
 
 impl Session {
     /// Stores a definition unless the same one exists. Returns false if it does.

@@ -5,21 +5,21 @@ use std::ops::ControlFlow;
 use datafusion::arrow::array::AsArray;
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::sql::sqlparser::ast;
+use futures::future::LocalBoxFuture;
 use mainstem_access::Operation;
+use mainstem_dialect::computed::parse;
+use mainstem_rows::scalar::Number;
+use mainstem_rows::schema::{Column, ColumnType, Format, TopicSchema, identifier, quoted};
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::statement::{Kind, Name, Statement, generated, kind_of, normal, relations};
+use mainstem_syntax::walk;
+use mainstem_views::decode::Decoder;
+use mainstem_views::registry::derive;
 
 use super::sample::Sample;
 use super::{Session, retention};
-use crate::computed::parse;
-use crate::decode::Decoder;
-use crate::definitions::{Catalog, Definition};
-use crate::error::SqlError;
-use crate::permission::allows_topic;
-use crate::registry::derive;
-use crate::scalar::Number;
-use crate::schema::{Column, ColumnType, Format, TopicSchema};
-use crate::schema::{identifier, quoted};
-use crate::statement::{Kind, Name, Statement, generated, kind_of, normal, relations};
-use crate::walk;
+use crate::catalog::definitions::{Catalog, Definition};
+use crate::catalog::permission::allows_topic;
 
 /// The endings of names that people take for files.
 const FILES: [&str; 9] = [
@@ -109,11 +109,16 @@ impl Session {
     }
 
     /// The columns of `SELECT * FROM name`.
-    pub async fn columns(&mut self, name: &str) -> Result<SchemaRef, SqlError> {
-        let all = generated(&format!("SELECT * FROM {}", quoted(name)))?;
-        let catalog = self.catalog().await?;
-        let Resolved { query, catalog, .. } = self.resolve(all, catalog).await?;
-        catalog.columns_of(&query)
+    pub fn columns<'a>(
+        &'a mut self,
+        name: &'a str,
+    ) -> LocalBoxFuture<'a, Result<SchemaRef, SqlError>> {
+        Box::pin(async move {
+            let all = generated(&format!("SELECT * FROM {}", quoted(name)))?;
+            let catalog = self.catalog().await?;
+            let Resolved { query, catalog, .. } = self.resolve(all, catalog).await?;
+            catalog.columns_of(&query)
+        })
     }
 
     pub(super) async fn readable_topics(&mut self) -> Result<Vec<String>, SqlError> {
@@ -233,7 +238,7 @@ impl Session {
                 is_typed,
                 ..
             } => {
-                crate::permission::check_rows(&self.rights, &schema.topic)?;
+                crate::catalog::permission::check_rows(&self.rights, &schema.topic)?;
                 Some(derive(&self.registry(), schema, key, watermark, is_typed).await?)
             }
             _ => None,

@@ -9,23 +9,25 @@ use futures::StreamExt;
 use mainstem_client::{Cluster, NewRecord, Producer, ProducerOptions, Record, when};
 use mainstem_protocol::Str;
 use mainstem_registry::Latest;
+use mainstem_rows::encode::Cells;
+use mainstem_rows::schema::{Format, TopicSchema, named};
 use mainstem_schema::wire;
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::statement::Name;
+use mainstem_views::decode::{Decoder, Part};
+use mainstem_views::limits::BATCH_BYTES;
+use mainstem_views::registry::sql_error;
+use mainstem_views::registry::{AvroIds, avro_record};
 use serde_json::Value;
 
 use super::output::create_output;
 use super::sample::Sample;
 use super::undeclared::Inputs;
 use super::{Outcome, Session, retention};
-use crate::decode::{Decoder, Part};
+use crate::catalog::permission::check_write;
 use crate::define::{check_target, unknown};
-use crate::encode::Cells;
-use crate::error::SqlError;
-use crate::limits::{BATCH_BYTES, DELETED_ROWS_MAX};
-use crate::permission::check_write;
-use crate::registry::{AvroIds, avro_record};
-use crate::schema::{Format, TopicSchema, named};
-use crate::statement::Name;
-use crate::values::{Values, fields, row_as_json};
+use crate::limits::DELETED_ROWS_MAX;
+use crate::session::values::{Values, fields, row_as_json};
 
 /// A source or table, and how its records look.
 struct Target {
@@ -222,7 +224,7 @@ impl Session {
             .collect();
         let declared = foreign
             .iter()
-            .flat_map(|it| crate::schema_fields(&it.schema));
+            .flat_map(|it| mainstem_views::registry::schema_fields(&it.schema));
         spellings.extend(declared.map(|(name, _)| name));
         let has_twins = |field: &String| {
             rows.columns
@@ -257,7 +259,8 @@ impl Session {
         match self.registry().latest(&format!("{topic}-{part}")).await {
             Err(error) if error.is_not_found() => Ok(None),
             latest => {
-                Ok(Some(latest?).filter(|it| !it.schema.canonical().contains("\"mainstem.sql")))
+                let latest = latest.map_err(sql_error)?;
+                Ok(Some(latest).filter(|it| !it.schema.canonical().contains("\"mainstem.sql")))
             }
         }
     }
@@ -272,7 +275,10 @@ impl Session {
         let values = records.iter().filter_map(|it| it.value.clone());
         let records: Vec<_> = values.map(|value| record(&rows.topic, value)).collect();
         let mut decoder = Decoder::declared(rows.clone());
-        decoder.prepare(&self.registry(), &records).await?;
+        decoder
+            .prepare(&self.registry(), &records)
+            .await
+            .map_err(sql_error)?;
         records
             .iter()
             .try_for_each(|it| decoder.push(it))
@@ -326,8 +332,11 @@ impl Session {
             }
         } else if rows.format == Format::AVRO {
             let columns = crate::plan::visible(rows, false);
-            target.avro =
-                Some(AvroIds::register(&registry, &rows.topic, &columns, &rows.primary_key).await?);
+            target.avro = Some(
+                AvroIds::register(&registry, &rows.topic, &columns, &rows.primary_key)
+                    .await
+                    .map_err(sql_error)?,
+            );
             target.key = target
                 .avro
                 .and_then(|ids| ids.key)
@@ -339,7 +348,8 @@ impl Session {
         let mut decoder = Decoder::declared(rows.clone());
         decoder
             .prepare(&registry, std::slice::from_ref(newest))
-            .await?;
+            .await
+            .map_err(sql_error)?;
         if let (Some(key), Ok(())) = (&newest.key, decoder.push(newest)) {
             target.key = target.form_of(key, &decoder.finish().map_err(failed)?.rows, 0)?;
         }

@@ -3,9 +3,8 @@
 use datafusion::arrow::datatypes::{DataType, TimeUnit};
 use datafusion::common::DFSchema;
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, Operator};
-
-use crate::meaning::respelled_length;
-use crate::span::{LONGEST, micros};
+use mainstem_dialect::meaning::respelled_length;
+use mainstem_syntax::span::{LONGEST, micros};
 
 /// `low <= right - left <= high` for a column of each side, in microseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,9 +3,9 @@
 use datafusion::common::NullEquality;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction};
 use datafusion::logical_expr::{Expr, Join, Operator, binary_expr};
+use mainstem_syntax::error::SqlError;
 
 use super::bound::Bound;
-use crate::error::SqlError;
 use crate::plan::fragment::Fragment;
 use crate::plan::join::{key_expression, table_name};
 use crate::plan::time::watermark_hint;

@@ -12,10 +12,10 @@ use super::time::EventTime;
 use super::ttl::suggest_ttl;
 use super::unsupported;
 use super::walk::{Spec, Walker, failed};
-use crate::error::SqlError;
-use crate::stage::{JoinInput, Singles};
-use crate::statement::Emit;
 use conditions::Conditions;
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::statement::Emit;
+use mainstem_views::stage::{JoinInput, Singles};
 pub(super) use spec::JoinSpec;
 
 impl Walker {

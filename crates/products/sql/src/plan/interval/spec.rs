@@ -4,12 +4,12 @@ use datafusion::arrow::datatypes::{Schema, SchemaRef};
 use datafusion::common::{DFSchema, JoinType};
 use datafusion::logical_expr::Expr;
 use datafusion::prelude::SessionContext;
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::span;
+use mainstem_views::planned::Explained;
+use mainstem_views::stage::{Condition, IntervalJoin, JoinInput, JoinSide, Singles};
 
-use crate::error::SqlError;
 use crate::plan::walk::{Relation, failed};
-use crate::planned::Explained;
-use crate::span;
-use crate::stage::{Condition, IntervalJoin, JoinInput, JoinSide, Singles};
 
 pub(in crate::plan) struct JoinSpec {
     pub(in crate::plan) inputs: [JoinInput; 2],

@@ -3,8 +3,7 @@
 use datafusion::arrow::array::{ArrayRef, AsArray};
 use datafusion::arrow::datatypes::{DataType, Int64Type};
 use datafusion::common::{Result, exec_err};
-
-use crate::meaning::Kernel;
+use mainstem_dialect::meaning::Kernel;
 
 /// Takes a subquery's value and the number of its rows, and returns the value.
 #[derive(Debug, PartialEq, Eq, Hash)]

@@ -13,15 +13,15 @@ use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{
     Aggregate, Expr, Filter, Join, LogicalPlan, Operator, Projection, ident, lit, when,
 };
+use mainstem_dialect::limits::COPIED_NODES_MAX;
+use mainstem_dialect::meaning::Kernel;
+use mainstem_dialect::tree::{PlanTree, Tree};
+use mainstem_rows::schema::TopicSchema;
+use mainstem_syntax::error::{SqlError, refusal};
 
 use super::checks::OnlyValue;
 use super::threshold::{Compared, reads_only};
-use crate::error::{SqlError, refusal};
-use crate::limits::COPIED_NODES_MAX;
-use crate::meaning::Kernel;
 use crate::plan::unsupported;
-use crate::schema::TopicSchema;
-use crate::tree::{PlanTree, Tree};
 
 struct Lowering<'a> {
     topics: &'a BTreeMap<String, TopicSchema>,

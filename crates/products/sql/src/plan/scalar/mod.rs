@@ -14,9 +14,9 @@ use datafusion::logical_expr::{Expr, Filter, Join, LogicalPlan, ident, lit};
 use super::fragment::Fragment;
 use super::unsupported;
 use super::walk::{Walker, failed};
-use crate::error::SqlError;
-use crate::meaning::Kernel;
 pub(super) use lower::lower;
+use mainstem_dialect::meaning::Kernel;
+use mainstem_syntax::error::SqlError;
 use threshold::Compared;
 pub(super) use threshold::ThresholdSpec;
 

@@ -1,17 +1,17 @@
-//! Finds the joins with one row that [`Threshold`](crate::stage::Threshold) can run.
+//! Finds the joins with one row that [`Threshold`](mainstem_views::stage::Threshold) can run.
 
 use std::cmp::Ordering;
 
 use datafusion::common::DFSchema;
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, Operator};
+use mainstem_rows::codec::Kind;
+use mainstem_syntax::error::SqlError;
+use mainstem_views::planned::Explained;
+use mainstem_views::stage::Comparison;
 
-use crate::codec::Kind;
-use crate::error::SqlError;
 use crate::plan::describe::names;
 use crate::plan::fragment::{Fragment, Growth};
 use crate::plan::walk::{Relation, Spec, Walker};
-use crate::planned::Explained;
-use crate::stage::Comparison;
 
 pub(in crate::plan) struct ThresholdSpec {
     pub(in crate::plan) comparison: Comparison,

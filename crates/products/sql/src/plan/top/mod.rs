@@ -9,14 +9,14 @@ use datafusion::common::DFSchema;
 use datafusion::logical_expr::{
     Aggregate, Expr, ExprSchemable, FetchType, Limit, LogicalPlan, SkipType, Sort, SortExpr, Window,
 };
+use mainstem_syntax::error::SqlError;
+use mainstem_views::stage::{Ranking, Ranks, Ties};
 
 use super::fragment::{Fragment, Growth};
 use super::group::function;
 use super::walk::{Spec, Walker, failed, index_of};
 use super::{totals, unsupported};
-use crate::error::SqlError;
 use crate::limits::RANKS_MAX;
-use crate::stage::{Ranking, Ranks, Ties};
 pub(super) use ranks::{kept_ranks, ties, without_sign};
 pub(super) use spec::TopSpec;
 

@@ -4,9 +4,9 @@ use datafusion::arrow::datatypes::DataType;
 use datafusion::common::{Column as Name, ScalarValue};
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator};
+use mainstem_views::stage::{Ranks, Ties};
 
 use crate::plan::group::function;
-use crate::stage::{Ranks, Ties};
 
 /// Any rank.
 const ALL: (u64, u64) = (1, u64::MAX);

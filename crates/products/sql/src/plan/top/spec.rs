@@ -2,10 +2,10 @@
 
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::logical_expr::SortExpr;
+use mainstem_views::planned::Explained;
+use mainstem_views::stage::{Ranking, Ranks, Stage, Ties, Top};
 
 use crate::plan::walk::Relation;
-use crate::planned::Explained;
-use crate::stage::{Ranking, Ranks, Stage, Ties, Top};
 
 pub(in crate::plan) struct TopSpec {
     pub(in crate::plan) ranking: Ranking,

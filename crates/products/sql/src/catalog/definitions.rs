@@ -1,0 +1,417 @@
+//! The definitions of a cluster: sources, tables, views and sinks, in a compacted topic.
+//!
+//! Every session and worker reads the same ones. Each definition has a number, and uses only definitions with lower numbers.
+//! A definition that this release can't read keeps its name, counts as a failed job, and is never changed.
+
+mod index;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::OnceLock;
+use std::time::{Duration, SystemTime};
+
+use mainstem_access::own_names;
+use mainstem_client::stored::{Unreadable, Version, field};
+use mainstem_client::{Cluster, LogTable, TableError};
+use mainstem_dialect::meaning::Edition;
+use mainstem_rows::schema::TopicSchema;
+use mainstem_security::{Home, Site};
+use mainstem_stdx::Backoff;
+use mainstem_syntax::error::{SqlError, Unavailable};
+use mainstem_syntax::statement::Kind;
+use serde::{Deserialize, Serialize};
+
+/// The topic with all definitions. It is also the transactional id of those who change it.
+pub const DEFINITIONS: &str = own_names::DEFINITIONS_TOPIC;
+
+const VERSION: Version = Version(1);
+
+const ONLY_ADMINS: &str = "only admins may read the definitions; others log in and let the node run their SQL: mainstem sql --console-url URL";
+
+/// The pause after somebody else has changed the definitions.
+const RETRY: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(500));
+
+/// A definition, as it is stored.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Definition {
+    pub(crate) number: u64,
+    pub(crate) kind: Kind,
+    /// The `CREATE` statement, as the user wrote it.
+    pub(crate) statement: String,
+    /// Where the statement was run. Paths in it are relative to this directory.
+    pub(crate) directory: String,
+    /// The rows of its topic. `None` for a sink.
+    pub(crate) schema: Option<TopicSchema>,
+    /// The names that it reads.
+    pub(crate) reads: Vec<String>,
+    /// The source or table that an `INSERT` writes to.
+    pub(crate) writes: Option<String>,
+    /// True if a view or an `INSERT` writes its rows in the order of their event time.
+    #[serde(default)]
+    pub(crate) is_sorted: bool,
+    /// The file or directory that a sink uses. Only a worker that may use it runs the sink.
+    #[serde(default)]
+    pub(crate) file: Option<PathBuf>,
+    /// In a cluster, the machine that has this file. The first node that gets the sink stores it before the sink starts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) home: Option<Home>,
+    /// The id of the shared directory in which the sink's author saw the file. A node with that directory gets the sink first.
+    /// It is empty if the author saw none, but worked on a cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) near: Option<String>,
+    /// The topic for what a job can't process. Empty for sources and tables.
+    pub(crate) dead_letters: String,
+    pub(crate) is_paused: bool,
+    /// Counts the restarts that users asked for.
+    pub(crate) restarts: u64,
+    /// The user who created it through the node, as `User:alice@10.0.0.5`. `None` if somebody wrote it to the topic directly.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) owner: Option<String>,
+    /// True if the job may write to its topic for late records.
+    #[serde(default)]
+    pub(crate) has_late_topic: bool,
+    /// The id of the only topic that a sink with `refill` may empty its table for: the one that it had when it was created.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) refills_from: Option<String>,
+    /// The rules by which a view or an `INSERT` computes.
+    #[serde(default)]
+    pub(crate) edition: Edition,
+    /// The plain views that its query contains, also through other plain views. `reads` has their inputs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) views: Vec<String>,
+    /// True for a source that nobody has declared. It is removed with the last definition that uses it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_inferred: bool,
+    /// The name whose replacement has begun. Its job must not run, because its state or its input may be gone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) waits_for: Option<String>,
+    /// True if a user has agreed that this sink empties its table for the topic `refills_from`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_rebuilt: bool,
+    /// True for a view with `engine = 'flink'`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_on_flink: bool,
+    /// Set if this only stands in for a stored definition that this release can't read.
+    #[serde(skip)]
+    pub(crate) unreadable: Option<Unreadable>,
+}
+
+impl Definition {
+    /// Its stored home. A sink that a lone node has left to its cluster has that node's.
+    pub(crate) fn home_in(&self, site: &Site) -> Option<Home> {
+        let is_inherited = self.file.is_some() && self.near.is_none();
+        self.home
+            .clone()
+            .or(site.inherited_home().filter(|_| is_inherited))
+    }
+
+    /// A definition without a statement, rows and inputs. Its number is set when it is stored.
+    pub(crate) fn new(kind: Kind) -> Self {
+        Self {
+            number: 0,
+            kind,
+            statement: String::new(),
+            directory: String::new(),
+            schema: None,
+            reads: Vec::new(),
+            writes: None,
+            is_sorted: false,
+            file: None,
+            home: None,
+            near: None,
+            dead_letters: String::new(),
+            is_paused: false,
+            restarts: 0,
+            owner: None,
+            has_late_topic: false,
+            refills_from: None,
+            edition: Edition::PostgreSql,
+            views: Vec::new(),
+            is_inferred: false,
+            waits_for: None,
+            is_rebuilt: false,
+            is_on_flink: false,
+            unreadable: None,
+        }
+    }
+
+    /// Reads a stored definition. An unreadable one becomes a job without rows, which still protects the names that it uses.
+    fn decode(stored: &[u8]) -> Self {
+        VERSION.decode(stored).unwrap_or_else(|cause| Self {
+            number: field(stored, "number"),
+            reads: field(stored, "reads"),
+            writes: field(stored, "writes"),
+            views: field(stored, "views"),
+            unreadable: Some(cause),
+            ..Self::new(Kind::View)
+        })
+    }
+
+    /// The names that it reads or writes.
+    pub(crate) fn uses(&self) -> impl Iterator<Item = &str> {
+        let reads = self.reads.iter().chain(&self.writes).chain(&self.views);
+        reads.map(String::as_str)
+    }
+
+    /// Why its job must not run, if a replacement holds it.
+    pub(crate) fn hold(&self) -> Option<String> {
+        let name = self.waits_for.as_ref()?;
+        Some(format!(
+            "{name} is being replaced; if that was interrupted, run its CREATE OR REPLACE again"
+        ))
+    }
+
+    /// Changes whenever its job must start again.
+    pub(crate) fn run(&self) -> (u64, u64) {
+        (self.number, self.restarts)
+    }
+
+    /// True if a worker has to run it.
+    pub(crate) fn is_job(&self) -> bool {
+        matches!(self.kind, Kind::View | Kind::Insert | Kind::Sink)
+    }
+
+    /// True if a query for `name` gets other rows than those of the topic with that name.
+    pub(crate) fn hides(&self, name: &str) -> bool {
+        self.kind == Kind::PlainView || self.schema.as_ref().is_some_and(|it| it.topic != name)
+    }
+}
+
+/// All definitions by name.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Catalog {
+    definitions: BTreeMap<String, Definition>,
+    index: OnceLock<index::Index>,
+    sinks: OnceLock<index::Sinks>,
+}
+
+impl Catalog {
+    pub(crate) fn read(table: &LogTable) -> Self {
+        let read = |(name, value): (&bytes::Bytes, &bytes::Bytes)| {
+            let name = std::str::from_utf8(name).ok()?.to_owned();
+            Some((name, Definition::decode(value)))
+        };
+        Self {
+            definitions: table.read(|entries| entries.iter().filter_map(read).collect()),
+            ..Self::default()
+        }
+    }
+
+    /// Adds a definition after all others, in memory only.
+    pub(crate) fn push(&mut self, name: String, mut definition: Definition) {
+        definition.number = self.definitions.len() as u64;
+        self.add_to_indexes(&name, &definition);
+        self.definitions.insert(name, definition);
+    }
+
+    /// The same for a catalog of stored definitions.
+    pub(crate) fn append(&mut self, name: String, mut definition: Definition) {
+        definition.number = self.next_number();
+        self.add_to_indexes(&name, &definition);
+        self.definitions.insert(name, definition);
+    }
+
+    pub(crate) fn without(&self, is_removed: impl Fn(&str) -> bool) -> Self {
+        let mut definitions = self.definitions.clone();
+        definitions.retain(|name, _| !is_removed(name));
+        Self {
+            definitions,
+            ..Self::default()
+        }
+    }
+
+    /// Adds the removal of the inferred sources that nothing uses after these changes.
+    pub(crate) fn with_unused_sources(&self, mut changes: Vec<Change>) -> Vec<Change> {
+        let mut kept = self.in_order();
+        kept.retain(|(name, _)| changes.iter().all(|(changed, _)| changed != name));
+        let new = changes.iter().filter_map(|(_, new)| new.as_ref());
+        let all = kept.iter().map(|(_, found)| *found).chain(new);
+        let used: BTreeSet<&str> = all.flat_map(Definition::uses).collect();
+        let unused = kept
+            .iter()
+            .filter(|(name, found)| found.is_inferred && !used.contains(name));
+        let unused: Vec<Change> = unused.map(|(name, _)| ((*name).to_owned(), None)).collect();
+        changes.extend(unused);
+        changes
+    }
+
+    pub(crate) fn get(&self, name: &str) -> Option<&Definition> {
+        self.definitions.get(name)
+    }
+
+    /// Fails if the name has a definition that this release can't read.
+    pub(crate) fn check_readable(&self, name: &str) -> Result<(), SqlError> {
+        match self.get(name).and_then(|found| found.unreadable.as_ref()) {
+            Some(cause) => Err(unreadable(name, cause)),
+            None => Ok(()),
+        }
+    }
+
+    /// The same for a job and for the names that it uses.
+    pub(crate) fn check_runnable(&self, name: &str) -> Result<(), SqlError> {
+        self.check_readable(name)?;
+        let mut used = self.get(name).into_iter().flat_map(Definition::uses);
+        used.try_for_each(|used| self.check_readable(used))
+    }
+
+    /// The topic of a source, table or view.
+    pub(crate) fn topic_of(&self, name: &str) -> Option<&str> {
+        Some(&self.get(name)?.schema.as_ref()?.topic)
+    }
+
+    pub(crate) fn filter_map(&self, map: impl Fn(&Definition) -> Option<Definition>) -> Self {
+        let all = self.definitions.iter();
+        let kept = all.filter_map(|(name, found)| Some((name.clone(), map(found)?)));
+        Self {
+            definitions: kept.collect(),
+            ..Self::default()
+        }
+    }
+
+    /// The definitions in the order of their creation.
+    pub(crate) fn in_order(&self) -> Vec<(&str, &Definition)> {
+        let definitions = self.definitions.iter();
+        let mut definitions: Vec<_> = definitions
+            .map(|(name, definition)| (name.as_str(), definition))
+            .collect();
+        definitions.sort_unstable_by_key(|(_, definition)| definition.number);
+        definitions
+    }
+
+    /// Views and sinks, in the order of their creation.
+    pub(crate) fn jobs(&self) -> Vec<(&str, &Definition)> {
+        let mut jobs = self.in_order();
+        jobs.retain(|(_, definition)| definition.is_job());
+        jobs
+    }
+
+    /// The names of definitions that read `name`.
+    pub(crate) fn readers(&self, name: &str) -> Vec<&str> {
+        let mut readers = self.in_order();
+        readers.retain(|(_, definition)| definition.uses().any(|used| used == name));
+        readers.into_iter().map(|(name, _)| name).collect()
+    }
+
+    /// The number of the next definition. It contains the time, because the number of a removed definition must not come back.
+    pub(crate) fn next_number(&self) -> u64 {
+        let numbers = self.definitions.values().map(|found| found.number);
+        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        let now = u64::try_from(now.as_micros()).unwrap_or(0);
+        numbers.max().map_or(1, |last| last + 1).max(now)
+    }
+
+    /// Some jobs, those first that write what others read.
+    pub(crate) fn writers_first(&self, names: &BTreeSet<String>) -> Vec<(&str, &Definition)> {
+        let mut left = self.jobs();
+        left.retain(|(name, _)| names.contains(*name));
+        let mut ordered = Vec::new();
+        while !left.is_empty() {
+            let waits = |(name, job): &(&str, &Definition)| {
+                left.iter().any(|(other, writer)| {
+                    let result = writer.writes.as_deref().unwrap_or(other);
+                    other != name && job.reads.iter().any(|read| read == result)
+                })
+            };
+            let next = left.iter().position(|job| !waits(job)).unwrap_or(0);
+            ordered.push(left.remove(next));
+        }
+        ordered
+    }
+}
+
+/// A change of one definition. `None` removes it.
+pub(crate) type Change = (String, Option<Definition>);
+
+/// The stored definitions, and the way to change them.
+#[derive(Debug)]
+pub(crate) struct Definitions {
+    cluster: Cluster,
+    /// `None` while the topic doesn't exist: it is created with the first definition.
+    table: Option<LogTable>,
+}
+
+impl Definitions {
+    pub(crate) fn new(cluster: Cluster) -> Self {
+        Self {
+            cluster,
+            table: None,
+        }
+    }
+
+    /// All definitions that are stored now.
+    pub(crate) async fn catalog(&mut self) -> Result<Catalog, SqlError> {
+        self.read().await.map_err(|error| match error.cluster {
+            Some(Unavailable::Denied) => error.hint(ONLY_ADMINS),
+            _ => error,
+        })
+    }
+
+    async fn read(&mut self) -> Result<Catalog, SqlError> {
+        if let Some(table) = &self.table {
+            table.refresh().await.map_err(failed)?;
+        } else if self.cluster.find_topic(DEFINITIONS).await?.is_some() {
+            let table = LogTable::open(&self.cluster, DEFINITIONS).await;
+            self.table = Some(table.map_err(failed)?);
+        }
+        Ok(self.table.as_ref().map(Catalog::read).unwrap_or_default())
+    }
+
+    /// Decides on the newest definitions and stores the changes. If somebody else changes them meanwhile, it decides again.
+    pub(crate) async fn change(
+        &mut self,
+        mut decide: impl AsyncFnMut(&Catalog) -> Result<Vec<Change>, SqlError>,
+    ) -> Result<(), SqlError> {
+        let table = match &mut self.table {
+            Some(table) => table,
+            none => {
+                let table = LogTable::create(&self.cluster, DEFINITIONS, &[]).await;
+                none.insert(table.map_err(failed)?)
+            }
+        };
+        let mut backoff = Backoff::new(RETRY.0, RETRY.1);
+        loop {
+            let mut writer = table.claim(DEFINITIONS).await.map_err(failed)?;
+            let catalog = Catalog::read(table);
+            let changes = decide(&catalog).await?;
+            let mut values = Vec::new();
+            for (name, new) in &changes {
+                catalog.check_readable(name)?;
+                let old = table.get(name.as_bytes());
+                let value = new.as_ref().map(|new| encode(name, old.as_deref(), new));
+                values.push(value.transpose()?);
+            }
+            let names = changes.iter().map(|(name, _)| name.as_bytes());
+            let entries: Vec<_> = names.zip(values.iter().map(Option::as_deref)).collect();
+            match writer.write(&entries).await {
+                Err(TableError::Fenced { .. }) => {
+                    let chance = u64::from(std::process::id());
+                    tokio::time::sleep(backoff.next(chance)).await;
+                }
+                written => return written.map_err(failed),
+            }
+        }
+    }
+}
+
+fn encode(name: &str, old: Option<&[u8]>, new: &Definition) -> Result<Vec<u8>, SqlError> {
+    match old {
+        Some(old) => VERSION
+            .rewrite(old, new)
+            .map_err(|cause| unreadable(name, &cause)),
+        None => VERSION
+            .encode(new)
+            .map_err(|error| SqlError::new(error.to_string())),
+    }
+}
+
+pub(crate) fn unreadable(name: &str, cause: &Unreadable) -> SqlError {
+    SqlError::new(format!("the definition of {name} can't be read: {cause}"))
+        .hint("use the release that wrote it")
+}
+
+fn failed(error: TableError) -> SqlError {
+    match error {
+        TableError::Request(error) => error.into(),
+        error => SqlError::new(error.to_string()),
+    }
+}

@@ -1,0 +1,65 @@
+//! Plain views: queries with a name. They store no rows, and run with the rights of their reader.
+
+use std::collections::BTreeSet;
+
+use datafusion::arrow::datatypes::SchemaRef;
+use datafusion::sql::sqlparser::ast::Query;
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::statement::{Emit, Kind, inline, relations};
+
+use crate::catalog::definitions::{Catalog, Definition};
+use crate::define::Draft;
+use crate::plan::result_columns::columns_over;
+
+impl Catalog {
+    /// Puts the plain views that a query reads into it. Returns their names, with those of the views that they read.
+    pub(crate) fn expand(&self, query: &mut Query) -> Result<Vec<String>, SqlError> {
+        let mut names = BTreeSet::new();
+        for name in relations(query) {
+            if let Some(view) = self.get(&name.text).filter(|it| it.kind == Kind::PlainView) {
+                names.extend(view.views.iter().cloned().chain([name.text]));
+            }
+        }
+        if !names.is_empty() {
+            let mut views = self.in_order();
+            views.retain(|(name, _)| names.contains(*name));
+            let views = views
+                .into_iter()
+                .map(|(name, view)| (name, view.statement.as_str()));
+            inline(query, &views.collect::<Vec<_>>())?;
+        }
+        Ok(names.into_iter().collect())
+    }
+
+    /// The columns of an expanded query. It reads no record.
+    pub(crate) fn columns_of(&self, query: &Query) -> Result<SchemaRef, SqlError> {
+        columns_over(query, &self.topics())
+    }
+}
+
+impl Draft<'_> {
+    pub(crate) fn plain_view(&self, mut query: Box<Query>) -> Result<Definition, SqlError> {
+        if let Some(emit) = Emit::of(&query) {
+            let error = SqlError::new(format!("a plain VIEW can't have {}", emit.clause()));
+            return Err(error.hint("add it to the query that reads the view"));
+        }
+        let views = self.catalog.expand(&mut query)?;
+        let (columns, mut names) = (self.catalog.columns_of(&query)?, BTreeSet::new());
+        if let Some(twice) = columns
+            .fields()
+            .iter()
+            .find(|it| !names.insert(it.name().clone()))
+        {
+            let error = SqlError::new(format!("column \"{}\" appears twice", twice.name()));
+            return Err(error.hint("rename one of them with AS"));
+        }
+        Ok(Definition {
+            views,
+            reads: relations(&query)
+                .into_iter()
+                .map(|name| name.text)
+                .collect(),
+            ..self.definition(Kind::PlainView)
+        })
+    }
+}

@@ -1,0 +1,235 @@
+//! Writes the `CREATE SOURCE` or `CREATE TABLE` statement that fits some records of a topic. Pure.
+
+mod lines;
+
+use mainstem_rows::schema::{ColumnType, SYSTEM_COLUMNS, identifier};
+use mainstem_schema::SchemaType;
+use mainstem_syntax::statement::Kind;
+use mainstem_views::decode::{guess_changes, guess_rows, key_fields};
+use mainstem_views::limits::PROPOSED_NAME_BYTES_MAX;
+
+/// A statement that declares a topic.
+pub(crate) struct Proposed {
+    pub(crate) statement: String,
+    /// False if the record key doesn't name the primary key. Then the statement uses the first column.
+    pub(crate) is_key_known: bool,
+}
+
+impl Proposed {
+    pub(crate) fn hint(&self) -> String {
+        let why = match self.is_key_known {
+            true => "this fits the newest records",
+            false => "the record keys don't name the PRIMARY KEY, so check it",
+        };
+        format!("{why}: {}", self.statement)
+    }
+}
+
+/// For a topic whose records have this kind of schema.
+pub(crate) fn with_schema(name: &str, topic: &str, kind: SchemaType, is_debezium: bool) -> String {
+    let (kind, format) = match kind {
+        SchemaType::Avro if is_debezium => (Kind::Table, "debezium-avro"),
+        SchemaType::Avro => (Kind::Source, "avro"),
+        SchemaType::Protobuf => (Kind::Source, "protobuf"),
+        SchemaType::Json => (Kind::Source, "json-schema"),
+    };
+    let options = [("format", format), ("nested", "typed")];
+    statement(kind, name, "", topic, &options)
+}
+
+/// `firsts` are the values that begin a partition. If the values are neither JSON objects nor CSV, the source shows each as a text.
+pub(crate) fn for_values<V: AsRef<[u8]>>(
+    name: &str,
+    topic: &str,
+    values: &[V],
+    firsts: &[V],
+) -> String {
+    let source = |columns: &str, options: &[(&str, &str)]| {
+        statement(Kind::Source, name, &format!(" ({columns})"), topic, options)
+    };
+    let mut fields = guess_rows(values);
+    fields.retain(|(field, _)| can_be_column(field));
+    if !fields.is_empty() {
+        return source(&columns(&fields), &[]);
+    }
+    match lines::guess(values, firsts) {
+        Some((delimiter, fields)) => source(
+            &columns(&fields),
+            &[("format", "csv"), ("delimiter", delimiter)],
+        ),
+        None => source("line TEXT", &[("format", "text")]),
+    }
+}
+
+/// For Debezium's events, and the record key of one of them. `None` if no event has a row.
+pub(crate) fn for_changes(
+    name: &str,
+    topic: &str,
+    events: &[impl AsRef<[u8]>],
+    key: Option<&[u8]>,
+) -> Option<Proposed> {
+    let mut fields = guess_changes(events);
+    fields.retain(|(field, _)| can_be_column(field));
+    let mut key = key.map(key_fields).unwrap_or_default();
+    let is_column = |part: &String| fields.iter().any(|(field, _)| field == part);
+    let is_key_known = !key.is_empty() && key.iter().all(is_column);
+    if !is_key_known {
+        key = vec![fields.first()?.0.clone()];
+    }
+    let key: Vec<String> = key.iter().map(|part| column_name(part, &fields)).collect();
+    let list = format!(" ({}, PRIMARY KEY ({}))", columns(&fields), key.join(", "));
+    Some(Proposed {
+        statement: statement(Kind::Table, name, &list, topic, &[("format", "debezium")]),
+        is_key_known,
+    })
+}
+
+fn columns(fields: &[(String, ColumnType)]) -> String {
+    let columns = fields
+        .iter()
+        .map(|(field, column_type)| format!("{} {column_type}", column_name(field, fields)));
+    columns.collect::<Vec<_>>().join(", ")
+}
+
+/// Names without quotes are lower case, and fit a field in any case.
+fn column_name(field: &str, all: &[(String, ColumnType)]) -> String {
+    let spellings = all
+        .iter()
+        .filter(|(other, _)| other.eq_ignore_ascii_case(field));
+    match spellings.count() {
+        1 => identifier(&field.to_ascii_lowercase()),
+        _ => identifier(field),
+    }
+}
+
+/// Whoever writes the topic chooses the names, and a terminal shows them.
+fn can_be_column(field: &str) -> bool {
+    (1..=PROPOSED_NAME_BYTES_MAX).contains(&field.len())
+        && !field.contains(char::is_control)
+        && !SYSTEM_COLUMNS
+            .iter()
+            .any(|(system, _)| system.eq_ignore_ascii_case(field))
+}
+
+fn statement(
+    kind: Kind,
+    name: &str,
+    columns: &str,
+    topic: &str,
+    options: &[(&str, &str)],
+) -> String {
+    let topic = (name != topic).then_some(("topic", topic));
+    let options = topic
+        .iter()
+        .chain(options)
+        .map(|(name, value)| format!("{name} = '{value}'"));
+    let options: Vec<String> = options.collect();
+    let name = identifier(name);
+    match options.join(", ").as_str() {
+        "" => format!("CREATE {kind} {name}{columns};"),
+        options => format!("CREATE {kind} {name}{columns} WITH ({options});"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{for_changes, for_values};
+    use mainstem_dialect::computed::parse;
+    use mainstem_syntax::statement::Statement;
+
+    #[test]
+    fn a_proposal_for_changes_has_their_rows_and_their_key() {
+        let typed = r#"{"schema":{"fields":[{"field":"after","type":"struct","fields":[{"field":"id","type":"int16"},
+            {"field":"m","type":"bytes","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"2","connect.decimal.precision":"9"}},
+            {"field":"at","type":"int64","name":"io.debezium.time.MicroTimestamp"},{"field":"v","type":"double"}]}]},
+            "payload":{"op":"c","after":{"id":1,"m":"BOI=","at":5,"v":null}}}"#;
+        for (events, key, columns, is_key_known) in [
+            (
+                r#"{"op":"d","before":{"a":1,"Id":2}} {"op":"t"} {"op":"c","after":{"a":1.5,"b":"x"}}"#,
+                r#"{"Id":2,"a":1}"#,
+                "a DOUBLE, id BIGINT, b TEXT, PRIMARY KEY (id, a)",
+                true,
+            ),
+            (
+                r#"{"op":"r","after":{"a":1}}"#,
+                r#"{"b":1}"#,
+                "a BIGINT, PRIMARY KEY (a)",
+                false,
+            ),
+            (
+                &typed.replace(' ', ""),
+                r#"{"schema":{},"payload":{"id":1}}"#,
+                "id INT, m DECIMAL(9,2), at TIMESTAMP, v DOUBLE, PRIMARY KEY (id)",
+                true,
+            ),
+        ] {
+            let events: Vec<&str> = events.split(' ').collect();
+            let found = for_changes("t", "t", &events, Some(key.as_bytes())).unwrap();
+            let wanted = format!("CREATE TABLE t ({columns}) WITH (format = 'debezium');");
+            assert_eq!(
+                (&found.statement, found.is_key_known),
+                (&wanted, is_key_known)
+            );
+            parse(&wanted).unwrap();
+        }
+        assert!(for_changes("t", "t", &[r#"{"id":1}"#], None).is_none());
+    }
+
+    #[test]
+    fn a_proposal_fits_all_values_and_parses() {
+        for (values, columns) in [
+            (
+                r#"{"a":1,"b":true} {"a":1.5,"c":{}}"#,
+                "(a DOUBLE, b BOOLEAN, c TEXT)",
+            ),
+            (
+                r#"{"a":null,"b":null,"c":1} broken {"a":1,"c":"x"}"#,
+                "(a BIGINT, b TEXT, c TEXT)",
+            ),
+            (
+                r#"{"a":"2026-01-31","b":"2026-01-31"} {"b":"2026-01-31T08:00:00Z"}"#,
+                "(a DATE, b TIMESTAMP)",
+            ),
+            (
+                r#"{"a":"20260131","b":"1234-5","c":99999999999999999999}"#,
+                "(a TEXT, b TEXT, c TEXT)",
+            ),
+            (
+                r#"{"orderId":1,"a":1,"A":1}"#,
+                r#"(orderid BIGINT, a BIGINT, "A" BIGINT)"#,
+            ),
+            (
+                r#"{"primary":1,"1st":1,"a\"b":1,"watermark":1}"#,
+                r#"("primary" BIGINT, "1st" BIGINT, "a""b" BIGINT, watermark BIGINT)"#,
+            ),
+            (r#"{"_offset":1,"":1,"\u001b[2J":1,"a":1}"#, "(a BIGINT)"),
+            (
+                r#"{"schema":{"fields":[{"field":"m","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"2"}},{"field":"id","type":"int32"}]},"payload":{"id":1,"m":"BOI="}}"#,
+                "(id INT, m DECIMAL(38,2))",
+            ),
+            (
+                r#"{"schema":{},"payload":"a"}"#,
+                "(schema TEXT, payload TEXT)",
+            ),
+            (
+                "Id;zip;day 1;01067;2026-01-31 2.5;;",
+                "(id DOUBLE, zip TEXT, day DATE) WITH (format = 'csv', delimiter = ';')",
+            ),
+            (
+                "1,\"a,b\" 2,c",
+                "(column1 BIGINT, column2 TEXT) WITH (format = 'csv', delimiter = ',')",
+            ),
+            ("hi,you hi,all", "(line TEXT) WITH (format = 'text')"),
+            ("1,2 [3]", "(line TEXT) WITH (format = 'text')"),
+        ] {
+            let values: Vec<&str> = values.split(' ').collect();
+            let proposed = for_values("t", "t", &values, &values[..1]);
+            assert_eq!(proposed, format!("CREATE SOURCE t {columns};"));
+            let parsed = parse(&proposed).unwrap().remove(0).statement;
+            assert!(
+                matches!(parsed, Statement::CreateTopic { .. }),
+                "{proposed}"
+            );
+        }
+    }
+}

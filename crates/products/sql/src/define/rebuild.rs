@@ -1,0 +1,187 @@
+//! Plans `CREATE OR REPLACE`: the new definition, and everything that depends on the old one. Pure.
+
+use std::collections::BTreeSet;
+
+use mainstem_dialect::computed::parse;
+use mainstem_exec::sink::Destination;
+use mainstem_jobs::{dead_letter_topic, late_topic};
+use mainstem_rows::schema::identifier;
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::statement::{Kind, Statement};
+
+use crate::catalog::definitions::{Catalog, Definition};
+use crate::define::{Draft, Query, check_dead_letters};
+use crate::jobs::stored_sink::stored_sink;
+
+/// One definition, before and after.
+pub(crate) struct Step {
+    pub(crate) name: String,
+    pub(crate) old: Definition,
+    pub(crate) new: Definition,
+    pub(crate) query: Option<Query>,
+    /// The table that a sink empties, in words.
+    pub(crate) emptied: Option<String>,
+}
+
+impl Step {
+    /// True if its job forgets its state and reads everything again.
+    pub(crate) fn starts_over(&self) -> bool {
+        self.query.is_some() || self.emptied.is_some()
+    }
+
+    /// The topic of a view, unless the new view writes to another one.
+    pub(crate) fn result(&self) -> Option<&str> {
+        let topic = &self.query.as_ref()?.result.topic;
+        (self.old.schema.as_ref()?.topic == *topic).then_some(topic.as_str())
+    }
+
+    /// The topics for its dead letters and late records, which would get each record twice. Those that something else uses are left out.
+    pub(crate) fn side_topics(&self, catalog: &Catalog) -> Vec<String> {
+        let dead = Some(dead_letter_topic(&self.name)).filter(|it| *it == self.old.dead_letters);
+        let late = self.old.has_late_topic.then(|| late_topic(&self.name));
+        let is_own = |topic: &String| {
+            let mut jobs = catalog.jobs().into_iter();
+            self.starts_over()
+                && catalog.over(topic).next().is_none()
+                && jobs.all(|(name, job)| name == self.name || job.dead_letters != *topic)
+        };
+        dead.into_iter().chain(late).filter(is_own).collect()
+    }
+}
+
+/// A definition and all that depend on it, in the order of their creation.
+pub(crate) fn affected<'a>(name: &str, catalog: &'a Catalog) -> Vec<(&'a str, &'a Definition)> {
+    let (mut names, mut results) = (BTreeSet::new(), BTreeSet::new());
+    let mut all = catalog.in_order();
+    all.retain(|(other, found)| {
+        let topic = catalog.topic_of(other);
+        let is_affected = *other == name
+            || found.uses().any(|used| names.contains(used))
+            || topic.is_some_and(|topic| results.contains(topic));
+        if is_affected {
+            names.insert(*other);
+            results.extend(topic.filter(|_| found.kind == Kind::View));
+        }
+        is_affected
+    });
+    all
+}
+
+/// Returns the steps, and the catalog after them. The first step has the new `statement`.
+pub(crate) fn plan(
+    name: &str,
+    (statement, text): (&Statement, &str),
+    before: &Catalog,
+) -> Result<(Vec<Step>, Catalog), SqlError> {
+    let affected = affected(name, before);
+    let mut after = before.without(|other| affected.iter().any(|(name, _)| *name == other));
+    let mut steps: Vec<Step> = Vec::new();
+    for (other, old) in affected {
+        before.check_readable(other)?;
+        let blocked = |error: SqlError| {
+            SqlError::new(format!(
+                "{other} depends on {name}, and can't be rebuilt: {}",
+                error.message
+            ))
+            .hint(format!("first: DROP {} {}", old.kind, identifier(other)))
+        };
+        let (new, query) = match other == name {
+            true => define((statement.clone(), text), old, &after)?,
+            false => again(old, &after).map_err(blocked)?,
+        };
+        let emptied = match old.kind {
+            Kind::Sink => emptied(old, (before, &after), &steps).map_err(blocked)?,
+            _ => None,
+        };
+        after.append(other.to_owned(), new.clone());
+        steps.push(Step {
+            name: other.to_owned(),
+            old: old.clone(),
+            new,
+            query,
+            emptied,
+        });
+    }
+    Ok((steps, after))
+}
+
+fn define(
+    (statement, text): (Statement, &str),
+    old: &Definition,
+    catalog: &Catalog,
+) -> Result<(Definition, Option<Query>), SqlError> {
+    let draft = Draft {
+        statement: text,
+        directory: old.directory.as_ref(),
+        catalog,
+    };
+    match statement {
+        Statement::CreateTopic { schema, .. } => Ok((draft.topic(schema), None)),
+        Statement::CreatePlainView { query, .. } => Ok((draft.plain_view(query)?, None)),
+        Statement::CreateView {
+            name,
+            query,
+            options,
+        } => {
+            let (new, query) = draft.view(&name, query, options)?;
+            check_dead_letters(&new, catalog)?;
+            Ok((new, Some(query)))
+        }
+        _ => Err(SqlError::new(
+            "an INSERT can't take back the rows that it has written",
+        )),
+    }
+}
+
+/// Plans a stored statement for its new inputs.
+fn again(old: &Definition, catalog: &Catalog) -> Result<(Definition, Option<Query>), SqlError> {
+    let kept = Definition {
+        waits_for: None,
+        ..old.clone()
+    };
+    if matches!(old.kind, Kind::Source | Kind::Table | Kind::Sink) {
+        return Ok((kept, None));
+    }
+    let parsed = parse(&old.statement)?.pop();
+    let parsed = parsed.ok_or_else(|| SqlError::new("its statement is empty"))?;
+    let (new, query) = define((parsed.statement, &old.statement), old, catalog)?;
+    Ok((
+        Definition {
+            owner: kept.owner,
+            is_paused: kept.is_paused,
+            ..new
+        },
+        query,
+    ))
+}
+
+/// The table that a sink must empty, because its topic starts over.
+fn emptied(
+    sink: &Definition,
+    (before, after): (&Catalog, &Catalog),
+    steps: &[Step],
+) -> Result<Option<String>, SqlError> {
+    let destination = stored_sink(sink, after)?.destination();
+    let rows = |catalog: &Catalog| catalog.get(sink.reads.first()?)?.schema.clone();
+    let Some((old, new)) = rows(before)
+        .zip(rows(after))
+        .filter(|(old, new)| old.has_room_for(new))
+    else {
+        return Err(SqlError::new(
+            "its table has another key or other column types",
+        ));
+    };
+    if old.topic == new.topic && steps.iter().all(|step| step.result() != Some(&new.topic)) {
+        return Ok(None);
+    }
+    match destination {
+        Destination::Table {
+            system: system @ ("sqlite" | "postgres" | "mysql" | "mariadb"),
+            table,
+            ..
+        } => Ok(Some(format!("table {table} in {system}"))),
+        _ => Err(SqlError::new(
+            "its target has the old rows, and only a table in a SQL database can be refilled",
+        )),
+    }
+}

@@ -1,0 +1,355 @@
+//! A source or table in Flink's SQL: its records, their fields as text, and its rows. Records that don't fit become dead letters.
+//!
+//! A TABLE doesn't use `upsert-kafka`. There, the record key would identify a row, and a broken record would replace a good one.
+
+use mainstem_rows::schema::{Column, ColumnType, Format, SYSTEM_COLUMNS, TopicSchema};
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::statement::names_system_column;
+use mainstem_views::decode::Cause;
+
+use super::fields::{has_collection, misfits, nullable, unconverted, value};
+use super::{
+    Difference, INSTANT, JOB_HEADER, LOCAL, MESSAGE_HEADER, Printer, Sql, Table, commas, interval,
+    name, options, refusal, text, type_name,
+};
+use crate::jobs::view::View;
+
+const JSON: &str = "CAST(`$value` AS STRING)";
+const KEY: &str = "CAST(`$key` AS STRING)";
+
+pub(super) struct Input<'a> {
+    pub(super) called: &'a str,
+    pub(super) rows: &'a TopicSchema,
+    pub(super) view: &'a View,
+}
+
+pub(super) struct Translated {
+    pub(super) table: Table,
+    pub(super) views: [String; 2],
+    /// Selects its dead letters.
+    pub(super) letters: String,
+}
+
+impl Input<'_> {
+    pub(super) fn translate(
+        &self,
+        printer: &mut Printer,
+        group: &str,
+    ) -> Result<Translated, SqlError> {
+        let (called, rows) = (self.called, self.rows);
+        if rows.format != Format::Json {
+            return Err(refusal(format!(
+                "the format of {called}, which isn't plain JSON,"
+            )));
+        }
+        printer.note_if(!rows.is_table(), Difference::NotJson);
+        printer.note_if(rows.watermark.is_some(), Difference::Late);
+        printer.note_if(
+            self.stored().any(|it| has_collection(&it.column_type)),
+            Difference::Collections,
+        );
+        let mut fields = vec!["*".to_owned()];
+        if rows.is_table() {
+            for column in self.stored() {
+                fields.push(format!("{} AS {}", self.field(column)?, name(&column.name)));
+            }
+            fields.push(format!(
+                "`$value` IS NULL OR {JSON} IS JSON OBJECT AS `$is_object`"
+            ));
+        }
+        let fields = format!(
+            "CREATE TEMPORARY VIEW {} AS SELECT\n  {}\nFROM {}",
+            self.part("fields"),
+            fields.join(",\n  "),
+            self.part("records")
+        );
+        Ok(Translated {
+            table: self.records(printer, group)?,
+            views: [fields, self.relation(printer)?],
+            letters: self.letters(),
+        })
+    }
+
+    fn part(&self, part: &str) -> String {
+        name(&format!("{}${part}", self.called))
+    }
+
+    fn stored(&self) -> impl Iterator<Item = &Column> {
+        self.rows
+            .stored_places()
+            .into_iter()
+            .map(|at| &self.rows.columns[at])
+    }
+
+    fn key(&self) -> impl Iterator<Item = &Column> {
+        self.rows
+            .primary_key
+            .iter()
+            .map(|at| &self.rows.columns[*at])
+    }
+
+    /// A field of the records. Flink's JSON format drops deletions, so a TABLE takes its fields from the bytes.
+    fn field(&self, column: &Column) -> Sql {
+        if !self.rows.is_table() {
+            return Ok(name(&column.name));
+        }
+        if column.column_type.is_nested() || column.name.contains(['"', '\\', ',', '\n', '\r']) {
+            return Err(refusal(format!(
+                "the type or name of column \"{}\" in the table {}",
+                column.name, self.called
+            )));
+        }
+        let path = text(&format!("lax $[\"{}\"]", column.name));
+        let field = format!("JSON_VALUE({JSON}, {path})");
+        let field =
+            format!("CASE WHEN {field} IS NULL THEN JSON_QUERY({JSON}, {path}) ELSE {field} END");
+        if self.key().all(|it| it != column) {
+            return Ok(field);
+        }
+        let whole = if self.rows.primary_key.len() == 1 {
+            KEY
+        } else {
+            "NULL"
+        };
+        Ok(format!(
+            "CASE WHEN `$value` IS NOT NULL THEN {field} WHEN {KEY} IS JSON OBJECT THEN JSON_VALUE({KEY}, {path}) ELSE {whole} END"
+        ))
+    }
+
+    /// The name and the value of each column, then of each system column.
+    fn values(
+        &self,
+        printer: &mut Printer,
+        field: impl Fn(&Column) -> Sql,
+    ) -> Result<Vec<(String, String)>, SqlError> {
+        let system = [
+            KEY.to_owned(),
+            "`$partition`".to_owned(),
+            "`$offset`".to_owned(),
+            format!("CAST(`$time` AS {LOCAL})"),
+        ];
+        let system_names = SYSTEM_COLUMNS.map(|(called, _)| called.to_owned());
+        printer.columns = system_names.clone().into_iter().zip(system).collect();
+        for column in self.stored() {
+            printer.columns.insert(
+                column.name.clone(),
+                value(&field(column)?, &column.column_type, self.rows),
+            );
+        }
+        for (at, column) in self.rows.columns.iter().enumerate() {
+            let Some(formula) = self.rows.computed.get(&column.name) else {
+                continue;
+            };
+            let mut formula = printer.formula(formula)?;
+            if !self.rows.is_processing_time(at) {
+                formula = format!(
+                    "CAST({formula} AS {})",
+                    type_name(&column.column_type, LOCAL)
+                );
+            }
+            printer.columns.insert(column.name.clone(), formula);
+        }
+        let names = self
+            .rows
+            .columns
+            .iter()
+            .map(|it| it.name.clone())
+            .chain(system_names);
+        Ok(names
+            .filter_map(|it| printer.columns.remove_entry(&it))
+            .collect())
+    }
+
+    fn records(&self, printer: &mut Printer, group: &str) -> Result<Table, SqlError> {
+        let (mut columns, mut settings) = match self.rows.is_table() {
+            true => (
+                vec!["`$value` BYTES".to_owned()],
+                options(&[("value.format", "raw")]),
+            ),
+            false => (
+                self.stored()
+                    .map(|it| {
+                        format!(
+                            "{} {}",
+                            name(&it.name),
+                            type_name(&unconverted(&it.column_type), INSTANT)
+                        )
+                    })
+                    .collect(),
+                options(&[
+                    ("value.format", "json"),
+                    ("value.json.ignore-parse-errors", "true"),
+                    ("value.json.timestamp-format.standard", "ISO-8601"),
+                ]),
+            ),
+        };
+        columns.extend(
+            [
+                "`$key` BYTES",
+                "`$partition` INT METADATA FROM 'partition' VIRTUAL",
+                "`$offset` BIGINT METADATA FROM 'offset' VIRTUAL",
+                "`$time` TIMESTAMP_LTZ(3) METADATA FROM 'timestamp' VIRTUAL",
+            ]
+            .map(str::to_owned),
+        );
+        if let Some(watermark) = self.rows.watermark {
+            let (_, time) = self
+                .values(printer, |it| self.field(it))?
+                .swap_remove(watermark.column);
+            // A record without a time would fail the job before it can become a dead letter.
+            columns.push(format!("`$event` AS COALESCE(CAST({time} AS TIMESTAMP(3)), TIMESTAMP '1970-01-01 00:00:00.000')"));
+            // In Flink, a row at the watermark is late already.
+            let delay = (watermark.delay + self.view.lateness) / 1000 * 1000 + 1000;
+            columns.push(format!(
+                "WATERMARK FOR `$event` AS `$event` - {}",
+                interval(delay)?
+            ));
+        }
+        settings.extend(options(&[
+            ("connector", "kafka"),
+            ("topic", &self.rows.topic),
+            ("key.format", "raw"),
+            ("key.fields", "$key"),
+            ("value.fields-include", "EXCEPT_KEY"),
+            ("scan.startup.mode", "earliest-offset"),
+            ("scan.topic-partition-discovery.interval", "10 s"),
+            ("properties.group.id", group),
+            ("properties.isolation.level", "read_committed"),
+        ]));
+        Ok(Table {
+            name: self.part("records"),
+            columns,
+            options: settings,
+        })
+    }
+
+    /// Why a record doesn't fit, or NULL.
+    fn cause(&self) -> String {
+        let mut causes = Vec::new();
+        if self.rows.is_table() {
+            causes.push((
+                format!("NOT `$is_object` AND {JSON} IS JSON"),
+                Cause::NotObject,
+            ));
+            causes.push(("NOT `$is_object`".to_owned(), Cause::NotJson));
+        }
+        let time = self
+            .rows
+            .watermark
+            .and_then(|it| self.rows.columns.get(it.column));
+        for column in self.stored() {
+            let (field, of) = (name(&column.name), &column.column_type);
+            let article = if *of == ColumnType::Int { "an" } else { "a" };
+            let cause = || Cause::Type {
+                column: column.name.clone(),
+                column_type: format!("{article} {of}"),
+                example: None,
+            };
+            causes.extend(
+                misfits(&field, of, self.rows)
+                    .into_iter()
+                    .map(|misfit| (misfit, cause())),
+            );
+            if !column.nullable || time == Some(column) {
+                let is_in_value = self.rows.is_table() && self.key().all(|it| it != column);
+                let unless_deleted = if is_in_value {
+                    " AND `$value` IS NOT NULL"
+                } else {
+                    ""
+                };
+                causes.push((
+                    format!(
+                        "{} IS NULL{unless_deleted}",
+                        nullable(&field, of, self.rows)
+                    ),
+                    Cause::Missing {
+                        column: column.name.clone(),
+                    },
+                ));
+            }
+        }
+        let cases = causes
+            .iter()
+            .map(|(when, cause)| format!("WHEN {when} THEN {}", text(&cause.to_string())));
+        match causes.is_empty() {
+            true => "CAST(NULL AS STRING)".to_owned(),
+            false => format!("CASE\n  {}\nEND", Vec::from_iter(cases).join("\n  ")),
+        }
+    }
+
+    /// The view that the query reads.
+    fn relation(&self, printer: &mut Printer) -> Sql {
+        let mut values = self.values(printer, |it| Ok(name(&it.name)))?;
+        if let Some(watermark) = self.rows.watermark {
+            "`$event`".clone_into(&mut values[watermark.column].1);
+        }
+        let all = Vec::from_iter(
+            values
+                .iter()
+                .map(|(called, value)| format!("{value} AS {}", name(called))),
+        )
+        .join(",\n  ");
+        let system = values
+            .iter()
+            .skip(self.rows.columns.len())
+            .filter(|_| names_system_column(&self.view.query));
+        let shown = commas(
+            values
+                .iter()
+                .take(self.rows.shown().len())
+                .chain(system)
+                .map(|(called, _)| name(called)),
+        );
+        let fitting = format!(
+            "FROM {} WHERE ({}) IS NULL",
+            self.part("fields"),
+            self.cause()
+        );
+        let latest = |rows: String, order: &str| {
+            let key = commas(self.key().map(|it| name(&it.name)));
+            format!(
+                "(SELECT *, ROW_NUMBER() OVER (PARTITION BY {key} ORDER BY {order} DESC) AS `$age` FROM ({rows})) WHERE `$age` = 1"
+            )
+        };
+        let rows = match self.rows.watermark {
+            _ if !self.rows.is_table() => format!("(SELECT\n  {all}\n{fitting})"),
+            // Flink allows no filter after the versions of a table.
+            Some(watermark) if printer.versioned.contains(self.called) => latest(
+                format!("SELECT\n  {all}\n{fitting} AND `$value` IS NOT NULL"),
+                &name(&values[watermark.column].0),
+            ),
+            _ => {
+                latest(
+                    format!("SELECT\n  {all},\n  `$value` IS NULL AS `$is_deleted`\n{fitting}"),
+                    "PROCTIME()",
+                ) + " AND NOT `$is_deleted`"
+            }
+        };
+        Ok(format!(
+            "CREATE TEMPORARY VIEW {} AS SELECT {shown} FROM {rows}",
+            name(self.called)
+        ))
+    }
+
+    fn letters(&self) -> String {
+        let headers = [
+            (JOB_HEADER, text(&self.view.name)),
+            ("__connect.errors.topic", text(&self.rows.topic)),
+            ("__connect.errors.partition", "`$partition`".to_owned()),
+            ("__connect.errors.offset", "`$offset`".to_owned()),
+            (MESSAGE_HEADER, "`$cause`".to_owned()),
+        ];
+        let headers = commas(headers.map(|(key, value)| {
+            format!("CAST('{key}' AS STRING), CAST(CAST({value} AS STRING) AS BYTES)")
+        }));
+        let value = match self.rows.is_table() {
+            true => "`$value`".to_owned(),
+            false => format!("CAST({} AS BYTES)", super::output::object(self.stored())),
+        };
+        format!(
+            "SELECT `$key`, {value}, MAP[{headers}]\nFROM (SELECT *, {} AS `$cause` FROM {}) WHERE `$cause` IS NOT NULL",
+            self.cause(),
+            self.part("fields")
+        )
+    }
+}

@@ -1,0 +1,10 @@
+//! Views and sinks as jobs: the workers that run them, and what they report.
+
+pub(crate) mod abilities;
+pub(crate) mod flink;
+pub(crate) mod owners;
+pub(crate) mod report;
+pub(crate) mod stored_sink;
+pub(crate) mod view;
+pub(crate) mod watch;
+pub(crate) mod worker;

@@ -1,0 +1,283 @@
+//! What workers tell about their jobs, in a compacted topic. Sessions, dashboards and alerts read it.
+
+use std::collections::BTreeMap;
+
+use mainstem_access::own_names;
+use mainstem_client::stored::{Version, field};
+use mainstem_client::{
+    ClientError, Cluster, Deliveries, LogTable, NewRecord, Producer, ProducerOptions,
+};
+use mainstem_exec::topics::create_topic;
+use mainstem_jobs::{EventTime, Status};
+use mainstem_protocol::Str;
+use mainstem_syntax::error::SqlError;
+use serde::{Deserialize, Serialize};
+
+use crate::catalog::definitions::{Definition, unreadable};
+
+/// The topic with the newest report of each job.
+pub(crate) const REPORTS: &str = own_names::REPORTS_TOPIC;
+
+const VERSION: Version = Version(1);
+
+/// Small segments: the active one isn't compacted, and every reader starts with the first record.
+const CONFIGS: [(&str, &str); 3] = [
+    ("cleanup.policy", "compact"),
+    ("segment.bytes", "1048576"),
+    ("min.cleanable.dirty.ratio", "0.1"),
+];
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum JobState {
+    /// It reads its state, or connects to the system that it writes to.
+    #[default]
+    Starting,
+    Running,
+    /// It waits for something that is down, slow or missing, and continues by itself.
+    Retrying,
+    Paused,
+    Failed,
+}
+
+impl std::fmt::Display for JobState {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.write_str(match self {
+            Self::Starting => "starting",
+            Self::Running => "running",
+            Self::Retrying => "retrying",
+            Self::Paused => "paused",
+            Self::Failed => "failed",
+        })
+    }
+}
+
+/// How a job is doing.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Report {
+    /// The id of its worker, and where that runs.
+    pub worker_id: String,
+    pub worker: String,
+    /// The number of its definition, and how often it was restarted.
+    pub run: (u64, u64),
+    pub state: JobState,
+    /// Records read and written since it started.
+    pub read: u64,
+    pub written: u64,
+    /// The sum of the next offsets of its partitions.
+    pub processed: u64,
+    /// Records that it hasn't processed yet.
+    pub lag: u64,
+    /// How old a record was when its result was committed, in milliseconds.
+    pub delay_ms: u64,
+    /// When its last step was committed, in milliseconds since 1970.
+    pub committed_at_ms: Option<i64>,
+    /// The memory that its state uses.
+    pub state_bytes: u64,
+    /// The size of its state on the disk of its worker.
+    #[serde(default)]
+    pub disk_bytes: u64,
+    /// Dead letters by cause, since the job was created.
+    pub dead_letters: BTreeMap<String, u64>,
+    /// `None` if its query doesn't need watermarks.
+    pub event_time: Option<TimeReport>,
+    /// Why it failed, or the last problem that needs attention.
+    pub problem: Option<String>,
+    /// The part of the problem that says why its rows may be wrong.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub doubt: Option<String>,
+}
+
+/// Where a job is in event time.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TimeReport {
+    /// In milliseconds since 1970. `None` until each partition has an event or is idle.
+    pub watermark_ms: Option<i64>,
+    /// The topic and partition that hold the watermark back while others are ahead.
+    pub waits_for: Option<(String, i32)>,
+    /// Late records since the job was created.
+    pub late: u64,
+}
+
+impl TimeReport {
+    fn new(time: EventTime) -> Self {
+        Self {
+            watermark_ms: time.watermark.map(|micros| micros.div_euclid(1000)),
+            waits_for: time
+                .waits_for
+                .map(|(topic, index)| (topic.to_string(), index)),
+            late: time.late,
+        }
+    }
+
+    /// The partition that the job waits for, such as `orders-3`.
+    pub fn awaited(&self) -> Option<String> {
+        let (topic, index) = self.waits_for.as_ref()?;
+        Some(format!("{topic}-{index}"))
+    }
+}
+
+impl Report {
+    /// Why the job has failed.
+    pub fn failure(&self) -> Option<&str> {
+        let problem = self.problem.as_deref();
+        problem.filter(|_| self.state == JobState::Failed)
+    }
+
+    /// The failure of a definition that this release can't read. It needs no worker.
+    pub(crate) fn of_unreadable(name: &str, definition: &Definition) -> Option<Self> {
+        Some(Self {
+            run: definition.run(),
+            state: JobState::Failed,
+            problem: Some(unreadable(name, definition.unreadable.as_ref()?).message),
+            ..Self::default()
+        })
+    }
+
+    /// Reads a stored report. An unreadable one counts as a failure, so that nobody waits for it.
+    fn decode(stored: &[u8]) -> Self {
+        VERSION.decode(stored).unwrap_or_else(|cause| Self {
+            worker_id: field(stored, "worker_id"),
+            worker: field(stored, "worker"),
+            run: field(stored, "run"),
+            state: JobState::Failed,
+            problem: Some(format!("its report in {REPORTS} can't be read: {cause}")),
+            ..Self::default()
+        })
+    }
+
+    pub(crate) fn new(
+        (worker_id, worker): &(String, String),
+        definition: &Definition,
+        status: &Status,
+    ) -> Self {
+        let failure = status.failure();
+        let state = match (&failure, status.is_paused()) {
+            (Some(_), _) => JobState::Failed,
+            (None, true) => JobState::Paused,
+            (None, false) if status.is_retrying() => JobState::Retrying,
+            (None, false) if status.has_started() => JobState::Running,
+            (None, false) => JobState::Starting,
+        };
+        Self {
+            worker_id: worker_id.clone(),
+            worker: worker.clone(),
+            run: definition.run(),
+            state,
+            read: status.read(),
+            written: status.written(),
+            processed: status.processed(),
+            lag: status.lag(),
+            delay_ms: u64::try_from(status.delay().as_millis()).unwrap_or(u64::MAX),
+            committed_at_ms: status.committed_at(),
+            state_bytes: status.state_bytes(),
+            disk_bytes: status.disk_bytes(),
+            dead_letters: status.dead_letters(),
+            event_time: status.event_time().map(TimeReport::new),
+            problem: failure.or_else(|| status.open_problem()),
+            doubt: status.doubt(),
+        }
+    }
+}
+
+/// The newest reports of all jobs. Opens `table` as soon as the topic exists.
+pub(crate) async fn read_reports(
+    cluster: &Cluster,
+    table: &mut Option<LogTable>,
+) -> Result<BTreeMap<String, Report>, SqlError> {
+    if table.is_none() && cluster.find_topic(REPORTS).await?.is_some() {
+        let opened = LogTable::open(cluster, REPORTS).await;
+        *table = Some(opened.map_err(|error| SqlError::new(error.to_string()))?);
+    }
+    let Some(table) = table else {
+        return Ok(BTreeMap::new());
+    };
+    Ok(table.read(|entries| {
+        let reports = entries.iter().filter_map(|(name, report)| {
+            let name = std::str::from_utf8(name).ok()?.to_owned();
+            Some((name, Report::decode(report)))
+        });
+        reports.collect()
+    }))
+}
+
+/// Publishes the reports of a worker.
+pub(crate) struct Reporter {
+    cluster: Cluster,
+    producer: Producer,
+    published: BTreeMap<String, Report>,
+    /// The reports of the last call. A job whose counters don't change any more is idle.
+    seen: BTreeMap<String, Report>,
+    topic_exists: bool,
+}
+
+impl Reporter {
+    pub(crate) fn new(cluster: &Cluster) -> Self {
+        Self {
+            cluster: cluster.clone(),
+            producer: Producer::new(cluster, ProducerOptions::default()),
+            published: BTreeMap::new(),
+            seen: BTreeMap::new(),
+            topic_exists: false,
+        }
+    }
+
+    /// Writes the reports that have changed. While a job works, its counters are only written `with_counters`.
+    pub(crate) async fn publish(
+        &mut self,
+        reports: BTreeMap<String, Report>,
+        with_counters: bool,
+    ) -> Result<(), ClientError> {
+        let topic = Str::from_static(REPORTS);
+        let mut deliveries = Deliveries::default();
+        // Another worker reports on a job that has moved. If the job comes back, even an equal report is news.
+        self.published.retain(|name, _| reports.contains_key(name));
+        for (name, report) in &reports {
+            let is_news = match self.published.get(name) {
+                Some(old) if old == report => false,
+                Some(old) if (old.run, old.state) == (report.run, report.state) => {
+                    with_counters || self.seen.get(name) == Some(report)
+                }
+                _ => true,
+            };
+            if !is_news {
+                continue;
+            }
+            if !self.topic_exists {
+                create_topic(&self.cluster, REPORTS, &CONFIGS).await?;
+                self.topic_exists = true;
+            }
+            let value = VERSION.encode(report).unwrap_or_default(); // all keys are text
+            let record = NewRecord::new(&topic, Some(name.as_bytes()), Some(&value));
+            deliveries.push(self.producer.send(record).await?);
+            self.published.insert(name.clone(), report.clone());
+        }
+        self.seen = reports;
+        Ok(deliveries.settle().await?)
+    }
+
+    /// Removes the reports of jobs that don't exist any more.
+    pub(crate) async fn remove(&mut self, names: Vec<String>) -> Result<(), ClientError> {
+        let topic = Str::from_static(REPORTS);
+        let mut deliveries = Deliveries::default();
+        for name in names {
+            let record = NewRecord::new(&topic, Some(name.as_bytes()), None);
+            deliveries.push(self.producer.send(record).await?);
+            self.published.remove(&name);
+        }
+        Ok(deliveries.settle().await?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_newer_report_is_a_failure_of_its_run() {
+        let report = Report::decode(br#"{"version":2,"worker_id":"w","run":[7,1]}"#);
+        assert_eq!((report.worker_id.as_str(), report.run), ("w", (7, 1)));
+        let failure = report.failure().expect("failed");
+        assert!(failure.contains("format version 2"), "{failure}");
+    }
+}

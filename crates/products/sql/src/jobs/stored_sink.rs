@@ -1,0 +1,26 @@
+//! Turns a stored definition back into its sink.
+
+use mainstem_exec::sink::SinkJob;
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::statement::Statement;
+
+use crate::catalog::definitions::{Catalog, Definition};
+
+/// The sink that a definition stores.
+pub(crate) fn stored_sink(definition: &Definition, catalog: &Catalog) -> Result<SinkJob, SqlError> {
+    let parsed = mainstem_dialect::computed::parse(&definition.statement)?
+        .into_iter()
+        .next();
+    let Some(Statement::CreateSink {
+        name,
+        from,
+        options,
+    }) = parsed.map(|parsed| parsed.statement)
+    else {
+        return Err(SqlError::new("this isn't a sink"));
+    };
+    let source = catalog.topics().get(&from.text).cloned();
+    let source = source.ok_or_else(|| SqlError::new(format!("{} doesn't exist", from.text)))?;
+    let sink = SinkJob::new(&name, source, options, definition.directory.as_ref())?;
+    Ok(sink.refilling(definition.is_rebuilt, definition.refills_from.clone()))
+}

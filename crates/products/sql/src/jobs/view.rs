@@ -1,0 +1,279 @@
+//! A materialized view as a job: its query runs on records as they come, and its result goes to a topic.
+
+mod engine;
+mod insert;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use datafusion::sql::sqlparser::ast;
+use mainstem_access::Rights;
+use mainstem_dialect::meaning::Edition;
+use mainstem_dialect::memory;
+use mainstem_exec::grants::view_grants;
+use mainstem_exec::view_job::run_view;
+use mainstem_jobs::{Body, Host, Job, JobError, Status};
+use mainstem_protocol::Str;
+use mainstem_registry::Registry;
+use mainstem_rows::schema::{Format, TopicSchema};
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::limits::SPAN_DAYS_MAX;
+use mainstem_syntax::statement::{Name, Options, span};
+use mainstem_views::body::ViewBody;
+use mainstem_views::limits::{DEDUPE_WITHIN, IDLE_TIME};
+use mainstem_views::registry::sql_error;
+
+use crate::plan;
+use crate::plan::Rules;
+
+/// The definition of a view.
+#[derive(Clone, Debug)]
+pub(crate) struct View {
+    pub(crate) name: String,
+    /// The topic that holds the result.
+    pub(crate) topic: String,
+    format: Format,
+    /// The topic for records and rows that can't be processed.
+    pub(crate) dead_letters: String,
+    /// How long windows stay open after their end, in microseconds.
+    pub(crate) lateness: i64,
+    /// How long `DISTINCT ON` stores a key, in microseconds.
+    dedupe_within: i64,
+    /// How long joins and distinct aggregates store the rows of a source, in microseconds.
+    pub(crate) ttl: Option<i64>,
+    /// When a silent partition stops holding the watermark back. `None`: never.
+    pub(crate) idle: Option<Duration>,
+    pub(crate) query: Box<ast::Query>,
+    /// All sources, tables and views that the query can use.
+    pub(crate) topics: Arc<BTreeMap<String, TopicSchema>>,
+    /// The source or table that gets the result, if it isn't a topic of the view's own.
+    pub(crate) into: Option<(Name, TopicSchema)>,
+    pub(crate) edition: Edition,
+    /// Set if it runs on Flink.
+    pub(crate) flink: Option<engine::OnFlink>,
+}
+
+impl View {
+    /// Reads the options of a view over `topics`.
+    pub(crate) fn new(
+        name: &Name,
+        query: Box<ast::Query>,
+        mut options: Options,
+        topics: Arc<BTreeMap<String, TopicSchema>>,
+    ) -> Result<Self, SqlError> {
+        let topic = Self::topic(name, &mut options);
+        let format = options.choose("format", &[("json", Format::Json), ("avro", Format::AVRO)])?;
+        let flink = engine::OnFlink::take(&mut options)?;
+        let view = Self::writing_to(
+            (topic, format.unwrap_or(Format::Json)),
+            &name.text,
+            query,
+            options,
+            topics,
+        )?;
+        Ok(Self { flink, ..view })
+    }
+
+    /// Reads the options that views and `INSERT INTO` share.
+    fn writing_to(
+        (topic, format): (String, Format),
+        name: &str,
+        query: Box<ast::Query>,
+        mut options: Options,
+        topics: Arc<BTreeMap<String, TopicSchema>>,
+    ) -> Result<Self, SqlError> {
+        let dead_letters = options.dead_letters(name);
+        let lateness = options.span("lateness")?.unwrap_or(0);
+        let dedupe_within = options.span("dedupe.within")?.unwrap_or(DEDUPE_WITHIN);
+        let ttl = state_ttl(&mut options)?;
+        let idle = idle_time(&mut options)?;
+        options.finish()?;
+        Ok(Self {
+            name: name.to_owned(),
+            topic,
+            format,
+            dead_letters,
+            lateness,
+            dedupe_within,
+            ttl,
+            idle,
+            query,
+            topics,
+            into: None,
+            flink: None,
+            edition: Edition::PostgreSql,
+        })
+    }
+
+    /// Takes the option for the topic of the result.
+    pub(crate) fn topic(name: &Name, options: &mut Options) -> String {
+        options
+            .take("topic")
+            .map_or_else(|| name.text.clone(), |(topic, _)| topic)
+    }
+
+    /// A query that writes to a source or table. `name` is that of the job.
+    pub(crate) fn insert(
+        name: &str,
+        into: &Name,
+        query: Box<ast::Query>,
+        options: Options,
+        topics: Arc<BTreeMap<String, TopicSchema>>,
+    ) -> Result<Self, SqlError> {
+        let target = topics.get(&into.text).map(TopicSchema::stored);
+        let missing = || SqlError::new(format!("there is no source or table \"{}\"", into.text));
+        let target = target.ok_or_else(|| missing().at(into.place))?;
+        let query = insert::aligned(query, &target, &topics)?;
+        let view = Self::writing_to(
+            (target.topic.clone(), target.format),
+            name,
+            query,
+            options,
+            topics,
+        )?;
+        Ok(Self {
+            into: Some((into.clone(), target)),
+            ..view
+        })
+    }
+
+    pub(crate) fn rules(&self) -> Rules {
+        Rules {
+            edition: self.edition,
+            ttl: self.ttl,
+        }
+    }
+
+    /// Plans the query. Also returns the schema of its result. Fails if a view can't run it.
+    pub(crate) fn plan(&self) -> Result<(ViewBody, TopicSchema), SqlError> {
+        let (mut body, mut result) =
+            plan::view_by(&self.query, &self.topics, &self.topic, self.rules())?;
+        if let Some((name, target)) = &self.into {
+            // A declared table has no column for a hidden key.
+            if let Some(missing) = body.missing_key.take() {
+                return Err(missing);
+            }
+            let key = insert::fit(&result, target).map_err(|error| error.at(name.place))?;
+            body.set_key(key);
+        }
+        (body.lateness, body.idle) = (self.lateness, self.idle);
+        body.dedupe_within = self.dedupe_within;
+        self.check_late_topic(&body)?;
+        result.format = self.format;
+        if self.flink.is_some() {
+            // Flink's tasks write side by side, so the rows aren't in the order of their event time.
+            (result.watermark, result.follows) = (None, None);
+            result
+                .closed
+                .iter_mut()
+                .for_each(|closed| closed.bounds.clear());
+        }
+        Ok((body, result))
+    }
+
+    /// Why the view's results may be wrong, if its edition is the cause.
+    pub(crate) fn doubt(&self) -> Option<String> {
+        if self.edition == Edition::PostgreSql {
+            return None;
+        }
+        let cause = match plan::view(&self.query, &self.topics, &self.topic) {
+            Ok((body, _)) if !body.is_corrected => return None,
+            Ok(_) => "its results can differ from those of the same SELECT".to_owned(),
+            Err(error) => error.message,
+        };
+        Some(format!(
+            "{} keeps the rules of the older version that created it, and {cause}; to correct that, drop it, delete its topic and create it again",
+            self.name
+        ))
+    }
+
+    /// Fails if late records would flow back into the view, or mix with what it writes.
+    fn check_late_topic(&self, body: &ViewBody) -> Result<(), SqlError> {
+        let job = self.job(body);
+        let (late, result) = (job.late_topic(), Str::from(&self.topic));
+        let mut used = job
+            .tables
+            .iter()
+            .chain(&job.streams)
+            .chain([&result, &job.dead_letters]);
+        if body.timing().topics.is_empty() || used.all(|topic| *topic != late) {
+            return Ok(());
+        }
+        let message = format!("the view uses topic {late}, so its late records can't go there");
+        Err(SqlError::new(message).hint("give the view another name"))
+    }
+
+    /// Registers the schemas of the result, so that a refusal stops the statement before anything is created.
+    pub(crate) async fn register(
+        &self,
+        body: ViewBody,
+        registry: Registry,
+    ) -> Result<(), SqlError> {
+        let mut body = body.with_registry(registry, self.format);
+        body.resolve_schemas(&[]).await.map_err(sql_error)
+    }
+
+    /// The view's job. `body` is any plan of its query.
+    pub(crate) fn job(&self, body: &ViewBody) -> Job {
+        body.job(&self.name, &self.dead_letters)
+    }
+
+    /// Keeps the result up to date until the job is stopped. It decodes only with schemas that its owner may read.
+    ///
+    /// It needs a thread of its own.
+    pub(crate) async fn run(
+        self,
+        (host, registry): (Host, Registry),
+        owner: Rights,
+        status: Arc<Status>,
+    ) -> Result<(), JobError> {
+        let watched = status.clone();
+        memory::cancel_when(move || watched.is_stopped());
+        let planned = self.plan();
+        let (first, _) = planned.map_err(|error| JobError::Body(Box::new(error)))?;
+        if let Some(doubt) = self.doubt() {
+            status.warn(doubt);
+        }
+        let job = self.job(&first);
+        let registry = registry.with_rights(&owner);
+        let body = || {
+            let planned = self.plan(); // depends on nothing but the query
+            let (body, _) = planned.expect("the same query was planned before");
+            body.with_registry(registry.clone(), self.format)
+        };
+        let mut log = host.log(|all| all.working_for(&owner, view_grants(&job, &first)));
+        drop(first);
+        run_view(&mut log, &job, &body, &status).await
+    }
+}
+
+fn state_ttl(options: &mut Options) -> Result<Option<i64>, SqlError> {
+    let Some((text, place)) = options.take("state.ttl") else {
+        return Ok(None);
+    };
+    match span(&text, place)? {
+        // In Flink, 0 means "forever".
+        0 => Err(SqlError::new("state.ttl must be longer than 0")
+            .hint(format!("the longest is '{SPAN_DAYS_MAX} days'"))
+            .at(place)),
+        ttl => Ok(Some(ttl)),
+    }
+}
+
+fn idle_time(options: &mut Options) -> Result<Option<Duration>, SqlError> {
+    let Some((text, place)) = options.take("idle.timeout") else {
+        return Ok(Some(IDLE_TIME));
+    };
+    if text.eq_ignore_ascii_case("off") {
+        return Ok(None);
+    }
+    let time = Duration::from_micros(span(&text, place)?.unsigned_abs());
+    if time < mainstem_jobs::limits::LOOK {
+        let hint = "to wait for silent partitions forever: idle.timeout = 'off'";
+        return Err(SqlError::new("idle.timeout must be at least 1 second")
+            .hint(hint)
+            .at(place));
+    }
+    Ok(Some(time))
+}

@@ -1,0 +1,282 @@
+//! SQL's part of a [worker](mainstem_jobs::worker). Each view, sink or `INSERT` is a job with one task.
+
+mod excess;
+mod homes;
+mod jobs;
+mod launch;
+mod paths;
+mod states;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::time::{Duration, Instant, SystemTime};
+
+use mainstem_child::Suspects;
+use mainstem_client::{Cluster, ClusterOptions, LogTable};
+use mainstem_jobs::team::{Member, Team, WORKERS};
+use mainstem_jobs::worker::{
+    self, Definitions, Handover, Joining, Lost, NextRound, Product, Slot, Slots,
+};
+use mainstem_jobs::{Priority, ServiceThread, TopicWatch};
+use mainstem_security::{Files, Site};
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+
+use self::jobs::{Context, Run};
+pub use self::states::StateDisk;
+use crate::catalog::definitions::{Catalog, DEFINITIONS};
+use crate::jobs::abilities::{self, Abilities};
+use crate::jobs::flink::FlinkOptions;
+use crate::jobs::owners::Owners;
+use crate::jobs::report::{Report, Reporter};
+
+/// How often counters are published.
+const COUNTERS: Duration = Duration::from_secs(1);
+/// How often a worker looks for the first definition.
+const LOOK: Duration = Duration::from_millis(250);
+
+/// The newest reports of a worker's jobs, for metrics.
+pub type Reports = watch::Sender<BTreeMap<String, Report>>;
+
+/// How to run a worker. A node sends this to its child process, which fills in the skipped fields.
+#[derive(Serialize, Deserialize)]
+pub struct WorkerOptions {
+    #[serde(skip)]
+    pub cluster: ClusterOptions,
+    #[serde(with = "paths")]
+    pub files: Files,
+    /// Set on a node of a cluster. Other nodes may have other files at the same paths.
+    pub site: Option<Site>,
+    #[serde(skip)]
+    pub owners: Owners,
+    /// Where views with `engine = 'flink'` run.
+    pub flink: Option<FlinkOptions>,
+    /// Which jobs may have crashed the process before this one.
+    #[serde(skip)]
+    pub suspects: Suspects,
+    /// Bytes of memory for the states of all jobs. `None`: a share of the machine's memory.
+    pub state_memory: Option<u64>,
+    pub state_disk: StateDisk,
+    /// Whether it runs only what no other worker can.
+    pub helps_out: bool,
+    /// Whether a worker with the same id comes back after a restart.
+    pub keeps_seat: bool,
+    /// Unique. A worker that starts again with the same id gets its jobs back at once.
+    pub id: String,
+    /// For people: where it runs.
+    pub name: String,
+    /// The newest reports of this worker's jobs.
+    #[serde(skip)]
+    pub reports: Reports,
+    /// On a node, the worker sleeps until the topic of definitions exists.
+    #[serde(skip)]
+    pub topics: TopicWatch,
+}
+
+impl WorkerOptions {
+    /// Returns true if a report has changed.
+    fn share(&self, reports: &BTreeMap<String, Report>) -> bool {
+        self.reports.send_if_modified(|shared| {
+            let has_changed = *shared != *reports;
+            if has_changed {
+                shared.clone_from(reports);
+            }
+            has_changed
+        })
+    }
+
+    /// A worker that lives as long as this process.
+    pub fn of_process(cluster: ClusterOptions, files: Files) -> Self {
+        let process = std::process::id();
+        let since = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        Self {
+            cluster,
+            files,
+            site: None,
+            owners: Owners::Unknown,
+            flink: None,
+            suspects: Suspects::default(),
+            state_memory: None,
+            state_disk: StateDisk::default(),
+            helps_out: false,
+            keeps_seat: false,
+            id: format!("process-{process}-{}", since.as_nanos()),
+            name: format!("process {process}"),
+            reports: Reports::default(),
+            topics: TopicWatch::default(),
+        }
+    }
+}
+
+/// A worker on a thread of its own. It stops its jobs when it is dropped.
+pub struct Worker {
+    _thread: ServiceThread,
+}
+
+impl Worker {
+    pub fn start(options: WorkerOptions) -> std::io::Result<Self> {
+        let thread = ServiceThread::spawn("jobs", Priority::Normal, async |stop| {
+            let _ = Sql::worker(options).run_until(stop).await; // dropping the sender is the signal
+            Ok(())
+        })?;
+        Ok(Self { _thread: thread })
+    }
+}
+
+struct Sql(Rc<Context>);
+
+impl Sql {
+    fn worker(options: WorkerOptions) -> worker::Worker<Self> {
+        let context = Rc::new(Context::new(options));
+        let options = &context.options;
+        let abilities = Abilities {
+            files: options.files.clone(),
+            helps_out: options.helps_out,
+            knows_owners: options.owners.are_known(),
+            has_flink: options.flink.is_some(),
+            site: context.site.clone(),
+        };
+        let joining = Joining {
+            group: WORKERS.to_owned(),
+            me: Member {
+                id: options.id.clone(),
+                name: options.name.clone(),
+                abilities: abilities.encode(),
+            },
+            keeps_seat: options.keeps_seat,
+            is_in_cluster: options.site.is_some(),
+        };
+        let host = context.host.clone();
+        worker::Worker::new(Self(context), host, joining)
+    }
+}
+
+impl Product for Sql {
+    type Id = String;
+    type Task = Run;
+    type Definitions = Following;
+
+    const JOBS: &str = "views and sinks";
+    const HANDOVER: Handover = Handover::AtOnce;
+
+    async fn open(&mut self) -> Result<Option<Following>, Lost> {
+        let options = &self.0.options;
+        options.topics.until_it_may_exist(DEFINITIONS).await;
+        let cluster = Cluster::connect(ClusterOptions {
+            client_id: options.id.clone(), // tells sessions that the worker lives
+            ..options.cluster.clone()
+        });
+        let cluster = cluster.await?;
+        while cluster.find_topic(DEFINITIONS).await?.is_none() {
+            tokio::time::sleep(LOOK).await;
+        }
+        let table = LogTable::open(&cluster, DEFINITIONS).await?;
+        Ok(Some(Following {
+            context: self.0.clone(),
+            position: table.position()?,
+            catalog: Catalog::read(&table),
+            table,
+            homeless: Vec::new(),
+            reporter: Reporter::new(&cluster),
+            counted: Instant::now(),
+            cluster,
+        }))
+    }
+}
+
+/// The definitions, while the worker follows them.
+struct Following {
+    context: Rc<Context>,
+    cluster: Cluster,
+    table: LogTable,
+    /// The catalogue has the table's records at least up to here.
+    position: i64,
+    catalog: Catalog,
+    /// The sinks of this round that can't start before their home is stored.
+    homeless: Vec<String>,
+    reporter: Reporter,
+    /// When counters were last published.
+    counted: Instant,
+}
+
+impl Definitions for Following {
+    type Id = String;
+    type Task = Run;
+
+    fn cluster(&self) -> &Cluster {
+        &self.cluster
+    }
+
+    fn has_same_rights(&self, name: &String, run: &Run) -> bool {
+        self.context.has_same_rights(name, run, &self.catalog)
+    }
+
+    fn share(&self, team: &Team) -> BTreeSet<String> {
+        let jobs = self.catalog.jobs();
+        let names: Vec<&str> = jobs.iter().map(|(name, _)| *name).collect();
+        let all: Vec<Abilities> = team.workers.iter().map(Abilities::of).collect();
+        let ids: Vec<&str> = team.workers.iter().map(|it| it.id.as_str()).collect();
+        let suited: BTreeMap<&str, Vec<usize>> = jobs
+            .iter()
+            .map(|(name, job)| (*name, abilities::suited(&all, &ids, job)))
+            .collect();
+        let mine = team.mine(&names, |worker, job| {
+            suited.get(job).is_some_and(|all| all.contains(&worker))
+        });
+        mine.into_iter().map(str::to_owned).collect()
+    }
+
+    fn update(&self, name: &String, slot: &mut Slot<Run>) -> bool {
+        let definition = self.catalog.get(name);
+        definition.is_some_and(|definition| jobs::update(slot, definition))
+    }
+
+    async fn start(&mut self, name: &String) -> Result<Option<Slot<Run>>, Lost> {
+        let definition = self
+            .catalog
+            .get(name)
+            .expect("the share is from this catalogue");
+        if homes::missing(&self.context.site, definition).is_some() {
+            self.homeless.push(name.clone());
+            return Ok(None);
+        }
+        Ok(Some(self.context.start((name, definition), &self.catalog)))
+    }
+
+    async fn report(
+        &mut self,
+        slots: &mut Slots<String, Run>,
+        _: Option<&Team>,
+    ) -> Result<NextRound, Lost> {
+        let context = &self.context;
+        if !self.homeless.is_empty() {
+            homes::store(&self.cluster, &context.site, &self.homeless).await?;
+            self.homeless.clear();
+        }
+        context.limit_states(slots);
+        context.states.sweep(slots, &self.catalog);
+        context.limit_records(slots);
+        let with_counters = self.counted.elapsed() >= COUNTERS;
+        let reports = context.reports(slots);
+        jobs::log_failures(slots, &reports);
+        let has_news = context.options.share(&reports);
+        self.reporter.publish(reports, with_counters).await?;
+        let ended = slots.ended().iter();
+        let removed = ended.filter(|name| self.catalog.get(name).is_none());
+        self.reporter.remove(removed.cloned().collect()).await?;
+        if with_counters {
+            self.counted = Instant::now();
+        }
+        Ok(match slots.current().next() {
+            None => NextRound::OnChange,
+            Some(_) if has_news => NextRound::Soon,
+            Some(_) => NextRound::OnActivity,
+        })
+    }
+
+    async fn changed(&mut self) -> Result<(), Lost> {
+        self.position = self.table.changed(self.position).await?;
+        self.catalog = Catalog::read(&self.table);
+        Ok(())
+    }
+}

@@ -1,0 +1,388 @@
+//! How a worker starts the jobs of SQL, limits their memory, and reports on them.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+use std::time::Instant;
+
+use mainstem_access::{Caller, Principal, Rights};
+use mainstem_dialect::memory;
+use mainstem_exec::secret::{check_secret, hide_passwords};
+use mainstem_jobs::limits::RESTART;
+use mainstem_jobs::worker::{Activity, Slot, Slots};
+use mainstem_jobs::{Host, JobError, Needs, RunningJob, Status};
+use mainstem_registry::Registry;
+use mainstem_security::Site;
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::statement::{Kind, Statement};
+
+use super::excess::{Held, excess};
+use super::launch::Launch;
+use super::states::States;
+use super::{WorkerOptions, homes};
+use crate::catalog::definitions::{Catalog, Definition};
+use crate::jobs::flink::{NOT_CONNECTED, Supervisor};
+use crate::jobs::report::{JobState, Report};
+use crate::jobs::stored_sink::stored_sink;
+use crate::jobs::view::View;
+
+/// What the jobs of one worker share.
+pub(super) struct Context {
+    pub(super) options: WorkerOptions,
+    pub(super) host: Host,
+    pub(super) site: Site,
+    /// One for all jobs, because it has connections and a copy of every schema.
+    registry: Registry,
+    pub(super) states: States,
+    record_memory: u64,
+}
+
+/// One start of a job.
+pub(super) struct Run {
+    definition: Definition,
+    /// Why its owner's rights kept it from starting.
+    objection: Option<String>,
+    /// Set by the job's thread.
+    setback: Arc<OnceLock<(Setback, Instant)>>,
+    is_failure_logged: bool,
+}
+
+/// Why a job has ended, although its definition may still be right for this worker. If so, the worker starts it again.
+enum Setback {
+    /// Two workers may disagree about a job for a moment.
+    TakenOver,
+    /// The cluster has refused the owner. The right may be back before the worker checks it.
+    Denied,
+    /// The jobs together held too many records.
+    Crowded,
+}
+
+impl Run {
+    /// Whether this is still what the definition asks for.
+    fn is_current(&self, definition: &Definition) -> bool {
+        let is_due = self
+            .setback
+            .get()
+            .is_some_and(|(_, at)| at.elapsed() > RESTART.1);
+        self.definition.run() == definition.run()
+            && self.definition.unreadable == definition.unreadable
+            && self.definition.home == definition.home
+            && !is_due
+    }
+
+    fn is_taken(&self) -> bool {
+        matches!(self.setback.get(), Some((Setback::TakenOver, _)))
+    }
+}
+
+impl Context {
+    pub(super) fn new(options: WorkerOptions) -> Self {
+        let site = options.site.clone();
+        Self {
+            host: Host::new(options.cluster.clone(), options.topics.clone()),
+            site: site.unwrap_or_else(|| Site::read(&options.files)),
+            registry: Registry::new(options.cluster.clone()),
+            states: States::new(&options),
+            record_memory: memory::for_records(),
+            options,
+        }
+    }
+
+    /// False if the owner has lost a right since the start, or has got it back.
+    pub(super) fn has_same_rights(&self, name: &str, run: &Run, catalog: &Catalog) -> bool {
+        let owner = self.options.owners.admit((name, &run.definition), catalog);
+        owner.err() == run.objection
+    }
+
+    pub(super) fn start(
+        &self,
+        job @ (_, definition): (&str, &Definition),
+        catalog: &Catalog,
+    ) -> Slot<Run> {
+        let owner = self.options.owners.admit(job, catalog);
+        let descriptors = self.host.admit(Needs {
+            has_owner: owner.as_ref().is_ok_and(|owner| owner.caller().is_some()),
+            reaches_outside: definition.kind == Kind::Sink || definition.is_on_flink,
+        });
+        let task = Run {
+            definition: definition.clone(),
+            objection: owner.as_ref().err().cloned(),
+            setback: Arc::default(),
+            is_failure_logged: false,
+        };
+        let home = homes::check(&self.site, definition);
+        let activity = match (definition.hold().map_or(home, Err), owner, &descriptors) {
+            (Err(absence), owner, _) => Activity::Away(owner.err().unwrap_or(absence)),
+            (_, _, Ok(_)) if definition.is_on_flink => supervise(self, job, catalog, &task),
+            (_, Err(objection), _) => Activity::Failed(objection),
+            (_, _, Err(lack)) => Activity::Failed(lack.to_string()),
+            (_, Ok(owner), _) => spawn(self, job, catalog, owner, task.setback.clone())
+                .map_or_else(Activity::Failed, Activity::Started),
+        };
+        let mut slot = Slot {
+            task,
+            activity,
+            descriptors,
+        };
+        set_paused(&mut slot, definition.is_paused);
+        slot
+    }
+
+    /// Moves states to disk if all together exceed their limit, or else fails their jobs. Otherwise the system would kill the whole process.
+    pub(super) fn limit_states(&self, slots: &Slots<String, Run>) {
+        if let Some(space) = &self.states.space {
+            let all = || slots.current().filter_map(|(_, slot)| slot.status());
+            space.set_used_memory(all().map(Status::state_bytes).sum());
+            let crowded = over_limit(slots, Status::state_bytes, space.memory());
+            return all().for_each(|status| {
+                status.set_crowded(crowded.iter().any(|it| std::ptr::eq(it.job.1, status)));
+            });
+        }
+        let limit = self.states.memory;
+        for Held { job, bytes, .. } in over_limit(slots, Status::state_bytes, limit) {
+            let (own, limit, worker) = (bytes >> 20, limit >> 20, &self.options.name);
+            job.1.fail(format!(
+                "its state has reached {own} MiB, and {worker} has {limit} MiB for all jobs; \
+                 nothing is lost: raise --state-memory, allow a disk with --state-dir and --state-disk, or add a worker, then RESTART the job"
+            ));
+        }
+    }
+
+    /// Ends jobs if all together hold too many records. They start again later, unless they wouldn't fit alone.
+    pub(super) fn limit_records(&self, slots: &Slots<String, Run>) {
+        let limit = self.record_memory;
+        for Held { job, bytes, .. } in over_limit(slots, Status::record_bytes, limit) {
+            let (run, status) = job;
+            let remedy = if bytes <= limit {
+                run.setback
+                    .get_or_init(|| (Setback::Crowded, Instant::now()));
+                "it starts again by itself"
+            } else {
+                "run it on a machine with more memory, then RESTART the job"
+            };
+            let (own, limit, worker) = (bytes >> 20, limit >> 20, &self.options.name);
+            status.fail(format!(
+                "it holds {own} MiB of records, and {worker} has {limit} MiB for those of all jobs; nothing is lost: {remedy}"
+            ));
+        }
+    }
+
+    pub(super) fn reports(&self, slots: &Slots<String, Run>) -> BTreeMap<String, Report> {
+        let worker = (self.options.id.clone(), self.options.name.clone());
+        let jobs = slots.current().filter(|(_, slot)| !slot.task.is_taken());
+        jobs.map(|(name, slot)| (name.clone(), report(&worker, slot)))
+            .collect()
+    }
+}
+
+/// Pauses or resumes a job. Returns false if it has to start again instead.
+pub(super) fn update(slot: &mut Slot<Run>, definition: &Definition) -> bool {
+    let is_current = slot.task.is_current(definition);
+    if is_current {
+        set_paused(slot, definition.is_paused);
+    }
+    is_current
+}
+
+/// A paused job keeps its thread and its state.
+fn set_paused(slot: &mut Slot<Run>, is_paused: bool) {
+    slot.task.definition.is_paused = is_paused;
+    match slot.status() {
+        Some(status) if is_paused => status.pause(),
+        Some(status) => status.resume(),
+        None => {}
+    }
+}
+
+fn report(worker: &(String, String), slot: &Slot<Run>) -> Report {
+    let definition = &slot.task.definition;
+    let (state, problem) = match &slot.activity {
+        Activity::Started(job) => return Report::new(worker, definition, job.status()),
+        Activity::Paused => (JobState::Paused, None),
+        Activity::Away(cause) if definition.is_paused || definition.waits_for.is_some() => {
+            (JobState::Paused, Some(cause))
+        }
+        Activity::Away(cause) => (JobState::Retrying, Some(cause)),
+        Activity::Failed(cause) => (JobState::Failed, Some(cause)),
+    };
+    Report {
+        state,
+        problem: problem.cloned(),
+        ..Report::new(worker, definition, &Status::default())
+    }
+}
+
+/// Logs each failure once, unless the worker retries by itself. A report is gone after RESTART, but the log keeps the cause.
+pub(super) fn log_failures(slots: &mut Slots<String, Run>, reports: &BTreeMap<String, Report>) {
+    for (job, slot) in slots.current_mut() {
+        if let Some(cause) = reports.get(job).and_then(Report::failure)
+            && slot.task.setback.get().is_none()
+            && !std::mem::replace(&mut slot.task.is_failure_logged, true)
+        {
+            let cause = hide_passwords(cause);
+            tracing::error!(
+                ?job,
+                ?cause,
+                "a job has failed; fix the cause, then RESTART it in SQL"
+            );
+        }
+    }
+}
+
+/// The jobs that must end, so that what the others hold fits into `limit`.
+fn over_limit(
+    slots: &Slots<String, Run>,
+    bytes: fn(&Status) -> u64,
+    limit: u64,
+) -> Vec<Held<(&Run, &Status)>> {
+    let held = slots.current().filter_map(|(_, slot)| {
+        let status = slot.status()?;
+        status.failure().is_none().then(|| Held {
+            job: (&slot.task, status),
+            owner: principal(&slot.task.definition),
+            bytes: bytes(status),
+        })
+    });
+    excess(held.collect(), limit)
+}
+
+/// The owner of a job, without the address that it came from.
+fn principal(definition: &Definition) -> Option<Principal> {
+    Some(Caller::parse(definition.owner.as_deref()?)?.principal)
+}
+
+/// The statement of a job, with the plain views that it reads.
+fn expanded(
+    (name, definition): (&str, &Definition),
+    catalog: &Catalog,
+) -> Result<Option<Statement>, SqlError> {
+    catalog.check_runnable(name)?;
+    let parsed = mainstem_dialect::computed::parse(&definition.statement)?;
+    let mut statement = parsed.into_iter().next().map(|parsed| parsed.statement);
+    if let Some(Statement::CreateView { query, .. } | Statement::Insert { query, .. }) =
+        &mut statement
+    {
+        catalog.expand(query)?;
+    }
+    Ok(statement)
+}
+
+/// Starts the supervisor of a view on Flink. It starts despite an objection, because only it can stop Flink's job.
+fn supervise(
+    context: &Context,
+    job @ (name, definition): (&str, &Definition),
+    catalog: &Catalog,
+    run: &Run,
+) -> Activity {
+    let Some(flink) = context.options.flink.clone() else {
+        return Activity::Away(NOT_CONNECTED.to_owned());
+    };
+    let view = expanded(job, catalog).and_then(|statement| match statement {
+        Some(Statement::CreateView {
+            name,
+            query,
+            options,
+        }) => View::new(&name, query, options, catalog.topics()),
+        _ => Err(SqlError::new("this isn't a view")),
+    });
+    let mut view = match view {
+        Ok(view) => view,
+        Err(error) => return Activity::Failed(error.message),
+    };
+    view.edition = definition.edition;
+    let supervisor = Supervisor {
+        view,
+        number: definition.number,
+        flink,
+        cluster: context.options.cluster.clone(),
+        objection: run.objection.clone(),
+    };
+    let setback = run.setback.clone();
+    let launch = match Launch::new(context, name, definition) {
+        Ok(launch) => launch,
+        Err(cause) => return Activity::Failed(cause),
+    };
+    let started = launch.start(name, move |status| async move {
+        let ended = supervisor.run(status).await;
+        if let Err(JobError::TakenOver { .. }) = ended {
+            setback.get_or_init(|| (Setback::TakenOver, Instant::now()));
+        }
+        ended
+    });
+    started.map_or_else(
+        |error| Activity::Failed(error.to_string()),
+        Activity::Started,
+    )
+}
+
+/// Starts a job from its statement.
+fn spawn(
+    context: &Context,
+    (name, definition): (&str, &Definition),
+    catalog: &Catalog,
+    owner: Rights,
+    setback: Arc<OnceLock<(Setback, Instant)>>,
+) -> Result<RunningJob, String> {
+    let (host, registry, files) = (&context.host, &context.registry, &context.options.files);
+    let explain = |error: SqlError| error.message;
+    let statement = expanded((name, definition), catalog).map_err(explain)?;
+    let (shared, is_owned) = ((host.clone(), registry.clone()), owner.caller().is_some());
+    let noted = move |ended: Result<(), JobError>| {
+        let cause = match &ended {
+            Err(JobError::TakenOver { .. }) => Setback::TakenOver,
+            Err(JobError::Log(error)) if is_owned && error.is_denied() => Setback::Denied,
+            _ => return ended,
+        };
+        setback.get_or_init(|| (cause, Instant::now()));
+        ended
+    };
+    let share = memory::for_steps(owner.caller().map(|it| &it.principal));
+    let launch = Launch::new(context, name, definition)?;
+    let space = context.states.space.clone();
+    let limit = move |status: &Status| {
+        status.limit_steps(share);
+        if let Some(space) = space {
+            status.set_space(space);
+        }
+    };
+    let started = match statement {
+        Some(Statement::CreateView {
+            name: view,
+            query,
+            options,
+        }) => {
+            let mut view = View::new(&view, query, options, catalog.topics()).map_err(explain)?;
+            view.edition = definition.edition;
+            launch.start(name, move |status| async move {
+                limit(&status);
+                noted(view.run(shared, owner, status).await)
+            })
+        }
+        Some(Statement::Insert {
+            into,
+            query,
+            options,
+        }) => {
+            let view = View::insert(name, &into, query, options, catalog.topics());
+            let mut view = view.map_err(explain)?;
+            view.edition = definition.edition;
+            launch.start(name, move |status| async move {
+                limit(&status);
+                noted(view.run(shared, owner, status).await)
+            })
+        }
+        Some(Statement::CreateSink { .. }) => {
+            let sink = stored_sink(definition, catalog).map_err(explain)?;
+            if let Some(path) = sink.file() {
+                files.permit_path(&path)?;
+            }
+            let mut secrets = sink.secrets().into_iter();
+            secrets.try_for_each(|secret| check_secret(files, &secret))?;
+            let files = files.clone();
+            launch.start(name, move |status| async move {
+                noted(sink.run(shared, files, owner, status).await)
+            })
+        }
+        _ => return Err("this isn't a view or a sink".to_owned()),
+    };
+    started.map_err(|error| error.to_string())
+}

@@ -1,0 +1,40 @@
+//! Finds the names and types of a query's result.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use datafusion::arrow::datatypes::SchemaRef;
+use datafusion::datasource::empty::EmptyTable;
+use datafusion::error::DataFusionError;
+use datafusion::sql::sqlparser::ast::Query;
+use mainstem_dialect::now::run_now;
+use mainstem_dialect::planner::{frame, planner};
+use mainstem_rows::schema::{TopicSchema, quoted};
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::planner_error::explain;
+use mainstem_syntax::statement::{hide_system_columns, names_system_column, relations};
+
+/// The columns of a query that names no plain view. It reads no record.
+pub(crate) fn columns_over(
+    query: &Query,
+    topics: &BTreeMap<String, TopicSchema>,
+) -> Result<SchemaRef, SqlError> {
+    let (context, mut query) = (planner(), query.clone());
+    let names: Vec<&str> = topics.keys().map(String::as_str).collect();
+    let failed = |error: DataFusionError| explain(&error, &names);
+    mainstem_dialect::window::Declared::new(&query, topics).install(&context);
+    let with_system_columns = names_system_column(&query);
+    for name in relations(&query) {
+        if let Some(rows) = topics.get(&name.text) {
+            let table = EmptyTable::new(crate::plan::visible(rows, with_system_columns));
+            context
+                .register_table(quoted(&name.text), Arc::new(table))
+                .map_err(failed)?;
+        }
+    }
+    if with_system_columns {
+        hide_system_columns(&mut query);
+    }
+    let frame = run_now(frame(&context, &query)).map_err(failed)?;
+    Ok(frame.schema().inner().clone())
+}

@@ -1,0 +1,240 @@
+//! Turns the rows of `INSERT ... VALUES` into JSON objects, so that they follow the same rules as any record. Pure.
+
+use datafusion::arrow::array::RecordBatch;
+use datafusion::arrow::compute::cast;
+use datafusion::arrow::datatypes::{DataType, TimeUnit};
+use datafusion::arrow::error::ArrowError;
+use datafusion::sql::sqlparser::ast::{
+    self, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, SetExpr, UnaryOperator,
+};
+use mainstem_rows::encode::Cells;
+use mainstem_rows::schema::TopicSchema;
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::statement::{Name, generated};
+use serde_json::Value;
+use serde_json::value::RawValue;
+
+use crate::limits::COMPUTED_VALUES_MAX;
+
+/// Stands for a computed value. JSON has this character only with an escape.
+const GAP: char = '\0';
+
+/// Rows as JSON. Constants are there with all their digits, and other values are gaps.
+#[derive(Default)]
+pub(crate) struct Values {
+    rows: Vec<String>,
+    /// One for each gap.
+    computed: Vec<Expr>,
+}
+
+impl Values {
+    pub(crate) fn new(
+        target: &TopicSchema,
+        names: &[Name],
+        query: &ast::Query,
+    ) -> Result<Self, SqlError> {
+        let (SetExpr::Values(list), None, None, None) = (
+            &*query.body,
+            &query.order_by,
+            &query.limit_clause,
+            &query.fetch,
+        ) else {
+            return Err(SqlError::new(
+                "nothing can follow the rows of VALUES in an INSERT",
+            ));
+        };
+        let (columns, mut values) = (columns(target, names)?, Self::default());
+        for (row, number) in list.rows.iter().zip(1..) {
+            let object = values.object(&columns, row.content.iter().collect());
+            let object = object.map_err(|error| SqlError {
+                message: format!("row {number}: {}", error.message),
+                ..error
+            })?;
+            values.rows.push(object);
+        }
+        Ok(values)
+    }
+
+    /// The query whose only row fills the gaps.
+    pub(crate) fn query(&self) -> Result<Option<Box<ast::Query>>, SqlError> {
+        if self.computed.len() > COMPUTED_VALUES_MAX {
+            let error = SqlError::new(format!(
+                "more than {COMPUTED_VALUES_MAX} values aren't constants"
+            ));
+            return Err(error.hint("use several statements"));
+        }
+        let mut query = generated("SELECT 1")?;
+        if let SetExpr::Select(select) = query.body.as_mut() {
+            let item = |(at, expr)| ast::SelectItem::ExprWithAlias {
+                expr,
+                alias: ast::Ident::new(format!("value{at}")),
+            };
+            select.projection = self
+                .computed
+                .iter()
+                .cloned()
+                .enumerate()
+                .map(item)
+                .collect();
+        }
+        Ok((!self.computed.is_empty()).then_some(query))
+    }
+
+    /// `computed` is the row of that query, as JSON.
+    pub(crate) fn fill(self, computed: &str) -> Vec<String> {
+        let mut computed = fields(computed.as_bytes()).into_iter();
+        let rows = self.rows.iter().map(|row| {
+            let parts = row.split(GAP).map(str::to_owned);
+            parts.reduce(|all, next| all + computed.next().map_or("", |(_, value)| value) + &next)
+        });
+        rows.flatten().collect()
+    }
+
+    fn object(
+        &mut self,
+        columns: &[(String, DataType)],
+        values: Vec<&Expr>,
+    ) -> Result<String, SqlError> {
+        if values.len() != columns.len() {
+            let names: Vec<&str> = columns.iter().map(|(name, _)| name.as_str()).collect();
+            let message = format!(
+                "expected one value for each of ({}), but found {}",
+                names.join(", "),
+                values.len()
+            );
+            return Err(SqlError::new(message));
+        }
+        let mut fields = Vec::new();
+        for ((name, wanted), value) in columns.iter().zip(values) {
+            fields.push(format!(
+                "{}:{}",
+                Value::from(&**name),
+                self.json(value, wanted)?
+            ));
+        }
+        Ok(format!("{{{}}}", fields.join(",")))
+    }
+
+    fn json(&mut self, expr: &Expr, wanted: &DataType) -> Result<String, SqlError> {
+        if let Some(constant) = constant(expr, wanted) {
+            return Ok(constant);
+        }
+        match (expr, wanted, row_values(expr)) {
+            (Expr::Array(array), DataType::List(item), _) => {
+                let items = array.elem.iter().map(|it| self.json(it, item.data_type()));
+                Ok(format!(
+                    "[{}]",
+                    items.collect::<Result<Vec<_>, _>>()?.join(",")
+                ))
+            }
+            (_, DataType::Struct(fields), Some(values)) => {
+                let fields = fields
+                    .iter()
+                    .map(|it| (it.name().clone(), it.data_type().clone()));
+                self.object(&fields.collect::<Vec<_>>(), values)
+            }
+            _ => {
+                self.computed.push(expr.clone());
+                Ok(GAP.to_string())
+            }
+        }
+    }
+}
+
+/// The computed row. `now()` has nanoseconds, which aren't worth a warning about lost digits.
+pub(crate) fn row_as_json(batch: &RecordBatch) -> Result<String, ArrowError> {
+    let mut columns = Vec::new();
+    for (field, values) in batch.schema_ref().fields().iter().zip(batch.columns()) {
+        let values = match field.data_type() {
+            DataType::Timestamp(_, zone) => cast(
+                values,
+                &DataType::Timestamp(TimeUnit::Microsecond, zone.clone()),
+            )?,
+            _ => values.clone(),
+        };
+        columns.push((field.name(), values));
+    }
+    Cells::new(&RecordBatch::try_from_iter(columns)?)?.json(0)
+}
+
+/// The names and raw values of a JSON object, in their order. Empty for anything else.
+pub(crate) fn fields(object: &[u8]) -> Vec<(String, &str)> {
+    let all: std::collections::BTreeMap<String, &RawValue> =
+        serde_json::from_slice(object).unwrap_or_default();
+    let mut all: Vec<_> = all
+        .into_iter()
+        .map(|(name, raw)| (name, raw.get()))
+        .collect();
+    all.sort_by_key(|(_, raw)| raw.as_ptr());
+    all
+}
+
+/// The columns that the values are for.
+fn columns(target: &TopicSchema, names: &[Name]) -> Result<Vec<(String, DataType)>, SqlError> {
+    let all: Vec<_> = target
+        .columns
+        .iter()
+        .map(|it| (it.name.clone(), it.column_type.arrow()))
+        .collect();
+    let mut chosen = Vec::new();
+    for Name { text, place } in names {
+        let Some(found) = all.iter().find(|(name, _)| name == text) else {
+            let names: Vec<&str> = all.iter().map(|(name, _)| name.as_str()).collect();
+            let error = SqlError::new(format!("there is no column \"{text}\" to insert into"));
+            return Err(error
+                .hint(format!("columns: {}", names.join(", ")))
+                .at(*place));
+        };
+        if chosen.contains(found) {
+            return Err(SqlError::new(format!("column \"{text}\" appears twice")).at(*place));
+        }
+        chosen.push(found.clone());
+    }
+    Ok(if names.is_empty() { all } else { chosen })
+}
+
+/// A text for a nested column counts as JSON.
+fn constant(expr: &Expr, wanted: &DataType) -> Option<String> {
+    let valid = |json: String| {
+        serde_json::from_str::<&RawValue>(&json)
+            .is_ok()
+            .then_some(json)
+    };
+    match expr {
+        Expr::Value(value) => match &value.value {
+            ast::Value::Null => Some("null".to_owned()),
+            ast::Value::Boolean(value) => Some(value.to_string()),
+            ast::Value::Number(digits, _) => valid(digits.clone()),
+            ast::Value::SingleQuotedString(text) if wanted.is_nested() => valid(text.clone()),
+            ast::Value::SingleQuotedString(text) => Some(Value::from(&**text).to_string()),
+            _ => None,
+        },
+        Expr::UnaryOp {
+            op: UnaryOperator::Minus,
+            expr,
+        } => valid(format!("-{}", constant(expr, wanted)?)),
+        Expr::Identifier(word) if word.to_string().eq_ignore_ascii_case("default") => {
+            Some("null".to_owned())
+        }
+        _ => None,
+    }
+}
+
+/// The values of `ROW(a, b)` or `(a, b)`. They fill fields by position.
+fn row_values(expr: &Expr) -> Option<Vec<&Expr>> {
+    match expr {
+        Expr::Tuple(values) => Some(values.iter().collect()),
+        Expr::Function(ast::Function {
+            name,
+            args: FunctionArguments::List(list),
+            ..
+        }) if matches!(name.to_string().to_lowercase().as_str(), "row" | "struct") => {
+            let values = list.args.iter().map(|argument| match argument {
+                FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) => Some(value),
+                _ => None,
+            });
+            values.collect()
+        }
+        _ => None,
+    }
+}

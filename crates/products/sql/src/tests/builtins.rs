@@ -1,0 +1,98 @@
+//! Compares the functions with recorded results of Flink and PostgreSQL, in queries and as computed columns.
+
+use bytes::Bytes;
+use datafusion::arrow::array::RecordBatch;
+use mainstem_client::Record;
+use mainstem_dialect::now::run_now;
+use mainstem_dialect::planner::{frame, planner};
+use mainstem_rows::encode::Cells;
+use mainstem_rows::scalar::timestamp;
+use mainstem_syntax::planner_error::explain;
+use mainstem_syntax::statement::{Statement, generated};
+use mainstem_views::decode::Decoder;
+use serde_json::Value;
+
+fn last_value(batch: &RecordBatch) -> Value {
+    let row = Cells::new(batch).unwrap().json(0).unwrap();
+    serde_json::from_str::<Value>(&row).unwrap()["v"].take()
+}
+
+/// `wanted` is JSON, or `error:` and a part of the message.
+fn is_right(found: &Result<Value, String>, wanted: &str) -> bool {
+    let time = |value: &Value| timestamp(value.as_str().filter(|text| text.find('T') == Some(10))?);
+    match (found, serde_json::from_str::<Value>(wanted)) {
+        (Ok(found), Ok(wanted)) if found.is_number() => found.as_f64() == wanted.as_f64(),
+        (Ok(found), Ok(wanted)) => {
+            *found == wanted || (time(found).is_some() && time(found) == time(&wanted))
+        }
+        (Err(error), _) => wanted
+            .strip_prefix("error: ")
+            .is_some_and(|part| error.contains(part)),
+        _ => false,
+    }
+}
+
+fn check(cases: &str, compute: impl Fn(&str) -> Result<Value, String>) {
+    let cases = cases
+        .lines()
+        .filter(|line| !line.is_empty() && !line.starts_with("--"));
+    let wrong = cases.filter_map(|case| {
+        let mut parts = case.split(" => ");
+        let found = compute(parts.next().unwrap());
+        (!is_right(&found, parts.last().expect(case))).then(|| format!("{case}\n  but {found:?}\n"))
+    });
+    let wrong: String = wrong.collect();
+    assert!(wrong.is_empty(), "{wrong}");
+}
+
+#[test]
+fn functions_give_the_recorded_results() {
+    let context = planner();
+    let cases = [
+        include_str!("../../testdata/flink-functions.txt"),
+        include_str!("../../testdata/time-patterns.txt"),
+    ];
+    check(&cases.concat(), |expression| {
+        let query =
+            generated(&format!("SELECT {expression} AS v")).map_err(|error| error.message)?;
+        let batches = run_now(async { frame(&context, &query).await?.collect().await });
+        Ok(last_value(
+            &batches.map_err(|error| explain(&error, &[]).message)?[0],
+        ))
+    });
+}
+
+#[test]
+fn declarations_give_their_columns() {
+    let record = Record {
+        topic: "t".into(),
+        partition: 2,
+        offset: 5,
+        timestamp: 1_700_000_000_000,
+        key: Some(Bytes::from_static(b"k")),
+        value: Some(Bytes::from_static(
+            br#"{"n":3,"s":"a,b","r":{"ms":1000},"v":"a field"}"#,
+        )),
+        headers: Vec::new(),
+    };
+    check(include_str!("../../testdata/computed.txt"), |declaration| {
+        let parsed = mainstem_dialect::computed::parse(declaration)
+            .map_err(|error| error.message)?
+            .remove(0);
+        let Statement::CreateTopic { schema, .. } = parsed.statement else {
+            panic!("{declaration}")
+        };
+        let mut decoder = Decoder::new(schema);
+        let pushed = decoder.push(&record);
+        let rows = decoder.finish().unwrap().rows;
+        assert_eq!(
+            rows.num_rows(),
+            usize::from(pushed.is_ok()),
+            "{declaration}"
+        );
+        pushed.map_err(|cause| cause.to_string())?;
+        Ok(decoder
+            .watermark()
+            .map_or_else(|| last_value(&rows), Value::from))
+    });
+}

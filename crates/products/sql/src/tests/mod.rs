@@ -1,0 +1,7 @@
+//! Tests that start from SQL text, and so need all crates of SQL.
+
+mod builtins;
+mod memory;
+mod statements;
+pub(crate) mod views;
+pub(crate) mod windows;

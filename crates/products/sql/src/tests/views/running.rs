@@ -1,0 +1,96 @@
+//! Runs a view step by step. The first attempt of each step is aborted, and must leave no trace.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use mainstem_client::Record;
+use mainstem_jobs::{Body, Clock, Output, Rejected, State};
+use mainstem_rows::schema::TopicSchema;
+use mainstem_views::body::ViewBody;
+
+use super::view;
+
+/// A view with its state and everything that it wrote.
+pub(super) struct Running {
+    pub(super) body: ViewBody,
+    pub(super) schema: TopicSchema,
+    pub(super) state: State,
+    /// The latest value of each key.
+    pub(super) rows: BTreeMap<String, String>,
+    /// Values without a key.
+    pub(super) events: Vec<String>,
+    pub(super) rejected: Vec<String>,
+    pub(super) warnings: Vec<String>,
+    /// Records of the result with a key.
+    pub(super) written: usize,
+    /// The clock of the job, in milliseconds.
+    pub(super) now: i64,
+}
+
+impl Running {
+    pub(super) fn new(query: &str) -> Self {
+        let (body, schema) = view(query).unwrap_or_else(|error| panic!("{query}: {error:?}"));
+        Self {
+            body,
+            schema,
+            state: State::default(),
+            rows: BTreeMap::new(),
+            events: Vec::new(),
+            rejected: Vec::new(),
+            warnings: Vec::new(),
+            written: 0,
+            now: i64::MAX,
+        }
+    }
+
+    /// Returns the keys and values that the step wrote.
+    pub(super) fn step(&mut self, records: &[Record]) -> Vec<(String, Option<String>)> {
+        // The first transaction fails, so it must leave no trace.
+        let mut lost = Output::default();
+        self.body
+            .step(
+                records,
+                &mut Clock::at(self.now),
+                &mut self.state,
+                &mut lost,
+            )
+            .expect("computes");
+        self.state.abort();
+        self.warnings.extend_from_slice(lost.warnings());
+        let mut output = Output::default();
+        self.body
+            .step(
+                records,
+                &mut Clock::at(self.now),
+                &mut self.state,
+                &mut output,
+            )
+            .expect("computes");
+        self.state.commit();
+        assert_eq!(output.records(), lost.records());
+        let text = |bytes: &Bytes| String::from_utf8(bytes.to_vec()).expect("JSON");
+        let mut written = Vec::new();
+        for record in output.records() {
+            let value = record.value.as_ref().map(text);
+            let Some(key) = record.key.as_ref().map(text) else {
+                self.events.extend(value);
+                continue;
+            };
+            match &value {
+                Some(value) => drop(self.rows.insert(key.clone(), value.clone())),
+                None => assert!(
+                    self.rows.remove(&key).is_some(),
+                    "only written rows are removed"
+                ),
+            }
+            written.push((key, value));
+        }
+        self.written += written.len();
+        self.rejected
+            .extend(output.rejected().iter().map(|rejected| match rejected {
+                Rejected::Record { record, cause } => format!("{}: {cause}", record.offset),
+                Rejected::Row { key, cause } => format!("{}: {cause}", text(key)),
+            }));
+        written
+    }
+}

@@ -1,0 +1,212 @@
+//! The functions of Flink that DataFusion lacks, and the patterns of times in Java and PostgreSQL.
+//!
+//! Each function is a row of a table, and computes one value. [`function`] runs it over columns, and the decoder runs it for computed columns.
+//! Invariant: DataFusion's functions keep their meaning for every call that they accept.
+
+mod function;
+mod json;
+mod memo;
+mod pattern;
+mod regexes;
+mod syntax;
+mod text;
+mod times;
+mod urls;
+
+use std::borrow::Cow;
+
+use datafusion::arrow::datatypes::DataType;
+use datafusion::common::{Result, exec_err};
+use mainstem_rows::limits::DAY;
+use mainstem_rows::scalar::Value;
+use mainstem_rows::schema::ColumnType;
+
+use crate::limits::SPLIT_PARTS_MAX;
+use crate::memory;
+pub use function::called;
+pub(crate) use function::{functions, gives_nested};
+pub use memo::Memo;
+pub(crate) use syntax::respell;
+
+/// `None` is NULL.
+type Computed<'a> = Result<Option<Value<'a>>>;
+type Run = for<'a> fn(Arguments<'a>, &mut Memo) -> Computed<'a>;
+
+/// One form of a function. Of several with the same name, the first that fits the arguments counts.
+#[derive(Debug)]
+pub struct Builtin {
+    name: &'static str,
+    parameters: &'static [Parameter],
+    /// So many of the last parameters can be left out.
+    optional: usize,
+    result: Returns,
+    run: Run,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Parameter {
+    Text,
+    Texts,
+    Whole,
+    Number,
+    Date,
+    /// Also a date or a text.
+    Time,
+    Regex,
+    /// A regular expression that must be a constant.
+    Delimiter,
+    JsonPath,
+    Zone,
+    Pattern(pattern::Usage),
+    /// Any number of texts. Only they can be NULL without making the result NULL.
+    Rest,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Returns {
+    Boolean,
+    Int,
+    BigInt,
+    Text,
+    Timestamp,
+    Date,
+    Texts,
+    TextMap,
+}
+
+/// The values of one call. They have the types of their parameters.
+#[derive(Clone, Copy)]
+struct Arguments<'a>(&'a [Value<'a>]);
+
+fn all() -> impl Iterator<Item = &'static Builtin> {
+    [times::ALL, text::ALL, regexes::ALL, json::ALL, urls::ALL]
+        .into_iter()
+        .flatten()
+}
+
+const fn builtin(
+    name: &'static str,
+    parameters: &'static [Parameter],
+    result: Returns,
+    run: Run,
+) -> Builtin {
+    Builtin {
+        name,
+        parameters,
+        optional: 0,
+        result,
+        run,
+    }
+}
+
+impl Builtin {
+    const fn optional(self, optional: usize) -> Self {
+        Self { optional, ..self }
+    }
+
+    fn has_rest(&self) -> bool {
+        self.parameters.last() == Some(&Parameter::Rest)
+    }
+
+    /// The types to which the arguments are cast. `None` if they don't fit.
+    fn casts(&self, given: &[DataType]) -> Option<Vec<DataType>> {
+        let rest = self.has_rest().then_some(&Parameter::Rest);
+        let casts = given
+            .iter()
+            .enumerate()
+            .map(|(at, given)| self.parameters.get(at).or(rest)?.cast(given));
+        (given.len() + self.optional >= self.parameters.len()).then(|| casts.collect())?
+    }
+
+    /// Computes one value, and charges for the text that it adds.
+    pub fn call<'a>(&self, arguments: &'a [Value<'a>], memo: &mut Memo) -> Result<Value<'a>> {
+        if arguments.iter().any(|it| matches!(it, Value::Null)) && !self.has_rest() {
+            return Ok(Value::Null);
+        }
+        let result = (self.run)(Arguments(arguments), memo)?.unwrap_or(Value::Null);
+        if let Value::Text(Cow::Owned(_)) | Value::Nested(_) = result {
+            memory::grow(
+                self.name,
+                result
+                    .bytes()
+                    .saturating_sub(arguments.iter().map(Value::bytes).sum()),
+            )?;
+        }
+        Ok(result)
+    }
+}
+
+impl Parameter {
+    fn cast(self, given: &DataType) -> Option<DataType> {
+        let is_time = matches!(given, DataType::Timestamp(..) | DataType::Date32);
+        let (fits, wanted) = match self {
+            Self::Whole if *given == DataType::Int32 => (true, ColumnType::Int),
+            Self::Whole => (given.is_integer(), ColumnType::BigInt),
+            Self::Number => (given.is_numeric(), ColumnType::Double),
+            Self::Date => (*given == DataType::Date32, ColumnType::Date),
+            Self::Time => (is_time || given.is_string(), ColumnType::Timestamp),
+            Self::Texts => (
+                mainstem_rows::shape::element_type(given).is_some_and(DataType::is_string),
+                Returns::Texts.column_type(),
+            ),
+            _ => (given.is_string(), ColumnType::Text),
+        };
+        (fits || given.is_null()).then(|| wanted.arrow())
+    }
+}
+
+impl Returns {
+    fn column_type(self) -> ColumnType {
+        let text = || Box::new(ColumnType::Text);
+        match self {
+            Self::Boolean => ColumnType::Boolean,
+            Self::Int => ColumnType::Int,
+            Self::BigInt => ColumnType::BigInt,
+            Self::Text => ColumnType::Text,
+            Self::Timestamp => ColumnType::Timestamp,
+            Self::Date => ColumnType::Date,
+            Self::Texts => ColumnType::Array(text()),
+            Self::TextMap => ColumnType::Map(text(), text()),
+        }
+    }
+}
+
+impl<'a> Arguments<'a> {
+    fn optional_text(self, at: usize) -> Option<&'a str> {
+        match self.0.get(at)? {
+            Value::Text(text) => Some(text),
+            _ => None,
+        }
+    }
+
+    fn text(self, at: usize) -> &'a str {
+        self.optional_text(at).expect("a required text")
+    }
+
+    /// A whole number, or a time in microseconds.
+    fn optional_whole(self, at: usize) -> Option<i64> {
+        match *self.0.get(at)? {
+            Value::Int(whole) => Some(whole.into()),
+            Value::BigInt(whole) | Value::Timestamp(whole) => Some(whole),
+            Value::Date(days) => Some(DAY.saturating_mul(days.into())),
+            _ => None,
+        }
+    }
+
+    fn whole(self, at: usize) -> i64 {
+        self.optional_whole(at).expect("a required number or time")
+    }
+}
+
+fn text_value<'a>(text: impl Into<Cow<'a, str>>) -> Value<'a> {
+    Value::Text(text.into())
+}
+
+/// Collects the parts of one text. Each takes far more memory than its byte of the text.
+fn limited<T>(parts: impl Iterator<Item = T>) -> Result<Vec<T>> {
+    let parts = Vec::from_iter(parts.take(SPLIT_PARTS_MAX + 1));
+    match parts.len() > SPLIT_PARTS_MAX {
+        true => exec_err!("a text has more than {SPLIT_PARTS_MAX} parts; make it shorter"),
+        false => Ok(parts),
+    }
+}

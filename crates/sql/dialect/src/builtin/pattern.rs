@@ -1,0 +1,241 @@
+//! Patterns of times, such as Java's `yyyy-MM-dd HH:mm` and PostgreSQL's `YYYY-MM-DD HH24:MI`, and how they print a time.
+//!
+//! The dialects disagree: `mm` is a minute or a month. So a pattern that mixes them up is refused, where both systems would print nonsense.
+
+mod dialects;
+mod read;
+
+use jiff::civil::DateTime;
+use mainstem_syntax::error::SqlError;
+
+use crate::limits::TIME_PATTERN_BYTES_MAX;
+
+const MONTHS: [&str; 12] = [
+    "January",
+    "February",
+    "March",
+    "April",
+    "May",
+    "June",
+    "July",
+    "August",
+    "September",
+    "October",
+    "November",
+    "December",
+];
+const WEEKDAYS: [&str; 7] = [
+    "Sunday",
+    "Monday",
+    "Tuesday",
+    "Wednesday",
+    "Thursday",
+    "Friday",
+    "Saturday",
+];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Usage {
+    PrintJava,
+    PrintPostgres,
+    /// Both dialects have `to_timestamp`. The pattern is Java's if it makes sense there.
+    Read,
+}
+
+#[derive(Debug)]
+pub(super) struct Pattern {
+    items: Vec<Item>,
+    is_java: bool,
+    starts_as_iso: bool,
+}
+
+#[derive(Debug, PartialEq)]
+enum Item {
+    Literal(char),
+    /// With zeros up to this width.
+    Number(Field, usize),
+    /// The texts for the values from 1 on.
+    Name(Field, Vec<String>),
+    /// So many digits of the second's fraction.
+    Fraction(usize),
+    /// The offset from UTC, with the text for none.
+    Offset(&'static str),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Field {
+    Year,
+    YearOfCentury,
+    IsoYear,
+    IsoWeek,
+    IsoWeekday,
+    Quarter,
+    Month,
+    Day,
+    DayOfYear,
+    /// Sunday is 1.
+    Weekday,
+    /// The morning is 1.
+    HalfOfDay,
+    Hour,
+    HourOfHalf,
+    Minute,
+    Second,
+}
+
+impl Field {
+    pub(super) fn of(self, time: DateTime) -> i16 {
+        i16::from(match self {
+            Self::Year => return time.year(),
+            Self::YearOfCentury => return time.year() % 100,
+            Self::IsoYear => return time.iso_week_date().year(),
+            Self::DayOfYear => return time.day_of_year(),
+            Self::IsoWeek => time.iso_week_date().week(),
+            Self::IsoWeekday => time.weekday().to_monday_one_offset(),
+            Self::Quarter => (time.month() + 2) / 3,
+            Self::Month => time.month(),
+            Self::Day => time.day(),
+            Self::Weekday => time.weekday().to_sunday_one_offset(),
+            Self::HalfOfDay => time.hour() / 12 + 1,
+            Self::Hour => time.hour(),
+            Self::HourOfHalf => (time.hour() + 11) % 12 + 1,
+            Self::Minute => time.minute(),
+            Self::Second => time.second(),
+        })
+    }
+}
+
+impl Pattern {
+    pub(super) fn new(text: &str, usage: Usage) -> Result<Self, SqlError> {
+        if text.len() > TIME_PATTERN_BYTES_MAX {
+            return Err(SqlError::new(format!(
+                "the pattern of a time has more than {TIME_PATTERN_BYTES_MAX} bytes"
+            )));
+        }
+        let starts_as_iso = text.starts_with("yyyy-MM-dd");
+        let pattern = |items, is_java| {
+            Self {
+                items,
+                is_java,
+                starts_as_iso,
+            }
+            .checked(usage)
+        };
+        let java = || pattern(dialects::java(text)?, true);
+        let postgres = || pattern(dialects::postgres(text)?, false);
+        let (parsed, example) = match usage {
+            Usage::PrintJava => (java(), "Java's 'yyyy-MM-dd HH:mm:ss.SSS'"),
+            Usage::PrintPostgres => (postgres(), "PostgreSQL's 'YYYY-MM-DD HH24:MI:SS.MS'"),
+            Usage::Read => (
+                java().or_else(|first| {
+                    postgres().map_err(|second| if text.contains("yy") { first } else { second })
+                }),
+                "Java's 'yyyy-MM-dd HH:mm:ss', PostgreSQL's 'YYYY-MM-DD HH24:MI:SS'",
+            ),
+        };
+        parsed.map_err(|flaw| {
+            let hint = format!("write it like {example} or strftime's '%Y-%m-%d %H:%M:%S'");
+            SqlError::new(format!(
+                "the pattern '{}' {flaw}",
+                text.replace(char::is_control, " ")
+            ))
+            .hint(hint)
+        })
+    }
+
+    fn has(&self, fields: &[Field]) -> bool {
+        self.items.iter().any(|item| matches!(item, Item::Number(field, _) | Item::Name(field, _) if fields.contains(field)))
+    }
+
+    fn checked(self, usage: Usage) -> Result<Self, Flaw> {
+        use Field::{
+            Day, DayOfYear, Hour, HourOfHalf, IsoWeek, IsoWeekday, IsoYear, Minute, Month, Quarter,
+            Year, YearOfCentury,
+        };
+        let is_month_after_hour = |items: &[Item]| {
+            matches!(
+                items,
+                [
+                    Item::Number(Hour | HourOfHalf, _),
+                    Item::Literal(':'),
+                    Item::Number(Month, _)
+                ] | [
+                    _,
+                    Item::Number(Hour | HourOfHalf, _),
+                    Item::Number(Month, _)
+                ]
+            )
+        };
+        if self
+            .items
+            .iter()
+            .all(|item| matches!(item, Item::Literal(_)))
+        {
+            Err(Flaw::NoField)
+        } else if self.items.windows(3).any(is_month_after_hour) {
+            Err(Flaw::MixedUp("month", "minute"))
+        } else if self.has(&[Minute])
+            && self.has(&[Year, YearOfCentury, Day])
+            && !self.has(&[Month, DayOfYear])
+            && self.has_minute_in_date()
+        {
+            Err(Flaw::MixedUp("minute", "month"))
+        } else if self.is_java && self.has(&[DayOfYear]) && self.has(&[Month]) && !self.has(&[Day])
+        {
+            Err(Flaw::MixedUp("day of the year", "day of the month"))
+        } else if usage == Usage::Read && self.has(&[IsoYear, IsoWeek, IsoWeekday, Quarter]) {
+            Err(Flaw::Unreadable)
+        } else {
+            Ok(self)
+        }
+    }
+
+    /// True if a minute doesn't follow an hour.
+    fn has_minute_in_date(&self) -> bool {
+        let before_hour =
+            |item: &&Item| !matches!(item, Item::Number(Field::Hour | Field::HourOfHalf, _));
+        self.items
+            .iter()
+            .take_while(before_hour)
+            .any(|item| matches!(item, Item::Number(Field::Minute, _)))
+    }
+
+    pub(super) fn print(&self, time: DateTime) -> String {
+        let (mut text, mut digits) = (
+            String::with_capacity(4 * self.items.len()),
+            itoa::Buffer::new(),
+        );
+        for item in &self.items {
+            match item {
+                Item::Literal(character) => text.push(*character),
+                Item::Number(field, width) => {
+                    let digits = digits.format(field.of(time));
+                    (digits.len()..*width).for_each(|_| text.push('0'));
+                    text.push_str(digits);
+                }
+                Item::Name(field, names) => {
+                    text.push_str(&names[usize::from(field.of(time).unsigned_abs()) - 1]);
+                }
+                // The leading 1 keeps the zeros.
+                Item::Fraction(width) => text
+                    .push_str(&digits.format(1_000_000_000 + time.subsec_nanosecond())[1..=*width]),
+                Item::Offset(none) => text.push_str(none),
+            }
+        }
+        text
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+enum Flaw {
+    #[error("has no field")]
+    NoField,
+    #[error("has the field {0}, which isn't supported")]
+    Unknown(String),
+    #[error("has a quote that isn't closed")]
+    OpenQuote,
+    #[error("has the {0} where the {1} belongs")]
+    MixedUp(&'static str, &'static str),
+    #[error("has a week or a quarter, which can only be printed")]
+    Unreadable,
+}

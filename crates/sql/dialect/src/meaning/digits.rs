@@ -1,0 +1,23 @@
+//! Notices when a quotient or an average loses nearly all of its digits. Example: `12 / 1000000.0` is 0.0000 in its type.
+//!
+//! Each query and each view computes on a thread of its own, so the thread keeps the note.
+
+use std::cell::Cell;
+
+/// A rounded value needs this many units of its last place, so that its error is at most 0.5%.
+pub const UNITS_MIN: i128 = 100;
+
+const WARNING: &str = "a quotient or an average was rounded to 0, or to fewer than three significant digits; choose its digits: round(a / b, 12), or avg(CAST(a AS DECIMAL(28,10)))";
+
+thread_local! {
+    static ARE_LOST: Cell<bool> = const { Cell::new(false) };
+}
+
+pub fn note_loss() {
+    ARE_LOST.set(true);
+}
+
+/// The warning, if this thread has lost digits since the last call.
+pub fn take_warning() -> Option<&'static str> {
+    ARE_LOST.take().then_some(WARNING)
+}

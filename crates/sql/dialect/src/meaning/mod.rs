@@ -1,0 +1,135 @@
+//! Gives a query the meaning that it has in PostgreSQL, where DataFusion's differs. See `docs/adr/0030-postgresql-is-the-judge.md`.
+//!
+//! One pass corrects the syntax tree, and one the plan. Both run before the optimizer, and refuse what they can't correct.
+
+mod aliases;
+mod average;
+mod cautions;
+mod choices;
+mod conditions;
+pub mod digits;
+mod doubles;
+mod filters;
+mod formula;
+mod ignored;
+mod intervals;
+mod kernel;
+mod meeting;
+mod precedence;
+mod quoted;
+mod regexes;
+mod relations;
+mod rewrite;
+mod rows;
+mod subqueries;
+mod syntax;
+mod text;
+mod times;
+mod using;
+mod widths;
+mod windows;
+mod zones;
+
+use std::collections::BTreeSet;
+use std::panic::AssertUnwindSafe;
+
+use datafusion::common::Result;
+use datafusion::execution::SessionState;
+use datafusion::logical_expr::LogicalPlan;
+use datafusion::prelude::SessionContext;
+use datafusion::sql::parser::Statement;
+use datafusion::sql::sqlparser::ast;
+use futures::FutureExt;
+use mainstem_rows::schema::quoted;
+use mainstem_syntax::error::{SqlError, refusal};
+use mainstem_syntax::planner_error::with_written_call;
+use mainstem_syntax::statement;
+use serde::{Deserialize, Serialize};
+
+pub(crate) use aliases::ColumnAliases;
+pub use average::is_rounded;
+pub use cautions::cautions;
+pub use doubles::NORMAL;
+pub(crate) use filters::physical_rules;
+pub use intervals::respelled_length;
+pub use kernel::Kernel;
+pub use precedence::regroup_all;
+
+/// The rules by which a query computes. A stored view keeps its edition, because it takes rows back by computing them again.
+///
+/// Example: a sum got 19 for `CAST(19.99 AS INT)`. If it lost 20 when the row is deleted, it would be wrong forever.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Edition {
+    /// DataFusion's rules. A definition that names no edition has these.
+    #[default]
+    DataFusion,
+    /// The rules of this module, for all queries and new views.
+    PostgreSql,
+}
+
+/// A query that is ready for the optimizer.
+pub struct Meant {
+    /// The plan with the expressions as the user wrote them.
+    pub written: LogicalPlan,
+    pub plan: LogicalPlan,
+    /// True if ordinary values can give another result than with [`Edition::DataFusion`].
+    pub is_corrected: bool,
+}
+
+/// Adds the functions that DataFusion lacks.
+pub(crate) fn install(context: &SessionContext) {
+    choices::install(context);
+    zones::install(context);
+    context.register_udf(doubles::sign());
+}
+
+pub async fn plan(state: &SessionState, query: &ast::Query, edition: Edition) -> Result<Meant> {
+    let mut corrected = Box::new(query.clone());
+    if edition == Edition::PostgreSql {
+        syntax::correct(&mut corrected).map_err(refusal)?;
+    }
+    let is_respelled = *corrected != *query;
+    crate::window::mark(&mut corrected).map_err(refusal)?;
+    fold_capitals(state, &mut corrected).await;
+    crate::nested::prepare(&mut corrected).map_err(refusal)?;
+    if edition == Edition::PostgreSql {
+        aliases::move_into_queries(&mut corrected).map_err(refusal)?;
+    }
+    let statement = Statement::Statement(Box::new(ast::Statement::Query(corrected)));
+    let written = state.statement_to_plan(statement).await;
+    let written = written.map_err(|error| with_written_call(error, query))?;
+    let written = crate::window::lower(state, written)?;
+    let (plan, is_rewritten) = match edition {
+        Edition::DataFusion => (written.clone(), false),
+        Edition::PostgreSql => rewrite::correct(written.clone())?,
+    };
+    Ok(Meant {
+        written,
+        plan,
+        is_corrected: is_respelled || is_rewritten,
+    })
+}
+
+/// Turns a panic of the planner into an error. Planning changes nothing outside itself, so the caller can go on.
+pub async fn guarded<T>(planning: impl Future<Output = T>) -> Result<T, SqlError> {
+    let planned = AssertUnwindSafe(planning).catch_unwind().await;
+    planned.map_err(|_| {
+        SqlError::new("the planner panicked, so the statement didn't run")
+            .hint("this is a bug; the log names its place")
+    })
+}
+
+/// Spells the names in a query as its tables do.
+pub async fn fold_capitals(state: &SessionState, query: &mut ast::Query) {
+    let mut columns = BTreeSet::new();
+    for name in statement::relations(query) {
+        // The planner reports an unknown table.
+        if let Ok(schema) = state.schema_for_ref(quoted(&name.text))
+            && let Ok(Some(table)) = schema.table(&name.text).await
+        {
+            columns.extend(table.schema().fields().iter().map(|it| it.name().clone()));
+        }
+    }
+    statement::fold_capitals(query, &columns);
+}

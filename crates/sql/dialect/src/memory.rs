@@ -1,0 +1,174 @@
+//! Memory for queries and views. One that needs more fails by itself, and the node goes on.
+//!
+//! A failed allocation ends the process, so every check comes before the allocation. See `docs/adr/0027-memory-of-sql.md`.
+
+mod cost;
+mod demand;
+mod extent;
+mod frames;
+mod growth;
+mod meter;
+mod optimize;
+mod patterns;
+mod slices;
+mod work;
+
+use std::path::Path;
+use std::sync::{Arc, LazyLock};
+
+use datafusion::common::Result;
+use datafusion::execution::disk_manager::{DiskManagerBuilder, DiskManagerMode};
+use datafusion::execution::memory_pool::{
+    FairSpillPool, GreedyMemoryPool, MemoryConsumer, MemoryPool, MemoryReservation,
+};
+use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
+use datafusion::prelude::SessionContext;
+use mainstem_access::Principal;
+use mainstem_jobs::{Share, StepMemory};
+
+pub use cost::Cost;
+pub use extent::batch_bytes;
+pub use extent::bytes as column_bytes;
+pub(crate) use growth::grow;
+pub use growth::refill;
+pub use meter::Budget;
+pub use optimize::optimize;
+pub use patterns::is_call_check;
+pub(crate) use patterns::is_regex;
+pub use slices::slice_patterns;
+pub use work::{cancel_when, check_cancelled, is_search};
+
+use crate::limits::{
+    BATCH_MEMORY_PERCENT, BATCH_ROWS, INDEX_MEMORY_PERCENT, JOIN_ROWS, QUERY_MEMORY_PERCENT,
+    RECORD_MEMORY_MIN, RECORD_MEMORY_PERCENT, STATE_MEMORY_PERCENT, STEP_MEMORY_PERCENT,
+    VIEW_MEMORY,
+};
+
+/// The memory of a machine that doesn't report it.
+const ASSUMED: u64 = 8 << 30;
+
+/// Limits the expressions whose memory depends on their values.
+pub(crate) fn install(context: &SessionContext) {
+    growth::install(context);
+    context.add_analyzer_rule(Arc::new(patterns::LimitPatterns));
+}
+
+/// For the plans of a view. They can't use the disk, because that needs tasks.
+pub fn for_view() -> Result<Arc<RuntimeEnv>> {
+    let disk = DiskManagerBuilder::default().with_mode(DiskManagerMode::Disabled);
+    RuntimeEnvBuilder::new()
+        .with_memory_pool(Arc::new(GreedyMemoryPool::new(VIEW_MEMORY)))
+        .with_disk_manager_builder(disk)
+        .build_arc()
+}
+
+/// For a query that runs once. All queries of the process share one pool. Large sorts use temporary files.
+pub fn for_query() -> Result<Arc<RuntimeEnv>> {
+    static POOL: LazyLock<Arc<FairSpillPool>> = LazyLock::new(|| {
+        let bytes = usize::try_from(share(QUERY_MEMORY_PERCENT)).unwrap_or(usize::MAX);
+        Arc::new(FairSpillPool::new(bytes))
+    });
+    RuntimeEnvBuilder::new()
+        .with_memory_pool(POOL.clone())
+        .build_arc()
+}
+
+impl Budget {
+    /// For a plan of a view. It uses the view's pool, so that no other view can make its rows fail.
+    pub fn of_view(pool: Arc<dyn MemoryPool>) -> Self {
+        Self {
+            pool,
+            join_rows: BATCH_ROWS,
+        }
+    }
+
+    /// Not the pool of [`for_query`], because a sort fills that before it uses the disk.
+    pub fn of_queries() -> Self {
+        static POOL: LazyLock<Arc<GreedyMemoryPool>> = LazyLock::new(|| {
+            let bytes = usize::try_from(share(BATCH_MEMORY_PERCENT)).unwrap_or(usize::MAX);
+            Arc::new(GreedyMemoryPool::new(bytes))
+        });
+        Self {
+            pool: POOL.clone(),
+            join_rows: JOIN_ROWS,
+        }
+    }
+}
+
+/// For the rows of one index. All indexes of the process share one pool.
+pub fn for_index() -> MemoryReservation {
+    static POOL: LazyLock<Arc<dyn MemoryPool>> = LazyLock::new(|| {
+        let bytes = usize::try_from(share(INDEX_MEMORY_PERCENT)).unwrap_or(usize::MAX);
+        Arc::new(GreedyMemoryPool::new(bytes))
+    });
+    MemoryConsumer::new("index").register(&POOL)
+}
+
+/// The default limit for the states of a worker's jobs, in bytes.
+pub fn for_states() -> u64 {
+    share(STATE_MEMORY_PERCENT)
+}
+
+/// The limit for the records that a worker's jobs have read and not yet committed, in bytes.
+pub fn for_records() -> u64 {
+    share(RECORD_MEMORY_PERCENT).max(RECORD_MEMORY_MIN)
+}
+
+/// Where the steps of an owner's views reserve their [`VIEW_MEMORY`].
+pub fn for_steps(owner: Option<&Principal>) -> Share {
+    static ALL: LazyLock<StepMemory> = LazyLock::new(|| {
+        let bytes = usize::try_from(share(STEP_MEMORY_PERCENT)).unwrap_or(usize::MAX);
+        StepMemory::new(bytes, VIEW_MEMORY)
+    });
+    ALL.share(owner.map(Principal::as_str))
+}
+
+fn share(percent: u64) -> u64 {
+    usable(|path| std::fs::read_to_string(path).unwrap_or_default()) / 100 * percent
+}
+
+/// The memory of the machine, or the limit of this process's container or service if that is lower.
+fn usable(read: impl Fn(&Path) -> String) -> u64 {
+    let line = |file: &str, name: &str| {
+        let text = read(Path::new(file));
+        let rest = text.lines().find_map(|line| line.strip_prefix(name));
+        rest.unwrap_or_default().trim().to_owned()
+    };
+    let total = line("/proc/meminfo", "MemTotal:");
+    let total = total.trim_end_matches(" kB").parse::<u64>();
+    let groups = Path::new("/sys/fs/cgroup");
+    let own = line("/proc/self/cgroup", "0::/");
+    let files = Path::new(&own).ancestors();
+    let files = files.map(|group| groups.join(group).join("memory.max"));
+    let files = files.chain([groups.join("memory/memory.limit_in_bytes")]); // cgroup v1
+    let limits = files.filter_map(|file| read(&file).trim().parse().ok());
+    limits.fold(total.map_or(ASSUMED, |kib| kib << 10), u64::min)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_lowest_limit_wins() {
+        let machine = ("/proc/meminfo", "MemTotal:    8 kB\nMemFree:    1 kB\n");
+        let group = ("/proc/self/cgroup", "0::/a/b\n");
+        let rows = [
+            (("/sys/fs/cgroup/a/b/memory.max", "max\n"), 8192),
+            (("/sys/fs/cgroup/a/b/memory.max", "9000\n"), 8192),
+            (("/sys/fs/cgroup/a/memory.max", "100\n"), 100),
+            (("/sys/fs/cgroup/memory.max", "200\n"), 200),
+            (("/sys/fs/cgroup/other/memory.max", "300\n"), 8192),
+            (("/sys/fs/cgroup/memory/memory.limit_in_bytes", "40\n"), 40),
+        ];
+        for (limit, expected) in rows {
+            let read = |path: &Path| {
+                let files = [machine, group, limit];
+                let file = files.into_iter().find(|(name, _)| Path::new(name) == path);
+                file.unwrap_or_default().1.to_owned()
+            };
+            assert_eq!(usable(read), expected, "{limit:?}");
+        }
+        assert_eq!(usable(|_| String::new()), ASSUMED);
+    }
+}

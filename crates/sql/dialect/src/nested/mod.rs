@@ -1,0 +1,16 @@
+//! ARRAY, ROW and MAP in queries: their parts, their functions, and UNNEST. The same syntax reads JSON in a TEXT column.
+
+mod access;
+mod built;
+mod kernels;
+mod operation;
+mod syntax;
+mod unnest;
+
+pub use access::field_of_row;
+pub(crate) use access::{Accessor, correct_cast};
+pub use built::reads_nested;
+pub(crate) use operation::functions;
+pub use syntax::prepare;
+pub(crate) use unnest::Unnester;
+pub use unnest::{POSITION, reveal_keys};

@@ -1,0 +1,99 @@
+//! DataFusion with our functions, rules and limits. Queries, views and computed columns all plan with it.
+
+use std::sync::Arc;
+
+use datafusion::common::Result;
+use datafusion::execution::runtime_env::RuntimeEnv;
+use datafusion::logical_expr::LogicalPlan;
+use datafusion::prelude::{DataFrame, SessionConfig, SessionContext};
+use datafusion::sql::sqlparser::ast;
+use mainstem_syntax::error::{SqlError, refusal};
+
+use crate::limits::BATCH_ROWS;
+use crate::meaning::{self, Edition};
+use crate::{exact, hash, json, memory, time_pattern, window};
+
+/// Creates a planner and executor with exact arithmetic that runs everything in one task.
+pub fn planner() -> SessionContext {
+    planner_with(Arc::default())
+}
+
+/// The same, with limits for memory.
+pub fn planner_with(memory: Arc<RuntimeEnv>) -> SessionContext {
+    let mut config = SessionConfig::new()
+        .with_target_partitions(1)
+        .with_batch_size(BATCH_ROWS);
+    // It allocates room for as many groups as the LIMIT says, and tells no pool.
+    config.options_mut().optimizer.enable_topk_aggregation = false;
+    // The executor takes `x IS NOT TRUE` for nullable, and the planner doesn't. The check would refuse such a query.
+    let execution = &mut config.options_mut().execution;
+    execution.skip_physical_aggregate_schema_check = true;
+    let parser = &mut config.options_mut().sql_parser;
+    parser.parse_float_as_decimal = true;
+    parser.collect_spans = true;
+    parser.map_string_types_to_utf8view = false;
+    let state = crate::functions::offered()
+        .with_config(config)
+        .with_runtime_env(memory)
+        .with_physical_optimizer_rules(meaning::physical_rules());
+    let mut context = SessionContext::new_with_state(state.build());
+    meaning::install(&context);
+    exact::install(&context);
+    time_pattern::install(&context);
+    memory::install(&context);
+    hash::install(&context);
+    // They parse a type from a text, without a limit on its depth or its size. A stack overflow would end the node.
+    for name in ["arrow_cast", "arrow_try_cast"] {
+        context.deregister_udf(name);
+    }
+    // They copy names into every row. A name can be long, and no meter sees it.
+    for name in ["arrow_typeof", "arrow_field", "arrow_metadata"] {
+        context.deregister_udf(name);
+    }
+    if let Err(error) = window::install(&context) {
+        tracing::warn!(%error, "TUMBLE and HOP aren't available");
+    }
+    if let Err(error) = json::install(&mut context) {
+        tracing::warn!(%error, "-> and ->> aren't available");
+    }
+    context
+}
+
+/// Plans a query over the tables of a context.
+pub async fn frame(context: &SessionContext, query: &ast::Query) -> Result<DataFrame> {
+    let state = context.state();
+    let meant = meaning::guarded(meaning::plan(&state, query, Edition::PostgreSql));
+    frame_of(context, meant.await.map_err(refusal)??.plan)
+}
+
+/// `SELECT ... INTO` plans a table in memory, which no pool would limit.
+fn frame_of(context: &SessionContext, plan: LogicalPlan) -> Result<DataFrame> {
+    if let LogicalPlan::Ddl(_) = plan {
+        let error = SqlError::new("SELECT INTO isn't supported")
+            .hint("CREATE MATERIALIZED VIEW name AS SELECT ...");
+        return Err(refusal(error));
+    }
+    Ok(DataFrame::new(context.state(), plan))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn statements_that_could_end_the_node_are_refused() {
+        for (sql, wanted) in [
+            ("SELECT * INTO t FROM range(9)", "SELECT INTO"),
+            ("SELECT arrow_cast(1, 'List(Int8)')", "Invalid function"),
+            ("SELECT arrow_typeof(1)", "Invalid function"),
+            ("SELECT arrow_field(1)", "Invalid function"),
+            ("SELECT arrow_metadata(1)", "Invalid function"),
+            ("SELECT arrow_try_cast(1, 'List(Int8)')", "Invalid function"),
+        ] {
+            let context = planner();
+            let plan = context.state().create_logical_plan(sql).await;
+            let refusal = plan.and_then(|plan| frame_of(&context, plan)).unwrap_err();
+            assert!(refusal.to_string().contains(wanted), "{sql}: {refusal}");
+        }
+    }
+}

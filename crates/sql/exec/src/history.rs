@@ -1,0 +1,238 @@
+//! Reads a topic as a finite table: the records that it had when the query began.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use datafusion::arrow::array::RecordBatch;
+use datafusion::arrow::datatypes::SchemaRef;
+use datafusion::catalog::streaming::StreamingTable;
+use datafusion::common::{Result, resources_datafusion_err};
+use datafusion::error::DataFusionError;
+use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
+use datafusion::execution::{DiskManager, SendableRecordBatchStream, TaskContext};
+use datafusion::physical_plan::stream::RecordBatchReceiverStreamBuilder;
+use datafusion::physical_plan::streaming::PartitionStream;
+use mainstem_access::Rights;
+use mainstem_client::{Cluster, ClusterOptions, Record};
+use mainstem_dialect::limits::{BATCH_ROWS, SLICE_BYTES};
+use mainstem_dialect::window::versions;
+use mainstem_registry::Registry;
+use mainstem_rows::schema::TopicSchema;
+use mainstem_views::broken::{Broken, RecordPlace};
+use mainstem_views::decode::{Cause, Decoder};
+use mainstem_views::latest::{Latest, record_bytes};
+use tokio::sync::mpsc::Sender;
+
+use crate::index::{Index, Key, Unindexed};
+use crate::limits::BATCHES_AHEAD;
+use crate::reader::Reader;
+use crate::scanned::Scanned;
+
+/// Reads a topic for one statement.
+#[derive(Clone, Debug)]
+pub struct History {
+    /// The process's own login.
+    pub cluster: ClusterOptions,
+    pub rights: Rights,
+    /// If set, the query needs only these rows, and may take them from an index.
+    pub keys: Option<BTreeSet<Key>>,
+    /// Has the rights of the caller, because whoever writes a record chooses its schema id.
+    pub registry: Registry,
+    /// The name of the source, table or view.
+    pub name: String,
+    pub schema: TopicSchema,
+    /// The columns that the query can use: all, or only the declared ones.
+    pub visible: SchemaRef,
+    pub broken: Arc<Broken>,
+    pub scanned: Arc<Scanned>,
+}
+
+pub type Batches = Sender<Result<RecordBatch>>;
+
+impl History {
+    /// Reads all versions of a TABLE.
+    pub fn versions(&self) -> Result<StreamingTable> {
+        let visible = versions::schema(&self.schema);
+        StreamingTable::try_new(
+            visible.clone(),
+            vec![Arc::new(Self {
+                visible,
+                ..self.clone()
+            })],
+        )
+    }
+}
+
+impl PartitionStream for History {
+    fn schema(&self) -> &SchemaRef {
+        &self.visible
+    }
+
+    fn execute(&self, task: Arc<TaskContext>) -> SendableRecordBatchStream {
+        let mut stream = RecordBatchReceiverStreamBuilder::new(self.visible.clone(), BATCHES_AHEAD);
+        let rows = Rows {
+            name: self.name.clone(),
+            schema: self.schema.clone(),
+            visible: self.visible.clone(),
+            broken: self.broken.clone(),
+            scanned: self.scanned.clone(),
+            registry: self.registry.clone(),
+            reserved: MemoryConsumer::new("table").register(task.memory_pool()),
+            disk: task.runtime_env().disk_manager.clone(),
+            batches: stream.tx(),
+        };
+        let history = self.clone();
+        stream.spawn(async move { rows.read(history).await });
+        stream.build()
+    }
+}
+
+/// Turns records into batches for the query.
+struct Rows {
+    name: String,
+    schema: TopicSchema,
+    visible: SchemaRef,
+    broken: Arc<Broken>,
+    scanned: Arc<Scanned>,
+    registry: Registry,
+    /// For the rows of a TABLE.
+    reserved: MemoryReservation,
+    disk: Arc<DiskManager>,
+    batches: Batches,
+}
+
+fn failed(error: impl std::error::Error + Send + Sync + 'static) -> DataFusionError {
+    DataFusionError::External(Box::new(error))
+}
+
+impl Rows {
+    async fn read(self, history: History) -> Result<()> {
+        // It acts as the caller, so the cluster checks every fetch.
+        let cluster = Cluster::connect(history.cluster.with_rights(&history.rights));
+        let cluster = cluster.await.map_err(failed)?;
+        if let Some(keys) = &history.keys {
+            let index = Index::current(&cluster, &self.schema, (&history.cluster, &history.rights));
+            match index.await.map_err(failed)? {
+                Ok(index) => return self.read_keys(&index, keys).await,
+                Err(cause) => {
+                    let slow = format!("the look-up reads all of {}, because {cause}", self.name);
+                    self.broken.set_doubts(&slow, 0, vec![slow.clone()]);
+                }
+            }
+        }
+        let reader = Reader::begin(cluster, &[&self.schema.topic])
+            .await
+            .map_err(failed)?;
+        match self.schema.is_table() && !versions::is_schema(&self.visible) {
+            true => self.read_table(reader).await,
+            false => self.read_source(reader).await,
+        }
+    }
+
+    async fn read_keys(&self, index: &Index, keys: &BTreeSet<Key>) -> Result<()> {
+        self.broken.adopt(&index.broken);
+        for key in keys {
+            let row = index.get(key)?.ok_or_else(|| failed(Unindexed::Dropped))?;
+            if !self
+                .send(&RecordBatch::try_new(self.visible.clone(), row)?)
+                .await?
+            {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    async fn read_source(self, mut reader: Reader) -> Result<()> {
+        let (mut decoder, mut bytes, mut read) = (Decoder::new(self.schema.clone()), 0, 0);
+        while !reader.has_caught_up() {
+            let records = reader.poll().await.map_err(failed)?;
+            self.scanned.add(&records);
+            decoder
+                .prepare(&self.registry, &records)
+                .await
+                .map_err(failed)?;
+            for record in records.iter().filter(|record| reader.is_old(record)) {
+                if let Err(cause) = decoder.push(record) {
+                    self.note(record, cause);
+                }
+                bytes += record_bytes(record);
+                read += 1;
+                if decoder.rows() >= BATCH_ROWS || bytes >= SLICE_BYTES {
+                    bytes = 0;
+                    // The query may end with this batch.
+                    self.note_doubts(&decoder, read);
+                    if !self.send_decoded(&mut decoder).await? {
+                        return Ok(());
+                    }
+                }
+            }
+        }
+        self.note_doubts(&decoder, read);
+        self.send_decoded(&mut decoder).await.map(|_| ())
+    }
+
+    async fn read_table(self, mut reader: Reader) -> Result<()> {
+        let mut latest = Latest::new(self.schema.clone())?;
+        while !reader.has_caught_up() {
+            let records = reader.poll().await.map_err(failed)?;
+            self.scanned.add(&records);
+            let prepared = latest.decoder().prepare(&self.registry, &records);
+            prepared.await.map_err(failed)?;
+            for record in records.iter().filter(|record| reader.is_old(record)) {
+                if let Err(cause) = latest.push(record)? {
+                    self.note(record, cause);
+                }
+            }
+            if self.reserve(latest.bytes()).is_err() {
+                latest.spill(&self.disk)?;
+                self.reserve(latest.bytes())?;
+            }
+        }
+        self.note_doubts(latest.decoder(), u64::MAX);
+        for part in latest.into_parts(|bytes| self.reserve(bytes))? {
+            for batch in part? {
+                if !self.send(&batch).await? {
+                    return Ok(());
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn reserve(&self, bytes: usize) -> Result<()> {
+        self.reserved.try_resize(bytes).map_err(|_| {
+            let topic = &self.schema.topic;
+            resources_datafusion_err!(
+                "the table in topic {topic} doesn't fit into the memory that is free for queries"
+            )
+        })
+    }
+
+    fn note_doubts(&self, decoder: &Decoder, records: u64) {
+        let doubts = decoder.doubts(&self.broken.used(&self.name), true);
+        self.broken.set_doubts(&self.name, records, doubts);
+    }
+
+    fn note(&self, record: &Record, cause: Cause) {
+        let place = RecordPlace::of(record);
+        self.broken.note(&self.schema.topic, cause, place);
+    }
+
+    async fn send_decoded(&self, decoder: &mut Decoder) -> Result<bool> {
+        let changes = decoder.finish()?;
+        if !self.schema.is_table() {
+            return self.send(&changes.rows).await;
+        }
+        let versions = versions::of(&self.schema, &changes.rows, &changes.deleted)?;
+        Ok(self.batches.send(Ok(versions)).await.is_ok())
+    }
+
+    /// Returns false if the query has already ended, for example because of `LIMIT 1`.
+    async fn send(&self, batch: &RecordBatch) -> Result<bool> {
+        let columns = self.schema.queried(true).take(self.visible.fields().len());
+        let columns = columns.map(|at| batch.column(at).clone());
+        let batch = RecordBatch::try_new(self.visible.clone(), columns.collect())?;
+        Ok(self.batches.send(Ok(batch)).await.is_ok())
+    }
+}

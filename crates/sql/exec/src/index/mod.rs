@@ -1,0 +1,184 @@
+//! Look-ups by primary key. An index holds the rows of a table or view in memory, and follows its topic.
+//!
+//! The first look-up builds the index, and all sessions of the process share it. See `docs/adr/0040-look-ups-by-key.md`.
+//!
+//! Invariant: an index has the rows that a scan of the same records would give. Callers check the right to read the topic.
+
+mod follow;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Instant;
+
+use datafusion::arrow::array::ArrayRef;
+use datafusion::common::{DataFusionError, Result};
+use mainstem_access::{Caller, Rights};
+use mainstem_client::{ClientError, Cluster, ClusterOptions, OffsetSpec};
+use mainstem_jobs::State;
+use mainstem_protocol::Str;
+use mainstem_registry::Registry;
+use mainstem_rows::codec::ColumnReader;
+use mainstem_rows::schema::TopicSchema;
+use mainstem_stdx::lock;
+use mainstem_views::broken::Broken;
+use tokio::sync::watch;
+
+use crate::limits::INDEXES_MAX;
+use crate::reader::Place;
+use crate::topics;
+
+static INDEXES: Mutex<Vec<Arc<Index>>> = Mutex::new(Vec::new());
+
+/// The values of a primary key, in the bytes of [`mainstem_rows::codec`].
+pub type Key = Vec<u8>;
+
+pub struct Index {
+    origin: Origin,
+    /// A value has the columns that aren't in the key. `None` once the index has ended.
+    rows: Mutex<Option<State>>,
+    /// The next offset of each partition.
+    progress: watch::Sender<Result<BTreeMap<Place, i64>, Unindexed>>,
+    used: Mutex<Instant>,
+    pub broken: Arc<Broken>,
+}
+
+/// Everything that the rows of an index depend on.
+#[derive(PartialEq)]
+struct Origin {
+    topic_id: String,
+    schema: TopicSchema,
+    /// Set if the records have schema ids, because not everybody may read every schema.
+    caller: Option<Caller>,
+    /// The log start offsets. When they move, rows are gone without a tombstone.
+    starts: BTreeMap<Place, i64>,
+}
+
+/// Why a look-up must scan the topic.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum Unindexed {
+    #[error("its rows don't fit into the memory for indexes")]
+    TooLarge,
+    #[error("this node has {INDEXES_MAX} indexes already")]
+    TooMany,
+    #[error("its index was just dropped")]
+    Dropped,
+    #[error("its index has failed: {cause}")]
+    Failed { cause: String },
+}
+
+impl Unindexed {
+    fn failed(cause: impl ToString) -> Self {
+        let cause = cause.to_string();
+        Self::Failed { cause }
+    }
+}
+
+impl Index {
+    fn new(origin: Origin) -> Self {
+        Self {
+            origin,
+            rows: Mutex::new(Some(State::default())),
+            progress: watch::Sender::new(Ok(BTreeMap::new())),
+            used: Mutex::new(Instant::now()),
+            broken: Arc::default(),
+        }
+    }
+
+    /// Frees the rows, and wakes the look-ups that wait.
+    fn end(&self, cause: Unindexed) {
+        let rows = lock(&self.rows).take();
+        drop(rows);
+        self.progress.send_modify(|it| *it = Err(cause));
+    }
+
+    /// Returns the index of a table, once it has all records that are committed now. `own` is the process's login.
+    pub async fn current(
+        cluster: &Cluster,
+        schema: &TopicSchema,
+        (own, rights): (&ClusterOptions, &Rights),
+    ) -> Result<Result<Arc<Self>, Unindexed>, ClientError> {
+        let topic = topics::find(cluster, &schema.topic).await?;
+        let name = Str::from(&topic.name);
+        let places = Vec::from_iter(topic.partitions.iter().map(|it| (name.clone(), it.index)));
+        let origin = Origin {
+            topic_id: topic.id,
+            schema: schema.clone(),
+            caller: schema.format.schema_type().and(rights.caller().cloned()),
+            starts: cluster.offsets(&places, OffsetSpec::Earliest).await?,
+        };
+        let ends = cluster.offsets(&places, OffsetSpec::LastStable).await?;
+        Ok(match Self::shared(origin, own, rights) {
+            Ok(index) => index.reach(&ends).await.map(|()| index),
+            Err(cause) => Err(cause),
+        })
+    }
+
+    fn shared(
+        origin: Origin,
+        own: &ClusterOptions,
+        rights: &Rights,
+    ) -> Result<Arc<Self>, Unindexed> {
+        let mut all = lock(&INDEXES);
+        all.retain(|it| it.origin.topic_id != origin.topic_id || it.origin.starts == origin.starts);
+        if let Some(found) = all.iter().find(|it| it.origin == origin) {
+            return Ok(found.clone());
+        }
+        if all.len() >= INDEXES_MAX {
+            return Err(Unindexed::TooMany);
+        }
+        let index = Arc::new(Self::new(origin));
+        let registry = Registry::new(own.clone()).with_rights(rights);
+        follow::start(index.clone(), own.clone(), registry).map_err(Unindexed::failed)?;
+        all.push(index.clone());
+        Ok(index)
+    }
+
+    async fn reach(&self, ends: &BTreeMap<Place, i64>) -> Result<(), Unindexed> {
+        let has_all = |next: &BTreeMap<Place, i64>| {
+            ends.iter().all(|(place, end)| next.get(place) >= Some(end))
+        };
+        let mut progress = self.progress.subscribe();
+        let reached = progress
+            .wait_for(|it| it.as_ref().map_or(true, has_all))
+            .await;
+        if let Err(cause) = &*reached.expect("the index owns the sender") {
+            return Err(cause.clone());
+        }
+        *lock(&self.used) = Instant::now();
+        Ok(())
+    }
+
+    pub fn schema(&self) -> &TopicSchema {
+        &self.origin.schema
+    }
+
+    /// The declared columns of the row with this key. They are empty if there is none. `None` if the index has ended.
+    pub fn get(&self, key: &[u8]) -> Result<Option<Vec<ArrayRef>>> {
+        let stored = match &*lock(&self.rows) {
+            Some(rows) => rows.get_before(key).map(|value| [key, value].concat()),
+            None => return Ok(None),
+        };
+        let schema = self.schema();
+        let readers = (schema.columns.iter()).map(|it| ColumnReader::new(&it.column_type.arrow()));
+        let mut readers = readers.collect::<Result<Vec<_>, _>>()?;
+        if let Some(mut rest) = stored.as_deref() {
+            for at in schema
+                .primary_key
+                .iter()
+                .copied()
+                .chain(other_columns(schema))
+            {
+                let read = readers[at].read(rest);
+                rest = read.map_err(|it| DataFusionError::External(Box::new(it)))?;
+            }
+        }
+        let columns = readers.iter_mut().map(ColumnReader::finish);
+        Ok(Some(columns.collect::<Result<_, _>>()?))
+    }
+}
+
+fn other_columns(schema: &TopicSchema) -> impl Iterator<Item = usize> {
+    (0..schema.columns.len()).filter(|at| !schema.primary_key.contains(at))
+}

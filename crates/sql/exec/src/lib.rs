@@ -1,0 +1,18 @@
+//! Moves rows between a cluster and queries, views, sinks and files.
+//!
+//! Every loop over the records of a cluster is here, so that the crate `sql` needs no optimisation.
+
+pub mod changes;
+pub mod export;
+pub mod grants;
+pub mod history;
+pub mod index;
+pub mod lake_rows;
+pub mod limits;
+pub mod reader;
+pub mod result;
+pub mod scanned;
+pub mod secret;
+pub mod sink;
+pub mod topics;
+pub mod view_job;

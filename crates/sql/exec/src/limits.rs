@@ -1,0 +1,24 @@
+//! The limits of this crate.
+
+use std::time::Duration;
+
+/// Decoded batches that may wait for the query.
+pub const BATCHES_AHEAD: usize = 2;
+/// Indexes of a process. Each has a thread.
+pub const INDEXES_MAX: usize = 64;
+/// An index is dropped after this time without a look-up.
+pub const INDEX_IDLE: Duration = Duration::from_secs(24 * 60 * 60);
+/// An index that didn't fit is built again after this time.
+pub const INDEX_RETRY: Duration = Duration::from_secs(10 * 60);
+/// Records that an index applies at once. Look-ups wait meanwhile.
+pub const INDEX_STEP_RECORDS: usize = 256;
+/// Different warnings of a `SELECT ... EMIT CHANGES`.
+pub const ENDLESS_WARNINGS_MAX: usize = 20;
+/// How often a lake gets new files by default. A few large files are faster to read than many small ones.
+pub const LAKE_INTERVAL_MS: u64 = 10_000;
+/// Characters of a connector's error, in a status or in a dead letter.
+pub const SINK_CAUSE_CHARS: usize = 4000;
+/// Rows in one commit of a sink.
+pub const SINK_ROWS_MAX: usize = 100_000;
+/// The memory for a row group of a result that is written as Parquet.
+pub const EXPORT_GROUP_BYTES: usize = 16 << 20;

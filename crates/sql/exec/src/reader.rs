@@ -1,0 +1,116 @@
+//! Reads topics from given positions, and detects when it has caught up with a moment.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use mainstem_client::{
+    ClientError, Cluster, Consumer, ConsumerOptions, Isolation, OffsetSpec, Record, Start,
+};
+use mainstem_protocol::Str;
+
+use crate::topics;
+
+/// How long to wait for records. Jobs check for requests in between.
+const WAIT_MAX: Duration = Duration::from_millis(100);
+/// How often the reader looks for new partitions.
+const LOOK: Duration = Duration::from_secs(5);
+
+/// A partition of a topic.
+pub type Place = (Str, i32);
+
+pub struct Reader {
+    cluster: Cluster,
+    consumer: Consumer,
+    topics: Vec<Str>,
+    looked: Instant,
+    /// The last stable offsets that partitions had at that moment, until they are reached.
+    ends: BTreeMap<Place, i64>,
+}
+
+impl Reader {
+    /// Reads committed records from the first one of each topic.
+    pub async fn begin(cluster: Cluster, topics: &[&str]) -> Result<Self, ClientError> {
+        let options = ConsumerOptions {
+            isolation: Isolation::ReadCommitted,
+            reset: Some(Start::Earliest),
+            ..ConsumerOptions::default()
+        };
+        let mut reader = Self {
+            consumer: Consumer::new(&cluster, options),
+            cluster,
+            topics: topics.iter().map(|topic| Str::from(*topic)).collect(),
+            looked: Instant::now(),
+            ends: BTreeMap::new(),
+        };
+        reader.aim_at_end().await?;
+        Ok(reader)
+    }
+
+    /// Reads partitions that were added since the last call.
+    async fn look_for_partitions(&mut self) -> Result<(), ClientError> {
+        self.looked = Instant::now();
+        for topic in &self.topics {
+            for partition in topics::find(&self.cluster, topic).await?.partitions {
+                let place = (topic.clone(), partition.index);
+                if !self.consumer.positions().contains_key(&place) {
+                    self.consumer
+                        .assign(topic, partition.index, Start::Earliest)
+                        .await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// True once the reader has read everything that existed at the start, or at the last [`Self::aim_at_end`].
+    ///
+    /// This compares positions, not records: the last offsets may belong to transaction markers.
+    pub fn has_caught_up(&mut self) -> bool {
+        let positions = self.consumer.positions();
+        self.ends
+            .retain(|place, end| positions.get(place).is_some_and(|position| position < end));
+        self.ends.is_empty()
+    }
+
+    /// Makes [`Self::has_caught_up`] refer to the records that exist now.
+    pub(crate) async fn aim_at_end(&mut self) -> Result<(), ClientError> {
+        self.look_for_partitions().await?;
+        let places: Vec<Place> = self.consumer.positions().keys().cloned().collect();
+        // An open transaction may stay open for long, so don't wait for it.
+        self.ends = self
+            .cluster
+            .offsets(&places, OffsetSpec::LastStable)
+            .await?;
+        Ok(())
+    }
+
+    /// Skips all but about `count` offsets. Each partition keeps a few, because the last ones may be markers.
+    pub fn skip_to_last(&mut self, count: usize) {
+        let share = (count / self.ends.len().max(1)).max(8);
+        for (place, end) in &self.ends {
+            let first = end.saturating_sub_unsigned(share as u64);
+            if self.consumer.positions().get(place) < Some(&first) {
+                self.consumer.seek(&place.0, place.1, first);
+            }
+        }
+    }
+
+    /// The next offset of each partition.
+    pub fn positions(&self) -> &BTreeMap<Place, i64> {
+        self.consumer.positions()
+    }
+
+    /// Whether a record existed at that moment.
+    pub(crate) fn is_old(&self, record: &Record) -> bool {
+        let end = self.ends.get(&(record.topic.clone(), record.partition));
+        end.is_some_and(|end| record.offset < *end)
+    }
+
+    /// Returns the next records. Empty if none arrived in time.
+    pub async fn poll(&mut self) -> Result<Vec<Record>, ClientError> {
+        if self.looked.elapsed() > LOOK {
+            self.look_for_partitions().await?;
+        }
+        Ok(self.consumer.poll(WAIT_MAX).await?)
+    }
+}

@@ -1,0 +1,28 @@
+//! How much a running query has read from topics.
+
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use mainstem_client::Record;
+
+#[derive(Debug, Default)]
+pub struct Scanned {
+    records: AtomicU64,
+    bytes: AtomicU64,
+}
+
+impl Scanned {
+    pub fn add(&self, records: &[Record]) {
+        let fields = records
+            .iter()
+            .flat_map(|record| [&record.key, &record.value])
+            .flatten();
+        self.bytes
+            .fetch_add(fields.map(|field| field.len() as u64).sum(), Relaxed);
+        self.records.fetch_add(records.len() as u64, Relaxed);
+    }
+
+    /// The bytes are those of keys and values.
+    pub fn records_and_bytes(&self) -> (u64, u64) {
+        (self.records.load(Relaxed), self.bytes.load(Relaxed))
+    }
+}

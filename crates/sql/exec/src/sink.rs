@@ -1,0 +1,459 @@
+//! Copies a topic to a sink: a database, a lake on disk, or whatever a connector reaches.
+
+mod connected;
+mod direct;
+mod lake_form;
+mod plan;
+mod records;
+mod server;
+#[cfg(test)]
+mod tests;
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use datafusion::arrow::array::RecordBatch;
+use datafusion::arrow::datatypes::Schema;
+use datafusion::arrow::error::ArrowError;
+use mainstem_access::Rights;
+use mainstem_jobs::{Host, JobError, Status};
+use mainstem_plugin::Guarantee;
+use mainstem_protocol::Str;
+use mainstem_registry::Registry;
+use mainstem_security::Files;
+use mainstem_sinks::{
+    Changes, IcebergOptions, Job, LakeForm, LakeMode, Layout, SinkError, TableAt, TopicTable,
+};
+
+use self::connected::{Connected, Connection};
+use self::direct::Direct;
+use self::plan::{Plan, System};
+use self::records::Records;
+use self::server::Server;
+use crate::grants::job_grants;
+use crate::limits::LAKE_INTERVAL_MS;
+use crate::secret::{Reference, SecretUrl};
+use futures::future::LocalBoxFuture;
+use mainstem_rows::schema::TopicSchema;
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::statement::{Name, Options};
+use mainstem_views::decode::Decoder;
+
+/// The values of the option `connector`.
+const CONNECTORS: [(&str, Connector); 12] = [
+    ("sqlite", Connector::Sqlite),
+    ("postgres", Connector::Server(Server::Postgres)),
+    ("postgresql", Connector::Server(Server::Postgres)),
+    ("mysql", Connector::Server(Server::Mysql)),
+    ("mariadb", Connector::Server(Server::Mariadb)),
+    ("iceberg", Connector::Iceberg),
+    (System::S3.name(), Connector::Other(System::S3)),
+    (System::Redis.name(), Connector::Other(System::Redis)),
+    (System::Search.name(), Connector::Other(System::Search)),
+    (System::File.name(), Connector::Other(System::File)),
+    (System::Mqtt.name(), Connector::Other(System::Mqtt)),
+    (System::Http.name(), Connector::Other(System::Http)),
+];
+
+/// Where a job writes.
+#[derive(Clone, Debug)]
+pub enum Destination {
+    Topic(String),
+    Table {
+        system: &'static str,
+        table: String,
+        guarantee: Guarantee,
+    },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Target {
+    Sqlite {
+        path: PathBuf,
+        table: String,
+    },
+    Server {
+        server: Server,
+        url: SecretUrl,
+        table: String,
+    },
+    Iceberg(IcebergOptions),
+    Other(Box<Plan>),
+}
+
+#[derive(Clone, Copy)]
+enum Connector {
+    Sqlite,
+    Server(Server),
+    Iceberg,
+    Other(System),
+}
+
+impl Connector {
+    fn take(options: &mut Options) -> Result<Self, SqlError> {
+        Ok(match options.require_choice("connector", &CONNECTORS)? {
+            Self::Iceberg if options.has("url") => Self::Other(System::Rest),
+            connector => connector,
+        })
+    }
+
+    fn lake_form(self, options: &mut Options, from: &TopicSchema) -> Result<LakeForm, SqlError> {
+        match self {
+            Self::Iceberg | Self::Other(System::Rest) => lake_form::take(options, from),
+            _ => Ok(LakeForm::default()),
+        }
+    }
+
+    /// True if it gets every change as a row, unless it upserts.
+    fn is_history(self) -> bool {
+        match self {
+            Self::Sqlite | Self::Server(_) => false,
+            Self::Iceberg => true,
+            Self::Other(system) => system.is_history(),
+        }
+    }
+}
+
+/// Finds the table `NAME` or `NAMESPACE.NAME` in a lake.
+fn lake_table(directory: &Path, warehouse: &str, table: &str) -> Result<IcebergOptions, String> {
+    if warehouse.contains("://") {
+        return Err(format!(
+            "{warehouse} isn't a directory; a lake in a bucket needs a REST catalogue: url = 'http://...'"
+        ));
+    }
+    let (namespace, table) = table.split_once('.').unwrap_or(("default", table));
+    for name in [namespace, table] {
+        if name.is_empty() || name.starts_with('.') || name.contains(['/', '\\']) {
+            return Err(format!("\"{name}\" can't be the name of a table in a lake"));
+        }
+    }
+    Ok(IcebergOptions {
+        warehouse: directory.join(warehouse),
+        namespace: namespace.to_owned(),
+        table: table.to_owned(),
+    })
+}
+
+/// The definition of a sink.
+#[derive(Clone, Debug)]
+pub struct SinkJob {
+    name: String,
+    pub from: TopicSchema,
+    is_history: bool,
+    lake_form: LakeForm,
+    target: Target,
+    /// A PEM file with the certificates that a sink to a database server trusts.
+    roots: Option<PathBuf>,
+    /// How often rows are committed.
+    interval: Duration,
+    /// True if a new sink may write to a target that has rows.
+    keeps_rows: bool,
+    refills: bool,
+    /// See `Definition::refills_from`.
+    refills_from: Option<String>,
+    pub dead_letters: String,
+}
+
+impl SinkJob {
+    /// Reads the options. Paths are relative to `directory`.
+    pub fn new(
+        name: &Name,
+        mut from: TopicSchema,
+        mut options: Options,
+        directory: &Path,
+    ) -> Result<Self, SqlError> {
+        let connector = Connector::take(&mut options)?;
+        let lake_form = connector.lake_form(&mut options, &from)?;
+        let is_history = connector.is_history() && lake_form.mode == LakeMode::Append;
+        // In a database, a window replaces the row that an earlier version of its view wrote.
+        if let Some(closed) = &from.closed
+            && !is_history
+        {
+            from.primary_key.clone_from(&closed.key);
+        }
+        let has_table = !matches!(connector, Connector::Other(System::File));
+        let table = has_table.then(|| options.take("table")).flatten();
+        let table = table.map_or_else(|| name.text.clone(), |(table, _)| table);
+        let mut roots = None;
+        let (target, interval) = match connector {
+            Connector::Sqlite => {
+                let path = directory.join(options.require("path", "live.db")?);
+                (Target::Sqlite { path, table }, 0)
+            }
+            Connector::Server(server) => {
+                let url = options.require("url", server.example())?;
+                let url = SecretUrl::parse(&url).map_err(SqlError::new)?;
+                roots = options
+                    .take("sslrootcert")
+                    .map(|(path, _)| directory.join(path));
+                let at = server.table(&url.example(server.name()), roots.clone(), &table);
+                at.map_err(|error| SqlError::new(error.to_string()))?;
+                (Target::Server { server, url, table }, 0)
+            }
+            Connector::Iceberg => {
+                let warehouse = options.require("warehouse", "lake")?;
+                let lake = lake_table(directory, &warehouse, &table);
+                let lake = lake.map_err(|message| SqlError::new(message).at(name.place))?;
+                (Target::Iceberg(lake), LAKE_INTERVAL_MS)
+            }
+            Connector::Other(system) => {
+                let plan = Plan::read(
+                    system,
+                    table,
+                    (&from, &lake_form),
+                    (&mut options, directory),
+                )?;
+                let interval = plan.interval_ms;
+                (Target::Other(plan.into()), interval)
+            }
+        };
+        let interval = options.number("commit.interval.ms")?.unwrap_or(interval);
+        let refills = match connector {
+            Connector::Iceberg | Connector::Other(_) => None,
+            _ => options.choose("refill", &[("true", true), ("false", false)])?,
+        };
+        let keeps_rows = options.choose("existing.rows", &[("refuse", false), ("keep", true)])?;
+        let dead_letters = options.dead_letters(&name.text);
+        options.finish()?;
+        let sink = Self {
+            name: name.text.clone(),
+            from,
+            is_history,
+            lake_form,
+            target,
+            roots,
+            interval: Duration::from_millis(interval),
+            keeps_rows: keeps_rows.unwrap_or(false),
+            refills: refills.unwrap_or(false),
+            refills_from: None,
+            dead_letters,
+        };
+        sink.checked().map_err(|error| error.at(name.place))
+    }
+
+    fn checked(mut self) -> Result<Self, SqlError> {
+        if let Target::Other(plan) = &mut self.target {
+            plan.check()?;
+        }
+        if let Some(table) = self
+            .lake()
+            .filter(|_| self.lake_form != LakeForm::default())
+        {
+            let checked = self.lake_form.check(table, &self.layout());
+            checked.map_err(|error| SqlError::new(error.to_string()))?;
+        }
+        Ok(self)
+    }
+
+    /// Lets a sink that was rebuilt refill its target. `from` is the id of the topic for which it may do so.
+    pub fn refilling(self, is_rebuilt: bool, from: Option<String>) -> Self {
+        Self {
+            refills: self.refills || is_rebuilt,
+            refills_from: from,
+            ..self
+        }
+    }
+
+    /// True if another sink writes to the same table.
+    pub fn has_same_table(&self, other: &Self) -> bool {
+        match (&self.target, &other.target) {
+            (
+                Target::Server { url, table, .. },
+                Target::Server {
+                    url: other_url,
+                    table: other_table,
+                    ..
+                },
+            ) => table == other_table && url.database() == other_url.database(),
+            (Target::Other(own), Target::Other(other)) => own.has_same_table(other),
+            (own, other) => own == other,
+        }
+    }
+
+    /// True if it appends lines to a file.
+    pub fn is_file(&self) -> bool {
+        matches!(&self.target, Target::Other(plan) if plan.system == System::File)
+    }
+
+    /// The table that it writes to, if that is in a lake on disk.
+    pub fn lake(&self) -> Option<&IcebergOptions> {
+        match &self.target {
+            Target::Iceberg(options) => Some(options),
+            Target::Sqlite { .. } | Target::Server { .. } | Target::Other(_) => None,
+        }
+    }
+
+    /// The name of the table that it writes to.
+    pub fn table(&self) -> String {
+        match self.destination() {
+            Destination::Table { table: name, .. } | Destination::Topic(name) => name,
+        }
+    }
+
+    /// The table that it writes to. The URL is left out, because it may contain a password.
+    pub fn destination(&self) -> Destination {
+        let (system, table) = match &self.target {
+            Target::Sqlite { table, .. } => ("sqlite", table.clone()),
+            Target::Server { server, table, .. } => (server.name(), table.clone()),
+            Target::Iceberg(lake) => ("iceberg", format!("{}.{}", lake.namespace, lake.table)),
+            Target::Other(plan) => (plan.system.name(), plan.table.clone()),
+        };
+        Destination::Table {
+            system,
+            table,
+            guarantee: self.guarantee(),
+        }
+    }
+
+    /// What a crash can do to its rows.
+    pub fn guarantee(&self) -> Guarantee {
+        match &self.target {
+            Target::Other(plan) => plan.guarantee,
+            _ => Guarantee::ExactlyOnce,
+        }
+    }
+
+    /// The path that its worker must be allowed to use: what it writes, or else the first file that it reads.
+    pub fn file(&self) -> Option<PathBuf> {
+        match &self.target {
+            Target::Sqlite { path, .. } => Some(path.clone()),
+            Target::Iceberg(options) => Some(options.warehouse.clone()),
+            Target::Other(plan) if plan.system == System::File => Some(PathBuf::from(&plan.table)),
+            Target::Server { .. } | Target::Other(_) => {
+                self.secrets().into_iter().find_map(|secret| match secret {
+                    Reference::File(path) => Some(path),
+                    Reference::Variable(_) => None,
+                })
+            }
+        }
+    }
+
+    /// The secrets and certificates that it reads on the machine where it runs.
+    pub fn secrets(&self) -> Vec<Reference> {
+        let roots = self.roots.clone().map(Reference::File);
+        match &self.target {
+            Target::Server { url, .. } => url.references().cloned().chain(roots).collect(),
+            Target::Other(plan) => plan.references().cloned().collect(),
+            Target::Sqlite { .. } | Target::Iceberg(_) => Vec::new(),
+        }
+    }
+
+    /// Runs again at each retry, so it notices new links.
+    fn open(&self, topic_id: String, files: &Files) -> Result<TopicTable, SinkError> {
+        let job = Job {
+            name: self.name.clone(),
+            topic: self.from.topic.clone(),
+            refills: self.refills && self.refills_from.as_ref() == Some(&topic_id),
+            topic_id,
+        };
+        let permit = |path: &Path| files.permit_path(path).map_err(SinkError::Forbidden);
+        let at = match &self.target {
+            Target::Sqlite { path, table } => TableAt::Sqlite {
+                path: permit(path)?,
+                table: table.clone(),
+            },
+            Target::Server { server, url, table } => {
+                let roots = self.roots.as_deref().map(permit).transpose()?;
+                server.table(&url.resolve(files)?, roots, table)?
+            }
+            Target::Iceberg(table) => TableAt::Lake {
+                table: table.clone(),
+                files: files.clone(),
+                form: self.lake_form.clone(),
+            },
+            Target::Other(_) => unreachable!("a connector opens its target itself"),
+        };
+        Ok(TopicTable::new(at, job, self.layout()))
+    }
+
+    /// A database gets the declared columns. A history also gets the origin of each row.
+    /// Both get nested values as JSON text.
+    fn layout(&self) -> Layout {
+        let mut flat = self.from.clone();
+        for column in &mut flat.columns {
+            column.column_type = column.column_type.flat();
+        }
+        let all = flat.arrow();
+        let count = match self.is_history {
+            true => all.fields().len(),
+            false => self.from.columns.len(),
+        };
+        let fields = all.fields().iter().take(count);
+        let fields = fields.map(|field| field.as_ref().clone().with_nullable(true));
+        Layout {
+            schema: Arc::new(Schema::new(fields.collect::<Vec<_>>())),
+            primary_key: self.from.primary_key.clone(),
+        }
+    }
+
+    /// Copies records until the job is stopped.
+    ///
+    /// The future is boxed, so the loop over the records is compiled here, with optimisation.
+    pub fn run(
+        self,
+        shared: (Host, Registry),
+        files: Files,
+        owner: Rights,
+        status: Arc<Status>,
+    ) -> LocalBoxFuture<'static, Result<(), JobError>> {
+        Box::pin(self.copy(shared, files, owner, status))
+    }
+
+    async fn copy(
+        self,
+        (host, registry): (Host, Registry),
+        files: Files,
+        owner: Rights,
+        status: Arc<Status>,
+    ) -> Result<(), JobError> {
+        let job = mainstem_jobs::Job {
+            dead_letters: Str::from(&self.dead_letters),
+            ..mainstem_jobs::Job::new(&self.name, &[&self.from.topic])
+        };
+        let mut log = host.log(|all| all.working_for(&owner, job_grants(&job)));
+        if let Target::Other(plan) = &self.target {
+            let to = Connection {
+                id: job.id(),
+                plan,
+                connector: plan.system.connector(),
+                records: Records::new(&plan.table, &self.from, plan.form, self.is_history),
+                interval: self.interval,
+                keeps_rows: self.keeps_rows,
+                registry: &registry,
+                files: &files,
+            };
+            let sink = || Connected::new(&to, Decoder::new(self.rows()));
+            return mainstem_jobs::run_sink(&mut log, &job, sink, &status).await;
+        }
+        let sink = || Direct::new(&self, &registry, &files);
+        mainstem_jobs::run_sink(&mut log, &job, sink, &status).await
+    }
+
+    /// The rows to copy. A key of a database has no nulls, so rows without one are dead letters.
+    fn rows(&self) -> TopicSchema {
+        let mut rows = self.from.clone();
+        if !self.is_history {
+            for at in &rows.primary_key {
+                if let Some(column) = rows.columns.get_mut(*at) {
+                    column.nullable = false;
+                }
+            }
+        }
+        rows
+    }
+
+    fn visible(&self, changes: Changes) -> Result<Changes, ArrowError> {
+        let schema = self.layout().schema;
+        let columns = changes.rows.columns().iter().take(schema.fields().len());
+        let columns = columns.map(mainstem_rows::encode::nested_as_json);
+        let rows = RecordBatch::try_new(schema.clone(), columns.collect::<Result<_, _>>()?)?;
+        Ok(Changes { rows, ..changes })
+    }
+}
+
+/// Why a sink's declaration may not fit the records, and what its target warns of.
+fn warning(decoder: &Decoder, of_target: Option<String>) -> Option<String> {
+    let all = decoder.all_doubts(false).into_iter().chain(of_target);
+    all.reduce(|all, next| format!("{all}; {next}"))
+}

@@ -1,0 +1,205 @@
+//! One start of a sink that writes through a connector.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use mainstem_client::Record;
+use mainstem_jobs::{JobError, Keeps, Outlet, Position, Refused, Topic};
+use mainstem_plugin::{self as plugin, Connector, Context, Direction, Error};
+use mainstem_protocol::Str;
+use mainstem_registry::Registry;
+use mainstem_security::Files;
+use mainstem_security::redact::Secrets;
+use mainstem_views::decode::Decoder;
+use mainstem_views::registry::job_error;
+
+use super::plan::{Plan, System, renamed};
+use super::records::Records;
+use crate::limits::SINK_CAUSE_CHARS;
+
+/// What stays the same between the starts.
+pub(super) struct Connection<'a> {
+    /// The name under which the target stores positions.
+    pub(super) id: Str,
+    pub(super) plan: &'a Plan,
+    pub(super) connector: &'a Connector,
+    pub(super) records: Records,
+    pub(super) interval: Duration,
+    pub(super) keeps_rows: bool,
+    pub(super) registry: &'a Registry,
+    pub(super) files: &'a Files,
+}
+
+pub(super) struct Connected<'a> {
+    to: &'a Connection<'a>,
+    decoder: Decoder,
+    secrets: Secrets,
+    /// `None` before the claim.
+    outlet: Option<Outlet>,
+}
+
+impl<'a> Connected<'a> {
+    pub(super) fn new(to: &'a Connection<'a>, decoder: Decoder) -> Self {
+        Self {
+            to,
+            decoder,
+            secrets: Secrets::default(),
+            outlet: None,
+        }
+    }
+
+    async fn open(&mut self, topics: &BTreeMap<Str, Topic>) -> Result<Vec<Position>, Error> {
+        let (plan, files) = (self.to.plan, self.to.files);
+        let Direction::Sink(start) = self.to.connector.direction else {
+            unreachable!("the alias of a source doesn't end with -sink");
+        };
+        let context = Context {
+            files: files.clone(),
+            ..Context::single(&self.to.id, plan.resolve(files, &mut self.secrets)?)
+        };
+        let outlet = Outlet::new(start(context).await?, true);
+        self.outlet.insert(outlet).claim(topics).await
+    }
+
+    fn put(&mut self, record: &Record, row: plugin::Record) -> Result<(), plugin::BadRecord> {
+        let row = plugin::Record {
+            partition: Some(record.partition),
+            offset: Some(record.offset),
+            timestamp: (record.timestamp >= 0).then_some(record.timestamp),
+            ..row
+        };
+        self.outlet.as_mut().expect(CLAIMED).put(record, row)
+    }
+
+    fn hide(&self, cause: &impl ToString) -> String {
+        self.secrets.hide(&cause.to_string(), SINK_CAUSE_CHARS)
+    }
+
+    fn without_secrets(&self, error: Error) -> Error {
+        match error {
+            Error::Retry(cause) => Error::retry(self.hide(&cause)),
+            Error::Fatal(cause) => Error::fatal(self.hide(&cause)),
+            Error::Config(problem) => Error::fatal(self.hide(&renamed(problem))),
+            Error::Fenced => Error::Fenced,
+        }
+    }
+}
+
+const CLAIMED: &str = "a job claims its sink first";
+
+impl mainstem_jobs::Sink for Connected<'_> {
+    type Error = Error;
+
+    fn keeps(&self) -> Keeps {
+        match self.to.plan.system {
+            System::Rest => Keeps::Positions,
+            System::Redis
+            | System::Search
+            | System::S3
+            | System::File
+            | System::Mqtt
+            | System::Http => Keeps::Nothing,
+        }
+    }
+
+    async fn claim(&mut self, topics: &BTreeMap<Str, Topic>) -> Result<Vec<Position>, Error> {
+        let kept = self.open(topics).await;
+        kept.map_err(|error| self.without_secrets(error))
+    }
+
+    async fn check_empty(&mut self) -> Result<(), Error> {
+        const KEEP: &str = "WITH (existing.rows = 'keep')";
+        let plan = self.to.plan;
+        if self.to.keeps_rows {
+            return Ok(());
+        }
+        let harm = match plan.is_history {
+            true => "so rows could be there twice",
+            false => "so rows that the topic lacks would stay there",
+        };
+        let outlet = self.outlet.as_mut().expect(CLAIMED);
+        let error = match outlet.existing_rows(&plan.table).await {
+            Ok(None) => return Ok(()),
+            Ok(Some(place)) => Error::fatal(format!(
+                "{place} has rows already, and a new sink copies its topic from the start, {harm}; empty it, choose another target, or accept this: {KEEP}"
+            )),
+            Err(Error::Fatal(cause)) => Error::fatal(format!(
+                "can't tell whether the target has rows already: {cause}; or skip this check: {KEEP}"
+            )),
+            Err(error) => error,
+        };
+        Err(self.without_secrets(error))
+    }
+
+    async fn prepare(&mut self, records: &[Record]) -> Result<(), JobError> {
+        let prepared = self.decoder.prepare(self.to.registry, records).await;
+        prepared.map_err(job_error)
+    }
+
+    fn add(&mut self, records: &[Record]) -> Result<Vec<(usize, String)>, Error> {
+        let (mut rows, mut rejected) = (Vec::new(), Vec::new());
+        for (at, record) in records.iter().enumerate() {
+            match self.decoder.push(record) {
+                Ok(()) => rows.resize(self.decoder.rows(), (at, record)),
+                Err(cause) => rejected.push((at, cause.to_string())),
+            }
+        }
+        let changes = self.decoder.finish().map_err(Error::fatal)?;
+        for (row, (at, record)) in rows.into_iter().enumerate() {
+            let row = self.to.records.record(&changes, row);
+            if let Err(cause) = row.and_then(|row| self.put(record, row)) {
+                rejected.push((at, self.hide(&cause)));
+            }
+        }
+        rejected.sort_by_key(|(at, _)| *at);
+        // A change of the key gives two rows.
+        rejected.dedup_by_key(|(at, _)| *at);
+        Ok(rejected)
+    }
+
+    fn is_due(&self, since: Duration) -> bool {
+        since >= self.to.interval || self.outlet.as_ref().is_some_and(Outlet::is_full)
+    }
+
+    fn is_congested(&self) -> bool {
+        self.outlet.as_ref().is_some_and(Outlet::is_congested)
+    }
+
+    fn repeats_commits(&self) -> bool {
+        self.outlet.as_ref().is_some_and(Outlet::repeats_commits)
+    }
+
+    async fn commit(&mut self, positions: &[Position]) -> Result<Vec<Refused>, Error> {
+        let refused = self.outlet.as_mut().expect(CLAIMED).commit(positions).await;
+        let mut refused = refused.map_err(|error| self.without_secrets(error))?;
+        // The target may refuse both rows of a changed key.
+        refused.sort_by_key(|(record, _)| (record.partition, record.offset));
+        refused.dedup_by_key(|(record, _)| (record.partition, record.offset));
+        let hide = |(record, cause)| (record, self.hide(&cause));
+        Ok(refused.into_iter().map(hide).collect())
+    }
+
+    fn held(&self) -> &[Position] {
+        self.outlet.as_ref().map_or(&[], Outlet::held)
+    }
+
+    fn take_dropped(&mut self) -> usize {
+        self.outlet.as_mut().map_or(0, Outlet::take_dropped)
+    }
+
+    fn warning(&self) -> Option<String> {
+        let of_target = self.outlet.as_ref().and_then(Outlet::warning);
+        super::warning(&self.decoder, of_target.map(|warning| self.hide(&warning)))
+    }
+
+    fn is_retriable(error: &Error) -> bool {
+        matches!(error, Error::Retry(_))
+    }
+
+    fn is_fenced(error: &Error) -> bool {
+        matches!(error, Error::Fenced)
+    }
+}
+
+#[cfg(test)]
+mod tests;

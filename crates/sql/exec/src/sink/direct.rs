@@ -1,0 +1,156 @@
+//! One start of a sink to a database or a lake on disk. Its rows stay in Arrow until the writer gets them.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use datafusion::arrow::array::{AsArray, BooleanArray};
+use datafusion::arrow::compute::{filter, filter_record_batch};
+use mainstem_client::Record;
+use mainstem_jobs::{JobError, Partitions, Position, Refused, Topic};
+use mainstem_protocol::Str;
+use mainstem_registry::Registry;
+use mainstem_security::Files;
+use mainstem_sinks::{Changes, RefusedRow, SinkError, TopicTable};
+use mainstem_views::decode::Decoder;
+use mainstem_views::limits::BATCH_BYTES;
+use mainstem_views::registry::job_error;
+
+use super::{SinkJob, warning};
+use crate::limits::SINK_ROWS_MAX;
+
+pub(super) struct Direct<'a> {
+    job: &'a SinkJob,
+    registry: &'a Registry,
+    files: &'a Files,
+    decoder: Decoder,
+    /// The records of the rows that aren't stored yet.
+    records: Vec<Record>,
+    /// The rows of a commit that was refused.
+    changes: Option<Changes>,
+    /// `None` before the claim.
+    target: Option<TopicTable>,
+    partitions: Partitions,
+}
+
+impl<'a> Direct<'a> {
+    pub(super) fn new(job: &'a SinkJob, registry: &'a Registry, files: &'a Files) -> Self {
+        Self {
+            job,
+            registry,
+            files,
+            decoder: Decoder::new(job.rows()),
+            records: Vec::new(),
+            changes: None,
+            target: None,
+            partitions: Partitions::default(),
+        }
+    }
+
+    /// Leaves out rows that can't be stored. Returns their records.
+    fn leave_out(
+        &mut self,
+        rows: Vec<RefusedRow>,
+        changes: Changes,
+    ) -> Result<Vec<Refused>, SinkError> {
+        let mut is_kept = vec![true; changes.rows.num_rows()];
+        let mut refused = Vec::new();
+        for RefusedRow { row, cause } in rows {
+            if let (Some(is_kept), Some(record)) = (is_kept.get_mut(row), self.records.get(row)) {
+                *is_kept = false;
+                refused.push((record.clone(), cause));
+            }
+        }
+        let mut kept = is_kept.iter();
+        self.records
+            .retain(|_| kept.next().is_none_or(|is_kept| *is_kept));
+        let is_kept = BooleanArray::from(is_kept);
+        self.changes = Some(Changes {
+            rows: filter_record_batch(&changes.rows, &is_kept)?,
+            deleted: filter(&changes.deleted, &is_kept)?.as_boolean().clone(),
+        });
+        Ok(refused)
+    }
+}
+
+impl mainstem_jobs::Sink for Direct<'_> {
+    type Error = SinkError;
+
+    async fn claim(&mut self, topics: &BTreeMap<Str, Topic>) -> Result<Vec<Position>, SinkError> {
+        let Some(topic) = topics.values().next() else {
+            return Ok(Vec::new());
+        };
+        self.partitions = Partitions::of(topics);
+        let table = self.job.open(topic.id.to_string(), self.files)?;
+        let stored = self
+            .target
+            .insert(table)
+            .claim(&self.partitions.list())
+            .await?;
+        Ok(self.partitions.to_job(&stored))
+    }
+
+    async fn check_empty(&mut self) -> Result<(), SinkError> {
+        match &mut self.target {
+            Some(target) if !self.job.keeps_rows => target.check_first_copy().await,
+            _ => Ok(()),
+        }
+    }
+
+    async fn prepare(&mut self, records: &[Record]) -> Result<(), JobError> {
+        self.decoder
+            .prepare(self.registry, records)
+            .await
+            .map_err(job_error)
+    }
+
+    fn add(&mut self, records: &[Record]) -> Result<Vec<(usize, String)>, SinkError> {
+        let mut rejected = Vec::new();
+        for (at, record) in records.iter().enumerate() {
+            match self.decoder.push(record) {
+                Ok(()) => self.records.resize(self.decoder.rows(), record.clone()),
+                Err(cause) => rejected.push((at, cause.to_string())),
+            }
+        }
+        Ok(rejected)
+    }
+
+    fn is_due(&self, since: Duration) -> bool {
+        since >= self.job.interval
+            || self.decoder.rows() >= SINK_ROWS_MAX
+            || self.decoder.bytes() >= BATCH_BYTES
+    }
+
+    async fn commit(&mut self, positions: &[Position]) -> Result<Vec<Refused>, SinkError> {
+        let Some(target) = &mut self.target else {
+            return Ok(Vec::new()); // there is no topic to copy
+        };
+        let changes = match self.changes.take() {
+            Some(changes) => changes,
+            None => self.job.visible(self.decoder.finish()?)?,
+        };
+        let positions = self.partitions.to_sink(positions);
+        match target.commit(&changes, &positions).await {
+            Err(SinkError::Refused { rows }) => self.leave_out(rows, changes),
+            done => {
+                done?;
+                self.records.clear();
+                Ok(Vec::new())
+            }
+        }
+    }
+
+    fn warning(&self) -> Option<String> {
+        warning(
+            &self.decoder,
+            self.target.as_ref().and_then(TopicTable::warning),
+        )
+    }
+
+    fn is_fenced(error: &SinkError) -> bool {
+        matches!(error, SinkError::Fenced { .. })
+    }
+
+    fn is_retriable(error: &SinkError) -> bool {
+        error.is_retriable()
+    }
+}

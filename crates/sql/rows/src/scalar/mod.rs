@@ -1,0 +1,11 @@
+//! Single values: how they are read from text, and how they go into and out of columns. The decoder and the functions share them.
+
+pub(crate) mod column;
+pub mod number;
+pub mod time;
+pub mod value;
+
+pub use column::ColumnBuilder;
+pub use number::Number;
+pub use time::{day_of_time, timestamp};
+pub use value::{TIMES, Value};

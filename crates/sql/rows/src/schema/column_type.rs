@@ -1,0 +1,232 @@
+//! The types that a column can be declared with, and their forms in Arrow.
+
+use arrow::datatypes::{DataType, Field, TimeUnit};
+use serde::{Deserialize, Serialize};
+
+use super::identifier;
+use crate::limits::{FIELD_NAME_BYTES_MAX, NESTING_MAX, TYPE_PARTS_MAX};
+use crate::shape::{KEY, VALUE, map_parts};
+
+/// The type of a declared column.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ColumnType {
+    /// `BOOLEAN`
+    Boolean,
+    /// `INT`
+    Int,
+    /// `BIGINT`
+    BigInt,
+    /// `DOUBLE`
+    Double,
+    /// `DECIMAL(precision, scale)`
+    Decimal(u8, i8),
+    /// `TEXT`
+    Text,
+    /// `TIMESTAMP`: microseconds in UTC
+    Timestamp,
+    /// `DATE`
+    Date,
+    /// `ARRAY<element>`
+    Array(Box<Self>),
+    /// `ROW<name type, ...>`
+    Row(Vec<(String, Self)>),
+    /// `MAP<key, value>`. The key is TEXT, INT or BIGINT.
+    Map(Box<Self>, Box<Self>),
+}
+
+impl ColumnType {
+    /// The column type for an Arrow type.
+    pub fn of(data_type: &DataType) -> Option<Self> {
+        Some(match data_type {
+            DataType::Boolean => Self::Boolean,
+            DataType::Int32 => Self::Int,
+            DataType::Int64 => Self::BigInt,
+            DataType::Float64 => Self::Double,
+            DataType::Decimal128(precision, scale) if *scale >= 0 => {
+                Self::Decimal(*precision, *scale)
+            }
+            DataType::Utf8 => Self::Text,
+            DataType::Timestamp(TimeUnit::Microsecond, None) => Self::Timestamp,
+            DataType::Date32 => Self::Date,
+            DataType::List(element) => match map_parts(data_type) {
+                Some((key, value)) => Self::Map(Self::of(key)?.into(), Self::of(value)?.into()),
+                None => Self::Array(Self::of(element.data_type())?.into()),
+            },
+            DataType::Struct(fields) => {
+                let fields = fields
+                    .iter()
+                    .map(|it| Some((it.name().clone(), Self::of(it.data_type())?)));
+                Self::Row(fields.collect::<Option<_>>()?)
+            }
+            _ => return None,
+        })
+    }
+
+    /// True for ARRAY, ROW and MAP.
+    pub fn is_nested(&self) -> bool {
+        matches!(self, Self::Array(_) | Self::Row(_) | Self::Map(..))
+    }
+
+    /// TEXT in place of a nested type. It holds the value as JSON.
+    pub fn flat(&self) -> Self {
+        if self.is_nested() {
+            Self::Text
+        } else {
+            self.clone()
+        }
+    }
+
+    /// The types in all its levels. Example: 4 for `ARRAY<ROW<a INT, b INT>>`.
+    pub fn parts(&self) -> usize {
+        1 + match self {
+            Self::Array(inner) | Self::Map(_, inner) => inner.parts(),
+            Self::Row(fields) => fields.iter().map(|(_, it)| it.parts()).sum(),
+            _ => 0,
+        }
+    }
+
+    /// Fails if no column may have this type.
+    pub fn check(&self) -> Result<(), TypeError> {
+        match self.parts() > TYPE_PARTS_MAX {
+            true => Err(TypeError::Parts),
+            false => self.check_at(0),
+        }
+    }
+
+    fn check_at(&self, depth: usize) -> Result<(), TypeError> {
+        match self {
+            _ if depth > NESTING_MAX => Err(TypeError::Depth),
+            Self::Map(key, _) if !matches!(**key, Self::Text | Self::Int | Self::BigInt) => {
+                Err(TypeError::Key)
+            }
+            Self::Array(inner) | Self::Map(_, inner) => inner.check_at(depth + 1),
+            Self::Row(fields) if fields.is_empty() => Err(TypeError::Empty),
+            Self::Row(fields) => fields
+                .iter()
+                .enumerate()
+                .try_for_each(|(at, (name, inner))| {
+                    if !(1..=FIELD_NAME_BYTES_MAX).contains(&name.len()) || name == KEY {
+                        return Err(TypeError::Name);
+                    }
+                    match fields[..at].iter().any(|(other, _)| other == name) {
+                        true => Err(TypeError::Twice(name.clone())),
+                        false => inner.check_at(depth + 1),
+                    }
+                }),
+            _ => Ok(()),
+        }
+    }
+
+    /// `None` unless `0 <= scale <= precision <= 38`.
+    pub fn decimal(precision: u64, scale: i64) -> Option<Self> {
+        let (precision, scale) = (u8::try_from(precision).ok()?, i8::try_from(scale).ok()?);
+        let fits = (1..=38).contains(&precision) && scale >= 0 && scale.unsigned_abs() <= precision;
+        fits.then_some(Self::Decimal(precision, scale))
+    }
+
+    /// The Arrow type that stores it.
+    pub fn arrow(&self) -> DataType {
+        let field = |name: &str, of: &Self| Field::new(name, of.arrow(), true);
+        match self {
+            Self::Boolean => DataType::Boolean,
+            Self::Int => DataType::Int32,
+            Self::BigInt => DataType::Int64,
+            Self::Double => DataType::Float64,
+            Self::Decimal(precision, scale) => DataType::Decimal128(*precision, *scale),
+            Self::Text => DataType::Utf8,
+            Self::Timestamp => DataType::Timestamp(TimeUnit::Microsecond, None),
+            Self::Date => DataType::Date32,
+            Self::Array(element) => DataType::new_list(element.arrow(), true),
+            Self::Row(fields) => {
+                DataType::Struct(fields.iter().map(|(name, of)| field(name, of)).collect())
+            }
+            Self::Map(key, value) => {
+                let entry = vec![field(KEY, key), field(VALUE, value)];
+                DataType::new_list(DataType::Struct(entry.into()), true)
+            }
+        }
+    }
+}
+
+impl std::fmt::Display for ColumnType {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Boolean => out.write_str("BOOLEAN"),
+            Self::Int => out.write_str("INT"),
+            Self::BigInt => out.write_str("BIGINT"),
+            Self::Double => out.write_str("DOUBLE"),
+            Self::Decimal(precision, scale) => write!(out, "DECIMAL({precision},{scale})"),
+            Self::Text => out.write_str("TEXT"),
+            Self::Timestamp => out.write_str("TIMESTAMP"),
+            Self::Date => out.write_str("DATE"),
+            Self::Array(element) => write!(out, "ARRAY<{element}>"),
+            Self::Map(key, value) => write!(out, "MAP<{key}, {value}>"),
+            Self::Row(fields) => {
+                let fields = fields
+                    .iter()
+                    .map(|(name, of)| format!("{} {of}", identifier(name)));
+                write!(out, "ROW<{}>", Vec::from_iter(fields).join(", "))
+            }
+        }
+    }
+}
+
+/// Why no column may have a nested type.
+#[derive(Debug, thiserror::Error)]
+pub enum TypeError {
+    #[error("a type has at most {NESTING_MAX} levels of ARRAY, ROW and MAP")]
+    Depth,
+    #[error("a type has at most {TYPE_PARTS_MAX} parts")]
+    Parts,
+    #[error("the key of a MAP must be TEXT, INT or BIGINT")]
+    Key,
+    #[error("a ROW needs a field")]
+    Empty,
+    #[error("the name of a field has 1 to {FIELD_NAME_BYTES_MAX} bytes, and isn't {KEY}")]
+    Name,
+    #[error("field \"{0}\" appears twice")]
+    Twice(String),
+}
+
+/// SQL's name for a type, in a message.
+pub fn type_name(data_type: &DataType) -> String {
+    match data_type {
+        DataType::Null => "NULL".to_owned(),
+        DataType::Int8 => "TINYINT".to_owned(),
+        DataType::Int16 => "SMALLINT".to_owned(),
+        DataType::Float32 => "REAL".to_owned(),
+        _ => {
+            let stored = storage_type(data_type);
+            let found = ColumnType::of(stored.as_ref().unwrap_or(data_type));
+            found.map_or_else(|| data_type.to_string(), |it| it.to_string())
+        }
+    }
+}
+
+/// The variant of a type that topics can store. `None` if it needs no cast.
+pub fn storage_type(found: &DataType) -> Option<DataType> {
+    let stored =
+        |part: &Field| storage_type(part.data_type()).unwrap_or_else(|| part.data_type().clone());
+    match found {
+        DataType::List(element) => {
+            Some(DataType::new_list(stored(element), true)).filter(|it| it != found)
+        }
+        DataType::Struct(fields) => {
+            let fields = fields
+                .iter()
+                .map(|it| Field::new(it.name(), stored(it), true));
+            Some(DataType::Struct(fields.collect())).filter(|it| it != found)
+        }
+        DataType::Timestamp(unit, None) if *unit != TimeUnit::Microsecond => {
+            Some(DataType::Timestamp(TimeUnit::Microsecond, None))
+        }
+        DataType::Utf8View | DataType::LargeUtf8 => Some(DataType::Utf8),
+        DataType::Int8 | DataType::Int16 | DataType::UInt8 | DataType::UInt16 => {
+            Some(DataType::Int32)
+        }
+        // row_number() and rank()
+        DataType::UInt32 | DataType::UInt64 => Some(DataType::Int64),
+        DataType::Float32 => Some(DataType::Float64),
+        _ => None,
+    }
+}

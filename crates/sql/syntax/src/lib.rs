@@ -1,0 +1,11 @@
+//! SQL text as statements, and the errors of statements.
+//!
+//! It runs once for each statement, so it isn't optimised. It plans nothing.
+
+pub mod error;
+pub mod hide;
+pub mod limits;
+pub mod planner_error;
+pub mod span;
+pub mod statement;
+pub mod walk;

@@ -1,0 +1,278 @@
+//! Converts errors of the planner to [`SqlError`], with a place and a hint.
+
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+
+use datafusion_common::DataFusionError;
+use datafusion_common::{Column, Location, SchemaError, Span};
+use mainstem_client::ClientError;
+use mainstem_rows::schema::type_name;
+
+use crate::error::{Place, SqlError};
+use crate::limits::CAUSE_BYTES_MAX;
+use crate::walk;
+
+/// `tables` are the names to suggest if a table doesn't exist.
+pub fn explain(error: &DataFusionError, tables: &[&str]) -> SqlError {
+    match error {
+        DataFusionError::Context(_, inner) => explain(inner, tables),
+        DataFusionError::Collection(errors) if !errors.is_empty() => explain(&errors[0], tables),
+        DataFusionError::Diagnostic(diagnostic, inner) => {
+            let place = diagnostic.span.and_then(place);
+            explain(inner, tables).at(place)
+        }
+        DataFusionError::SchemaError(schema, _) => unknown_column(schema),
+        DataFusionError::External(cause) => match cause.downcast_ref::<ClientError>() {
+            Some(error) => error.clone().into(),
+            None => cause
+                .downcast_ref()
+                .cloned()
+                .unwrap_or_else(|| shortened(&cause.to_string())),
+        },
+        DataFusionError::Plan(message) => plan(message, tables),
+        DataFusionError::NotImplemented(message) if is_misplaced_subquery(message) => {
+            SqlError::new("IN, EXISTS, ANY and ALL with a subquery work only in WHERE and HAVING")
+                .hint("compare (SELECT count(*) ...) instead")
+        }
+        DataFusionError::NotImplemented(message) if message.starts_with("FETCH") => {
+            SqlError::new("FETCH takes only the form FETCH FIRST n ROWS ONLY, without LIMIT")
+                .hint("for WITH TIES, filter on rank() OVER (ORDER BY ...) <= n")
+        }
+        DataFusionError::NotImplemented(message) => {
+            SqlError::new(format!("not supported yet: {message}"))
+        }
+        DataFusionError::ArrowError(cause, _) => failed_cast(&cause.to_string()),
+        DataFusionError::Execution(message) | DataFusionError::ResourcesExhausted(message) => {
+            shortened(message)
+        }
+        other => shortened(&other.strip_backtrace()),
+    }
+}
+
+/// DataFusion's message has the expression in Rust's notation.
+fn is_misplaced_subquery(message: &str) -> bool {
+    let expression = message.strip_prefix("Physical plan does not support logical expression ");
+    let kind = expression.and_then(|expression| expression.split('(').next());
+    matches!(kind, Some("InSubquery" | "Exists" | "SetComparison"))
+}
+
+/// Leaves out the middle of a long message. It can quote a huge value, and a step of a view holds a message for each row that failed.
+pub fn shortened(message: &str) -> SqlError {
+    if message.len() <= CAUSE_BYTES_MAX {
+        return SqlError::new(message);
+    }
+    let half = CAUSE_BYTES_MAX / 2;
+    let start = &message[..message.floor_char_boundary(half)];
+    let end = &message[message.ceil_char_boundary(message.len() - half)..];
+    SqlError::new(format!("{start} ... {end}"))
+}
+
+fn place(span: Span) -> Option<Place> {
+    let at =
+        |location: Location| sqlparser::tokenizer::Location::new(location.line, location.column);
+    crate::statement::place(sqlparser::tokenizer::Span::new(
+        at(span.start),
+        at(span.end),
+    ))
+}
+
+fn unknown_column(error: &SchemaError) -> SqlError {
+    match error {
+        SchemaError::FieldNotFound {
+            field,
+            valid_fields,
+        } => {
+            let at = field.spans.first().and_then(place);
+            let relation = field.relation.as_ref().map(|table| table.table());
+            let is_known = |name: &str| {
+                let mut tables = valid_fields
+                    .iter()
+                    .filter_map(|field| field.relation.as_ref());
+                tables.any(|table| table.table() == name)
+            };
+            if let Some(table) = relation.filter(|table| !is_known(table)) {
+                let message = format!("the query has no table \"{table}\" in its FROM");
+                return SqlError::new(message).at(at);
+            }
+            let names: BTreeSet<&str> = valid_fields.iter().map(Column::name).collect();
+            let name = field.name();
+            let error = SqlError::new(format!("there is no column \"{name}\"")).at(at);
+            let same = names.iter().find(|it| it.eq_ignore_ascii_case(name));
+            let nearest = || mainstem_stdx::nearest(name, names.iter().copied());
+            match same.copied().or_else(nearest) {
+                Some(meant) => error.hint(format!("did you mean \"{meant}\"?")),
+                // Without double quotes, the name would be lower case.
+                None if name.chars().any(char::is_uppercase) => {
+                    error.hint(format!("write text in single quotes: '{name}'"))
+                }
+                None if names.is_empty() => error,
+                None => {
+                    let names: Vec<&str> = names.into_iter().collect();
+                    error.hint(format!("columns: {}", names.join(", ")))
+                }
+            }
+        }
+        SchemaError::AmbiguousReference { field } => {
+            SqlError::new(format!("several tables have a column \"{}\"", field.name())).hint(
+                format!("say which one is meant, for example: o.{}", field.name()),
+            )
+        }
+        other => SqlError::new(other.to_string()),
+    }
+}
+
+/// The planner names an unknown table only in its message.
+fn plan(message: &str, tables: &[&str]) -> SqlError {
+    if message.starts_with("Dot access not supported") {
+        return SqlError::new("a point needs the name of a field after it")
+            .hint("write a name that is a keyword in double quotes");
+    }
+    if message.starts_with("Correlated scalar subquery must be aggregated") {
+        return SqlError::new(message)
+            .hint("use a LEFT JOIN, or select an aggregate such as max()");
+    }
+    if message.starts_with("Cannot infer common") || message.starts_with("Cannot coerce") {
+        return SqlError::new(with_sql_types(message));
+    }
+    if let Some(error) = foreign_function(message) {
+        return error;
+    }
+    if let Some(call) = unfit_call(message) {
+        let call = with_sql_types(call);
+        return SqlError::new(format!("the arguments don't fit the function: {call}"))
+            .hint("check their number, or convert one: CAST(value AS TYPE)");
+    }
+    if let Some(column) = ungrouped(message) {
+        let message =
+            format!("column \"{column}\" is neither in GROUP BY nor in an aggregate function");
+        return SqlError::new(message).hint("add it to GROUP BY, or use a function such as max()");
+    }
+    let missing = message
+        .strip_prefix("table '")
+        .and_then(|rest| rest.strip_suffix("' not found"))
+        .map(|name| name.strip_prefix("datafusion.public.").unwrap_or(name));
+    let Some(name) = missing else {
+        return SqlError::new(message);
+    };
+    if let Some(error) = foreign_catalog(name) {
+        return error;
+    }
+    if name.contains('.') && !message.contains("'datafusion.public.") {
+        let name = name.strip_prefix("datafusion.").unwrap_or(name);
+        let short = name.rsplit('.').next().unwrap_or(name);
+        return SqlError::new(format!("there is no source or table \"{name}\"")).hint(format!(
+            "if it is a topic: CREATE SOURCE {short} (column TYPE, ...) WITH (topic = '{name}')"
+        ));
+    }
+    let error = SqlError::new(format!("there is no source or table \"{name}\""));
+    match mainstem_stdx::nearest(name, tables.iter().copied()) {
+        Some(meant) => error.hint(format!("did you mean \"{meant}\"?")),
+        None => error.hint(format!(
+            "CREATE SOURCE {name} (column TYPE, ...) WITH (topic = '...')"
+        )),
+    }
+}
+
+/// Explains a table in which another database describes itself.
+fn foreign_catalog(name: &str) -> Option<SqlError> {
+    const SCHEMAS: [&str; 2] = ["information_schema", "pg_catalog"];
+    const TABLES: &str = "pg_tables pg_views pg_matviews pg_class pg_attribute pg_namespace sqlite_master sqlite_schema";
+    let name = name.strip_prefix("datafusion.").unwrap_or(name);
+    let is_catalog = name.split('.').any(|part| SCHEMAS.contains(&part))
+        || TABLES.split(' ').any(|table| table == name);
+    is_catalog.then(|| {
+        SqlError::new(format!("there is no source or table \"{name}\""))
+            .hint("SHOW TABLES, SHOW TOPICS and SHOW JOBS list what there is, and DESCRIBE name lists its columns")
+    })
+}
+
+/// Shows the call whose arguments don't fit as the user wrote it. The planner names only their types.
+pub fn with_written_call(error: DataFusionError, query: &sqlparser::ast::Query) -> DataFusionError {
+    let message = error.to_string();
+    let Some((function, _)) = unfit_call(&message).and_then(|call| call.split_once('(')) else {
+        return error;
+    };
+    let mut calls = BTreeSet::new();
+    let _ = walk::expressions(query, |expr| {
+        if let sqlparser::ast::Expr::Function(call) = expr
+            && call.name.to_string().eq_ignore_ascii_case(function)
+        {
+            calls.insert(shortened(&format!("{function}{}", call.args)).message);
+        }
+        ControlFlow::<()>::Continue(())
+    });
+    if calls.is_empty() {
+        return error;
+    }
+    let calls = shortened(&Vec::from_iter(calls).join(" or ")).message;
+    let hint = format!("in {calls}, check their number, or convert one: CAST(value AS TYPE)");
+    DataFusionError::External(Box::new(explain(&error, &[]).hint(hint)))
+}
+
+/// Renames the type in "Cannot cast string 'a' to value of Int64 type", and leaves the value alone.
+fn failed_cast(message: &str) -> SqlError {
+    match message.rsplit_once("' to value of ") {
+        Some((value, to)) if to.ends_with(" type") => {
+            shortened(&format!("{value}' to value of {}", with_sql_types(to))).hint("TRY_CAST gives NULL for such a text; if it means no value, declare the topic WITH (null = '...')")
+        }
+        _ => shortened(message),
+    }
+}
+
+/// Replaces the names of Arrow's types. Example: `avg(TEXT)` for `avg(Utf8)`.
+fn with_sql_types(text: &str) -> String {
+    let is_end = |it: char| !it.is_alphanumeric() && it != '_';
+    let text = ["µs", "ns", "ms", "s"]
+        .iter()
+        .fold(text.to_owned(), |text, unit| {
+            text.replace(&format!("Timestamp({unit})"), "TIMESTAMP")
+        });
+    let words = text.split_inclusive(is_end).map(|part| {
+        let word = part.trim_end_matches(is_end);
+        let name = match word {
+            "Decimal128" => "DECIMAL".to_owned(),
+            "List" => "ARRAY".to_owned(),
+            "Struct" => "ROW".to_owned(),
+            _ => word
+                .parse()
+                .map_or_else(|_| word.to_owned(), |it| type_name(&it)),
+        };
+        name + &part[word.len()..]
+    });
+    words.collect()
+}
+
+/// The column that a query with aggregates selects, but doesn't group by.
+fn ungrouped(message: &str) -> Option<&str> {
+    let (before, _) = message.split_once("\" must appear in the GROUP BY clause")?;
+    Some(before.rsplit_once("column \"")?.1)
+}
+
+/// The call with the types of its arguments. The rest of the message lists all signatures twice, in up to 20 lines.
+fn unfit_call(message: &str) -> Option<&str> {
+    let (_, rest) = message.split_once("matches the given name and argument types '")?;
+    Some(rest.split_once("'. ")?.0)
+}
+
+/// Explains a function of another dialect. The planner suggests the nearest spelling, such as `ln` for `len`.
+fn foreign_function(message: &str) -> Option<SqlError> {
+    let (name, _) = message
+        .strip_prefix("Invalid function '")?
+        .split_once('\'')?;
+    let hint = match name {
+        "len" => "use length(text)",
+        "getdate" | "sysdate" => "use now()",
+        "strftime" => "use to_char(time, '%Y-%m-%d')",
+        "strptime" => "use to_timestamp(text, '%Y-%m-%d')",
+        "dateadd" | "date_add" => "add an interval: time + INTERVAL '1' DAY",
+        "age" | "datediff" | "date_diff" => {
+            "for seconds: to_unixtime(later) - to_unixtime(earlier)"
+        }
+        "array_contains" | "array_has" | "list_contains" => "use value = ANY (array)",
+        "explode" | "flatten" => "use CROSS JOIN UNNEST(array) AS t (element)",
+        "json_extract" | "get_json_object" => "use column ->> 'field'",
+        "sha1" | "sha2" | "sha512" | "digest" => "use sha256(text) or md5(text)",
+        _ => return None,
+    };
+    Some(SqlError::new(format!("there is no function {name}")).hint(hint))
+}

@@ -1,0 +1,141 @@
+//! Our dialect: the parts of sqlparser's generic one that DataFusion can plan, with PostgreSQL's precedence for `->` and `->>`.
+
+use std::any::TypeId;
+
+use sqlparser::ast::{
+    BinaryOperator, Expr, FunctionArg, FunctionArgExpr, FunctionArgOperator,
+    FunctionArgumentClause, FunctionArguments, JsonNullClause,
+};
+use sqlparser::dialect::{Dialect, GenericDialect, Precedence};
+use sqlparser::keywords::Keyword;
+use sqlparser::parser::{Parser, ParserError};
+use sqlparser::tokenizer::Token;
+
+#[derive(Debug)]
+pub(super) enum Mainstem {
+    /// `CASE` and `NOT` always begin an expression.
+    Strict,
+    /// They are names of columns if no valid expression follows. That hides any error in the expression, even that it is too deep.
+    Lenient,
+}
+
+macro_rules! enable {
+    ($($feature:ident),+ $(,)?) => {
+        $(fn $feature(&self) -> bool {
+            true
+        })+
+    };
+}
+
+impl Dialect for Mainstem {
+    /// The parser enables some syntax by the type of the dialect.
+    fn dialect(&self) -> TypeId {
+        TypeId::of::<GenericDialect>()
+    }
+
+    fn is_identifier_start(&self, character: char) -> bool {
+        GenericDialect.is_identifier_start(character)
+    }
+
+    fn is_identifier_part(&self, character: char) -> bool {
+        GenericDialect.is_identifier_part(character)
+    }
+
+    fn is_reserved_for_identifier(&self, keyword: Keyword) -> bool {
+        matches!(
+            (self, keyword),
+            (Self::Strict, Keyword::CASE | Keyword::NOT)
+        ) || GenericDialect.is_reserved_for_identifier(keyword)
+    }
+
+    /// The generic dialect reads `a ->> 'b' = 'c'` as `a ->> ('b' = 'c')`. Here, arrows bind like `||`.
+    fn prec_value(&self, precedence: Precedence) -> u8 {
+        GenericDialect.prec_value(match precedence {
+            Precedence::PgOther => Precedence::MulDivModOp,
+            other => other,
+        })
+    }
+
+    /// `user` is a usual name of a field. The generic dialect reads it as a function.
+    fn parse_prefix(&self, parser: &mut Parser) -> Option<Result<Expr, ParserError>> {
+        let is_object = matches!(&parser.peek_token_ref().token, Token::Word(word) if word.value.eq_ignore_ascii_case("json_object"));
+        if is_object && parser.peek_nth_token_ref(1).token == Token::LParen {
+            return Some(json_object(parser));
+        }
+        let is_name = parser.peek_keyword(Keyword::USER)
+            && parser.peek_nth_token_ref(1).token != Token::LParen;
+        is_name.then(|| parser.parse_identifier().map(Expr::Identifier))
+    }
+
+    /// `#` is the exclusive or, because `^` is the power.
+    fn parse_infix(
+        &self,
+        parser: &mut Parser,
+        left: &Expr,
+        precedence: u8,
+    ) -> Option<Result<Expr, ParserError>> {
+        parser.consume_token(&Token::Sharp).then(|| {
+            Ok(Expr::BinaryOp {
+                left: Box::new(left.clone()),
+                op: BinaryOperator::PGBitwiseXor,
+                right: Box::new(parser.parse_subexpr(precedence)?),
+            })
+        })
+    }
+
+    enable!(
+        allow_extract_custom,
+        allow_extract_single_quotes,
+        supports_bitwise_shift_operators,
+        supports_comma_separated_trim,
+        supports_dictionary_syntax,
+        supports_filter_during_aggregation,
+        supports_group_by_expr,
+        supports_limit_comma,
+        supports_nested_comments,
+        supports_parens_around_table_factor,
+        supports_projection_trailing_commas,
+        supports_select_wildcard_except,
+        supports_select_wildcard_exclude,
+        supports_select_wildcard_replace,
+        supports_string_escape_constant,
+        supports_struct_literal,
+        supports_unicode_string_literal,
+        supports_values_as_table_factor,
+        supports_window_clause_named_window_reference,
+        supports_window_function_null_treatment_arg,
+    );
+}
+
+/// `JSON_OBJECT([KEY] 'a' VALUE 1, ... [ABSENT ON NULL])`. The parser's own option for this reads every argument of every call twice.
+fn json_object(parser: &mut Parser) -> Result<Expr, ParserError> {
+    let mut call = super::call(&parser.parse_identifier()?.value, Vec::new());
+    parser.expect_token(&Token::LParen)?;
+    let member = |parser: &mut Parser| {
+        let _ = parser.parse_keyword(Keyword::KEY);
+        let name = parser.parse_expr()?;
+        parser.expect_keyword_is(Keyword::VALUE)?;
+        let arg = FunctionArgExpr::Expr(parser.parse_expr()?);
+        Ok(FunctionArg::ExprNamed {
+            name,
+            arg,
+            operator: FunctionArgOperator::Value,
+        })
+    };
+    if let Expr::Function(function) = &mut call
+        && let FunctionArguments::List(list) = &mut function.args
+    {
+        list.args = parser.parse_comma_separated0(member, Token::RParen)?;
+        for (word, clause) in [
+            (Keyword::NULL, JsonNullClause::NullOnNull),
+            (Keyword::ABSENT, JsonNullClause::AbsentOnNull),
+        ] {
+            if parser.parse_keywords(&[word, Keyword::ON, Keyword::NULL]) {
+                list.clauses
+                    .push(FunctionArgumentClause::JsonNullClause(clause));
+            }
+        }
+    }
+    parser.expect_token(&Token::RParen)?;
+    Ok(call)
+}

@@ -1,0 +1,74 @@
+//! Puts plain views into the query that reads them, as the first parts of its `WITH` clause. There, the query's own names can't hide their inputs.
+
+use std::ops::ControlFlow;
+
+use mainstem_rows::schema::quoted;
+use sqlparser::ast::{ObjectName, Query};
+
+use super::dialect::Mainstem;
+use super::input::{Input, check_size};
+use super::{
+    Statement, generated, hide_system_columns, names_system_column, normal, relations, statement,
+};
+use crate::error::SqlError;
+use crate::walk;
+
+/// `views` are names and `CREATE VIEW` statements, each after those that it reads.
+pub fn inline(query: &mut Query, views: &[(&str, &str)]) -> Result<(), SqlError> {
+    // Operators of different views can become one chain, so they share a limit.
+    let texts: Vec<&str> = views.iter().map(|(_, text)| *text).collect();
+    Input::new(
+        &format!("{}\n{query}", texts.join("\n")),
+        &Mainstem::Lenient,
+    )
+    .map_err(|error| SqlError {
+        place: None,
+        ..error
+    })?;
+    let is_view = |name: &str| views.iter().any(|(view, _)| *view == name);
+    let parts = views
+        .iter()
+        .zip(1..)
+        .map(|((_, text), number)| query_of(text, number));
+    let mut parts = parts.collect::<Result<Vec<_>, _>>()?;
+    if parts.iter().chain([&*query]).any(names_system_column) {
+        for part in parts.iter_mut().chain([&mut *query]) {
+            if !relations(part).iter().any(|name| is_view(&name.text)) {
+                hide_system_columns(part);
+            }
+        }
+    }
+    let heads: Vec<String> = views
+        .iter()
+        .map(|(name, _)| format!("{} AS (SELECT 1)", quoted(name)))
+        .collect();
+    let with = generated(&format!("WITH {} SELECT 1", heads.join(", ")))?.with;
+    let mut with = with.expect("the text starts with WITH");
+    for (head, part) in with.cte_tables.iter_mut().zip(parts) {
+        *head.query = part;
+    }
+    if let Some(own) = query.with.take() {
+        with.recursive = own.recursive;
+        with.cte_tables.extend(own.cte_tables);
+    }
+    query.with = Some(with);
+    let _ = walk::relations_mut(query, |ObjectName(parts)| {
+        let word = |at: usize| parts.get(at)?.as_ident().cloned().map(normal);
+        if word(0).as_deref() == Some("public") && word(1).is_some_and(|name| is_view(&name)) {
+            parts.remove(0);
+        }
+        ControlFlow::<()>::Continue(())
+    });
+    check_size(query, None)
+}
+
+fn query_of(text: &str, number: u64) -> Result<Query, SqlError> {
+    let parse = |dialect| {
+        let mut input = Input::elsewhere(text, dialect, number)?;
+        match statement(&mut input, |_, _| Ok(()))? {
+            Statement::CreatePlainView { query, .. } if input.is_at_end() => Ok(*query),
+            _ => Err(SqlError::new("this isn't a VIEW")),
+        }
+    };
+    parse(&Mainstem::Strict).or_else(|_| parse(&Mainstem::Lenient))
+}

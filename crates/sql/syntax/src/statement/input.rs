@@ -1,0 +1,322 @@
+//! Splits the text into tokens. Errors point at the token that caused them.
+
+use sqlparser::ast::{Ident, Query};
+use sqlparser::parser::{Parser, ParserError};
+use sqlparser::tokenizer::{Span, Token, TokenWithSpan, Tokenizer};
+
+use super::dialect::Mainstem;
+use super::{Emit, Name, operators, size, windows};
+use crate::error::{Place, SqlError};
+use crate::limits::{DEPTH_MAX, OPERATORS_MAX, QUERY_PARTS_MAX, TABLES_MAX};
+
+pub(super) const TOO_DEEP: &str = "the statement is nested too deeply";
+
+/// Texts that aren't the user's start at multiples of this line. Their spans stay unique, but give no place.
+const ELSEWHERE: u64 = 1 << 32;
+
+pub(super) struct Input<'a> {
+    pub(super) parser: Parser<'a>,
+    /// The place after the last character.
+    end: Place,
+    text: &'a str,
+}
+
+pub fn place(span: Span) -> Option<Place> {
+    let column = |column: u64| usize::try_from(column).unwrap_or(usize::MAX);
+    let (start, end) = (span.start, span.end);
+    let width = if start.line == end.line {
+        end.column.saturating_sub(start.column)
+    } else {
+        1
+    };
+    (1..ELSEWHERE).contains(&start.line).then(|| Place {
+        line: column(start.line),
+        column: column(start.column),
+        width: column(width).max(1),
+    })
+}
+
+fn too_deep() -> SqlError {
+    SqlError::new(TOO_DEEP).hint(format!(
+        "nest fewer than {DEPTH_MAX} levels: give one CASE several WHENs, or split the query into views"
+    ))
+}
+
+impl<'a> Input<'a> {
+    pub(super) fn new(text: &'a str, dialect: &'static Mainstem) -> Result<Self, SqlError> {
+        let tokens = Tokenizer::new(dialect, text).tokenize_with_location();
+        let mut tokens = tokens.map_err(|error| {
+            let at = Span::new(error.location, error.location);
+            SqlError::new(lower_first(&error.message)).at(place(at))
+        })?;
+        if let Some(span) = size::excess_nesting(&tokens) {
+            return Err(too_deep().at(place(span)));
+        }
+
+        windows::prepare(&mut tokens)?;
+        let scanner = Parser::new(dialect).with_tokens_with_locations(tokens.clone());
+        if let Some(span) = operators::excess(scanner) {
+            let message =
+                format!("the statement has more than {OPERATORS_MAX} operators in a chain");
+            let hint = "write IN (...) for many ORs, or split the query into views";
+            return Err(SqlError::new(message).hint(hint).at(place(span)));
+        }
+        let parser = Parser::new(dialect).with_recursion_limit(DEPTH_MAX);
+        let text = text.trim_end();
+        let last = text.rsplit('\n').next().unwrap_or_default();
+        let end = Place {
+            line: text.split('\n').count(),
+            column: last.chars().count() + 1,
+            width: 1,
+        };
+        Ok(Self {
+            end,
+            text,
+            parser: parser.with_tokens_with_locations(tokens),
+        })
+    }
+
+    /// For a text that the user doesn't see. Each text in one query needs its own `number`.
+    pub(super) fn elsewhere(
+        text: &'a str,
+        dialect: &'static Mainstem,
+        number: u64,
+    ) -> Result<Self, SqlError> {
+        let Self { parser, end, text } = Self::new(text, dialect)?;
+        let mut tokens = parser.into_tokens();
+        for TokenWithSpan { span, .. } in &mut tokens {
+            span.start.line += (number + 1) * ELSEWHERE;
+            span.end.line += (number + 1) * ELSEWHERE;
+        }
+        let parser = Parser::new(dialect).with_recursion_limit(DEPTH_MAX);
+        Ok(Self {
+            parser: parser.with_tokens_with_locations(tokens),
+            end,
+            text,
+        })
+    }
+
+    pub(super) fn is_at_end(&self) -> bool {
+        self.parser.peek_token_ref().token == Token::EOF
+    }
+
+    /// Skips to the end of the statement, and returns its text from a place on.
+    pub(super) fn rest_from(&mut self, start: Option<Place>) -> &'a str {
+        while !self.is_at_end() && !self.is_next(";") {
+            self.parser.next_token();
+        }
+        self.since(start)
+    }
+
+    /// The text from a place to the next token.
+    pub(super) fn since(&self, start: Option<Place>) -> &'a str {
+        let lines = super::line_starts(self.text);
+        let [start, end] = [start, self.place()].map(|at| super::offset(self.text, &lines, at));
+        self.text.get(start..end).unwrap_or_default().trim_end()
+    }
+
+    /// The next token as written.
+    pub(super) fn next_text(&self) -> String {
+        self.parser.peek_token_ref().token.to_string()
+    }
+
+    pub(super) fn place(&self) -> Option<Place> {
+        place(self.parser.peek_token_ref().span).or(Some(self.end))
+    }
+
+    /// Whether the next token is this word (in any case, unquoted) or symbol.
+    pub(super) fn is_next(&self, wanted: &str) -> bool {
+        match &self.parser.peek_token_ref().token {
+            Token::Word(word) => {
+                word.quote_style.is_none() && word.value.eq_ignore_ascii_case(wanted)
+            }
+            Token::EOF | Token::SingleQuotedString(_) => false,
+            token => token.to_string() == wanted,
+        }
+    }
+
+    /// Takes the next token if it is this word or symbol.
+    pub(super) fn take(&mut self, wanted: &str) -> bool {
+        let is_next = self.is_next(wanted);
+        if is_next {
+            self.parser.next_token();
+        }
+        is_next
+    }
+
+    pub(super) fn expect(&mut self, wanted: &str) -> Result<(), SqlError> {
+        match self.take(wanted) {
+            true => Ok(()),
+            false => Err(self.unexpected(&format!("\"{wanted}\""))),
+        }
+    }
+
+    /// An error at the next token.
+    pub(super) fn unexpected(&self, wanted: &str) -> SqlError {
+        let found = match self.is_at_end() {
+            true => "the text ends".to_owned(),
+            false => format!("found \"{}\"", self.next_text()),
+        };
+        SqlError::new(format!("expected {wanted}, but {found}")).at(self.place())
+    }
+
+    pub(super) fn name(&mut self) -> Result<Name, SqlError> {
+        let place = self.place();
+        let ident = self
+            .parser
+            .parse_identifier()
+            .map_err(|_| self.unexpected("a name"))?;
+        Ok(Name {
+            text: normal(ident),
+            place,
+        })
+    }
+
+    /// PostgreSQL's clients write `public.` before a name.
+    pub(super) fn table_name(&mut self) -> Result<Name, SqlError> {
+        match self.name()? {
+            schema if schema.text == "public" && self.take(".") => self.name(),
+            name => Ok(name),
+        }
+    }
+
+    /// A list of names, after its opening parenthesis.
+    pub(super) fn names(&mut self) -> Result<Vec<Name>, SqlError> {
+        let mut names = vec![self.name()?];
+        while self.take(",") {
+            names.push(self.name()?);
+        }
+        self.expect(")")?;
+        Ok(names)
+    }
+
+    /// A query inside another statement.
+    pub(super) fn query(&mut self) -> Result<Box<Query>, SqlError> {
+        let query = self.query_with_emit()?;
+        if let Some(emit) = Emit::of(&query).filter(|_| self.is_next("LIMIT")) {
+            let message = format!(
+                "only a SELECT by itself can have a LIMIT after {}",
+                emit.clause()
+            );
+            return Err(SqlError::new(message)
+                .hint("leave out the LIMIT")
+                .at(self.place()));
+        }
+        Ok(query)
+    }
+
+    /// A query that is a statement. It may end with `EMIT CHANGES LIMIT n`.
+    pub(super) fn select(&mut self) -> Result<Box<Query>, SqlError> {
+        let mut query = self.query_with_emit()?;
+        if Emit::of(&query).is_some() && self.take("LIMIT") {
+            let rows = self.next_text().parse::<usize>();
+            let rows = rows.map_err(|_| self.unexpected("a number of changes"))?;
+            self.parser.next_token();
+            query
+                .settings
+                .get_or_insert_default()
+                .push(Emit::limit_setting(rows));
+        }
+        Ok(query)
+    }
+
+    fn query_with_emit(&mut self) -> Result<Box<Query>, SqlError> {
+        let place = self.place();
+        let query = self.parser.parse_query();
+        let mut query = query.map_err(|error| self.syntax(error))?;
+        prepare(&mut query, place)?;
+        if let Some(emit) = Emit::ALL.into_iter().find(|emit| self.take(emit.clause())) {
+            query.settings = Some(vec![emit.setting()]);
+        }
+        Ok(query)
+    }
+
+    /// Converts an error of sqlparser. Only its message contains the place.
+    pub(super) fn syntax(&self, error: ParserError) -> SqlError {
+        let message = match error {
+            ParserError::TokenizerError(message) | ParserError::ParserError(message) => message,
+            ParserError::RecursionLimitExceeded => {
+                return too_deep().at(self.place());
+            }
+        };
+        let located = message
+            .rsplit_once(" at Line: ")
+            .and_then(|(message, place)| {
+                let (line, column) = place.split_once(", Column: ")?;
+                let place = Place {
+                    line: line.parse().ok()?,
+                    column: column.parse().ok()?,
+                    width: 1,
+                };
+                Some((message.to_owned(), self.widened(place)))
+            });
+        let (message, place) = match located {
+            Some((message, place)) => (message, Some(place)),
+            None => (message, self.place()),
+        };
+        let message = match message.split_once(", found: ") {
+            Some((wanted, "EOF")) => format!("{wanted}, but the text ends"),
+            Some((wanted, found)) => format!("{wanted}, but found \"{found}\""),
+            None => message,
+        };
+        SqlError::new(lower_first(&message.replace("Expected: ", "expected "))).at(place)
+    }
+
+    /// Extends a place to the whole token that starts there, if the parser hasn't moved on.
+    fn widened(&self, at: Place) -> Place {
+        let token = self
+            .place()
+            .filter(|place| (place.line, place.column) == (at.line, at.column));
+        token.unwrap_or(at)
+    }
+}
+
+/// Checks a query that was just parsed, and rewrites the syntax that the planner lacks.
+pub(super) fn prepare(query: &mut Query, place: Option<Place>) -> Result<(), SqlError> {
+    check_size(query, place)?;
+    super::type_names::rename_in_casts(query);
+    windows::rewrite(query)?;
+    super::named_windows::resolve(query)?;
+    Ok(())
+}
+
+pub(super) fn check_size(query: &Query, place: Option<Place>) -> Result<(), SqlError> {
+    if size::has_too_many_tables(query) {
+        let message = format!("the query reads more than {TABLES_MAX} tables");
+        return Err(SqlError::new(message).at(place));
+    }
+    if super::expansion::is_too_large(query) {
+        let message =
+            format!("the query has more than {QUERY_PARTS_MAX} parts when its names are expanded");
+        return Err(SqlError::new(message)
+            .at(place)
+            .hint("use each CTE and alias less often, or split the query into views"));
+    }
+    Ok(())
+}
+
+/// Whether two statements differ only in white space and comments.
+pub fn same_text(one: &str, other: &str) -> bool {
+    let tokens = |text| {
+        let mut tokens = Tokenizer::new(&Mainstem::Lenient, text).tokenize().ok()?;
+        tokens.retain(|token| !matches!(token, Token::Whitespace(_)));
+        Some(tokens)
+    };
+    tokens(one) == tokens(other)
+}
+
+/// SQL ignores the case of names that aren't quoted.
+pub fn normal(ident: Ident) -> String {
+    match ident.quote_style {
+        Some(_) => ident.value,
+        None => ident.value.to_lowercase(),
+    }
+}
+
+fn lower_first(text: &str) -> String {
+    let mut characters = text.chars();
+    let first = characters
+        .next()
+        .map(|first| first.to_lowercase().to_string());
+    first.unwrap_or_default() + characters.as_str()
+}

@@ -1,0 +1,465 @@
+//! Parses statements. Queries are parsed by sqlparser, and everything around them here.
+
+mod capitals;
+mod columns;
+mod computed;
+mod connector;
+mod create;
+mod dialect;
+mod expansion;
+mod expressions;
+mod inline;
+mod input;
+mod line_ends;
+mod named_windows;
+mod operators;
+mod options;
+mod postgres;
+mod relations;
+mod size;
+mod system_time;
+mod type_names;
+mod watermark;
+mod windows;
+mod writes;
+
+pub use expansion::{is_too_large, written as written_parts};
+use serde::{Deserialize, Serialize};
+use sqlparser::ast::Query;
+use sqlparser::keywords::Keyword;
+
+use crate::error::{Place, SqlError};
+pub use capitals::fold_capitals;
+pub use columns::{hide_system_columns, names_column, names_system_column, with_names};
+use computed::AddColumns;
+pub use computed::Computed;
+pub use connector::SERVERS_OPTION;
+pub use create::missing_columns;
+pub use expressions::{arguments_of, call, cast, constant, take};
+pub use inline::inline;
+use input::Input;
+pub use input::{normal, place, same_text};
+pub use line_ends::with_line_feeds;
+use mainstem_rows::schema::{Format, TopicSchema};
+pub use options::Options;
+pub use postgres::parse_postgres;
+pub use relations::relations;
+pub use type_names::meaning as type_meaning;
+pub use watermark::{WatermarkClause, span};
+pub use windows::{Emit, WindowCall};
+pub use writes::generated;
+
+#[derive(Clone, Debug)]
+pub enum Statement {
+    /// `CREATE SOURCE` or `CREATE TABLE`: a topic as rows.
+    CreateTopic {
+        name: Name,
+        schema: TopicSchema,
+    },
+    /// The same without columns. They come from the schema registry.
+    CreateFromRegistry {
+        name: Name,
+        schema: TopicSchema,
+        /// `None` for a SOURCE. Empty if the schema of the topic's keys has the primary key.
+        key: Option<Vec<String>>,
+        watermark: Option<WatermarkClause>,
+        /// If not, nested fields are TEXT with their JSON.
+        is_typed: bool,
+    },
+    /// `CREATE SOURCE` over JSON or Debezium's events without columns. It always fails, but a session proposes the columns.
+    CreateWithoutColumns {
+        name: Name,
+        topic: String,
+        format: Format,
+    },
+    /// `CREATE MATERIALIZED VIEW`: a query that stays up to date and writes its changes to a topic.
+    CreateView {
+        name: Name,
+        query: Box<Query>,
+        options: Options,
+    },
+    /// `CREATE VIEW`: a name for a query.
+    CreatePlainView {
+        name: Name,
+        query: Box<Query>,
+    },
+    /// `CREATE OR REPLACE`
+    Replace {
+        /// The statement without these words.
+        create: Box<Parsed>,
+        /// The statement with `FORCE`, which confirms it. `None` if it has that word.
+        forced: Option<String>,
+    },
+    /// `INSERT INTO ... VALUES`
+    InsertValues {
+        into: Name,
+        /// Empty for all columns.
+        columns: Vec<Name>,
+        rows: Box<Query>,
+    },
+    /// `DELETE FROM`
+    Delete {
+        from: Name,
+        /// Selects the rows, with their `_key` and `_partition`.
+        rows: Box<Query>,
+    },
+    /// `INSERT INTO`: a query that stays up to date and writes to a source or table.
+    Insert {
+        into: Name,
+        query: Box<Query>,
+        options: Options,
+    },
+    /// `CREATE SINK`: a topic or view that is copied to a database or lake.
+    CreateSink {
+        name: Name,
+        /// The source, table or view to copy.
+        from: Name,
+        options: Options,
+    },
+    Query(Box<Query>),
+    ShowTables,
+    ShowTopics,
+    ShowJobs,
+    /// `SHOW CREATE`: the statement that created something.
+    ShowCreate(Name),
+    Describe(Name),
+    /// `EXPLAIN SELECT`: how a view with this query would work.
+    Explain(Box<Query>),
+    /// `EXPLAIN CREATE MATERIALIZED VIEW`: the same with the view's options.
+    ExplainView {
+        name: Name,
+        query: Box<Query>,
+        options: Options,
+    },
+    /// `PAUSE`, `RESUME` or `RESTART`, and the name of a view or sink.
+    Control(Control, Name),
+    /// `DROP SOURCE`, `TABLE`, `MATERIALIZED VIEW` or `SINK`
+    Drop {
+        /// It's an error if the name has another kind.
+        kind: Kind,
+        name: Name,
+        if_exists: bool,
+    },
+}
+
+impl Statement {
+    /// The name that it creates.
+    pub fn created(&self) -> Option<&Name> {
+        match self {
+            Self::CreateTopic { name, .. }
+            | Self::CreateFromRegistry { name, .. }
+            | Self::CreateWithoutColumns { name, .. }
+            | Self::CreateView { name, .. }
+            | Self::CreatePlainView { name, .. }
+            | Self::CreateSink { name, .. } => Some(name),
+            _ => None,
+        }
+    }
+}
+
+impl Statement {
+    /// True if it changes nothing. Such a statement has rows.
+    pub fn is_read(&self) -> bool {
+        use Statement::{Describe, Explain, Query, ShowCreate, ShowJobs, ShowTables, ShowTopics};
+        matches!(
+            self,
+            Query(_)
+                | Explain(_)
+                | Self::ExplainView { .. }
+                | ShowTables
+                | ShowTopics
+                | ShowJobs
+                | ShowCreate(_)
+                | Describe(_)
+        )
+    }
+}
+
+/// What to do with a job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Control {
+    Pause,
+    Resume,
+    Restart,
+}
+
+/// What a name stands for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Kind {
+    /// A topic whose records are rows.
+    Source,
+    /// A topic whose records replace rows.
+    Table,
+    /// A query that stays up to date.
+    View,
+    /// A query with a name. It stores no rows.
+    PlainView,
+    /// A query that writes to a source or table.
+    Insert,
+    /// A copy in another system.
+    Sink,
+}
+
+pub fn kind_of(schema: &TopicSchema) -> Kind {
+    match schema.is_table() {
+        true => Kind::Table,
+        false => Kind::Source,
+    }
+}
+
+impl std::fmt::Display for Kind {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.write_str(match self {
+            Self::Source => "SOURCE",
+            Self::Table => "TABLE",
+            Self::View => "MATERIALIZED VIEW",
+            Self::PlainView => "VIEW",
+            Self::Insert => "INSERT",
+            Self::Sink => "SINK",
+        })
+    }
+}
+
+/// A name in the text: lower case unless it was quoted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Name {
+    pub text: String,
+    pub place: Option<Place>,
+}
+
+/// A statement with its text, which error messages quote.
+#[derive(Clone, Debug)]
+pub struct Parsed {
+    pub statement: Statement,
+    /// The place of its first character.
+    pub place: Option<Place>,
+    /// The statement as it was written, without the semicolon.
+    pub text: String,
+}
+
+/// Statements by their first word, to suggest one if a word is misspelled.
+const FIRST_WORDS: [&str; 12] = [
+    "CREATE", "INSERT", "SELECT", "SHOW", "DESCRIBE", "EXPLAIN", "PAUSE", "RESUME", "RESTART",
+    "DROP", "WITH", "DELETE",
+];
+
+/// Parses statements that are separated by semicolons.
+pub fn parse_with(text: &str, add: AddColumns) -> Result<Vec<Parsed>, SqlError> {
+    match parse_in(text, &dialect::Mainstem::Strict, add) {
+        Err(error) if error.message != input::TOO_DEEP => {
+            parse_in(text, &dialect::Mainstem::Lenient, add)
+                .map_err(|error| advise_quotes(error, text))
+        }
+        parsed => parsed,
+    }
+}
+
+/// Adds a hint to an error at the hyphen or point of a name such as `my-events.v1`.
+fn advise_quotes(error: SqlError, text: &str) -> SqlError {
+    let is_part = |it: char| it.is_ascii_alphanumeric() || "._-".contains(it);
+    let name = error.place.and_then(|place| {
+        let line = text.lines().nth(place.line - 1)?;
+        let (before, after) = line.split_at(line.char_indices().nth(place.column - 1)?.0);
+        let name = line[before.trim_end_matches(is_part).len()..]
+            .split(|it| !is_part(it))
+            .next()?;
+        let is_inside = before.ends_with(is_part) && after.starts_with(['-', '.']);
+        is_inside.then_some(name)
+    });
+    match name.filter(|_| error.hint.is_none()) {
+        Some(name) => error.hint(format!("such a name needs double quotes: \"{name}\"")),
+        None => error,
+    }
+}
+
+fn parse_in(
+    text: &str,
+    dialect: &'static dialect::Mainstem,
+    add: AddColumns,
+) -> Result<Vec<Parsed>, SqlError> {
+    let mut input = Input::new(text, dialect)?;
+    let lines = line_starts(text);
+    let mut statements = Vec::new();
+    loop {
+        while input.take(";") {}
+        if input.is_at_end() {
+            return Ok(statements);
+        }
+        let place = input.place();
+        let since = |start, input: &Input<'_>| {
+            let range = offset(text, &lines, start)..offset(text, &lines, input.place());
+            text.get(range).unwrap_or_default().trim_end().to_owned()
+        };
+        let statement = match input.parser.parse_keywords(&[Keyword::CREATE, Keyword::OR]) {
+            true => create::replace(&mut input, place, add, since)?,
+            false => statement(&mut input, add)?,
+        };
+        if !input.is_at_end() && !input.is_next(";") {
+            return Err(input.unexpected("the end of the statement, or \";\""));
+        }
+        let text = since(place, &input);
+        statements.push(Parsed {
+            statement,
+            place,
+            text,
+        });
+    }
+}
+
+fn line_starts(text: &str) -> Vec<usize> {
+    let line_ends = text.match_indices('\n').map(|(at, _)| at + 1);
+    std::iter::once(0).chain(line_ends).collect()
+}
+
+/// The byte at which a place begins. After the text if there is no place. `lines` has the first byte of each line.
+fn offset(text: &str, lines: &[usize], place: Option<Place>) -> usize {
+    let Some(place) = place else {
+        return text.len();
+    };
+    let line = lines.get(place.line - 1).copied().unwrap_or(text.len());
+    let after = text.get(line..).unwrap_or_default();
+    let column = after.char_indices().nth(place.column - 1);
+    column.map_or(text.len(), |(column, _)| line + column)
+}
+
+fn statement(input: &mut Input<'_>, add: AddColumns) -> Result<Statement, SqlError> {
+    if input.take("CREATE") {
+        return create::create(input, add);
+    }
+    if input.is_next("SELECT")
+        || input.is_next("WITH")
+        || input.is_next("VALUES")
+        || input.is_next("(")
+    {
+        return Ok(Statement::Query(input.select()?));
+    }
+    if input.take("SHOW") {
+        return show(input);
+    }
+    if input.take("DESCRIBE") {
+        return Ok(Statement::Describe(input.name()?));
+    }
+    if input.take("INSERT") {
+        return writes::insert(input);
+    }
+    if input.take("DELETE") {
+        return writes::delete(input);
+    }
+    if input.take("EXPLAIN") {
+        return explain(input, add);
+    }
+    let controls = [
+        ("PAUSE", Control::Pause),
+        ("RESUME", Control::Resume),
+        ("RESTART", Control::Restart),
+    ];
+    for (word, control) in controls {
+        if input.take(word) {
+            return Ok(Statement::Control(control, input.name()?));
+        }
+    }
+    if input.take("DROP") {
+        let kind = kind(input)?;
+        let if_exists = input.take("IF");
+        if if_exists {
+            input.expect("EXISTS")?;
+        }
+        return Ok(Statement::Drop {
+            kind,
+            name: input.name()?,
+            if_exists,
+        });
+    }
+    Err(unknown(input))
+}
+
+fn explain(input: &mut Input<'_>, add: AddColumns) -> Result<Statement, SqlError> {
+    let place = input.place();
+    if !input.take("CREATE") {
+        return Ok(Statement::Explain(input.query()?));
+    }
+    match create::create(input, add)? {
+        Statement::CreateView {
+            name,
+            query,
+            options,
+        } => Ok(Statement::ExplainView {
+            name,
+            query,
+            options,
+        }),
+        _ => Err(SqlError::new("EXPLAIN takes a SELECT or a CREATE MATERIALIZED VIEW").at(place)),
+    }
+}
+
+fn show(input: &mut Input<'_>) -> Result<Statement, SqlError> {
+    if input.take("TABLES") {
+        return Ok(Statement::ShowTables);
+    }
+    if input.take("TOPICS") {
+        return Ok(Statement::ShowTopics);
+    }
+    if input.take("JOBS") {
+        return Ok(Statement::ShowJobs);
+    }
+    if input.take("CREATE") {
+        // People also name the kind, as in other databases.
+        let kinds = ["SOURCE", "TABLE", "MATERIALIZED", "VIEW", "INSERT", "SINK"];
+        for kind in kinds {
+            input.take(kind);
+        }
+        return Ok(Statement::ShowCreate(input.name()?));
+    }
+    let error = input.unexpected("TABLES, TOPICS, JOBS or CREATE");
+    Err(error.hint("SHOW TABLES also lists sources and views, SHOW JOBS lists sinks, and DESCRIBE lists columns"))
+}
+
+fn kind(input: &mut Input<'_>) -> Result<Kind, SqlError> {
+    if input.take("MATERIALIZED") {
+        input.expect("VIEW")?;
+        return Ok(Kind::View);
+    }
+    let kinds = [
+        Kind::Source,
+        Kind::Table,
+        Kind::PlainView,
+        Kind::Insert,
+        Kind::Sink,
+    ]
+    .into_iter();
+    let mut found = kinds.filter(|kind| input.take(&kind.to_string()));
+    let found = found.next();
+    found.ok_or_else(|| input.unexpected("SOURCE, TABLE, VIEW, MATERIALIZED VIEW, INSERT or SINK"))
+}
+
+/// The error for an unknown first word. It suggests the word that was probably meant.
+fn unknown(input: &Input<'_>) -> SqlError {
+    let word = input.next_text().to_uppercase();
+    let place = input.place();
+    if let Some(instead) = instead_of(&word) {
+        let error = SqlError::new(format!("{word} isn't supported yet"));
+        return error.hint(instead).at(place);
+    }
+    let error = SqlError::new(format!(
+        "a statement can't start with \"{}\"",
+        input.next_text()
+    ));
+    let error = match mainstem_stdx::nearest(&word, FIRST_WORDS) {
+        Some(meant) => error.hint(format!("did you mean {meant}?")),
+        None => error.hint(format!("statements start with {}", FIRST_WORDS.join(", "))),
+    };
+    error.at(place)
+}
+
+/// What to do without a statement of other databases.
+fn instead_of(word: &str) -> Option<&'static str> {
+    Some(match word {
+        "ALTER" => "use CREATE OR REPLACE",
+        "COPY" => {
+            "read a file: mainstem produce TOPIC FILE   ·   write one: mainstem sql --format csv"
+        }
+        "UPDATE" | "MERGE" => "to replace a row of a TABLE, INSERT one with its key",
+        _ => return None,
+    })
+}

@@ -1,0 +1,178 @@
+//! The names of types. Those of PostgreSQL stand for our type that holds all their values.
+
+use std::ops::ControlFlow;
+
+use mainstem_rows::limits::NESTING_MAX;
+use mainstem_rows::schema::{ColumnType, TypeError};
+use sqlparser::ast::{DataType, ExactNumberInfo, Expr, Query, TimezoneInfo};
+use sqlparser::keywords::Keyword;
+use sqlparser::parser::{Parser, ParserError};
+
+use super::input::Input;
+use crate::error::SqlError;
+use crate::walk;
+
+/// The type of a declared column.
+pub(super) fn column_type(input: &mut Input<'_>) -> Result<ColumnType, SqlError> {
+    let (place, mut is_closed) = (input.place(), false);
+    let parsed = nested(input, 0, &mut is_closed)?;
+    if is_closed {
+        return Err(SqlError::new("the type has one \">\" too many").at(place));
+    }
+    parsed
+        .check()
+        .map_err(|error| SqlError::new(error.to_string()).at(place))?;
+    Ok(parsed)
+}
+
+/// Sets `is_closed` after `>>`, which is one token, and also ends the type around this one.
+fn nested(
+    input: &mut Input<'_>,
+    depth: usize,
+    is_closed: &mut bool,
+) -> Result<ColumnType, SqlError> {
+    if depth > NESTING_MAX {
+        return Err(SqlError::new(TypeError::Depth.to_string()).at(input.place()));
+    }
+    let Some(word) = ["ARRAY", "MAP", "ROW", "STRUCT"]
+        .into_iter()
+        .find(|word| input.take(word))
+    else {
+        return plain(input);
+    };
+    let is_round = input.take("(");
+    if !is_round {
+        input.expect("<").map_err(|error| {
+            error.hint("for example: ARRAY<ROW<sku TEXT, qty INT>> or MAP<TEXT, INT>")
+        })?;
+    }
+    let mut parsed = match word {
+        "ARRAY" => ColumnType::Array(nested(input, depth + 1, is_closed)?.into()),
+        "MAP" => {
+            let key = plain(input)?;
+            input.expect(",")?;
+            ColumnType::Map(key.into(), nested(input, depth + 1, is_closed)?.into())
+        }
+        _ => {
+            let mut fields = Vec::new();
+            while fields.is_empty() || (!*is_closed && input.take(",")) {
+                fields.push((input.name()?.text, nested(input, depth + 1, is_closed)?));
+            }
+            ColumnType::Row(fields)
+        }
+    };
+    match (is_round, std::mem::take(is_closed)) {
+        (true, true) => return Err(SqlError::new("a \">\" can't close a \"(\"").at(input.place())),
+        (true, false) => input.expect(")")?,
+        (false, true) => {}
+        (false, false) if input.take(">>") => *is_closed = true,
+        (false, false) => input.expect(">")?,
+    }
+    if !*is_closed && input.take("[") {
+        input.expect("]")?;
+        parsed = ColumnType::Array(parsed.into());
+    }
+    Ok(parsed)
+}
+
+fn plain(input: &mut Input<'_>) -> Result<ColumnType, SqlError> {
+    let place = input.place();
+    if input.parser.try_parse(local_timestamp).is_ok() {
+        return Ok(ColumnType::Timestamp);
+    }
+    let parsed = input.parser.parse_data_type();
+    let parsed = parsed.map_err(|_| input.unexpected("a type such as BIGINT"))?;
+    // A record has an array as JSON. The dialect leaves this syntax out, so that no CAST can ask for a huge array.
+    if input.is_next("[") {
+        while input.take("[") {
+            input.expect("]")?;
+        }
+        return Ok(ColumnType::Text);
+    }
+    meaning(&parsed).ok_or_else(|| {
+        let hint = match parsed {
+            DataType::Decimal(_) | DataType::Numeric(_) | DataType::Dec(_) => {
+                "use DECIMAL(p,s) with 0 <= s <= p <= 38, or TEXT"
+            }
+            _ => "types: BOOLEAN, INT, BIGINT, DOUBLE, DECIMAL(p,s), TEXT, TIMESTAMP, DATE, ARRAY<type>, ROW<name type, ...>, MAP<TEXT, type>",
+        };
+        let error = SqlError::new(format!("type {parsed} isn't supported"));
+        error.hint(hint).at(place)
+    })
+}
+
+/// The long name of Flink's `TIMESTAMP_LTZ`.
+fn local_timestamp(parser: &mut Parser<'_>) -> Result<(), ParserError> {
+    parser.expect_keyword_is(Keyword::TIMESTAMP)?;
+    parser.parse_optional_precision()?;
+    parser.expect_keywords(&[Keyword::WITH, Keyword::LOCAL, Keyword::TIME, Keyword::ZONE])
+}
+
+pub fn meaning(written: &DataType) -> Option<ColumnType> {
+    use DataType as Sql;
+    Some(match written {
+        Sql::Boolean | Sql::Bool => ColumnType::Boolean,
+        Sql::TinyInt(_) | Sql::SmallInt(_) | Sql::Int2(_) => ColumnType::Int,
+        Sql::Int(_) | Sql::Integer(_) | Sql::Int4(_) => ColumnType::Int,
+        Sql::BigInt(_) | Sql::Int8(_) => ColumnType::BigInt,
+        Sql::Real | Sql::Float(_) | Sql::Float4 | Sql::Float8 => ColumnType::Double,
+        Sql::Double(ExactNumberInfo::None) | Sql::DoublePrecision => ColumnType::Double,
+        Sql::Decimal(digits) | Sql::Numeric(digits) | Sql::Dec(digits) => match *digits {
+            // As in a CAST. PostgreSQL has no limit here, so a record with more digits is reported as broken.
+            ExactNumberInfo::None => ColumnType::Decimal(38, 10),
+            ExactNumberInfo::Precision(precision) => ColumnType::decimal(precision, 0)?,
+            ExactNumberInfo::PrecisionAndScale(precision, scale) => {
+                ColumnType::decimal(precision, scale)?
+            }
+        },
+        Sql::Text | Sql::String(_) | Sql::Char(_) | Sql::Character(_) => ColumnType::Text,
+        Sql::Varchar(_) | Sql::CharVarying(_) | Sql::CharacterVarying(_) => ColumnType::Text,
+        // A record has these as text or as JSON.
+        Sql::Uuid | Sql::JSON | Sql::JSONB | Sql::Bytea => ColumnType::Text,
+        Sql::Bytes(_) | Sql::Binary(_) | Sql::Varbinary(_) => ColumnType::Text,
+        Sql::Time(..) | Sql::Interval { .. } => ColumnType::Text,
+        Sql::Timestamp(..) | Sql::Datetime(_) => ColumnType::Timestamp,
+        Sql::Date => ColumnType::Date,
+        Sql::Custom(name, _) => match name.to_string().to_lowercase().as_str() {
+            "smallserial" | "serial2" | "serial" | "serial4" => ColumnType::Int,
+            "bigserial" | "serial8" => ColumnType::BigInt,
+            "timestamp_ltz" => ColumnType::Timestamp,
+            "bpchar" | "citext" | "inet" | "cidr" | "macaddr" | "xml" => ColumnType::Text,
+            _ => return None,
+        },
+        _ => return None,
+    })
+}
+
+/// Renames the types in casts that the planner doesn't know. The others keep their meaning, because the states of views depend on it.
+pub(super) fn rename_in_casts(query: &mut Query) {
+    let _ = walk::expressions_mut(query, |expr| {
+        match expr {
+            Expr::Cast { data_type, .. } => rename(data_type),
+            Expr::TypedString(constant) => rename(&mut constant.data_type),
+            _ => {}
+        }
+        ControlFlow::<()>::Continue(())
+    });
+}
+
+fn rename(written: &mut DataType) {
+    use DataType as Sql;
+    *written = match &*written {
+        Sql::Character(length) => Sql::Char(*length),
+        Sql::CharVarying(length) | Sql::CharacterVarying(length) => Sql::Varchar(*length),
+        Sql::Uuid | Sql::JSON | Sql::JSONB => Sql::Text,
+        Sql::Dec(digits) => Sql::Decimal(*digits),
+        Sql::Datetime(_) | Sql::Timestamp(Some(1 | 2 | 4 | 5), _) => {
+            Sql::Timestamp(Some(6), TimezoneInfo::None)
+        }
+        Sql::Custom(..) => match meaning(written) {
+            Some(ColumnType::Int) => Sql::Int(None),
+            Some(ColumnType::BigInt) => Sql::BigInt(None),
+            Some(ColumnType::Text) => Sql::Text,
+            Some(ColumnType::Timestamp) => Sql::Timestamp(Some(6), TimezoneInfo::None),
+            _ => return,
+        },
+        _ => return,
+    };
+}

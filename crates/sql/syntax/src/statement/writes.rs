@@ -1,0 +1,67 @@
+//! `INSERT` and `DELETE`.
+
+use mainstem_rows::schema::quoted;
+use sqlparser::ast::{Query, SetExpr};
+
+use super::dialect::Mainstem;
+use super::input::{Input, prepare};
+use super::{Options, Statement};
+use crate::error::SqlError;
+
+/// Continues after `INSERT`.
+pub(super) fn insert(input: &mut Input<'_>) -> Result<Statement, SqlError> {
+    input.expect("INTO")?;
+    let into = input.table_name()?;
+    let (place, mut columns) = (input.place(), Vec::new());
+    let third = input.parser.peek_nth_token_ref(2).to_string();
+    if matches!(third.as_str(), "," | ")") && input.take("(") {
+        columns = input.names()?;
+    }
+    if input.is_next("VALUES") {
+        let rows = input.query()?;
+        if input.is_next("ON") {
+            let error = SqlError::new("ON CONFLICT isn't supported").at(input.place());
+            return Err(
+                error.hint("leave it out: a new row of a TABLE replaces the one with its key")
+            );
+        }
+        return Ok(Statement::InsertValues {
+            into,
+            columns,
+            rows,
+        });
+    }
+    if !columns.is_empty() {
+        let error = SqlError::new("only INSERT with VALUES takes a list of columns").at(place);
+        return Err(error.hint("name each column of the query with AS"));
+    }
+    let options = Options::parse(input, into.place)?;
+    Ok(Statement::Insert {
+        into,
+        query: input.query()?,
+        options,
+    })
+}
+
+/// Continues after `DELETE`.
+pub(super) fn delete(input: &mut Input<'_>) -> Result<Statement, SqlError> {
+    input.expect("FROM")?;
+    let from = input.table_name()?;
+    let mut rows = generated(&format!(
+        "SELECT *, _key, _partition FROM {}",
+        quoted(&from.text)
+    ))?;
+    if input.take("WHERE")
+        && let SetExpr::Select(select) = rows.body.as_mut()
+    {
+        let condition = input.parser.parse_expr();
+        select.selection = Some(condition.map_err(|error| input.syntax(error))?);
+    }
+    prepare(&mut rows, from.place)?;
+    Ok(Statement::Delete { from, rows })
+}
+
+/// Parses a query that isn't part of the user's text.
+pub fn generated(text: &str) -> Result<Box<Query>, SqlError> {
+    Input::elsewhere(text, &Mainstem::Lenient, 0)?.query()
+}

@@ -1,0 +1,418 @@
+//! The computation of a view: records in, records out.
+
+mod read;
+mod tap;
+mod write;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use bytes::Bytes;
+use datafusion::arrow::datatypes::{Field, Schema, SchemaRef};
+use datafusion::arrow::error::ArrowError;
+use datafusion::common::HashSet;
+use mainstem_client::Record;
+use mainstem_dialect::meaning::digits;
+use mainstem_jobs::{Body, Clock, Job, JobError, Output, Relay, SamePartitions, State, Timing};
+use mainstem_protocol::Str;
+use mainstem_registry::{Registry, RegistryError};
+use mainstem_rows::codec;
+use mainstem_rows::schema::{Column, Format, TimestampUnit, TopicSchema};
+use mainstem_syntax::error::SqlError;
+
+use crate::decode::Decoder;
+use crate::limits::{DEDUPE_WITHIN, IDLE_TIME};
+use crate::pipeline::Pipeline;
+use crate::planned::{ColumnLineage, Explained, Plan};
+use crate::registry::{AvroIds, job_error};
+use crate::stage::{Failed, Place, StepError};
+pub use tap::{Tap, Tapped};
+
+/// The key of the state's entry that has the layout of all others.
+const LAYOUT: [u8; 3] = [codec::VERSION, 0xFF, 0xFF];
+
+/// Why a view can't go on.
+#[derive(Debug, thiserror::Error)]
+pub enum BodyError {
+    #[error(transparent)]
+    Step(#[from] StepError),
+    #[error("{0}")]
+    Arrow(#[from] ArrowError),
+    /// The query, or the way in which this version runs it, isn't the one that wrote the state.
+    #[error(
+        "the state was written by another query or version; go back to that version, or drop the view, delete its topic and create it again"
+    )]
+    OtherLayout,
+    /// The result of a step doesn't fit into its output.
+    #[error("its result has more than {} MB", room >> 20)]
+    TooLarge { room: usize },
+}
+
+/// A topic that a view reads.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Input {
+    pub topic: String,
+    /// Tables must be read to their ends before the first record of a source is processed.
+    pub is_table: bool,
+}
+
+/// A view as the body of a job.
+pub struct ViewBody {
+    pub pipeline: Pipeline,
+    decoders: Vec<(Str, Decoder)>,
+    topic: Str,
+    /// If set, it gets the result, and no topic does.
+    tap: Option<Tap>,
+    /// The columns of the result.
+    columns: SchemaRef,
+    key: Vec<usize>,
+    /// See [`Plan::missing_key`].
+    pub missing_key: Option<SqlError>,
+    /// The source whose partitions the result keeps.
+    follows: Option<usize>,
+    relays: Vec<Relay>,
+    explained: Vec<Explained>,
+    pub lineage: Vec<ColumnLineage>,
+    /// True if ordinary values can give another result than with `Edition::DataFusion`.
+    pub is_corrected: bool,
+    /// For each source, the index of the record that each row comes from.
+    origins: Vec<Vec<usize>>,
+    /// True if this run began without a state, so its decoders have seen every record.
+    is_from_start: bool,
+    /// The warning, if this run has rounded nearly all digits of a value away.
+    lost_digits: Option<&'static str>,
+    /// `None` if the view runs without a cluster.
+    registry: Option<Registry>,
+    /// The format of the result: JSON or Avro.
+    format: Format,
+    /// Set before the first step, if the result is Avro.
+    avro: Option<AvroIds>,
+    /// In microseconds.
+    pub lateness: i64,
+    /// In microseconds.
+    pub dedupe_within: i64,
+    /// See [`Timing::idle`].
+    pub idle: Option<Duration>,
+}
+
+impl ViewBody {
+    /// A view that writes to `topic`, or to `tap` if there is one. Also returns the schema of its result. It's a SOURCE if rows are only added.
+    pub fn new(
+        plan: Plan,
+        topics: &BTreeMap<String, TopicSchema>,
+        topic: &str,
+        tap: Option<Tap>,
+    ) -> (Self, TopicSchema) {
+        let Plan {
+            pipeline,
+            columns,
+            primary_key,
+            missing_key,
+            is_source,
+            explained,
+            watermark,
+            closed,
+            follows,
+            lineage,
+            is_corrected,
+        } = plan;
+        let schema = TopicSchema {
+            topic: topic.to_owned(),
+            format: Format::Json,
+            null: None,
+            fallbacks: BTreeMap::new(),
+            computed: BTreeMap::new(),
+            watermark,
+            closed,
+            follows: follows.map(|source| pipeline.sources[source].schema.topic.clone()),
+            has_hidden_key: missing_key.is_some(),
+            time_unit: TimestampUnit::Milliseconds,
+            columns,
+            primary_key: if is_source {
+                Vec::new()
+            } else {
+                primary_key.clone()
+            },
+        };
+        let decoders = pipeline.sources.iter().map(|source| {
+            let topic = Str::from(&source.schema.topic);
+            (topic, source.decoder())
+        });
+        let body = Self {
+            decoders: decoders.collect(),
+            relays: relays(&pipeline, topics),
+            origins: vec![Vec::new(); pipeline.sources.len()],
+            pipeline,
+            topic: Str::from(topic),
+            tap,
+            columns: arrow(&schema.columns),
+            key: primary_key,
+            missing_key,
+            follows,
+            explained,
+            lineage,
+            is_corrected,
+            is_from_start: false,
+            // The optimizer has computed the constants.
+            lost_digits: digits::take_warning(),
+            registry: None,
+            format: Format::Json,
+            avro: None,
+            lateness: 0,
+            dedupe_within: DEDUPE_WITHIN,
+            idle: Some(IDLE_TIME),
+        };
+        (body, schema)
+    }
+
+    /// The columns of the record key.
+    pub fn key(&self) -> &[usize] {
+        &self.key
+    }
+
+    pub fn has_lookup(&self) -> bool {
+        self.pipeline.has_lookup()
+    }
+
+    /// Sets the columns that become the record key, in place of those that identify a row. The key then decides the partition.
+    pub fn set_key(&mut self, columns: Vec<usize>) {
+        self.key = columns;
+        self.follows = None;
+    }
+
+    /// Lets the view read topics with schemas, and write its result in `format`.
+    pub fn with_registry(self, registry: Registry, format: Format) -> Self {
+        Self {
+            registry: Some(registry),
+            format,
+            ..self
+        }
+    }
+
+    /// Registers the schemas of the result, and loads those of the records.
+    pub async fn resolve_schemas(&mut self, records: &[Record]) -> Result<(), RegistryError> {
+        let Some(registry) = &self.registry else {
+            return Ok(());
+        };
+        if self.format == Format::AVRO && self.avro.is_none() {
+            let ids = AvroIds::register(registry, &self.topic, &self.columns, &self.key);
+            self.avro = Some(ids.await?);
+        }
+        for (_, decoder) in &mut self.decoders {
+            decoder.prepare(registry, records).await?;
+        }
+        Ok(())
+    }
+
+    /// See [`Pipeline::check_bounds`].
+    pub fn check_bounds(&self) -> Result<(), SqlError> {
+        self.pipeline.check_bounds()
+    }
+
+    /// The names of the sources, tables and views that the view reads.
+    pub fn reads(&self) -> Vec<String> {
+        let sources = self.pipeline.sources.iter();
+        sources.map(|source| source.name.clone()).collect()
+    }
+
+    /// The topics that the view reads.
+    pub fn inputs(&self) -> Vec<Input> {
+        let mut inputs: Vec<Input> = Vec::new();
+        for source in &self.pipeline.sources {
+            let is_table = source.schema.is_table();
+            match inputs
+                .iter_mut()
+                .find(|input| input.topic == source.schema.topic)
+            {
+                Some(input) => input.is_table &= is_table,
+                None => inputs.push(Input {
+                    topic: source.schema.topic.clone(),
+                    is_table,
+                }),
+            }
+        }
+        inputs
+    }
+
+    pub fn job(&self, name: &str, dead_letters: &str) -> Job {
+        let inputs = self.inputs();
+        let (tables, streams): (Vec<_>, Vec<_>) =
+            inputs.into_iter().partition(|input| input.is_table);
+        let names =
+            |inputs: Vec<Input>| inputs.iter().map(|input| Str::from(&input.topic)).collect();
+        Job {
+            name: Str::from(name),
+            tables: names(tables),
+            streams: names(streams),
+            dead_letters: Str::from(dead_letters),
+        }
+    }
+
+    /// The topics and stages of the view, in the order in which rows pass them.
+    pub fn explain(&self) -> &[Explained] {
+        &self.explained
+    }
+
+    fn check_layout(&self, state: &mut State) -> Result<(), BodyError> {
+        // Keys are sorted, and each starts with the version of its format.
+        let first = state.scan_before(&[]).next();
+        let is_older = first.is_some_and(|(key, _)| !key.starts_with(&[codec::VERSION]));
+        let is_newer = state
+            .scan_before_from(&[], &[codec::VERSION + 1])
+            .next()
+            .is_some();
+        if is_older || is_newer || (first.is_some() && state.get(&LAYOUT).is_none()) {
+            return Err(BodyError::OtherLayout);
+        }
+        match state.get(&LAYOUT) {
+            Some(layout) if !self.pipeline.can_read(&String::from_utf8_lossy(layout)) => {
+                return Err(BodyError::OtherLayout);
+            }
+            Some(_) => {}
+            None => {
+                let layout = self.pipeline.layout.clone();
+                state.put(Bytes::from_static(&LAYOUT), Bytes::from(layout));
+            }
+        }
+        Ok(())
+    }
+
+    /// What a row comes from: a key, or the index of a record.
+    fn origin(&self, place: &Place) -> Result<usize, String> {
+        match place {
+            Place::Key(key) => Err(key.clone()),
+            Place::Row { relation, row } => {
+                let origins = self.origins.get(*relation);
+                Ok(origins
+                    .and_then(|origins| origins.get(*row))
+                    .copied()
+                    .unwrap_or(usize::MAX))
+            }
+        }
+    }
+
+    /// Reports a row that can't be computed: as the record that it comes from, or else by its key.
+    fn reject(&self, failed: &Failed, records: &[Record], output: &mut Output) {
+        match &failed.place {
+            Place::Key(key) => output.reject_row(Bytes::from(key.clone()), &failed.cause),
+            Place::Row { relation, row } => {
+                let origins = self.origins.get(*relation);
+                let record = origins.and_then(|origins| records.get(*origins.get(*row)?));
+                if let Some(record) = record {
+                    output.reject(record, &failed.cause);
+                }
+            }
+        }
+    }
+}
+
+/// See [`Timing::relays`].
+fn relays(pipeline: &Pipeline, topics: &BTreeMap<String, TopicSchema>) -> Vec<Relay> {
+    let writer = |topic: &str| {
+        let mut over = topics.iter().filter(|(_, rows)| rows.topic == topic);
+        over.find_map(|(view, rows)| {
+            Some(Relay {
+                id: Job::new(view, &[]).id(),
+                input: Str::from(rows.follows.as_ref()?),
+            })
+        })
+    };
+    let timed = pipeline.timed();
+    let chains = timed
+        .flat_map(|rows| std::iter::successors(writer(&rows.topic), |relay| writer(&relay.input)));
+    let mut relays: Vec<Relay> = chains.collect();
+    relays.reverse();
+    relays
+}
+
+fn arrow(columns: &[Column]) -> SchemaRef {
+    let fields = columns
+        .iter()
+        .map(|column| Field::new(&column.name, column.column_type.arrow(), true));
+    SchemaRef::new(Schema::new(fields.collect::<Vec<_>>()))
+}
+
+impl Body for ViewBody {
+    type Error = BodyError;
+
+    fn timing(&self) -> Timing {
+        let timed = self.pipeline.timed();
+        Timing {
+            topics: timed.map(|schema| Str::from(&schema.topic)).collect(),
+            idle: self.idle,
+            relays: self.relays.clone(),
+            awaits_first_events: !self.pipeline.writes_by_time(),
+        }
+    }
+
+    fn follows_wall_clock(&self) -> bool {
+        self.pipeline.uses_wall_clock()
+    }
+
+    fn same_partitions(&self) -> Option<SamePartitions> {
+        let (input, _) = self.decoders.get(self.follows?)?;
+        Some(SamePartitions {
+            input: input.clone(),
+            output: self.topic.clone(),
+        })
+    }
+
+    async fn prepare(&mut self, records: &[Record]) -> Result<(), JobError> {
+        self.resolve_schemas(records).await.map_err(job_error)
+    }
+
+    fn step(
+        &mut self,
+        records: &[Record],
+        clock: &mut Clock,
+        state: &mut State,
+        output: &mut Output,
+    ) -> Result<(), BodyError> {
+        self.is_from_start |= state.get(&LAYOUT).is_none();
+        self.check_layout(state)?;
+        let inputs = self.decode(records, clock, output)?;
+        let clocks = self.advance(records, clock);
+        // Readers reject an event time that is long after the timestamp of its record.
+        let time = match self.pipeline.uses_wall_clock() {
+            true => clocks.now,
+            false => clocks.newest.max(clocks.watermark / 1000),
+        };
+        let stepped = self.pipeline.step(inputs, (clocks, output.room()), state)?;
+        self.lost_digits = digits::take_warning().or(self.lost_digits);
+        output.doubt = self.doubt();
+        if let (Some(changes), None) = (&stepped.changes, &self.tap) {
+            self.write(changes, records, time, output)?;
+        }
+        if stepped.is_unfinished {
+            output.ask_for_step();
+        }
+        let warnings = stepped.warnings.into_iter();
+        warnings.for_each(|warning| output.warn(warning));
+        let late: BTreeSet<usize> = stepped
+            .late
+            .iter()
+            .flat_map(|place| self.origin(place))
+            .collect();
+        for record in late.into_iter().filter_map(|at| records.get(at)) {
+            output.set_aside(record);
+        }
+        let mut rejected = HashSet::new();
+        for failed in &stepped.failed {
+            // A query can read a record several times.
+            if rejected.insert(self.origin(&failed.place)) {
+                self.reject(failed, records, output);
+            }
+        }
+        if let Some(tap) = &self.tap {
+            tap.set(stepped.changes, output);
+        }
+        Ok(())
+    }
+
+    fn is_too_large(error: &BodyError) -> bool {
+        match error {
+            BodyError::Step(error) => error.is_too_large(),
+            error => matches!(error, BodyError::TooLarge { .. }),
+        }
+    }
+}

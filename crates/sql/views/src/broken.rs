@@ -1,0 +1,170 @@
+//! Records that a statement couldn't use, by cause. Each is counted, and the first ones of each cause can be found again.
+//! Doubts about the records that it could use are collected here too.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Mutex;
+
+use mainstem_client::Record;
+use mainstem_stdx::lock;
+
+use crate::decode::Cause;
+use crate::limits::{CAUSES_MAX, PLACES_MAX};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RecordPlace {
+    pub partition: i32,
+    pub offset: i64,
+}
+
+impl RecordPlace {
+    pub fn of(record: &Record) -> Self {
+        Self {
+            partition: record.partition,
+            offset: record.offset,
+        }
+    }
+}
+
+/// The broken records of one topic with the same cause.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BrokenRecords {
+    pub topic: String,
+    /// `None` for records that came after too many different causes to count each.
+    pub cause: Option<Cause>,
+    pub count: u64,
+    /// Where the first ones are.
+    pub first: Vec<RecordPlace>,
+    /// The field that didn't fit in the first one.
+    example: Option<String>,
+}
+
+impl BrokenRecords {
+    /// One line for the reader of a result.
+    pub fn warning(&self) -> String {
+        let (count, topic) = (self.count, &self.topic);
+        let noun = if count == 1 { "record" } else { "records" };
+        format!("{count} {noun} of {topic} left out: {}", self.reason())
+    }
+
+    /// Why they were left out, with the field of the first one.
+    pub fn reason(&self) -> String {
+        match (&self.cause, &self.example) {
+            (None, _) => "other reasons".to_owned(),
+            (Some(cause), None) => cause.to_string(),
+            (Some(cause), Some(example)) if self.count == 1 => format!("{cause}: {example}"),
+            (Some(cause), Some(example)) => format!("{cause}, such as {example}"),
+        }
+    }
+}
+
+/// Counts the broken records of a running statement.
+#[derive(Debug, Default)]
+pub struct Broken {
+    found: Mutex<Found>,
+}
+
+#[derive(Debug, Default)]
+struct Found {
+    causes: BTreeMap<(String, Option<Cause>), BrokenRecords>,
+    /// The offset after the last broken record. A query may read a topic several times, always in order.
+    next: BTreeMap<(String, i32), i64>,
+    /// By name of a source or table: the doubts of its longest read, and the records of that read.
+    doubts: BTreeMap<String, (u64, Vec<String>)>,
+    /// By the same name: the columns that the statement uses.
+    used: BTreeMap<String, BTreeSet<usize>>,
+    /// A doubt about the statement's own arithmetic.
+    lost_digits: Option<&'static str>,
+}
+
+impl Broken {
+    pub fn note(&self, topic: &str, mut cause: Cause, place: RecordPlace) {
+        let mut found = lock(&self.found);
+        let next = found
+            .next
+            .entry((topic.to_owned(), place.partition))
+            .or_default();
+        if place.offset < *next {
+            return;
+        }
+        *next = place.offset + 1;
+        let example = cause.take_example();
+        let mut key = (topic.to_owned(), Some(cause));
+        if found.causes.len() >= CAUSES_MAX && !found.causes.contains_key(&key) {
+            key.1 = None;
+        }
+        let records = found
+            .causes
+            .entry(key)
+            .or_insert_with_key(|(topic, cause)| BrokenRecords {
+                topic: topic.clone(),
+                cause: cause.clone(),
+                count: 0,
+                first: Vec::new(),
+                example,
+            });
+        records.count += 1;
+        if records.first.len() < PLACES_MAX {
+            records.first.push(place);
+        }
+    }
+
+    /// Replaces the doubts about a source or table, unless another read of it has seen more records.
+    pub fn set_doubts(&self, name: &str, records: u64, doubts: Vec<String>) {
+        let mut found = lock(&self.found);
+        let old = found.doubts.entry(name.to_owned()).or_default();
+        if records >= old.0 {
+            *old = (records, doubts);
+        }
+    }
+
+    /// Takes over what an index has found in its topic, as if the statement had read all of it.
+    pub fn adopt(&self, index: &Self) {
+        let (other, mut found) = (lock(&index.found), lock(&self.found));
+        found.causes.extend(other.causes.clone());
+        found.next.extend(other.next.clone());
+        found.doubts.extend(other.doubts.clone());
+    }
+
+    pub fn note_used(&self, name: &str, columns: impl Iterator<Item = usize>) {
+        let mut found = lock(&self.found);
+        found
+            .used
+            .entry(name.to_owned())
+            .or_default()
+            .extend(columns);
+    }
+
+    /// The columns of a source or table that the statement uses.
+    pub fn used(&self, name: &str) -> Vec<usize> {
+        let found = lock(&self.found);
+        found
+            .used
+            .get(name)
+            .into_iter()
+            .flatten()
+            .copied()
+            .collect()
+    }
+
+    pub fn note_lost_digits(&self, warning: &'static str) {
+        lock(&self.found).lost_digits = Some(warning);
+    }
+
+    /// Why the rows so far may be wrong.
+    pub fn doubts(&self) -> Vec<String> {
+        let found = lock(&self.found);
+        found
+            .doubts
+            .values()
+            .flat_map(|(_, doubts)| doubts.clone())
+            .chain(found.lost_digits.map(str::to_owned))
+            .collect()
+    }
+
+    /// What was found so far, the most frequent cause first.
+    pub fn report(&self) -> Vec<BrokenRecords> {
+        let mut report: Vec<BrokenRecords> = lock(&self.found).causes.values().cloned().collect();
+        report.sort_by_key(|records| std::cmp::Reverse(records.count));
+        report
+    }
+}

@@ -1,0 +1,66 @@
+//! What Connect's JSON converter writes by default, for keys and values: `{"schema": ..., "payload": ...}`.
+
+use mainstem_rows::schema::TopicSchema;
+
+use super::Cause;
+use super::json::Fields;
+use super::mapping::{self, Mapping};
+use crate::limits::INLINE_SCHEMAS_MAX;
+
+const SCHEMA: &str = "schema";
+const PAYLOAD: &str = "payload";
+
+/// The payload and the schema. Anything but an envelope is its own payload, and has no schema.
+pub(super) fn open(bytes: &[u8]) -> (&[u8], Option<&str>) {
+    parts(bytes).unwrap_or((bytes, None))
+}
+
+/// The first name rules out most other records, so they aren't parsed twice.
+pub(super) fn is_possible(bytes: &[u8]) -> bool {
+    let first = bytes.trim_ascii_start().strip_prefix(b"{");
+    let first = first.unwrap_or_default().trim_ascii_start();
+    first.starts_with(b"\"schema\"") || first.starts_with(b"\"payload\"")
+}
+
+fn parts(bytes: &[u8]) -> Option<(&[u8], Option<&str>)> {
+    if !is_possible(bytes) {
+        return None;
+    }
+    let fields = Fields::parse(bytes).ok()?;
+    let (schema, payload) = (fields.get(SCHEMA)?, fields.get(PAYLOAD)?.as_bytes());
+    match (fields.0.len(), schema) {
+        (2, "null") => Some((payload, None)),
+        (2, _) if schema.starts_with('{') => Some((payload, Some(schema))),
+        _ => None,
+    }
+}
+
+/// True for an envelope that ends with a null payload. `ExtractNewRecordState` turns a deletion into that.
+pub(super) fn is_null(bytes: &[u8]) -> bool {
+    let inside = bytes.trim_ascii_end().strip_suffix(b"}");
+    inside.is_some_and(|inside| inside.trim_ascii_end().ends_with(b"null"))
+        && parts(bytes).is_some_and(|(payload, _)| payload == b"null")
+}
+
+/// True if a topic declares the parts of the envelope as its columns, and no others.
+pub(super) fn is_declared(topic: &TopicSchema) -> bool {
+    let mut names = topic.columns.iter().map(|column| &column.name);
+    names.all(|name| name.eq_ignore_ascii_case(SCHEMA) || name.eq_ignore_ascii_case(PAYLOAD))
+}
+
+/// The mappings for the last few schemas in envelopes. Comparing their texts is much faster than parsing them.
+#[derive(Debug, Default)]
+pub(super) struct InlineSchemas(Vec<(String, Mapping)>);
+
+impl InlineSchemas {
+    pub(super) fn mapping(&mut self, topic: &TopicSchema, schema: &str) -> Result<Mapping, Cause> {
+        if let Some((_, mapping)) = self.0.iter().find(|(text, _)| text == schema) {
+            return Ok(mapping.clone());
+        }
+        let parsed = serde_json::from_str(schema).map_err(|_| Cause::NotJson)?;
+        let mapping = mapping::of_connect(topic, &parsed);
+        self.0.insert(0, (schema.to_owned(), mapping.clone()));
+        self.0.truncate(INLINE_SCHEMAS_MAX);
+        Ok(mapping)
+    }
+}

@@ -1,0 +1,92 @@
+//! What a field loses although its column accepts it. Ordinary values take only a look at their length or their first characters.
+
+use mainstem_rows::schema::{ColumnType, TimestampUnit};
+use mainstem_schema::avro::TimeUnit;
+
+use super::meaning::Meaning;
+use super::number::Number;
+use super::value::{Scalar, Value};
+
+/// A DOUBLE keeps every number with so many digits.
+const DOUBLE_DIGITS: usize = 15;
+/// The shortest time with seven digits after the point.
+const FINE_TIME: &str = "20260131T120000.1234567";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Loss {
+    /// A DOUBLE has fewer digits than the number.
+    Digits,
+    /// The zeros at the start of a code, such as "01067".
+    Zeros,
+    Nanoseconds,
+}
+
+impl Loss {
+    pub(super) const ALL: [Self; 3] = [Self::Digits, Self::Zeros, Self::Nanoseconds];
+
+    /// Compares a field with the value that it became.
+    pub(super) fn of(
+        field: &Scalar<'_>,
+        meaning: Option<Meaning>,
+        value: &Value<'_>,
+    ) -> Option<Self> {
+        if let (
+            Some(meaning @ (Meaning::Decimal(_) | Meaning::VariableDecimal)),
+            Value::Double(_),
+        ) = (meaning, value)
+        {
+            let unit = TimestampUnit::Milliseconds;
+            return match meaning.convert(field.clone(), &ColumnType::Text, unit)? {
+                Value::Text(text) => Self::of(&Scalar::Number(text), None, value),
+                _ => None,
+            };
+        }
+        let (Scalar::Number(text) | Scalar::Text(text)) = field else {
+            return None;
+        };
+        match (value, meaning) {
+            (Value::Int(_) | Value::BigInt(_) | Value::Decimal(_) | Value::Double(_), None)
+                if matches!(text.as_bytes(), [b'0', b'0'..=b'9', ..]) =>
+            {
+                Some(Self::Zeros)
+            }
+            (Value::Double(double), _) => is_rounded(text, *double).then_some(Self::Digits),
+            (Value::Timestamp(_), Some(Meaning::Timestamp(TimeUnit::Nanos)))
+            | (Value::Text(_), Some(Meaning::Time(TimeUnit::Nanos)))
+                if matches!(field, Scalar::Number(_)) =>
+            {
+                (!text.ends_with("000") && text != "0").then_some(Self::Nanoseconds)
+            }
+            (Value::Timestamp(_), _) => has_nanoseconds(text).then_some(Self::Nanoseconds),
+            _ => None,
+        }
+    }
+
+    pub(super) fn warning(self, columns: &str, topic: &str) -> String {
+        let (what, remedy) = match self {
+            Self::Digits => ("digits that a DOUBLE can't hold", "DECIMAL or TEXT"),
+            Self::Zeros => ("the zeros at their start", "TEXT"),
+            Self::Nanoseconds => ("digits finer than a microsecond", "TEXT or BIGINT"),
+        };
+        format!("values in {columns} of topic {topic} lose {what}; to keep them, declare {remedy}")
+    }
+}
+
+fn is_rounded(text: &str, double: f64) -> bool {
+    if (text.len() <= DOUBLE_DIGITS && double.is_normal()) || !double.is_finite() {
+        return false;
+    }
+    let text = text.trim();
+    !Number::parse(text).is_some_and(|number| number.is_rounding_of(double))
+        && mainstem_stdx::float::parse_exact::<f64>(text).is_none()
+}
+
+fn has_nanoseconds(time: &str) -> bool {
+    if time.len() < FINE_TIME.len() {
+        return false;
+    }
+    let fraction = time.bytes().rposition(|byte| matches!(byte, b'.' | b','));
+    let fraction = fraction.map_or(&[][..], |at| &time.as_bytes()[at + 1..]);
+    let digits = fraction.iter().take_while(|byte| byte.is_ascii_digit());
+    digits.skip(6).any(|digit| *digit != b'0')
+}

@@ -1,0 +1,335 @@
+//! Converts records to rows. A record that doesn't fit is broken, and [`Cause`] says why. A value that only loses a detail raises a doubt.
+
+mod cause;
+mod computer;
+mod csv;
+mod debezium;
+mod direct;
+mod doubts;
+mod envelope;
+mod field;
+mod guess;
+mod json;
+mod keys;
+mod loss;
+mod mapping;
+mod meaning;
+mod nested;
+mod plain;
+mod record_keys;
+mod writers;
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use datafusion::arrow::array::RecordBatch;
+use datafusion::arrow::datatypes::{Schema, SchemaRef};
+use datafusion::arrow::error::ArrowError;
+use mainstem_client::Record;
+use mainstem_registry::{Registry, RegistryError};
+use mainstem_schema::wire;
+use mainstem_sinks::Changes;
+
+use crate::limits::{EVENT_AHEAD_MAX, EVENT_TIME_END};
+pub use cause::Cause;
+use computer::Computer;
+pub use csv::{DELIMITERS, split as csv_fields};
+use direct::Direct;
+use doubts::Doubts;
+use envelope::InlineSchemas;
+pub use guess::{guess_changes, guess_rows, is_change_event, key_fields};
+use keys::Follower;
+pub use keys::names as key_names;
+use mainstem_rows::scalar::{ColumnBuilder, Value, number, time, value};
+use mainstem_rows::schema::{Format, SYSTEM_COLUMNS, TopicSchema};
+use mapping::{Mapping, Origin};
+pub(crate) use mapping::{avro_row, without_null};
+pub(crate) use meaning::Meaning;
+use record_keys::KeyWatch;
+pub use record_keys::RecordKey;
+use value::Scalar;
+pub use writers::Part;
+use writers::Writers;
+
+type Row<'a> = Vec<Value<'a>>;
+
+/// Gathers rows into batches.
+#[derive(Debug)]
+pub struct Decoder {
+    /// Without the computed columns, like `builders`.
+    schema: TopicSchema,
+    computer: Option<Box<Computer>>,
+    arrow: SchemaRef,
+    builders: Vec<ColumnBuilder>,
+    deleted: Vec<bool>,
+    bytes: usize,
+    /// The mapping for records without a schema.
+    by_name: Mapping,
+    writers: Writers,
+    inline: InlineSchemas,
+    /// Whether the row is the payload of a value that is an envelope.
+    opens_envelopes: bool,
+    direct: Direct,
+    doubts: Doubts,
+    follower: Follower,
+    watch: KeyWatch,
+    /// Room for a key and a value as JSON.
+    buffers: [Vec<u8>; 2],
+    watermark: Option<i64>,
+}
+
+impl Decoder {
+    /// A decoder for a topic.
+    pub fn new(schema: TopicSchema) -> Self {
+        let (all, computer) = (schema.arrow(), Computer::new(&schema));
+        let schema = if computer.is_some() {
+            schema.stored()
+        } else {
+            schema
+        };
+        let declared = schema.columns.iter().map(|column| &column.column_type);
+        let system = SYSTEM_COLUMNS.map(|(_, column_type)| column_type);
+        let builders = declared.chain(&system).map(ColumnBuilder::new).collect();
+        // A deleted row has only its key, so any column may be null.
+        let fields = all
+            .fields()
+            .iter()
+            .map(|field| field.as_ref().clone().with_nullable(true))
+            .collect::<Vec<_>>();
+        Self {
+            arrow: Arc::new(Schema::new(fields)),
+            by_name: mapping::by_name(&schema),
+            writers: Writers::default(),
+            inline: InlineSchemas::default(),
+            opens_envelopes: schema.format == Format::Json && !envelope::is_declared(&schema),
+            direct: Direct::default(),
+            doubts: Doubts::new(schema.columns.len()),
+            follower: Follower::default(),
+            watch: KeyWatch::default(),
+            buffers: Default::default(),
+            schema,
+            computer,
+            builders,
+            deleted: Vec::new(),
+            bytes: 0,
+            watermark: None,
+        }
+    }
+
+    /// A decoder without the system columns.
+    pub fn declared(schema: TopicSchema) -> Self {
+        let count = schema.columns.len();
+        let mut decoder = Self::new(schema);
+        decoder.builders.truncate(decoder.schema.columns.len());
+        let fields = decoder.arrow.fields().iter().take(count).cloned();
+        decoder.arrow = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
+        decoder
+    }
+
+    /// Leaves all other columns null, except for the key and the event time. A wrong value in them still breaks its record.
+    pub fn reading(mut self, used: &[usize]) -> Self {
+        let inputs = self.computer.as_ref().map(|it| it.inputs(used));
+        let time = self.schema.watermark.map(|it| it.column);
+        let used = inputs.as_deref().unwrap_or(used).iter();
+        let read = BTreeSet::from_iter(used.chain(&self.schema.primary_key).chain(&time));
+        for (at, column) in self.schema.columns.iter().enumerate() {
+            if !read.contains(&at) {
+                self.builders[at] = ColumnBuilder::Unread(column.column_type.arrow(), 0);
+            }
+        }
+        self
+    }
+
+    /// Rows since the last batch.
+    pub fn rows(&self) -> usize {
+        self.deleted.len()
+    }
+
+    /// Bytes of the records since the last batch.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// The event time of the last row minus the delay. `None` if the source has no watermark.
+    pub fn watermark(&self) -> Option<i64> {
+        self.watermark
+    }
+
+    /// Loads the schemas of records. Call it before they are pushed.
+    pub async fn prepare(
+        &mut self,
+        registry: &Registry,
+        records: &[Record],
+    ) -> Result<(), RegistryError> {
+        self.writers.load(&self.schema, registry, records).await
+    }
+
+    /// Why the rows so far may be wrong, for the declared columns in `used`. `is_from_start` if the decoder began with the topic's first record.
+    pub fn doubts(&self, used: &[usize], is_from_start: bool) -> Vec<String> {
+        let inputs = self.computer.as_ref().map(|it| it.inputs(used));
+        let used = inputs.as_deref().unwrap_or(used);
+        let mut doubts = self.doubts.report(&self.schema, used, is_from_start);
+        doubts.extend(self.follower.doubt(&self.schema));
+        doubts.extend(self.watch.doubts(&self.schema));
+        doubts
+    }
+
+    /// The same for all columns.
+    pub fn all_doubts(&self, is_from_start: bool) -> Vec<String> {
+        self.doubts(&Vec::from_iter(0..self.arrow.fields().len()), is_from_start)
+    }
+
+    /// Adds a record. A broken one adds nothing. A record of a TABLE without a value deletes the row of its key.
+    ///
+    /// Most records add one row. An event that changes the primary key adds two, and a tombstone that repeats its event may add none.
+    pub fn push(&mut self, record: &Record) -> Result<(), Cause> {
+        match self.push_directly(record) {
+            Some(pushed) => pushed,
+            None => self.push_plainly(record),
+        }
+    }
+
+    fn wants_key(&self, record: &Record) -> bool {
+        self.schema.is_table()
+            && self.watch.wants_key()
+            && record.key.is_some()
+            && record.value.is_some()
+    }
+
+    fn add(&mut self, values: &[Value<'_>], record: &Record) -> Result<(), Cause> {
+        self.watch_row(values, record);
+        self.compute(values, record)?;
+        self.follower.note_row(record);
+        self.append(values, record);
+        self.deleted.push(false);
+        self.computer.iter_mut().for_each(|it| it.append(false));
+        Ok(())
+    }
+
+    /// Finds the watermark and the computed values of a row. It adds nothing to the batch.
+    fn compute(&mut self, values: &[Value<'_>], record: &Record) -> Result<(), Cause> {
+        self.watermark = self.watermark_of(values, record)?;
+        let Some(reads_key) = self.computer.as_ref().map(|it| it.reads_key()) else {
+            return Ok(());
+        };
+        let mut json = Vec::new();
+        let key = reads_key.then(|| Part::key(record)).flatten();
+        let system = system_values(key.map(|key| self.key_text(key, &mut json)), record);
+        if let Some(computer) = &mut self.computer {
+            self.watermark = computer
+                .compute(values, &system, record)?
+                .or(self.watermark);
+        }
+        Ok(())
+    }
+
+    fn watch_row(&mut self, values: &[Value<'_>], record: &Record) {
+        // For another key, the follower has a doubt of its own.
+        if self.schema.is_table() && !self.follower.has_other_key() {
+            self.watch.note_row(&self.schema, values, record.partition);
+        }
+    }
+
+    fn append(&mut self, values: &[Value<'_>], record: &Record) {
+        for (builder, value) in self.builders.iter_mut().zip(values) {
+            builder.push(value);
+        }
+        if values.len() < self.builders.len() {
+            let mut json = Vec::new();
+            let key = Part::key(record).map(|key| self.key_text(key, &mut json));
+            let system = system_values(key, record);
+            for (builder, value) in self.builders[values.len()..].iter_mut().zip(&system) {
+                builder.push(value);
+            }
+        }
+    }
+
+    fn watermark_of(&self, row: &[Value<'_>], record: &Record) -> Result<Option<i64>, Cause> {
+        let Some(watermark) = self.schema.watermark else {
+            return Ok(None);
+        };
+        let written = record.timestamp.saturating_mul(1000);
+        let time = match self.schema.columns.iter().zip(row).nth(watermark.column) {
+            Some((_, Value::Timestamp(time))) => *time,
+            Some((column, _)) => {
+                let column = column.name.clone();
+                return Err(Cause::Missing { column });
+            }
+            None => written, // `_time`
+        };
+        watermark_at(time, watermark.delay, record)
+    }
+
+    /// The column `_key`. A key with a schema id is decoded.
+    fn key_text<'a>(&self, key: Part<'a>, json: &'a mut Vec<u8>) -> Cow<'a, str> {
+        match self
+            .writers
+            .read(key, json)
+            .and_then(|(json, _)| json::text(json))
+        {
+            Ok(Scalar::Text(text)) => text,
+            _ => readable(key.bytes),
+        }
+    }
+
+    /// The rows since the last batch.
+    pub fn finish(&mut self) -> Result<Changes, ArrowError> {
+        self.bytes = 0;
+        let columns = self.builders.iter_mut().map(ColumnBuilder::finish);
+        let mut columns = columns.collect::<Result<Vec<_>, _>>()?;
+        if let Some(computer) = &mut self.computer {
+            computer.finish(&mut columns)?;
+        }
+        Ok(Changes {
+            rows: RecordBatch::try_new(self.arrow.clone(), columns)?,
+            deleted: std::mem::take(&mut self.deleted).into(),
+        })
+    }
+}
+
+fn system_values<'a>(
+    key: Option<Cow<'a, str>>,
+    record: &Record,
+) -> [Value<'a>; SYSTEM_COLUMNS.len()] {
+    [
+        key.map_or(Value::Null, Value::Text),
+        Value::Int(record.partition),
+        Value::BigInt(record.offset),
+        Value::Timestamp(record.timestamp.saturating_mul(1000)),
+    ]
+}
+
+fn watermark_at(time: i64, delay: i64, record: &Record) -> Result<Option<i64>, Cause> {
+    let written = record.timestamp.saturating_mul(1000);
+    match (0..EVENT_TIME_END).contains(&time) && time - EVENT_AHEAD_MAX <= written {
+        true => Ok(Some(time.saturating_sub(delay))),
+        false => Err(Cause::EventTime),
+    }
+}
+
+/// The value of a column whose field is null or missing.
+fn stand_in<'a>(origin: &'a Origin, record: &'a Record) -> Result<Option<Scalar<'a>>, Cause> {
+    let header = origin.header.as_ref();
+    let header = header.and_then(|name| wire::header(&record.headers, name));
+    match (header, &origin.default) {
+        (Some(text), _) => Ok(Some(Scalar::Text(readable(text)))),
+        (None, default) => default.as_deref().map(json::scalar).transpose(),
+    }
+}
+
+/// A key or header as text. Bytes that aren't UTF-8 are shown in hexadecimal, as in PostgreSQL.
+fn readable(key: &[u8]) -> Cow<'_, str> {
+    use std::fmt::Write as _;
+    match std::str::from_utf8(key) {
+        Ok(text) => Cow::Borrowed(text),
+        Err(_) => Cow::Owned(key.iter().fold("\\x".to_owned(), |mut out, byte| {
+            // Writing to a string can't fail.
+            let _ = write!(out, "{byte:02x}");
+            out
+        })),
+    }
+}
+
+#[cfg(test)]
+pub mod tests;

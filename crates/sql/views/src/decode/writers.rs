@@ -1,0 +1,120 @@
+//! The schemas that records were written with. They are loaded before a batch is decoded, so that decoding needs no I/O.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use mainstem_client::Record;
+use mainstem_registry::{Registry, RegistryError};
+use mainstem_rows::schema::TopicSchema;
+use mainstem_schema::Schema;
+use mainstem_schema::wire::{self, KEY_ID_HEADER, SchemaId, VALUE_ID_HEADER};
+
+use super::Cause;
+use super::mapping::{self, Mapping};
+use crate::limits::WRITER_SCHEMAS_MAX;
+
+/// The key or the value of a record.
+#[derive(Clone, Copy)]
+pub struct Part<'a> {
+    pub(super) bytes: &'a [u8],
+    record: &'a Record,
+    /// The header that can have its schema id.
+    id_header: &'static str,
+}
+
+impl<'a> Part<'a> {
+    pub(super) fn key(record: &'a Record) -> Option<Self> {
+        Some(Self {
+            bytes: record.key.as_deref()?,
+            record,
+            id_header: KEY_ID_HEADER,
+        })
+    }
+
+    pub fn value(record: &'a Record) -> Option<Self> {
+        Some(Self {
+            bytes: record.value.as_deref()?,
+            record,
+            id_header: VALUE_ID_HEADER,
+        })
+    }
+
+    pub fn schema_id(self) -> Option<SchemaId> {
+        Some(self.locate().ok()?.0)
+    }
+
+    fn locate(self) -> Result<(SchemaId, Cow<'a, [u8]>), wire::WireError> {
+        wire::locate(
+            wire::header(&self.record.headers, self.id_header),
+            self.bytes,
+        )
+    }
+}
+
+type Writer = (Arc<Schema>, Mapping);
+
+#[derive(Debug, Default)]
+pub(super) struct Writers(BTreeMap<SchemaId, Writer>);
+
+impl Writers {
+    /// Loads the schemas of the topic's records. An id that is still unknown afterwards doesn't exist.
+    pub(super) async fn load(
+        &mut self,
+        topic: &TopicSchema,
+        registry: &Registry,
+        records: &[Record],
+    ) -> Result<(), RegistryError> {
+        if topic.format.schema_type().is_none() {
+            return Ok(());
+        }
+        if self.0.len() > WRITER_SCHEMAS_MAX {
+            self.0.clear();
+        }
+        let missing = self.missing(&topic.topic, records);
+        if !missing.is_empty() {
+            for (id, schema) in registry.schemas(missing).await? {
+                self.insert(topic, id, schema);
+            }
+        }
+        Ok(())
+    }
+
+    fn missing(&self, topic: &str, records: &[Record]) -> BTreeSet<SchemaId> {
+        let records = records.iter().filter(|record| record.topic == *topic);
+        let parts = records.flat_map(|record| [Part::key(record), Part::value(record)]);
+        let ids = parts.filter_map(|part| part?.schema_id());
+        ids.filter(|id| !self.0.contains_key(id)).collect()
+    }
+
+    pub(super) fn insert(&mut self, topic: &TopicSchema, id: SchemaId, schema: Arc<Schema>) {
+        let mapping = match &*schema {
+            Schema::Avro(avro) => mapping::of_avro(topic, avro),
+            Schema::Json(_) | Schema::Protobuf(_) => mapping::by_name(topic),
+        };
+        self.0.insert(id, (schema, mapping));
+    }
+
+    /// The schema of a key or value, and its payload.
+    pub(super) fn find<'a>(&self, part: Part<'a>) -> Option<(&Writer, Cow<'a, [u8]>)> {
+        let (id, payload) = part.locate().ok()?;
+        Some((self.0.get(&id)?, payload))
+    }
+
+    /// Converts a key or value with a schema id to JSON.
+    pub(super) fn read<'a>(
+        &self,
+        part: Part<'_>,
+        json: &'a mut Vec<u8>,
+    ) -> Result<(&'a [u8], Mapping), Cause> {
+        let (id, payload) = part.locate().map_err(|_| Cause::NoSchemaId)?;
+        let (schema, mapping) = self.0.get(&id).ok_or(Cause::UnknownSchema { id })?;
+        json.clear();
+        let read = schema.to_json(&payload, json);
+        read.map_err(|violation| Cause::Payload {
+            id,
+            violation: violation.to_string(),
+        })?;
+        Ok((json, mapping.clone()))
+    }
+}

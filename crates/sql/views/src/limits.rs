@@ -1,0 +1,64 @@
+//! The limits of this crate.
+
+use std::time::Duration;
+
+use mainstem_rows::limits::DAY;
+
+/// Causes of broken records that a statement counts separately.
+pub const CAUSES_MAX: usize = 100;
+/// Places of broken records that are stored for each cause.
+pub const PLACES_MAX: usize = 3;
+/// Bytes of the result of one key of a view, or of one row that looks up tables.
+pub const RESULT_BYTES: usize = 256 * 1024 * 1024;
+/// A query splits a table that doesn't fit into memory into so many temporary files. Each must fit.
+pub const SPILLED_PARTS: usize = 64;
+/// A view that computes so many rows for each change of a key reports the key.
+pub const KEY_ROWS: usize = 10_000;
+/// Bytes of records in one commit of a sink, or in one batch of a table.
+pub const BATCH_BYTES: usize = 64 * 1024 * 1024;
+/// Schemas that the decoder of a topic keeps between batches.
+pub const WRITER_SCHEMAS_MAX: usize = 256;
+/// Schemas inside envelopes that a decoder keeps: those of keys and values, before and after a change.
+pub const INLINE_SCHEMAS_MAX: usize = 4;
+/// How far an event time may be after the timestamp of its record, in microseconds: one day.
+pub const EVENT_AHEAD_MAX: i64 = DAY;
+/// Event times end before the year 9999, whose dates often mean "never". In microseconds since 1970.
+pub const EVENT_TIME_END: i64 = 253_370_764_800_000_000;
+/// By default, a partition is idle after this time without an event.
+pub const IDLE_TIME: Duration = Duration::from_secs(5);
+/// Entries of the state that a stage closes in one step. The others follow in further steps.
+pub const CLOSED_MAX: usize = 50_000;
+/// These entries may fill this fraction of a step's output. Their records are larger than they are.
+pub const CLOSED_SHARE: usize = 16;
+/// Bytes of a join's rows that share one timer.
+pub const TIMER_BYTES: usize = 2048;
+/// Bytes of the rows of one key that share an entry in a join under `state.ttl`.
+pub const JOIN_ENTRY_BYTES: usize = 8192;
+/// By default, `DISTINCT ON` stores a key for this long, in microseconds.
+pub const DEDUPE_WITHIN: i64 = DAY;
+/// Records of a TABLE whose record key a reader compares with their primary key.
+pub const WATCHED_RECORDS: usize = 16;
+/// Rows of a TABLE whose partition a reader remembers, to notice if a row has records in several.
+pub const WATCHED_KEYS_MAX: usize = 4096;
+/// Records that a check of a declaration looks at.
+pub const SAMPLE_RECORDS: usize = 200;
+/// Columns of a proposed `CREATE SOURCE`, and the bytes of each name.
+pub const PROPOSED_COLUMNS_MAX: usize = 200;
+pub const PROPOSED_NAME_BYTES_MAX: usize = 128;
+/// Columns or fields that a warning names. It counts the others.
+pub const DOUBTED_COLUMNS_MAX: usize = 8;
+/// The fields whose order a decoder remembers, and the longest name among them.
+pub const EXPECTED_FIELDS_MAX: usize = 1024;
+pub const EXPECTED_NAME_BYTES_MAX: usize = 256;
+/// The keys and values of a view's result share buffers of this size.
+pub const OUTPUT_BUFFER_BYTES: usize = 32 * 1024;
+/// Values in the arrays and maps of one cell. A missing field counts, because it takes as much memory.
+pub const NESTED_VALUES_MAX: usize = 4_000_000;
+/// The same for each byte of its JSON, plus so many for each part of its type. Otherwise `[{},{},...]` would grow a thousandfold.
+pub const NESTED_VALUES_PER_BYTE: usize = 4;
+pub const NESTED_VALUES_PER_PART: usize = 8;
+/// Objects with more different fields are guessed to be TEXT, because their names are probably data.
+pub const GUESSED_FIELDS_MAX: usize = 64;
+/// The computed values of a record may have so many times its size, and so many bytes more. Batches are limited by the size of their records.
+pub const COMPUTED_GROWTH_MAX: usize = 8;
+pub const COMPUTED_BYTES_FREE: usize = 1024;

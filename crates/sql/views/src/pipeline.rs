@@ -1,0 +1,237 @@
+//! The stages of a view, and how a step passes through them.
+
+mod processing;
+
+use datafusion::arrow::array::AsArray;
+use datafusion::arrow::datatypes::SchemaRef;
+use mainstem_dialect::window::{ProcessingTime, versions};
+use mainstem_jobs::State;
+use mainstem_rows::encode::Cells;
+use mainstem_rows::schema::TopicSchema;
+use mainstem_syntax::error::SqlError;
+
+use crate::decode::Decoder;
+use crate::stage::{Changes, Decoded, Failed, Flow, Place, Stage, StepError, Store, Tickets, Time};
+
+/// A topic that the query reads.
+pub struct Source {
+    /// The name of the source, table or view.
+    pub name: String,
+    pub schema: TopicSchema,
+    /// The decoded columns that the query uses.
+    pub columns: Vec<usize>,
+    /// The rows, if it's a TABLE.
+    pub store: Option<Store>,
+    /// True if a stage reads the changed rows.
+    pub needs_rows: bool,
+    /// True if its event times move the watermark.
+    pub is_timed: bool,
+    /// Its columns with the ticket, if its rows get one.
+    pub ticketed: Option<SchemaRef>,
+}
+
+impl Source {
+    pub fn decoder(&self) -> Decoder {
+        let declared = self.schema.columns.len();
+        let decoder = match self.columns.iter().all(|at| *at < declared) {
+            true => Decoder::declared(self.schema.clone()),
+            false => Decoder::new(self.schema.clone()),
+        };
+        decoder.reading(&self.columns)
+    }
+}
+
+/// What a step has computed.
+pub struct Stepped {
+    /// The changes of the result.
+    pub changes: Option<Changes>,
+    /// Rows that can't be computed.
+    pub failed: Vec<Failed>,
+    pub late: Vec<Place>,
+    /// More has closed than fits into this step.
+    pub(crate) is_unfinished: bool,
+    pub warnings: Vec<String>,
+}
+
+/// All stages of a query.
+pub struct Pipeline {
+    pub sources: Vec<Source>,
+    pub stages: Vec<Stage>,
+    pub processing: Option<ProcessingTime>,
+    /// The relation that has the result, and its columns there.
+    pub result: (usize, Vec<usize>),
+    /// For each relation, the columns that identify a row.
+    pub identities: Vec<Vec<usize>>,
+    /// Says how the state is laid out. Another layout can't read it. The state has a copy, so `crates/products/sql/testdata/layouts.txt` pins this text.
+    pub layout: String,
+}
+
+impl Pipeline {
+    /// True if rows use a table as it is when they are processed.
+    pub fn has_lookup(&self) -> bool {
+        self.stages
+            .iter()
+            .any(|stage| matches!(stage, Stage::Lookup(_)))
+    }
+
+    /// Fails if the state can grow without a bound. Only a new view is checked, so a stored one keeps running.
+    pub fn check_bounds(&self) -> Result<(), SqlError> {
+        if !self
+            .stages
+            .iter()
+            .any(|stage| matches!(stage, Stage::Sessions(it) if it.is_unbounded()))
+        {
+            return Ok(());
+        }
+        Err(SqlError::new("this query stores the events of each session, and a key that never pauses would keep them forever")
+            .hint("limit the length of a session: WITH (state.ttl = '1 day'); or group by its keys and bounds, with only count, sum, avg, min and max"))
+    }
+
+    /// True if a state with this layout means the same here. The numbers of stages don't count: a stage without a store shifts them.
+    pub fn can_read(&self, stored: &str) -> bool {
+        stored == self.layout
+            || stored
+                .lines()
+                .map(unnumbered)
+                .eq(self.layout.lines().map(unnumbered))
+    }
+
+    /// The topics whose watermarks the query follows.
+    pub(crate) fn timed(&self) -> impl Iterator<Item = &TopicSchema> {
+        self.sources
+            .iter()
+            .filter(|it| it.is_timed && self.uses_time())
+            .map(|it| &it.schema)
+    }
+
+    /// True if the wall clock closes the windows.
+    pub fn uses_wall_clock(&self) -> bool {
+        self.processing.as_ref().is_some_and(|it| it.is_watermark)
+    }
+
+    /// True if a stage needs watermarks.
+    pub(crate) fn uses_time(&self) -> bool {
+        self.stages.iter().any(Stage::uses_time)
+    }
+
+    /// True if the result can depend on when the watermark moves. An inner join uses it only to free its state.
+    pub(crate) fn writes_by_time(&self) -> bool {
+        self.stages.iter().any(|stage| match stage {
+            Stage::IntervalJoin(join) => join.writes_unmatched(),
+            Stage::Retained(_) | Stage::Distinct(_) | Stage::Settling(_) | Stage::RowKeys(_) => {
+                false
+            }
+            stage => stage.uses_time(),
+        })
+    }
+
+    /// Passes the rows of each source through the stages.
+    ///
+    /// Fails if a stage changes more than `room` bytes of rows.
+    pub fn step(
+        &mut self,
+        inputs: Vec<Decoded>,
+        (mut time, room): (Time, usize),
+        state: &mut State,
+    ) -> Result<Stepped, StepError> {
+        let Some(processing) = self.processing.clone() else {
+            return self.run(inputs, (time, room), state);
+        };
+        let has_rows = inputs.iter().any(|input| input.rows.num_rows() > 0);
+        processing::begin_step(&processing, &mut time, state)?;
+        let stepped = self.run(inputs, (time, room), state)?;
+        processing::end_step(&processing, has_rows, state);
+        Ok(stepped)
+    }
+
+    fn run(
+        &mut self,
+        inputs: Vec<Decoded>,
+        (time, room): (Time, usize),
+        state: &mut State,
+    ) -> Result<Stepped, StepError> {
+        let mut flow = Flow {
+            state,
+            relations: Vec::new(),
+            event_times: Vec::new(),
+            failed: Vec::new(),
+            late: Vec::new(),
+            warnings: Vec::new(),
+            // For stages, lateness is only a watermark that comes later.
+            time: Time {
+                watermark_before: time.watermark_before.saturating_sub(time.lateness),
+                watermark: time.watermark.saturating_sub(time.lateness),
+                ..time
+            },
+            room,
+            is_unfinished: false,
+        };
+        for (source, mut input) in self.sources.iter().zip(inputs) {
+            let times = source
+                .schema
+                .watermark
+                .and_then(|watermark| input.rows.columns().get(watermark.column));
+            flow.event_times
+                .push(times.and_then(AsArray::as_primitive_opt).cloned());
+            if source.schema.is_table() && source.store.is_none() {
+                input.rows = versions::of(&source.schema, &input.rows, &input.deleted)?;
+            }
+            input.rows = input.rows.project(&source.columns)?;
+            if let Some(schema) = &source.ticketed {
+                input.rows = Tickets::issue(flow.relations.len(), &input.rows, schema.clone())?;
+            }
+            flow.read(source.store.as_ref(), input, source.needs_rows)?;
+        }
+        for stage in &mut self.stages {
+            let changes = stage.step(&mut flow)?;
+            flow.check_room(changes.bytes())?;
+            flow.finish(changes);
+        }
+        let failed = std::mem::take(&mut flow.failed).into_iter();
+        let failed = failed.map(|failed| self.placed(failed, &flow));
+        let failed = failed.collect::<Result<_, _>>()?;
+        let (relation, columns) = &self.result;
+        let result = flow
+            .relations
+            .get(*relation)
+            .and_then(|relation| relation.changes.as_ref());
+        Ok(Stepped {
+            changes: result.map(|changes| changes.project(columns)).transpose()?,
+            failed,
+            late: flow.late,
+            is_unfinished: flow.is_unfinished,
+            warnings: flow.warnings,
+        })
+    }
+
+    /// Only rows of a SOURCE can be reported as records. Others are reported by their key.
+    fn placed(&self, failed: Failed, flow: &Flow<'_>) -> Result<Failed, StepError> {
+        let Place::Row { relation, row } = failed.place else {
+            return Ok(failed);
+        };
+        let source = self.sources.get(relation);
+        if source.is_some_and(|source| source.store.is_none()) {
+            return Ok(failed);
+        }
+        let Some(changes) = &flow.relations[relation].changes else {
+            return Ok(failed);
+        };
+        let key = changes
+            .added
+            .slice(row, 1)
+            .project(&self.identities[relation])?;
+        let place = Place::Key(Cells::new(&key)?.json(0)?);
+        Ok(Failed { place, ..failed })
+    }
+}
+
+/// Turns the line `3 stage 2: k Int64` into `3` and `: k Int64`.
+fn unnumbered(line: &str) -> (&str, &str) {
+    match line.split_once(" stage ") {
+        Some((store, rest)) if store.parse::<u16>().is_ok() => (
+            store,
+            rest.trim_start_matches(|it: char| it.is_ascii_digit()),
+        ),
+        _ => (line, ""),
+    }
+}

@@ -1,0 +1,423 @@
+//! Aggregates whose groups can have many rows. The state has partial results, not the rows.
+
+mod arguments;
+mod partial;
+mod running;
+mod settling;
+
+use bytes::Bytes;
+use datafusion::arrow::array::{Array, RecordBatch};
+use datafusion::arrow::datatypes::SchemaRef;
+use datafusion::common::HashMap;
+use mainstem_jobs::{SmallBytes, State};
+
+use super::store::{PREFIX, prefix};
+use super::total::{Function, Total};
+use super::{Changes, Failed, Flow, Place, StepError};
+use arguments::{Argument, Rows};
+use mainstem_rows::codec::{self, ColumnReader, Corrupt, Kind, RowWriter};
+use mainstem_rows::encode::Cells;
+pub(super) use partial::Adder;
+pub use running::Running;
+pub use settling::Settling;
+
+/// Room for the totals of most groups.
+const USUAL_TOTALS_BYTES: usize = 64;
+
+/// A call of an aggregate function.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Call {
+    pub function: Function,
+    /// The column of its argument. `None` counts all rows.
+    pub argument: Option<usize>,
+    /// The column of its FILTER, or of the factor from [`super::Distinct`].
+    pub filter: Option<usize>,
+}
+
+impl Call {
+    /// Appends the argument of `min` or `max` as bytes. The best value sorts first.
+    fn write_ranked(&self, values: &RowWriter, row: usize, out: &mut Vec<u8>) {
+        let start = out.len();
+        values.write(row, out);
+        if self.function == Function::Max {
+            out[start..].iter_mut().for_each(|byte| *byte = !*byte);
+        }
+    }
+
+    /// Example: `sum(amount)`.
+    pub fn show(&self, schema: &SchemaRef) -> String {
+        let name = |at: Option<usize>| at.map(|at| schema.field(at).name().as_str());
+        let function = match self.function {
+            Function::Count => "count",
+            Function::Sum => "sum",
+            Function::Average { .. } => "avg",
+            Function::Min => "min",
+            Function::Max => "max",
+            Function::Sketch => "approx_distinct",
+        };
+        let call = format!("{function}({})", name(self.argument).unwrap_or("*"));
+        match name(self.filter) {
+            Some(filter) => format!("{call} FILTER {filter}"),
+            None => call,
+        }
+    }
+}
+
+pub struct Aggregate {
+    pub relation: usize,
+    /// The columns of the groups.
+    pub groups: Vec<usize>,
+    pub calls: Vec<Call>,
+    /// The groups, then the results.
+    pub schema: SchemaRef,
+    /// Rows are never removed, so `min` and `max` need only the best value.
+    pub is_append_only: bool,
+    /// The number of its first store. The second has the values of `min` and `max`.
+    pub store: u16,
+}
+
+/// A group that changed in this step.
+struct Group {
+    before: Option<SmallBytes>,
+    rows: i64,
+    totals: Vec<Total>,
+    /// Calls whose best value was removed.
+    stale: Vec<usize>,
+}
+
+impl Group {
+    /// Its value in the state.
+    fn written(&self) -> Vec<u8> {
+        let mut stored = Vec::with_capacity(USUAL_TOTALS_BYTES);
+        codec::write_integer(self.rows.into(), &mut stored);
+        self.totals
+            .iter()
+            .for_each(|total| total.write(&mut stored));
+        stored
+    }
+}
+
+impl Aggregate {
+    pub(super) fn step(&mut self, flow: &mut Flow<'_>) -> Result<Changes, StepError> {
+        let changes = flow.relations[self.relation].changes.clone();
+        self.apply(changes.as_ref(), flow)
+    }
+
+    /// Stores the changes, and returns those of the result.
+    pub(super) fn apply(
+        &self,
+        changes: Option<&Changes>,
+        flow: &mut Flow<'_>,
+    ) -> Result<Changes, StepError> {
+        let groups = self.changed(changes, flow.state)?;
+        let (mut removed, mut added) = (Vec::new(), Vec::new());
+        for (key, mut group) in groups {
+            self.refresh(&key, &mut group, flow.state)?;
+            let old = self.old_result(&group)?;
+            let is_known = group.before.is_some() && old.is_none();
+            let now = self.result(&key, &mut group, flow, is_known)?;
+            if old != now {
+                removed.extend(old.map(|row| (key.clone(), row)));
+                added.extend(now.map(|row| (key, row)));
+            }
+        }
+        Ok(Changes {
+            removed: self.batch(&removed)?,
+            added: self.batch(&added)?,
+        })
+    }
+
+    /// Stores added rows without computing results.
+    pub(super) fn accumulate(
+        &self,
+        changes: Option<&Changes>,
+        state: &mut State,
+    ) -> Result<(), StepError> {
+        for (key, group) in self.changed(changes, state)? {
+            state.set(&key, Some(&group.written()));
+        }
+        Ok(())
+    }
+
+    /// The results of stored groups, as added rows.
+    pub(super) fn results(
+        &self,
+        entries: Vec<(Bytes, Bytes)>,
+        flow: &mut Flow<'_>,
+    ) -> Result<Changes, StepError> {
+        let mut rows = Vec::with_capacity(entries.len());
+        for (key, stored) in entries {
+            match self.cells(&self.load(Some(&stored))?.1) {
+                Ok(cells) => rows.push((SmallBytes::new(&key), cells)),
+                Err(cause) => flow.failed.push(Failed {
+                    place: Place::Key(self.show(&key)?),
+                    cause: cause.to_owned(),
+                }),
+            }
+        }
+        Ok(Changes {
+            added: self.batch(&rows)?,
+            ..Changes::none(&self.schema)
+        })
+    }
+
+    /// The groups of these rows with their new totals, in the order of their keys.
+    fn changed(
+        &self,
+        changes: Option<&Changes>,
+        state: &mut State,
+    ) -> Result<Vec<(SmallBytes, Group)>, StepError> {
+        let changes = changes.map(|changes| [(&changes.removed, -1), (&changes.added, 1)]);
+        let (mut bytes, mut ends, mut batches) = (Vec::new(), vec![0], Vec::new());
+        for (rows, weight) in changes.into_iter().flatten() {
+            let read = self.read(rows)?;
+            ends.extend((0..rows.num_rows()).map(|row| {
+                bytes.extend_from_slice(&prefix(self.store));
+                read.keys.write(row, &mut bytes);
+                bytes.len()
+            }));
+            batches.push((read, rows.num_rows(), weight));
+        }
+        // The number of each key, and that number for each row.
+        let (only, mut numbers) = (prefix(self.store), HashMap::new());
+        // Without GROUP BY there is a row from the beginning: count(*) is 0.
+        if self.groups.is_empty() && state.get(&only).is_none() {
+            numbers.insert(&only[..], 0);
+        }
+        let of_rows = Vec::from_iter(ends.windows(2).map(|ends| {
+            let next = numbers.len();
+            *numbers.entry(&bytes[ends[0]..ends[1]]).or_insert(next)
+        }));
+        // In the order of the keys, neighbours share a page in memory or a block on disk.
+        let mut keys = Vec::from_iter(
+            numbers
+                .into_iter()
+                .map(|(key, number)| (SmallBytes::new(key), number)),
+        );
+        keys.sort_unstable_by(|one, other| one.0.cmp(&other.0));
+        let (mut groups, mut places) = (Vec::with_capacity(keys.len()), vec![0; keys.len()]);
+        for (key, number) in keys {
+            places[number] = groups.len();
+            let group = self.group(state.get(&key))?;
+            groups.push((key, group));
+        }
+        let mut of_rows = of_rows.into_iter();
+        for (read, rows, weight) in batches {
+            for (row, number) in (0..rows).zip(&mut of_rows) {
+                self.add(&read, row, weight, &mut groups[places[number]].1, state)?;
+            }
+        }
+        Ok(groups)
+    }
+
+    fn group(&self, before: Option<&[u8]>) -> Result<Group, Corrupt> {
+        let (rows, totals) = self.load(before)?;
+        Ok(Group {
+            before: before.map(SmallBytes::new),
+            rows,
+            totals,
+            stale: Vec::new(),
+        })
+    }
+
+    fn totals(&self) -> Vec<Total> {
+        let results = self.schema.fields().iter().skip(self.groups.len());
+        let totals = self.calls.iter().zip(results).map(|(call, result)| {
+            // sum and avg have results of the same kind as their arguments.
+            Total::new(call.function, Kind::of(result.data_type()))
+        });
+        totals.collect()
+    }
+
+    fn add(
+        &self,
+        rows: &Rows,
+        row: usize,
+        weight: i64,
+        group: &mut Group,
+        state: &mut State,
+    ) -> Result<(), StepError> {
+        group.rows += weight;
+        for (at, (argument, filter)) in rows.arguments.iter().enumerate() {
+            let weight = match filter {
+                Some(factors) if factors.is_null(row) || factors.value(row) == 0 => continue,
+                Some(factors) => weight * i64::from(factors.value(row)),
+                None => weight,
+            };
+            match (&mut group.totals[at], argument) {
+                (Total::Count(count), Argument::Any) => *count += weight,
+                (Total::Count(count), Argument::Present(column)) if column.is_valid(row) => {
+                    *count += weight;
+                }
+                (Total::Exact { count, sum }, Argument::Exact(values)) => {
+                    if let Some(value) = values[row] {
+                        *count += weight;
+                        sum.add(value, weight);
+                    }
+                }
+                (Total::Real { count, sum }, Argument::Real(values)) => {
+                    if let Some(value) = values[row] {
+                        *count += weight;
+                        sum.add(value, weight);
+                    }
+                }
+                (Total::Sketch(sketch), Argument::Ordered(values, column))
+                    if column.is_valid(row) =>
+                {
+                    let mut value = rows.scratch();
+                    values.write(row, &mut value);
+                    sketch.add(&value);
+                }
+                (Total::Best(best), Argument::Ordered(values, column)) if column.is_valid(row) => {
+                    let mut value = rows.scratch();
+                    self.calls[at].write_ranked(values, row, &mut value);
+                    if !self.is_append_only {
+                        let mut entry = self.values(rows, row, at);
+                        entry.extend_from_slice(&value);
+                        count(state, entry, weight)?;
+                    }
+                    if weight < 0 {
+                        if best.as_ref() == Some(&*value) {
+                            group.stale.push(at);
+                        }
+                    } else if best.as_ref().is_none_or(|best| *value < *best) {
+                        best.get_or_insert_default().clone_from(&value);
+                    }
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// The start of the entries that have the values of a group for `min` or `max`.
+    fn values(&self, rows: &Rows, row: usize, call: usize) -> Vec<u8> {
+        let mut entry = prefix(self.store + 1).to_vec();
+        rows.keys.write(row, &mut entry);
+        codec::write_integer(call as i128, &mut entry);
+        entry
+    }
+
+    fn load(&self, stored: Option<&[u8]>) -> Result<(i64, Vec<Total>), Corrupt> {
+        let mut totals = self.totals();
+        let Some(stored) = stored else {
+            return Ok((0, totals));
+        };
+        let (rows, mut rest) = codec::read_integer(stored)?;
+        for total in &mut totals {
+            rest = total.read(rest)?;
+        }
+        Ok((rows.try_into().map_err(|_| Corrupt)?, totals))
+    }
+
+    /// Finds the best values again where they were removed.
+    fn refresh(&self, key: &[u8], group: &mut Group, state: &State) -> Result<(), Corrupt> {
+        for at in std::mem::take(&mut group.stale) {
+            let mut entry = prefix(self.store + 1).to_vec();
+            entry.extend_from_slice(key.get(PREFIX..).ok_or(Corrupt)?);
+            codec::write_integer(at as i128, &mut entry);
+            let first = state.scan(&entry).next();
+            let value = first.map(|(found, _)| found[entry.len()..].to_vec());
+            group.totals[at] = Total::Best(value);
+        }
+        Ok(())
+    }
+
+    /// The result that the group had before this step, in the state's format.
+    fn old_result(&self, group: &Group) -> Result<Option<Vec<u8>>, Corrupt> {
+        let Some(before) = &group.before else {
+            return Ok(None);
+        };
+        let (_, totals) = self.load(Some(before))?;
+        Ok(self.cells(&totals).ok())
+    }
+
+    /// Stores a group. Returns its result in the state's format. An error is reported unless it `is_known` from an earlier step.
+    fn result(
+        &self,
+        key: &[u8],
+        group: &mut Group,
+        flow: &mut Flow<'_>,
+        is_known: bool,
+    ) -> Result<Option<Vec<u8>>, StepError> {
+        // Without GROUP BY there is always one row.
+        if group.rows == 0 && !self.groups.is_empty() {
+            if group.before.is_some() {
+                flow.state.set(key, None);
+            }
+            return Ok(None);
+        }
+        let stored = group.written();
+        if group.before.as_deref() != Some(&stored) {
+            flow.state.set(key, Some(&stored));
+        }
+        match self.cells(&group.totals) {
+            Ok(cells) => Ok(Some(cells)),
+            Err(_) if is_known => Ok(None),
+            Err(cause) => {
+                let place = Place::Key(self.show(key)?);
+                let cause = cause.to_owned();
+                flow.failed.push(Failed { place, cause });
+                Ok(None)
+            }
+        }
+    }
+
+    fn cells(&self, totals: &[Total]) -> Result<Vec<u8>, &'static str> {
+        let mut cells = Vec::with_capacity(USUAL_TOTALS_BYTES);
+        let results = self.schema.fields().iter().skip(self.groups.len());
+        for ((call, total), field) in self.calls.iter().zip(totals).zip(results) {
+            total.result(call.function, field.data_type(), &mut cells)?;
+        }
+        Ok(cells)
+    }
+
+    fn batch(&self, rows: &[(SmallBytes, Vec<u8>)]) -> Result<RecordBatch, StepError> {
+        let fields = self.schema.fields().iter();
+        let readers = fields.map(|field| ColumnReader::new(field.data_type()));
+        let mut readers: Vec<ColumnReader> = readers.collect::<Result<_, _>>()?;
+        let (groups, results) = readers.split_at_mut(self.groups.len());
+        for (key, cells) in rows {
+            read(groups, key.get(PREFIX..).ok_or(Corrupt)?)?;
+            read(results, cells)?;
+        }
+        let columns = readers.iter_mut().map(ColumnReader::finish);
+        let columns = columns.collect::<Result<_, _>>()?;
+        Ok(RecordBatch::try_new(self.schema.clone(), columns)?)
+    }
+
+    /// A group as a JSON object.
+    fn show(&self, key: &[u8]) -> Result<String, StepError> {
+        let mut nulls = Vec::new();
+        self.calls
+            .iter()
+            .for_each(|_| codec::write_null(&mut nulls));
+        let batch = self.batch(&[(SmallBytes::new(key), nulls)])?;
+        let groups: Vec<usize> = (0..self.groups.len()).collect();
+        Ok(Cells::new(&batch.project(&groups)?)?.json(0)?)
+    }
+}
+
+fn read(readers: &mut [ColumnReader], mut bytes: &[u8]) -> Result<(), Corrupt> {
+    for reader in readers {
+        bytes = reader.read(bytes)?;
+    }
+    Ok(())
+}
+
+/// Changes the count of an entry.
+fn count(state: &mut State, entry: Vec<u8>, weight: i64) -> Result<(), Corrupt> {
+    let before = match state.get(&entry) {
+        Some(value) => codec::read_integer(value)?.0,
+        None => 0,
+    };
+    let mut value = Vec::new();
+    match before + i128::from(weight) {
+        0 => state.remove(entry.into()),
+        now => {
+            codec::write_integer(now, &mut value);
+            state.put(entry.into(), value.into());
+        }
+    }
+    Ok(())
+}

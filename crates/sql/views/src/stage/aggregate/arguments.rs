@@ -1,0 +1,79 @@
+//! The columns of a batch in the forms that the totals take.
+
+use std::cell::{RefCell, RefMut};
+
+use datafusion::arrow::array::{Array, ArrayRef, AsArray, Int8Array, RecordBatch};
+use datafusion::arrow::compute::cast;
+use datafusion::arrow::datatypes::{DataType, Decimal128Type, Float64Type, Int64Type};
+use datafusion::arrow::error::ArrowError;
+use mainstem_rows::codec::RowWriter;
+
+use super::{Aggregate, Call, Function};
+
+/// The arguments of a call, row by row.
+pub(super) enum Argument {
+    Any,
+    Exact(Vec<Option<i128>>),
+    Real(Vec<Option<f64>>),
+    /// The column decides only which rows count.
+    Present(ArrayRef),
+    Ordered(RowWriter, ArrayRef),
+}
+
+pub(super) struct Rows {
+    pub(super) keys: RowWriter,
+    pub(super) arguments: Vec<(Argument, Option<Int8Array>)>,
+    scratch: RefCell<Vec<u8>>,
+}
+
+impl Rows {
+    /// Empty room for one value. Most are compared once and dropped.
+    pub(super) fn scratch(&self) -> RefMut<'_, Vec<u8>> {
+        let mut scratch = self.scratch.borrow_mut();
+        scratch.clear();
+        scratch
+    }
+}
+
+impl Aggregate {
+    pub(super) fn read(&self, rows: &RecordBatch) -> Result<Rows, ArrowError> {
+        let argument = |call: &Call| {
+            let filter = call
+                .filter
+                .map(|at| cast(rows.column(at), &DataType::Int8))
+                .transpose()?;
+            let filter = filter.map(|factors| factors.as_primitive().clone());
+            let Some(at) = call.argument else {
+                return Ok((Argument::Any, filter));
+            };
+            let column = rows.column(at);
+            let argument = match (call.function, column.data_type()) {
+                (Function::Count, _) => Argument::Present(column.clone()),
+                (Function::Min | Function::Max | Function::Sketch, _) => {
+                    Argument::Ordered(RowWriter::new([column])?, column.clone())
+                }
+                (_, DataType::Float64) => {
+                    Argument::Real(column.as_primitive::<Float64Type>().iter().collect())
+                }
+                (_, DataType::Decimal128(..)) => {
+                    Argument::Exact(column.as_primitive::<Decimal128Type>().iter().collect())
+                }
+                _ => {
+                    let column = cast(column, &DataType::Int64)?;
+                    let values = column.as_primitive::<Int64Type>().iter();
+                    Argument::Exact(values.map(|value| value.map(i128::from)).collect())
+                }
+            };
+            Ok((argument, filter))
+        };
+        Ok(Rows {
+            scratch: RefCell::default(),
+            keys: RowWriter::new(self.groups.iter().map(|at| rows.column(*at)))?,
+            arguments: self
+                .calls
+                .iter()
+                .map(argument)
+                .collect::<Result<_, ArrowError>>()?,
+        })
+    }
+}

@@ -1,0 +1,414 @@
+//! Joins, windows, top-N, DISTINCT and aggregates of rows with the same key.
+//!
+//! A step runs the plan over the rows of the changed keys only: once as they were before the step, and once as they are now. The difference is
+//! the change of the result. The batch engine computes both, so corrections need no code of their own. Example: when a payment is deleted, its
+//! order is PENDING again.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use datafusion::arrow::array::RecordBatch;
+use datafusion::arrow::compute::concat_batches;
+use datafusion::arrow::datatypes::{Field, Schema, SchemaRef};
+use datafusion::arrow::error::ArrowError;
+use mainstem_dialect::limits::{BATCH_ROWS, VIEW_MEMORY};
+use mainstem_jobs::State;
+use mainstem_rows::codec::{ColumnReader, Corrupt, Kind};
+use mainstem_rows::encode::Cells;
+use mainstem_syntax::planner_error::explain;
+
+use super::difference::Difference;
+use super::run::{Runner, is_exhausted, size};
+use super::store::{PREFIX, RowReader, Store, Touched};
+use super::{Changes, Failed, Flow, Place, StepError};
+use crate::limits::KEY_ROWS;
+
+/// Where the rows of an input are stored.
+pub(crate) enum Rows {
+    /// With the TABLE, which is stored by this key.
+    Shared,
+    Own(Store),
+}
+
+/// An input of a plan, stored by key.
+pub struct KeyedInput {
+    relation: usize,
+    rows: Rows,
+    /// The key's columns.
+    key: SchemaRef,
+    kinds: Vec<Kind>,
+    /// At most one row has a key.
+    is_unique: bool,
+    /// Each row of the result comes from one row of this input. So if nothing else changed, only the changed rows must be computed.
+    is_linear: bool,
+    before: RowReader,
+    now: RowReader,
+    /// Room for the key of an entry. It starts with the prefix of the store.
+    entry: Vec<u8>,
+}
+
+impl KeyedInput {
+    /// `store` holds the rows by `key`. The plan reads `columns`.
+    pub fn new(
+        relation: usize,
+        store: &Store,
+        key: &[usize],
+        columns: &[usize],
+        is_linear: bool,
+    ) -> Result<Self, ArrowError> {
+        let kinds = key.iter().map(|at| store.kind(*at));
+        let fields = key.iter().map(|at| store.schema().field(*at).clone());
+        let fields: Vec<Field> = fields.collect();
+        Ok(Self {
+            relation,
+            rows: Rows::Shared,
+            entry: store.prefix.to_vec(),
+            key: SchemaRef::new(Schema::new(fields)),
+            kinds: kinds.collect::<Result<_, _>>()?,
+            is_unique: store.is_identified_by(key),
+            is_linear,
+            before: store.reader(columns)?,
+            now: store.reader(columns)?,
+        })
+    }
+
+    /// Makes the stage keep the rows, because the relation doesn't.
+    pub fn owning(self, store: Store) -> Self {
+        let rows = Rows::Own(store);
+        Self { rows, ..self }
+    }
+
+    /// Stores the changes of the relation, unless it does so itself.
+    pub(super) fn store(&self, flow: &mut Flow<'_>) -> Result<Vec<Touched>, StepError> {
+        let Rows::Own(store) = &self.rows else {
+            return Ok(Vec::new());
+        };
+        match &flow.relations[self.relation].changes {
+            Some(changes) => store.apply(flow.state, changes),
+            None => Ok(Vec::new()),
+        }
+    }
+
+    /// The bytes of the key in an entry's key.
+    fn key_of<'a>(&self, entry: &'a [u8]) -> Result<&'a [u8], Corrupt> {
+        let bytes = entry.get(PREFIX..).ok_or(Corrupt)?;
+        if self.is_unique {
+            return Ok(bytes);
+        }
+        let mut rest = bytes;
+        for kind in &self.kinds {
+            rest = kind.skip(rest)?;
+        }
+        Ok(&bytes[..bytes.len() - rest.len()])
+    }
+
+    /// Reads the rows of a key as they are now.
+    pub(super) fn read(&mut self, key: &[u8], state: &State) -> Result<(), Corrupt> {
+        let entry = entry_of(key, &mut self.entry);
+        if self.is_unique {
+            return self.now.push(entry, state.get(entry));
+        }
+        for (entry, value) in state.scan(entry) {
+            self.now.push(entry, Some(value))?;
+        }
+        Ok(())
+    }
+
+    /// Returns how many rows had to be read that haven't changed.
+    fn gather(
+        &mut self,
+        key: &[u8],
+        touched: &[Touched],
+        is_alone: bool,
+        state: &State,
+    ) -> Result<usize, Corrupt> {
+        if !touched.is_empty() && (self.is_unique || (self.is_linear && is_alone)) {
+            for entry in touched {
+                entry.read_change(&mut self.before, &mut self.now)?;
+            }
+            return Ok(0);
+        }
+        let entry = entry_of(key, &mut self.entry);
+        if self.is_unique {
+            let value = state.get_before(entry);
+            self.before.push(entry, value)?;
+            self.now.push(entry, value)?;
+            return Ok(0);
+        }
+        let rows = self.now.rows();
+        for (entry, value) in state.scan_before(entry) {
+            self.before.push(entry, Some(value))?;
+        }
+        for (entry, value) in state.scan(entry) {
+            self.now.push(entry, Some(value))?;
+        }
+        Ok((self.now.rows() - rows).saturating_sub(touched.len()))
+    }
+
+    pub(super) fn finish(&mut self) -> Result<RecordBatch, ArrowError> {
+        self.now.finish()
+    }
+
+    /// A key as a JSON object, to report it.
+    pub(super) fn show(&self, key: &[u8]) -> Result<String, StepError> {
+        let mut rest = key;
+        let mut columns = Vec::new();
+        for field in self.key.fields() {
+            let mut reader = ColumnReader::new(field.data_type())?;
+            rest = reader.read(rest)?;
+            columns.push(reader.finish()?);
+        }
+        let row = RecordBatch::try_new(self.key.clone(), columns)?;
+        Ok(Cells::new(&row)?.json(0)?)
+    }
+}
+
+fn entry_of<'a>(key: &[u8], entry: &'a mut Vec<u8>) -> &'a [u8] {
+    entry.truncate(PREFIX);
+    entry.extend_from_slice(key);
+    entry
+}
+
+/// The changed keys of a step, in order.
+#[derive(Default)]
+struct Keys<'a> {
+    keys: Vec<&'a [u8]>,
+    /// For each key, the changed entries of each input.
+    entries: Vec<Range<usize>>,
+}
+
+impl<'a> Keys<'a> {
+    fn new(inputs: &[KeyedInput], touched: &[&'a [Touched]]) -> Result<Self, Corrupt> {
+        let mut found = Self::default();
+        let mut next = vec![0; inputs.len()];
+        let at = |input: usize, entry: usize| {
+            let entry: Option<&'a Touched> = touched[input].get(entry);
+            entry
+                .map(|entry| inputs[input].key_of(&entry.key))
+                .transpose()
+        };
+        loop {
+            let mut first: Option<&[u8]> = None;
+            for (input, next) in next.iter().enumerate() {
+                if let Some(key) = at(input, *next)?
+                    && first.is_none_or(|first| key < first)
+                {
+                    first = Some(key);
+                }
+            }
+            let Some(key) = first else {
+                return Ok(found);
+            };
+            found.keys.push(key);
+            for (input, next) in next.iter_mut().enumerate() {
+                let from = *next;
+                while at(input, *next)? == Some(key) {
+                    *next += 1;
+                }
+                found.entries.push(from..*next);
+            }
+        }
+    }
+}
+
+pub struct Keyed {
+    inputs: Vec<KeyedInput>,
+    runner: Runner,
+    difference: Difference,
+    /// Keys in one run of the plan.
+    keys_max: usize,
+    /// A key with so many rows is reported.
+    reported: usize,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Side {
+    Before,
+    Now,
+}
+
+impl Keyed {
+    /// `one_by_one` is for plans whose result depends on the order of equal rows, which varies if several keys are sorted together.
+    pub fn new(
+        inputs: Vec<KeyedInput>,
+        runner: Runner,
+        one_by_one: bool,
+    ) -> Result<Self, ArrowError> {
+        Ok(Self {
+            inputs,
+            difference: Difference::new(runner.schema())?,
+            runner,
+            keys_max: if one_by_one { 1 } else { BATCH_ROWS },
+            reported: KEY_ROWS,
+        })
+    }
+
+    pub(super) fn step(&mut self, flow: &mut Flow<'_>) -> Result<Changes, StepError> {
+        let own = self.inputs.iter().map(|input| input.store(flow));
+        let own: Vec<Vec<Touched>> = own.collect::<Result<_, _>>()?;
+        self.compute(&own, flow)
+    }
+
+    /// The key in an entry of the first input.
+    pub(super) fn key_of<'a>(&self, entry: &'a [u8]) -> Result<&'a [u8], Corrupt> {
+        self.inputs.first().ok_or(Corrupt)?.key_of(entry)
+    }
+
+    /// `own` has the changed entries of each input that the stage stores itself.
+    pub(super) fn compute(
+        &mut self,
+        own: &[Vec<Touched>],
+        flow: &mut Flow<'_>,
+    ) -> Result<Changes, StepError> {
+        let touched = self
+            .inputs
+            .iter()
+            .zip(own)
+            .map(|(input, own)| match input.rows {
+                Rows::Shared => &flow.relations[input.relation].touched[..],
+                Rows::Own(_) => own,
+            });
+        let touched: Vec<&[Touched]> = touched.collect();
+        let keys = Keys::new(&self.inputs, &touched)?;
+        let mut run = Run {
+            stage: self,
+            keys: &keys,
+            touched: &touched,
+            state: flow.state,
+            known: BTreeSet::new(),
+            failed: Vec::new(),
+            largest: (0, 0),
+        };
+        let (mut parts, mut bytes) = (Vec::new(), 0);
+        let mut from = 0;
+        while from < keys.keys.len() {
+            let all = from..keys.keys.len().min(from + run.stage.keys_max);
+            let (read, before, now) = run.gather(all)?;
+            let range = from..from + read;
+            let before = run.result(Side::Before, before, range.clone(), VIEW_MEMORY)?;
+            let now = run.result(Side::Now, now, range, VIEW_MEMORY)?;
+            let part = run.stage.difference.between(before, now)?;
+            bytes += part.bytes();
+            flow.check_room(bytes)?;
+            parts.push(part);
+            from += read;
+        }
+        let (key, rows) = run.largest;
+        if rows >= run.stage.reported {
+            // The next report comes when a key has twice as many.
+            run.stage.reported = 2 * rows;
+            let key = run.show(key)?;
+            flow.warnings.push(format!(
+                "the key {key} has more than {rows} rows, and each change computes all of them again"
+            ));
+        }
+        let failed = run.failed;
+        flow.failed.extend(failed);
+        Ok(Changes::concat(self.runner.schema(), &parts)?)
+    }
+}
+
+/// One step of the stage.
+struct Run<'a> {
+    stage: &'a mut Keyed,
+    keys: &'a Keys<'a>,
+    touched: &'a [&'a [Touched]],
+    state: &'a State,
+    /// Keys that couldn't be computed before this step either. They were reported then.
+    known: BTreeSet<usize>,
+    failed: Vec<Failed>,
+    /// The key for which the most unchanged rows were read, and their number.
+    largest: (usize, usize),
+}
+
+type Gathered = (usize, Vec<RecordBatch>, Vec<RecordBatch>);
+
+impl Run<'_> {
+    /// Reads the rows of the first keys of a range, before and now. Stops at a limit, so that a step needs little memory.
+    fn gather(&mut self, keys: Range<usize>) -> Result<Gathered, StepError> {
+        let inputs = &mut self.stage.inputs;
+        let count = inputs.len();
+        let mut read = 0;
+        for at in keys {
+            let mut unchanged = 0;
+            let entries = &self.keys.entries[at * count..(at + 1) * count];
+            let is_alone = entries.iter().filter(|entries| !entries.is_empty()).count() == 1;
+            for ((input, entries), touched) in inputs.iter_mut().zip(entries).zip(self.touched) {
+                let touched = &touched[entries.clone()];
+                unchanged += input.gather(self.keys.keys[at], touched, is_alone, self.state)?;
+            }
+            read += 1;
+            if unchanged > self.largest.1 {
+                self.largest = (at, unchanged);
+            }
+            if inputs
+                .iter()
+                .any(|input| input.now.rows() >= 4 * BATCH_ROWS)
+            {
+                break;
+            }
+        }
+        let before = inputs.iter_mut().map(|input| input.before.finish());
+        let before = before.collect::<Result<_, _>>()?;
+        let now = inputs.iter_mut().map(|input| input.now.finish());
+        Ok((read, before, now.collect::<Result<_, _>>()?))
+    }
+
+    /// Runs the plan. One bad row fails a whole run in DataFusion, so a failed run is halved until the key of the bad row is alone. A key that
+    /// can't be computed has no rows. The halves together must fit into `room`.
+    fn result(
+        &mut self,
+        side: Side,
+        inputs: Vec<RecordBatch>,
+        keys: Range<usize>,
+        mut room: usize,
+    ) -> Result<RecordBatch, StepError> {
+        let empty = RecordBatch::new_empty(self.stage.runner.schema().clone());
+        // Without rows there is no result, because every group has a key.
+        if inputs.iter().all(|batch| batch.num_rows() == 0) {
+            return Ok(empty);
+        }
+        let error = match self.stage.runner.run(inputs) {
+            Ok(rows) => return Ok(rows),
+            Err(error) => error,
+        };
+        if keys.len() <= 1 {
+            if is_exhausted(&error) {
+                return Err(StepError::Key {
+                    key: self.show(keys.start)?,
+                    cause: explain(&error, &[]).message,
+                });
+            }
+            if side == Side::Before {
+                self.known.insert(keys.start);
+            } else if !self.known.contains(&keys.start) {
+                let cause = explain(&error, &[]).message;
+                let place = Place::Key(self.show(keys.start)?);
+                self.failed.push(Failed { place, cause });
+            }
+            return Ok(empty);
+        }
+        let middle = keys.start + keys.len() / 2;
+        let mut parts = Vec::new();
+        for half in [keys.start..middle, middle..keys.end] {
+            let mut from = half.start;
+            while from < half.end {
+                let (read, before, now) = self.gather(from..half.end)?;
+                let inputs = if side == Side::Now { now } else { before };
+                let part = self.result(side, inputs, from..from + read, room)?;
+                let left = room.checked_sub(size(&part));
+                room = left.ok_or(StepError::TooLarge { room: VIEW_MEMORY })?;
+                parts.push(part);
+                from += read;
+            }
+        }
+        Ok(concat_batches(self.stage.runner.schema(), &parts)?)
+    }
+
+    /// A key as a JSON object.
+    fn show(&self, key: usize) -> Result<String, StepError> {
+        let bytes = self.keys.keys.get(key).copied().unwrap_or_default();
+        let first = self.stage.inputs.first();
+        first.map_or_else(|| Ok(String::new()), |input| input.show(bytes))
+    }
+}
