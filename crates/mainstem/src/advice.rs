@@ -8,8 +8,7 @@ use mainstem_broker::{Scope, property_docs};
 use mainstem_client::SecurityError;
 use mainstem_protocol::ErrorCode;
 use mainstem_stdx::nearest;
-
-use crate::digits::thousands;
+use mainstem_terminal::words::thousands;
 
 /// What to do without a permission.
 pub(crate) const DENIED: &str = "this user lacks the permission; an admin can grant it with `acl allow`, and explain it with `acl check`";

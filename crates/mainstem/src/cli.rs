@@ -59,7 +59,7 @@ pub(crate) use flink::FLINK_VARIABLE;
 pub(crate) use group::{GroupCommand, ResetOptions, ResetTarget};
 pub(crate) use help::{program, proposed};
 pub(crate) use origins::{Origin, parsed, parsed_from};
-pub(crate) use records::{CodecName, ConsumeOptions, InputFormat, ProduceOptions};
+pub(crate) use records::{ConsumeOptions, ProduceCommand};
 #[cfg(feature = "products")]
 pub(crate) use schema::{
     RegistryOptions, SchemaCommand, SchemaFile, SchemaOptions, SchemaTypeName,
@@ -186,7 +186,7 @@ pub(crate) enum Command {
     #[command(subcommand)]
     Topic(TopicCommand),
     /// Send records from files or standard input.
-    Produce(ProduceOptions),
+    Produce(ProduceCommand),
     /// Print records.
     Consume(ConsumeOptions),
     #[cfg(feature = "products")]

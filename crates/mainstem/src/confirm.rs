@@ -2,9 +2,10 @@
 
 use std::io::{self, IsTerminal, Write};
 
+use mainstem_terminal::streams::{note, printable, stderr};
+
 use crate::cli::Global;
 use crate::failure::Failure;
-use crate::streams::{note, printable, stderr};
 
 /// Ends the line of the prompt if the user presses Ctrl-C instead of answering.
 struct OpenLine;

@@ -5,10 +5,11 @@ use std::process::ExitCode;
 
 use mainstem_broker::StartError;
 use mainstem_client::ClientError;
+use mainstem_terminal::Mistake;
+use mainstem_terminal::streams::{note, stderr, stderr_is_terminal};
 
 use crate::advice::{Asked, NODES_DOWN, of_security};
 use crate::defaults::BOOTSTRAP;
-use crate::streams::{note, stderr, stderr_is_terminal};
 
 const START_THERE: &str = "start a node there: mainstem server --listen ";
 
@@ -161,6 +162,22 @@ impl From<ClientError> for Failure {
 impl From<std::io::Error> for Failure {
     fn from(error: std::io::Error) -> Self {
         Self::system(error)
+    }
+}
+
+impl From<Mistake> for Failure {
+    fn from(mistake: Mistake) -> Self {
+        match mistake {
+            Mistake::No { message, hint } => Self::No { message, hint },
+            Mistake::Use { message, hint } => Self::usage(message, hint),
+            Mistake::Request { error, topic } => Self::of_request(
+                &error,
+                &topic.as_deref().map(Asked::topic).unwrap_or_default(),
+            ),
+            #[cfg(feature = "products")]
+            Mistake::Registry(error) => error.into(),
+            Mistake::System(error) => Self::system(error),
+        }
     }
 }
 

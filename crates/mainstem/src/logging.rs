@@ -3,6 +3,7 @@
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use mainstem_terminal::streams::{Stderr, printable, stderr, stderr_is_terminal};
 use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
 use tracing_subscriber::layer::SubscriberExt;
@@ -11,7 +12,6 @@ use tracing_subscriber::{EnvFilter, Registry, fmt, reload};
 
 use crate::cli::LogFormat;
 use crate::colour::colours;
-use crate::streams::{Stderr, printable, stderr, stderr_is_terminal};
 
 const VARIABLE: &str = "MAINSTEM_LOG";
 

@@ -1,6 +1,6 @@
 //! The binary: the command line, and the start of a node.
 //!
-//! Only this crate writes text for people. Data goes to standard output, everything else to standard error. Exit codes: 0 success, 1 failed or
+//! Only this crate and `terminal` write text for people. Data goes to standard output, everything else to standard error. Exit codes: 0 success, 1 failed or
 //! rejected, 2 wrong usage, 3 the cluster can't be reached, 130 interrupted.
 
 mod address;
@@ -10,10 +10,8 @@ mod colour;
 mod commands;
 mod confirm;
 mod defaults;
-mod digits;
 mod failure;
 mod huge_pages;
-mod input;
 mod limits;
 mod logging;
 mod output;
@@ -21,11 +19,10 @@ mod password;
 mod paste;
 mod profile;
 mod settings_file;
-mod spelling;
-mod streams;
 
 use std::io::Write;
 
+use mainstem_terminal::streams;
 use tokio::signal::unix::{SignalKind, signal};
 
 use cli::{Command, ConfigCommand};

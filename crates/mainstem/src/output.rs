@@ -7,11 +7,12 @@ pub(crate) use table::{aligned, heading};
 
 use std::io::{self, Write};
 
+use mainstem_terminal::streams::{note, stdout, stdout_is_terminal};
 use serde_json::Value;
 
 use crate::cli::Global;
-pub(crate) use crate::digits::thousands;
-use crate::streams::{note, stdout, stdout_is_terminal};
+pub(crate) use mainstem_terminal::streams::warn;
+pub(crate) use mainstem_terminal::words::{counted, thousands};
 
 /// Smaller widths are ignored: a pseudo terminal reports 0 until its size is set.
 const WIDTH_MIN: usize = 40;
@@ -24,12 +25,6 @@ pub(crate) struct Column(
     pub(crate) &'static str,
     pub(crate) bool,
 );
-
-/// A count with its noun: `1 record`, `1,000 records`.
-pub(crate) fn counted(number: i64, what: &str) -> String {
-    let plural = if number == 1 { "" } else { "s" };
-    format!("{} {what}{plural}", thousands(number))
-}
 
 /// A size: `3.4 MiB` on a terminal, otherwise the number of bytes.
 pub(crate) fn bytes(global: &Global, count: i64) -> Value {
@@ -126,11 +121,6 @@ pub(crate) fn say(global: &Global, text: &str) {
     if !global.quiet {
         note(&crate::paste::for_user(global, text));
     }
-}
-
-/// Warns the user. `--quiet` doesn't hide warnings.
-pub(crate) fn warn(text: &str) {
-    note(&format!("warning: {text}"));
 }
 
 #[cfg(test)]

@@ -4,12 +4,12 @@ use std::fs::File;
 use std::io::{self, BufRead, IsTerminal, Read, Write};
 
 use mainstem_stdx::Secret;
+use mainstem_terminal::streams::{printable, stderr_is_terminal};
 use rustix::termios::{OptionalActions, tcgetattr, tcsetattr};
 
 use crate::defaults::PASSWORD_VARIABLE;
 use crate::failure::Failure;
 use crate::limits::PASSWORD_BYTES_MAX;
-use crate::streams::{printable, stderr_is_terminal};
 
 const MARK: &[u8] = "\u{feff}".as_bytes();
 

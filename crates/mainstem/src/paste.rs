@@ -1,5 +1,7 @@
 //! Adds the user's cluster to the commands in hints, so that they work when they are pasted.
 
+use mainstem_terminal::words::quoted;
+
 use crate::cli::Global;
 use crate::defaults::{BOOTSTRAP, BOOTSTRAP_VARIABLE};
 use crate::failure::{Failure, hint_for_member};
@@ -45,17 +47,6 @@ pub(crate) fn for_user(global: &Global, hint: &str) -> String {
         let is_needless = is_default && option == "--bootstrap";
         (!has_password && !is_needless).then(|| quoted(value))
     })
-}
-
-/// A word as a shell needs it.
-pub(crate) fn quoted(word: &str) -> String {
-    match word
-        .chars()
-        .all(|c| c.is_alphanumeric() || "-_./:,=@[]".contains(c))
-    {
-        true => word.to_owned(),
-        false => format!("'{}'", word.replace('\'', r"'\''")),
-    }
 }
 
 /// Adds `--bootstrap` to each command in a hint.

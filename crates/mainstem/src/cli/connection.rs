@@ -1,6 +1,7 @@
 //! Turns the global options into the settings of a connection.
 
 use mainstem_client::{ClusterOptions, Security};
+use mainstem_terminal::streams::note;
 
 use super::Global;
 use crate::address::check_bootstrap;
@@ -8,7 +9,6 @@ use crate::defaults::CONFIG_VARIABLE;
 use crate::failure::Failure;
 use crate::password;
 use crate::profile::Profile;
-use crate::streams::note;
 
 impl Global {
     /// Reads the file of `--command-config`. Its `bootstrap.servers` replaces only the default address.

@@ -18,7 +18,7 @@ pub(crate) struct DemoOptions {
     #[arg(long, value_name = "NAME", value_parser = super::pipeline::template(|template| *template != Template::STARTER))]
     pub(crate) template: Option<Template>,
     /// How long events are sent.
-    #[arg(long = "duration", alias = "seconds", value_name = "TIME", default_value = "20s", value_parser = crate::spelling::seconds)]
+    #[arg(long = "duration", alias = "seconds", value_name = "TIME", default_value = "20s", value_parser = mainstem_terminal::spelling::seconds)]
     pub(crate) seconds: u64,
     /// Events a second. Clicks have their own pace.
     #[arg(long, value_name = "N", default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
@@ -33,7 +33,7 @@ pub(crate) struct DemoOptions {
     #[arg(long, conflicts_with = "postgres")]
     pub(crate) mariadb: bool,
     /// How many nodes to start: 1, or a cluster of 3 or 5. Not with --bootstrap.
-    #[arg(long, value_name = "N", default_value_t = 1, value_parser = crate::spelling::node_count)]
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = mainstem_terminal::spelling::node_count)]
     pub(crate) nodes: usize,
     /// Run the views of orders-payments on the Flink that MAINSTEM_FLINK and MAINSTEM_FLINK_MANAGER name.
     #[arg(long = "on-flink", conflicts_with = "template")]

@@ -29,7 +29,7 @@ pub(crate) fn parsed() -> Result<Cli, clap::Error> {
         if error.kind() == clap::error::ErrorKind::MissingSubcommand {
             words.push("-h".into());
             if let Err(help) = parsed_from(&words) {
-                crate::streams::note(help.render().to_string().trim_end());
+                mainstem_terminal::streams::note(help.render().to_string().trim_end());
                 return clap::Error::raw(error.kind(), "name one of these commands\n");
             }
         }

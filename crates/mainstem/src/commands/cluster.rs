@@ -17,7 +17,7 @@ use super::{connect, topic};
 use crate::cli::{ClusterCommand, Global};
 use crate::failure::Failure;
 use crate::output::{Column, counted, print, rows, say, warn};
-use crate::streams::stdout_is_terminal;
+use mainstem_terminal::streams::stdout_is_terminal;
 use survey::Survey;
 
 /// Counts of the partitions that the user may see, with those of internal topics.
@@ -58,7 +58,7 @@ pub(crate) async fn run(global: &Global, command: Option<ClusterCommand>) -> Res
 fn print_key() -> Result<(), Failure> {
     let key = Generated::random_authority(SystemTime::now());
     let key = key.map_err(|error| Failure::no(error.to_string()))?;
-    crate::streams::make_stdout_private();
+    mainstem_terminal::streams::make_stdout_private();
     print(&key.pem())
 }
 

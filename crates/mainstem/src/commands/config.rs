@@ -5,6 +5,7 @@ pub(super) mod dead_letters;
 use mainstem_broker::{PropertyDoc, Scope, Served, markdown, property_docs};
 use mainstem_client::{Cluster, ConfigChange, ConfigEntry, ConfigTarget};
 use mainstem_stdx::nearest;
+use mainstem_terminal::streams::stdout_is_terminal;
 use serde_json::{Value, json};
 
 use super::topic::{split, values_of};
@@ -13,7 +14,6 @@ use crate::advice::{Asked, unknown_property};
 use crate::cli::{ConfigCommand, DocsOptions, Global, TargetOptions};
 use crate::failure::Failure;
 use crate::output::{Column, counted, print, rows, say, warn, width, wrapped};
-use crate::streams::stdout_is_terminal;
 
 pub(crate) async fn run(global: &Global, command: ConfigCommand) -> Result<(), Failure> {
     match command {

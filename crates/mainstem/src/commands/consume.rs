@@ -1,9 +1,6 @@
 //! `mainstem consume`: prints records, alone or as a member of a group.
 
-#[cfg(feature = "products")]
-mod decoder;
 mod last;
-mod printer;
 mod queue;
 mod source;
 
@@ -11,13 +8,15 @@ use std::time::{Duration, Instant};
 
 use mainstem_client::when::rfc3339;
 use mainstem_client::{Consumer, GroupConsumer, GroupKind, GroupOptions, Record, Start};
+#[cfg(feature = "products")]
+use mainstem_terminal::printer::Decoder;
+use mainstem_terminal::printer::Printer;
 
 use super::connect;
 use crate::cli::{ConsumeOptions, Global};
 use crate::failure::Failure;
 use crate::output::say;
-use crate::spelling::Place;
-use printer::Printer;
+use mainstem_terminal::spelling::{Layout, Place};
 use source::{Offsets, Source};
 
 /// How long to wait for records before looking at anything else.
@@ -28,7 +27,7 @@ const LEAVE: Duration = Duration::from_secs(2);
 const LOOK: Duration = Duration::from_secs(1);
 
 pub(crate) async fn run(global: &Global, options: &ConsumeOptions) -> Result<(), Failure> {
-    let mut printer = Printer::new(global, options)?;
+    let mut printer = printer(global, options)?;
     if options.group.is_some() || options.share.is_some() {
         check_group_start(options)?;
     }
@@ -55,6 +54,42 @@ pub(crate) async fn run(global: &Global, options: &ConsumeOptions) -> Result<(),
         }
         None => alone(global, &source, options, ends, printer).await,
     }
+}
+
+fn printer(global: &Global, options: &ConsumeOptions) -> Result<Printer, Failure> {
+    let is_text = options.layout.is_some() || options.key_separator.is_some();
+    if global.json && is_text {
+        return Err(Failure::usage(
+            "--json can't be combined with --layout or --key-separator",
+            "--json prints all parts of a record; leave out one of the two",
+        ));
+    }
+    let given = options.layout.clone();
+    let layout = given.unwrap_or_else(|| Layout::lines(options.key_separator.as_ref()));
+    let mut printer = Printer::new(
+        (!global.json).then_some(layout),
+        if options.show_null { b"NULL" } else { b"" },
+        #[cfg(feature = "products")]
+        decoder(global, options)?,
+    );
+    printer.left = options.max.unwrap_or(u64::MAX);
+    if options.raw {
+        printer.keep_raw();
+    }
+    Ok(printer)
+}
+
+#[cfg(feature = "products")]
+fn decoder(global: &Global, options: &ConsumeOptions) -> Result<Decoder, Failure> {
+    use super::schema::{client, client_for_cluster, is_named};
+    let (global, options) = (global.clone(), options.registry.clone());
+    let (registry, is_named) = (client(&global, &options)?, is_named(&global, &options));
+    let fits = async move {
+        let url = crate::profile::http::Service::Registry.default_url();
+        let found = client_for_cluster(&global, &options).await.map(drop);
+        found.map_err(|_| format!("this cluster has no registry at {url}; set --registry-url"))
+    };
+    Ok(Decoder::new(registry, is_named, Box::pin(fits)))
 }
 
 /// Rejects a number as `--offset` for a group: each partition has its own offsets.

@@ -3,12 +3,12 @@
 use mainstem_client::Cluster;
 use mainstem_monitor::Snapshot;
 use mainstem_monitor::alerts::{Alert, Observation, RuleSet, RuleStore, Severity, StoreError};
+use mainstem_terminal::streams::printable;
 use serde::Serialize;
 
 use crate::cli::Global;
 use crate::failure::Failure;
 use crate::output::{counted, say};
-use crate::streams::printable;
 
 #[derive(Serialize)]
 pub(super) struct Finding {

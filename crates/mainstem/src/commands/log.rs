@@ -10,12 +10,12 @@ use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
 use mainstem_access::own_names::{METADATA_TOPIC, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use mainstem_terminal::streams::{Escaping, note, stdout};
 use serde_json::{Value, json};
 
 use crate::cli::{DumpOptions, Global, LogCommand, RecordKind};
 use crate::failure::Failure;
 use crate::output::counted;
-use crate::streams::{Escaping, note, stdout};
 
 pub(crate) fn run(global: &Global, command: LogCommand) -> Result<(), Failure> {
     match command {

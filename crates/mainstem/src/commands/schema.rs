@@ -5,6 +5,7 @@ mod register;
 
 use mainstem_schema::client::{Client, ClientError, Registered, Source};
 use mainstem_stdx::nearest;
+use mainstem_terminal::streams::stdout_is_terminal;
 use serde_json::{Value, json};
 
 use crate::cli::{Global, RegistryOptions, SchemaCommand, SchemaOptions};
@@ -13,7 +14,6 @@ use crate::defaults::BOOTSTRAP;
 use crate::failure::Failure;
 use crate::output::{Column, print, rows, say};
 use crate::profile::http::{Service, advice};
-use crate::streams::stdout_is_terminal;
 
 /// Confluent's error codes.
 const SUBJECT_NOT_FOUND: i32 = 40401;

@@ -18,8 +18,8 @@ use crate::advice::in_unit_of;
 use crate::cli::{LogFormat, ServerOptions};
 use crate::failure::Failure;
 use crate::logging;
-use crate::streams::{note, printable};
 use banner::Wanted;
+use mainstem_terminal::streams::{note, printable};
 use secure::Secure;
 
 const DATA_DIR: &str = "./mainstem-data";

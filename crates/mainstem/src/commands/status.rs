@@ -21,8 +21,8 @@ use crate::cli::{Global, StatusOptions};
 use crate::failure::Failure;
 use crate::limits::STATUS_FINDINGS_SHOWN;
 use crate::output::{print, say};
-use crate::paste::quoted;
-use crate::streams::stdout_is_terminal;
+use mainstem_terminal::streams::stdout_is_terminal;
+use mainstem_terminal::words::quoted;
 use services::Services;
 
 /// The findings so far.

@@ -2,10 +2,10 @@
 //!
 //! Cells never wrap: names and numbers stay whole, so that they can be read and copied.
 
+use mainstem_terminal::streams::printable;
 use serde_json::Value;
 
 use super::{Column, plain, thousands};
-use crate::streams::printable;
 
 /// Spaces between two columns.
 const GAP: usize = 2;

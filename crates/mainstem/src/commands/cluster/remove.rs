@@ -5,6 +5,7 @@ use std::time::Instant;
 use indicatif::{ProgressBar, ProgressStyle};
 use mainstem_broker::LEAVING;
 use mainstem_client::{ClientError, Cluster, ConfigChange, ConfigTarget};
+use mainstem_terminal::streams::stderr_is_terminal;
 use serde_json::json;
 
 use super::survey::check_node;
@@ -14,7 +15,6 @@ use crate::confirm::confirm;
 use crate::failure::Failure;
 use crate::limits::{CLUSTER_LAG, CLUSTER_LOOK};
 use crate::output::{counted, print, say};
-use crate::streams::stderr_is_terminal;
 
 pub(super) async fn run(global: &Global, id: i32, cancels: bool) -> Result<(), Failure> {
     let client = connect(global).await?;
@@ -126,7 +126,7 @@ async fn watch(global: &Global, client: &Cluster, id: i32) -> Result<(), Failure
         if bar.is_hidden() && line != bar.message() {
             say(global, &line);
         }
-        bar.set_message(crate::streams::printable(&line));
+        bar.set_message(mainstem_terminal::streams::printable(&line));
     }
 }
 

@@ -11,8 +11,8 @@ use mainstem_client::{
     ShareConsumer, Start,
 };
 use mainstem_protocol::ErrorCode;
+use mainstem_terminal::printer::Printer;
 
-use super::printer::Printer;
 use super::source::{Offsets, Source};
 use super::{LEAVE, WAIT, group_start, is_start_given};
 use crate::cli::{ConsumeOptions, Global};
@@ -235,5 +235,5 @@ async fn print(
             "some printed records may be delivered again: {error}"
         ));
     }
-    outcome
+    Ok(outcome?)
 }

@@ -1,22 +1,19 @@
 //! The consumed topic: its partitions, where to start, and whether it still exists.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use mainstem_client::{ClientError, Cluster, ConsumerOptions, Isolation, OffsetSpec, Start};
 use mainstem_protocol::{ErrorCode, Str};
+pub(super) use mainstem_terminal::printer::Offsets;
+use mainstem_terminal::spelling::Place;
 
 use crate::cli::ConsumeOptions;
 use crate::commands::{chosen_partitions, existing_topic};
 use crate::failure::Failure;
 use crate::output::thousands;
-use crate::spelling::Place;
 
 /// How long to wait before a retry.
 const PAUSE: Duration = Duration::from_millis(200);
-
-/// An offset for each partition.
-pub(super) type Offsets = BTreeMap<(Str, i32), i64>;
 
 pub(super) struct Source {
     pub(super) cluster: Cluster,

@@ -2,11 +2,12 @@
 
 use std::io::Write;
 
+use mainstem_terminal::streams::{printable, stdout, stdout_is_terminal};
+
 use super::Run;
 use super::events::Generator;
 use super::stages::{Stage, Stages};
 use crate::output::thousands;
-use crate::streams::{printable, stdout, stdout_is_terminal};
 
 /// The numbers on the screen.
 #[derive(Clone, Debug, Default)]

@@ -6,12 +6,12 @@ use std::path::Path;
 
 use mainstem_schema::SchemaType;
 use mainstem_schema::client::{Client, ClientError, Verdict};
+use mainstem_terminal::limits::SCHEMA_BYTES_MAX;
 use serde_json::{Value, json};
 
 use super::{identity, report};
 use crate::cli::{Global, SchemaFile, SchemaTypeName};
 use crate::failure::Failure;
-use crate::limits::SCHEMA_BYTES_MAX;
 use crate::output::{print, say};
 
 pub(super) async fn register(

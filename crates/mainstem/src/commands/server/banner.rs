@@ -4,13 +4,13 @@ use std::io::Write;
 use std::net::SocketAddr;
 
 use mainstem_broker::{Durability, Listener, Repair, RunningNode, StartReport};
+use mainstem_terminal::streams::stderr;
 
 use crate::cli::LogFormat;
 use crate::defaults::BOOTSTRAP;
 use crate::failure::Failure;
 use crate::output::{counted, thousands};
 use crate::paste::with_bootstrap;
-use crate::streams::stderr;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 

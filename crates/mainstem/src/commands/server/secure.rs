@@ -17,10 +17,10 @@ use super::{data_dir, given_properties};
 use crate::address::{Listen, host_and_port};
 use crate::cli::{LogFormat, ServerOptions};
 use crate::failure::Failure;
-use crate::streams::stderr;
 use admin::{ADMIN, Admin};
 use certificates::Certificates;
 use files::{AUTHORITY_KEY, KEYSTORE};
+use mainstem_terminal::streams::stderr;
 
 const AUTHORIZER: &str = "authorizer.class.name";
 

@@ -85,7 +85,7 @@ pub(super) async fn completions(
     let typed = head[start..].trim_start_matches('"').to_lowercase();
     let fits = |name: &str| name.to_lowercase().starts_with(&typed);
     // Other users choose names, and the editor prints them as they are.
-    names.retain(|name| fits(name) && crate::streams::printable(name) == *name);
+    names.retain(|name| fits(name) && mainstem_terminal::streams::printable(name) == *name);
     let mut found: Vec<String> = names.iter().map(|name| identifier(name)).collect();
     if found.is_empty() && !wants_table {
         found.extend(

@@ -7,12 +7,12 @@ use mainstem_sql::arrow::array::RecordBatch;
 use mainstem_sql::arrow::datatypes::Schema;
 use mainstem_sql::arrow::error::ArrowError;
 use mainstem_sql::export::{Export, FileFormat, WARNINGS_HEADER};
+use mainstem_terminal::streams::{stdout, stdout_is_terminal};
 use serde_json::Value;
 
 use crate::cli::{Global, ResultFormat, SqlOptions};
 use crate::failure::Failure;
 use crate::output::warn;
-use crate::streams::{stdout, stdout_is_terminal};
 
 /// Whether standard output has a whole Parquet file. Readers would see only the last of two.
 static HAS_PARQUET: AtomicBool = AtomicBool::new(false);

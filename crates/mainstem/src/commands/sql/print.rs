@@ -6,13 +6,13 @@ use mainstem_sql::Cells;
 use mainstem_sql::arrow::array::RecordBatch;
 use mainstem_sql::arrow::datatypes::Schema;
 use mainstem_sql::arrow::error::ArrowError;
+use mainstem_terminal::streams::{printable, stdout, stdout_is_terminal};
 use serde_json::Value;
 
 use super::file::File;
 use crate::cli::Global;
 use crate::failure::Failure;
 use crate::output::{aligned, heading};
-use crate::streams::{printable, stdout, stdout_is_terminal};
 
 /// Rows per table on a terminal. A longer result continues in another table.
 const TABLE_ROWS_MAX: usize = 1000;

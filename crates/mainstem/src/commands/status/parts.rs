@@ -9,6 +9,7 @@ use mainstem_monitor::alerts::Alert;
 use mainstem_monitor::model::{Connector, Group, Job, JobKind, Node, Quorum, Topic};
 use mainstem_monitor::{Snapshot, SubjectKind};
 use mainstem_pipeline::deploy::{Health, Status};
+use mainstem_terminal::streams::{printable, stdout_is_terminal};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -16,7 +17,6 @@ use crate::cli::Global;
 use crate::failure::Failure;
 use crate::limits::STATUS_ROWS_SHOWN;
 use crate::output::{Column, counted, rows};
-use crate::streams::{printable, stdout_is_terminal};
 
 const COLUMNS: &[Column] = &[
     Column("KIND", "kind", false),

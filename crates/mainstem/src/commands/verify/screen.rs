@@ -1,11 +1,11 @@
 //! Shows the progress of a run. On a terminal, it redraws one line. Otherwise, it prints one line per second.
 
 use indicatif::{ProgressBar, ProgressStyle};
+use mainstem_terminal::streams::{note, stderr_is_terminal};
 use mainstem_verify::{Phase, Progress};
 
 use crate::cli::Global;
 use crate::output::thousands;
-use crate::streams::{note, stderr_is_terminal};
 
 pub(super) enum Screen {
     Hidden,

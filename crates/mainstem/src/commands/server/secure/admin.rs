@@ -8,6 +8,8 @@ use mainstem_broker::RunningNode;
 use mainstem_client::{Cluster, ClusterOptions};
 use mainstem_security::sasl::random_password;
 use mainstem_stdx::Secret;
+use mainstem_terminal::streams::stderr_is_terminal;
+use mainstem_terminal::words::quoted;
 
 use super::super::banner::Apis;
 use super::certificates::Certificates;
@@ -15,8 +17,6 @@ use super::files::{self, AUTHORITY, JAVA, LIBRDKAFKA};
 use crate::cli::LogFormat;
 use crate::defaults::CONFIG_VARIABLE;
 use crate::failure::Failure;
-use crate::paste::quoted;
-use crate::streams::stderr_is_terminal;
 
 pub(super) const ADMIN: &str = "admin";
 const PASSWORD_ATTEMPTS: u32 = 5;

@@ -8,35 +8,35 @@
 use std::io::{self, BufWriter, IsTerminal, Write};
 use std::sync::LazyLock;
 
-pub(crate) fn stdout_is_terminal() -> bool {
+pub fn stdout_is_terminal() -> bool {
     static IS_TERMINAL: LazyLock<bool> = LazyLock::new(|| io::stdout().is_terminal());
     *IS_TERMINAL
 }
 
-pub(crate) fn stderr_is_terminal() -> bool {
+pub fn stderr_is_terminal() -> bool {
     static IS_TERMINAL: LazyLock<bool> = LazyLock::new(|| io::stderr().is_terminal());
     *IS_TERMINAL
 }
 
-pub(crate) fn stdout() -> Escaping<io::Stdout> {
+pub fn stdout() -> Escaping<io::Stdout> {
     Escaping::new(io::stdout(), stdout_is_terminal())
 }
 
 /// Other threads wait with their lines until the result is dropped.
-pub(crate) fn stderr() -> Escaping<Stderr> {
+pub fn stderr() -> Escaping<Stderr> {
     Escaping::new(Stderr::lock(), stderr_is_terminal())
 }
 
 /// Writes a line to standard error.
-pub(crate) fn note(text: &str) {
+pub fn note(text: &str) {
     let _ = writeln!(stderr(), "{text}"); // it never fails
 }
 
 /// Standard error, without escapes. It ignores errors: there is no place to report them, and a node must outlive the reader of its log.
-pub(crate) struct Stderr(io::StderrLock<'static>);
+pub struct Stderr(io::StderrLock<'static>);
 
 impl Stderr {
-    pub(crate) fn lock() -> Self {
+    pub fn lock() -> Self {
         Self(io::stderr().lock())
     }
 }
@@ -53,22 +53,22 @@ impl Write for Stderr {
 }
 
 /// A writer that can escape control characters, except tabs and the ends of lines. It writes bytes that aren't UTF-8 as `\xff`.
-pub(crate) struct Escaping<W> {
+pub struct Escaping<W> {
     out: W,
-    pub(crate) is_on: bool,
+    pub is_on: bool,
 }
 
 impl<W: Write> Escaping<W> {
-    pub(crate) fn new(out: W, is_on: bool) -> Self {
+    pub fn new(out: W, is_on: bool) -> Self {
         Self { out, is_on }
     }
 
-    pub(crate) fn buffered(self) -> Escaping<BufWriter<W>> {
+    pub fn buffered(self) -> Escaping<BufWriter<W>> {
         Escaping::new(BufWriter::new(self.out), self.is_on)
     }
 
     /// The way around the escapes, for our own colours and the user's own layout.
-    pub(crate) fn verbatim(&mut self) -> &mut W {
+    pub fn verbatim(&mut self) -> &mut W {
         &mut self.out
     }
 }
@@ -104,7 +104,7 @@ fn escaped(bytes: &[u8]) -> String {
 }
 
 /// Makes text safe for one line or one cell: tabs and line breaks are escaped, too.
-pub(crate) fn printable(text: &str) -> String {
+pub fn printable(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for character in text.chars() {
         push_printable(&mut shown, character);
@@ -134,11 +134,16 @@ fn push_printable(shown: &mut String, character: char) {
 }
 
 /// A shell creates the file of `> secret` for all users to read.
-pub(crate) fn make_stdout_private() {
+pub fn make_stdout_private() {
     use rustix::fs::{FileType, Mode, fchmod, fstat};
     if fstat(io::stdout()).is_ok_and(|it| FileType::from_raw_mode(it.st_mode).is_file()) {
         let _ = fchmod(io::stdout(), Mode::RUSR | Mode::WUSR);
     }
+}
+
+/// Warns the user. `--quiet` doesn't hide warnings.
+pub fn warn(text: &str) {
+    note(&format!("warning: {text}"));
 }
 
 #[cfg(test)]

@@ -4,9 +4,9 @@
 
 use super::pieces::{Cells, Piece, SplitError, Take, not_utf8, spelled};
 use super::window::{Window, line_end};
-use crate::cli::ProduceOptions;
-use crate::failure::Failure;
-use crate::output::thousands;
+use crate::mistake::Mistake;
+use crate::options::ProduceOptions;
+use crate::words::thousands;
 
 /// The delimiters that are found without `--delimiter`. The first wins a tie.
 pub(super) const DELIMITERS: [u8; 4] = *b",;\t|";
@@ -271,7 +271,7 @@ impl<'a> Rows<'a> {
                 "line {first} opens a quote that isn't closed: the next quote, in line {last}, doesn't end a cell"
             ),
         };
-        Err(Failure::with_hint(message, QUOTING).into())
+        Err(Mistake::with_hint(message, QUOTING).into())
     }
 
     fn after_spaces(&mut self, mut at: usize, limit: usize) -> Result<usize, SplitError> {
@@ -289,9 +289,9 @@ impl<'a> Rows<'a> {
             true => {
                 let limit = thousands(i64::try_from(self.limit).unwrap_or(i64::MAX));
                 let message = format!("{message} within {limit} bytes, the limit of a record");
-                Failure::with_hint(message, QUOTING)
+                Mistake::with_hint(message, QUOTING)
             }
-            false => Failure::with_hint(message, QUOTING),
+            false => Mistake::with_hint(message, QUOTING),
         };
         failure.into()
     }
@@ -319,19 +319,19 @@ fn named_delimiter(line: &[u8]) -> Option<u8> {
 }
 
 /// Almost any text is valid CSV, so other formats would give rows of nonsense.
-fn refuse_other_text(line: &[u8]) -> Result<(), Failure> {
+fn refuse_other_text(line: &[u8]) -> Result<(), Mistake> {
     let starts = |start: &&str| {
         let found = line.get(..start.len());
         found.is_some_and(|found| found.eq_ignore_ascii_case(start.as_bytes()))
     };
     if line == b"[" || line == b"{" || ["{\"", "{ \"", "[{"].iter().any(starts) {
-        return Err(Failure::with_hint(
+        return Err(Mistake::with_hint(
             "the input is JSON, not CSV",
             "use --format json",
         ));
     }
     if ["<?xml", "<!doctype", "<html", "<table"].iter().any(starts) {
-        return Err(Failure::with_hint(
+        return Err(Mistake::with_hint(
             "the input is XML or HTML, not CSV",
             "export it as CSV",
         ));

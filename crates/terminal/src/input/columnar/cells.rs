@@ -1,23 +1,21 @@
 //! Writes the values of a Parquet file as JSON, in the same forms as those of Avro.
 
-use base64::prelude::{BASE64_STANDARD, Engine};
-use jiff::SignedDuration;
-use mainstem_schema::avro::{self, Logical, format_decimal};
-use mainstem_sql::arrow::array::{
-    Array, ArrowPrimitiveType, AsArray, MapArray, PrimitiveArray, StructArray,
-};
-use mainstem_sql::arrow::compute::cast;
-use mainstem_sql::arrow::datatypes::{
+use arrow::array::{Array, ArrowPrimitiveType, AsArray, MapArray, PrimitiveArray, StructArray};
+use arrow::compute::cast;
+use arrow::datatypes::{
     DataType, Decimal128Type, Decimal256Type, Float32Type, Float64Type, Int64Type, TimeUnit,
     UInt64Type,
 };
+use base64::prelude::{BASE64_STANDARD, Engine};
+use jiff::SignedDuration;
+use mainstem_schema::avro::{self, Logical, format_decimal};
 use serde::Serialize;
 use serde::de::IgnoredAny;
 
 use super::leaves::Leaf;
 use super::unreadable;
-use crate::failure::Failure;
 use crate::input::values::compact;
+use crate::mistake::Mistake;
 
 const JULIAN_DAY_OF_1970: i128 = 2_440_588;
 const NANOS_PER_DAY: i128 = 86_400_000_000_000;
@@ -37,7 +35,7 @@ type Leaves<'a> = std::slice::Iter<'a, Leaf>;
 pub(super) fn writer<'a>(
     array: &'a dyn Array,
     leaves: &mut Leaves<'a>,
-) -> Result<Writer<'a>, Failure> {
+) -> Result<Writer<'a>, Mistake> {
     let write = match array.data_type() {
         DataType::Struct(_) => object(array.as_struct(), leaves)?,
         DataType::Map(..) => map(array.as_map(), leaves)?,
@@ -64,7 +62,7 @@ fn boxed<'a>(write: impl Fn(usize, &mut Json) + 'a) -> Writer<'a> {
     Box::new(write)
 }
 
-fn object<'a>(array: &'a StructArray, leaves: &mut Leaves<'a>) -> Result<Writer<'a>, Failure> {
+fn object<'a>(array: &'a StructArray, leaves: &mut Leaves<'a>) -> Result<Writer<'a>, Mistake> {
     let mut fields = Vec::new();
     for (field, column) in array.fields().iter().zip(array.columns()) {
         let comma = if fields.is_empty() { "" } else { "," };
@@ -82,7 +80,7 @@ fn object<'a>(array: &'a StructArray, leaves: &mut Leaves<'a>) -> Result<Writer<
 }
 
 /// A key that isn't text becomes its JSON text: `{"1":"a"}`.
-fn map<'a>(array: &'a MapArray, leaves: &mut Leaves<'a>) -> Result<Writer<'a>, Failure> {
+fn map<'a>(array: &'a MapArray, leaves: &mut Leaves<'a>) -> Result<Writer<'a>, Mistake> {
     let key = writer(array.keys().as_ref(), leaves)?;
     let value = writer(array.values().as_ref(), leaves)?;
     let entry = boxed(move |at, out| {
@@ -109,7 +107,7 @@ fn sequence<'a>([open, close]: [u8; 2], offsets: &'a [i32], write: Writer<'a>) -
     })
 }
 
-fn scalar<'a>(array: &'a dyn Array, leaf: &'a Leaf) -> Result<Writer<'a>, Failure> {
+fn scalar<'a>(array: &'a dyn Array, leaf: &'a Leaf) -> Result<Writer<'a>, Mistake> {
     let kind = match leaf {
         Leaf::Noted(kind) => kind,
         _ => array.data_type(),
@@ -161,7 +159,7 @@ fn scalar<'a>(array: &'a dyn Array, leaf: &'a Leaf) -> Result<Writer<'a>, Failur
 fn numbers<'a, T: ArrowPrimitiveType>(
     array: &dyn Array,
     write: impl Fn(T::Native, &mut Json) + 'a,
-) -> Result<Writer<'a>, Failure> {
+) -> Result<Writer<'a>, Mistake> {
     let widened = match array.data_type() {
         DataType::Time32(_) => {
             cast(array, &DataType::Int32).and_then(|counts| cast(&counts, &T::DATA_TYPE))

@@ -11,8 +11,8 @@ use mainstem_schema::limits::avro_values_max;
 
 use super::open::Input;
 use super::pieces::{Piece, SplitError, Take};
-use crate::failure::Failure;
 use crate::limits::{AVRO_BLOCK_BYTES_MAX, READ_BYTES, SCHEMA_BYTES_MAX};
+use crate::mistake::Mistake;
 
 /// Follows the header and each block.
 type Marker = [u8; 16];
@@ -24,7 +24,7 @@ pub(super) fn split(input: Input<'_>, take: Take<'_>) -> Result<(), SplitError> 
             _ => error.to_string(),
         };
         let message = format!("the Avro file can't be read: {cause}");
-        Failure::with_hint(message, "copy or export it again").into()
+        Mistake::with_hint(message, "copy or export it again").into()
     })
 }
 

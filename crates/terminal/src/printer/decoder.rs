@@ -5,6 +5,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt::Display;
+use std::pin::Pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -13,19 +14,18 @@ use mainstem_schema::Schema;
 use mainstem_schema::client::{Client, ClientError};
 use mainstem_schema::wire::{self, SchemaId};
 
-use crate::cli::{ConsumeOptions, Global, RegistryOptions};
-use crate::commands::schema::{client, client_for_cluster};
-use crate::failure::Failure;
 use crate::limits::UNUSABLE_SCHEMAS_MAX;
-use crate::output::warn;
-use crate::profile::http::Service;
+use crate::mistake::Mistake;
+use crate::streams::warn;
 
-pub(super) struct Decoder {
+type Fits = Pin<Box<dyn Future<Output = Result<(), String>>>>;
+
+pub struct Decoder {
     registry: Client,
     /// If the user named the registry, its failure ends the command.
     is_named: bool,
     /// The first schema id checks that the registry fits the cluster. Other topics need no registry.
-    unchecked: Option<(Global, RegistryOptions)>,
+    unchecked: Option<Fits>,
     is_enabled: bool,
     should_warn: bool,
     /// Ids that aren't requested again.
@@ -33,21 +33,26 @@ pub(super) struct Decoder {
 }
 
 impl Decoder {
-    pub(super) fn new(global: &Global, options: &ConsumeOptions) -> Result<Self, Failure> {
-        Ok(Self {
-            registry: client(global, &options.registry)?,
-            is_named: crate::commands::schema::is_named(global, &options.registry),
-            unchecked: Some((global.clone(), options.registry.clone())),
-            is_enabled: !options.raw,
+    /// `fits` finds out whether the registry is that of the cluster. If not, it returns the cause.
+    pub fn new(registry: Client, is_named: bool, fits: Fits) -> Self {
+        Self {
+            registry,
+            is_named,
+            unchecked: Some(fits),
+            is_enabled: true,
             should_warn: true,
             unusable: BTreeSet::new(),
-        })
+        }
+    }
+
+    pub(super) fn disable(&mut self) {
+        self.is_enabled = false;
     }
 
     pub(super) async fn decode<'a>(
         &mut self,
         record: &'a Record,
-    ) -> Result<Cow<'a, Record>, Failure> {
+    ) -> Result<Cow<'a, Record>, Mistake> {
         let key = self
             .json(record, wire::KEY_ID_HEADER, record.key.as_deref())
             .await?;
@@ -70,7 +75,7 @@ impl Decoder {
         record: &Record,
         id_header: &str,
         bytes: Option<&[u8]>,
-    ) -> Result<Option<Bytes>, Failure> {
+    ) -> Result<Option<Bytes>, Mistake> {
         if self.is_enabled
             && let Some(bytes) = bytes
             && let Ok((id, payload)) = wire::locate(wire::header(&record.headers, id_header), bytes)
@@ -91,13 +96,11 @@ impl Decoder {
         &mut self,
         record: &Record,
         id: SchemaId,
-    ) -> Result<Option<Arc<Schema>>, Failure> {
-        if let Some((global, options)) = self.unchecked.take()
-            && client_for_cluster(&global, &options).await.is_err()
+    ) -> Result<Option<Arc<Schema>>, Mistake> {
+        if let Some(fits) = self.unchecked.take()
+            && let Err(cause) = fits.await
         {
             self.is_enabled = false;
-            let url = Service::Registry.default_url();
-            let cause = format!("this cluster has no registry at {url}; set --registry-url");
             self.warn(record, id, cause);
             return Ok(None);
         }
@@ -111,7 +114,7 @@ impl Decoder {
             }
             self.unusable.insert(id);
         } else if self.is_named {
-            return Err(error.into());
+            return Err(Mistake::Registry(error));
         } else {
             self.is_enabled = false;
         }

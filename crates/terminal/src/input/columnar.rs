@@ -10,7 +10,7 @@ use std::fs::File;
 use std::io;
 use std::sync::Arc;
 
-use mainstem_sql::arrow::array::{Array, StructArray};
+use arrow::array::{Array, StructArray};
 use parquet::arrow::arrow_reader::{
     ArrowReaderMetadata, ArrowReaderOptions, ParquetRecordBatchReaderBuilder,
 };
@@ -19,8 +19,8 @@ use parquet::file::metadata::{ParquetMetaData, ParquetMetaDataReader};
 use super::Origin;
 use super::open::Input;
 use super::pieces::{Piece, SplitError, Take};
-use crate::failure::Failure;
 use crate::limits::{PARQUET_BATCH_BYTES, PARQUET_BATCH_ROWS};
+use crate::mistake::Mistake;
 
 /// The schema is at the end of the file. So an input that isn't a plain file is copied to one.
 pub(super) fn split(
@@ -34,7 +34,7 @@ pub(super) fn split(
             let copied = tempfile::tempfile()
                 .and_then(|mut copy| io::copy(&mut input, &mut copy).map(|_| copy));
             copied.map_err(|error| {
-                Failure::with_hint(
+                Mistake::with_hint(
                     format!("the Parquet file can't be copied to a temporary file: {error}"),
                     "name a file that isn't compressed, or choose another directory with TMPDIR",
                 )
@@ -44,7 +44,7 @@ pub(super) fn split(
     Ok(read(file, origin, take)?)
 }
 
-fn read(file: File, origin: Origin<'_>, take: Take<'_>) -> Result<(), Failure> {
+fn read(file: File, origin: Origin<'_>, take: Take<'_>) -> Result<(), Mistake> {
     let footer = ParquetMetaDataReader::new()
         .parse_and_finish(&file)
         .map_err(unreadable)?;
@@ -98,10 +98,10 @@ fn batch_rows(footer: &ParquetMetaData) -> usize {
     (PARQUET_BATCH_BYTES / widest.max(1)).clamp(1, PARQUET_BATCH_ROWS)
 }
 
-fn unreadable(cause: impl Display) -> Failure {
+fn unreadable(cause: impl Display) -> Mistake {
     let cause = cause.to_string();
     let cause = cause.rsplit("Parquet error: ").next().unwrap_or_default();
-    Failure::with_hint(
+    Mistake::with_hint(
         format!("the Parquet file can't be read: {cause}"),
         "copy or export it again",
     )

@@ -6,8 +6,8 @@ use mainstem_stdx::text::Binary;
 use serde::de::IgnoredAny;
 
 use super::rows::DELIMITERS;
-use crate::cli::{InputFormat, ProduceOptions};
 use crate::limits::RECOGNISED_LINES;
+use crate::options::{InputFormat, ProduceOptions};
 
 pub(super) fn by_signature(start: &[u8]) -> Option<InputFormat> {
     match (Binary::of(start)?, start.get(..3)?) {

@@ -24,9 +24,9 @@ use std::fs::File;
 use std::io::{BufReader, Read};
 use std::path::Path;
 
-use crate::cli::{InputFormat, ProduceOptions};
-use crate::failure::Failure;
 use crate::limits::{READ_BYTES, RECOGNISED_LINES};
+use crate::mistake::Mistake;
+use crate::options::{InputFormat, ProduceOptions};
 use open::{Input, Opened};
 use pieces::Take;
 
@@ -79,7 +79,7 @@ pub(crate) fn split(
             Some(found) => {
                 if let Some(given) = options.format.filter(|given| *given != found) {
                     let message = format!("the input is {}, not {}", found.name(), given.name());
-                    return Err(Failure::with_hint(message, "leave out --format").into());
+                    return Err(Mistake::with_hint(message, "leave out --format").into());
                 }
                 known = Some(found);
                 opened.whole()
@@ -89,7 +89,7 @@ pub(crate) fn split(
                 if let Some(named @ (InputFormat::Parquet | InputFormat::Avro)) = known {
                     let message =
                         format!("the input doesn't start like a file of {}", named.name());
-                    return Err(Failure::with_hint(
+                    return Err(Mistake::with_hint(
                         message,
                         "check that it is complete, or name its format with --format",
                     )
@@ -147,7 +147,7 @@ fn split_binary(
     _: Take<'_>,
 ) -> Result<(), SplitError> {
     let message = format!("this build can't read {}", format.name());
-    Err(Failure::with_hint(message, "use a build with the feature \"products\"").into())
+    Err(Mistake::with_hint(message, "use a build with the feature \"products\"").into())
 }
 
 enum Format {
@@ -157,16 +157,16 @@ enum Format {
 }
 
 /// Converts pieces to records.
-pub(crate) struct Converter<'a> {
+pub struct Converter<'a> {
     options: &'a ProduceOptions,
-    pub(crate) input: InputFormat,
+    pub input: InputFormat,
     format: Format,
     fixed_key: Option<Vec<u8>>,
 }
 
 impl<'a> Converter<'a> {
     /// Fails if an option has no effect with the format, as far as the options tell it.
-    pub(crate) fn new(options: &'a ProduceOptions) -> Result<Self, Failure> {
+    pub fn new(options: &'a ProduceOptions) -> Result<Self, Mistake> {
         let mut converter = Self {
             options,
             input: InputFormat::Lines,
@@ -179,7 +179,7 @@ impl<'a> Converter<'a> {
         Ok(converter)
     }
 
-    fn set_format(&mut self, input: InputFormat) -> Result<(), Failure> {
+    fn set_format(&mut self, input: InputFormat) -> Result<(), Mistake> {
         let options = self.options;
         check(options, input)?;
         self.input = input;
@@ -196,7 +196,7 @@ impl<'a> Converter<'a> {
     }
 
     /// Adds the records of the next piece to `out`.
-    pub(crate) fn take(&mut self, piece: Piece, out: &mut Output) -> Result<(), Failure> {
+    pub(crate) fn take(&mut self, piece: Piece, out: &mut Output) -> Result<(), Mistake> {
         let before = out.records.len();
         match (&mut self.format, piece) {
             (_, Piece::Format { format, .. }) => self.set_format(format)?,
@@ -231,7 +231,7 @@ impl<'a> Converter<'a> {
     }
 
     /// Converts the pieces that wait. Call this when the input has ended, or when they have waited long enough.
-    pub(crate) fn settle(&mut self, has_ended: bool, out: &mut Output) -> Result<(), Failure> {
+    pub(crate) fn settle(&mut self, has_ended: bool, out: &mut Output) -> Result<(), Mistake> {
         let before = out.records.len();
         match &mut self.format {
             Format::Lines(_) => {}
@@ -252,7 +252,7 @@ impl<'a> Converter<'a> {
 }
 
 /// Rejects options that have no effect with this format. Otherwise, the records would differ from what the user expects.
-fn check(options: &ProduceOptions, format: InputFormat) -> Result<(), Failure> {
+fn check(options: &ProduceOptions, format: InputFormat) -> Result<(), Mistake> {
     use InputFormat::{Csv, Lines, Tsv};
     let for_fields = "for lines use --key-separator TEXT, or --fixed-key TEXT for one key";
     let for_columns = match format {
@@ -289,7 +289,7 @@ fn check(options: &ProduceOptions, format: InputFormat) -> Result<(), Failure> {
     for (is_given, name, (has_effect, hint)) in rules {
         if is_given && !has_effect {
             let message = format!("{name} has no effect with --format {}", format.name());
-            return Err(Failure::usage(message, hint));
+            return Err(Mistake::usage(message, hint));
         }
     }
     Ok(())

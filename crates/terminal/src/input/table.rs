@@ -8,9 +8,9 @@ use super::numbers::{is_marker, number};
 use super::pieces::Cells;
 use super::survey::{Kind, Obstacle, missed_delimiter, option, shown, survey};
 use super::{InputRecord, Output};
-use crate::cli::ProduceOptions;
-use crate::failure::Failure;
 use crate::limits::{SAMPLE_BYTES, SAMPLE_ROWS};
+use crate::mistake::Mistake;
+use crate::options::ProduceOptions;
 
 struct Column {
     /// The name as a JSON string, with quotes and a colon.
@@ -41,14 +41,14 @@ pub(super) struct Table {
 }
 
 impl Table {
-    pub(super) fn new(options: &ProduceOptions) -> Result<Self, Failure> {
+    pub(super) fn new(options: &ProduceOptions) -> Result<Self, Mistake> {
         if let Some(field) = options
             .text
             .iter()
             .find(|field| options.number.contains(field))
         {
             let message = format!("column {field:?} can't be both text and numbers");
-            return Err(Failure::usage(
+            return Err(Mistake::usage(
                 message,
                 "leave out --text or --number for it",
             ));
@@ -79,7 +79,7 @@ impl Table {
         line: u64,
         cells: Cells,
         out: &mut Output,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), Mistake> {
         let mut report = |oddity, warning: &dyn Fn() -> String| {
             if !self.reported.contains(&oddity) {
                 self.reported.push(oddity);
@@ -136,7 +136,7 @@ impl Table {
     }
 
     /// Decides the types from the waiting rows, and converts these rows.
-    pub(super) fn settle(&mut self, out: &mut Output) -> Result<(), Failure> {
+    pub(super) fn settle(&mut self, out: &mut Output) -> Result<(), Mistake> {
         let rows = std::mem::take(&mut self.waiting);
         let Some(header) = self.header.as_ref().filter(|_| !rows.is_empty()) else {
             return Ok(());
@@ -169,13 +169,13 @@ impl Table {
             .try_for_each(|(line, cells)| self.convert(*line, cells, out))
     }
 
-    fn set_header(&mut self, header: Header) -> Result<(), Failure> {
+    fn set_header(&mut self, header: Header) -> Result<(), Mistake> {
         let ProduceOptions {
             key, text, number, ..
         } = &self.options;
         for field in key.iter().chain(text).chain(number) {
             if !header.names.iter().any(|name| name == field.trim()) {
-                return Err(Failure::usage(
+                return Err(Mistake::usage(
                     format!("the header has no column {field:?}"),
                     format!("its columns are {}", header.names.join(", ")),
                 ));
@@ -200,7 +200,7 @@ impl Table {
         Ok(())
     }
 
-    fn convert(&mut self, line: u64, cells: &Cells, out: &mut Output) -> Result<(), Failure> {
+    fn convert(&mut self, line: u64, cells: &Cells, out: &mut Output) -> Result<(), Mistake> {
         let (nulls, has_comma) = (&self.options.null, self.options.decimal_comma);
         let names = self.header.as_ref().map_or(&[][..], |header| &header.names);
         let labels: usize = self
@@ -263,7 +263,7 @@ impl Table {
     }
 }
 
-fn not_a_number(line: u64, column: &str, cell: &str) -> Failure {
+fn not_a_number(line: u64, column: &str, cell: &str) -> Mistake {
     let as_text = format!("make the whole column text: {}", option("--text", column));
     let hint = match () {
         () if is_marker(cell) => format!(
@@ -276,7 +276,7 @@ fn not_a_number(line: u64, column: &str, cell: &str) -> Failure {
         () => as_text,
     };
     let cell = shown(cell);
-    Failure::with_hint(
+    Mistake::with_hint(
         format!("line {line}: column {column:?} holds numbers, but here it is {cell}"),
         hint,
     )

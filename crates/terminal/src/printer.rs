@@ -1,28 +1,37 @@
 //! Prints records as text in a given layout, or as JSON.
 
+#[cfg(feature = "products")]
+mod decoder;
+
+use std::collections::BTreeMap;
 use std::io::{BufWriter, Write};
+use std::pin::Pin;
 
 use mainstem_client::Record;
 use mainstem_client::when::rfc3339;
+use mainstem_protocol::Str;
 use serde_json::{Value, json};
 
-use super::source::Offsets;
-use crate::cli::{ConsumeOptions, Global};
-use crate::failure::Failure;
+use crate::mistake::Mistake;
 use crate::spelling::Layout;
 use crate::streams::{Escaping, stdout};
+#[cfg(feature = "products")]
+pub use decoder::Decoder;
 
-pub(super) struct Printer {
+/// An offset for each partition.
+pub type Offsets = BTreeMap<(Str, i32), i64>;
+
+pub struct Printer {
     /// `None` prints JSON.
     layout: Option<Layout>,
     /// The text for a null key or value.
     null: &'static [u8],
     /// The number of records that may still be printed.
-    pub(super) left: u64,
+    pub left: u64,
     /// That of the next record, if it comes from a queue.
-    pub(super) delivery_count: Option<i16>,
+    pub delivery_count: Option<i16>,
     #[cfg(feature = "products")]
-    decoder: super::decoder::Decoder,
+    decoder: Decoder,
     out: Escaping<BufWriter<std::io::Stdout>>,
 }
 
@@ -32,35 +41,46 @@ fn text(bytes: Option<&bytes::Bytes>) -> Value {
 }
 
 impl Printer {
-    pub(super) fn new(global: &Global, options: &ConsumeOptions) -> Result<Self, Failure> {
-        let is_text = options.layout.is_some() || options.key_separator.is_some();
-        if global.json && is_text {
-            return Err(Failure::usage(
-                "--json can't be combined with --layout or --key-separator",
-                "--json prints all parts of a record; leave out one of the two",
-            ));
-        }
-        let given = options.layout.clone();
-        let layout = given.unwrap_or_else(|| Layout::lines(options.key_separator.as_ref()));
-        let mut out = stdout().buffered();
-        out.is_on &= !options.raw;
-        Ok(Self {
-            layout: (!global.json).then_some(layout),
-            null: if options.show_null { b"NULL" } else { b"" },
-            left: options.max.unwrap_or(u64::MAX),
+    /// Without a layout, it prints JSON. `null` is the text for a null key or value.
+    pub fn new(
+        layout: Option<Layout>,
+        null: &'static [u8],
+        #[cfg(feature = "products")] decoder: Decoder,
+    ) -> Self {
+        Self {
+            layout,
+            null,
+            left: u64::MAX,
             delivery_count: None,
             #[cfg(feature = "products")]
-            decoder: super::decoder::Decoder::new(global, options)?,
-            out,
-        })
+            decoder,
+            out: stdout().buffered(),
+        }
+    }
+
+    /// Prints keys and values as they are: without decoding, and without escapes.
+    pub fn keep_raw(&mut self) {
+        self.out.is_on = false;
+        #[cfg(feature = "products")]
+        self.decoder.disable();
     }
 
     /// Prints records up to the limit and the ends. Returns the next offset of each partition from which it printed a record.
-    pub(super) async fn print(
+    ///
+    /// The future is boxed, so its loop is compiled here, with optimisation.
+    pub fn print<'a>(
+        &'a mut self,
+        records: &'a [Record],
+        ends: Option<&'a Offsets>,
+    ) -> Pin<Box<dyn Future<Output = Result<Offsets, Mistake>> + 'a>> {
+        Box::pin(self.print_all(records, ends))
+    }
+
+    async fn print_all(
         &mut self,
         records: &[Record],
         ends: Option<&Offsets>,
-    ) -> Result<Offsets, Failure> {
+    ) -> Result<Offsets, Mistake> {
         let mut printed = Offsets::new();
         for record in records {
             if self.left == 0 {

@@ -6,15 +6,15 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use mainstem_sql::arrow::datatypes::DataType;
+use arrow::datatypes::DataType;
 use parquet::arrow::parquet_to_arrow_schema;
 use parquet::basic::{ConvertedType, LogicalType, Type as Physical};
 use parquet::file::metadata::{FileMetaData, ParquetMetaData};
 use parquet::schema::types::{ColumnDescriptor, SchemaDescriptor, Type, TypePtr};
 
 use super::unreadable;
-use crate::failure::Failure;
 use crate::limits::PARQUET_DEPTH_MAX;
+use crate::mistake::Mistake;
 
 pub(super) enum Leaf {
     Plain,
@@ -28,7 +28,7 @@ pub(super) enum Leaf {
 }
 
 /// The footer to read with, and the meaning of each column without children, in the order of the schema.
-pub(super) fn prepare(footer: ParquetMetaData) -> Result<(ParquetMetaData, Vec<Leaf>), Failure> {
+pub(super) fn prepare(footer: ParquetMetaData) -> Result<(ParquetMetaData, Vec<Leaf>), Mistake> {
     let file = footer.file_metadata();
     let schema = file.schema_descr();
     let root = readable(&schema.root_schema_ptr(), 0)?;
@@ -69,7 +69,7 @@ fn leaf(column: &ColumnDescriptor, noted: Option<&DataType>) -> Leaf {
     }
 }
 
-fn readable(column: &TypePtr, depth: usize) -> Result<TypePtr, Failure> {
+fn readable(column: &TypePtr, depth: usize) -> Result<TypePtr, Mistake> {
     let (info, name) = (column.get_basic_info(), column.name());
     if column.is_primitive() {
         if column.get_physical_type() != Physical::INT96
@@ -86,12 +86,12 @@ fn readable(column: &TypePtr, depth: usize) -> Result<TypePtr, Failure> {
             .map_err(unreadable);
     }
     if depth > PARQUET_DEPTH_MAX {
-        return Err(Failure::no(format!(
+        return Err(Mistake::no(format!(
             "the schema has more than {PARQUET_DEPTH_MAX} levels"
         )));
     }
     if matches!(info.logical_type_ref(), Some(LogicalType::Variant { .. })) {
-        return Err(Failure::with_hint(
+        return Err(Mistake::with_hint(
             format!("column {name:?} is a VARIANT, which can't be read"),
             "export it as JSON",
         ));
@@ -102,7 +102,7 @@ fn readable(column: &TypePtr, depth: usize) -> Result<TypePtr, Failure> {
         .iter()
         .find(|field| !names.insert(field.name().to_owned()))
     {
-        return Err(Failure::with_hint(
+        return Err(Mistake::with_hint(
             format!("two columns are called {:?}", second.name()),
             "rename one of them: a JSON object has each name only once",
         ));

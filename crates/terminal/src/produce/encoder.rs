@@ -9,21 +9,21 @@ use mainstem_schema::{Schema, Violation, wire};
 use serde::de::IgnoredAny;
 use serde_json::{Map, Value};
 
-use crate::cli::{Global, InputFormat, ProduceOptions};
-use crate::commands::schema::{client_for_cluster, version};
-use crate::failure::Failure;
 use crate::input::InputRecord;
+use crate::mistake::Mistake;
+use crate::options::InputFormat;
 
 type Encoded = Result<Vec<u8>, Violation>;
 
-pub(super) struct Encoder {
+#[derive(Default)]
+pub struct Encoder {
     key: Option<Target>,
     value: Option<Target>,
     key_field: Option<String>,
 }
 
 /// The schema of the keys, or of the values.
-struct Target {
+pub struct Target {
     part: &'static str,
     id: i32,
     schema: Arc<Schema>,
@@ -34,42 +34,13 @@ struct Target {
 }
 
 impl Encoder {
-    /// Calls the registry only if the options name a schema.
-    pub(super) async fn new(global: &Global, options: &ProduceOptions) -> Result<Self, Failure> {
-        let has_keys =
-            options.key.is_some() || options.fixed_key.is_some() || options.key_separator.is_some();
-        if options.key_schema.is_some() && !has_keys {
-            let hint = "add --key FIELD, --key-separator TEXT or --fixed-key TEXT";
-            return Err(Failure::usage(
-                "--key-schema has no effect without keys",
-                hint,
-            ));
+    /// `key_field` is the field that the keys come from.
+    pub fn new(key: Option<Target>, value: Option<Target>, key_field: Option<String>) -> Self {
+        Self {
+            key,
+            value,
+            key_field,
         }
-        let find = async |part, choice: &Option<Option<String>>| {
-            let Some(choice) = choice else {
-                return Ok(None);
-            };
-            let client = client_for_cluster(global, &options.registry).await?;
-            let subject = choice
-                .clone()
-                .unwrap_or_else(|| format!("{}-{part}", options.topic));
-            let id = match subject.parse() {
-                Ok(id) => id,
-                Err(_) => version(&client, &subject, None).await?.id,
-            };
-            Ok::<_, Failure>(Some(Target {
-                part,
-                id,
-                schema: client.schema(id).await?,
-                quoted: BTreeSet::new(),
-                omitted: BTreeSet::new(),
-            }))
-        };
-        Ok(Self {
-            key: find("key", &options.key_schema).await?,
-            value: find("value", &options.schema).await?,
-            key_field: options.key.clone(),
-        })
     }
 
     /// Null keys and tombstones stay null.
@@ -77,7 +48,7 @@ impl Encoder {
         &mut self,
         mut record: InputRecord,
         format: InputFormat,
-    ) -> Result<InputRecord, Failure> {
+    ) -> Result<InputRecord, Mistake> {
         if let (Some(target), Some(key)) = (&mut self.key, &mut record.key) {
             *key = target
                 .key(key, self.key_field.as_deref())
@@ -95,6 +66,17 @@ impl Encoder {
 }
 
 impl Target {
+    /// `part` is "key" or "value".
+    pub fn new(part: &'static str, id: i32, schema: Arc<Schema>) -> Self {
+        Self {
+            part,
+            id,
+            schema,
+            quoted: BTreeSet::new(),
+            omitted: BTreeSet::new(),
+        }
+    }
+
     fn json(&self, json: &[u8]) -> Encoded {
         let mut out = Vec::with_capacity(wire::HEADER_BYTES + json.len());
         wire::write_header(self.id, &mut out);
@@ -163,9 +145,9 @@ impl Target {
         format!("{{{}}}", Vec::from_iter(members).join(","))
     }
 
-    fn failure(&self, line: u64, violation: &Violation) -> Failure {
+    fn failure(&self, line: u64, violation: &Violation) -> Mistake {
         let Self { part, id, .. } = self;
-        Failure::with_hint(
+        Mistake::with_hint(
             format!("line {line}: the {part} doesn't match schema {id}: {violation}"),
             format!("see the schema: mainstem schema get --id {id}"),
         )

@@ -7,8 +7,8 @@ use std::io::{self, Cursor, Read};
 use mainstem_stdx::text::{self, Binary, Encoding, EncodingError, START_BYTES, Utf16};
 
 use super::pieces::{Piece, SplitError, Take};
-use crate::cli::InputFormat;
-use crate::failure::Failure;
+use crate::mistake::Mistake;
+use crate::options::InputFormat;
 
 pub(super) type Input<'a> = Box<dyn Read + 'a>;
 
@@ -100,20 +100,20 @@ fn read_start(input: &mut Input<'_>, lines: usize) -> io::Result<Vec<u8>> {
     Ok(start)
 }
 
-fn refusal(error: EncodingError, format: Option<InputFormat>) -> Failure {
+fn refusal(error: EncodingError, format: Option<InputFormat>) -> Mistake {
     let raw = match format {
         Some(InputFormat::Lines) => "   ·   or send its bytes, cut at each line feed: --raw",
         _ => "",
     };
     let EncodingError::Binary(binary) = error else {
-        return Failure::with_hint(error.to_string(), format!("iconv converts it{raw}"));
+        return Mistake::with_hint(error.to_string(), format!("iconv converts it{raw}"));
     };
     let advice = match binary {
         Binary::Gzip | Binary::Zstd | Binary::Archive(_) => "unpack it first",
         Binary::Table(_) => "export it as CSV, JSON or Parquet",
         Binary::Document(_) => "send text, JSON or CSV",
     };
-    Failure::with_hint(format!("the input is {binary}"), format!("{advice}{raw}"))
+    Mistake::with_hint(format!("the input is {binary}"), format!("{advice}{raw}"))
 }
 
 /// Names the format in the errors of a decoder, which say only "unexpected end of file" or the like.

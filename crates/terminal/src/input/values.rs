@@ -9,8 +9,8 @@ use serde::de::IgnoredAny;
 
 use super::pieces::{Piece, SplitError, Take, not_utf8};
 use super::window::{Window, line_end, line_ends};
-use crate::failure::Failure;
 use crate::limits::SAMPLE_BYTES;
+use crate::mistake::Mistake;
 
 /// Stands before each value of a JSON text sequence (RFC 7464).
 const RECORD_SEPARATOR: u8 = 0x1e;
@@ -198,7 +198,7 @@ impl Values<'_> {
     }
 
     /// `bytes` come next in the window. The error's place counts from their start, and only LF ends its lines.
-    fn invalid(&self, bytes: &[u8], error: &serde_json::Error) -> Failure {
+    fn invalid(&self, bytes: &[u8], error: &serde_json::Error) -> Mistake {
         let lines = bytes.split_inclusive(|byte| *byte == b'\n');
         let before: usize = lines
             .take(error.line().saturating_sub(1))
@@ -217,21 +217,21 @@ impl Values<'_> {
 }
 
 /// `start` is the line where the value starts.
-fn not_json(line: u64, column: usize, cause: &str, start: u64) -> Failure {
+fn not_json(line: u64, column: usize, cause: &str, start: u64) -> Mistake {
     let message = match line == start {
         true => format!("line {line} is not JSON: {cause} in column {column}"),
         false => format!(
             "the value that starts in line {start} is not JSON: {cause} in line {line}, column {column}"
         ),
     };
-    Failure::with_hint(
+    Mistake::with_hint(
         message,
         "JSON has no comments, NaN or trailing commas   ·   for other text: --format csv or --format lines",
     )
 }
 
-fn unclosed(line: u64) -> Failure {
-    Failure::with_hint(
+fn unclosed(line: u64) -> Mistake {
+    Mistake::with_hint(
         format!("the input ends before the array of line {line} is closed"),
         "check whether the file is complete",
     )

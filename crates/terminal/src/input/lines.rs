@@ -4,8 +4,8 @@ use std::io::{BufRead, Read};
 
 use super::InputRecord;
 use super::pieces::{Piece, SplitError, Take};
-use crate::cli::ProduceOptions;
-use crate::failure::Failure;
+use crate::mistake::Mistake;
+use crate::options::ProduceOptions;
 use crate::spelling::Separator;
 
 pub(super) struct Lines {
@@ -21,13 +21,13 @@ impl Lines {
         }
     }
 
-    pub(super) fn record(&self, line: u64, bytes: Vec<u8>) -> Result<InputRecord, Failure> {
+    pub(super) fn record(&self, line: u64, bytes: Vec<u8>) -> Result<InputRecord, Mistake> {
         let (key, value) = match &self.key_separator {
             None => (None, bytes),
             Some(Separator(separator)) => {
                 let Some(at) = find(&bytes, separator) else {
                     let separator = separator.escape_ascii();
-                    return Err(Failure::with_hint(
+                    return Err(Mistake::with_hint(
                         format!("line {line} has no \"{separator}\" between key and value"),
                         "leave --key-separator out for lines without keys",
                     ));

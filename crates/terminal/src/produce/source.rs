@@ -9,13 +9,13 @@ use std::sync::{Arc, Once};
 use indicatif::{ProgressBar, ProgressStyle};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
-use crate::cli::{Global, InputFormat, ProduceOptions};
-use crate::failure::Failure;
 use crate::input::{Origin, Piece, SplitError, split};
 use crate::limits::{INPUT_STACK_BYTES, WAITING_BYTES, WAITING_PIECES};
-use crate::output::warn;
-use crate::paste::quoted;
+use crate::mistake::Mistake;
+use crate::options::ProduceOptions;
 use crate::streams::stderr_is_terminal;
+use crate::streams::warn;
+use crate::words::quoted;
 
 const THREAD: &str = "input";
 
@@ -23,7 +23,7 @@ const THREAD: &str = "input";
 type Waiting = Result<(Piece, OwnedSemaphorePermit), SplitError>;
 
 #[derive(Clone, Default)]
-pub(super) struct Source {
+pub struct Source {
     /// `None` for standard input.
     path: Option<PathBuf>,
     /// `None` unless it is a regular file.
@@ -32,7 +32,7 @@ pub(super) struct Source {
 
 impl Source {
     /// Fails if a file is missing. None stays open, because there may be thousands.
-    pub(super) fn all(options: &ProduceOptions) -> Result<Vec<Self>, Failure> {
+    pub fn all(options: &ProduceOptions) -> Result<Vec<Self>, Mistake> {
         if options.files.is_empty() {
             let stdin = Self::default();
             if stdin.is_typed() && Path::new(&options.topic).is_file() {
@@ -46,20 +46,20 @@ impl Source {
         options.files.iter().map(|path| Self::at(path)).collect()
     }
 
-    fn at(path: &Path) -> Result<Self, Failure> {
+    fn at(path: &Path) -> Result<Self, Mistake> {
         if path == Path::new("-") {
             return Ok(Self::default());
         }
         let name = path.to_string_lossy();
         let found = path.metadata().map_err(|error| {
-            Failure::with_hint(
+            Mistake::with_hint(
                 format!("{name}: {error}"),
                 "the words after the topic are files; text goes to standard input",
             )
         })?;
         if found.is_dir() {
             let hint = format!("name its files: {}/*", quoted(name.trim_end_matches('/')));
-            return Err(Failure::with_hint(format!("{name} is a directory"), hint));
+            return Err(Mistake::with_hint(format!("{name} is a directory"), hint));
         }
         Ok(Self {
             path: Some(path.to_owned()),
@@ -68,33 +68,20 @@ impl Source {
     }
 
     /// True if it can be read twice.
-    pub(super) fn is_file(&self) -> bool {
+    pub fn is_file(&self) -> bool {
         self.size.is_some()
     }
 
-    pub(super) fn is_typed(&self) -> bool {
+    pub fn is_typed(&self) -> bool {
         self.path.is_none() && io::stdin().is_terminal()
     }
 
     /// Puts the file's name before a message.
-    pub(super) fn about(&self, message: &str) -> String {
+    pub fn about(&self, message: &str) -> String {
         match &self.path {
             Some(path) => format!("{}: {message}", path.display()),
             None => message.to_owned(),
         }
-    }
-
-    /// Names the file in a failure. Binary files have rows in place of lines.
-    pub(super) fn blame(&self, mut failure: Failure, format: InputFormat) -> Failure {
-        if let Failure::No { message, .. } | Failure::Use { message, .. } = &mut failure {
-            if matches!(format, InputFormat::Parquet | InputFormat::Avro)
-                && message.starts_with("line ")
-            {
-                *message = message.replacen("line", "row", 1);
-            }
-            *message = self.about(message);
-        }
-        failure
     }
 
     pub(super) fn read(
@@ -177,14 +164,13 @@ fn without_panic(read: impl FnOnce() -> Result<(), SplitError>) -> Result<(), Sp
             .or(panic.downcast_ref::<&str>().copied())
             .unwrap_or_default();
         let hint = "the file is probably damaged: copy or export it again";
-        Err(Failure::with_hint(format!("the reader failed: {cause}"), hint).into())
+        Err(Mistake::with_hint(format!("the reader failed: {cause}"), hint).into())
     })
 }
 
 /// Shown on a terminal, unless the records are typed there. Its position counts the bytes of the files.
-pub(super) fn progress(global: &Global, sources: &[Source], verb: &'static str) -> ProgressBar {
-    if global.quiet || global.json || !stderr_is_terminal() || sources.iter().any(Source::is_typed)
-    {
+pub fn progress(is_quiet: bool, sources: &[Source], verb: &'static str) -> ProgressBar {
+    if is_quiet || !stderr_is_terminal() || sources.iter().any(Source::is_typed) {
         return ProgressBar::hidden();
     }
     let (bar, template) = match sources

@@ -6,7 +6,12 @@ mod saved;
 use clap::Parser;
 
 use super::*;
-use crate::cli::{Cli, Command};
+
+#[derive(Parser)]
+struct Produce {
+    #[command(flatten)]
+    options: ProduceOptions,
+}
 
 /// The longest piece in these tests.
 const LIMIT: usize = 2_000;
@@ -23,11 +28,8 @@ struct Outcome {
 }
 
 fn outcome(arguments: &str, input: impl Read) -> Outcome {
-    let words = format!("mainstem produce t {arguments}");
-    let cli = Cli::try_parse_from(words.split_whitespace()).unwrap();
-    let Command::Produce(options) = cli.command else {
-        panic!("a produce command")
-    };
+    let words = format!("produce t {arguments}");
+    let Produce { options } = Produce::try_parse_from(words.split_whitespace()).unwrap();
     let mut out = Output::default();
     let converted = Converter::new(&options).and_then(|mut converter| {
         let mut failure = None;
@@ -42,7 +44,7 @@ fn outcome(arguments: &str, input: impl Read) -> Outcome {
         });
         match (failure, read) {
             (Some(failure), _) | (None, Err(SplitError::Failed(failure))) => Err(failure),
-            (None, Err(SplitError::TooLong { line })) => Err(Failure::no(format!("{line}: long"))),
+            (None, Err(SplitError::TooLong { line })) => Err(Mistake::no(format!("{line}: long"))),
             (None, Ok(())) => converter.settle(true, &mut out),
         }
     });
@@ -51,9 +53,11 @@ fn outcome(arguments: &str, input: impl Read) -> Outcome {
     };
     let found = out.records.into_iter();
     let found = found.map(|record| (record.key.map(text), record.value.map(text)));
-    let error = converted.err().map(|failure| {
-        let (message, hint, _) = failure.parts();
-        (message.unwrap(), hint.unwrap_or_default())
+    let error = converted.err().map(|mistake| match mistake {
+        Mistake::No { message, hint } => (message, hint.unwrap_or_default()),
+        Mistake::Use { message, hint } => (message, hint),
+        Mistake::System(error) => (error.to_string(), String::new()),
+        other => panic!("no input causes {other:?}"),
     });
     Outcome {
         found: found.collect(),

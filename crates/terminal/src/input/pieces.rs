@@ -2,8 +2,8 @@
 
 use std::io;
 
-use crate::cli::InputFormat;
-use crate::failure::Failure;
+use crate::mistake::Mistake;
+use crate::options::InputFormat;
 
 /// A part of the input, with the number of the line where it starts.
 #[derive(Debug)]
@@ -91,11 +91,11 @@ pub(crate) enum SplitError {
     TooLong {
         line: u64,
     },
-    Failed(Failure),
+    Failed(Mistake),
 }
 
-impl From<Failure> for SplitError {
-    fn from(failure: Failure) -> Self {
+impl From<Mistake> for SplitError {
+    fn from(failure: Mistake) -> Self {
         Self::Failed(failure)
     }
 }
@@ -111,8 +111,8 @@ pub(super) fn spelled(delimiter: u8) -> String {
     format!("'{}'", delimiter.escape_ascii())
 }
 
-pub(super) fn not_utf8(line: u64) -> Failure {
-    Failure::with_hint(
+pub(super) fn not_utf8(line: u64) -> Mistake {
+    Mistake::with_hint(
         format!("line {line} is not UTF-8"),
         "save the file as UTF-8, or convert it from its encoding, for example: iconv -f windows-1252 -t utf-8",
     )

@@ -6,11 +6,11 @@ use mainstem_protocol::batch::{BatchBuilder, BatchOptions};
 use mainstem_protocol::compress::Codec;
 
 use super::codec;
-use crate::cli::ProduceOptions;
-use crate::failure::Failure;
 use crate::input::InputRecord;
 use crate::limits::LINE_BYTES_MAX;
-use crate::output::thousands;
+use crate::mistake::Mistake;
+use crate::options::ProduceOptions;
+use crate::words::thousands;
 
 /// The largest batch that the topic accepts.
 pub(super) struct SizeLimit {
@@ -64,7 +64,7 @@ impl SizeLimit {
         &self,
         record: &InputRecord,
         headers: HeaderSlices<'_>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), Mistake> {
         let length = |bytes: &Option<Vec<u8>>| bytes.as_ref().map_or(0, Vec::len);
         let headers_length: usize = headers
             .iter()
@@ -88,7 +88,7 @@ impl SizeLimit {
     }
 
     /// `size` is `None` if the line wasn't read to its end.
-    pub(super) fn too_large(&self, line: u64, size: Option<usize>) -> Failure {
+    pub(super) fn too_large(&self, line: u64, size: Option<usize>) -> Mistake {
         let number = |bytes: usize| thousands(i64::try_from(bytes).unwrap_or(i64::MAX));
         let topic = &self.topic;
         let limit = number(self.batch_bytes);
@@ -107,6 +107,6 @@ impl SizeLimit {
         };
         let code = ErrorCode::MessageTooLarge;
         let message = format!("line {line} is too large for topic {topic}: {size_text} [{code}]");
-        Failure::with_hint(message, hint)
+        Mistake::with_hint(message, hint)
     }
 }

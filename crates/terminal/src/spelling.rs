@@ -10,10 +10,10 @@ use crate::streams::Escaping;
 
 /// Bytes that are given as text with escapes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Separator(pub(crate) Vec<u8>);
+pub struct Separator(pub Vec<u8>);
 
 /// Parses the text between two parts of a record, such as `:`, `\t` or `\x1f`.
-pub(crate) fn separator(text: &str) -> Result<Separator, String> {
+pub fn separator(text: &str) -> Result<Separator, String> {
     match unescaped(text)? {
         bytes if bytes.is_empty() => Err("it is empty; write for example : or \\t".to_owned()),
         bytes => Ok(Separator(bytes)),
@@ -21,7 +21,7 @@ pub(crate) fn separator(text: &str) -> Result<Separator, String> {
 }
 
 /// Parses the character between the cells of a CSV row, such as `;` or `\t`.
-pub(crate) fn delimiter(text: &str) -> Result<u8, String> {
+pub fn delimiter(text: &str) -> Result<u8, String> {
     match unescaped(text)?[..] {
         [byte] if byte.is_ascii() && !b"\"\r\n".contains(&byte) => Ok(byte),
         _ => Err(
@@ -67,7 +67,7 @@ fn unescaped(text: &str) -> Result<Vec<u8>, String> {
 
 /// Where to start reading a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Place {
+pub enum Place {
     /// At the first record that still exists.
     Beginning,
     /// After the last record.
@@ -79,7 +79,7 @@ pub(crate) enum Place {
 }
 
 /// Reads `beginning`, `end`, `42` or `-5`.
-pub(crate) fn place(text: &str) -> Result<Place, String> {
+pub fn place(text: &str) -> Result<Place, String> {
     let number = text.parse::<i64>().ok();
     match (text, number) {
         ("beginning" | "earliest", _) => Ok(Place::Beginning),
@@ -93,7 +93,7 @@ pub(crate) fn place(text: &str) -> Result<Place, String> {
 }
 
 /// Reads `name=value`, or `name` for a header without a value.
-pub(crate) fn header(text: &str) -> Result<(String, Option<String>), String> {
+pub fn header(text: &str) -> Result<(String, Option<String>), String> {
     let (name, value) = match text.split_once('=') {
         Some((name, value)) => (name, Some(value.to_owned())),
         None => (text, None),
@@ -127,10 +127,10 @@ enum Part {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Layout(Vec<Part>);
+pub struct Layout(Vec<Part>);
 
 /// Reads `%t %p %o %k %s\n`.
-pub(crate) fn layout(text: &str) -> Result<Layout, String> {
+pub fn layout(text: &str) -> Result<Layout, String> {
     let mut parts = Vec::new();
     let mut rest = text;
     while let Some((before, after)) = rest.split_once('%') {
@@ -174,7 +174,7 @@ pub(crate) fn layout(text: &str) -> Result<Layout, String> {
 }
 
 /// Reads `--duration`: a time in whole seconds.
-pub(crate) fn seconds(text: &str) -> Result<u64, String> {
+pub fn seconds(text: &str) -> Result<u64, String> {
     let time = mainstem_client::when::duration(text)?;
     match time.as_secs() {
         seconds if seconds > 0 && time.subsec_nanos() == 0 => Ok(seconds),
@@ -184,7 +184,7 @@ pub(crate) fn seconds(text: &str) -> Result<u64, String> {
 
 impl Layout {
     /// A line for each record: its value, after its key if there is a separator.
-    pub(crate) fn lines(key_separator: Option<&Separator>) -> Self {
+    pub fn lines(key_separator: Option<&Separator>) -> Self {
         let mut parts = Vec::new();
         if let Some(Separator(separator)) = key_separator {
             parts.push(Part::Field(Field::Key));
@@ -196,7 +196,7 @@ impl Layout {
     }
 
     /// Prints a record. A null key or value is printed as `null`.
-    pub(crate) fn write(
+    pub fn write(
         &self,
         out: &mut Escaping<impl Write>,
         record: &Record,
@@ -249,7 +249,7 @@ fn write_headers(out: &mut impl Write, record: &Record) -> io::Result<()> {
 }
 
 /// How many nodes a command starts. An even number would survive no more deaths than the odd one below it.
-pub(crate) fn node_count(text: &str) -> Result<usize, String> {
+pub fn node_count(text: &str) -> Result<usize, String> {
     match text.parse() {
         Ok(count @ (1 | 3 | 5)) => Ok(count),
         _ => Err("expected 1, 3 or 5".to_owned()),

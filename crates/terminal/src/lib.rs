@@ -1,0 +1,18 @@
+//! Records on the command line: it reads them from files and standard input, and prints them.
+//!
+//! Every record of `produce` and `consume` passes through this crate, so it is optimised. The commands themselves aren't.
+
+mod input;
+pub mod limits;
+mod mistake;
+mod options;
+pub mod printer;
+pub mod produce;
+pub mod spelling;
+pub mod streams;
+pub mod topics;
+pub mod words;
+
+pub use input::Converter;
+pub use mistake::Mistake;
+pub use options::{InputFormat, ProduceOptions};

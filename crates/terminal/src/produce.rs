@@ -1,0 +1,302 @@
+//! Sends the records of files or standard input to a topic.
+
+#[cfg(feature = "products")]
+mod encoder;
+mod size;
+mod source;
+
+use std::pin::Pin;
+use std::time::{Duration, Instant};
+
+use indicatif::ProgressBar;
+use mainstem_client::{ClientError, Cluster, Deliveries, NewRecord, Producer, ProducerOptions};
+use mainstem_protocol::compress::Codec;
+use mainstem_protocol::{ErrorCode, Str};
+
+use crate::input::{Converter, Output, Piece, SplitError};
+use crate::limits::SAMPLE_WAIT;
+use crate::mistake::Mistake;
+use crate::options::{CodecName, InputFormat, ProduceOptions};
+use crate::streams::warn;
+use crate::topics::{chosen_partitions, existing_topic};
+use crate::words::{counted, thousands};
+#[cfg(feature = "products")]
+pub use encoder::{Encoder, Target};
+use size::SizeLimit;
+pub use source::{Source, progress};
+
+/// After this time without input, errors are reported, so that users who type see them at once.
+const PAUSE: Duration = Duration::from_millis(20);
+/// The progress bar gets a new count after this many records, and after each pause.
+const COUNT_STEP: u64 = 1_000;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Pass {
+    Check,
+    Send,
+    /// The check has shown the warnings already.
+    SendChecked,
+}
+
+/// Sends records to one topic.
+pub struct Sender<'a> {
+    timeout: Duration,
+    say: &'a dyn Fn(&str),
+    options: &'a ProduceOptions,
+    cluster: Cluster,
+    topic: Str,
+    headers: Vec<(&'a [u8], Option<&'a [u8]>)>,
+    #[cfg(feature = "products")]
+    pub encoder: Encoder,
+    /// `None` until the topic exists. An input that is refused must not create it.
+    producer: Option<Producer>,
+    pub deliveries: Deliveries,
+    limit: SizeLimit,
+    pub progress: ProgressBar,
+    /// The records that this pass has skipped, checked or given to the producer.
+    pub done: u64,
+}
+
+impl<'a> Sender<'a> {
+    /// `say` prints a message that isn't data. `timeout` limits the retries of a record.
+    pub async fn new(
+        cluster: Cluster,
+        options: &'a ProduceOptions,
+        timeout: Duration,
+        say: &'a dyn Fn(&str),
+    ) -> Result<Self, Mistake> {
+        let exists = cluster.find_topic(&options.topic).await?.is_some();
+        let headers = options.header.iter();
+        let headers =
+            headers.map(|(name, value)| (name.as_bytes(), value.as_ref().map(String::as_bytes)));
+        let mut sender = Self {
+            timeout,
+            say,
+            options,
+            topic: Str::from(&options.topic),
+            headers: headers.collect(),
+            #[cfg(feature = "products")]
+            encoder: Encoder::default(),
+            producer: None,
+            deliveries: Deliveries::default(),
+            limit: SizeLimit::of_topic(&cluster, options, exists).await,
+            cluster,
+            progress: ProgressBar::hidden(),
+            done: 0,
+        };
+        if exists {
+            sender.open_topic().await?;
+        }
+        Ok(sender)
+    }
+
+    /// Checks or sends one input. The future is boxed, so its loop is compiled here, with optimisation.
+    pub fn read<'b>(
+        &'b mut self,
+        source: &'b Source,
+        converter: &'b mut Converter<'_>,
+        pass: Pass,
+    ) -> Pin<Box<dyn Future<Output = Result<(), Mistake>> + 'b>> {
+        Box::pin(self.read_pieces(source, converter, pass))
+    }
+
+    /// Waits for the responses to all records. Returns the first failure.
+    pub async fn settle(&mut self) -> Result<(), Mistake> {
+        if let Some(producer) = &self.producer {
+            producer.flush();
+        }
+        let mut result = Ok(());
+        while let Err(error) = self.deliveries.settle().await {
+            result = result.and(Err(self.failure(error.into())));
+        }
+        result
+    }
+
+    async fn read_pieces(
+        &mut self,
+        source: &Source,
+        converter: &mut Converter<'_>,
+        pass: Pass,
+    ) -> Result<(), Mistake> {
+        let mut pieces = source.read(self.options, self.limit.input_bytes(), &self.progress)?;
+        let mut out = Output::default();
+        let (mut waiting_since, mut has_ended) = (None, false);
+        while !has_ended {
+            // After an error, the pieces that wait aren't sent: the user can correct a small CSV file and send all of it again.
+            match tokio::time::timeout(PAUSE, pieces.recv()).await {
+                Ok(Some(Ok((piece, _room)))) => {
+                    if let Piece::Format {
+                        format,
+                        is_guess: true,
+                    } = piece
+                        && pass != Pass::SendChecked
+                    {
+                        let text =
+                            format!("read as {}; --format chooses another format", format.name());
+                        self.progress.suspend(|| (self.say)(&source.about(&text)));
+                    }
+                    converter.take(piece, &mut out)?;
+                }
+                Ok(Some(Err(SplitError::TooLong { line }))) => {
+                    return Err(self.limit.too_large(line, None));
+                }
+                Ok(Some(Err(SplitError::Failed(failure)))) => return Err(failure),
+                Ok(None) => {
+                    converter.settle(true, &mut out)?;
+                    has_ended = true;
+                }
+                Err(_) => self.show_count(),
+            }
+            // The types of a file's columns don't depend on the speed of its disk.
+            if converter.is_waiting() && !source.is_file() {
+                let since = *waiting_since.get_or_insert_with(Instant::now);
+                if since.elapsed() >= SAMPLE_WAIT {
+                    converter.settle(false, &mut out)?;
+                }
+            }
+            for warning in out.warnings.drain(..).filter(|_| pass != Pass::SendChecked) {
+                self.progress.suspend(|| warn(&source.about(&warning)));
+            }
+            self.send(&mut out, converter.input, pass).await?;
+            let stored = self.deliveries.check();
+            stored.map_err(|error| self.failure(error.into()))?;
+        }
+        Ok(())
+    }
+
+    #[cfg_attr(
+        not(feature = "products"),
+        expect(unused_variables, reason = "only schemas need the format")
+    )]
+    async fn send(
+        &mut self,
+        out: &mut Output,
+        format: InputFormat,
+        pass: Pass,
+    ) -> Result<(), Mistake> {
+        for record in out.records.drain(..) {
+            if self.done < self.skipped() {
+                self.done += 1;
+                continue;
+            }
+            #[cfg(feature = "products")]
+            let record = self.encoder.encode(record, format)?;
+            self.limit.check(&record, &self.headers)?;
+            if pass != Pass::Check {
+                if self.producer.is_none() {
+                    Box::pin(self.open_topic()).await?;
+                }
+                let record = NewRecord {
+                    partition: self.options.partition,
+                    headers: &self.headers,
+                    ..NewRecord::new(&self.topic, record.key.as_deref(), record.value.as_deref())
+                };
+                let sent = self
+                    .producer
+                    .as_ref()
+                    .expect("the topic is open")
+                    .send(record)
+                    .await;
+                let delivery = sent.map_err(|error| self.failure(error.into()))?;
+                self.deliveries.push(delivery);
+            }
+            self.done += 1;
+            if self.done.is_multiple_of(COUNT_STEP) {
+                self.show_count();
+            }
+        }
+        Ok(())
+    }
+
+    pub async fn open_topic(&mut self) -> Result<(), Mistake> {
+        if self.producer.is_some() {
+            return Ok(());
+        }
+        let (cluster, options) = (&self.cluster, self.options);
+        let tell = |text: &str| self.progress.suspend(|| (self.say)(text));
+        let count = find_or_create(cluster, &options.topic, tell).await?;
+        chosen_partitions(&options.topic, count, options.partition)?;
+        if !self.limit.exists {
+            self.limit = SizeLimit::of_topic(cluster, options, true).await;
+        }
+        let mut settings = producer_options(self.timeout, options);
+        settings.batch_bytes = settings.batch_bytes.min(self.limit.batch_bytes);
+        self.producer = Some(Producer::new(cluster, settings));
+        Ok(())
+    }
+
+    pub fn skipped(&self) -> u64 {
+        self.options.skip_records.unwrap_or(0)
+    }
+
+    fn show_count(&self) {
+        let count = i64::try_from(self.done).unwrap_or(i64::MAX);
+        self.progress.set_message(thousands(count));
+    }
+
+    fn failure(&self, error: ClientError) -> Mistake {
+        let topic = &self.topic;
+        match error.code() {
+            // The topic existed when the command started, so it was deleted.
+            Some(ErrorCode::UnknownTopicOrPartition) => Mistake::with_hint(
+                format!("topic \"{topic}\" was deleted while records were sent to it"),
+                format!("create it again: mainstem topic create {topic}"),
+            ),
+            _ => Mistake::Request {
+                error,
+                topic: Some(topic.to_string()),
+            },
+        }
+    }
+}
+
+/// The number of the topic's partitions. Tells the user if this created the topic.
+async fn find_or_create(
+    cluster: &Cluster,
+    topic: &str,
+    tell: impl Fn(&str),
+) -> Result<i32, Mistake> {
+    if let Some(found) = cluster.find_topic(topic).await? {
+        return Ok(i32::try_from(found.partitions.len()).unwrap_or(i32::MAX));
+    }
+    match cluster.auto_create_topic(topic).await {
+        Ok(count) => {
+            let partitions = counted(i64::from(count), "partition");
+            let text = format!("topic {topic} did not exist, so it was created with {partitions}");
+            tell(&text);
+            Ok(count)
+        }
+        // The cluster doesn't create topics automatically.
+        Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => {
+            let topic = existing_topic(cluster, topic).await?;
+            Ok(i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX))
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+fn producer_options(timeout: Duration, options: &ProduceOptions) -> ProducerOptions {
+    let acks = match options.acks.as_str() {
+        "0" => 0,
+        "1" => 1,
+        _ => -1,
+    };
+    ProducerOptions {
+        acks,
+        codec: codec(options.codec),
+        idempotent: acks == -1,
+        delivery_timeout: timeout,
+        stop_at_failure: true, // so that the user can continue after the last record that was sent
+        ..ProducerOptions::default()
+    }
+}
+
+fn codec(name: CodecName) -> Codec {
+    match name {
+        CodecName::None => Codec::None,
+        CodecName::Gzip => Codec::Gzip,
+        CodecName::Snappy => Codec::Snappy,
+        CodecName::Lz4 => Codec::Lz4,
+        CodecName::Zstd => Codec::Zstd,
+    }
+}
