@@ -36,7 +36,7 @@ impl Monitoring {
             _console: requests.map(serve).transpose()?,
             // Alerts matter most when the node is overloaded.
             _watcher: ServiceThread::spawn("monitor", Priority::Normal, async move |stop| {
-                monitor.run(stop).await;
+                monitor.run(Box::pin(async { drop(stop.await) })).await;
                 Ok(())
             })?,
         })

@@ -207,7 +207,7 @@ impl Sockets {
                     _ = stop => {}
                 }
             };
-            connect.serve(asynchronous(listener)?, stop).await
+            connect.serve(asynchronous(listener)?, Box::pin(stop)).await
         })?;
         services.threads.insert(0, thread);
         Ok(services)

@@ -18,7 +18,7 @@ pub(crate) struct Tables {
     lake: Vec<(&'static str, String)>,
     /// On a node with logins, the lake's folder. The users of this machine must not read there what the ACLs deny them.
     private: Option<PathBuf>,
-    wanted: Box<dyn Fn() -> (i64, Vec<TopicTable>) + Send>,
+    wanted: Box<dyn Fn() -> (i64, Vec<TopicTable>) + Send + Sync>,
     changes: watch::Receiver<()>,
 }
 

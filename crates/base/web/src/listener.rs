@@ -30,6 +30,7 @@ use tokio::time::{Instant, Sleep, sleep, timeout};
 use crate::Gate;
 use crate::gate::Peer;
 use crate::gate::certificate::ClientCertificate;
+use futures::future::BoxFuture;
 pub use guest::Guest;
 use shares::{Share, Shares};
 pub use transport::Stream;
@@ -138,12 +139,14 @@ impl LimitedListener {
     }
 
     /// Serves a router until the runtime ends.
-    pub async fn serve(self, router: axum::Router) -> io::Result<()> {
-        axum::serve(
-            self,
-            router.into_make_service_with_connect_info::<Connection>(),
-        )
-        .await
+    pub fn serve(self, router: axum::Router) -> BoxFuture<'static, io::Result<()>> {
+        Box::pin(async move {
+            axum::serve(
+                self,
+                router.into_make_service_with_connect_info::<Connection>(),
+            )
+            .await
+        })
     }
 
     /// Waits for the permit of a peer that has just connected.

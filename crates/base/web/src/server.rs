@@ -14,6 +14,7 @@ use axum::http::request::Parts;
 use axum::http::{Method, StatusCode, Uri};
 use axum::middleware::map_request;
 use futures::StreamExt;
+use futures::future::BoxFuture;
 use mainstem_access::Surface;
 use tokio::net::TcpListener;
 
@@ -44,27 +45,29 @@ impl Door {
 }
 
 /// Serves a router until the runtime ends. If a peer disconnects, its handler is dropped.
-pub async fn serve(
+pub fn serve(
     listener: TcpListener,
     router: Router,
     limits: Limits,
     gate: Gate,
     surface: Surface,
-) -> io::Result<()> {
-    let refuse = |status| async move || ApiError::with_status(status, format!("HTTP {status}"));
-    let routes = router
-        .fallback(refuse(StatusCode::NOT_FOUND))
-        .method_not_allowed_fallback(refuse(StatusCode::METHOD_NOT_ALLOWED));
-    let door = Door::private(surface, limits.body_bytes_max);
-    // A router's layers run after its routing. The outer router lets `admit` change the path first.
-    let service = Router::new()
-        .fallback_service(routes)
-        .layer(DefaultBodyLimit::disable())
-        .layer(map_request(move |request| admit(request, door)));
-    LimitedListener::new(listener, limits.connections_max, limits.timeout)
-        .with_gate(gate, surface)
-        .serve(service)
-        .await
+) -> BoxFuture<'static, io::Result<()>> {
+    Box::pin(async move {
+        let refuse = |status| async move || ApiError::with_status(status, format!("HTTP {status}"));
+        let routes = router
+            .fallback(refuse(StatusCode::NOT_FOUND))
+            .method_not_allowed_fallback(refuse(StatusCode::METHOD_NOT_ALLOWED));
+        let door = Door::private(surface, limits.body_bytes_max);
+        // A router's layers run after its routing. The outer router lets `admit` change the path first.
+        let service = Router::new()
+            .fallback_service(routes)
+            .layer(DefaultBodyLimit::disable())
+            .layer(map_request(move |request| admit(request, door)));
+        LimitedListener::new(listener, limits.connections_max, limits.timeout)
+            .with_gate(gate, surface)
+            .serve(service)
+            .await
+    })
 }
 
 /// Checks that no other web site sent a request, identifies its caller, and reads it whole. From then on, its connection waits for the response

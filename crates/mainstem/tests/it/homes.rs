@@ -63,7 +63,9 @@ impl Machine {
         let (stop, stopped) = oneshot::channel();
         let thread = std::thread::spawn(move || {
             let stopped = async { stopped.await.unwrap_or(()) };
-            runtime.block_on(connect.serve(listener, stopped)).unwrap();
+            runtime
+                .block_on(connect.serve(listener, Box::pin(stopped)))
+                .unwrap();
         });
         let worker = Worker::start(WorkerOptions {
             site: Some(site),

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use mainstem_access::{Rights, Surface};
 use mainstem_plugin::Connector;
 use mainstem_security::Site;
@@ -32,21 +33,23 @@ impl Connect {
     }
 
     /// Serves the REST API and runs tasks until `stop` completes. Then it ends the tasks, so that other workers take over at once.
-    pub async fn serve(
-        &self,
+    pub fn serve<'a>(
+        &'a self,
         listener: TcpListener,
-        stop: impl Future<Output = ()>,
-    ) -> std::io::Result<()> {
-        self.0.runtime.get_or_init(tokio::runtime::Handle::current);
-        let router = crate::rest::router(self.0.clone());
-        let gate = self.0.options.gate.clone();
-        let serving = async {
-            tokio::select! {
-                served = mainstem_web::serve(listener, router, Limits::default(), gate, Surface::Connect) => served,
-                () = stop => Ok(()),
-            }
-        };
-        Connectors::worker(self.0.clone()).run_until(serving).await
+        stop: BoxFuture<'a, ()>,
+    ) -> BoxFuture<'a, std::io::Result<()>> {
+        Box::pin(async move {
+            self.0.runtime.get_or_init(tokio::runtime::Handle::current);
+            let router = crate::rest::router(self.0.clone());
+            let gate = self.0.options.gate.clone();
+            let serving = async {
+                tokio::select! {
+                    served = mainstem_web::serve(listener, router, Limits::default(), gate, Surface::Connect) => served,
+                    () = stop => Ok(()),
+                }
+            };
+            Connectors::worker(self.0.clone()).run_until(serving).await
+        })
     }
 
     /// Creates, changes and deletes the connectors that the nodes keep. Returns the names that users' connectors have taken.

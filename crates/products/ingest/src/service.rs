@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use axum::response::Response;
+use futures::future::LocalBoxFuture;
 use mainstem_access::{Caller, Operation, Resource, Rights};
 use mainstem_client::when::now_ms;
 use mainstem_client::{Cluster, TopicDetail};
@@ -37,23 +38,25 @@ struct Service {
 
 impl Requests {
     /// Responds on this thread, until the HTTP server ends.
-    pub async fn serve(mut self, mut options: IngestOptions) {
-        options.cluster.client_id = CLIENT_ID.to_owned();
-        options.cluster.timeout = PATIENCE;
-        let service = Rc::new(Service {
-            ledger: Ledger::new(options.node_id),
-            options: Rc::new(options),
-            node: OnceCell::new(),
-            callers: RefCell::default(),
-            memory: Semaphore::new(MEMORY_BYTES),
-        });
-        let accept = async {
-            while let Some((call, reply)) = self.0.recv().await {
-                let service = service.clone();
-                spawn_local(async move { drop(reply.send(service.respond(call).await)) });
-            }
-        };
-        LocalSet::new().run_until(accept).await;
+    pub fn serve(mut self, mut options: IngestOptions) -> LocalBoxFuture<'static, ()> {
+        Box::pin(async move {
+            options.cluster.client_id = CLIENT_ID.to_owned();
+            options.cluster.timeout = PATIENCE;
+            let service = Rc::new(Service {
+                ledger: Ledger::new(options.node_id),
+                options: Rc::new(options),
+                node: OnceCell::new(),
+                callers: RefCell::default(),
+                memory: Semaphore::new(MEMORY_BYTES),
+            });
+            let accept = async {
+                while let Some((call, reply)) = self.0.recv().await {
+                    let service = service.clone();
+                    spawn_local(async move { drop(reply.send(service.respond(call).await)) });
+                }
+            };
+            LocalSet::new().run_until(accept).await;
+        })
     }
 }
 

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use mainstem_client::ClientError;
 use mainstem_client::when::now_ms;
 use mainstem_schema::client::HttpSecurity;
@@ -116,13 +117,15 @@ impl Monitor {
         }
     }
 
-    pub async fn run(&self, stop: impl Future) {
-        tokio::select! {
-            () = self.watch() => {}
-            () = self.0.alerts.deliver() => {}
-            _ = stop => {}
-        }
-        self.save();
+    pub fn run<'a>(&'a self, stop: BoxFuture<'a, ()>) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            tokio::select! {
+                () = self.watch() => {}
+                () = self.0.alerts.deliver() => {}
+                () = stop => {}
+            }
+            self.save();
+        })
     }
 
     fn save(&self) {

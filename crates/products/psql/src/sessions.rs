@@ -3,7 +3,8 @@
 use std::io;
 use std::sync::Arc;
 
-use mainstem_child::Parent;
+use futures::future::LocalBoxFuture;
+use mainstem_child::{Parent, Visit};
 use mainstem_client::ClusterOptions;
 use mainstem_sql::Files;
 
@@ -31,27 +32,29 @@ impl Sessions {
     }
 
     /// Serves one client. It needs a thread of its own, because planning blocks.
-    pub async fn attend(&self, visit: Visit) -> io::Result<()> {
-        let settings = match serde_json::from_value(visit.request)? {
-            Purpose::Session(settings) => settings,
-            Purpose::Cancel(key) => {
-                self.seats.cancel(key);
-                return Ok(());
+    pub fn attend(&self, visit: Visit) -> LocalBoxFuture<'_, io::Result<()>> {
+        Box::pin(async move {
+            let settings = match serde_json::from_value(visit.request)? {
+                Purpose::Session(settings) => settings,
+                Purpose::Cancel(key) => {
+                    self.seats.cancel(key);
+                    return Ok(());
+                }
+            };
+            let (mut input, mut output) = halves(Box::new(visit.stream));
+            let talk = async {
+                let seat = self.seats.take(&visit.rights)?;
+                Connection::new(&self.options, visit.rights, seat, settings, &mut output)
+                    .serve(&mut input)
+                    .await
+            };
+            match talk.await {
+                Ok(()) => {}
+                Err(PsqlError::Io(error)) => return Err(error),
+                Err(error) => output.fatal(&error).map_err(io::Error::other)?,
             }
-        };
-        let (mut input, mut output) = halves(Box::new(visit.stream));
-        let talk = async {
-            let seat = self.seats.take(&visit.rights)?;
-            Connection::new(&self.options, visit.rights, seat, settings, &mut output)
-                .serve(&mut input)
-                .await
-        };
-        match talk.await {
-            Ok(()) => {}
-            Err(PsqlError::Io(error)) => return Err(error),
-            Err(error) => output.fatal(&error).map_err(io::Error::other)?,
-        }
-        output.forward(CLOSED, &[]);
-        output.write().await
+            output.forward(CLOSED, &[]);
+            output.write().await
+        })
     }
 }

@@ -26,6 +26,7 @@ use mainstem_web::Gate;
 use tokio::net::TcpListener;
 
 pub use error::{RegistryError, StoreError};
+use futures::future::BoxFuture;
 pub use lookup::Latest;
 use store::Store;
 
@@ -62,16 +63,22 @@ impl Registry {
     }
 
     /// Serves the REST API, and runs the refreshes that contracts request. It doesn't return unless the listener fails.
-    pub async fn serve(&self, listener: Option<TcpListener>, gate: Gate) -> std::io::Result<()> {
-        let api = async {
-            match listener {
-                Some(listener) => http::serve(listener, self.store.clone(), gate).await,
-                None => std::future::pending().await,
+    pub fn serve(
+        &self,
+        listener: Option<TcpListener>,
+        gate: Gate,
+    ) -> BoxFuture<'_, std::io::Result<()>> {
+        Box::pin(async move {
+            let api = async {
+                match listener {
+                    Some(listener) => http::serve(listener, self.store.clone(), gate).await,
+                    None => std::future::pending().await,
+                }
+            };
+            tokio::select! {
+                result = api => result,
+                never = self.store.refresh_on_request() => never,
             }
-        };
-        tokio::select! {
-            result = api => result,
-            never = self.store.refresh_on_request() => never,
-        }
+        })
     }
 }

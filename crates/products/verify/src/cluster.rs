@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use futures::future::LocalBoxFuture;
 use mainstem_client::{
     Acknowledgement, ClientError, Cluster, Consumer, ConsumerOptions, Delivered, GroupConsumer,
     GroupIdentity, GroupKind, GroupOptions, Isolation, MemberOptions, NewRecord, NewTopic,
@@ -29,22 +30,24 @@ const ACQUIRED_MAX: u32 = 500;
 const HEARTBEAT: Duration = Duration::from_millis(500);
 
 /// Runs the workload on a cluster. Its topics and groups are deleted in the end.
-pub async fn run(
-    cluster: &Cluster,
-    options: &Options,
-    progress: &mut dyn FnMut(Progress),
-) -> Result<Recording, VerifyError> {
-    let mut log = ClusterLog {
-        cluster: cluster.clone(),
-        names: Names::new(options.seed),
-        support: Support::default(),
-    };
-    let result = match log.prepare(options).await {
-        Ok(()) => workload::run(&log, options, progress).await,
-        Err(error) => Err(error),
-    };
-    log.clean_up().await;
-    result
+pub fn run<'a>(
+    cluster: &'a Cluster,
+    options: &'a Options,
+    progress: &'a mut dyn FnMut(Progress),
+) -> LocalBoxFuture<'a, Result<Recording, VerifyError>> {
+    Box::pin(async move {
+        let mut log = ClusterLog {
+            cluster: cluster.clone(),
+            names: Names::new(options.seed),
+            support: Support::default(),
+        };
+        let result = match log.prepare(options).await {
+            Ok(()) => workload::run(&log, options, progress).await,
+            Err(error) => Err(error),
+        };
+        log.clean_up().await;
+        result
+    })
 }
 
 /// The names of a run's topics, groups and transactional ids.

@@ -93,7 +93,7 @@ impl Site {
             ..MonitorOptions::default()
         });
         let watching = monitor.clone();
-        tokio::spawn(async move { watching.run(std::future::pending::<()>()).await });
+        tokio::spawn(async move { watching.run(Box::pin(std::future::pending())).await });
         tokio::spawn(requests.serve(Console::new(options.clone(), monitor.clone())));
         let worker = WorkerOptions {
             topics: TopicWatch::on_node(node.topic_check(), node.metadata_changes()),
@@ -249,7 +249,11 @@ async fn start_services(node: &RunningNode, cluster: ClusterOptions) -> ConsoleO
         topics: TopicWatch::on_node(node.topic_check(), node.metadata_changes()),
         set_log_filter: |_| (),
     });
-    tokio::spawn(async move { connect.serve(listener, std::future::pending()).await });
+    tokio::spawn(async move {
+        connect
+            .serve(listener, Box::pin(std::future::pending()))
+            .await
+    });
     ConsoleOptions {
         cluster,
         bootstrap: node.kafka_address.to_string(),
