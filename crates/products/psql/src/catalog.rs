@@ -2,6 +2,7 @@
 //!
 //! Invariant: these tables show only what the user may see, and their queries have the limits of all others.
 
+mod builtin;
 mod empty;
 mod functions;
 mod relations;

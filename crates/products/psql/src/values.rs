@@ -5,7 +5,6 @@ pub(crate) mod read;
 pub(crate) mod time;
 pub(crate) mod write;
 
-use arrow_pg::datatypes::into_pg_type;
 use datafusion::arrow::datatypes::DataType;
 use pgwire::api::Type;
 
@@ -43,18 +42,30 @@ static TYPES: [(Type, Type, &str, i16); 18] = [
 
 pub(crate) fn type_of(data_type: &DataType) -> Type {
     match data_type {
-        DataType::Null => Type::TEXT,
-        // The type of `row_number()`.
-        DataType::UInt64 => Type::INT8,
+        DataType::Boolean => Type::BOOL,
+        DataType::Int8 | DataType::Int16 | DataType::UInt8 => Type::INT2,
+        DataType::Int32 | DataType::UInt16 => Type::INT4,
+        // `UInt64` is the type of `row_number()`.
+        DataType::Int64 | DataType::UInt32 | DataType::UInt64 => Type::INT8,
+        DataType::Float16 | DataType::Float32 => Type::FLOAT4,
+        DataType::Float64 => Type::FLOAT8,
+        DataType::Decimal32(..)
+        | DataType::Decimal64(..)
+        | DataType::Decimal128(..)
+        | DataType::Decimal256(..) => Type::NUMERIC,
+        DataType::Binary
+        | DataType::FixedSizeBinary(_)
+        | DataType::LargeBinary
+        | DataType::BinaryView => Type::BYTEA,
+        DataType::Date32 | DataType::Date64 => Type::DATE,
+        DataType::Time32(_) | DataType::Time64(_) => Type::TIME,
         // Ours are instants. Drivers would read a plain `timestamp` in their own time zone.
         DataType::Timestamp(..) => Type::TIMESTAMPTZ,
-        DataType::Decimal32(..) | DataType::Decimal64(..) | DataType::Decimal256(..) => {
-            Type::NUMERIC
-        }
+        DataType::Interval(_) | DataType::Duration(_) => Type::INTERVAL,
         DataType::Dictionary(_, values) => type_of(values),
         DataType::List(element) => array_of(&type_of(element.data_type())),
         nested if nested.is_nested() => Type::JSON,
-        plain => into_pg_type(plain).unwrap_or(Type::TEXT),
+        _ => Type::TEXT,
     }
 }
 

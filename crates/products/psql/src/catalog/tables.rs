@@ -1,58 +1,39 @@
-//! The catalog's tables. `tables.sql` has those that describe this node. The others come from `datafusion-pg-catalog`, with or without rows.
+//! The catalog's tables. `tables.sql` has those that describe this node. The others are PostgreSQL's own, with or without rows.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 use datafusion::arrow::array::RecordBatch;
-use datafusion::catalog::{CatalogProviderList, MemoryCatalogProviderList, SchemaProvider};
 use datafusion::common::{Result, TableReference};
-use datafusion::datasource::empty::EmptyTable;
 use datafusion::prelude::SessionContext;
 use datafusion::sql::sqlparser::ast::ObjectName;
-use datafusion_pg_catalog::pg_catalog::context::EmptyContextProvider;
-use datafusion_pg_catalog::pg_catalog::{
-    PG_CATALOG_TABLES, PgCatalogSchemaProvider, PgCatalogStaticTables,
-};
 
 use super::Facts;
+use super::builtin::{Builtin, KEYWORDS};
 use super::relations::texts;
 use crate::syntax::part;
-
-/// These have the same rows in every database.
-const BUILT_IN: [&str; 7] = [
-    "pg_am",
-    "pg_cast",
-    "pg_language",
-    "pg_opclass",
-    "pg_proc",
-    "pg_range",
-    "pg_tablespace",
-];
-
-static EXPORTED: LazyLock<Arc<PgCatalogStaticTables>> = LazyLock::new(|| {
-    Arc::new(PgCatalogStaticTables::try_new().expect("the embedded tables are valid"))
-});
 
 /// True if a name is that of a table or a table function of the catalog.
 pub(super) fn is_named(written: &ObjectName) -> bool {
     let (schema, name) = (part(written, 1), part(written, 0));
     match schema.as_str() {
         "pg_catalog" | "information_schema" => true,
-        "" => {
-            name.starts_with("pg_")
-                && (PG_CATALOG_TABLES.contains(&name.as_str()) || definition(&name).is_some())
-        }
+        "" => name.starts_with("pg_") && (builtin(&name).is_some() || definition(&name).is_some()),
         _ => false,
     }
 }
 
 /// True for the tables about what Mainstem doesn't have, such as triggers.
 pub(super) fn is_empty(name: &str) -> bool {
-    PG_CATALOG_TABLES.contains(&name) && !BUILT_IN.contains(&name) && definition(name).is_none()
+    builtin(name).is_some_and(|table| !table.has_rows()) && definition(name).is_none()
 }
 
 pub(super) fn has_columns(name: &str) -> bool {
     definition(name).is_some_and(|query| query.contains("own_columns"))
+}
+
+fn builtin(name: &str) -> Option<&'static Builtin> {
+    Builtin::named(name).filter(|_| name != KEYWORDS)
 }
 
 fn definition(name: &str) -> Option<&'static str> {
@@ -76,16 +57,13 @@ pub(super) async fn install(
     planner.register_batch("own_settings", RecordBatch::try_from_iter(settings)?)?;
     planner.register_batch("own_tables", facts.relations.tables()?)?;
     planner.register_batch("own_columns", facts.relations.columns()?)?;
-    planner.register_table("exported_types", EXPORTED.pg_type.try_into_memtable()?)?;
-    planner.register_udtf("pg_get_keywords", EXPORTED.pg_get_keywords.clone());
-    let nothing: Arc<dyn CatalogProviderList> = Arc::new(MemoryCatalogProviderList::new());
-    let exported =
-        PgCatalogSchemaProvider::try_new(nothing, EXPORTED.clone(), EmptyContextProvider)?;
+    let exported = |name| Builtin::named(name).expect("it was exported");
+    planner.register_table("exported_types", exported("pg_type").table()?)?;
+    planner.register_udtf(KEYWORDS, Arc::new(exported(KEYWORDS)));
     for name in named {
-        let table = match (definition(name), exported.table(name).await?) {
+        let table = match (definition(name), builtin(name)) {
             (Some(query), _) => planner.sql(query).await?.cache().await?.into_view(),
-            (None, Some(table)) if BUILT_IN.contains(&name.as_str()) => table,
-            (None, Some(table)) => Arc::new(EmptyTable::new(table.schema())),
+            (None, Some(table)) => table.table()?,
             (None, None) => continue,
         };
         planner.register_table(TableReference::bare(name.as_str()), table)?;

@@ -18,7 +18,7 @@ CREATE VIEW pg_settings AS
 SELECT name, setting FROM own_settings;
 
 CREATE VIEW pg_type AS
-SELECT * FROM exported_types WHERE oid < 10000;
+SELECT * FROM exported_types;
 
 CREATE VIEW pg_class AS
 SELECT id AS oid, name AS relname, 2200 AS relnamespace, 0 AS reltype, 0 AS reloftype, 10 AS relowner,
