@@ -81,7 +81,7 @@ enum Bench {
     Console(console::Options),
     /// Measure the start, the memory and the wake-ups of a node that nobody uses.
     Idle(idle::Options),
-    /// Compare the build that `cargo install` gives with that of the packages.
+    /// Compare the build that `cargo run --release` gives with that of the packages.
     Builds(builds::Options),
 }
 

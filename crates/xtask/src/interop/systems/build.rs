@@ -15,7 +15,7 @@ pub enum Profile {
     Debug,
     /// The build of the tests, with assertions.
     Checked,
-    /// What `cargo install` gives.
+    /// What `cargo run --release` gives.
     Release,
     /// What the packages have.
     Dist,
