@@ -1,0 +1,163 @@
+//! `cargo xtask weight`: holds the compiled code of each crate, and the number of dependencies, against `budget.toml`.
+//!
+//! It measures the build of the tests. Most of our crates are unoptimised there, so their size is what the compiler has to work through,
+//! with every copy of generic code.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::process::{Command, Stdio};
+
+use anyhow::{Context, Result, ensure};
+use serde::Deserialize;
+
+const FILE: &str = "budget.toml";
+const HEAD: &str = "\
+# What a first build may weigh: `dependencies` counts the crates of others. Each of our crates has KiB of x86-64 code in the build of the tests,
+# and `mainstem` is the whole binary. `cargo xtask weight` checks this file, and `--update` rewrites the lines that fail.
+# Raise a budget in a commit of its own, with the reason.
+";
+const DEPENDENCIES: &str = "dependencies";
+
+/// Options of `cargo xtask weight`.
+#[derive(Debug, clap::Args)]
+pub struct Options {
+    /// Give what doesn't fit a new budget.
+    #[arg(long)]
+    update: bool,
+}
+
+type Weights = BTreeMap<String, u64>;
+
+/// A line of Cargo's JSON output. Only those about a compiled crate have a target.
+#[derive(Deserialize)]
+struct Message {
+    #[serde(default)]
+    package_id: String,
+    target: Option<Target>,
+    #[serde(default)]
+    filenames: Vec<String>,
+}
+
+#[derive(Deserialize)]
+struct Target {
+    name: String,
+}
+
+pub fn run(options: &Options) -> Result<()> {
+    let path = crate::root().join(FILE);
+    let mut budget: Weights = toml::from_str(&std::fs::read_to_string(&path)?).context(FILE)?;
+    let weights = weigh()?;
+    if options.update {
+        let fitting = |(name, weight): (&String, &u64)| match budget.get(name) {
+            Some(old) if objection(name, *weight, Some(*old)).is_none() => (name.clone(), *old),
+            _ => (name.clone(), with_room(name, *weight)),
+        };
+        budget = weights.iter().map(fitting).collect();
+        std::fs::write(&path, HEAD.to_owned() + &toml::to_string(&budget)?)?;
+    }
+    println!("| what | weight | budget |\n|---|--:|--:|");
+    let mut objections = Vec::new();
+    for (name, weight) in &weights {
+        let allowed = budget.get(name).copied();
+        println!("| {name} | {weight} | {} |", allowed.unwrap_or(0));
+        objections.extend(objection(name, *weight, allowed));
+    }
+    ensure!(
+        objections.is_empty(),
+        "{}\ndocs/contributing/builds.md says how to lose weight; `cargo xtask weight --update` changes {FILE}",
+        objections.join("\n")
+    );
+    Ok(())
+}
+
+/// A new budget leaves room for ordinary work, but for no new dependency.
+fn with_room(name: &str, weight: u64) -> u64 {
+    match name {
+        DEPENDENCIES => weight,
+        _ => weight + weight / 20 + 50,
+    }
+}
+
+/// A budget that is far too high fails too, or it would hide the next growth.
+fn objection(name: &str, weight: u64, budget: Option<u64>) -> Option<String> {
+    let problem = match budget {
+        None => "has no budget",
+        Some(budget) if weight > budget => "is over its budget",
+        Some(budget) if with_room(name, with_room(name, weight)) < budget => "needs a lower budget",
+        Some(_) => return None,
+    };
+    Some(format!("{name} {problem}: it weighs {weight}"))
+}
+
+fn weigh() -> Result<Weights> {
+    let mut build = crate::cargo();
+    build
+        .args(["build", "--quiet", "--bin", "mainstem"])
+        .args(["--message-format", "json-render-diagnostics"])
+        .args(crate::CHECKED)
+        .current_dir(crate::root());
+    let (mut weights, mut dependencies) = (Weights::new(), BTreeSet::new());
+    for line in output(&mut build)?.lines() {
+        let message: Message = serde_json::from_str(line)?;
+        let (Some(target), Some(file)) = (message.target, message.filenames.first()) else {
+            continue;
+        };
+        if !message.package_id.starts_with("path+") {
+            dependencies.insert(message.package_id);
+        } else if target.name.starts_with("mainstem") && cfg!(target_arch = "x86_64") {
+            let symbols = output(Command::new("nm").args(["--portability", "--quiet", file]))?;
+            let name = target.name.trim_start_matches("mainstem_");
+            weights.insert(name.to_owned(), code_bytes(&symbols) >> 10);
+        }
+    }
+    weights.insert(DEPENDENCIES.to_owned(), dependencies.len() as u64);
+    Ok(weights)
+}
+
+fn output(command: &mut Command) -> Result<String> {
+    let name = format!("{command:?}");
+    let output = command
+        .stderr(Stdio::inherit())
+        .output()
+        .context(name.clone())?;
+    ensure!(output.status.success(), "{name} failed");
+    Ok(String::from_utf8(output.stdout)?)
+}
+
+/// Adds up the functions in the output of `nm`. Each counts once, so the number of codegen units doesn't matter.
+fn code_bytes(symbols: &str) -> u64 {
+    let functions = symbols.lines().filter_map(|line| {
+        let [name, "t" | "T" | "W", _, size] = Vec::from_iter(line.split(' '))[..] else {
+            return None;
+        };
+        Some((name, u64::from_str_radix(size, 16).ok()?))
+    });
+    BTreeMap::from_iter(functions).values().sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_functions_count_and_each_once() {
+        let symbols = "a.rlib[0.o]:\nf T 0 10\ng t 0 a\ndata R 0 100\nother U         \na.rlib[1.o]:\ng t 0 a\n";
+        assert_eq!(code_bytes(symbols), 26);
+    }
+
+    #[test]
+    fn a_weight_must_be_near_its_budget() {
+        for (name, weight, budget, fits) in [
+            ("sql", 10_000, Some(10_000), true),
+            ("sql", 10_001, Some(10_000), false),
+            ("sql", 9_000, Some(10_000), true),
+            ("sql", 8_000, Some(10_000), false),
+            ("sql", 1, None, false),
+            (DEPENDENCIES, 600, Some(600), true),
+            (DEPENDENCIES, 599, Some(600), false),
+            (DEPENDENCIES, 601, Some(600), false),
+        ] {
+            let found = objection(name, weight, budget);
+            assert_eq!(found.is_none(), fits, "{name} {weight}: {found:?}");
+        }
+    }
+}
