@@ -15,11 +15,11 @@ use tokio::task::JoinSet;
 use crate::audit::Auditor;
 use crate::authorization::Access;
 use crate::contract::author::record_author;
+use crate::deployment::Sender;
 use crate::listeners::OpenListener;
 use crate::logins::UsedCredential;
 use crate::metrics::{Account, CoreCounters};
 use crate::node::Node;
-use crate::node::forwarding::{Sender, forward};
 use crate::queues::ConnectionId;
 use crate::quota::Usage;
 use crate::response_budget::ResponseBudget;
@@ -83,7 +83,7 @@ impl RequestContext {
 
     /// True if changes of the metadata must go to the active controller: this node is a member, and no node has forwarded the request.
     pub(crate) fn must_forward(&self) -> bool {
-        self.node.peers.is_some() && !self.listener.is_cluster()
+        self.node.deployment.is_member() && !self.listener.is_cluster()
     }
 
     /// Sends a request to the active controller in the caller's name.
@@ -92,14 +92,13 @@ impl RequestContext {
         request: &Q,
         version: i16,
     ) -> Result<Q::Response, ErrorCode> {
-        let leaders = self.node.leaders().ok_or(ErrorCode::NotController)?;
         let sender = Sender {
             caller: &self.caller,
             grants: self.access.hand_over(),
             client_id: self.client_id.clone(),
             version,
         };
-        forward(&leaders, sender, request).await
+        self.node.deployment.forward(sender, request).await
     }
 
     /// Changes the metadata for the caller, and records that in the audit log.
@@ -119,10 +118,8 @@ impl RequestContext {
             }
             decision
         };
-        self.node
-            .controller
-            .change_audited(self.auditor(), decide)
-            .await
+        let witness = self.auditor().map(Auditor::witness);
+        self.node.deployment.change(witness, decide).await
     }
 
     /// The client's quota for creating and deleting partitions. Clients that know the error for an excess set `may_reject`.

@@ -16,6 +16,7 @@ use mainstem_storage::{Repair, in_parallel};
 use crate::config::{Properties, effective, log_config, warn_of_idle_values};
 use crate::connection_limits::Connections;
 use crate::coordinators::{GroupCoordinator, ShareStates, TransactionCoordinator};
+use crate::deployment::Deployment;
 use crate::housekeeping::Housekeeping;
 use crate::limits::SYNC_THREADS;
 use crate::listeners::Listeners;
@@ -29,13 +30,11 @@ use crate::sync::SyncQueue;
 #[derive(Debug)]
 pub(crate) struct Applier {
     pub(crate) node_id: i32,
-    /// `None` on a lone node, which leads every partition.
-    pub(crate) incarnation: Option<Uuid>,
+    pub(crate) deployment: Deployment,
     /// The properties that the node was started with.
     pub(crate) properties: Properties,
     /// The published image. Only [`Self::apply`] replaces it.
     pub(crate) metadata: Arc<ArcSwap<MetadataImage>>,
-    pub(crate) published: tokio::sync::watch::Sender<()>,
     pub(crate) partitions: Arc<Partitions>,
     pub(crate) log_dirs: Arc<LogDirs>,
     pub(crate) sync: Arc<SyncQueue>,
@@ -80,7 +79,7 @@ impl Applier {
         let affected = self.affected_topics(image, changed);
         let has_new_roles = self.assign_roles(image, &affected);
         self.metadata.store(Arc::new(image.clone()));
-        self.published.send_replace(());
+        self.deployment.published.send_replace(());
         // This follows the publication, because fetchers and the Fetch of a follower read the published image.
         self.resume_replication(image, &affected, has_new_roles || has_removed);
         if changed
@@ -131,7 +130,7 @@ impl Applier {
 
     /// The topics whose roles may have changed. Roles also depend on the brokers, and on `min.insync.replicas`.
     fn affected_topics(&self, image: &MetadataImage, changed: &Changed) -> BTreeSet<Uuid> {
-        if self.incarnation.is_none() {
+        if !self.deployment.is_member() {
             return BTreeSet::new();
         }
         let mut configs = changed.configs.iter();
@@ -152,7 +151,7 @@ impl Applier {
 
     /// Returns true if a replica has a new leader, or a new leader epoch.
     fn assign_roles(&self, image: &MetadataImage, topics: &BTreeSet<Uuid>) -> bool {
-        let Some(incarnation) = self.incarnation else {
+        let Some(incarnation) = self.deployment.incarnation() else {
             return false;
         };
         let mut has_changed = false;
@@ -230,12 +229,12 @@ impl Applier {
         })?;
         for (index, opened) in missing.into_iter().zip(logs) {
             repairs.extend(opened.repair);
-            let start = match self.incarnation {
-                Some(_) => Start::Idle {
+            let start = match self.deployment.is_member() {
+                true => Start::Idle {
                     high_watermark: opened.high_watermark,
                     lag_ms_max: self.properties.number("replica.lag.time.max.ms"),
                 },
-                None => Start::Alone {
+                false => Start::Alone {
                     leader_epoch: topic.partition(index).map_or(0, |it| it.leader_epoch),
                 },
             };
@@ -258,7 +257,7 @@ impl Applier {
 
     fn is_here(&self, topic: &Topic, index: i32) -> bool {
         let state = topic.partition(index);
-        self.incarnation.is_none() || state.is_some_and(|it| it.replicas.contains(&self.node_id))
+        !self.deployment.is_member() || state.is_some_and(|it| it.replicas.contains(&self.node_id))
     }
 
     /// The properties, including changes made while the node runs.

@@ -3,7 +3,6 @@
 //! This module starts nothing. [`crate::lifecycle`] creates the node, and handlers reach it through [`crate::context::RequestContext`].
 
 mod dead_letters;
-pub(crate) mod forwarding;
 mod internal_topics;
 mod share_work;
 
@@ -12,11 +11,11 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use mainstem_coordinator::group::{GroupType, Refusal};
-use mainstem_metadata::control::{BrokerConfigError, TopicDefaults, allocate_producer_ids};
+use mainstem_metadata::control::{BrokerConfigError, TopicDefaults};
 use mainstem_metadata::{ConfigResource, MetadataImage, Topic};
-use mainstem_protocol::messages::AllocateProducerIdsRequest;
+use mainstem_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse};
 use mainstem_protocol::{ErrorCode, Str};
-use tokio::sync::{SetOnce, watch};
+use tokio::sync::SetOnce;
 
 use crate::audit::Audit;
 use crate::authorization::Authorizer;
@@ -26,11 +25,10 @@ use crate::config::{
 };
 use crate::connection_limits::Connections;
 use crate::contract::ContractChecker;
-use crate::controller::Controller;
 use crate::coordinators::{GroupCoordinator, ShareStates, TransactionCoordinator};
+use crate::deployment::{Deployment, ProducerIds};
 use crate::fetch_sessions::FetchSessions;
 use crate::housekeeping::Housekeeping;
-use crate::leaders::Leaders;
 use crate::listeners::Listeners;
 use crate::log_dirs::LogDirs;
 use crate::logins::Passwords;
@@ -39,8 +37,6 @@ use crate::metrics::Metrics;
 use crate::offload::Offloads;
 use crate::partition::Leadership;
 use crate::partitions::{Partitions, TopicKey};
-use crate::peers::Peers;
-use crate::producer_ids::ProducerIds;
 use crate::queues::Queues;
 use crate::quota::{CopyThrottles, Quotas};
 use crate::space::DiskSpace;
@@ -57,13 +53,11 @@ pub(crate) struct Node {
     pub(crate) passwords: Arc<Passwords>,
     pub(crate) log_dirs: Arc<LogDirs>,
     pub(crate) metadata: Arc<ArcSwap<MetadataImage>>,
-    /// Gets a value after each new image.
-    pub(crate) published: watch::Sender<()>,
     pub(crate) partitions: Arc<Partitions>,
     pub(crate) sync: Arc<SyncQueue>,
     /// `None` if ACLs are off.
     pub(crate) authorizer: Option<Arc<Authorizer>>,
-    pub(crate) controller: Controller,
+    pub(crate) deployment: Deployment,
     pub(crate) groups: Arc<GroupCoordinator>,
     pub(crate) share_states: ShareStates,
     pub(crate) transactions: Arc<TransactionCoordinator>,
@@ -89,10 +83,6 @@ pub(crate) struct Node {
     pub(crate) telemetry: Arc<Telemetry>,
     /// Limits the log lines about clients of a group protocol that is off.
     pub(crate) disabled_protocols: Warnings,
-    /// `None` on a lone node.
-    pub(crate) peers: Option<Arc<Peers>>,
-    /// The epoch of a lone node's registration.
-    pub(crate) broker_epoch: i64,
 }
 
 impl Node {
@@ -129,21 +119,25 @@ impl Node {
         }
     }
 
-    /// The way to the partitions that other nodes lead. `None` on a lone node.
-    pub(crate) fn leaders(&self) -> Option<Leaders> {
-        Leaders::of(self.peers.as_ref(), &self.metadata, &self.published)
+    /// Creates topics for the node itself. Returns once the image has them.
+    pub(crate) async fn create_topics(
+        &self,
+        request: CreateTopicsRequest,
+    ) -> Result<CreateTopicsResponse, ErrorCode> {
+        self.deployment
+            .create_topics(request, self.topic_defaults())
+            .await
+    }
+
+    /// Waits for an image that fulfils a condition.
+    pub(crate) async fn image_where(&self, is_met: impl Fn(&MetadataImage) -> bool) {
+        let mut published = self.deployment.published.subscribe();
+        let _ = published.wait_for(|()| is_met(&self.metadata.load())).await;
     }
 
     /// Makes sure that there are spare producer ids.
     pub(crate) async fn prepare_producer_ids(&self) -> Result<(), ErrorCode> {
-        let (id, epoch) = (self.node_id, self.broker_epoch);
-        let allocate = async || {
-            if let Some(peers) = &self.peers {
-                return request_producer_ids(peers).await;
-            }
-            let decide = move |image: &MetadataImage| allocate_producer_ids(image, id, epoch);
-            self.controller.change(decide).await
-        };
+        let allocate = async || self.deployment.allocate_producer_ids().await;
         self.producer_ids.prepare(allocate).await
     }
 
@@ -227,21 +221,5 @@ impl Node {
     /// The properties, including changes made while the node runs.
     pub(crate) fn effective(&self, image: &MetadataImage) -> Properties {
         effective(&self.config.properties, image, self.node_id)
-    }
-}
-
-/// Asks the active controller for a block. Returns its first id, and the first id after it.
-async fn request_producer_ids(peers: &Peers) -> Result<(i64, i64), ErrorCode> {
-    let request = AllocateProducerIdsRequest {
-        broker_id: peers.node_id,
-        broker_epoch: peers.broker_epoch(),
-    };
-    match peers.ask_controller(&request, 0).await {
-        Ok(block) if block.error_code == 0 => Ok((
-            block.producer_id_start,
-            block.producer_id_start + i64::from(block.producer_id_len),
-        )),
-        // Every client retries this error.
-        Ok(_) | Err(_) => Err(ErrorCode::CoordinatorLoadInProgress),
     }
 }

@@ -16,12 +16,11 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use mainstem_access::{AuditAction, AuditEvent, Caller, Surface};
-use mainstem_metadata::MetadataImage;
-use mainstem_protocol::messages::MetadataRecord;
 use mainstem_stdx::lock;
 use tokio::sync::Notify;
 
 use crate::clock::now_ms;
+use crate::deployment::Witness;
 use crate::metrics::{Text, of};
 use backlog::Backlog;
 
@@ -108,23 +107,22 @@ impl Auditor {
     }
 
     /// Describes what `records` change in `image`. Call the result with true once they are committed, or with false if that is unknown.
-    pub(crate) fn prepare(
-        self,
-        image: &MetadataImage,
-        records: &[MetadataRecord],
-    ) -> impl FnOnce(bool) + Send + use<> {
-        let actions = changes::describe(image, records);
-        move |is_confirmed| {
-            for mut action in actions {
-                if let (false, AuditAction::Changed { after, .. }) = (is_confirmed, &mut action) {
-                    *after = Some(format!(
-                        "unconfirmed: {}",
-                        after.as_deref().unwrap_or("deleted")
-                    ));
+    pub(crate) fn witness(self) -> Witness {
+        Box::new(move |image, records| {
+            let actions = changes::describe(image, records);
+            Box::new(move |is_confirmed| {
+                for mut action in actions {
+                    if let (false, AuditAction::Changed { after, .. }) = (is_confirmed, &mut action)
+                    {
+                        *after = Some(format!(
+                            "unconfirmed: {}",
+                            after.as_deref().unwrap_or("deleted")
+                        ));
+                    }
+                    self.record(action);
                 }
-                self.record(action);
-            }
-        }
+            })
+        })
     }
 
     /// Announces a change that another task carries out.

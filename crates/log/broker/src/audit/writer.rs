@@ -17,7 +17,7 @@ use super::backlog::{Entry, Lane};
 use super::cloud_event::{CONTENT_TYPE, cloud_event};
 use crate::clock::{now_ms, random_uuid};
 use crate::config::Properties;
-use crate::leaders::Leaders;
+use crate::deployment::Deployment;
 use crate::limits::{AUDIT_BATCH_ENTRIES, AUDIT_MINUTE, AUDIT_RETRY};
 use crate::partition::{Conditions, PartitionError};
 use crate::partitions::Partitions;
@@ -74,7 +74,7 @@ enum WriteError {
 pub(crate) struct AuditWriter {
     pub(crate) audit: Arc<Audit>,
     pub(crate) partitions: Arc<Partitions>,
-    pub(crate) leaders: Option<Leaders>,
+    pub(crate) deployment: Deployment,
     pub(crate) space: Arc<DiskSpace>,
     /// The `source` of the events.
     pub(crate) source: String,
@@ -144,8 +144,8 @@ impl AuditWriter {
         if partition.is_some() && !may_use_reserve(AUDIT_TOPIC, lane as i32) {
             self.space.take(batch.len())?;
         }
-        if let Some(leaders) = &self.leaders {
-            return self.commit(leaders, lane as i32, batch).await;
+        if self.deployment.is_member() {
+            return self.commit(lane as i32, batch).await;
         }
         let partition = partition.ok_or(WriteError::NotOpen)?;
         partition.append_internal(batch, Conditions::default())?;
@@ -153,18 +153,18 @@ impl AuditWriter {
     }
 
     /// Waits as long as the partition lacks a leader or replicas. New events stay in the backlog meanwhile.
-    async fn commit(&self, leaders: &Leaders, index: i32, batch: Bytes) -> Result<(), WriteError> {
+    async fn commit(&self, index: i32, batch: Bytes) -> Result<(), WriteError> {
         loop {
             let written = match (
                 self.partitions.led(AUDIT_TOPIC, index),
-                leaders.elsewhere(AUDIT_TOPIC, index),
+                self.deployment.elsewhere(AUDIT_TOPIC, index),
             ) {
                 (Some(led), _) => match led.append_internal(batch.clone(), Conditions::default()) {
                     Ok((appended, _)) => led.committed_on_control(appended.last + 1).await,
                     Err(error) => Err(error.code()),
                 },
                 (None, Some(leader)) => {
-                    leaders
+                    self.deployment
                         .produce(leader, (AUDIT_TOPIC, index), batch.clone())
                         .await
                 }

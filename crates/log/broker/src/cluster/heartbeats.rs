@@ -49,7 +49,10 @@ impl Heartbeats {
 
     /// Returns `Some` if no more heartbeats are needed, and `None` if the link has failed.
     async fn beat_on(&self, mut link: Link) -> Option<()> {
-        let (mut phase, mut published) = (self.phase.subscribe(), self.node.published.subscribe());
+        let (mut phase, mut published) = (
+            self.phase.subscribe(),
+            self.node.deployment.published.subscribe(),
+        );
         let mut deposed = std::pin::pin!(self.peers.dialer.deposed(&link));
         loop {
             let request = self.request(*phase.borrow_and_update());

@@ -22,7 +22,7 @@ use super::limits::{
 use super::meeting::{Base, given_time};
 use super::voter::{Voter, VoterThreads, until_fault};
 use crate::config::Durability;
-use crate::controller::Controller;
+use crate::deployment::OwnVoter;
 use crate::follow::Applier;
 use crate::net::Entrance;
 use crate::node::Node;
@@ -58,10 +58,9 @@ impl Drop for ObserverThread {
 }
 
 impl Joined {
-    /// Sends decisions to this node's voter. They succeed while it is the active controller.
-    pub(crate) fn controller(&self) -> Controller {
+    pub(crate) fn own_voter(&self) -> OwnVoter {
         let voter = self.voter.voter.clone();
-        Controller::of_quorum(move |step| voter.tell(Input::Change(step)))
+        OwnVoter(Arc::new(move |step| voter.tell(Input::Change(step))))
     }
 
     /// Makes the next registration present no epoch, which takes the node out of every ELR.

@@ -19,17 +19,15 @@ mod snapshots;
 mod upkeep;
 
 use std::collections::BTreeSet;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, TrySendError, sync_channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::time::Duration;
 
 use bytes::Bytes;
-use mainstem_metadata::control::Decision;
 use mainstem_metadata::stream::{RECORDS_PER_BATCH, encode_records};
 use mainstem_metadata::{ApplyError, Changed, MetadataImage};
 use mainstem_protocol::messages::MetadataRecord;
 use mainstem_protocol::{ErrorCode, Uuid};
 use mainstem_quorum::{Reply, Step};
-use tokio::sync::oneshot;
 
 pub use import::{ImportError, ImportedSecurity};
 pub(crate) use metadata_log::{
@@ -38,43 +36,12 @@ pub(crate) use metadata_log::{
 };
 pub(crate) use upkeep::SnapshotLimits;
 
-use crate::audit::Auditor;
+use crate::deployment::Command;
 use crate::follow::Applier;
 use crate::limits::{CHECKPOINT, CONTROLLER_MAILBOX, DISK_LOOK};
 
 /// The maximum number of commands that share one sync.
 const COMMANDS_PER_SYNC: usize = 64;
-
-enum Command {
-    Change(Step),
-    Stop,
-}
-
-/// Sends decisions to the thread that makes them.
-#[derive(Clone)]
-pub(crate) struct Controller(Decider);
-
-#[derive(Clone)]
-enum Decider {
-    Alone(SyncSender<Command>),
-    /// A member's voter.
-    Quorum(std::sync::Arc<dyn Fn(Step) + Send + Sync>),
-}
-
-impl std::fmt::Debug for Controller {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Controller")
-    }
-}
-
-impl std::fmt::Debug for Command {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match self {
-            Self::Change(_) => "Change",
-            Self::Stop => "Stop",
-        })
-    }
-}
 
 /// Receives commands on the controller's thread.
 #[derive(Debug)]
@@ -93,63 +60,9 @@ impl Mailbox {
     }
 }
 
-pub(crate) fn mailbox() -> (Controller, Mailbox) {
+pub(crate) fn mailbox() -> (SyncSender<Command>, Mailbox) {
     let (commands, receiver) = sync_channel(CONTROLLER_MAILBOX);
-    (Controller(Decider::Alone(commands)), Mailbox(receiver))
-}
-
-impl Controller {
-    pub(crate) fn of_quorum(decide: impl Fn(Step) + Send + Sync + 'static) -> Self {
-        Self(Decider::Quorum(std::sync::Arc::new(decide)))
-    }
-
-    /// Calls `decide` on the current image. Returns its response once the records are committed and in effect.
-    pub(crate) async fn change<R: Send + 'static>(
-        &self,
-        decide: impl FnOnce(&MetadataImage) -> Decision<R> + Send + 'static,
-    ) -> Result<R, ErrorCode> {
-        self.change_audited(None, decide).await
-    }
-
-    /// Like [`Self::change`], with audit events. The controller's thread records them, because the client may have disconnected by then.
-    pub(crate) async fn change_audited<R: Send + 'static>(
-        &self,
-        auditor: Option<Auditor>,
-        decide: impl FnOnce(&MetadataImage) -> Decision<R> + Send + 'static,
-    ) -> Result<R, ErrorCode> {
-        let (sender, receiver) = oneshot::channel();
-        let step: Step = Box::new(move |image| {
-            let Decision { records, response } = decide(image);
-            let audit = auditor.map(|auditor| auditor.prepare(image, &records));
-            let reply: Reply = Box::new(move |result| {
-                // After a timeout, the next controller may still commit the records.
-                if let (Some(audit), Ok(()) | Err(ErrorCode::RequestTimedOut)) = (audit, result) {
-                    audit(result.is_ok());
-                }
-                let _ = sender.send(result.map(|()| response));
-            });
-            (records, reply)
-        });
-        let sent = match &self.0 {
-            Decider::Alone(commands) => commands.try_send(Command::Change(step)),
-            Decider::Quorum(decide) => {
-                decide(step);
-                Ok(())
-            }
-        };
-        match sent {
-            Ok(()) => receiver.await.unwrap_or(Err(ErrorCode::NotController)),
-            Err(TrySendError::Full(_)) => Err(ErrorCode::RequestTimedOut),
-            Err(TrySendError::Disconnected(_)) => Err(ErrorCode::NotController),
-        }
-    }
-
-    /// Tells a lone node's thread to end.
-    pub(crate) fn stop(&self) {
-        if let Decider::Alone(commands) = &self.0 {
-            let _ = commands.send(Command::Stop);
-        }
-    }
+    (commands, Mailbox(receiver))
 }
 
 /// Runs the controller until it's stopped. Returns the metadata log, so that the caller can close it.

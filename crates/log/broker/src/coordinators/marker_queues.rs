@@ -16,7 +16,7 @@ use mainstem_protocol::messages::write_txn_markers_response::WritableTxnMarkerRe
 use mainstem_stdx::lock;
 use tokio::sync::{Semaphore, oneshot};
 
-use crate::leaders::Leaders;
+use crate::deployment::Deployment;
 use crate::limits::{MARKER_REQUEST_PARTITIONS, MARKER_REQUESTS_MAX, MARKER_WAIT};
 use crate::partition::Marker;
 
@@ -43,16 +43,17 @@ struct Queue {
 /// The queues of a member, by node id.
 #[derive(Debug)]
 pub(super) struct MarkerQueues {
-    pub(super) leaders: Leaders,
+    pub(super) deployment: Deployment,
     queues: Mutex<BTreeMap<i32, Arc<Queue>>>,
 }
 
 impl MarkerQueues {
-    pub(super) fn new(leaders: Leaders) -> Self {
-        Self {
-            leaders,
+    /// `None` on a lone node.
+    pub(super) fn of(deployment: &Deployment) -> Option<Self> {
+        deployment.is_member().then(|| Self {
+            deployment: deployment.clone(),
             queues: Mutex::default(),
-        }
+        })
     }
 
     /// Queues a marker. The receiver fails if the request does. Dropping it withdraws a marker that wasn't sent yet.
@@ -79,12 +80,12 @@ impl MarkerQueues {
             reply,
         });
         // Each entry adds a task, and each task takes at least one entry if there is any. So none is left behind.
-        let leaders = self.leaders.clone();
+        let deployment = self.deployment.clone();
         tokio::spawn(async move {
             let _in_flight = queue.requests.acquire().await;
             let entries = next_request(&mut lock(&queue.entries));
             if !entries.is_empty() {
-                write(&leaders, node_id, entries).await;
+                write(&deployment, node_id, entries).await;
             }
         });
         codes
@@ -108,11 +109,14 @@ fn next_request(queue: &mut VecDeque<Entry>) -> Vec<Entry> {
     taken
 }
 
-async fn write(leaders: &Leaders, node_id: i32, entries: Vec<Entry>) {
+async fn write(deployment: &Deployment, node_id: i32, entries: Vec<Entry>) {
     let request = WriteTxnMarkersRequest {
         markers: entries.iter().map(writable).collect(),
     };
-    let Ok(response) = leaders.call(node_id, &request, VERSION, MARKER_WAIT).await else {
+    let Ok(response) = deployment
+        .call(node_id, &request, VERSION, MARKER_WAIT)
+        .await
+    else {
         return;
     };
     let results = response.markers.into_iter();

@@ -16,7 +16,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::marker_queues::MarkerQueues;
 use super::{Commit, GroupCoordinator, OFFSETS_TOPIC, ShardContext};
-use crate::leaders::partition_state;
+use crate::deployment::partition_state;
 use crate::limits::{MARKER_PAUSE_MAX, MARKER_PAUSE_MIN, MARKER_WAIT, TURN_ENTRIES};
 use crate::partition::Marker;
 use crate::partitions::Partitions;
@@ -40,7 +40,7 @@ impl MarkerWriter {
             metadata: context.metadata.clone(),
             partitions: context.partitions.clone(),
             groups,
-            queues: context.leaders.clone().map(MarkerQueues::new).map(Arc::new),
+            queues: MarkerQueues::of(&context.deployment).map(Arc::new),
         }
     }
 
@@ -98,7 +98,7 @@ impl MarkerWriter {
         mut left: Vec<TopicPartition>,
         marker: Marker,
     ) -> Results {
-        let mut images = queues.leaders.published.subscribe();
+        let mut images = queues.deployment.published.subscribe();
         let mut results = Vec::with_capacity(left.len());
         let mut pause = MARKER_PAUSE_MIN;
         loop {
@@ -138,7 +138,7 @@ impl MarkerWriter {
         let mut results = Vec::with_capacity(partitions.len());
         let (mut here, mut elsewhere) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
         for partition in partitions {
-            match queues.leaders.elsewhere(&partition.0, partition.1) {
+            match queues.deployment.elsewhere(&partition.0, partition.1) {
                 Some(leader) => elsewhere.entry(leader).or_default().push(partition),
                 None => here.push(partition),
             }

@@ -43,12 +43,11 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::task::AbortHandle;
 
 use crate::config::Properties;
-use crate::leaders::{Leaders, partition_state};
+use crate::deployment::{Deployment, ProducerIds, partition_state};
 use crate::limits::{SHARD_LOADS, SHARD_MAILBOX};
 use crate::offload::Offload;
 use crate::partition::{Conditions, Leadership};
 use crate::partitions::Partitions;
-use crate::producer_ids::ProducerIds;
 
 /// What the driver needs to know about a state machine.
 pub(crate) trait Machine:
@@ -194,30 +193,28 @@ pub(crate) struct ShardContext {
     metadata: Arc<ArcSwap<MetadataImage>>,
     partitions: Arc<Partitions>,
     producer_ids: Arc<ProducerIds>,
-    /// `None` on a lone node.
-    leaders: Option<Leaders>,
+    deployment: Deployment,
 }
 
 impl ShardContext {
     pub(crate) fn new(
         control: &Handle,
-        (properties, node_id): (&Properties, i32),
-        metadata: &Arc<ArcSwap<MetadataImage>>,
+        properties: &Properties,
+        deployment: &Deployment,
         partitions: &Arc<Partitions>,
         producer_ids: &Arc<ProducerIds>,
-        leaders: Option<Leaders>,
     ) -> Self {
         Self {
             control: control.clone(),
             source: Arc::new(cluster::ClusterSource {
-                metadata: metadata.clone(),
+                metadata: deployment.metadata.clone(),
                 properties: properties.clone(),
-                node_id,
+                node_id: deployment.node_id,
             }),
-            metadata: metadata.clone(),
+            metadata: deployment.metadata.clone(),
             partitions: partitions.clone(),
             producer_ids: producer_ids.clone(),
-            leaders,
+            deployment: deployment.clone(),
         }
     }
 }
@@ -280,7 +277,7 @@ impl<M: Machine> Coordinator<M> {
             let led = partitions.led(M::TOPIC, *index);
             led.is_some_and(|partition| shard.belongs_to(&partition))
         });
-        if self.context.leaders.is_some() {
+        if self.context.deployment.is_member() {
             self.start();
         }
     }
@@ -317,7 +314,7 @@ impl<M: Machine> Coordinator<M> {
             settings: self.settings.clone(),
             image,
             source: self.context.source.clone(),
-            is_member: self.context.leaders.is_some(),
+            is_member: self.context.deployment.is_member(),
             producer_ids: self.context.producer_ids.clone(),
             tools: self.tools.clone(),
             inputs: ShardInputs {
@@ -392,12 +389,13 @@ impl<M: Machine> Coordinator<M> {
     /// The partitions that the image lets this node lead.
     pub(crate) fn led_indexes(&self) -> Vec<i32> {
         let all = 0..self.partition_count();
-        let Some(leaders) = &self.context.leaders else {
+        let deployment = &self.context.deployment;
+        if !deployment.is_member() {
             return all.collect();
-        };
+        }
         let image = self.context.metadata.load();
         let leader = |index| partition_state(&image, M::TOPIC, index).map(|state| state.leader);
-        all.filter(|index| leader(*index) == Some(leaders.peers.node_id))
+        all.filter(|index| leader(*index) == Some(deployment.node_id))
             .collect()
     }
 
@@ -410,7 +408,7 @@ impl<M: Machine> Coordinator<M> {
         for index in self.led_indexes() {
             replies.push(match self.ask_shard(index, input.clone()).await {
                 // The shard has just ended. The client has no key to find another coordinator for, so it must ask again.
-                Err(ErrorCode::NotCoordinator) if self.context.leaders.is_some() => {
+                Err(ErrorCode::NotCoordinator) if self.context.deployment.is_member() => {
                     return Err(ErrorCode::CoordinatorLoadInProgress);
                 }
                 reply => reply?,

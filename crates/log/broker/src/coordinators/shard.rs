@@ -19,10 +19,10 @@ use super::cluster::{ClusterSource, ImageView};
 use super::load::{LoadError, load};
 use super::{Commit, Machine, Message, ShardInputs};
 use crate::clock::{now_ms, random_bytes};
+use crate::deployment::ProducerIds;
 use crate::limits::{SHARD_COMMIT_WAIT, SHARD_LOAD_WAIT};
 use crate::offload::Offload;
 use crate::partition::{Conditions, Lack, Leadership};
-use crate::producer_ids::ProducerIds;
 
 /// With fewer waiting requests than this, those of disconnected clients aren't removed.
 const WAITING_MIN: usize = 64;

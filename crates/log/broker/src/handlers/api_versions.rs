@@ -82,7 +82,7 @@ pub(crate) async fn handle(
             &request.client_software_name,
             &request.client_software_version,
         );
-        let is_member = cx.node.peers.is_some();
+        let is_member = cx.node.deployment.is_member();
         // Old clients can't read a lowest level of 0, so versions below 4 omit such features (KAFKA-17492).
         let supported = supported_features(is_member)
             .filter(|feature| cx.version >= 4 || feature.min > 0)

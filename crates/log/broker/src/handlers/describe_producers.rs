@@ -11,7 +11,7 @@ use mainstem_storage::ProducerEntry;
 
 use crate::authorization::{Check, denial_message};
 use crate::context::{RequestContext, Staged};
-use crate::leaders::partition_state;
+use crate::deployment::partition_state;
 
 /// Memory for one partition of the response, and for each of its producers.
 const ENTRY_BYTES: usize = 256;
@@ -88,7 +88,8 @@ fn partition(
 
 /// Whether the partition exists, although a member has no replica of it.
 pub(super) fn is_elsewhere(cx: &RequestContext, topic: &str, index: i32) -> bool {
-    cx.node.peers.is_some() && partition_state(&cx.node.metadata.load(), topic, index).is_some()
+    cx.node.deployment.is_member()
+        && partition_state(&cx.node.metadata.load(), topic, index).is_some()
 }
 
 fn state(producer_id: i64, entry: &ProducerEntry) -> ProducerState {

@@ -23,7 +23,7 @@ pub(crate) async fn handle(
     let is_valid = matches!(request.topics.as_slice(), [topic]
         if topic.topic_name == *METADATA_TOPIC
             && matches!(topic.partitions.as_slice(), [asked] if asked.partition_index == 0));
-    if let Some(peers) = cx.node.peers.clone().filter(|_| is_valid) {
+    if let Some(peers) = cx.node.deployment.peers().filter(|_| is_valid).cloned() {
         return Staged::pending(async move {
             let described = peers.ask_controller(&request, cx.version).await;
             described.unwrap_or_else(|code| DescribeQuorumResponse {

@@ -24,7 +24,6 @@ use mainstem_protocol::{ErrorCode, Str};
 use super::share_groups::{check_group, message_of};
 use crate::authorization::Check;
 use crate::context::{RequestContext, Staged};
-use crate::leaders::remote_offsets;
 use crate::limits::SHARE_STATE_OPERATIONS;
 use crate::node::Node;
 
@@ -193,13 +192,11 @@ async fn end_offsets(
             ends.insert(key.clone(), offsets.high_watermark);
         }
     }
-    if let Some(leaders) = node.leaders() {
-        let remote = remote_offsets(&leaders, wanted).await;
-        ends.extend(
-            remote
-                .into_iter()
-                .map(|(key, readable)| (key, readable.end)),
-        );
-    }
+    let remote = node.deployment.remote_offsets(wanted).await;
+    ends.extend(
+        remote
+            .into_iter()
+            .map(|(key, readable)| (key, readable.end)),
+    );
     ends
 }

@@ -29,7 +29,7 @@ impl LeaderHints {
     ) -> Option<Followed> {
         let is_fenced = error_code == ErrorCode::FencedLeaderEpoch.code();
         let is_elsewhere = error_code == ErrorCode::NotLeaderOrFollower.code();
-        if !(is_fenced || is_elsewhere) || cx.node.peers.is_none() {
+        if !(is_fenced || is_elsewhere) || !cx.node.deployment.is_member() {
             return None;
         }
         let image = cx.node.metadata.load();

@@ -192,9 +192,9 @@ async fn find(
         _ => {}
     }
     let committed = partition.committed(offsets()?.log_end, cx.core);
-    match cx.node.peers {
-        None => committed.await?,
-        Some(_) => _ = tokio::time::timeout_at(reader.deadline, committed).await,
+    match cx.node.deployment.is_member() {
+        false => committed.await?,
+        true => _ = tokio::time::timeout_at(reader.deadline, committed).await,
     }
     let caught_up = partition.check_caught_up().map_err(|code| match code {
         ErrorCode::OffsetNotAvailable if cx.version < KNOWS_NOT_AVAILABLE => {

@@ -92,12 +92,7 @@ fn missing_topics(cx: &RequestContext, request: &MetadataRequest) -> Vec<Str> {
 /// Creates topics with the default settings. Returns those that couldn't be created, with the reason.
 async fn create(cx: &RequestContext, names: Vec<Str>) -> HashMap<Str, ErrorCode> {
     // Waiting for a controller would hold up the other topics' leaders, and every later response on the connection.
-    if cx
-        .node
-        .peers
-        .as_ref()
-        .is_some_and(|peers| peers.view().leader < 0)
-    {
+    if cx.node.deployment.active_controller().is_none() {
         return HashMap::new();
     }
     let topics = names.iter().map(|name| {
@@ -338,7 +333,7 @@ pub(super) fn leader_and_offline(
     image: &MetadataImage,
     state: &PartitionState,
 ) -> (i32, Vec<i32>) {
-    if cx.node.peers.is_none() {
+    if !cx.node.deployment.is_member() {
         return (state.leader, Vec::new());
     }
     let replicas = state.replicas.iter().copied();

@@ -411,7 +411,7 @@ async fn commit(
 
 /// Names the leaders of the partitions that this node doesn't lead.
 fn with_leaders(cx: &RequestContext, mut response: ProduceResponse) -> ProduceResponse {
-    if cx.node.peers.is_none() || cx.version < NAMES_LEADERS {
+    if !cx.node.deployment.is_member() || cx.version < NAMES_LEADERS {
         return response;
     }
     let mut hints = LeaderHints::default();

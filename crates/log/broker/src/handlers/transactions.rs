@@ -47,12 +47,13 @@ pub(super) async fn include_partitions(
     inclusion: Inclusion,
 ) -> Vec<ErrorCode> {
     let count = request.partitions.len();
-    if let Some(leaders) = cx.node.leaders()
+    let deployment = &cx.node.deployment;
+    if deployment.is_member()
         && let Some(index) = cx.node.transactions.index_of(&request.transactional_id)
-        && let Some(coordinator) = leaders.elsewhere(TRANSACTIONS_TOPIC, index)
+        && let Some(coordinator) = deployment.elsewhere(TRANSACTIONS_TOPIC, index)
     {
         let sent = request_of(&request, inclusion);
-        let called = leaders.call(coordinator, &sent, BETWEEN_NODES, VERIFICATION_WAIT);
+        let called = deployment.call(coordinator, &sent, BETWEEN_NODES, VERIFICATION_WAIT);
         // The box keeps this large future out of every other request.
         return codes_of(
             Box::pin(called).await.unwrap_or_default(),

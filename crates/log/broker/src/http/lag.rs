@@ -19,7 +19,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::clock::age_of;
 use crate::coordinators::{GroupCoordinator, ShareStates};
-use crate::leaders::{Leaders, Readable, remote_offsets};
+use crate::deployment::{Deployment, Readable};
 use crate::limits::{METRICS_LAGS_MAX, METRICS_OFFSETS_WAIT};
 use crate::metrics::Text;
 use crate::partition::{Partition, written_ms};
@@ -109,20 +109,19 @@ pub(super) async fn lags(
     groups: &GroupCoordinator,
     share_states: &ShareStates,
     partitions: &Arc<Partitions>,
-    metadata: &ArcSwap<MetadataImage>,
-    leaders: Option<&Leaders>,
+    deployment: &Deployment,
 ) -> Vec<GroupLag> {
-    let commits = commits(groups, share_states, metadata).await;
+    let commits = commits(groups, share_states, &deployment.metadata).await;
     let wanted = commits.iter().flat_map(|group| &group.offsets);
-    let remote = match leaders {
-        Some(leaders) => {
+    let remote = match deployment.is_member() {
+        true => {
             let wanted = wanted.map(|it| (it.topic.clone(), it.index));
-            remote_offsets(leaders, wanted.collect()).await
+            deployment.remote_offsets(wanted.collect()).await
         }
-        None => Default::default(),
+        false => Default::default(),
     };
     // This reads batch headers, which may block. The current thread also accepts connections and handles heartbeats.
-    let (partitions, is_member) = (partitions.clone(), leaders.is_some());
+    let (partitions, is_member) = (partitions.clone(), deployment.is_member());
     let count = move |group: Commits| {
         let lags = group.offsets.iter().filter_map(|commit| {
             let Commit { topic, index, .. } = commit;

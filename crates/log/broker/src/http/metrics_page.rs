@@ -21,7 +21,7 @@ use crate::clock::uptime_ms;
 use crate::compaction::CompactionState;
 use crate::connection_limits::Connections;
 use crate::coordinators::{GroupCoordinator, ShareStates};
-use crate::leaders::Leaders;
+use crate::deployment::Deployment;
 use crate::log_dirs::LogDirs;
 use crate::memory::Memory;
 use crate::metrics::{Added, Metrics, Text, is_routine, of, process};
@@ -50,8 +50,7 @@ pub(crate) struct MetricsPage {
     pub(crate) compaction: Arc<CompactionState>,
     pub(crate) partitions: Arc<Partitions>,
     pub(crate) metadata: Arc<ArcSwap<MetadataImage>>,
-    /// `None` on a lone node.
-    pub(crate) leaders: Option<Leaders>,
+    pub(crate) deployment: Deployment,
     pub(crate) groups: Arc<GroupCoordinator>,
     pub(crate) share_states: ShareStates,
     pub(crate) queues: Arc<Queues>,
@@ -96,8 +95,7 @@ impl MetricsPage {
             &self.groups,
             &self.share_states,
             &self.partitions,
-            &self.metadata,
-            self.leaders.as_ref(),
+            &self.deployment,
         )
         .await;
         let page = spawn_blocking(move || FullPage {
@@ -122,11 +120,10 @@ impl MetricsPage {
         let mut partitions = self.partitions.all();
         partitions.sort_unstable_by(|a, b| (&a.topic, a.index).cmp(&(&b.topic, b.index)));
         let image = self.metadata.load_full();
-        let peers = self.leaders.as_ref().map(|leaders| &leaders.peers);
         let counts = Counts {
             connections: self.connections.count(),
-            is_controller: peers.is_none_or(|peers| peers.view().leader == self.node_id),
-            is_member: peers.is_some(),
+            is_controller: self.deployment.active_controller() == Some(self.node_id),
+            is_member: self.deployment.is_member(),
             ..Counts::of(&image, &partitions, self.node_id)
         };
         if counts.is_member {
@@ -168,8 +165,8 @@ impl MetricsPage {
         requests(&mut text, &self.metrics);
         disk(&mut text, &self.sync, &self.space);
         process(&mut text);
-        if let Some(leaders) = &self.leaders {
-            cluster::write(&mut text, &leaders.peers, &self.metadata.load());
+        if let Some(peers) = self.deployment.peers() {
+            cluster::write(&mut text, peers, &self.metadata.load());
         }
         topics::write_clients(&mut text, &self.metrics.clients());
         self.telemetry.reports.write_metrics(&mut text, uptime_ms());

@@ -2,19 +2,16 @@
 
 use std::sync::Arc;
 
-use arc_swap::ArcSwap;
-use mainstem_metadata::MetadataImage;
 use mainstem_protocol::Str;
-use tokio::sync::{SetOnce, watch};
+use tokio::sync::SetOnce;
 
 use super::steps::{connections, fetch_sessions};
 use crate::audit::Audit;
 use crate::authorization::Authorizer;
 use crate::config::NodeConfig;
-use crate::controller::Controller;
 use crate::coordinators::{ShardContext, ShareStates, coordinators};
+use crate::deployment::{Deployment, ProducerIds};
 use crate::housekeeping::{self, Chores};
-use crate::leaders::Leaders;
 use crate::listeners::Listeners;
 use crate::log_dirs::LogDirs;
 use crate::logins::Passwords;
@@ -23,8 +20,6 @@ use crate::metrics::Metrics;
 use crate::node::Node;
 use crate::offload::Offloads;
 use crate::partitions::Partitions;
-use crate::peers::Peers;
-use crate::producer_ids::ProducerIds;
 use crate::quota::{CopyThrottles, Quotas};
 use crate::space::DiskSpace;
 use crate::sync::SyncQueue;
@@ -36,12 +31,9 @@ use crate::warnings::Warnings;
 pub(super) struct Found {
     pub(super) config: NodeConfig,
     pub(super) log_dirs: LogDirs,
-    pub(super) metadata: Arc<ArcSwap<MetadataImage>>,
     pub(super) listeners: Listeners,
     pub(super) audit: Arc<Audit>,
-    pub(super) controller: Controller,
-    pub(super) peers: Option<Arc<Peers>>,
-    pub(super) broker_epoch: i64,
+    pub(super) deployment: Deployment,
 }
 
 /// A node without partitions. Only its control runtime runs.
@@ -54,8 +46,8 @@ pub(super) struct Assembly {
 
 impl Assembly {
     pub(super) fn new(found: Found, descriptors: u64) -> std::io::Result<Self> {
-        let (config, log_dirs, metadata) = (found.config, found.log_dirs, found.metadata);
-        let (audit, peers) = (found.audit, found.peers);
+        let (config, log_dirs, deployment) = (found.config, found.log_dirs, found.deployment);
+        let (audit, metadata) = (found.audit, deployment.metadata.clone());
         let journal = log_dirs.new_journal(&config.properties)?;
         let (housekeeping, chores) = housekeeping::mailbox();
         let wakes = Arc::new(Wakeups::new(core_count()));
@@ -64,15 +56,12 @@ impl Assembly {
         let image = metadata.load_full();
         let partitions = Arc::new(Partitions::default());
         let producer_ids = Arc::new(ProducerIds::default());
-        let published = watch::Sender::new(());
-        let leaders = Leaders::of(peers.as_ref(), &metadata, &published);
         let shards = ShardContext::new(
             &control.handle,
-            (&config.properties, log_dirs.meta.node_id),
-            &metadata,
+            &config.properties,
+            &deployment,
             &partitions,
             &producer_ids,
-            leaders,
         );
         let share_states = ShareStates::new(&config.properties, shards.clone());
         let (groups, transactions) = coordinators(&config.properties, shards);
@@ -90,10 +79,9 @@ impl Assembly {
             fetch_sessions: fetch_sessions(&config),
             connections: connections(&config, &image, descriptors),
             metadata,
-            published,
             partitions,
             sync: Arc::new(sync.with_tails(config.properties.tail_bytes())),
-            controller: found.controller,
+            deployment,
             producer_ids,
             housekeeping,
             space: Arc::new(DiskSpace::new(log_dirs.disk.clone(), log_dirs.dir.clone())),
@@ -110,8 +98,6 @@ impl Assembly {
             copying: CopyThrottles::default(),
             quotas: Arc::new(Quotas::new(&config.properties, &image)),
             metrics: Arc::new(Metrics::new(core_count())),
-            peers,
-            broker_epoch: found.broker_epoch,
             config,
             log_dirs: Arc::new(log_dirs),
         });

@@ -12,7 +12,6 @@ use mainstem_stdx::Secret;
 use super::sessions::ClusterSessions;
 use crate::audit::Audit;
 use crate::authorization::Authorizer;
-use crate::leaders::Leaders;
 use crate::logins::Passwords;
 use crate::node::Node;
 
@@ -22,7 +21,7 @@ pub(super) struct NodeAuthority {
     metadata: Arc<ArcSwap<MetadataImage>>,
     passwords: Arc<Passwords>,
     audit: Arc<Audit>,
-    leaders: Option<Leaders>,
+    sessions: Option<Arc<ClusterSessions>>,
     authorizer: Option<Arc<Authorizer>>,
 }
 
@@ -32,7 +31,7 @@ impl NodeAuthority {
             metadata: node.metadata.clone(),
             passwords: node.passwords.clone(),
             audit: node.audit.clone(),
-            leaders: node.leaders(),
+            sessions: ClusterSessions::of(&node.deployment).map(Arc::new),
             authorizer: node.authorizer.clone(),
         }
     }
@@ -66,6 +65,6 @@ impl Authority for NodeAuthority {
     }
 
     fn sessions(&self) -> Option<Arc<dyn SessionStore>> {
-        Some(Arc::new(ClusterSessions(self.leaders.clone()?)))
+        Some(self.sessions.clone()?)
     }
 }

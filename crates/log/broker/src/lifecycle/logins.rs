@@ -12,6 +12,7 @@ use mainstem_web::Gate;
 
 use super::RunningNode;
 use super::authority::NodeAuthority;
+use crate::audit::Auditor;
 use crate::config::PropertyError;
 use crate::logins::OwnLogin;
 use crate::node::Node;
@@ -67,13 +68,19 @@ impl RunningNode {
             records,
             response: (),
         };
-        let controller = self.node.controller.clone();
+        let deployment = self.node.deployment.clone();
         let (sender, receiver) = mpsc::sync_channel(1);
         let auditor = self
             .node
             .audit
             .of(&Caller::new(Principal::node(), Ipv4Addr::LOCALHOST.into()));
-        let change = async move { sender.send(controller.change_audited(auditor, decide).await) };
+        let change = async move {
+            sender.send(
+                deployment
+                    .change(auditor.map(Auditor::witness), decide)
+                    .await,
+            )
+        };
         self.control.handle.spawn(change);
         receiver.recv().unwrap_or(Err(ErrorCode::NotController))
     }

@@ -28,6 +28,7 @@ use crate::audit::{Audit, audit_topic};
 use crate::cluster::{ClusterError, Joined, Lone, Member, Sockets, is_lone};
 use crate::config::{ClusterConfig, Listener, NodeConfig, address_text};
 use crate::controller::mark_as_replicated;
+use crate::deployment::Deployment;
 use crate::limits::{AUDIT_MINUTE, AUDIT_RETRY};
 use crate::listeners::OpenListener;
 use crate::log_dirs::{DataDirError, LogDirs, keep_names, missing_above};
@@ -123,11 +124,8 @@ fn found(
         )),
         config,
         log_dirs,
-        metadata,
         listeners,
-        controller: joined.controller(),
-        peers: Some(Arc::new(peers)),
-        broker_epoch: -1,
+        deployment: Deployment::member(peers, metadata, joined.own_voter()),
     })
 }
 
@@ -149,7 +147,7 @@ fn register(
         .iter()
         .chain([listener])
         .map(|open| open.endpoint.clone());
-    let peers = node.peers.as_ref().expect("a member has peers");
+    let peers = node.deployment.peers().expect("a member has peers");
     let member = joined.register(parts::applier(node), node, peers, endpoints.collect())?;
     Ok((assembly, member, repairs))
 }
@@ -191,7 +189,7 @@ async fn keep_audit_topic(node: Arc<Node>) {
             records: prepare_audit_topic(image, &wanted),
             response: (),
         };
-        let _ = node.controller.change(decide).await;
+        let _ = node.deployment.change(None, decide).await;
         let exists = node.metadata.load().topic(AUDIT_TOPIC).is_some();
         tokio::time::sleep(if exists { AUDIT_MINUTE } else { AUDIT_RETRY }).await;
     }
@@ -200,7 +198,7 @@ async fn keep_audit_topic(node: Arc<Node>) {
 impl RunningNode {
     /// The address of a member's cluster listener, and the number of registered nodes. `None` for a lone node.
     pub fn cluster(&self) -> Option<(String, usize)> {
-        let address = self.node.peers.as_ref()?.dialer.card().address?;
+        let address = self.node.deployment.peers()?.dialer.card().address?;
         Some((address, self.node.metadata.load().brokers().count()))
     }
 
@@ -229,7 +227,7 @@ impl RunningNode {
         let first = node.listeners.iter().next().map(|it| &it.endpoint.name);
         let others = image
             .brokers()
-            .filter(|it| node.peers.is_some() && it.id != node.node_id);
+            .filter(|it| node.deployment.is_member() && it.id != node.node_id);
         let addresses = others.filter_map(|broker| {
             let found = broker.endpoints.iter().find(|it| Some(&it.name) == first)?;
             Some((broker.id, address_text(&found.host, found.port)))

@@ -39,6 +39,7 @@ use crate::config::{Listener, NodeConfig, PropertyError};
 use crate::connection_limits::{open_files_max, raise_descriptor_limit};
 use crate::contract::ContractChecker;
 use crate::controller::{self, MetadataLog, MetadataLogError};
+use crate::deployment::Deployment;
 use crate::limits::DRAIN;
 use crate::listeners::ListenerTlsError;
 use crate::log_dirs::{DataDirError, LogDirs, Replay};
@@ -210,12 +211,9 @@ fn start_alone(
     let found = Found {
         config,
         log_dirs,
-        metadata,
         listeners,
         audit,
-        controller,
-        peers: None,
-        broker_epoch,
+        deployment: Deployment::alone(node_id, broker_epoch, metadata, controller),
     };
     let assembly = Assembly::new(found, descriptors).map_err(thread_error)?;
     let mut repairs: Vec<Repair> = repair.into_iter().collect();
@@ -225,7 +223,9 @@ fn start_alone(
     let applier = parts::applier(&assembly.node);
     let decide = move || controller::run(applier, &commands, metadata_log);
     let plane = ControlPlane::Alone(spawn("controller", decide).map_err(thread_error)?);
-    let mut running = RunningNode::new(assembly, plane, &bound, repairs)?;
+    let deployment = assembly.node.deployment.clone();
+    let mut running = RunningNode::new(assembly, plane, &bound, repairs)
+        .inspect_err(|_| deployment.stop_controller())?;
     running.accept(bound);
     running.finish_start(http, began);
     Ok(running)
@@ -242,7 +242,7 @@ fn checkpoint(node: &Node) -> Result<(), DataDirError> {
 }
 
 fn start_coordinators(node: &Arc<Node>, control: &Core) {
-    if let Some(peers) = &node.peers {
+    if let Some(peers) = node.deployment.peers() {
         crate::replicas::start(node, peers);
     }
     node.groups.start();
@@ -364,7 +364,7 @@ impl RunningNode {
 
     /// Gets a value after each change of the metadata, such as a new topic.
     pub fn metadata_changes(&self) -> watch::Receiver<()> {
-        self.node.published.subscribe()
+        self.node.deployment.published.subscribe()
     }
 
     /// Provides the checker for contracts. Until then, batches for topics with a contract wait.
@@ -386,11 +386,11 @@ impl RunningNode {
         }
         let node = self.node.clone();
         // A member needs its threads to reach the leaders. A lone node's last changes are in the backlog once its controller has stopped.
-        if node.peers.is_some() {
+        if node.deployment.is_member() {
             flush_audit(&node);
         }
         let metadata_log = self.end_threads();
-        if node.peers.is_none() {
+        if !node.deployment.is_member() {
             flush_audit(&node);
         }
         let clean = close_partitions(&node)?;
@@ -399,7 +399,7 @@ impl RunningNode {
                 log.append_many(&fence_and_resign(
                     &node.metadata.load(),
                     node.node_id,
-                    node.broker_epoch,
+                    node.deployment.broker_epoch(),
                 ))?;
                 log.close()?;
             }
@@ -408,11 +408,7 @@ impl RunningNode {
         }
         checkpoint(&node)?;
         if clean {
-            let epoch = node
-                .peers
-                .as_ref()
-                .map_or(node.broker_epoch, |peers| peers.broker_epoch());
-            node.log_dirs.leave_clean(epoch)?;
+            node.log_dirs.leave_clean(node.deployment.broker_epoch())?;
         }
         Ok(())
     }
@@ -439,7 +435,7 @@ impl RunningNode {
         self.node.groups.stop();
         self.node.share_states.shards.stop();
         self.control.stop();
-        self.node.controller.stop();
+        self.node.deployment.stop_controller();
         self.disk_threads.stop(&self.node);
         controller.map(JoinHandle::join)
     }

@@ -17,10 +17,9 @@ use crate::warnings::Warnings;
 pub(super) fn applier(node: &Node) -> Applier {
     Applier {
         node_id: node.node_id,
-        incarnation: node.peers.as_ref().map(|peers| peers.incarnation),
+        deployment: node.deployment.clone(),
         properties: node.config.properties.clone(),
         metadata: node.metadata.clone(),
-        published: node.published.clone(),
         partitions: node.partitions.clone(),
         log_dirs: node.log_dirs.clone(),
         sync: node.sync.clone(),
@@ -76,7 +75,7 @@ pub(super) fn metrics_page(node: &Node) -> MetricsPage {
         log_dirs: node.log_dirs.clone(),
         full_pages: Arc::new(Semaphore::new(METRICS_PAGES_MAX)),
         metadata: node.metadata.clone(),
-        leaders: node.leaders(),
+        deployment: node.deployment.clone(),
         more: node.config.pages.metrics.clone(),
         groups: node.groups.clone(),
         quotas: node.quotas.clone(),
@@ -89,7 +88,7 @@ pub(super) fn audit_writer(node: &Node) -> AuditWriter {
     AuditWriter {
         audit: node.audit.clone(),
         partitions: node.partitions.clone(),
-        leaders: node.leaders(),
+        deployment: node.deployment.clone(),
         space: node.space.clone(),
         source: format!("/mainstem/{}/{}", node.cluster_id, node.node_id),
         warnings: Warnings::default(),

@@ -1,32 +1,49 @@
 //! Keeps the sessions of a cluster's HTTP servers in its metadata.
 
+use std::sync::Arc;
+
 use mainstem_access::{ChangeFuture, SessionChange, SessionStore};
 use mainstem_metadata::control::http_sessions;
 
-use crate::leaders::Leaders;
+use crate::deployment::Deployment;
+use crate::peers::Peers;
 
-#[derive(Debug)]
-pub(super) struct ClusterSessions(pub(super) Leaders);
+#[derive(Clone, Debug)]
+pub(super) struct ClusterSessions {
+    deployment: Deployment,
+    peers: Arc<Peers>,
+}
+
+impl ClusterSessions {
+    /// `None` on a lone node, which keeps its sessions in memory.
+    pub(super) fn of(deployment: &Deployment) -> Option<Self> {
+        Some(Self {
+            peers: deployment.peers()?.clone(),
+            deployment: deployment.clone(),
+        })
+    }
+}
 
 impl SessionStore for ClusterSessions {
     fn get(&self, key: &str) -> Option<String> {
-        http_sessions::get(&self.0.metadata.load(), key).map(ToString::to_string)
+        http_sessions::get(&self.deployment.metadata.load(), key).map(ToString::to_string)
     }
 
     fn all(&self) -> Vec<(String, String)> {
-        let image = self.0.metadata.load();
+        let image = self.deployment.metadata.load();
         let all = http_sessions::all(&image);
         all.map(|(key, text)| (key.to_string(), text.to_string()))
             .collect()
     }
 
     fn change(&self, changes: Vec<(String, SessionChange)>) -> ChangeFuture {
-        let (leaders, request) = (self.0.clone(), http_sessions::request(changes));
-        let task = self.0.peers.runtime.spawn(async move {
-            let peers = Some(&leaders.peers).filter(|it| it.view().leader >= 0)?;
+        let Self { deployment, peers } = self.clone();
+        let request = http_sessions::request(changes);
+        let task = self.peers.runtime.spawn(async move {
+            deployment.active_controller()?;
             let response = peers.ask_controller(&request, 1).await.ok();
             response.filter(|it| it.responses.is_empty())?;
-            leaders.catch_up().await
+            deployment.catch_up().await
         });
         Box::pin(async { matches!(task.await, Ok(Some(()))) })
     }

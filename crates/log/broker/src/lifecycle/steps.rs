@@ -222,7 +222,7 @@ pub(super) fn serve_http(
 
 pub(super) fn report(node: &Node, repairs: Vec<Repair>) -> StartReport {
     let mut warnings = node.config.properties.warnings();
-    if node.peers.is_none() {
+    if !node.deployment.is_member() {
         warnings.extend(node.config.properties.missing_replicas());
     }
     warnings.extend(node.listeners.iter().flat_map(super::listening::warnings));

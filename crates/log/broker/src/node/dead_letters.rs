@@ -10,7 +10,7 @@ use mainstem_storage::ValidBatch;
 use super::Node;
 use crate::clock::now_ms;
 use crate::config::log_config;
-use crate::leaders::Leaders;
+use crate::deployment::Deployment;
 use crate::limits::LETTER_RETRY;
 use crate::partition::Leadership;
 use crate::wakeups::RuntimeId;
@@ -72,13 +72,16 @@ impl Node {
         letters: &[ValidBatch],
         runtime: RuntimeId,
     ) -> Result<(), ErrorCode> {
-        let Some(leaders) = self.leaders() else {
+        let deployment = &self.deployment;
+        if !deployment.is_member() {
             return append(&self.led(topic, index)?, letters, runtime).await;
-        };
+        }
         loop {
-            let written = match (self.led(topic, index), leaders.elsewhere(topic, index)) {
+            let written = match (self.led(topic, index), deployment.elsewhere(topic, index)) {
                 (Ok(target), _) => append(&target, letters, runtime).await,
-                (Err(_), Some(leader)) => produce(&leaders, leader, (topic, index), letters).await,
+                (Err(_), Some(leader)) => {
+                    produce(deployment, leader, (topic, index), letters).await
+                }
                 (Err(code), None) => Err(code),
             };
             match written {
@@ -109,13 +112,15 @@ async fn append(
 }
 
 async fn produce(
-    leaders: &Leaders,
+    deployment: &Deployment,
     leader: i32,
     partition: (&str, i32),
     letters: &[ValidBatch],
 ) -> Result<(), ErrorCode> {
     for batch in letters {
-        leaders.produce(leader, partition, batch.to_bytes()).await?;
+        deployment
+            .produce(leader, partition, batch.to_bytes())
+            .await?;
     }
     Ok(())
 }

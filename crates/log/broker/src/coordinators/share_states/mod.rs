@@ -36,7 +36,7 @@ impl ShareStates {
         let updates = properties.number("share.coordinator.snapshot.update.records.per.snapshot");
         Self {
             missing_states: Arc::default(),
-            remote: context.leaders.clone().map(Remote::new),
+            remote: Remote::of(&context.deployment),
             shards: Arc::new(Coordinator::new(
                 context,
                 usize::try_from(updates).unwrap_or(0),
@@ -130,7 +130,7 @@ impl ShareStates {
         if let Some(remote) = &self.remote
             && self.shards.partition_count() == 0
         {
-            Box::pin(remote.leaders.catch_up())
+            Box::pin(remote.deployment.catch_up())
                 .await
                 .ok_or(ErrorCode::CoordinatorNotAvailable)?;
         }
@@ -139,7 +139,7 @@ impl ShareStates {
 
     async fn ask_once(&self, index: i32, key: SharePartition, operation: Operation) -> StateResult {
         if let Some(remote) = &self.remote
-            && let Some(node) = remote.leaders.elsewhere(SHARE_STATE_TOPIC, index)
+            && let Some(node) = remote.deployment.elsewhere(SHARE_STATE_TOPIC, index)
         {
             return remote.ask(node, key, operation).await;
         }

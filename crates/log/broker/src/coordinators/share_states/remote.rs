@@ -15,15 +15,17 @@ use mainstem_protocol::messages::{
     ReadShareGroupStateSummaryRequest, WriteShareGroupStateRequest,
 };
 use mainstem_stdx::lock;
+use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
 use super::{StateRequest, StateResult};
-use crate::leaders::Leaders;
+use crate::deployment::Deployment;
 use crate::limits::{SHARD_COMMIT_WAIT, SHARE_STATE_CALLS, SHARE_STATE_OPERATIONS};
 
 #[derive(Debug)]
 pub(super) struct Remote {
-    pub(super) leaders: Leaders,
+    pub(super) deployment: Deployment,
+    runtime: Handle,
     queues: Mutex<BTreeMap<i32, Queue>>,
 }
 
@@ -42,11 +44,13 @@ struct Waiting {
 }
 
 impl Remote {
-    pub(super) fn new(leaders: Leaders) -> Arc<Self> {
-        Arc::new(Self {
-            leaders,
+    /// `None` on a lone node.
+    pub(super) fn of(deployment: &Deployment) -> Option<Arc<Self>> {
+        Some(Arc::new(Self {
+            runtime: deployment.peers()?.runtime.clone(),
+            deployment: deployment.clone(),
             queues: Mutex::default(),
-        })
+        }))
     }
 
     pub(super) async fn ask(
@@ -76,7 +80,7 @@ impl Remote {
         queue.waiting.push(waiting);
         if queue.senders < SHARE_STATE_CALLS {
             queue.senders += 1;
-            self.leaders.peers.runtime.spawn(self.clone().drain(node));
+            self.runtime.spawn(self.clone().drain(node));
         }
     }
 
@@ -123,7 +127,7 @@ impl Remote {
             request.add(&waiting.key, &waiting.operation);
         }
         if let Ok(response) = self
-            .leaders
+            .deployment
             .call(node, &request, Q::MAX_VERSION, SHARD_COMMIT_WAIT)
             .await
         {

@@ -32,12 +32,8 @@ impl Reader {
     pub(super) fn of(cx: &RequestContext, request: &FetchRequest) -> Self {
         let selector = || cx.node.config.properties.given("replica.selector.class");
         // Without a controller, the image may show dead nodes as in sync. A follower that is cut off would keep its consumers waiting.
-        let is_informed = || {
-            cx.node
-                .peers
-                .as_ref()
-                .is_some_and(|it| it.view().leader >= 0)
-        };
+        let deployment = &cx.node.deployment;
+        let is_informed = || deployment.is_member() && deployment.active_controller().is_some();
         let is_near = !request.rack_id.is_empty()
             && is_informed()
             && selector().is_none_or(|it| it == BY_RACK);
@@ -57,7 +53,7 @@ impl Reader {
 
     fn follower(&self, cx: &RequestContext, wanted: &Wanted) -> Option<Source> {
         let (node, rack) = (&cx.node, self.rack.as_ref()?);
-        let peers = node.peers.as_ref()?;
+        let peers = node.deployment.peers()?;
         let replica = match &wanted.topic {
             TopicKey::Name(name) => node.partitions.by_name(name, wanted.index),
             TopicKey::Id(id) => node.partitions.by_id(*id, wanted.index),

@@ -168,7 +168,7 @@ async fn transactional(
             }
             let partition = match rules.partition(cx, &key, data) {
                 Ok(partition) => partition,
-                Err(ProduceError::NotHosted(code)) if cx.node.peers.is_some() => {
+                Err(ProduceError::NotHosted(code)) if cx.node.deployment.is_member() => {
                     not_led.insert((topic_at, partition_at), Err(Unverified::Rejected(code)));
                     continue;
                 }

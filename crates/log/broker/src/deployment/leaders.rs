@@ -1,35 +1,19 @@
 //! Finds the leader of a partition in the image, and sends it the requests that a member makes on its own behalf.
 
-mod offsets;
-
-pub(crate) use offsets::{Readable, remote_offsets};
-
-use std::sync::Arc;
 use std::time::Duration;
 
-use arc_swap::ArcSwap;
 use bytes::Bytes;
 use mainstem_metadata::{METADATA_TOPIC, MetadataImage, PartitionState};
 use mainstem_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use mainstem_protocol::messages::{DescribeQuorumRequest, ProduceRequest, describe_quorum_request};
 use mainstem_protocol::{ErrorCode, Request, Str};
-use tokio::sync::watch;
 
+use super::Deployment;
 use crate::limits::CONTRACT_WAIT;
-use crate::peers::Peers;
 use crate::peers::limits::CONTROLLER_SEARCH;
 
 /// The last version of Produce that names topics.
 const BY_NAME: i16 = 12;
-
-/// A member's way to the leaders of partitions. A lone node has none.
-#[derive(Clone, Debug)]
-pub(crate) struct Leaders {
-    pub(crate) peers: Arc<Peers>,
-    pub(crate) metadata: Arc<ArcSwap<MetadataImage>>,
-    /// Gets a value after each new image.
-    pub(crate) published: watch::Sender<()>,
-}
 
 /// A partition in the image. `None` if it doesn't exist.
 pub(crate) fn partition_state<'a>(
@@ -40,23 +24,12 @@ pub(crate) fn partition_state<'a>(
     image.topic(topic)?.partition(index)
 }
 
-impl Leaders {
-    pub(crate) fn of(
-        peers: Option<&Arc<Peers>>,
-        metadata: &Arc<ArcSwap<MetadataImage>>,
-        published: &watch::Sender<()>,
-    ) -> Option<Self> {
-        peers.map(|peers| Self {
-            peers: peers.clone(),
-            metadata: metadata.clone(),
-            published: published.clone(),
-        })
-    }
-
+impl Deployment {
     /// The leader of a partition, if that is another node.
     pub(crate) fn elsewhere(&self, topic: &str, index: i32) -> Option<i32> {
+        self.peers()?;
         let leader = partition_state(&self.metadata.load(), topic, index)?.leader;
-        (leader >= 0 && leader != self.peers.node_id).then_some(leader)
+        (leader >= 0 && leader != self.node_id).then_some(leader)
     }
 
     /// Sends a request to another node. After an error, that node may or may not have handled it.
@@ -69,9 +42,10 @@ impl Leaders {
         version: i16,
         wait: Duration,
     ) -> Result<Q::Response, ErrorCode> {
+        let peers = self.peers().ok_or(ErrorCode::NotLeaderOrFollower)?;
         tokio::select! {
             biased;
-            response = self.peers.call(node_id, request, version) => response.map_err(|error| {
+            response = peers.call(node_id, request, version) => response.map_err(|error| {
                 tracing::debug!(node_id, api = %Q::KEY, %error, "a request to another node failed");
                 ErrorCode::NetworkException
             }),
@@ -111,6 +85,10 @@ impl Leaders {
 
     /// Waits until the image has everything that is committed now. `None` if that takes too long.
     pub(crate) async fn catch_up(&self) -> Option<()> {
+        let Some(peers) = self.peers() else {
+            // Its controller publishes a change before it responds.
+            return Some(());
+        };
         let request = DescribeQuorumRequest {
             topics: vec![describe_quorum_request::TopicData {
                 topic_name: Str::from_static(METADATA_TOPIC),
@@ -119,7 +97,7 @@ impl Leaders {
         };
         let mut images = self.published.subscribe();
         let caught_up = async {
-            let quorum = self.peers.ask_controller(&request, 0).await.ok()?;
+            let quorum = peers.ask_controller(&request, 0).await.ok()?;
             let end = quorum.topics.first()?.partitions.first()?.high_watermark;
             let has_all = |(): &()| self.metadata.load().at.offset + 1 >= end;
             images.wait_for(has_all).await.ok().map(drop)

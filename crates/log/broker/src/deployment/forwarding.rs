@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use bytes::Bytes;
 use mainstem_access::{Caller, Delegation, Grant, Principal};
 use mainstem_metadata::MetadataImage;
-use mainstem_metadata::control::create_topics;
+use mainstem_metadata::control::{TopicDefaults, create_topics};
 use mainstem_protocol::frame::{decode_response_header, encode_request};
 use mainstem_protocol::messages::{
     CreateTopicsRequest, CreateTopicsResponse, DefaultPrincipalData, EnvelopeRequest,
@@ -13,9 +13,8 @@ use mainstem_protocol::messages::{
 };
 use mainstem_protocol::{Decoder, EncodeError, Encoder, ErrorCode, Message, Request, Str};
 
-use super::Node;
+use super::Deployment;
 use crate::clock::random_uuid;
-use crate::leaders::Leaders;
 use crate::peers::is_not_controller;
 
 /// The bytes of a frame's length.
@@ -31,59 +30,51 @@ pub(crate) struct Sender<'a> {
     pub(crate) version: i16,
 }
 
-impl Node {
+impl Deployment {
     /// Creates topics for the node itself. Returns once the image has them.
     pub(crate) async fn create_topics(
         &self,
         request: CreateTopicsRequest,
+        defaults: TopicDefaults,
     ) -> Result<CreateTopicsResponse, ErrorCode> {
-        if let Some(leaders) = self.leaders() {
+        if self.is_member() {
             let sender = Sender {
                 caller: &Caller::new(Principal::node(), Ipv4Addr::LOCALHOST.into()),
                 grants: Vec::new(),
                 client_id: None,
                 version: CreateTopicsRequest::MAX_VERSION,
             };
-            return forward(&leaders, sender, &request).await;
+            return self.forward(sender, &request).await;
         }
-        let defaults = self.topic_defaults();
         let decide = move |image: &MetadataImage| {
             create_topics(image, &request, defaults, &mut random_uuid, &|_| true)
         };
-        self.controller.change(decide).await
+        self.change(None, decide).await
     }
 
-    /// Waits for an image that fulfils a condition.
-    pub(crate) async fn image_where(&self, is_met: impl Fn(&MetadataImage) -> bool) {
-        let mut published = self.published.subscribe();
-        let _ = published.wait_for(|()| is_met(&self.metadata.load())).await;
+    /// Has the active controller handle a request. Then waits for this node's image, so that the client finds its change here.
+    pub(crate) async fn forward<Q: Request>(
+        &self,
+        sender: Sender<'_>,
+        request: &Q,
+    ) -> Result<Q::Response, ErrorCode> {
+        let peers = self.peers().ok_or(ErrorCode::NotController)?;
+        let version = sender.version;
+        let envelope = wrap(sender, request).map_err(|_| ErrorCode::InvalidRequest)?;
+        let unwrap = |response: &EnvelopeResponse| {
+            let decoder = Decoder::new(response.response_data.clone()?);
+            let (_, mut decoder) = decode_response_header(Q::KEY, version, decoder).ok()?;
+            Q::Response::decode(&mut decoder, version).ok()
+        };
+        let is_answer = |response: &EnvelopeResponse| {
+            !is_not_controller(response)
+                && !unwrap(response).is_some_and(|inner| is_not_controller(&inner))
+        };
+        let response = peers.ask_controller_until(&envelope, 0, is_answer).await?;
+        // The change is committed. A late image isn't worth an error.
+        self.catch_up().await;
+        unwrap(&response).ok_or(ErrorCode::UnknownServerError)
     }
-}
-
-/// Has the active controller handle a request. Then waits for this node's image, so that the client finds its change here.
-pub(crate) async fn forward<Q: Request>(
-    leaders: &Leaders,
-    sender: Sender<'_>,
-    request: &Q,
-) -> Result<Q::Response, ErrorCode> {
-    let version = sender.version;
-    let envelope = wrap(sender, request).map_err(|_| ErrorCode::InvalidRequest)?;
-    let unwrap = |response: &EnvelopeResponse| {
-        let decoder = Decoder::new(response.response_data.clone()?);
-        let (_, mut decoder) = decode_response_header(Q::KEY, version, decoder).ok()?;
-        Q::Response::decode(&mut decoder, version).ok()
-    };
-    let is_answer = |response: &EnvelopeResponse| {
-        !is_not_controller(response)
-            && !unwrap(response).is_some_and(|inner| is_not_controller(&inner))
-    };
-    let response = leaders
-        .peers
-        .ask_controller_until(&envelope, 0, is_answer)
-        .await?;
-    // The change is committed. A late image isn't worth an error.
-    leaders.catch_up().await;
-    unwrap(&response).ok_or(ErrorCode::UnknownServerError)
 }
 
 fn wrap<Q: Request>(sender: Sender<'_>, request: &Q) -> Result<EnvelopeRequest, EncodeError> {
