@@ -7,6 +7,7 @@
 //! checks the epoch. So an old worker can't commit after a claim, even if its transaction began before.
 //! [`claims`] has the stored layout of a connector's positions, and [`job_claim`] that of a SQL sink.
 
+pub(crate) mod action;
 pub(crate) mod cell;
 pub(crate) mod claims;
 pub(crate) mod commit;
@@ -15,6 +16,7 @@ mod fit;
 mod job_claim;
 mod literal;
 pub(crate) mod mysql;
+mod mysql_kind;
 pub(crate) mod plan;
 pub(crate) mod postgres;
 pub(crate) mod server;

@@ -14,10 +14,11 @@ mod positions;
 mod rows;
 mod topic_table;
 
+pub use database::action::Action;
 pub use database::cell::{Cell, Double, Either};
 pub use database::dialect::Dialect;
 pub use database::mysql::server::{MysqlServer, MysqlSslMode};
-pub use database::plan::{Action, Change};
+pub use database::plan::Change;
 pub use database::postgres::query_postgres;
 pub use database::server::{PostgresServer, ssl_mode, without_ssl_mode};
 pub use database::survey::Survey;

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
+use super::action::Action;
 use super::dialect::Dialect;
-use super::plan::{self, Action, Change, Row, Statement, Step};
+use super::plan::{self, Change, Row, Statement, Step};
 use super::table::Table;
 use super::{Driver, end, postgres, sqlite};
 use crate::error::mysql_codes;

@@ -3,7 +3,7 @@
 use arrow_schema::DataType;
 
 use super::cell::is_supported;
-use super::mysql::kind::Kind;
+use super::mysql_kind::Kind;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Dialect {

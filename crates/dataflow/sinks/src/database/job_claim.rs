@@ -5,12 +5,13 @@ use std::sync::Arc;
 
 use mainstem_plugin::{Partition, Position};
 
+use super::action::Action;
 use super::cell::Cell;
 use super::commit::Seal;
 use super::dialect::Dialect;
-use super::mysql::TABLE_OPTIONS;
-use super::plan::{Action, Step};
+use super::plan::Step;
 use super::stored::Stored;
+use super::table::TABLE_OPTIONS;
 use super::table::Table;
 use super::{Driver, create_own, end};
 use crate::{Job, SinkError, positions};

@@ -4,7 +4,6 @@
 //!
 //! Invariant: the driver writes only to tables whose engine has transactions.
 
-pub(super) mod kind;
 mod literal;
 mod request;
 pub(crate) mod server;
@@ -18,8 +17,9 @@ use futures::FutureExt;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
+use super::action::Action;
 use super::dialect::Dialect;
-use super::plan::{Action, Row, Statement};
+use super::plan::{Row, Statement};
 use super::table::{Column, Table};
 use super::{Driver, within};
 use crate::SinkError;
@@ -28,9 +28,6 @@ use request::{Request, Requests};
 use server::MysqlServer;
 
 const SYSTEM: &str = "MySQL";
-
-/// The end of `CREATE TABLE`. In these collations, only equal texts are equal. MariaDB reads only the first comment, and MySQL only the second.
-pub(super) const TABLE_OPTIONS: &str = "ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 /*M! COLLATE=utf8mb4_nopad_bin */ /*!80017 COLLATE=utf8mb4_0900_bin */";
 
 /// Without these modes, the server cuts values off, replaces the id 0, and may choose another engine.
 const SESSION: &str = "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED;

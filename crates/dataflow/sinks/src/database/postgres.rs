@@ -17,13 +17,11 @@ use super::cell::Cell;
 use super::dialect::Dialect;
 use super::fit::Fit;
 use super::plan::{Row, Statement};
-use super::server::PostgresServer;
+use super::server::{PostgresServer, SYSTEM};
 use super::table::{Column, Table};
 use super::{Driver, literal, within};
 use crate::SinkError;
 use crate::limits::CONNECT_PATIENCE;
-
-pub(super) const SYSTEM: &str = "PostgreSQL";
 
 /// Follows each domain to its base type, because a cast to a domain applies its limits without an error.
 /// An array of a domain keeps its own type for the cast, which reads each item like a literal.

@@ -13,10 +13,10 @@ use tokio::time::timeout;
 use tokio_postgres::config::{ChannelBinding, Host};
 use tokio_postgres::{Client, Config, NoTls};
 
-use super::postgres::SYSTEM;
 use crate::SinkError;
 use crate::limits::{CONNECT_PATIENCE, KEEPALIVE_IDLE, STATEMENT_PATIENCE};
 
+pub(super) const SYSTEM: &str = "PostgreSQL";
 const DEFAULT_PORT: u16 = 5432;
 
 /// How to reach a server.

@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use super::action::Action;
 use super::dialect::Dialect;
-use super::mysql::TABLE_OPTIONS;
-use super::plan::Action;
 use crate::limits::{COLUMNS_MAX, MYSQL_KEY_BYTES, MYSQL_NAME_CHARS, POSTGRES_NAME_BYTES};
 use crate::{Layout, SinkError};
+
+/// The end of MySQL's `CREATE TABLE`. In these collations, only equal texts are equal. MariaDB reads only the first comment, and MySQL only the second.
+pub(super) const TABLE_OPTIONS: &str = "ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 /*M! COLLATE=utf8mb4_nopad_bin */ /*!80017 COLLATE=utf8mb4_0900_bin */";
 
 /// A column that the table has.
 #[derive(Clone, Debug, PartialEq, Eq)]

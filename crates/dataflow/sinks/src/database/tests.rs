@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use arrow_schema::{DataType, Field, Schema, TimeUnit};
 
+use super::action::Action;
 use super::cell::Cell;
 use super::dialect::Dialect;
-use super::plan::{self, Action, Change, Statement};
+use super::plan::{self, Change, Statement};
 use super::table::{Column, Table};
 use crate::{Layout, SinkError};
 

@@ -11,11 +11,11 @@ use jiff::civil::DateTime;
 use jiff::fmt::temporal::Pieces;
 use mainstem_stdx::float::parse_exact;
 
-use super::kind::Kind;
 use crate::SinkError;
 use crate::database::cell::{Cell, DAY_MICROS, Double};
 use crate::database::dialect::Dialect;
 use crate::database::fit::{Digits, Fit, ROUNDED};
+use crate::database::mysql_kind::Kind;
 
 /// The digits of the widest `DECIMAL`.
 const DIGITS_MAX: i64 = 65;

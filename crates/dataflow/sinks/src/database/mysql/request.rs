@@ -2,8 +2,9 @@
 
 use super::literal::Literals;
 use crate::SinkError;
+use crate::database::action::Action;
 use crate::database::dialect::Dialect;
-use crate::database::plan::{Action, Row, Statement};
+use crate::database::plan::{Row, Statement};
 use crate::error::mysql_codes;
 use crate::limits::{MYSQL_DELETES_MAX, MYSQL_REQUEST_BYTES};
 
