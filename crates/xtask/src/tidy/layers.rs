@@ -101,7 +101,7 @@ pub(super) fn check(root: &Path) -> Result<Vec<Finding>> {
 /// Checks the product code of a crate.
 fn modules(root: &Path, directory: &str, layer: &Layer) -> Result<Vec<Finding>> {
     let mut found = Vec::new();
-    let mut imports = cycles::Imports::new();
+    let mut imports = cycles::Imports::default();
     let prefix = format!("{directory}/src/");
     for path in sources(root)? {
         let shown = path.to_string_lossy().into_owned();
@@ -113,11 +113,9 @@ fn modules(root: &Path, directory: &str, layer: &Layer) -> Result<Vec<Finding>> 
         }
         let source = std::fs::read_to_string(root.join(&path))?;
         found.extend(banned(&shown, &source, &layer.banned));
-        cycles::add(&mut imports, file, &source);
+        imports.add(file, &source);
     }
-    let library = std::fs::read_to_string(root.join(prefix).join("lib.rs"));
-    cycles::follow_exports(&mut imports, &library.unwrap_or_default());
-    found.extend(cycles::check(directory, &imports));
+    found.extend(imports.check(directory));
     Ok(found)
 }
 

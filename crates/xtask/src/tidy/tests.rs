@@ -105,16 +105,18 @@ fn banned_words_are_found_in_code_but_not_in_comments() {
     assert!(banned("a.rs", "// not std::time\n", &words).is_empty());
 }
 
+fn circle(root: (&str, &str), files: &[(&str, &str)]) -> Option<String> {
+    let mut imports = cycles::Imports::default();
+    for (file, source) in files.iter().chain([&root]) {
+        imports.add(file, source);
+    }
+    imports.check("x").map(|finding| finding.what)
+}
+
 #[test]
 fn modules_that_import_each_other_are_found() {
-    let check = |files: &[(&str, &str)]| {
-        let mut imports = cycles::Imports::new();
-        for (file, source) in files {
-            cycles::add(&mut imports, file, source);
-        }
-        cycles::follow_exports(&mut imports, "mod a;\npub use a::{A, f};\npub use c::E;");
-        cycles::check("x", &imports).map(|finding| finding.what)
-    };
+    let library = ("lib.rs", "mod a;\npub use a::{A, f};\npub use c::E;");
+    let check = |files: &[(&str, &str)]| circle(library, files);
     let (a, b) = (
         ("a.rs", "use crate::{limits, b::{C, D}};"),
         ("b/mod.rs", "use crate::c::E;"),
@@ -128,6 +130,26 @@ fn modules_that_import_each_other_are_found() {
     assert!(circle.unwrap().ends_with(told));
     let exported = check(&[a, b, ("c.rs", "use crate::{A, E};")]);
     assert!(exported.unwrap().ends_with(told));
+}
+
+#[test]
+fn a_folder_hides_no_circle_of_its_visible_modules() {
+    let visible = "pub mod a;\npub(crate) mod b;\npub(crate) use a::A;";
+    for (folder, import, is_found) in [
+        (visible, "use crate::f::a::A;", true),
+        (visible, "use crate::{limits, f::{c, a::*}};", true),
+        (visible, "fn g() { super::super::a::h() }", true),
+        (visible, "use crate::f::A;", true),
+        (visible, "use super::a;", false),
+        (visible, "use crate::{a, f::Own};", false),
+        ("mod a;\npub(crate) mod b;", "use crate::f::a::A;", false),
+    ] {
+        let files = [("f/a.rs", "use super::b::B;"), ("f/b/c.rs", import)];
+        let told =
+            "modules import each other in a circle: f/a.rs imports f::b, f/b/c.rs imports f::a";
+        let found = circle(("f/mod.rs", folder), &files);
+        assert_eq!(found.as_deref(), is_found.then_some(told), "{import}");
+    }
 }
 
 #[test]
