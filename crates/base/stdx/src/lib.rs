@@ -11,6 +11,7 @@ pub mod properties;
 mod secret;
 pub mod text;
 pub mod transcript;
+pub mod units;
 
 pub use backoff::Backoff;
 pub use dice::Dice;

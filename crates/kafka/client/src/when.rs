@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use jiff::civil::{Date, DateTime};
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, Zoned};
+use mainstem_stdx::units;
 
 /// Milliseconds since 1970.
 pub fn now_ms() -> i64 {
@@ -23,18 +24,8 @@ pub fn duration(text: &str) -> Result<Duration, String> {
     let number: u64 = number
         .parse()
         .map_err(|_| format!("{text:?} is not a duration; write 10s, 5m, 1h or 7d"))?;
-    let milliseconds = match unit {
-        "ms" => 1,
-        "s" | "" => 1_000,
-        "m" | "min" => 60_000,
-        "h" => 3_600_000,
-        "d" => 86_400_000,
-        _ => {
-            return Err(format!(
-                "{unit:?} is not a unit of time; write ms, s, m, h or d"
-            ));
-        }
-    };
+    let milliseconds = units::milliseconds(if unit.is_empty() { "s" } else { unit }, units::TIMES)
+        .ok_or_else(|| format!("{unit:?} is not a unit of time; write ms, s, m, h or d"))?;
     number
         .checked_mul(milliseconds)
         .map(Duration::from_millis)

@@ -1,6 +1,7 @@
 //! `mainstem quota …`: quotas, on Mainstem and on Apache Kafka.
 
 use mainstem_client::QuotaEntity;
+use mainstem_stdx::units::{GIB, KIB, MIB, Suffix};
 use serde_json::{Value, json};
 
 use super::connect;
@@ -9,12 +10,7 @@ use crate::failure::Failure;
 use crate::output::{Column, bytes, rows, say};
 
 const KINDS: [&str; 3] = ["user", "client-id", "ip"];
-const UNITS: [(&str, u32); 4] = [
-    ("KiB", 1 << 10),
-    ("MiB", 1 << 20),
-    ("GiB", 1 << 30),
-    ("", 1),
-];
+const UNITS: [Suffix; 4] = [KIB, MIB, GIB, ("", 1.0)];
 
 pub(crate) async fn run(global: &Global, command: QuotaCommand) -> Result<(), Failure> {
     match command {
@@ -109,7 +105,7 @@ fn limit(text: &str) -> Result<(String, Option<f64>), Failure> {
         let mut units = UNITS.iter();
         let (number, factor) =
             units.find_map(|(unit, factor)| Some((value.strip_suffix(unit)?, factor)))?;
-        let value = number.parse::<f64>().ok()? * f64::from(*factor);
+        let value = number.parse::<f64>().ok()? * factor;
         Some((key.to_owned(), Some(value)))
     });
     parsed.ok_or_else(|| {

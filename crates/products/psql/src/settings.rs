@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::error::{PsqlError, Result, check_limit};
 use crate::limits::{SETTING_BYTES_MAX, SETTINGS_MAX};
+use mainstem_stdx::units::{HOUR, MILLISECOND, MINUTE, SECOND, milliseconds};
 
 /// Tools choose their catalog queries by this version.
 pub(crate) const SERVER_VERSION: &str = concat!("15.0 (Mainstem ", env!("CARGO_PKG_VERSION"), ")");
@@ -125,11 +126,8 @@ pub(crate) fn boolean(text: &str) -> Option<bool> {
 fn duration(text: &str) -> Option<Duration> {
     let number = text.trim_end_matches(char::is_alphabetic);
     let unit = match &text[number.len()..] {
-        "" | "ms" => 1,
-        "s" => 1000,
-        "min" => 60_000,
-        "h" => 3_600_000,
-        _ => return None,
+        "" => 1,
+        unit => milliseconds(unit, &[MILLISECOND, SECOND, MINUTE, HOUR])?,
     };
     Some(Duration::from_millis(unit) * number.trim().parse::<u32>().ok()?)
 }

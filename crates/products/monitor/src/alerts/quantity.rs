@@ -1,38 +1,17 @@
 //! Reads and writes numbers with units, such as `1.5h` and `85%`.
 
+use mainstem_stdx::units::{DECIMAL_SIZES, SIZES, Suffix, TIMES};
+
 use super::RuleError;
 use crate::Unit;
 
-const KIB: f64 = 1024.0;
-/// These are read, but never written.
-const DECIMAL_BYTES: [(&str, f64); 5] = [
-    ("kB", 1e3),
-    ("KB", 1e3),
-    ("MB", 1e6),
-    ("GB", 1e9),
-    ("TB", 1e12),
-];
-
 /// The suffixes of a unit and their factors, smallest first.
-fn scale(unit: Unit) -> &'static [(&'static str, f64)] {
+fn scale(unit: Unit) -> &'static [Suffix] {
     match unit {
         Unit::Count => &[],
         Unit::PerSecond => &[("/h", 1.0 / 3600.0), ("/min", 1.0 / 60.0), ("/s", 1.0)],
-        Unit::Seconds => &[
-            ("ms", 1e-3),
-            ("s", 1.0),
-            ("m", 60.0),
-            ("min", 60.0),
-            ("h", 3600.0),
-            ("d", 86_400.0),
-        ],
-        Unit::Bytes => &[
-            ("B", 1.0),
-            ("KiB", KIB),
-            ("MiB", KIB * KIB),
-            ("GiB", KIB * KIB * KIB),
-            ("TiB", KIB * KIB * KIB * KIB),
-        ],
+        Unit::Seconds => TIMES,
+        Unit::Bytes => SIZES,
         Unit::Share => &[("%", 0.01)],
     }
 }
@@ -48,7 +27,7 @@ pub fn threshold_examples(unit: Unit) -> &'static str {
     }
 }
 
-/// Reads a number with one of the unit's suffixes.
+/// Reads a number with one of the unit's suffixes. Decimal sizes are read, but never written.
 pub fn parse(text: &str, unit: Unit) -> Result<f64, RuleError> {
     let (number, suffix) = text.split_at(
         text.find(|c: char| !c.is_ascii_digit() && c != '.')
@@ -56,7 +35,7 @@ pub fn parse(text: &str, unit: Unit) -> Result<f64, RuleError> {
     );
     let factor = scale(unit)
         .iter()
-        .chain(DECIMAL_BYTES.iter().filter(|_| unit == Unit::Bytes))
+        .chain(DECIMAL_SIZES.iter().filter(|_| unit == Unit::Bytes))
         .chain(&[("", 1.0)])
         .find(|(name, _)| *name == suffix.trim());
     let value = number

@@ -4,32 +4,21 @@
 
 use std::cmp::Ordering::{self, Equal, Greater, Less};
 
+use mainstem_stdx::units::{DAY, HOUR, MILLISECOND, SECOND, SHORT_MINUTE, SIZES, Suffix};
+
 use super::Row;
 use crate::limits::LIST_FILTER_BYTES_MAX;
 
-type Units = &'static [(&'static str, f64)];
+type Units = &'static [Suffix];
 type Figure<R> = fn(&R) -> Option<f64>;
 /// A figure to compare or to sort by, with its name and its units.
 pub(crate) type Field<R> = (&'static str, Units, Figure<R>);
 /// A fixed word, such as `cleanup=compact`, and its test.
 pub(crate) type Tag<R> = (&'static str, fn(&R) -> bool);
 
-const KIB: f64 = 1024.0;
 pub(crate) const COUNT: Units = &[("k", 1e3), ("M", 1e6)];
-pub(crate) const TIME: Units = &[
-    ("ms", 1e-3),
-    ("s", 1.0),
-    ("m", 60.0),
-    ("h", 3600.0),
-    ("d", 86400.0),
-];
-pub(crate) const SIZE: Units = &[
-    ("B", 1.0),
-    ("KiB", KIB),
-    ("MiB", KIB * KIB),
-    ("GiB", KIB * KIB * KIB),
-    ("TiB", KIB * KIB * KIB * KIB),
-];
+pub(crate) const TIME: Units = &[MILLISECOND, SECOND, SHORT_MINUTE, HOUR, DAY];
+pub(crate) const SIZE: Units = SIZES;
 
 /// Longer operators come first, because `>=` contains `>`.
 const OPERATORS: &[(&str, &[Ordering])] = &[
