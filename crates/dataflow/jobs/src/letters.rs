@@ -7,19 +7,12 @@ use std::collections::BTreeMap;
 
 use mainstem_client::{NewRecord, Record};
 use mainstem_protocol::Str;
+use mainstem_protocol::dead_letter::{JOB, MESSAGE, OFFSET, PARTITION, TOPIC, TOPIC_ID};
 
 use crate::job::Job;
 use crate::log::Topic;
 use crate::output::Rejected;
 pub use envelope::{Envelope, Owner};
-
-const JOB: &[u8] = b"__connect.errors.connector.name";
-const TOPIC: &[u8] = b"__connect.errors.topic";
-const PARTITION: &[u8] = b"__connect.errors.partition";
-const OFFSET: &[u8] = b"__connect.errors.offset";
-const MESSAGE: &[u8] = b"__connect.errors.exception.message";
-/// Tells a topic from a deleted one with the same name.
-const TOPIC_ID: &[u8] = b"mainstem.errors.topic.id";
 
 type Headers<'a> = Vec<(&'a [u8], Option<&'a [u8]>)>;
 
@@ -47,22 +40,24 @@ impl<'a> Letter<'a> {
     }
 
     pub(crate) fn headers(&'a self, job: &'a Job, topics: &'a BTreeMap<Str, Topic>) -> Headers<'a> {
-        let mut headers: Headers<'_> = vec![(JOB, Some(job.name.as_bytes()))];
+        let mut headers: Headers<'_> = vec![(JOB.as_bytes(), Some(job.name.as_bytes()))];
         match self.rejected {
             Rejected::Record { record, cause } => {
                 let id = topics.get(&record.topic);
                 let id = id.map_or(&b""[..], |topic| topic.id.as_bytes());
                 headers.extend([
-                    (TOPIC, Some(record.topic.as_bytes())),
-                    (TOPIC_ID, Some(id)),
-                    (PARTITION, Some(self.partition.as_bytes())),
-                    (OFFSET, Some(self.offset.as_bytes())),
-                    (MESSAGE, Some(cause.as_bytes())),
+                    (TOPIC.as_bytes(), Some(record.topic.as_bytes())),
+                    (TOPIC_ID.as_bytes(), Some(id)),
+                    (PARTITION.as_bytes(), Some(self.partition.as_bytes())),
+                    (OFFSET.as_bytes(), Some(self.offset.as_bytes())),
+                    (MESSAGE.as_bytes(), Some(cause.as_bytes())),
                 ]);
                 // Ours come last, because readers take the last header of a name.
                 headers.splice(..0, headers_of(record));
             }
-            Rejected::Row { cause, .. } => headers.push((MESSAGE, Some(cause.as_bytes()))),
+            Rejected::Row { cause, .. } => {
+                headers.push((MESSAGE.as_bytes(), Some(cause.as_bytes())))
+            }
         }
         headers
     }

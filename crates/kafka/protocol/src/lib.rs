@@ -16,6 +16,7 @@ mod api;
 pub mod batch;
 pub mod codec;
 pub mod compress;
+pub mod dead_letter;
 mod error_code;
 pub mod frame;
 mod generated;

@@ -2,11 +2,9 @@
 
 use bytes::Bytes;
 use mainstem_client::Record;
-
-use super::{JOB, MESSAGE, OFFSET, PARTITION, TOPIC, TOPIC_ID};
-
-const STAGE: &[u8] = b"__connect.errors.stage";
-const PREFIXES: [&[u8]; 2] = [b"__connect.errors.", b"mainstem.errors."];
+use mainstem_protocol::dead_letter::{
+    CONTRACT_STAGE, JOB, MESSAGE, OFFSET, PARTITION, PREFIXES, STAGE, TOPIC, TOPIC_ID,
+};
 
 /// Who set a record aside. Several owners can share a topic of dead letters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,11 +29,14 @@ pub struct Envelope<'a> {
 impl<'a> Envelope<'a> {
     pub fn of(letter: &'a Record) -> Self {
         // The record may be a dead letter itself, so earlier headers don't count.
-        let start = letter.headers.iter().rposition(|(name, _)| name == TOPIC);
+        let start = letter
+            .headers
+            .iter()
+            .rposition(|(name, _)| name == TOPIC.as_bytes());
         let added = |name| last(&letter.headers[start.unwrap_or(0)..], name);
         Self {
             owner: match added(STAGE) {
-                Some("CONTRACT") => added(TOPIC).map(Owner::Contract),
+                Some(CONTRACT_STAGE) => added(TOPIC).map(Owner::Contract),
                 Some(_) => last(&letter.headers, JOB).map(Owner::Connector),
                 None => last(&letter.headers, JOB).map(Owner::Job),
             },
@@ -48,11 +49,15 @@ impl<'a> Envelope<'a> {
     }
 
     pub(crate) fn includes(header: &[u8]) -> bool {
-        PREFIXES.iter().any(|prefix| header.starts_with(prefix))
+        PREFIXES
+            .iter()
+            .any(|prefix| header.starts_with(prefix.as_bytes()))
     }
 }
 
-fn last<'a>(headers: &'a [(Bytes, Option<Bytes>)], wanted: &[u8]) -> Option<&'a str> {
-    let (_, value) = headers.iter().rfind(|(name, _)| name == wanted)?;
+fn last<'a>(headers: &'a [(Bytes, Option<Bytes>)], wanted: &str) -> Option<&'a str> {
+    let (_, value) = headers
+        .iter()
+        .rfind(|(name, _)| name == wanted.as_bytes())?;
     std::str::from_utf8(value.as_deref()?).ok()
 }

@@ -3,16 +3,10 @@
 use mainstem_protocol::batch::{
     BatchBuilder, BatchHeader, BatchOptions, BatchRejection, RecordRef,
 };
+use mainstem_protocol::dead_letter::{CONTRACT_STAGE, MESSAGE, PARTITION, PRODUCER, STAGE, TOPIC};
 use mainstem_storage::{Invalid, ValidBatch, validate_internal};
 
 use crate::limits::LETTER_BATCH_BYTES;
-
-const TOPIC: &[u8] = b"__connect.errors.topic";
-const PARTITION: &[u8] = b"__connect.errors.partition";
-const STAGE: &[u8] = b"__connect.errors.stage";
-const MESSAGE: &[u8] = b"__connect.errors.exception.message";
-/// `ID:EPOCH:SEQUENCE`. It is the same in a letter that is written again after a crash.
-const PRODUCER: &[u8] = b"mainstem.errors.producer";
 
 /// Gathers the dead letters of one produced batch.
 pub(super) struct Letters<'a> {
@@ -54,13 +48,13 @@ impl<'a> Letters<'a> {
         let ours = [
             (TOPIC, self.topic),
             (PARTITION, &self.partition),
-            (STAGE, "CONTRACT"),
+            (STAGE, CONTRACT_STAGE),
             (MESSAGE, reason),
         ];
         let ours = ours
             .into_iter()
             .chain(producer.as_deref().map(|text| (PRODUCER, text)));
-        let ours = ours.map(|(name, text)| (name, Some(text.as_bytes())));
+        let ours = ours.map(|(name, text)| (name.as_bytes(), Some(text.as_bytes())));
         // Ours come last, because readers take the last header of a name.
         let theirs = record
             .headers

@@ -8,6 +8,9 @@ use mainstem_coordinator::share::in_flight::{Cause, DeadLetters};
 use mainstem_protocol::batch::{
     BatchBuilder, BatchOptions, BatchRejection, HEADER_BYTES, RecordRef, batches, records,
 };
+use mainstem_protocol::dead_letter::queue::{
+    DELIVERY_COUNT, GROUP, MESSAGE, NOT_COPIED, OFFSET, PARTITION, TOPIC,
+};
 use mainstem_storage::limits::UNPACK_BYTES_MAX;
 use mainstem_storage::{Invalid, ValidBatch, validate_internal};
 
@@ -16,7 +19,6 @@ use crate::limits::LETTER_BATCH_BYTES;
 use crate::partition::PartitionError;
 use crate::queues::Queue;
 
-const NOT_COPIED: &str = "mainstem.errors.not.copied";
 const GONE: &str = "The record is no longer in the log.";
 const UNREADABLE: &str = "The record's batch can't be unpacked.";
 const TOO_LARGE: &str = "The record exceeds max.message.bytes of the dead-letter topic.";
@@ -145,12 +147,12 @@ impl Writer<'_> {
             Cause::DeliveryLimit => "Offset delivery count exceeded the threshold.",
         };
         let mut headers = vec![
-            ("__dlq.errors.topic", led.topic.as_str()),
-            ("__dlq.errors.partition", &partition),
-            ("__dlq.errors.offset", &offset),
-            ("__dlq.errors.group", key.group.as_str()),
-            ("__dlq.errors.delivery.count", &count),
-            ("__dlq.errors.message", message),
+            (TOPIC, led.topic.as_str()),
+            (PARTITION, &partition),
+            (OFFSET, &offset),
+            (GROUP, key.group.as_str()),
+            (DELIVERY_COUNT, &count),
+            (MESSAGE, message),
         ];
         let texts = headers.iter().map(|(name, text)| name.len() + text.len());
         let mut bytes = FRAMING_BYTES + texts.sum::<usize>();

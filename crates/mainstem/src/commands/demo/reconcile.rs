@@ -8,6 +8,7 @@ use mainstem_client::{
     ClientError, Cluster, Consumer, ConsumerOptions, Isolation, OffsetSpec, Record, Start,
 };
 use mainstem_protocol::Str;
+use mainstem_protocol::dead_letter;
 use mainstem_sql::arrow::array::RecordBatch;
 use mainstem_sql::{Cells, latest_in_lake, query_lake};
 
@@ -106,17 +107,16 @@ async fn payments(cluster: &Cluster, prefix: &str) -> Result<Checksum, Failure> 
 fn by_cause(letters: &[Record]) -> BTreeMap<String, Checksum> {
     let mut causes = BTreeMap::<String, Checksum>::new();
     for letter in letters {
-        let cause = header(letter, "exception.message");
+        let cause = cause_of(letter);
         let value = letter.value.as_deref().unwrap_or_default();
         causes.entry(cause).or_default().add(value);
     }
     causes
 }
 
-fn header(letter: &Record, what: &str) -> String {
-    let name = format!("__connect.errors.{what}");
+fn cause_of(letter: &Record) -> String {
     let mut headers = letter.headers.iter();
-    let found = headers.find(|(key, _)| key == name.as_bytes());
+    let found = headers.find(|(key, _)| key == dead_letter::MESSAGE.as_bytes());
     let value = found.and_then(|(_, value)| value.as_deref());
     String::from_utf8_lossy(value.unwrap_or_default()).into_owned()
 }

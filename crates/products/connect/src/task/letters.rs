@@ -2,12 +2,12 @@
 
 use mainstem_client::Record;
 use mainstem_plugin::BadRecord;
+use mainstem_protocol::dead_letter::{
+    CLASS, EXCEPTION, JOB, MESSAGE, OFFSET, PARTITION, STAGE, TASK, TOPIC,
+};
 
 use super::outbox::{Encoded, Outbox};
 use super::{Task, TaskError, lock};
-
-/// How the names of the added headers start.
-const HEADER_PREFIX: &str = "__connect.errors.";
 
 /// Why a record is bad, and where that was found.
 pub(super) struct Rejection {
@@ -58,7 +58,7 @@ impl Rejection {
         if options.boolean("errors.deadletterqueue.context.headers.enable") {
             for (name, value) in self.context(task, &record.topic, place) {
                 headers.push((
-                    outbox.store([HEADER_PREFIX, name].concat().as_bytes()),
+                    outbox.store(name.as_bytes()),
                     Some(outbox.store(value.as_bytes())),
                 ));
             }
@@ -79,23 +79,23 @@ impl Rejection {
         topic: &str,
         place: Option<(i32, i64)>,
     ) -> Vec<(&'static str, String)> {
-        let mut context = vec![("topic", topic.to_owned())];
+        let mut context = vec![(TOPIC, topic.to_owned())];
         if let Some((partition, offset)) = place {
             context.extend([
-                ("partition", partition.to_string()),
-                ("offset", offset.to_string()),
+                (PARTITION, partition.to_string()),
+                (OFFSET, offset.to_string()),
             ]);
         }
         context.extend([
-            ("connector.name", task.id.connector.clone()),
-            ("task.id", task.id.index.to_string()),
-            ("stage", self.stage.to_owned()),
-            ("class.name", self.class.to_owned()),
+            (JOB, task.id.connector.clone()),
+            (TASK, task.id.index.to_string()),
+            (STAGE, self.stage.to_owned()),
+            (CLASS, self.class.to_owned()),
             (
-                "exception.class.name",
+                EXCEPTION,
                 "org.apache.kafka.connect.errors.DataException".to_owned(),
             ),
-            ("exception.message", task.describe(&self.cause)),
+            (MESSAGE, task.describe(&self.cause)),
         ]);
         context
     }

@@ -11,9 +11,10 @@ use mainstem_client::{
 };
 use mainstem_exec::topics::places;
 use mainstem_jobs::{Job, Place, Status};
+use mainstem_protocol::dead_letter;
 
 use super::error::FlinkError;
-use super::script::{JOB_HEADER, MESSAGE_HEADER, Reader};
+use super::script::Reader;
 use crate::jobs::view::View;
 use crate::limits::FLINK_CAUSES_MAX;
 
@@ -177,8 +178,8 @@ impl Progress {
                 )
                 .ok()
             };
-            if let Some(cause) = header(MESSAGE_HEADER)
-                && header(JOB_HEADER) == Some(&*self.job.name)
+            if let Some(cause) = header(dead_letter::MESSAGE)
+                && header(dead_letter::JOB) == Some(&*self.job.name)
                 && letter.timestamp >= self.created_ms
             {
                 let has_room =

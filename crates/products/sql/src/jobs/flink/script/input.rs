@@ -2,6 +2,7 @@
 //!
 //! A TABLE doesn't use `upsert-kafka`. There, the record key would identify a row, and a broken record would replace a good one.
 
+use mainstem_protocol::dead_letter;
 use mainstem_rows::schema::{Column, ColumnType, Format, SYSTEM_COLUMNS, TopicSchema};
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::names_system_column;
@@ -9,8 +10,8 @@ use mainstem_views::decode::Cause;
 
 use super::fields::{has_collection, misfits, nullable, unconverted, value};
 use super::{
-    Difference, INSTANT, JOB_HEADER, LOCAL, MESSAGE_HEADER, Printer, Sql, Table, commas, interval,
-    name, options, refusal, text, type_name,
+    Difference, INSTANT, LOCAL, Printer, Sql, Table, commas, interval, name, options, refusal,
+    text, type_name,
 };
 use crate::jobs::view::View;
 
@@ -333,11 +334,11 @@ impl Input<'_> {
 
     fn letters(&self) -> String {
         let headers = [
-            (JOB_HEADER, text(&self.view.name)),
-            ("__connect.errors.topic", text(&self.rows.topic)),
-            ("__connect.errors.partition", "`$partition`".to_owned()),
-            ("__connect.errors.offset", "`$offset`".to_owned()),
-            (MESSAGE_HEADER, "`$cause`".to_owned()),
+            (dead_letter::JOB, text(&self.view.name)),
+            (dead_letter::TOPIC, text(&self.rows.topic)),
+            (dead_letter::PARTITION, "`$partition`".to_owned()),
+            (dead_letter::OFFSET, "`$offset`".to_owned()),
+            (dead_letter::MESSAGE, "`$cause`".to_owned()),
         ];
         let headers = commas(headers.map(|(key, value)| {
             format!("CAST('{key}' AS STRING), CAST(CAST({value} AS STRING) AS BYTES)")

@@ -24,9 +24,6 @@ use mainstem_syntax::statement::relations;
 use mainstem_views::body::ViewBody;
 use queries::Printer;
 
-pub(super) const JOB_HEADER: &str = "__connect.errors.connector.name";
-pub(super) const MESSAGE_HEADER: &str = "__connect.errors.exception.message";
-
 /// A piece of Flink's SQL, or why there is none.
 type Sql = Result<String, SqlError>;
 
