@@ -60,7 +60,9 @@ impl Deployment {
     ) -> Result<Q::Response, ErrorCode> {
         let peers = self.peers().ok_or(ErrorCode::NotController)?;
         let version = sender.version;
-        let envelope = wrap(sender, request).map_err(|_| ErrorCode::InvalidRequest)?;
+        let frame = encode_request(version, 0, sender.client_id.clone(), request);
+        let envelope = frame.and_then(|frame| wrap(sender, &frame.to_bytes()));
+        let envelope = envelope.map_err(|_| ErrorCode::InvalidRequest)?;
         let unwrap = |response: &EnvelopeResponse| {
             let decoder = Decoder::new(response.response_data.clone()?);
             let (_, mut decoder) = decode_response_header(Q::KEY, version, decoder).ok()?;
@@ -70,15 +72,14 @@ impl Deployment {
             !is_not_controller(response)
                 && !unwrap(response).is_some_and(|inner| is_not_controller(&inner))
         };
-        let response = peers.ask_controller_until(&envelope, 0, is_answer).await?;
+        let response = peers.ask_controller_until(&envelope, 0, &is_answer).await?;
         // The change is committed. A late image isn't worth an error.
         self.catch_up().await;
         unwrap(&response).ok_or(ErrorCode::UnknownServerError)
     }
 }
 
-fn wrap<Q: Request>(sender: Sender<'_>, request: &Q) -> Result<EnvelopeRequest, EncodeError> {
-    let frame = encode_request(sender.version, 0, sender.client_id, request)?.to_bytes();
+fn wrap(sender: Sender<'_>, frame: &Bytes) -> Result<EnvelopeRequest, EncodeError> {
     let (caller, grants) = (sender.caller.clone(), sender.grants);
     let principal = match grants.is_empty() {
         true => caller.principal.to_string(),

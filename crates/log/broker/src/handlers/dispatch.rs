@@ -6,17 +6,22 @@
 use std::any::Any;
 use std::future::Future;
 use std::pin::{Pin, pin};
+use std::sync::Arc;
 use std::time::Instant;
 
 use mainstem_access::Operation;
 use mainstem_protocol::frame::{RequestHeader, encode_response};
-use mainstem_protocol::{ApiKey, Chunks, DecodeError, Decoder, EncodeError, Request};
+use mainstem_protocol::{ApiKey, Chunks, DecodeError, Decoder, EncodeError, Message, Request};
 
 use super::cluster_denials::ClusterRequest;
+use crate::authorization::Access;
 use crate::context::{RequestContext, Staged};
 use crate::limits::RESPONSE_MEMORY_MAX;
 use crate::memory::Charge;
-use crate::quota::{HasThrottleTime, measure};
+use crate::metrics::Account;
+use crate::node::Node;
+use crate::quota::{HasThrottleTime, Usage, measure};
+use crate::response_budget::ResponseBudget;
 
 /// Why a request gets no response. Its connection is closed.
 #[derive(Debug, thiserror::Error)]
@@ -292,20 +297,99 @@ fn decode<Q: Request>(
     Ok(request)
 }
 
-fn encode<M: mainstem_protocol::Message>(
+fn encode<M: Message>(
     api: ApiKey,
     version: i16,
     correlation_id: i32,
     response: &M,
 ) -> EncodedResponse {
-    encode_response(api, version, correlation_id, response).map_err(|cause| {
-        tracing::error!(%api, version, %cause, "can't encode a response");
-        RequestError::Encode {
-            api,
-            version,
-            cause,
+    encode_response(api, version, correlation_id, response)
+        .map_err(|cause| unencodable(api, version, cause))
+}
+
+fn unencodable(api: ApiKey, version: i16, cause: EncodeError) -> RequestError {
+    tracing::error!(%api, version, %cause, "can't encode a response");
+    RequestError::Encode {
+        api,
+        version,
+        cause,
+    }
+}
+
+/// What is checked and counted around a handler. It isn't generic, because [`run`] is compiled once for each API.
+struct InFlight {
+    api: ApiKey,
+    version: i16,
+    correlation_id: i32,
+    began: Instant,
+    node: Arc<Node>,
+    account: Account,
+    budget: Arc<ResponseBudget>,
+    usage: Option<Arc<Usage>>,
+    /// Set if the handler must check permissions itself.
+    must_check: Option<Access>,
+    /// Set if the API needs an operation on the cluster.
+    on_cluster: Option<(Access, Operation)>,
+}
+
+impl InFlight {
+    fn new(cx: &RequestContext, api: ApiKey, correlation_id: i32, began: Instant) -> Self {
+        if let Some(usage) = &cx.usage {
+            usage.charge_time_since(began);
         }
-    })
+        Self {
+            api,
+            version: cx.version,
+            correlation_id,
+            began,
+            node: cx.node.clone(),
+            account: cx.account(),
+            budget: cx.budget.clone(),
+            usage: cx.usage.clone(),
+            must_check: None,
+            on_cluster: None,
+        }
+    }
+
+    fn lacks_cluster_operation(&self) -> bool {
+        let needed = self.on_cluster.as_ref();
+        needed.is_some_and(|(access, operation)| access.to(*operation).cluster().is_err())
+    }
+
+    /// Checks that the response may be sent. Returns its throttle time, if a quota applies.
+    fn settle(&self) -> Result<Option<i32>, RequestError> {
+        let (api, version) = (self.api, self.version);
+        if self.budget.is_exceeded() {
+            return Err(RequestError::Budget { api, version });
+        }
+        if self.must_check.as_ref().is_some_and(Access::is_unchecked) {
+            tracing::error!(%api, version, "a handler checked no permission");
+            return Err(RequestError::Unchecked { api, version });
+        }
+        Ok(self.usage.as_ref().map(|usage| {
+            usage.check_time();
+            usage.finish()
+        }))
+    }
+
+    fn respond(&self, mut response: impl Message + HasThrottleTime) -> EncodedResponse {
+        if let Some(ms) = self.settle()? {
+            response.set_throttle_time(ms);
+        }
+        let encoded = encode(self.api, self.version, self.correlation_id, &response);
+        let counters = self.node.metrics.counters(self.account);
+        counters.errors_of(self.api, &response);
+        counters.handled(self.api, self.began.elapsed());
+        encoded
+    }
+
+    fn end_silently(&self) {
+        if let Some(usage) = &self.usage {
+            usage.finish();
+        }
+        let counters = self.node.metrics.counters(self.account);
+        counters.handled(self.api, self.began.elapsed());
+    }
 }
 
 async fn run<Q, F>(
@@ -322,65 +406,38 @@ where
     F: Future<Output = Staged<Q::Response>> + Send + 'static,
 {
     let began = Instant::now();
-    let (api, version) = (Q::KEY, cx.version);
-    let (node, counted, account) = (cx.node.clone(), cx.node.clone(), cx.account());
-    let request: Q = decode(decoder, version, charge)?;
-    let must_check = matches!(permission, Permission::Each).then(|| cx.access.clone());
-    let (budget, usage, throttled) = (cx.budget.clone(), cx.usage.clone(), cx.usage.clone());
-    if let Some(usage) = &usage {
-        usage.charge_time_since(began);
+    let request: Q = decode(decoder, cx.version, charge)?;
+    let mut in_flight = InFlight::new(&cx, Q::KEY, correlation_id, began);
+    match permission {
+        Permission::Open => {}
+        Permission::Cluster(operation, _) => {
+            in_flight.on_cluster = Some((cx.access.clone(), operation))
+        }
+        Permission::Each => in_flight.must_check = Some(cx.access.clone()),
     }
-    let finish = move |mut response: Q::Response| {
-        if budget.is_exceeded() {
-            return Err(RequestError::Budget { api, version });
-        }
-        if must_check.is_some_and(|access| access.is_unchecked()) {
-            tracing::error!(%api, version, "a handler checked no permission");
-            return Err(RequestError::Unchecked { api, version });
-        }
-        let counters = node.metrics.counters(account);
-        if let Some(usage) = throttled {
-            usage.check_time();
-            response.set_throttle_time(usage.finish());
-        }
-        let encoded = encode(api, version, correlation_id, &response);
-        counters.errors_of(api, &response);
-        counters.handled(api, began.elapsed());
-        encoded
-    };
-    let on_cluster = match permission {
-        Permission::Cluster(operation, _) => Some((cx.access.clone(), operation)),
-        Permission::Open | Permission::Each => None,
-    };
     let staged = match permission {
-        Permission::Cluster(operation, denied) if cx.access.to(operation).cluster().is_err() => {
-            Staged::Ready(denied(request, version))
+        Permission::Cluster(_, denied) if in_flight.lacks_cluster_operation() => {
+            Staged::Ready(denied(request, cx.version))
         }
         _ if const { is_forwarded(Q::KEY) } && cx.must_forward() => {
             Staged::pending(forward(cx, request, handler))
         }
         Permission::Open | Permission::Cluster(..) | Permission::Each => {
-            measure(usage.as_deref(), pin!(handler(cx, request))).await
+            measure(in_flight.usage.as_deref(), pin!(handler(cx, request))).await
         }
     };
     Ok(match staged {
-        Staged::Ready(response) => Staged::Ready(finish(response)),
+        Staged::Ready(response) => Staged::Ready(in_flight.respond(response)),
         Staged::Pending(mut future) => Staged::pending(async move {
             // The request may have waited behind others.
-            if on_cluster.is_some_and(|(access, operation)| access.to(operation).cluster().is_err())
-            {
-                return Err(RequestError::Revoked { api });
+            if in_flight.lacks_cluster_operation() {
+                return Err(RequestError::Revoked { api: Q::KEY });
             }
-            finish(measure(usage.as_deref(), Pin::new(&mut future)).await)
+            let response = measure(in_flight.usage.as_deref(), Pin::new(&mut future)).await;
+            in_flight.respond(response)
         }),
         Staged::Silent => {
-            if let Some(usage) = usage {
-                usage.finish();
-            }
-            counted
-                .metrics
-                .counters(account)
-                .handled(api, began.elapsed());
+            in_flight.end_silently();
             Staged::Silent
         }
         Staged::Close => Staged::Close,

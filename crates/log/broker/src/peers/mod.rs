@@ -155,7 +155,7 @@ impl Peers {
         request: &Q,
         version: i16,
     ) -> Result<Q::Response, ErrorCode> {
-        self.ask_controller_until(request, version, |response| !is_not_controller(response))
+        self.ask_controller_until(request, version, &|response| !is_not_controller(response))
             .await
     }
 
@@ -164,7 +164,7 @@ impl Peers {
         &self,
         request: &Q,
         version: i16,
-        is_answer: impl Fn(&Q::Response) -> bool,
+        is_answer: &(dyn Fn(&Q::Response) -> bool + Sync),
     ) -> Result<Q::Response, ErrorCode> {
         let deadline = tokio::time::Instant::now() + CONTROLLER_SEARCH;
         let mut backoff = Backoff::default();
@@ -186,7 +186,7 @@ impl Peers {
                 response = link.call(request, version, CONTROLLER_CALL) => response.ok(),
                 () = deposed => None,
             };
-            if let Some(response) = response.filter(&is_answer) {
+            if let Some(response) = response.filter(is_answer) {
                 self.keep_idle(Target::Controller, link);
                 return Ok(response);
             }
