@@ -28,9 +28,9 @@ use axum::routing::get;
 use mainstem_access::{Operation, Resource, Rights, Surface};
 use mainstem_web::{Door, Gate, LimitedListener, PageError};
 
-use crate::connection_limits::{descriptor_limit, http_connections_max};
+use crate::guard::connection_limits::{descriptor_limit, http_connections_max};
 use crate::limits::HTTP_TIMEOUT;
-use crate::pages::Pages;
+use crate::observe::pages::Pages;
 pub(crate) use metrics_page::MetricsPage;
 
 /// The page at `/`.

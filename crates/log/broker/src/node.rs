@@ -1,6 +1,6 @@
 //! The parts of the node that handlers share, and what several handlers ask of them.
 //!
-//! This module starts nothing. [`crate::lifecycle`] creates the node, and handlers reach it through [`crate::context::RequestContext`].
+//! This module starts nothing. [`crate::lifecycle`] creates the node, and handlers reach it through [`crate::handlers::context::RequestContext`].
 
 mod dead_letters;
 mod internal_topics;
@@ -17,32 +17,32 @@ use mainstem_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse};
 use mainstem_protocol::{ErrorCode, Str};
 use tokio::sync::SetOnce;
 
-use crate::audit::Audit;
-use crate::authorization::Authorizer;
-use crate::compaction::CompactionState;
 use crate::config::{
     GroupConfig, NodeConfig, Properties, check_change, check_group_type, effective,
 };
-use crate::connection_limits::Connections;
-use crate::contract::ContractChecker;
-use crate::coordinators::{GroupCoordinator, ShareStates, TransactionCoordinator};
+use crate::data_dir::compaction::CompactionState;
+use crate::data_dir::housekeeping::Housekeeping;
+use crate::data_dir::log_dirs::LogDirs;
+use crate::data_dir::space::DiskSpace;
 use crate::deployment::{Deployment, ProducerIds};
-use crate::fetch_sessions::FetchSessions;
-use crate::housekeeping::Housekeeping;
-use crate::listeners::Listeners;
-use crate::log_dirs::LogDirs;
-use crate::logins::Passwords;
-use crate::memory::Memory;
-use crate::metrics::Metrics;
-use crate::offload::Offloads;
-use crate::partition::Leadership;
-use crate::partitions::{Partitions, TopicKey};
-use crate::queues::Queues;
-use crate::quota::{CopyThrottles, Quotas};
-use crate::space::DiskSpace;
-use crate::sync::SyncQueue;
-use crate::telemetry::{Subscription, Telemetry};
-use crate::warnings::Warnings;
+use crate::groups::coordinators::{GroupCoordinator, ShareStates, TransactionCoordinator};
+use crate::groups::queues::Queues;
+use crate::guard::audit::Audit;
+use crate::guard::authorization::Authorizer;
+use crate::guard::connection_limits::Connections;
+use crate::guard::contract::ContractChecker;
+use crate::guard::listeners::Listeners;
+use crate::guard::logins::Passwords;
+use crate::guard::memory::Memory;
+use crate::guard::quota::{CopyThrottles, Quotas};
+use crate::observe::metrics::Metrics;
+use crate::observe::telemetry::{Subscription, Telemetry};
+use crate::replica::fetch_sessions::FetchSessions;
+use crate::replica::partition::Leadership;
+use crate::replica::partitions::{Partitions, TopicKey};
+use crate::replica::sync::SyncQueue;
+use crate::runtime::offload::Offloads;
+use crate::runtime::warnings::Warnings;
 
 #[derive(Debug)]
 pub(crate) struct Node {

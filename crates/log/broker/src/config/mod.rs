@@ -23,7 +23,7 @@ use mainstem_protocol::compress::Codec;
 use mainstem_storage::disk::Disk;
 use mainstem_storage::{CompressionPolicy, LogConfig};
 
-use crate::pages::Pages;
+use crate::observe::pages::Pages;
 
 pub(crate) use authorizer::POLICY_PROPERTIES;
 pub use authorizer::STANDARD_AUTHORIZER;

@@ -14,8 +14,8 @@ use mainstem_protocol::messages::{
 use mainstem_protocol::{Decoder, EncodeError, Encoder, ErrorCode, Message, Request, Str};
 
 use super::Deployment;
-use crate::clock::random_uuid;
-use crate::peers::is_not_controller;
+use crate::deployment::peers::is_not_controller;
+use crate::runtime::clock::random_uuid;
 
 /// The bytes of a frame's length.
 pub(crate) const LENGTH_BYTES: usize = 4;

@@ -9,8 +9,8 @@ use mainstem_protocol::messages::{DescribeQuorumRequest, ProduceRequest, describ
 use mainstem_protocol::{ErrorCode, Request, Str};
 
 use super::Deployment;
+use crate::deployment::peers::limits::CONTROLLER_SEARCH;
 use crate::limits::CONTRACT_WAIT;
-use crate::peers::limits::CONTROLLER_SEARCH;
 
 /// The last version of Produce that names topics.
 const BY_NAME: i16 = 12;

@@ -10,6 +10,7 @@ mod changes;
 mod forwarding;
 mod leaders;
 mod offsets;
+pub(crate) mod peers;
 mod producer_ids;
 
 use std::sync::Arc;
@@ -22,7 +23,7 @@ use mainstem_protocol::messages::AllocateProducerIdsRequest;
 use mainstem_protocol::{ErrorCode, Uuid};
 use tokio::sync::watch;
 
-use crate::peers::Peers;
+use crate::deployment::peers::Peers;
 
 pub(crate) use changes::{Command, OwnVoter, Witness};
 pub(crate) use forwarding::{LENGTH_BYTES, Sender, caller_of};

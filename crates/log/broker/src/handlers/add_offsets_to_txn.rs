@@ -6,8 +6,8 @@ use mainstem_protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnRespons
 use mainstem_protocol::{ErrorCode, Str};
 
 use super::transactions::{NO_WAIT, add_partitions, code_before};
-use crate::context::{RequestContext, Staged};
-use crate::coordinators::OFFSETS_TOPIC;
+use crate::groups::coordinators::OFFSETS_TOPIC;
+use crate::handlers::context::{RequestContext, Staged};
 
 pub(crate) async fn handle(
     cx: RequestContext,

@@ -18,7 +18,7 @@ use mainstem_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnR
 
 use super::offset_commit::has_partition;
 use super::transactions::{NO_WAIT, add_partitions, code_before, verify_partitions};
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
 
 /// The first version with many transactions.
 const BATCHES: i16 = 4;

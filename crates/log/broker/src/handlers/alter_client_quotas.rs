@@ -5,7 +5,7 @@ use mainstem_protocol::ErrorCode;
 use mainstem_protocol::messages::alter_client_quotas_response::{EntityData, EntryData};
 use mainstem_protocol::messages::{AlterClientQuotasRequest, AlterClientQuotasResponse};
 
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
 
 /// Memory for one entity of the response, or one part of it.
 const ENTRY_BYTES: usize = 256;

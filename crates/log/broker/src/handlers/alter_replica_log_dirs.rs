@@ -7,7 +7,7 @@ use mainstem_protocol::messages::alter_replica_log_dirs_response::{
 use mainstem_protocol::messages::{AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse};
 
 use super::describe_producers::is_elsewhere;
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
 
 /// Memory for one topic and for one partition of the response.
 const ENTRY_BYTES: usize = 128;

@@ -14,7 +14,7 @@ use mainstem_protocol::messages::{AlterShareGroupOffsetsRequest, AlterShareGroup
 use mainstem_protocol::{ErrorCode, Uuid};
 
 use super::share_groups::{check_group, message_of};
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
 
 /// Memory for one topic or partition of the response.
 const ENTRY_BYTES: usize = 192;

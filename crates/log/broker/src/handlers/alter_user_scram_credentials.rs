@@ -9,7 +9,7 @@ use mainstem_protocol::messages::{
 };
 use mainstem_protocol::{ErrorCode, Str};
 
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
 
 /// Memory for one user of the response, besides the name.
 const ENTRY_BYTES: usize = 384;

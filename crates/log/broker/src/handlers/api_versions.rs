@@ -8,7 +8,7 @@ use mainstem_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use mainstem_protocol::{ApiKey, ErrorCode, Str};
 
 use super::dispatch::api_ranges;
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
 
 /// The response to an unsupported version. It contains only the versions of this API.
 pub(crate) fn unsupported() -> ApiVersionsResponse {

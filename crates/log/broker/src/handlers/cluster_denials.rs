@@ -3,7 +3,7 @@
 use mainstem_protocol::messages::*;
 use mainstem_protocol::{ErrorCode, Request, Str};
 
-use crate::authorization::denial_message;
+use crate::guard::authorization::denial_message;
 
 const DENIED: ErrorCode = ErrorCode::ClusterAuthorizationFailed;
 const CODE: i16 = DENIED.code();

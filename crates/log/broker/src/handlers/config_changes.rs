@@ -6,7 +6,7 @@ use mainstem_metadata::control::{CheckBroker, Decision};
 use mainstem_metadata::{ConfigResource, MetadataImage};
 use mainstem_protocol::{ErrorCode, Str};
 
-use crate::context::RequestContext;
+use crate::handlers::context::RequestContext;
 
 /// Memory for one resource of the response.
 const ENTRY_BYTES: usize = 384;
@@ -79,10 +79,10 @@ pub(super) fn may_set<'a>(
 macro_rules! handler {
     ($request:ty, $response:ty, $entry:ident, $decide:path) => {
         pub(crate) async fn handle(
-            cx: $crate::context::RequestContext,
+            cx: $crate::handlers::context::RequestContext,
             mut request: $request,
-        ) -> $crate::context::Staged<$response> {
-            $crate::context::Staged::pending(async move {
+        ) -> $crate::handlers::context::Staged<$response> {
+            $crate::handlers::context::Staged::pending(async move {
                 let may_alter = cx.access.to(mainstem_access::Operation::AlterConfigs);
                 let denied = may_alter.take_denied(&mut request.resources, |may, resource| {
                     let (kind, name) = (resource.resource_type, &resource.resource_name);
@@ -104,7 +104,7 @@ macro_rules! handler {
                 response.responses.extend(failed.into_iter().map(
                     |((resource_type, resource_name), code)| $entry {
                         error_code: code.code(),
-                        error_message: $crate::authorization::denial_message(code),
+                        error_message: $crate::guard::authorization::denial_message(code),
                         resource_type,
                         resource_name,
                     },

@@ -10,8 +10,8 @@ use mainstem_protocol::messages::consumer_group_describe_response::{
 use mainstem_protocol::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse};
 use mainstem_protocol::{ErrorCode, Str};
 
-use crate::authorization::Check;
-use crate::context::{RequestContext, Staged};
+use crate::guard::authorization::Check;
+use crate::handlers::context::{RequestContext, Staged};
 
 /// Memory for a string of the response and the fields around it, besides its text.
 const ENTRY_BYTES: usize = 128;

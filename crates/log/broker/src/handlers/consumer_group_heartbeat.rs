@@ -9,11 +9,11 @@ use mainstem_coordinator::group::{Client, GroupType, Refusal};
 use mainstem_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 use mainstem_protocol::{ErrorCode, Str};
 
-use crate::authorization::Access;
-use crate::context::{RequestContext, Staged};
+use crate::groups::topic_pattern::TopicPattern;
+use crate::guard::authorization::Access;
+use crate::handlers::context::{RequestContext, Staged};
 use crate::limits::PATTERN_WAIT_MAX;
 use crate::node::Node;
-use crate::topic_pattern::TopicPattern;
 
 pub(crate) async fn handle(
     cx: RequestContext,

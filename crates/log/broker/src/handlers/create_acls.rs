@@ -6,8 +6,8 @@ use mainstem_protocol::messages::create_acls_response::AclCreationResult;
 use mainstem_protocol::messages::{CreateAclsRequest, CreateAclsResponse};
 use mainstem_protocol::{ErrorCode, Str};
 
-use crate::clock::random_uuid;
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
+use crate::runtime::clock::random_uuid;
 
 /// Memory for one result of the response.
 const ENTRY_BYTES: usize = 256;

@@ -5,8 +5,8 @@ use mainstem_metadata::control::create_partitions;
 use mainstem_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
 use mainstem_protocol::messages::{CreatePartitionsRequest, CreatePartitionsResponse};
 
-use crate::authorization::denial_message;
-use crate::context::{RequestContext, Staged};
+use crate::guard::authorization::denial_message;
+use crate::handlers::context::{RequestContext, Staged};
 
 /// Memory for one topic of the response.
 const ENTRY_BYTES: usize = 384;

@@ -10,9 +10,9 @@ use mainstem_protocol::messages::create_topics_response::CreatableTopicResult;
 use mainstem_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse};
 use mainstem_protocol::{ErrorCode, Message, Str};
 
-use crate::clock::random_uuid;
 use crate::config::{ValueSource, changed_source, topic_value};
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
+use crate::runtime::clock::random_uuid;
 
 /// Memory for one topic of the response.
 const ENTRY_BYTES: usize = 512;

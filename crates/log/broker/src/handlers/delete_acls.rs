@@ -7,7 +7,7 @@ use mainstem_protocol::messages::{DeleteAclsRequest, DeleteAclsResponse};
 use mainstem_protocol::{ErrorCode, Str};
 
 use super::create_acls::NO_AUTHORIZER;
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
 
 /// Memory for one result of the response.
 const ENTRY_BYTES: usize = 256;

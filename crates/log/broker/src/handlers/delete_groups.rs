@@ -8,7 +8,7 @@ use mainstem_protocol::ErrorCode;
 use mainstem_protocol::messages::delete_groups_response::DeletableGroupResult;
 use mainstem_protocol::messages::{DeleteGroupsRequest, DeleteGroupsResponse};
 
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
 
 /// Memory for one group of the response.
 const ENTRY_BYTES: usize = 128;

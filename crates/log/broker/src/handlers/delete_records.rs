@@ -15,8 +15,8 @@ use mainstem_access::AuditAction;
 use mainstem_metadata::is_internal;
 use tokio::time::Instant;
 
-use crate::context::{RequestContext, Staged};
-use crate::partition::Leadership;
+use crate::handlers::context::{RequestContext, Staged};
+use crate::replica::partition::Leadership;
 
 /// Memory for one entry of the response, as a value and as bytes.
 const ENTRY_BYTES: usize = 64;

@@ -10,7 +10,7 @@ use mainstem_protocol::messages::{
 use mainstem_protocol::{ErrorCode, Str};
 
 use super::share_groups::{check_group, message_of};
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
 use crate::limits::AUDIT_VALUE_BYTES_MAX;
 
 /// Memory for one topic of the response, besides its name.

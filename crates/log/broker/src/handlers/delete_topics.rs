@@ -7,9 +7,9 @@ use mainstem_protocol::messages::delete_topics_response::DeletableTopicResult;
 use mainstem_protocol::messages::{DeleteTopicsRequest, DeleteTopicsResponse};
 use mainstem_protocol::{ErrorCode, Str, Uuid};
 
-use crate::authorization::{Check, denial_message};
-use crate::context::{RequestContext, Staged};
-use crate::partitions::TopicKey;
+use crate::guard::authorization::{Check, denial_message};
+use crate::handlers::context::{RequestContext, Staged};
+use crate::replica::partitions::TopicKey;
 
 /// Memory for one topic of the response.
 const ENTRY_BYTES: usize = 384;

@@ -7,7 +7,7 @@ use mainstem_protocol::messages::describe_acls_response::{AclDescription, Descri
 use mainstem_protocol::messages::{DescribeAclsRequest, DescribeAclsResponse};
 use mainstem_protocol::{ErrorCode, Str};
 
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
 
 /// Memory for one ACL of the response, besides its strings.
 const ENTRY_BYTES: usize = 256;

@@ -10,7 +10,7 @@ use mainstem_protocol::messages::describe_client_quotas_response::{
 use mainstem_protocol::messages::{DescribeClientQuotasRequest, DescribeClientQuotasResponse};
 use mainstem_protocol::{ErrorCode, Str};
 
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
 
 /// Memory for one entity of the response, besides its names.
 const ENTRY_BYTES: usize = 512;

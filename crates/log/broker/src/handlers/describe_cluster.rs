@@ -6,7 +6,7 @@ use mainstem_protocol::messages::{DescribeClusterRequest, DescribeClusterRespons
 use mainstem_protocol::{ErrorCode, Str};
 
 use super::metadata::controller_id;
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
 
 /// The endpoint type of brokers. Controllers have another listener.
 const BROKERS: i8 = 1;

@@ -20,8 +20,8 @@ use mainstem_protocol::messages::describe_configs_response::{
 use mainstem_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use mainstem_protocol::{ErrorCode, Str};
 
-use crate::authorization::denial_message;
-use crate::context::{RequestContext, Staged};
+use crate::guard::authorization::denial_message;
+use crate::handlers::context::{RequestContext, Staged};
 use brokers::broker;
 use clients::{group, subscription};
 use sources::Sources;

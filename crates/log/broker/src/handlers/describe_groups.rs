@@ -7,7 +7,7 @@ use mainstem_protocol::messages::describe_groups_response::{DescribedGroup, Desc
 use mainstem_protocol::messages::{DescribeGroupsRequest, DescribeGroupsResponse};
 use mainstem_protocol::{ErrorCode, Str};
 
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
 
 /// Memory for one group or member of the response, besides its strings.
 const ENTRY_BYTES: usize = 512;

@@ -8,7 +8,7 @@ use mainstem_protocol::messages::describe_log_dirs_response::{
 use mainstem_protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 use mainstem_protocol::{ErrorCode, Str};
 
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
 
 /// Memory for one partition of the response.
 const ENTRY_BYTES: usize = 128;

@@ -9,9 +9,9 @@ use mainstem_protocol::messages::{DescribeProducersRequest, DescribeProducersRes
 use mainstem_protocol::{ErrorCode, Str};
 use mainstem_storage::ProducerEntry;
 
-use crate::authorization::{Check, denial_message};
-use crate::context::{RequestContext, Staged};
 use crate::deployment::partition_state;
+use crate::guard::authorization::{Check, denial_message};
+use crate::handlers::context::{RequestContext, Staged};
 
 /// Memory for one partition of the response, and for each of its producers.
 const ENTRY_BYTES: usize = 256;

@@ -7,8 +7,8 @@ use mainstem_protocol::messages::describe_quorum_response::{
 use mainstem_protocol::messages::{DescribeQuorumRequest, DescribeQuorumResponse};
 use mainstem_protocol::{ErrorCode, Str};
 
-use crate::clock::now_ms;
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
+use crate::runtime::clock::now_ms;
 
 /// First version with error messages and the listeners of nodes.
 const WORDS: i16 = 2;

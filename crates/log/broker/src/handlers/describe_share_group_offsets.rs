@@ -22,8 +22,8 @@ use mainstem_protocol::messages::{
 use mainstem_protocol::{ErrorCode, Str};
 
 use super::share_groups::{check_group, message_of};
-use crate::authorization::Check;
-use crate::context::{RequestContext, Staged};
+use crate::guard::authorization::Check;
+use crate::handlers::context::{RequestContext, Staged};
 use crate::limits::SHARE_STATE_OPERATIONS;
 use crate::node::Node;
 

@@ -14,7 +14,7 @@ use mainstem_protocol::messages::{
 use mainstem_protocol::{ErrorCode, Str};
 
 use super::metadata::{leader_and_offline, unknown_topic_code};
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
 
 /// Memory for one topic of the response, besides its partitions.
 const ENTRY_BYTES: usize = 256;

@@ -9,7 +9,7 @@ use mainstem_protocol::messages::describe_transactions_response::{TopicData, Tra
 use mainstem_protocol::messages::{DescribeTransactionsRequest, DescribeTransactionsResponse};
 use mainstem_protocol::{ErrorCode, Str};
 
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
 
 /// Memory for one transaction of the response, besides its partitions.
 const ENTRY_BYTES: usize = 256;

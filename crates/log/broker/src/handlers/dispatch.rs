@@ -14,14 +14,14 @@ use mainstem_protocol::frame::{RequestHeader, encode_response};
 use mainstem_protocol::{ApiKey, Chunks, DecodeError, Decoder, EncodeError, Message, Request};
 
 use super::cluster_denials::ClusterRequest;
-use crate::authorization::Access;
-use crate::context::{RequestContext, Staged};
+use crate::guard::authorization::Access;
+use crate::guard::memory::Charge;
+use crate::guard::quota::{HasThrottleTime, Usage, measure};
+use crate::guard::response_budget::ResponseBudget;
+use crate::handlers::context::{RequestContext, Staged};
 use crate::limits::RESPONSE_MEMORY_MAX;
-use crate::memory::Charge;
-use crate::metrics::Account;
 use crate::node::Node;
-use crate::quota::{HasThrottleTime, Usage, measure};
-use crate::response_budget::ResponseBudget;
+use crate::observe::metrics::Account;
 
 /// Why a request gets no response. Its connection is closed.
 #[derive(Debug, thiserror::Error)]

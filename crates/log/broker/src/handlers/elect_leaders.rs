@@ -3,7 +3,7 @@
 use mainstem_metadata::control::elect_leaders;
 use mainstem_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse};
 
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
 
 pub(crate) async fn handle(
     cx: RequestContext,

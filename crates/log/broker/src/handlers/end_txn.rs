@@ -8,7 +8,7 @@ use mainstem_protocol::ErrorCode;
 use mainstem_protocol::messages::{EndTxnRequest, EndTxnResponse};
 
 use super::transactions::code_before;
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
 
 /// The first version that increments the producer epoch (KIP-890).
 const BUMPS_EPOCH: i16 = 5;

@@ -18,11 +18,11 @@ use mainstem_protocol::messages::{FetchRequest, FetchResponse};
 use mainstem_stdx::lock;
 use tokio::time::Instant;
 
-use crate::clock::random_bytes;
-use crate::context::{RequestContext, Staged};
-use crate::fetch_sessions::{OpenSession, SessionError, Wanted, named};
-use crate::partition::Isolation;
-use crate::wakeups::FetchWait;
+use crate::handlers::context::{RequestContext, Staged};
+use crate::replica::fetch_sessions::{OpenSession, SessionError, Wanted, named};
+use crate::replica::partition::Isolation;
+use crate::runtime::clock::random_bytes;
+use crate::runtime::wakeups::FetchWait;
 pub(super) use delivery::Delivery;
 use read::{Found, available, failed, read_all};
 pub(super) use read::{is_missing, read_batches, turn};

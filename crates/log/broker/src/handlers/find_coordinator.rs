@@ -9,9 +9,9 @@ use mainstem_protocol::messages::find_coordinator_response::Coordinator;
 use mainstem_protocol::messages::{FindCoordinatorRequest, FindCoordinatorResponse};
 use mainstem_protocol::{ErrorCode, Str};
 
-use crate::authorization::{Access, denial_message};
-use crate::context::{RequestContext, Staged};
-use crate::coordinators::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
+use crate::groups::coordinators::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
+use crate::guard::authorization::{Access, denial_message};
+use crate::handlers::context::{RequestContext, Staged};
 
 /// The types of keys.
 const GROUP: i8 = 0;

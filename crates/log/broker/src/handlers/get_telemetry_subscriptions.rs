@@ -6,9 +6,9 @@ use mainstem_protocol::messages::{
     GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse,
 };
 
-use crate::clock::random_uuid;
-use crate::context::{RequestContext, Staged};
-use crate::telemetry::ClientInstance;
+use crate::handlers::context::{RequestContext, Staged};
+use crate::observe::telemetry::ClientInstance;
+use crate::runtime::clock::random_uuid;
 
 /// A client takes the first one that it has.
 const CODECS: [Codec; 4] = [Codec::Zstd, Codec::Lz4, Codec::Gzip, Codec::Snappy];

@@ -5,7 +5,7 @@ use mainstem_coordinator::group::{GroupInput, GroupReply};
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::messages::{HeartbeatRequest, HeartbeatResponse};
 
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
 
 pub(crate) async fn handle(
     cx: RequestContext,

@@ -8,7 +8,7 @@ use mainstem_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse}
 use mainstem_protocol::{ErrorCode, Str};
 
 use super::transactions::code_before;
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
 
 /// The first version whose clients know PRODUCER_FENCED.
 const KNOWS_FENCED: i16 = 4;

@@ -5,7 +5,7 @@ use mainstem_coordinator::group::{Client, GroupInput, GroupReply};
 use mainstem_protocol::messages::{JoinGroupRequest, JoinGroupResponse};
 use mainstem_protocol::{ErrorCode, Str};
 
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
 
 pub(crate) async fn handle(
     cx: RequestContext,

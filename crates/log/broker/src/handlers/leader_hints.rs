@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use mainstem_protocol::{ErrorCode, Str};
 
-use crate::context::RequestContext;
-use crate::partition::Followed;
-use crate::partitions::TopicKey;
+use crate::handlers::context::RequestContext;
+use crate::replica::partition::Followed;
+use crate::replica::partitions::TopicKey;
 
 #[derive(Debug)]
 pub(super) struct LeaderEndpoint {

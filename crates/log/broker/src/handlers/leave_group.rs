@@ -6,7 +6,7 @@ use mainstem_protocol::ErrorCode;
 use mainstem_protocol::messages::leave_group_request::MemberIdentity;
 use mainstem_protocol::messages::{LeaveGroupRequest, LeaveGroupResponse};
 
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
 
 pub(crate) async fn handle(
     cx: RequestContext,

@@ -5,7 +5,7 @@ use mainstem_protocol::messages::list_config_resources_response::ConfigResource 
 use mainstem_protocol::messages::{ListConfigResourcesRequest, ListConfigResourcesResponse};
 use mainstem_protocol::{ErrorCode, Str};
 
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
 
 /// Resource types in Apache Kafka's order.
 const LISTED: [i8; 5] = [

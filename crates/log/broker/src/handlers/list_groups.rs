@@ -9,7 +9,7 @@ use mainstem_protocol::Str;
 use mainstem_protocol::messages::list_groups_response::ListedGroup;
 use mainstem_protocol::messages::{ListGroupsRequest, ListGroupsResponse};
 
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
 
 /// The requested values in lower case. If there are none, everything is accepted.
 struct Filter(HashSet<String>);

@@ -17,9 +17,9 @@ use mainstem_protocol::messages::{ListOffsetsRequest, ListOffsetsResponse};
 use mainstem_protocol::{ErrorCode, Str};
 use mainstem_storage::{KeepSearching, TimestampedOffset};
 
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
 use crate::limits::{LIST_OFFSETS_WAIT, TIME_SEARCH_MAX};
-use crate::partition::{Isolation, Leadership, Partition, PartitionError};
+use crate::replica::partition::{Isolation, Leadership, Partition, PartitionError};
 
 /// Timestamps with a special meaning.
 const LATEST: i64 = -1;

@@ -5,7 +5,7 @@ use mainstem_protocol::messages::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
 };
 
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
 
 pub(crate) async fn handle(
     cx: RequestContext,

@@ -10,7 +10,7 @@ use mainstem_protocol::messages::{ListTransactionsRequest, ListTransactionsRespo
 use mainstem_protocol::{ErrorCode, Str};
 use regex::Regex;
 
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
 
 /// Memory for one transaction of the response.
 const ENTRY_BYTES: usize = 128;

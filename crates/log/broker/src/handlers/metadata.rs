@@ -16,8 +16,8 @@ use mainstem_protocol::messages::{CreateTopicsRequest, MetadataRequest, Metadata
 use mainstem_protocol::{ErrorCode, Str, Uuid};
 
 use super::create_topics;
-use crate::authorization::{Check, NOT_REQUESTED};
-use crate::context::{RequestContext, Staged};
+use crate::guard::authorization::{Check, NOT_REQUESTED};
+use crate::handlers::context::{RequestContext, Staged};
 
 /// Memory for one topic or partition of the response, besides its name.
 const ENTRY_BYTES: usize = 192;

@@ -14,6 +14,7 @@ mod cluster_denials;
 mod config_changes;
 mod consumer_group_describe;
 mod consumer_group_heartbeat;
+pub(crate) mod context;
 mod create_acls;
 mod create_partitions;
 mod create_topics;

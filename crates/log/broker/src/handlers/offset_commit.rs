@@ -12,8 +12,8 @@ use mainstem_protocol::messages::offset_commit_response::{
 use mainstem_protocol::messages::{OffsetCommitRequest, OffsetCommitResponse};
 use mainstem_protocol::{ErrorCode, Str, Uuid};
 
-use crate::authorization::Check;
-use crate::context::{RequestContext, Staged};
+use crate::guard::authorization::Check;
+use crate::handlers::context::{RequestContext, Staged};
 
 pub(crate) async fn handle(
     cx: RequestContext,

@@ -12,8 +12,8 @@ use mainstem_protocol::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
 use mainstem_protocol::{ErrorCode, Str};
 
 use super::offset_commit::has_partition;
-use crate::authorization::Check;
-use crate::context::{RequestContext, Staged};
+use crate::guard::authorization::Check;
+use crate::handlers::context::{RequestContext, Staged};
 use crate::limits::AUDIT_VALUE_BYTES_MAX;
 
 pub(crate) async fn handle(

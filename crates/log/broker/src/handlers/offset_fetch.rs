@@ -14,8 +14,8 @@ use mainstem_protocol::messages::offset_fetch_response::{
 use mainstem_protocol::messages::{OffsetFetchRequest, OffsetFetchResponse};
 use mainstem_protocol::{ErrorCode, Str, Uuid};
 
-use crate::authorization::Check;
-use crate::context::{RequestContext, Staged};
+use crate::guard::authorization::Check;
+use crate::handlers::context::{RequestContext, Staged};
 
 /// Memory for each group, topic and partition of the response, besides its strings.
 const ENTRY_BYTES: usize = 256;

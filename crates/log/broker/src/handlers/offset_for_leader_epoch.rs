@@ -8,7 +8,7 @@ use mainstem_protocol::messages::offset_for_leader_epoch_response::{
 };
 use mainstem_protocol::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
 
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
 
 /// Memory for one partition of the response.
 const ENTRY_BYTES: usize = 64;

@@ -23,15 +23,15 @@ use mainstem_protocol::{ApiKey, ErrorCode, RecordBatches, Str};
 use mainstem_storage::Verification;
 
 use super::leader_hints::LeaderHints;
-use crate::audit::may_use_reserve;
-use crate::authorization::denial_message;
-use crate::context::{RequestContext, Staged};
-use crate::contract::ContractError;
+use crate::data_dir::space::DiskFull;
+use crate::guard::audit::may_use_reserve;
+use crate::guard::authorization::denial_message;
+use crate::guard::contract::ContractError;
+use crate::handlers::context::{RequestContext, Staged};
 use crate::limits::{RECORD_ERRORS_MAX, TURN_ENTRIES};
-use crate::metrics::Volume;
-use crate::partition::{Conditions, Lack, Leadership, PartitionError};
-use crate::partitions::TopicKey;
-use crate::space::DiskFull;
+use crate::observe::metrics::Volume;
+use crate::replica::partition::{Conditions, Lack, Leadership, PartitionError};
+use crate::replica::partitions::TopicKey;
 use enforcement::append_checked;
 use verification::{Unverified, verify};
 

@@ -3,10 +3,10 @@
 use mainstem_protocol::messages::{PushTelemetryRequest, PushTelemetryResponse};
 use mainstem_protocol::{ErrorCode, Uuid};
 
-use crate::clock::uptime_ms;
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
 use crate::node::Node;
-use crate::telemetry::{ClientInstance, Figures};
+use crate::observe::telemetry::{ClientInstance, Figures};
+use crate::runtime::clock::uptime_ms;
 
 pub(crate) async fn handle(
     cx: RequestContext,

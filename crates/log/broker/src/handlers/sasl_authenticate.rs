@@ -3,7 +3,7 @@
 use mainstem_protocol::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 use mainstem_protocol::{ErrorCode, Str};
 
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
 
 pub(crate) async fn handle(
     _: RequestContext,

@@ -3,7 +3,7 @@
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::messages::{SaslHandshakeRequest, SaslHandshakeResponse};
 
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
 
 pub(crate) async fn handle(
     _: RequestContext,

@@ -14,13 +14,13 @@ use mainstem_protocol::messages::{ShareAcknowledgeRequest, ShareAcknowledgeRespo
 use mainstem_protocol::{ErrorCode, Str};
 
 use super::leader_hints::LeaderHints;
-use crate::authorization::denial_message;
-use crate::context::{Boxed, RequestContext, Staged};
+use crate::groups::queues::{CLOSE, Member, Session, now};
+use crate::guard::authorization::denial_message;
+use crate::handlers::context::{Boxed, RequestContext, Staged};
 use crate::limits::SHARE_SESSION_PARTITIONS_MAX;
-use crate::partition::{Leadership, PartitionId};
-use crate::partitions::TopicKey;
-use crate::queue_task::rules_of;
-use crate::queues::{CLOSE, Member, Session, now};
+use crate::replica::partition::{Leadership, PartitionId};
+use crate::replica::partitions::TopicKey;
+use crate::tasks::queue_task::rules_of;
 
 /// The length of a UUID as text.
 const MEMBER_ID_CHARS_MAX: usize = 36;

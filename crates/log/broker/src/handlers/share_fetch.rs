@@ -19,9 +19,9 @@ use tokio::time::{Instant, sleep_until};
 
 use super::leader_hints::LeaderHints;
 use super::share_acknowledge::{Applied, Named, admit, check_size, invalid, leader_of, refusal};
-use crate::context::{RequestContext, Staged};
-use crate::partition::PartitionId;
-use crate::queues::{CLOSE, OPEN};
+use crate::groups::queues::{CLOSE, OPEN};
+use crate::handlers::context::{RequestContext, Staged};
+use crate::replica::partition::PartitionId;
 use search::Search;
 
 /// The partitions of a response: those that the request names, and those with records or an error.

@@ -9,8 +9,8 @@ use mainstem_protocol::messages::{ShareGroupDescribeRequest, ShareGroupDescribeR
 use mainstem_protocol::{ErrorCode, Str};
 
 use super::share_groups::check_group;
-use crate::authorization::Check;
-use crate::context::{RequestContext, Staged};
+use crate::guard::authorization::Check;
+use crate::handlers::context::{RequestContext, Staged};
 
 /// Memory for one group, member or topic of the response, besides its strings and partitions.
 const ENTRY_BYTES: usize = 256;

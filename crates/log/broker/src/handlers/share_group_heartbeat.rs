@@ -6,7 +6,7 @@ use mainstem_coordinator::group::{Client, GroupType, Refusal};
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
 use crate::limits::SHARE_SUBSCRIPTIONS_MAX;
 
 pub(crate) async fn handle(

@@ -5,8 +5,8 @@ use mainstem_coordinator::share::state::StateReply;
 use mainstem_protocol::ErrorCode;
 
 use super::cluster_denials::ClusterRequest;
-use crate::context::{RequestContext, Staged};
-use crate::coordinators::StateRequest;
+use crate::groups::coordinators::StateRequest;
+use crate::handlers::context::{RequestContext, Staged};
 use crate::limits::SHARE_STATE_OPERATIONS;
 
 /// Memory for one partition of the response, and for one of its batches.

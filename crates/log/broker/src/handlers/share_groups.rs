@@ -3,8 +3,8 @@
 use mainstem_coordinator::group::{GroupType, Refusal};
 use mainstem_protocol::{ErrorCode, Str};
 
-use crate::authorization::{Check, denial_message};
-use crate::context::RequestContext;
+use crate::guard::authorization::{Check, denial_message};
+use crate::handlers::context::RequestContext;
 
 pub(super) fn check_group(cx: &RequestContext, may: Check<'_>, group: &str) -> Result<(), Refusal> {
     cx.node.check_group_type(GroupType::Share)?;

@@ -10,8 +10,8 @@ use mainstem_protocol::messages::streams_group_describe_response::{
 use mainstem_protocol::messages::{StreamsGroupDescribeRequest, StreamsGroupDescribeResponse};
 use mainstem_protocol::{ErrorCode, Str};
 
-use crate::authorization::Check;
-use crate::context::{RequestContext, Staged};
+use crate::guard::authorization::Check;
+use crate::handlers::context::{RequestContext, Staged};
 
 /// Memory for a group, a member or a topic of the response, besides strings of any length.
 const ENTRY_BYTES: usize = 1_024;

@@ -9,7 +9,7 @@ use mainstem_protocol::messages::{
     StreamsGroupTopologyDescriptionUpdateResponse as Response,
 };
 
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
 
 const NO_PLUGIN: &str = "The broker has no streams group topology description plugin configured.";
 

@@ -12,8 +12,8 @@ use mainstem_protocol::messages::add_partitions_to_txn_request::{
 };
 use mainstem_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
 
-use crate::context::RequestContext;
-use crate::coordinators::TRANSACTIONS_TOPIC;
+use crate::groups::coordinators::TRANSACTIONS_TOPIC;
+use crate::handlers::context::RequestContext;
 use crate::limits::VERIFICATION_WAIT;
 
 /// The version of AddPartitionsToTxn between nodes. It is the first with TRANSACTION_ABORTABLE.

@@ -22,8 +22,8 @@ use mainstem_storage::{TransactionStart, Verification};
 
 use super::offset_commit::{commit_existing, refusal};
 use super::transactions::{Inclusion, NO_WAIT, include_partitions};
-use crate::context::{RequestContext, Staged};
-use crate::coordinators::OFFSETS_TOPIC;
+use crate::groups::coordinators::OFFSETS_TOPIC;
+use crate::handlers::context::{RequestContext, Staged};
 
 /// The first version that adds the group's partition to the transaction.
 const ADDS_PARTITION: i16 = 5;

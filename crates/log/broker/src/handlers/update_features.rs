@@ -3,7 +3,7 @@
 use mainstem_metadata::control::update_features;
 use mainstem_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 
-use crate::context::{RequestContext, Staged};
+use crate::handlers::context::{RequestContext, Staged};
 
 /// Memory for one feature of the response.
 const ENTRY_BYTES: usize = 128;

@@ -15,9 +15,9 @@ use mainstem_protocol::messages::write_txn_markers_response::{
 use mainstem_protocol::messages::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 use tokio::time::Instant;
 
-use crate::context::{RequestContext, Staged};
-use crate::coordinators::OFFSETS_TOPIC;
-use crate::partition::Marker;
+use crate::groups::coordinators::OFFSETS_TOPIC;
+use crate::handlers::context::{RequestContext, Staged};
+use crate::replica::partition::Marker;
 
 /// Memory for one entry of the response, and for the wait until its marker is committed.
 const ENTRY_BYTES: usize = 128;

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use mainstem_metadata::MetadataImage;
 
 use super::replicas::Totals;
-use crate::metrics::Text;
-use crate::partition::Partition;
-use crate::peers::Peers;
+use crate::deployment::peers::Peers;
+use crate::observe::metrics::Text;
+use crate::replica::partition::Partition;
 
 /// The cluster as this node sees it. This takes no partition's lock.
 #[rustfmt::skip]

@@ -10,8 +10,8 @@ use super::lag::{GroupLag, Lag};
 use super::logs::LogState;
 use super::replicas::{Replicas, Totals};
 use super::topics::TopicTotals;
-use crate::metrics::Text;
-use crate::partition::Partition;
+use crate::observe::metrics::Text;
+use crate::replica::partition::Partition;
 
 /// Counts for the whole node.
 #[derive(Debug)]

@@ -17,13 +17,13 @@ use mainstem_protocol::Str;
 use mainstem_protocol::batch::BatchHeader;
 use tokio::time::{Instant, timeout_at};
 
-use crate::clock::age_of;
-use crate::coordinators::{GroupCoordinator, ShareStates};
 use crate::deployment::{Deployment, Readable};
+use crate::groups::coordinators::{GroupCoordinator, ShareStates};
 use crate::limits::{METRICS_LAGS_MAX, METRICS_OFFSETS_WAIT};
-use crate::metrics::Text;
-use crate::partition::{Partition, written_ms};
-use crate::partitions::Partitions;
+use crate::observe::metrics::Text;
+use crate::replica::partition::{Partition, written_ms};
+use crate::replica::partitions::Partitions;
+use crate::runtime::clock::age_of;
 
 /// The lag of a group on a partition.
 #[derive(Debug)]

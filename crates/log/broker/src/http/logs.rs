@@ -7,8 +7,8 @@ use mainstem_protocol::Str;
 
 use super::replicas::Replicas;
 use crate::limits::METRICS_PARTITIONS_MAX;
-use crate::metrics::Text;
-use crate::partition::{Offsets, Partition};
+use crate::observe::metrics::Text;
+use crate::replica::partition::{Offsets, Partition};
 
 /// A replica during a scrape.
 #[derive(Debug)]

@@ -1,4 +1,4 @@
-//! The content of `/metrics`. Counters come from [`crate::metrics`]. Everything else (offsets, sizes, lag) is read during a scrape, so it costs nothing
+//! The content of `/metrics`. Counters come from [`crate::observe::metrics`]. Everything else (offsets, sizes, lag) is read during a scrape, so it costs nothing
 //! otherwise.
 
 use std::sync::Arc;
@@ -16,23 +16,23 @@ use super::kafka_names::{self, Counts};
 use super::lag::{self, GroupLag};
 use super::topics::{self, TopicTotals};
 use super::{cluster, logs};
-use crate::audit::Audit;
-use crate::clock::uptime_ms;
-use crate::compaction::CompactionState;
-use crate::connection_limits::Connections;
-use crate::coordinators::{GroupCoordinator, ShareStates};
+use crate::data_dir::compaction::CompactionState;
+use crate::data_dir::log_dirs::LogDirs;
+use crate::data_dir::space::DiskSpace;
 use crate::deployment::Deployment;
-use crate::log_dirs::LogDirs;
-use crate::memory::Memory;
-use crate::metrics::{Added, Metrics, Text, is_routine, of, process};
-use crate::pages::MoreMetrics;
-use crate::partition::Partition;
-use crate::partitions::Partitions;
-use crate::queues::Queues;
-use crate::quota::Quotas;
-use crate::space::DiskSpace;
-use crate::sync::SyncQueue;
-use crate::telemetry::Telemetry;
+use crate::groups::coordinators::{GroupCoordinator, ShareStates};
+use crate::groups::queues::Queues;
+use crate::guard::audit::Audit;
+use crate::guard::connection_limits::Connections;
+use crate::guard::memory::Memory;
+use crate::guard::quota::Quotas;
+use crate::observe::metrics::{Added, Metrics, Text, is_routine, of, process};
+use crate::observe::pages::MoreMetrics;
+use crate::observe::telemetry::Telemetry;
+use crate::replica::partition::Partition;
+use crate::replica::partitions::Partitions;
+use crate::replica::sync::SyncQueue;
+use crate::runtime::clock::uptime_ms;
 
 /// The parts of the node that the page shows.
 #[derive(Debug)]

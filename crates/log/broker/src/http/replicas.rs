@@ -3,7 +3,7 @@
 use mainstem_metadata::control::min_isr;
 use mainstem_metadata::{MetadataImage, PartitionState};
 
-use crate::partition::Partition;
+use crate::replica::partition::Partition;
 
 /// The replicas of one partition.
 #[derive(Clone, Copy, Debug)]

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use mainstem_protocol::Str;
 
 use crate::limits::METRICS_TOPICS_MAX;
-use crate::metrics::{ClientTable, Text, Volume};
-use crate::partition::Partition;
+use crate::observe::metrics::{ClientTable, Text, Volume};
+use crate::replica::partition::Partition;
 
 /// The sums over the replicas of a topic, since the node started. Replication isn't counted. A former leader stays in the sum, so that no counter falls.
 #[derive(Debug, Default)]

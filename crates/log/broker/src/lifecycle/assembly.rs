@@ -6,26 +6,26 @@ use mainstem_protocol::Str;
 use tokio::sync::SetOnce;
 
 use super::steps::{connections, fetch_sessions};
-use crate::audit::Audit;
-use crate::authorization::Authorizer;
 use crate::config::NodeConfig;
-use crate::coordinators::{ShardContext, ShareStates, coordinators};
+use crate::data_dir::housekeeping::{self, Chores};
+use crate::data_dir::log_dirs::LogDirs;
+use crate::data_dir::space::DiskSpace;
 use crate::deployment::{Deployment, ProducerIds};
-use crate::housekeeping::{self, Chores};
-use crate::listeners::Listeners;
-use crate::log_dirs::LogDirs;
-use crate::logins::Passwords;
-use crate::memory::Memory;
-use crate::metrics::Metrics;
+use crate::groups::coordinators::{ShardContext, ShareStates, coordinators};
+use crate::guard::audit::Audit;
+use crate::guard::authorization::Authorizer;
+use crate::guard::listeners::Listeners;
+use crate::guard::logins::Passwords;
+use crate::guard::memory::Memory;
+use crate::guard::quota::{CopyThrottles, Quotas};
 use crate::node::Node;
-use crate::offload::Offloads;
-use crate::partitions::Partitions;
-use crate::quota::{CopyThrottles, Quotas};
-use crate::space::DiskSpace;
-use crate::sync::SyncQueue;
-use crate::threads::{Core, core_count};
-use crate::wakeups::Wakeups;
-use crate::warnings::Warnings;
+use crate::observe::metrics::Metrics;
+use crate::replica::partitions::Partitions;
+use crate::replica::sync::SyncQueue;
+use crate::runtime::offload::Offloads;
+use crate::runtime::threads::{Core, core_count};
+use crate::runtime::wakeups::Wakeups;
+use crate::runtime::warnings::Warnings;
 
 /// What the first steps of a start have found. [`Node`] explains the fields.
 pub(super) struct Found {

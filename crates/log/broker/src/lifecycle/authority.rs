@@ -10,9 +10,9 @@ use mainstem_metadata::MetadataImage;
 use mainstem_stdx::Secret;
 
 use super::sessions::ClusterSessions;
-use crate::audit::Audit;
-use crate::authorization::Authorizer;
-use crate::logins::Passwords;
+use crate::guard::audit::Audit;
+use crate::guard::authorization::Authorizer;
+use crate::guard::logins::Passwords;
 use crate::node::Node;
 
 /// It doesn't hold the whole node, because the node's directory must be unlocked after a stop.

@@ -4,11 +4,11 @@ use std::io;
 use std::thread::JoinHandle;
 
 use super::parts::{compactor, housekeeper};
-use crate::housekeeping::Chores;
-use crate::journal::JournalThreads;
+use crate::data_dir::housekeeping::Chores;
+use crate::data_dir::journal::JournalThreads;
 use crate::node::Node;
-use crate::sync;
-use crate::threads::spawn;
+use crate::replica::sync;
+use crate::runtime::threads::spawn;
 
 #[derive(Debug)]
 pub(super) struct DiskThreads {
@@ -33,7 +33,8 @@ impl DiskThreads {
             }
             false => None,
         };
-        let journal = (node.sync.journal.clone()).map(|it| JournalThreads::start(node, it));
+        let journal = (node.sync.journal.clone())
+            .map(|it| JournalThreads::start(it, &node.partitions, &node.sync, &node.space));
         Ok(Self {
             housekeeper,
             sync,

@@ -13,13 +13,13 @@ use crate::config::{
     Listener, NodeConfig, SaslSettings, effective, listener_text, note_endpoints,
     warn_of_idle_values,
 };
+use crate::data_dir::log_dirs::LogDirs;
+use crate::guard::listeners::{Listeners, OpenListener};
+use crate::guard::logins::{OwnLogin, Sasl};
 use crate::limits::{CERTIFICATE_CHECK, CERTIFICATE_WARNING};
-use crate::listeners::{Listeners, OpenListener};
-use crate::log_dirs::LogDirs;
-use crate::logins::{OwnLogin, Sasl};
 use crate::net::{accept, bind};
 use crate::node::Node;
-use crate::threads::Core;
+use crate::runtime::threads::Core;
 
 /// The sockets of all listeners, in the order of `listeners`. They don't accept connections yet.
 pub(super) struct Bound {

@@ -12,11 +12,11 @@ use mainstem_web::Gate;
 
 use super::RunningNode;
 use super::authority::NodeAuthority;
-use crate::audit::Auditor;
 use crate::config::PropertyError;
-use crate::logins::OwnLogin;
+use crate::guard::audit::Auditor;
+use crate::guard::logins::OwnLogin;
 use crate::node::Node;
-use crate::threads::Core;
+use crate::runtime::threads::Core;
 
 /// The gate of the HTTP servers. It accepts the tokens of the first listener with OAUTHBEARER.
 ///

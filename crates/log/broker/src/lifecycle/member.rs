@@ -24,18 +24,18 @@ use super::listening::{Bound, bind_all, bind_one};
 use super::own_listener::OwnListener;
 use super::steps::{bind_http, open_partitions, read_metadata};
 use super::{ControlPlane, RunningNode, StartError, checkpoint, keeping_mark, parts, thread_error};
-use crate::audit::{Audit, audit_topic};
-use crate::cluster::{ClusterError, Joined, Lone, Member, Sockets, is_lone};
 use crate::config::{ClusterConfig, Listener, NodeConfig, address_text};
-use crate::controller::mark_as_replicated;
+use crate::control::cluster::{ClusterError, Joined, Lone, Member, Sockets, is_lone};
+use crate::control::controller::mark_as_replicated;
+use crate::data_dir::log_dirs::{DataDirError, LogDirs, keep_names, missing_above};
 use crate::deployment::Deployment;
+use crate::deployment::peers::Peers;
+use crate::guard::audit::{Audit, audit_topic};
+use crate::guard::listeners::OpenListener;
 use crate::limits::{AUDIT_MINUTE, AUDIT_RETRY};
-use crate::listeners::OpenListener;
-use crate::log_dirs::{DataDirError, LogDirs, keep_names, missing_above};
 use crate::net::Entrance;
 use crate::node::Node;
-use crate::peers::Peers;
-use crate::threads::Core;
+use crate::runtime::threads::Core;
 
 pub(super) fn start(
     mut config: NodeConfig,

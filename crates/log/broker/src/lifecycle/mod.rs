@@ -34,18 +34,18 @@ use mainstem_storage::log_dir::{LogDirError, leave_clean_mark};
 use mainstem_web::Gate;
 use tokio::sync::watch;
 
-use crate::cluster::{ClusterError, Member, check_alone};
 use crate::config::{Listener, NodeConfig, PropertyError};
-use crate::connection_limits::{open_files_max, raise_descriptor_limit};
-use crate::contract::ContractChecker;
-use crate::controller::{self, MetadataLog, MetadataLogError};
+use crate::control::cluster::{ClusterError, Member, check_alone};
+use crate::control::controller::{self, MetadataLog, MetadataLogError};
+use crate::data_dir::log_dirs::{DataDirError, LogDirs, Replay};
 use crate::deployment::Deployment;
+use crate::guard::connection_limits::{open_files_max, raise_descriptor_limit};
+use crate::guard::contract::ContractChecker;
+use crate::guard::listeners::ListenerTlsError;
+use crate::guard::logins::OwnLogin;
 use crate::limits::DRAIN;
-use crate::listeners::ListenerTlsError;
-use crate::log_dirs::{DataDirError, LogDirs, Replay};
-use crate::logins::OwnLogin;
 use crate::node::Node;
-use crate::threads::{Core, spawn, start_cores};
+use crate::runtime::threads::{Core, spawn, start_cores};
 use assembly::{Assembly, Found};
 use disk_threads::DiskThreads;
 use steps::{
@@ -243,7 +243,7 @@ fn checkpoint(node: &Node) -> Result<(), DataDirError> {
 
 fn start_coordinators(node: &Arc<Node>, control: &Core) {
     if let Some(peers) = node.deployment.peers() {
-        crate::replicas::start(node, peers);
+        crate::tasks::replicas::start(node, peers);
     }
     node.groups.start();
     node.share_states.shards.start();

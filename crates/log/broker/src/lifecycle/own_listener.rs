@@ -9,8 +9,8 @@ use mainstem_security::tls::{ClientAuth, Insider};
 
 use super::StartError;
 use crate::config::{Listener, NodeConfig, SaslSettings, SecurityProtocol};
-use crate::listeners::OpenListener;
-use crate::logins::{OwnLogin, Sasl};
+use crate::guard::listeners::OpenListener;
+use crate::guard::logins::{OwnLogin, Sasl};
 use crate::net::bind;
 
 pub(super) struct OwnListener {

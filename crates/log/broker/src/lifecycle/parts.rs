@@ -4,14 +4,14 @@ use std::sync::{Arc, Mutex};
 
 use tokio::sync::Semaphore;
 
-use crate::audit::AuditWriter;
-use crate::compaction::Compactor;
-use crate::follow::Applier;
-use crate::housekeeping::Housekeeper;
+use crate::control::follow::Applier;
+use crate::data_dir::compaction::Compactor;
+use crate::data_dir::housekeeping::Housekeeper;
+use crate::guard::audit::AuditWriter;
 use crate::http::MetricsPage;
 use crate::limits::METRICS_PAGES_MAX;
 use crate::node::Node;
-use crate::warnings::Warnings;
+use crate::runtime::warnings::Warnings;
 
 /// The parts that the controller changes.
 pub(super) fn applier(node: &Node) -> Applier {

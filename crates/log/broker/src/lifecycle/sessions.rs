@@ -6,7 +6,7 @@ use mainstem_access::{ChangeFuture, SessionChange, SessionStore};
 use mainstem_metadata::control::http_sessions;
 
 use crate::deployment::Deployment;
-use crate::peers::Peers;
+use crate::deployment::peers::Peers;
 
 #[derive(Clone, Debug)]
 pub(super) struct ClusterSessions {

@@ -20,16 +20,16 @@ use mainstem_web::Gate;
 
 use super::parts::{applier, audit_writer, metrics_page};
 use super::{StartError, StartReport};
-use crate::audit::{Audit, audit_topic};
-use crate::clock::random_uuid;
 use crate::config::{NodeConfig, effective};
-use crate::connection_limits::Connections;
-use crate::controller::{MetadataLog, SnapshotLimits};
-use crate::fetch_sessions::FetchSessions;
+use crate::control::controller::{MetadataLog, SnapshotLimits};
+use crate::data_dir::log_dirs::{DataDirError, LogDirs, folder_of};
+use crate::guard::audit::{Audit, audit_topic};
+use crate::guard::connection_limits::Connections;
 use crate::limits::{AUDIT_STOP, SYNC_THREADS};
-use crate::log_dirs::{DataDirError, LogDirs, folder_of};
 use crate::node::Node;
-use crate::threads::Core;
+use crate::replica::fetch_sessions::FetchSessions;
+use crate::runtime::clock::random_uuid;
+use crate::runtime::threads::Core;
 
 pub(super) fn fetch_sessions(config: &NodeConfig) -> FetchSessions {
     let name = "max.incremental.fetch.session.cache.slots";

@@ -17,9 +17,9 @@ use mainstem_protocol::{ErrorCode, Str};
 
 use super::*;
 use crate::config::Properties;
-use crate::coordinators::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use crate::groups::coordinators::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::limits::SHARD_MAILBOX;
-use crate::partition::Marker;
+use crate::replica::partition::Marker;
 
 fn start_with(dir: &tempfile::TempDir, options: &[&str]) -> RunningNode {
     let mut properties = Properties::default();

@@ -26,20 +26,20 @@ use super::frame_reader::{FrameReader, InvalidLength, Need, Next, Room};
 use super::login::{Admission, Failure, Login, Rejection};
 use super::outgoing::{Response, ResponseQueue, WriteError, write_responses};
 use super::transport::{Established, Transport, TransportError, establish};
-use crate::authorization::ConnectionAccess;
-use crate::connection_limits::OpenConnection;
-use crate::context::{RequestContext, Staged};
+use crate::groups::queues::SessionScope;
+use crate::guard::authorization::ConnectionAccess;
+use crate::guard::connection_limits::OpenConnection;
+use crate::guard::listeners::OpenListener;
+use crate::guard::memory::{Charge, FrameClass, Memory, OverLimitPermit};
+use crate::guard::quota::{Throttle, measure};
+use crate::guard::response_budget::ResponseBudget;
+use crate::guard::strangers::{Eviction, Stranger};
+use crate::handlers::context::{RequestContext, Staged};
 use crate::handlers::{RequestError, dispatch};
 use crate::limits::{DECODE_BYTES_MAX, DRAIN_CONNECTION, DRAIN_REJECTED, GRACE_CHECK};
-use crate::listeners::OpenListener;
-use crate::memory::{Charge, FrameClass, Memory, OverLimitPermit};
-use crate::metrics::Account;
 use crate::node::Node;
-use crate::queues::SessionScope;
-use crate::quota::{Throttle, measure};
-use crate::response_budget::ResponseBudget;
-use crate::strangers::{Eviction, Stranger};
-use crate::telemetry::Origin;
+use crate::observe::metrics::Account;
+use crate::observe::telemetry::Origin;
 
 struct Connection {
     node: Arc<Node>,

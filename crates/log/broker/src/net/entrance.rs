@@ -15,16 +15,16 @@ use tokio::sync::watch;
 
 use super::connection::resume;
 use super::transport::{Established, Transport};
-use crate::authorization::ConnectionAccess;
-use crate::context::{RequestContext, Staged};
 use crate::deployment::{LENGTH_BYTES, caller_of};
+use crate::groups::queues::ConnectionId;
+use crate::guard::authorization::ConnectionAccess;
+use crate::guard::listeners::OpenListener;
+use crate::guard::quota::Throttle;
+use crate::guard::response_budget::ResponseBudget;
+use crate::handlers::context::{RequestContext, Staged};
 use crate::handlers::{dispatch, is_forwarded};
 use crate::limits::DECODE_BYTES_MAX;
-use crate::listeners::OpenListener;
 use crate::node::Node;
-use crate::queues::ConnectionId;
-use crate::quota::Throttle;
-use crate::response_budget::ResponseBudget;
 
 #[derive(Debug)]
 pub(crate) struct Entrance {

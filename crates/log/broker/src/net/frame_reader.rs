@@ -4,7 +4,7 @@
 //! and calls it again.
 //!
 //! Invariants:
-//! - The buffer of a large frame grows only while the node has memory for it (see [`crate::memory`]). It grows with the bytes that arrive, not with
+//! - The buffer of a large frame grows only while the node has memory for it (see [`crate::guard::memory`]). It grows with the bytes that arrive, not with
 //!   the length that the client claims.
 //! - Buffer memory beyond [`READ_IDLE_BYTES`] is charged to the node's accounts.
 
@@ -15,10 +15,10 @@ use bytes::buf::Limit;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use super::eviction::Evicted;
+use crate::guard::memory::{Charge, FrameClass, Memory, OverLimitPermit};
 use crate::limits::{
     FRAME_RATE_MIN, FRAME_SMALL_BYTES, FRAME_SMALL_RATE_MIN, READ_IDLE_BYTES, READ_STEP_BYTES,
 };
-use crate::memory::{Charge, FrameClass, Memory, OverLimitPermit};
 
 /// The int32 before each frame.
 const LENGTH_BYTES: usize = 4;

@@ -10,9 +10,9 @@ use tokio::sync::watch;
 
 use super::connection::serve;
 use crate::config::Listener;
-use crate::listeners::OpenListener;
+use crate::guard::listeners::OpenListener;
+use crate::guard::strangers::Source;
 use crate::node::Node;
-use crate::strangers::Source;
 
 /// Binds a socket that doesn't accept connections yet. With `shares_port`, an IPv6 socket leaves IPv4 to another listener.
 pub(crate) fn bind(

@@ -17,14 +17,14 @@ use tokio::net::TcpStream;
 
 use super::eviction::Evicted;
 use super::transport::Transport;
-use crate::context::Boxed;
+use crate::guard::memory::{Charge, Memory};
+use crate::guard::response_budget::ResponseBudget;
 use crate::handlers::RequestError;
+use crate::handlers::context::Boxed;
 use crate::limits::{
     FRAME_SMALL_BYTES, GRACE_CHECK, REQUESTS_IN_FLIGHT, RESPONSE_BYTES_MAX, RESPONSE_RATE_MIN,
     TLS_STEP_BYTES, TLS_TURN_BYTES,
 };
-use crate::memory::{Charge, Memory};
-use crate::response_budget::ResponseBudget;
 
 /// Chunks per write call.
 const WRITE_CHUNKS: usize = 64;

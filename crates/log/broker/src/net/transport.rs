@@ -15,11 +15,11 @@ use mainstem_security::tls::{Accepted, HandshakeError, Peer, ServerStream, TlsAc
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWrite};
 use tokio::net::TcpStream;
 
-use crate::audit::Audit;
 use crate::config::SecurityProtocol;
+use crate::deployment::peers::Stream;
+use crate::guard::audit::Audit;
+use crate::guard::listeners::OpenListener;
 use crate::limits::CERTIFICATE_CHECK;
-use crate::listeners::OpenListener;
-use crate::peers::Stream;
 
 /// The name of a login by certificate in the audit log.
 const MECHANISM: &str = "certificate";

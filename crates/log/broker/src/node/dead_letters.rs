@@ -8,12 +8,12 @@ use mainstem_protocol::{ErrorCode, Str};
 use mainstem_storage::ValidBatch;
 
 use super::Node;
-use crate::clock::now_ms;
 use crate::config::log_config;
 use crate::deployment::Deployment;
 use crate::limits::LETTER_RETRY;
-use crate::partition::Leadership;
-use crate::wakeups::RuntimeId;
+use crate::replica::partition::Leadership;
+use crate::runtime::clock::now_ms;
+use crate::runtime::wakeups::RuntimeId;
 
 /// Dead letters stay until somebody deletes them, like those of jobs.
 const CONFIGS: [(&str, &str); 2] = [("cleanup.policy", "delete"), ("retention.ms", "-1")];

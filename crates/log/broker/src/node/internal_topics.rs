@@ -6,7 +6,7 @@ use mainstem_protocol::messages::create_topics_request::{CreatableTopic, Creatab
 
 use super::Node;
 use crate::config::Properties;
-use crate::coordinators::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
+use crate::groups::coordinators::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 
 impl Node {
     /// The definition of an internal topic. `None` for any other name.

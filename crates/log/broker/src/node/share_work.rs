@@ -9,7 +9,7 @@ use mainstem_coordinator::group::{GroupInput, GroupReply, Refusal};
 use mainstem_protocol::{ErrorCode, Str};
 
 use super::Node;
-use crate::coordinators::SHARE_STATE_TOPIC;
+use crate::groups::coordinators::SHARE_STATE_TOPIC;
 use crate::limits::{SHARE_STATE_OPERATIONS, SHARE_STATE_WORK};
 
 impl Node {

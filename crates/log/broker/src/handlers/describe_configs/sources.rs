@@ -8,7 +8,7 @@ use mainstem_protocol::Str;
 use mainstem_protocol::messages::describe_configs_response::DescribeConfigsSynonym;
 
 use crate::config::{Properties, definition, dynamic_configs};
-use crate::context::RequestContext;
+use crate::handlers::context::RequestContext;
 
 /// Where a value comes from, with the numbers of the protocol.
 pub(super) const TOPIC: i8 = 1;

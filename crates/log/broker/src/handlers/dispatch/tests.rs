@@ -8,10 +8,10 @@ use mainstem_protocol::Str;
 use mainstem_protocol::messages::{ListGroupsRequest, ListGroupsResponse};
 
 use super::*;
-use crate::authorization::ConnectionAccess;
 use crate::config::{NodeConfig, STANDARD_AUTHORIZER};
+use crate::guard::authorization::ConnectionAccess;
+use crate::guard::response_budget::ResponseBudget;
 use crate::node::Node;
-use crate::response_budget::ResponseBudget;
 
 #[test]
 fn supported_apis_are_sorted_and_have_kafkas_versions() {

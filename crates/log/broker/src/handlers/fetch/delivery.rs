@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use crate::clock::age_of;
-use crate::context::RequestContext;
-use crate::metrics::{Volume, is_observer};
-use crate::partition::{FetchedBatches, Isolation, Partition};
+use crate::handlers::context::RequestContext;
+use crate::observe::metrics::{Volume, is_observer};
+use crate::replica::partition::{FetchedBatches, Isolation, Partition};
+use crate::runtime::clock::age_of;
 
 /// What a response has of one partition.
 #[derive(Debug)]

@@ -7,11 +7,11 @@ use mainstem_protocol::{ErrorCode, RecordBatches};
 
 use super::delivery::Delivery;
 use super::source::Reader;
-use crate::context::RequestContext;
-use crate::fetch_sessions::Wanted;
+use crate::handlers::context::RequestContext;
 use crate::limits::{FETCH_BYTES_MAX, FETCH_BYTES_SHORT, TURN_ENTRIES};
-use crate::partition::{FetchedBatches, ForDisk, Isolation, Partition};
-use crate::partitions::TopicKey;
+use crate::replica::fetch_sessions::Wanted;
+use crate::replica::partition::{FetchedBatches, ForDisk, Isolation, Partition};
+use crate::replica::partitions::TopicKey;
 
 /// What was read from one partition.
 #[derive(Debug)]

@@ -14,12 +14,12 @@ use tokio::time::{Instant, timeout_at};
 
 use super::read::{Found, failed, turn};
 use super::response::{build, failure};
-use crate::context::{RequestContext, Staged};
-use crate::fetch_sessions::{OpenSession, SessionError, Wanted};
+use crate::guard::quota::CopyThrottle;
+use crate::handlers::context::{RequestContext, Staged};
 use crate::limits::{FETCH_BYTES_MAX, THROTTLED_FETCH_WAIT};
-use crate::partition::{Follower, ForDisk, Leadership, Position};
-use crate::quota::CopyThrottle;
-use crate::wakeups::FetchWait;
+use crate::replica::fetch_sessions::{OpenSession, SessionError, Wanted};
+use crate::replica::partition::{Follower, ForDisk, Leadership, Position};
+use crate::runtime::wakeups::FetchWait;
 
 struct Plan {
     cx: RequestContext,

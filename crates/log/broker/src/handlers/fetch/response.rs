@@ -9,9 +9,9 @@ use mainstem_stdx::lock;
 
 use super::super::leader_hints::LeaderHints;
 use super::read::Found;
-use crate::context::RequestContext;
-use crate::fetch_sessions::OpenSession;
-use crate::partitions::TopicKey;
+use crate::handlers::context::RequestContext;
+use crate::replica::fetch_sessions::OpenSession;
+use crate::replica::partitions::TopicKey;
 
 /// The first version that names new leaders.
 const NAMES_LEADERS: i16 = 16;

@@ -9,10 +9,10 @@ use mainstem_access::Operation;
 use mainstem_protocol::messages::FetchRequest;
 use mainstem_protocol::{ErrorCode, Str};
 
-use crate::context::RequestContext;
-use crate::fetch_sessions::Wanted;
-use crate::partition::{Isolation, Leadership, Partition};
-use crate::partitions::TopicKey;
+use crate::handlers::context::RequestContext;
+use crate::replica::fetch_sessions::Wanted;
+use crate::replica::partition::{Isolation, Leadership, Partition};
+use crate::replica::partitions::TopicKey;
 
 const BY_RACK: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
 

@@ -13,12 +13,12 @@ use mainstem_protocol::ErrorCode;
 use mainstem_storage::{Appended, ValidBatch, Verification};
 use tokio::time::timeout;
 
-use crate::clock::now_ms;
-use crate::context::RequestContext;
-use crate::contract::author::author_may_move;
-use crate::contract::{ContractError, Diversion, Inspection, Verdict};
+use crate::guard::contract::author::author_may_move;
+use crate::guard::contract::{ContractError, Diversion, Inspection, Verdict};
+use crate::handlers::context::RequestContext;
 use crate::limits::CONTRACT_WAIT;
-use crate::partition::{Leadership, PartitionError};
+use crate::replica::partition::{Leadership, PartitionError};
+use crate::runtime::clock::now_ms;
 
 /// Like [`Leadership::append_produced`], with the check between validation and append.
 pub(super) async fn append_checked(

@@ -15,9 +15,9 @@ use tokio::time::Instant;
 
 use super::super::transactions::{Inclusion, include_partitions};
 use super::{ProduceError, Rules, key_of};
-use crate::context::RequestContext;
+use crate::handlers::context::RequestContext;
 use crate::limits::TURN_ENTRIES;
-use crate::partition::Leadership;
+use crate::replica::partition::Leadership;
 
 /// The first version that adds partitions to the transaction.
 const ADDS_PARTITIONS: i16 = 12;

@@ -12,14 +12,14 @@ use mainstem_stdx::lock;
 
 use super::super::fetch::{Delivery, read_batches};
 use super::log_batches::LogBatches;
-use crate::context::RequestContext;
+use crate::groups::queues::{Queue, Session, now};
+use crate::guard::memory::Charge;
+use crate::handlers::context::RequestContext;
 use crate::limits::{
     FETCH_BYTES_MAX, FETCH_BYTES_SHORT, QUEUE_READ_BYTES_FIRST, QUEUE_READ_BYTES_MIN,
 };
-use crate::memory::Charge;
-use crate::partition::{Isolation, Offsets};
-use crate::queue_task::{isolation_of, rules_of};
-use crate::queues::{Queue, Session, now};
+use crate::replica::partition::{Isolation, Offsets};
+use crate::tasks::queue_task::{isolation_of, rules_of};
 
 /// What a fetch may still take.
 pub(super) struct Taker {

@@ -9,8 +9,8 @@ use mainstem_protocol::batch::{BatchHeader, HEADER_BYTES};
 use mainstem_protocol::{ErrorCode, RecordBatches, Stored};
 use mainstem_storage::StoredBatches;
 
-use crate::partition::FetchedBatches;
-use crate::queues::ReadSizes;
+use crate::groups::queues::ReadSizes;
+use crate::replica::partition::FetchedBatches;
 
 /// If batches are smaller than this, one copy of all is cheaper than a system call for each header.
 const SMALL_BATCH_BYTES: usize = 2048;

@@ -11,11 +11,11 @@ use super::super::fetch::{is_missing, turn};
 use super::super::share_acknowledge::find;
 use super::Entries;
 use super::acquire::{Taken, Taker};
-use crate::context::RequestContext;
-use crate::partition::PartitionId;
-use crate::queue_task::{self, isolation_of, rules_of};
-use crate::queues::{Closed, Queue, Session};
-use crate::wakeups::FetchWait;
+use crate::groups::queues::{Closed, Queue, Session};
+use crate::handlers::context::RequestContext;
+use crate::replica::partition::PartitionId;
+use crate::runtime::wakeups::FetchWait;
+use crate::tasks::queue_task::{self, isolation_of, rules_of};
 
 pub(super) struct Search {
     pub(super) entries: Entries,

@@ -10,7 +10,7 @@ use mainstem_coordinator::share::SharePartition;
 use mainstem_coordinator::share::state::{Operation, StateInput};
 
 use super::*;
-use crate::coordinators::SHARE_STATE_TOPIC;
+use crate::groups::coordinators::SHARE_STATE_TOPIC;
 
 const OPTIONS: [&str; 2] = [
     "offsets.topic.num.partitions=1",

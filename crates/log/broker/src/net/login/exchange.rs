@@ -13,7 +13,7 @@ use mainstem_web::oidc::TokenError;
 
 use super::Failure;
 use crate::config::Offer;
-use crate::logins::{Sasl, UsedCredential};
+use crate::guard::logins::{Sasl, UsedCredential};
 use crate::node::Node;
 
 pub(super) struct Exchange {

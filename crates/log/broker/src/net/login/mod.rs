@@ -19,10 +19,10 @@ use mainstem_protocol::{ApiKey, Chunks, DecodeError, EncodeError, ErrorCode};
 use mainstem_security::sasl::{Mechanism, Refusal};
 use mainstem_web::oidc::TokenError;
 
+use crate::guard::logins::{Busy, Sasl, UsedCredential};
 use crate::limits::{
     API_VERSIONS_TRIES, CLAIMED_NAME_CHARS_MAX, LOGIN_DEADLINE, REAUTHENTICATION_INTERVAL_MIN,
 };
-use crate::logins::{Busy, Sasl, UsedCredential};
 use crate::node::Node;
 use exchange::{Exchange, Identity};
 use framing::{Framing, Handshake, Token, api_of};

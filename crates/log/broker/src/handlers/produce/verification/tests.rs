@@ -6,7 +6,7 @@ use mainstem_storage::LogConfig;
 
 use super::*;
 use crate::config::Durability;
-use crate::partition::tests::partition;
+use crate::replica::partition::tests::partition;
 
 const BUSY: ErrorCode = ErrorCode::ConcurrentTransactions;
 

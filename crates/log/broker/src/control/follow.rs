@@ -1,0 +1,324 @@
+//! Makes the node follow committed metadata. A lone node's controller and a member's observer both feed it, and it decides nothing.
+//!
+//! The order of the steps in [`Applier::apply`] matters.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Instant;
+
+use arc_swap::ArcSwap;
+use mainstem_metadata::config::Contract;
+use mainstem_metadata::{Changed, ConfigResource, MetadataImage, Topic};
+use mainstem_protocol::Uuid;
+use mainstem_replication::Assignment;
+use mainstem_storage::{Repair, in_parallel};
+
+use crate::config::{Properties, effective, log_config, warn_of_idle_values};
+use crate::data_dir::housekeeping::Housekeeping;
+use crate::data_dir::log_dirs::{DataDirError, LogDirs};
+use crate::deployment::Deployment;
+use crate::groups::coordinators::{GroupCoordinator, ShareStates, TransactionCoordinator};
+use crate::guard::connection_limits::Connections;
+use crate::guard::listeners::Listeners;
+use crate::guard::quota::Quotas;
+use crate::limits::SYNC_THREADS;
+use crate::replica::partition::{Partition, Start};
+use crate::replica::partitions::Partitions;
+use crate::replica::sync::SyncQueue;
+
+/// The parts of the node that follow the metadata.
+#[derive(Debug)]
+pub(crate) struct Applier {
+    pub(crate) node_id: i32,
+    pub(crate) deployment: Deployment,
+    /// The properties that the node was started with.
+    pub(crate) properties: Properties,
+    /// The published image. Only [`Self::apply`] replaces it.
+    pub(crate) metadata: Arc<ArcSwap<MetadataImage>>,
+    pub(crate) partitions: Arc<Partitions>,
+    pub(crate) log_dirs: Arc<LogDirs>,
+    pub(crate) sync: Arc<SyncQueue>,
+    pub(crate) groups: Arc<GroupCoordinator>,
+    pub(crate) share_states: ShareStates,
+    pub(crate) transactions: Arc<TransactionCoordinator>,
+    pub(crate) connections: Arc<Connections>,
+    pub(crate) listeners: Listeners,
+    pub(crate) quotas: Arc<Quotas>,
+    pub(crate) housekeeping: Housekeeping,
+}
+
+/// The disk is full.
+pub(crate) struct NoRoom;
+
+impl Applier {
+    /// Makes the node follow the image: removes deleted topics, opens new partitions, changes settings, assigns roles, and then publishes the
+    /// image. So a topic is ready to use once it's visible.
+    ///
+    /// Returns the topics with partitions that wait for disk space.
+    pub(crate) fn apply(&self, image: &MetadataImage, changed: &Changed) -> Vec<Uuid> {
+        let before = self.metadata.load_full();
+        let removed = changed.removed_topics.iter();
+        let removed = removed.filter_map(|id| before.topic_by_id(*id));
+        let names = removed.map(|topic| topic.name.clone()).collect();
+        for id in &changed.removed_topics {
+            self.remove_topic(&before, *id);
+        }
+        let has_removed = !changed.removed_topics.is_empty();
+        if has_removed {
+            self.forget_checkpoints();
+        }
+        let topics = changed.topics.iter().copied();
+        let unopened = topics.filter(|id| self.open_logs(image, *id).is_err());
+        let unopened = unopened.collect();
+        for resource in &changed.configs {
+            self.configure(image, resource);
+        }
+        if changed.quotas {
+            self.quotas.configure(image);
+        }
+        let affected = self.affected_topics(image, changed);
+        let has_new_roles = self.assign_roles(image, &affected);
+        self.metadata.store(Arc::new(image.clone()));
+        self.deployment.published.send_replace(());
+        // This follows the publication, because fetchers and the Fetch of a follower read the published image.
+        self.resume_replication(image, &affected, has_new_roles || has_removed);
+        if changed
+            .configs
+            .iter()
+            .any(|resource| resource.resource_type == ConfigResource::BROKER)
+        {
+            // This follows the publication, because the periodic check of the files reads the published image.
+            self.listeners.reload(|| self.effective(image));
+            warn_of_idle_values(Some(&before), image, self.node_id);
+        }
+        self.groups.follow();
+        self.transactions.follow();
+        self.share_states.shards.follow();
+        if !changed.removed_topics.is_empty() {
+            self.share_states.topics_removed();
+        }
+        self.groups.topics_removed(&changed.removed_topics, &names);
+        if changed.features {
+            self.transactions.level_changed(image);
+        }
+        // This comes last, so that clients hear of a new leader, and never of a missing partition.
+        let topics = changed
+            .topics
+            .iter()
+            .filter_map(|id| image.topic_by_id(*id));
+        if topics.filter(|topic| self.remove_departed(topic)).count() > 0 {
+            self.forget_checkpoints();
+        }
+        unopened
+    }
+
+    /// Checkpoints contain topic names. The entry of a deleted log must not be used for a new one with the same name.
+    fn forget_checkpoints(&self) {
+        if let Err(error) = self.log_dirs.checkpoint(&self.partitions, &self.metadata) {
+            tracing::warn!(%error, "can't remove a deleted log from the checkpoints");
+        }
+    }
+
+    /// Opens the partitions of a topic that aren't open yet. Does nothing if the topic was deleted.
+    pub(crate) fn open_topic(&self, image: &MetadataImage, id: Uuid) -> Result<(), NoRoom> {
+        self.open_logs(image, id)?;
+        let topics = BTreeSet::from([id]);
+        let has_new_roles = self.assign_roles(image, &topics);
+        self.resume_replication(image, &topics, has_new_roles);
+        Ok(())
+    }
+
+    /// The topics whose roles may have changed. Roles also depend on the brokers, and on `min.insync.replicas`.
+    fn affected_topics(&self, image: &MetadataImage, changed: &Changed) -> BTreeSet<Uuid> {
+        if !self.deployment.is_member() {
+            return BTreeSet::new();
+        }
+        let mut configs = changed.configs.iter();
+        if !changed.brokers.is_empty()
+            || configs.any(|it| it.resource_type == ConfigResource::BROKER)
+        {
+            return image.topics().map(|topic| topic.id).collect();
+        }
+        let configured = changed
+            .configs
+            .iter()
+            .filter_map(|it| image.topic(&it.name));
+        configured
+            .map(|topic| topic.id)
+            .chain(changed.topics.iter().copied())
+            .collect()
+    }
+
+    /// Returns true if a replica has a new leader, or a new leader epoch.
+    fn assign_roles(&self, image: &MetadataImage, topics: &BTreeSet<Uuid>) -> bool {
+        let Some(incarnation) = self.deployment.incarnation() else {
+            return false;
+        };
+        let mut has_changed = false;
+        for topic in topics.iter().filter_map(|id| image.topic_by_id(*id)) {
+            for partition in self.partitions.of_topic(topic.id).iter() {
+                let assignment =
+                    Assignment::of(image, (topic, partition.index), (self.node_id, incarnation));
+                has_changed |= partition.assign(self.node_id, assignment.as_ref(), image);
+            }
+        }
+        has_changed
+    }
+
+    /// Tells the fetchers about new roles, and lets leaders review their ISRs.
+    fn resume_replication(
+        &self,
+        image: &MetadataImage,
+        topics: &BTreeSet<Uuid>,
+        has_new_roles: bool,
+    ) {
+        if has_new_roles {
+            self.partitions.roles_changed.notify_one();
+        }
+        for id in topics {
+            for partition in self.partitions.of_topic(*id).iter() {
+                if partition.review_isr(image) {
+                    self.partitions.propose(partition);
+                }
+            }
+        }
+    }
+
+    fn open_logs(&self, image: &MetadataImage, id: Uuid) -> Result<(), NoRoom> {
+        let Some(topic) = image.topic_by_id(id) else {
+            return Ok(());
+        };
+        match self.start_partitions(image, topic) {
+            Err(error) if error.is_disk_full() => {
+                if let Some(more) = self.sync.warnings.permit(Instant::now()) {
+                    tracing::warn!(topic = %topic.name, %error, more, "a new partition waits for room");
+                }
+                Err(NoRoom)
+            }
+            Err(error) => {
+                tracing::error!(topic = %topic.name, %error, "can't open a new partition");
+                self.sync.note_failure();
+                Ok(())
+            }
+            Ok(_) => Ok(()),
+        }
+    }
+
+    /// Opens the partitions of a topic that aren't open yet. Returns the repairs that their logs needed.
+    pub(crate) fn start_partitions(
+        &self,
+        image: &MetadataImage,
+        topic: &Topic,
+    ) -> Result<Vec<Repair>, DataDirError> {
+        let is_open = |index: &i32| self.partitions.by_id(topic.id, *index).is_some();
+        let missing: Vec<_> = self
+            .placed_here(topic)
+            .filter(|index| !is_open(index))
+            .collect();
+        if missing.is_empty() {
+            return Ok(Vec::new());
+        }
+        let mut open = self.partitions.of_topic(topic.id).to_vec();
+        let own = image.config(&ConfigResource::topic(&topic.name));
+        let config = log_config(&self.effective(image), own.map(|own| &**own));
+        let contract = own.and_then(|own| Contract::of(&topic.name, own).map(Arc::new));
+        let mut repairs = Vec::new();
+        let logs = in_parallel(SYNC_THREADS, missing.iter(), |index| {
+            let (id, journal) = ((topic.id, *index), self.sync.journal.as_ref());
+            (self.log_dirs).open_partition(&topic.name, id, config.clone(), journal)
+        })?;
+        for (index, opened) in missing.into_iter().zip(logs) {
+            repairs.extend(opened.repair);
+            let start = match self.deployment.is_member() {
+                true => Start::Idle {
+                    high_watermark: opened.high_watermark,
+                    lag_ms_max: self.properties.number("replica.lag.time.max.ms"),
+                },
+                false => Start::Alone {
+                    leader_epoch: topic.partition(index).map_or(0, |it| it.leader_epoch),
+                },
+            };
+            let name = (topic.name.clone(), topic.id, index);
+            let durability = self.properties.durability();
+            let partition = Partition::new(name, start, opened.log, durability, self.sync.clone());
+            partition.set_contract(contract.clone());
+            open.push(Arc::new(partition));
+        }
+        open.sort_by_key(|partition| partition.index);
+        self.partitions.put(&topic.name, topic.id, open);
+        Ok(repairs)
+    }
+
+    /// The partitions of a topic that have a replica on this node.
+    pub(crate) fn placed_here(&self, topic: &Topic) -> impl Iterator<Item = i32> {
+        let indexes = (0..).take(topic.partitions.len());
+        indexes.filter(|index| self.is_here(topic, *index))
+    }
+
+    fn is_here(&self, topic: &Topic, index: i32) -> bool {
+        let state = topic.partition(index);
+        !self.deployment.is_member() || state.is_some_and(|it| it.replicas.contains(&self.node_id))
+    }
+
+    /// The properties, including changes made while the node runs.
+    fn effective(&self, image: &MetadataImage) -> Properties {
+        effective(&self.properties, image, self.node_id)
+    }
+
+    fn remove_topic(&self, before: &MetadataImage, id: Uuid) {
+        let Some(topic) = before.topic_by_id(id) else {
+            return;
+        };
+        self.delete_logs(&self.partitions.take(&topic.name, id));
+    }
+
+    /// Deletes the replicas that the image has taken from this node. Returns true if there were any.
+    fn remove_departed(&self, topic: &Topic) -> bool {
+        let open = self.partitions.of_topic(topic.id);
+        let (kept, departed): (Vec<_>, Vec<_>) = open
+            .iter()
+            .cloned()
+            .partition(|it| self.is_here(topic, it.index));
+        if !departed.is_empty() {
+            self.partitions.put(&topic.name, topic.id, kept);
+            self.delete_logs(&departed);
+        }
+        !departed.is_empty()
+    }
+
+    /// Every replica leaves this node through here.
+    fn delete_logs(&self, partitions: &[Arc<Partition>]) {
+        for partition in partitions {
+            partition.remove();
+            let path = self.log_dirs.path_of(&partition.topic, partition.index);
+            match self.log_dirs.rename_for_deletion(&path) {
+                Ok(renamed) => self.housekeeping.remove_dir(renamed),
+                Err(error) => {
+                    tracing::warn!(%error, "can't remove the directory of a deleted topic; the next start tries again");
+                }
+            }
+        }
+    }
+
+    fn configure(&self, image: &MetadataImage, resource: &ConfigResource) {
+        let topics: Vec<&Arc<Topic>> = match resource.resource_type {
+            ConfigResource::TOPIC => image.topic(&resource.name).into_iter().collect(),
+            // The values of a broker are the defaults for topics.
+            ConfigResource::BROKER => image.topics().collect(),
+            _ => return,
+        };
+        let properties = self.effective(image);
+        if resource.resource_type == ConfigResource::BROKER {
+            self.connections.configure(&properties);
+        }
+        for topic in topics {
+            let own = image.config(&ConfigResource::topic(&topic.name));
+            let config = log_config(&properties, own.map(|own| &**own));
+            let contract = own.and_then(|own| Contract::of(&topic.name, own).map(Arc::new));
+            for partition in self.partitions.of_topic(topic.id).iter() {
+                partition.set_config(config.clone());
+                partition.set_contract(contract.clone());
+            }
+        }
+    }
+}

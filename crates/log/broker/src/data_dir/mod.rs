@@ -1,0 +1,7 @@
+//! The data directory, its free space, and the threads that work on all logs in it.
+
+pub(crate) mod compaction;
+pub(crate) mod housekeeping;
+pub(crate) mod journal;
+pub(crate) mod log_dirs;
+pub(crate) mod space;

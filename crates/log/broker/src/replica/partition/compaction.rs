@@ -1,0 +1,212 @@
+//! Compacts the log of a partition, in steps. `crate::data_dir::compaction` chooses the partition and the pace.
+
+use std::io::ErrorKind;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, PoisonError};
+
+use mainstem_metadata::is_internal;
+use mainstem_stdx::lock;
+use mainstem_storage::{
+    Compaction, CompactionError, CompactionLimits, CompactionStats, Failure, Replacement, Step,
+};
+
+use super::{Partition, PartitionError, State};
+
+/// Whether a pass over the log can begin.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Compactable {
+    #[default]
+    Yes,
+    /// The last pass failed, but another one may succeed.
+    Again,
+    /// Another pass is running.
+    Later,
+    /// The segment with this base offset can't be compacted, so every pass would fail there. In Apache Kafka, only a restart ends this state. Here, the
+    /// next pass may also begin once retention has removed the segment, or the topic has a new configuration.
+    Bad(i64),
+}
+
+impl State {
+    /// True if a segment keeps the log from being compacted.
+    fn has_bad_segment(&self) -> bool {
+        matches!(self.compactable, Compactable::Bad(segment) if segment >= self.log.first_segment())
+    }
+
+    /// Tries again after a new configuration, which may allow larger records, for example.
+    pub(super) fn forgive_bad_segment(&mut self) {
+        if let Compactable::Bad(_) = self.compactable {
+            self.compactable = Compactable::Again;
+        }
+    }
+}
+
+/// How much a log needs a pass. The highest value goes first.
+#[derive(Clone, Copy, Debug, PartialEq, PartialOrd)]
+pub(crate) struct Need {
+    /// False after a pass that failed. Otherwise a log on a bad disk could keep all others from being compacted.
+    is_healthy: bool,
+    is_internal: bool,
+    dirty_ratio: f64,
+}
+
+/// Why a pass ended early.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum PassError {
+    #[error(transparent)]
+    Partition(#[from] PartitionError),
+    #[error(transparent)]
+    Compaction(#[from] CompactionError),
+    #[error("retention removed segments during the pass")]
+    Outdated,
+    #[error("the topic isn't compacted any more")]
+    NotCompacted,
+}
+
+/// A pass over the log of a partition. No other pass begins before this one is dropped.
+#[derive(Debug)]
+pub(crate) struct Pass {
+    pub(crate) partition: Arc<Partition>,
+    compaction: Compaction,
+}
+
+impl Partition {
+    /// `None` if the log shouldn't be compacted now.
+    pub(crate) fn compaction_need(&self, now_ms: i64) -> Option<Need> {
+        if !self.config.load().compact {
+            return None;
+        }
+        let need = self.with(|state| {
+            let is_healthy = state.compactable == Compactable::Yes;
+            let is_ready = state.compactable != Compactable::Later && !state.has_bad_segment();
+            let dirt = state.log.dirt(state.replica.high_watermark(), now_ms);
+            let is_due = dirt.is_due(state.log.config()) && state.log.failure().is_none();
+            Ok((is_ready && is_due).then(|| Need {
+                is_healthy,
+                is_internal: is_internal(&self.topic),
+                dirty_ratio: dirt.ratio(),
+            }))
+        });
+        need.ok().flatten()
+    }
+
+    pub(crate) fn begin_pass(
+        self: &Arc<Self>,
+        limits: CompactionLimits,
+        now_ms: i64,
+    ) -> Result<Pass, PartitionError> {
+        let compaction = self.with(|state| {
+            state.compactable = Compactable::Later;
+            let dirt = state.log.dirt(state.replica.high_watermark(), now_ms);
+            Ok(state.log.begin_compaction(&dirt, limits, now_ms))
+        })?;
+        Ok(Pass {
+            partition: self.clone(),
+            compaction,
+        })
+    }
+
+    /// True if a batch of the log can't be compacted.
+    pub(crate) fn is_uncompactable(&self) -> bool {
+        self.with(|state| Ok(state.has_bad_segment()))
+            .unwrap_or(false)
+    }
+
+    /// Puts a rewritten segment in the place of the old ones. The caller holds `files`.
+    fn swap(&self, replacement: Replacement) -> Result<(), PassError> {
+        let _retention_waits = lock(&self.removal);
+        if !self.with(|state| Ok(state.log.can_replace(&replacement)))? {
+            replacement.discard().map_err(CompactionError::from)?;
+            return Err(PassError::Outdated);
+        }
+        if let Err(error) = replacement.commit() {
+            replacement
+                .discard()
+                .map_err(|error| self.fail_swap(error))?;
+            return Err(CompactionError::from(error).into());
+        }
+        let replaced = self.with(|state| {
+            let replaced = state.log.replace(replacement)?;
+            self.swaps.fetch_add(1, Ordering::Release);
+            Ok(replaced)
+        })?;
+        replaced.remove().map_err(|error| self.fail_swap(error))
+    }
+
+    /// Decides what the error of a pass means for the next ones.
+    fn judge(&self, error: PassError, compaction: &Compaction) -> PassError {
+        let PassError::Compaction(cause) = &error else {
+            return error;
+        };
+        let is_gone =
+            matches!(cause, CompactionError::Disk(cause) if cause.kind() == ErrorKind::NotFound);
+        let bad_segment = cause.bad_segment();
+        let mut state = self.lock();
+        if is_gone && state.log.has_lost_segments(compaction) {
+            return PassError::Outdated;
+        }
+        state.compactable = bad_segment.map_or(Compactable::Again, Compactable::Bad);
+        error
+    }
+
+    /// Rejects further appends, because only the next start can repair the files.
+    fn fail_swap(&self, error: std::io::Error) -> PassError {
+        tracing::error!(topic = %self.topic, partition = self.index, %error, "can't replace a compacted segment; the partition rejects records until the node restarts");
+        self.lock().log.fail(Failure::Write, &error);
+        self.queue.note_failure();
+        CompactionError::from(error).into()
+    }
+}
+
+impl Pass {
+    /// Does the next piece of work. Returns the number of bytes read and written, or `None` at the end of the pass.
+    pub(crate) fn step(&mut self) -> Result<Option<u64>, PassError> {
+        let partition = &*self.partition;
+        let _deletion_waits = partition
+            .files
+            .read()
+            .unwrap_or_else(PoisonError::into_inner);
+        // If the topic was deleted, its file names may belong to a new topic.
+        partition.with(|_| Ok(()))?;
+        if !partition.config.load().compact {
+            return Err(PassError::NotCompacted);
+        }
+        let stepped = match self.compaction.step() {
+            Ok(Step::Worked(bytes)) => Ok(Some(bytes)),
+            Ok(Step::Swap(replacement)) => partition.swap(*replacement).map(|()| Some(0)),
+            Ok(Step::Done(compacted_to)) => {
+                let done = partition.with(|state| {
+                    state.log.on_compacted(compacted_to);
+                    Ok(None)
+                });
+                done.map_err(PassError::from)
+            }
+            Err(error) => Err(error.into()),
+        };
+        stepped.map_err(|error| partition.judge(error, &self.compaction))
+    }
+
+    pub(crate) fn stats(&self) -> CompactionStats {
+        self.compaction.stats()
+    }
+}
+
+impl Drop for Pass {
+    fn drop(&mut self) {
+        let partition = &*self.partition;
+        let _deletion_waits = partition
+            .files
+            .read()
+            .unwrap_or_else(PoisonError::into_inner);
+        let is_there = partition.with(|state| {
+            if state.compactable == Compactable::Later {
+                state.compactable = Compactable::Yes;
+            }
+            Ok(())
+        });
+        if is_there.is_ok()
+            && let Err(error) = self.compaction.discard()
+        {
+            tracing::warn!(topic = %partition.topic, %error, "can't remove an unfinished segment; the next start does it");
+        }
+    }
+}

@@ -1,0 +1,459 @@
+//! The replica of a partition on this node: its log, its role, its high watermark, and the requests that wait for it.
+//!
+//! Invariants:
+//! - `high_watermark <= log end`. With [`Durability::Disk`] it also stays at or below the durable end, so nobody reads a record that a power cut
+//!   could remove.
+//! - The lock is held for short synchronous sections only. After a panic inside, the partition stays offline on purpose.
+//! - At most one sync of a partition runs at a time. Records appended meanwhile wait for the next sync.
+//! - After a failed sync or a panic under the lock, nothing more is synced or committed. The log keeps this state, see [`Failure`].
+
+mod compaction;
+mod contracts;
+mod error;
+mod following;
+mod leadership;
+mod produced;
+mod reads;
+mod roles;
+mod serving;
+mod syncs;
+mod transactions;
+mod unread;
+mod waits;
+
+pub(crate) use compaction::{Pass, PassError};
+pub(crate) use error::{Lack, PartitionError};
+pub(crate) use following::{Mismatch, Position};
+pub(crate) use leadership::Leadership;
+pub(crate) use produced::RejectedRecords;
+pub(crate) use reads::{FetchedBatches, ForDisk, Isolation, written_ms};
+pub(crate) use roles::Followed;
+pub(crate) use serving::Follower;
+pub(crate) use transactions::{Conditions, Marker};
+
+use std::sync::atomic::{AtomicI32, AtomicU64};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::time::Instant;
+
+use arc_swap::{ArcSwap, ArcSwapOption};
+use mainstem_metadata::config::Contract;
+use mainstem_protocol::{ErrorCode, Str, Uuid};
+use mainstem_replication::{Ends, Repair, Replica, Safety};
+use mainstem_stdx::{OffsetWaiters, lock};
+use mainstem_storage::{AppendError, Failure, Log, LogConfig, LogError, ProducerEntry};
+use tokio::sync::Notify;
+
+use crate::config::Durability;
+use crate::limits::COMMIT_WAITS_LOOK;
+use crate::observe::metrics::Meter;
+use crate::replica::sync::SyncQueue;
+use crate::runtime::clock::now_ms;
+use crate::runtime::wakeups::{Committed, FetchWait, RuntimeId, Woken};
+use compaction::Compactable;
+use leadership::NOT_LED;
+use waits::abandon;
+
+pub(crate) type PartitionId = mainstem_storage::journal::LogId;
+
+/// How a replica starts.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Start {
+    /// On a lone node, it leads this epoch.
+    Alone { leader_epoch: i32 },
+    /// In a cluster, it waits for its role. Records above the stored high watermark may never have been committed.
+    Idle {
+        high_watermark: i64,
+        lag_ms_max: i64,
+    },
+}
+
+#[derive(Debug)]
+struct State {
+    log: Log,
+    replica: Replica,
+    committed: OffsetWaiters<(RuntimeId, Committed)>,
+    /// Once `committed` has this many entries, those of disconnected clients are removed.
+    look_at: usize,
+    fetches: Vec<Arc<FetchWait>>,
+    /// Fetches of followers, which wait for an append.
+    parked: Vec<Arc<FetchWait>>,
+    followed: Option<Followed>,
+    /// A repair that has begun, and the highest offset that a checkpoint may name. Nothing is appended meanwhile.
+    repair: Option<(Repair, i64)>,
+    /// No checkpoint, on disk or being written, has a higher offset for this log.
+    checkpointed: i64,
+    /// True until a new log was synced once. A follower appends nothing before.
+    is_new: bool,
+    /// A fetcher's blocking thread may outlive its runtime, and must not change a closed log.
+    is_closed: bool,
+    /// In the sync queue, or being synced.
+    queued: bool,
+    /// A sync was requested since the last one began.
+    dirty: bool,
+    /// Its part of the node's undurable bytes.
+    undurable_bytes: u64,
+    /// The topic was deleted, or the replica has left this node.
+    removed: bool,
+    /// When the last sync succeeded, or when the log was opened.
+    synced_ms: i64,
+    compactable: Compactable,
+}
+
+impl State {
+    /// Requests a sync. Returns true if the caller must put the partition in the sync queue.
+    fn want_sync(&mut self) -> bool {
+        self.dirty = true;
+        !std::mem::replace(&mut self.queued, true)
+    }
+
+    /// False once a sync failed or the code panicked: then nothing more is synced or committed.
+    fn can_sync(&self) -> bool {
+        self.log.failure() < Some(Failure::Sync)
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Partition {
+    pub(crate) topic: Str,
+    pub(crate) topic_id: Uuid,
+    pub(crate) index: i32,
+    /// The epoch that this node leads, for lookups without the lock. It changes under the lock.
+    led_epoch: AtomicI32,
+    config: ArcSwap<LogConfig>,
+    contract: ArcSwapOption<Contract>,
+    violations: AtomicU64,
+    durability: Durability,
+    queue: Arc<SyncQueue>,
+    pub(crate) appended: Meter,
+    pub(crate) fetched: Meter,
+    /// Read-locked while files are accessed by name without holding `state`. Lock it before `state`. Deleting the topic takes the write lock, because
+    /// a new topic with the same name would use the same file names. So does a repair of the log.
+    files: RwLock<()>,
+    /// Held while segments are removed or replaced. Lock it between `files` and `state`.
+    removal: Mutex<()>,
+    state: Mutex<State>,
+    /// How often compaction has replaced segments.
+    swaps: AtomicU64,
+    /// Notified after a sync or a failure, and when the role or a follower's log start has changed.
+    progress: Notify,
+}
+
+/// Offsets that a response reports.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Offsets {
+    pub(crate) log_start: i64,
+    pub(crate) high_watermark: i64,
+    pub(crate) log_end: i64,
+    /// Every transaction below this offset has ended.
+    pub(crate) last_stable: i64,
+}
+
+/// Offsets of a partition that survive a restart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Checkpoint {
+    pub(crate) log_start: i64,
+    pub(crate) recovery_point: i64,
+    pub(crate) high_watermark: i64,
+    /// Everything below this offset is compacted.
+    pub(crate) compacted_to: i64,
+}
+
+impl Partition {
+    pub(crate) fn new(
+        name: (Str, Uuid, i32),
+        start: Start,
+        mut log: Log,
+        durability: Durability,
+        queue: Arc<SyncQueue>,
+    ) -> Self {
+        let (topic, topic_id, index) = name;
+        if let Some(tails) = &queue.tails {
+            log.join_tails(tails.clone(), (topic_id, index));
+        }
+        let ends = ends_of(&log, durability);
+        let (replica, led_epoch) = match start {
+            Start::Alone { leader_epoch } => {
+                log.begin_epoch(leader_epoch);
+                (Replica::alone(leader_epoch, &ends), leader_epoch)
+            }
+            Start::Idle {
+                high_watermark,
+                lag_ms_max,
+            } => (
+                Replica::recovered(high_watermark, &ends).with_lag_limit(lag_ms_max),
+                NOT_LED,
+            ),
+        };
+        log.on_committed(replica.high_watermark());
+        Self {
+            topic,
+            topic_id,
+            index,
+            led_epoch: AtomicI32::new(led_epoch),
+            config: ArcSwap::from_pointee(log.config().clone()),
+            contract: ArcSwapOption::empty(),
+            violations: AtomicU64::new(0),
+            durability,
+            queue,
+            appended: Meter::default(),
+            fetched: Meter::default(),
+            files: RwLock::new(()),
+            removal: Mutex::new(()),
+            swaps: AtomicU64::new(0),
+            progress: Notify::new(),
+            state: Mutex::new(State {
+                is_new: log.has_unsynced_files(),
+                log,
+                replica,
+                committed: OffsetWaiters::default(),
+                look_at: COMMIT_WAITS_LOOK,
+                fetches: Vec::new(),
+                parked: Vec::new(),
+                followed: None,
+                repair: None,
+                checkpointed: ends.log_end,
+                is_closed: false,
+                queued: false,
+                dirty: false,
+                undurable_bytes: 0,
+                removed: false,
+                synced_ms: now_ms(),
+                compactable: Compactable::default(),
+            }),
+        }
+    }
+
+    pub(crate) fn id(&self) -> PartitionId {
+        (self.topic_id, self.index)
+    }
+
+    fn with<R>(
+        &self,
+        section: impl FnOnce(&mut State) -> Result<R, PartitionError>,
+    ) -> Result<R, PartitionError> {
+        let mut state = self.lock();
+        if state.log.failure() == Some(Failure::Panic) {
+            return Err(PartitionError::Offline);
+        }
+        if state.removed {
+            return Err(PartitionError::Deleted);
+        }
+        let result = section(&mut state);
+        if result.is_err() && state.log.failure().is_some() {
+            self.queue.note_failure();
+            self.count_undurable(&mut state);
+        }
+        result
+    }
+
+    /// Locks the state. If a panic poisoned the lock, the log remembers the failure instead, so that there is one place to look.
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(|poisoned| {
+            let mut state = poisoned.into_inner();
+            self.state.clear_poison();
+            let mut woken = Woken::default();
+            self.fail(&mut state, Failure::Panic, &"a panic", &mut woken);
+            self.queue.wakeups.wake(woken);
+            state
+        })
+    }
+
+    /// Takes the partition offline until the node restarts. Fails all waits, and stops counting its unsynced bytes against the node's limit.
+    fn fail(
+        &self,
+        state: &mut State,
+        failure: Failure,
+        cause: &dyn std::fmt::Display,
+        woken: &mut Woken,
+    ) {
+        let could_sync = state.can_sync();
+        state.log.fail(failure, cause);
+        self.queue.note_failure();
+        self.progress.notify_waiters();
+        if could_sync {
+            self.count_undurable(state);
+            abandon(state, ErrorCode::KafkaStorageError, woken);
+        }
+    }
+
+    /// Updates the node's count of undurable bytes. Those that will never be synced don't count.
+    fn count_undurable(&self, state: &mut State) {
+        if self.durability == Durability::Disk {
+            let new = match state.removed || !state.can_sync() {
+                true => 0,
+                false => state.log.undurable_bytes(),
+            };
+            let old = std::mem::replace(&mut state.undurable_bytes, new);
+            self.queue.change_undurable(old, new);
+        }
+    }
+
+    /// Accounts for appended bytes. Returns true if the caller must put the partition in the sync queue.
+    fn on_appended(&self, state: &mut State) -> bool {
+        self.count_undurable(state);
+        let wants_sync = match self.durability {
+            Durability::Disk => state.log.needs_flush(),
+            Durability::PageCache => {
+                let ends = ends_of(&state.log, self.durability);
+                state.log.has_unsynced_files() || ends.safe_end() < ends.log_end
+            }
+        };
+        wants_sync && state.want_sync()
+    }
+
+    /// Logs why a batch was not appended, unless the client sent a wrong sequence or the disk is full.
+    fn log_failure(&self, error: &PartitionError) {
+        if error.lacks() == Some(Lack::Descriptor)
+            && let Some(more) = self.queue.warnings.permit(Instant::now())
+        {
+            tracing::warn!(topic = %self.topic, partition = self.index, %error, more, "rejected a batch");
+        }
+        if let PartitionError::Append(AppendError::Log(LogError::Disk { .. })) = error {
+            tracing::error!(topic = %self.topic, partition = self.index, %error, "a write failed; the partition rejects records until the node restarts");
+        }
+    }
+
+    /// False after a write or a sync has failed. This lasts until the node restarts.
+    pub(crate) fn is_writable(&self) -> bool {
+        let is_writable = self.with(|state| Ok(state.log.failure().is_none()));
+        is_writable.unwrap_or(false)
+    }
+
+    /// Calls `view` with the id and the state of each producer.
+    pub(crate) fn producers<T>(
+        &self,
+        view: impl Fn(i64, &ProducerEntry) -> T,
+    ) -> Result<Vec<T>, PartitionError> {
+        self.with(|state| {
+            let all = state.log.producers();
+            Ok(all.map(|(id, entry)| view(id, entry)).collect())
+        })
+    }
+
+    pub(crate) fn size_bytes(&self) -> u64 {
+        self.with(|state| Ok(state.log.size_bytes())).unwrap_or(0)
+    }
+
+    pub(crate) fn set_config(&self, config: LogConfig) {
+        self.config.store(Arc::new(config.clone()));
+        let _ = self.with(|state| {
+            state.log.set_config(config);
+            state.forgive_bad_segment();
+            Ok(())
+        });
+    }
+
+    /// Whether retention would delete segments now.
+    pub(crate) fn has_retired(&self, now_ms: i64) -> bool {
+        let has_some = self.with(|state| {
+            let upto = state.replica.high_watermark();
+            Ok(state.log.has_removable_segments(now_ms, upto))
+        });
+        has_some.unwrap_or(false)
+    }
+
+    /// Drops the state of producers that have been idle for too long.
+    pub(crate) fn expire_producers(&self, now_ms: i64) {
+        let _ = self.with(|state| {
+            state.log.expire_producers(now_ms);
+            Ok(())
+        });
+    }
+
+    /// Removes expired segments from the log and deletes their files.
+    pub(crate) fn retire(
+        self: &Arc<Self>,
+        now_ms: i64,
+    ) -> Result<std::io::Result<()>, PartitionError> {
+        let _deletion_waits = self.files.read().unwrap_or_else(PoisonError::into_inner);
+        let _compaction_waits = lock(&self.removal);
+        let removed = self.with(|state| {
+            let upto = state.replica.high_watermark();
+            Ok(state.log.apply_retention(now_ms, upto)?)
+        })?;
+        self.sync_soon();
+        Ok(removed.remove())
+    }
+
+    /// Rejects DeleteRecords if `cleanup.policy` is only `compact`, as Apache Kafka does: such a topic keeps the last record of each key.
+    pub(crate) fn check_deletion(&self) -> Result<(), PartitionError> {
+        let config = self.config.load();
+        if config.compact && !config.delete {
+            return Err(PartitionError::OnlyCompacted);
+        }
+        Ok(())
+    }
+
+    /// The offsets for the checkpoints. `None` if the topic was deleted. An offline partition still returns them, because records that were
+    /// acknowledged earlier must not be lost.
+    pub(crate) fn checkpoint(&self) -> Option<Checkpoint> {
+        let mut state = self.lock();
+        let (ceiling, start_max) = match state.repair {
+            Some((Repair::TruncateTo(offset) | Repair::RestartAt(offset), ceiling)) => {
+                (ceiling, offset)
+            }
+            None => (i64::MAX, i64::MAX),
+        };
+        let checkpoint = Checkpoint {
+            log_start: state.log.storable_start().min(start_max),
+            recovery_point: state.log.flushed_end().min(ceiling),
+            high_watermark: state.replica.high_watermark().min(ceiling),
+            compacted_to: state.log.compacted_to().min(ceiling),
+        };
+        let highest = checkpoint.recovery_point.max(checkpoint.high_watermark);
+        state.checkpointed = state.checkpointed.max(highest);
+        (!state.removed).then_some(checkpoint)
+    }
+
+    /// Called when the topic is deleted, or the replica leaves this node. Fails all waits and all later operations.
+    pub(crate) fn remove(&self) {
+        let _nobody_is_at_it = self.files.write().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.lock();
+        let mut woken = Woken::default();
+        state.removed = true;
+        state.log.leave_journal();
+        self.count_undurable(&mut state);
+        abandon(&mut state, ErrorCode::UnknownTopicOrPartition, &mut woken);
+        // `abandon` has woken the fetches. Drop them here, because `leave` does nothing once the partition is removed.
+        state.fetches.clear();
+        state.followed = None;
+        drop(state);
+        self.progress.notify_waiters();
+        self.queue.wakeups.wake(woken);
+    }
+
+    /// Closes the log at a clean shutdown.
+    pub(crate) fn close(&self) -> Result<(), PartitionError> {
+        let _repair_ends = self.files.write().unwrap_or_else(PoisonError::into_inner);
+        self.with(|state| {
+            state.is_closed = true;
+            Ok(state.log.close()?)
+        })
+    }
+}
+
+fn ends_of(log: &Log, durability: Durability) -> Ends {
+    Ends {
+        log_start: log.log_start(),
+        durable_end: log.durable_end(),
+        log_end: log.log_end(),
+        safety: match durability {
+            Durability::Disk => Safety::Disk,
+            Durability::PageCache => Safety::PageCache {
+                flush_messages: log.config().flush_messages,
+            },
+        },
+    }
+}
+
+fn offsets_of(state: &State) -> Offsets {
+    Offsets {
+        log_start: state.log.log_start(),
+        high_watermark: state.replica.high_watermark(),
+        log_end: state.log.log_end(),
+        last_stable: state.log.last_stable(state.replica.high_watermark()),
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests;
