@@ -1,6 +1,8 @@
 //! SQL over topics.
 //!
-//! DataFusion parses, plans and executes. This crate converts records to rows, keeps the catalogue, and runs views and sinks. It prints nothing.
+//! This crate runs statements, keeps the catalogue, plans views, and starts their jobs. It prints nothing.
+//!
+//! It isn't optimised, so a loop over records belongs in one of the crates in `crates/sql/`.
 
 mod catalog;
 mod define;
