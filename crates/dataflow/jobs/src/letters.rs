@@ -56,7 +56,7 @@ impl<'a> Letter<'a> {
                 headers.splice(..0, headers_of(record));
             }
             Rejected::Row { cause, .. } => {
-                headers.push((MESSAGE.as_bytes(), Some(cause.as_bytes())))
+                headers.push((MESSAGE.as_bytes(), Some(cause.as_bytes())));
             }
         }
         headers

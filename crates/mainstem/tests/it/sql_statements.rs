@@ -148,24 +148,8 @@ fn each_statement_needs_the_rights_for_what_it_does() {
     }
     secured.must("acl allow ann create later");
     out("CREATE VIEW later AS SELECT 1");
-    let takeover = "CREATE SOURCE payouts (n BIGINT) WITH (topic = 'orders')";
-    secured.must("topic create payouts");
-    for right in ["create", "read", "write"] {
-        refused(
-            takeover,
-            &format!("{} on topic payouts", right.to_uppercase()),
-        );
-        secured.must(&format!("acl allow ann {right} payouts"));
-    }
-    out(takeover);
-    for grant in [
-        "read v",
-        "write v",
-        "create v",
-        "write dlq.v",
-        "create dlq.v",
-        "write orders",
-    ] {
+    hiding_a_topic_needs_its_rights(&secured, &sql);
+    for grant in "read v,write v,create v,write dlq.v,create dlq.v,write orders".split(',') {
         secured.must(&format!("acl allow ann {grant}"));
     }
     out("INSERT INTO orders VALUES (1); CREATE MATERIALIZED VIEW v AS SELECT n FROM shown");
@@ -182,4 +166,15 @@ fn each_statement_needs_the_rights_for_what_it_does() {
         "CREATE MATERIALIZED VIEW w AS SELECT n FROM v",
     ));
     refused(&replace(3), "something that you may not see uses v");
+}
+
+fn hiding_a_topic_needs_its_rights(secured: &Secured, sql: &dyn Fn(&str) -> std::process::Command) {
+    let takeover = "CREATE SOURCE payouts (n BIGINT) WITH (topic = 'orders')";
+    secured.must("topic create payouts");
+    for right in ["create", "read", "write"] {
+        let why = format!("{} on topic payouts", right.to_uppercase());
+        fails(sql(takeover), 1, &[&why]);
+        secured.must(&format!("acl allow ann {right} payouts"));
+    }
+    succeeded(run(sql(takeover), ""));
 }

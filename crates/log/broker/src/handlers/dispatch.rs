@@ -411,7 +411,7 @@ where
     match permission {
         Permission::Open => {}
         Permission::Cluster(operation, _) => {
-            in_flight.on_cluster = Some((cx.access.clone(), operation))
+            in_flight.on_cluster = Some((cx.access.clone(), operation));
         }
         Permission::Each => in_flight.must_check = Some(cx.access.clone()),
     }

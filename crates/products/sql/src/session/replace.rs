@@ -83,13 +83,7 @@ impl Session {
             .effects(&cluster, &steps, &inferred.added_to(all.clone()))
             .await?;
         if forced.is_some() && !effects.is_empty() {
-            let list = effects.join("\n  - ");
-            let message = format!("replacing {} will:\n  - {list}", name.text);
-            let hint = "nothing has changed yet; to confirm, write CREATE OR REPLACE FORCE";
-            return Err(SqlError {
-                confirmed: forced.map(Into::into),
-                ..SqlError::new(message).hint(hint)
-            });
+            return Err(ask_consent(&name.text, &effects, forced));
         }
         let done = self.rebuild(&name.text, steps, (&all, &inferred)).await?;
         self.warnings
@@ -414,4 +408,14 @@ async fn renew(
         tokio::time::sleep(GLANCE).await;
     }
     Ok(())
+}
+
+fn ask_consent(name: &str, effects: &[String], forced: Option<String>) -> SqlError {
+    let list = effects.join("\n  - ");
+    let message = format!("replacing {name} will:\n  - {list}");
+    let hint = "nothing has changed yet; to confirm, write CREATE OR REPLACE FORCE";
+    SqlError {
+        confirmed: forced.map(Into::into),
+        ..SqlError::new(message).hint(hint)
+    }
 }

@@ -217,23 +217,7 @@ impl Session {
                 .hint(format!("mainstem produce {}", rows.topic))
                 .at(name.place));
         }
-        let value = newest.as_ref().and_then(|record| record.value.as_deref());
-        let mut spellings: Vec<_> = fields(value.unwrap_or_default())
-            .into_iter()
-            .map(|it| it.0)
-            .collect();
-        let declared = foreign
-            .iter()
-            .flat_map(|it| mainstem_views::registry::schema_fields(&it.schema));
-        spellings.extend(declared.map(|(name, _)| name));
-        let has_twins = |field: &String| {
-            rows.columns
-                .iter()
-                .filter(|it| it.name.eq_ignore_ascii_case(field))
-                .count()
-                > 1
-        };
-        spellings.retain(|field| !has_twins(field));
+        let spellings = spellings(&rows, newest.as_ref(), foreign.as_ref());
         let key = match all.writers(&rows.topic).next() {
             Some(_) => KeyForm::Object,
             None => KeyForm::Text,
@@ -492,4 +476,26 @@ fn record(topic: &str, value: Vec<u8>) -> Record {
 
 fn failed(error: impl std::fmt::Display) -> SqlError {
     SqlError::new(error.to_string())
+}
+
+/// The names of fields as the topic's newest record and its schema spell them.
+fn spellings(rows: &TopicSchema, newest: Option<&Record>, foreign: Option<&Latest>) -> Vec<String> {
+    let value = newest.and_then(|record| record.value.as_deref());
+    let mut spellings: Vec<_> = fields(value.unwrap_or_default())
+        .into_iter()
+        .map(|it| it.0)
+        .collect();
+    let declared = foreign
+        .iter()
+        .flat_map(|it| mainstem_views::registry::schema_fields(&it.schema));
+    spellings.extend(declared.map(|(name, _)| name));
+    let has_twins = |field: &String| {
+        rows.columns
+            .iter()
+            .filter(|it| it.name.eq_ignore_ascii_case(field))
+            .count()
+            > 1
+    };
+    spellings.retain(|field| !has_twins(field));
+    spellings
 }
