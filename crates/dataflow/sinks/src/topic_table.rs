@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use futures::future::{BoxFuture, LocalBoxFuture};
 use mainstem_plugin::{Files, Partition, Position};
 
 use crate::database::tables::Owner;
@@ -62,30 +63,32 @@ impl TopicTable {
     }
 
     /// Connects, takes the job over from any other worker, and creates or widens the table. Returns the stored positions.
-    pub async fn claim(
-        &mut self,
-        partitions: &[Arc<Partition>],
-    ) -> Result<Vec<Position>, SinkError> {
-        self.writer = None;
-        let mut writer = self.connect().await?;
-        let positions = match &mut writer {
-            Writer::Database(database, table) => {
-                database.check(table, &self.layout).await?;
-                let positions = database.claim(partitions).await?;
-                database.fit(table, true, Permits::ALL).await?;
-                table.check_columns()?;
-                positions
-            }
-            Writer::Lake(lake, copy) => {
-                let positions = lake.claim(partitions).await?;
-                copy.prepare(lake).await?;
-                positions
-            }
-        };
-        let is_emptied = positions.iter().any(|it| it.next > 0) && writer.is_empty().await?;
-        self.emptied = is_emptied.then(|| writer.table());
-        self.writer = Some(writer);
-        Ok(positions)
+    pub fn claim<'a>(
+        &'a mut self,
+        partitions: &'a [Arc<Partition>],
+    ) -> BoxFuture<'a, Result<Vec<Position>, SinkError>> {
+        Box::pin(async move {
+            self.writer = None;
+            let mut writer = self.connect().await?;
+            let positions = match &mut writer {
+                Writer::Database(database, table) => {
+                    database.check(table, &self.layout).await?;
+                    let positions = database.claim(partitions).await?;
+                    database.fit(table, true, Permits::ALL).await?;
+                    table.check_columns()?;
+                    positions
+                }
+                Writer::Lake(lake, copy) => {
+                    let positions = lake.claim(partitions).await?;
+                    copy.prepare(lake).await?;
+                    positions
+                }
+            };
+            let is_emptied = positions.iter().any(|it| it.next > 0) && writer.is_empty().await?;
+            self.emptied = is_emptied.then(|| writer.table());
+            self.writer = Some(writer);
+            Ok(positions)
+        })
     }
 
     /// What the user must know after the last claim.
@@ -105,45 +108,49 @@ impl TopicTable {
     }
 
     /// Fails if a copy from the start would repeat the rows of a sink with another name, or leave them stale.
-    pub async fn check_first_copy(&mut self) -> Result<(), SinkError> {
-        let writer = self.writer.as_mut().ok_or(SinkError::Unclaimed)?;
-        let has_other = match writer {
-            Writer::Database(database, table) => {
-                database.has_other_copy(!table.key().is_empty()).await?
+    pub fn check_first_copy(&mut self) -> LocalBoxFuture<'_, Result<(), SinkError>> {
+        Box::pin(async move {
+            let writer = self.writer.as_mut().ok_or(SinkError::Unclaimed)?;
+            let has_other = match writer {
+                Writer::Database(database, table) => {
+                    database.has_other_copy(!table.key().is_empty()).await?
+                }
+                Writer::Lake(lake, copy) => copy.load(lake).await?.has_other_copy(&self.job),
+            };
+            let (is_copied, table) = (has_other && !writer.is_empty().await?, writer.table());
+            let topic = self.job.topic.clone();
+            match is_copied {
+                true => Err(SinkError::CopiedAlready { table, topic }),
+                false => Ok(()),
             }
-            Writer::Lake(lake, copy) => copy.load(lake).await?.has_other_copy(&self.job),
-        };
-        let (is_copied, table) = (has_other && !writer.is_empty().await?, writer.table());
-        let topic = self.job.topic.clone();
-        match is_copied {
-            true => Err(SinkError::CopiedAlready { table, topic }),
-            false => Ok(()),
-        }
+        })
     }
 
     /// Writes changes and positions in one atomic step.
     ///
     /// After an error, the step may be done or not. So claim again, and continue at the positions. Only after [`SinkError::Refused`] it's known that
     /// nothing was stored.
-    pub async fn commit(
-        &mut self,
-        changes: &Changes,
-        positions: &[Position],
-    ) -> Result<(), SinkError> {
-        let found = changes.rows.columns().iter().map(|it| it.data_type());
-        let wanted = self.layout.schema.fields().iter().map(|it| it.data_type());
-        assert!(found.eq(wanted), "rows have the columns of the layout");
-        let mut writer = self.writer.take().ok_or(SinkError::Unclaimed)?;
-        let written = writer.commit(changes, positions).await;
-        if let Ok(()) | Err(SinkError::Refused { .. }) = written {
-            self.writer = Some(writer);
-        }
-        written.map_err(|error| match error {
-            SinkError::Dropped { table } => {
-                let job = self.job.name.clone();
-                SinkError::CopyDropped { table, job }
+    pub fn commit<'a>(
+        &'a mut self,
+        changes: &'a Changes,
+        positions: &'a [Position],
+    ) -> BoxFuture<'a, Result<(), SinkError>> {
+        Box::pin(async move {
+            let found = changes.rows.columns().iter().map(|it| it.data_type());
+            let wanted = self.layout.schema.fields().iter().map(|it| it.data_type());
+            assert!(found.eq(wanted), "rows have the columns of the layout");
+            let mut writer = self.writer.take().ok_or(SinkError::Unclaimed)?;
+            let written = writer.commit(changes, positions).await;
+            if let Ok(()) | Err(SinkError::Refused { .. }) = written {
+                self.writer = Some(writer);
             }
-            other => other,
+            written.map_err(|error| match error {
+                SinkError::Dropped { table } => {
+                    let job = self.job.name.clone();
+                    SinkError::CopyDropped { table, job }
+                }
+                other => other,
+            })
         })
     }
 

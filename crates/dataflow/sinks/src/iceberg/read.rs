@@ -6,6 +6,7 @@ use ::iceberg::arrow::schema_to_arrow_schema;
 use ::iceberg::table::Table;
 use arrow_array::RecordBatch;
 use arrow_schema::{Field, Schema, SchemaRef};
+use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
 use mainstem_security::Files;
@@ -47,16 +48,18 @@ impl LakeTable {
         &self.schema
     }
 
-    pub async fn batches(
+    pub fn batches(
         &self,
-    ) -> Result<BoxStream<'static, Result<RecordBatch, SinkError>>, SinkError> {
-        let schema = self.schema.clone();
-        let batches = self.table.scan().select_all().build()?.to_arrow().await?;
-        let plain = move |batch: ::iceberg::Result<RecordBatch>| {
-            let columns = batch?.columns().to_vec();
-            Ok(RecordBatch::try_new(schema.clone(), columns)?)
-        };
-        Ok(batches.map(plain).boxed())
+    ) -> BoxFuture<'_, Result<BoxStream<'static, Result<RecordBatch, SinkError>>, SinkError>> {
+        Box::pin(async move {
+            let schema = self.schema.clone();
+            let batches = self.table.scan().select_all().build()?.to_arrow().await?;
+            let plain = move |batch: ::iceberg::Result<RecordBatch>| {
+                let columns = batch?.columns().to_vec();
+                Ok(RecordBatch::try_new(schema.clone(), columns)?)
+            };
+            Ok(batches.map(plain).boxed())
+        })
     }
 }
 
