@@ -165,8 +165,8 @@ pub(crate) fn image() -> Vec<MetadataRecord> {
     records
 }
 
-const SNAPSHOT: &str = "00000000000000000100-0000000005.checkpoint";
-const BEHIND: &str = "00000000000000000100.log";
+pub(crate) const SNAPSHOT: &str = "00000000000000000100-0000000005.checkpoint";
+pub(crate) const BEHIND: &str = "00000000000000000100.log";
 
 #[test]
 fn a_log_continues_after_its_snapshot() {

@@ -5,7 +5,9 @@ use mainstem_protocol::ErrorCode;
 use mainstem_protocol::messages::CreateTopicsRequest;
 use mainstem_protocol::messages::create_topics_request::CreatableTopic;
 
-use crate::kafka_directory::{OTHER_ID, directory, image, snapshot, topic_records};
+use crate::kafka_directory::{
+    BEHIND, OTHER_ID, SNAPSHOT, directory, image, metadata, snapshot, topic_records,
+};
 use crate::power_failure::delete_topic;
 use crate::wire::{Wire, batch, code, node, produce, topic};
 
@@ -58,9 +60,8 @@ fn a_similar_name_blocks_only_the_topics_of_users() {
 
 #[test]
 fn a_stored_topic_with_the_name_of_the_quorum_leaves_its_folder_alone() {
-    let records = [image(), topic_records(QUORUM_TOPIC, OTHER_ID)].concat();
-    let name = "00000000000000000100-0000000005.checkpoint";
-    let dir = directory(&[(name, &snapshot(&[1], &records))]);
+    let created = metadata(100, &topic_records(QUORUM_TOPIC, OTHER_ID));
+    let dir = directory(&[(SNAPSHOT, &snapshot(&[1], &image())), (BEHIND, &created)]);
     let witness = dir.path().join(QUORUM_DIR).join("witness");
     let is_warning = |warning: &String| warning.contains(QUORUM_TOPIC);
 

@@ -4,24 +4,30 @@ use mainstem_access::Operation::{All, Alter, Create, Delete};
 use mainstem_access::own_names::SHARE_STATE_TOPIC;
 use mainstem_access::{Pattern, Principal, Role};
 use mainstem_protocol::ErrorCode::{self, TopicAuthorizationFailed};
-use mainstem_protocol::messages::DeleteTopicsRequest;
 use mainstem_protocol::messages::delete_topics_request::DeleteTopicState;
+use mainstem_protocol::messages::{DeleteTopicsRequest, MetadataRequest};
 
 use super::callers::{Callers, allow, node};
 use super::on_topic;
 use crate::audit::{alter, grow};
 use crate::own_names::create;
 use crate::power_failure::delete_records_request;
-use crate::wire::{batch, produce, topic};
+use crate::wire::{batch, produce};
 
 /// Tries every change as the guest. Returns for each whether it was denied.
 fn denials(callers: &mut Callers) -> [bool; 6] {
     let (name, Callers { admin, guest }) = (SHARE_STATE_TOPIC, callers);
     let created = create(guest, name).code();
     create(admin, name);
+    let all = MetadataRequest {
+        topics: None,
+        ..MetadataRequest::default()
+    };
+    let listed = admin.ask(12, &all).topics;
+    let listed = listed.iter().find(|it| it.name.as_deref() == Some(name));
     let topics = vec![DeleteTopicState {
         name: None,
-        topic_id: topic(admin, name).topics[0].topic_id,
+        topic_id: listed.unwrap().topic_id,
     }];
     let delete = DeleteTopicsRequest {
         topics,
