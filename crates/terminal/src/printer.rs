@@ -125,3 +125,18 @@ impl Printer {
         writeln!(self.out, "{object}")
     }
 }
+
+/// A row of a query for a pipe, with its line feed.
+pub fn tab_separated(cells: Vec<String>) -> String {
+    let cells: Vec<String> = cells.into_iter().map(one_line).collect();
+    cells.join("\t") + "\n"
+}
+
+/// A line in a pipe is a row, so line breaks and tabs are escaped.
+fn one_line(text: String) -> String {
+    if text.contains(['\t', '\n', '\r', '\\']) {
+        let escaped = text.replace('\\', "\\\\").replace('\t', "\\t");
+        return escaped.replace('\n', "\\n").replace('\r', "\\r");
+    }
+    text
+}

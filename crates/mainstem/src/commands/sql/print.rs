@@ -6,6 +6,7 @@ use mainstem_sql::Cells;
 use mainstem_sql::arrow::array::RecordBatch;
 use mainstem_sql::arrow::datatypes::Schema;
 use mainstem_sql::arrow::error::ArrowError;
+use mainstem_terminal::printer::tab_separated;
 use mainstem_terminal::streams::{printable, stdout, stdout_is_terminal};
 use serde_json::Value;
 
@@ -113,8 +114,7 @@ impl Printer {
 
     fn row(&mut self, out: &mut impl Write, cells: Vec<String>) -> io::Result<()> {
         if self.form == Form::Tabs {
-            let cells: Vec<String> = cells.iter().map(|cell| one_line(cell)).collect();
-            return writeln!(out, "{}", cells.join("\t"));
+            return out.write_all(tab_separated(cells).as_bytes());
         }
         self.rows.push(cells);
         if self.rows.len() >= TABLE_ROWS_MAX {
@@ -151,13 +151,4 @@ impl Printer {
         }
         aligned(&cells(self.names.as_slice()), &rows, &self.numbers)
     }
-}
-
-/// A line in a pipe is a row, so line breaks and tabs are escaped.
-fn one_line(text: &str) -> String {
-    if text.contains(['\t', '\n', '\r', '\\']) {
-        let escaped = text.replace('\\', "\\\\").replace('\t', "\\t");
-        return escaped.replace('\n', "\\n").replace('\r', "\\r");
-    }
-    text.to_owned()
 }
