@@ -75,7 +75,7 @@ fn move_ports(data: &Path, moves: &[(u16, u16)]) {
     let files = quorum.map(|it| it.unwrap().path());
     for file in files.chain([data.join("mainstem-cluster.json")]) {
         let mut bytes = std::fs::read(&file).unwrap();
-        let change = |part: &mut [u8]| replace_ports(part, moves);
+        let change = |part: &mut [u8]| keep_checksums(part, |it| replace_ports(it, moves));
         match file.extension().or(file.file_name()).unwrap().to_str() {
             Some("json") => change(&mut bytes),
             Some("snapshot") => {
@@ -83,20 +83,35 @@ fn move_ports(data: &Path, moves: &[(u16, u16)]) {
                 change(body);
                 *sum = crc32c::crc32c(body).to_be_bytes();
             }
-            Some("log") => {
-                let mut rest = &mut bytes[..];
-                // A batch has its length at byte 8, and at byte 17 the checksum of what follows.
-                while !rest.is_empty() {
-                    let length = u32::from_be_bytes(rest[8..12].try_into().unwrap());
-                    let batch = rest.split_off_mut(..12 + length as usize).unwrap();
-                    let (head, body) = batch.split_at_mut(21);
-                    change(body);
-                    head[17..].copy_from_slice(&crc32c::crc32c(body).to_be_bytes());
-                }
-            }
+            // An entry is stored with inverted bits, and can have batches of its own.
+            Some("log") => keep_checksums(&mut bytes, |log| {
+                let invert = |part: &mut [u8]| part.iter_mut().for_each(|it| *it = !*it);
+                invert(log);
+                change(log);
+                invert(log);
+            }),
             _ => continue,
         }
         std::fs::write(file, bytes).unwrap();
+    }
+}
+
+/// Changes bytes, and corrects the checksum of each batch among them.
+fn keep_checksums(bytes: &mut [u8], change: impl FnOnce(&mut [u8])) {
+    let sum = |batch: &[u8]| crc32c::crc32c(&batch[21..]).to_be_bytes();
+    // A batch has its length at byte 8, its version at byte 16, and then the checksum of the rest.
+    let batch_at = |at: usize| {
+        let length = u32::from_be_bytes(*bytes.get(at + 8..)?.first_chunk()?);
+        let range = at..at + 12 + length as usize;
+        let batch = bytes.get(range.clone())?;
+        (batch.len() > 21 && batch[16] == 2 && batch[17..21] == sum(batch)).then_some(range)
+    };
+    let batches: Vec<_> = (0..bytes.len()).filter_map(batch_at).collect();
+    change(bytes);
+    for range in batches {
+        let batch = &mut bytes[range];
+        let new = sum(batch);
+        batch[17..21].copy_from_slice(&new);
     }
 }
 
