@@ -22,6 +22,16 @@ const FROZEN: &[(&str, u32)] = &[
     ("2/log.zip", 258148761),
     ("2/program.txt", 3040464832),
     ("2/security.zip", 3141893983),
+    ("3/cluster.zip", 2127409812),
+    ("3/disk.zip", 1599888486),
+    ("3/groups.zip", 2768220500),
+    ("3/jobs.zip", 827843642),
+    ("3/journal.zip", 1523572364),
+    ("3/lake.zip", 853530606),
+    ("3/log.zip", 1717789023),
+    ("3/program.txt", 1407744932),
+    ("3/security.zip", 2623542134),
+    ("3/views.zip", 1286032079),
 ];
 
 fn releases() -> PathBuf {

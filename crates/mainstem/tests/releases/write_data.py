@@ -4,22 +4,33 @@ An archive has the working directory of a node that was killed, and `steps.json`
 from the input, never from Mainstem's output.
 """
 
+import hashlib
 import json
 import os
+import socket
 import sqlite3
+import struct
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 import zipfile
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka import (
+    AcknowledgeType,
+    Consumer,
+    Producer,
+    ShareConsumer,
+    TopicPartition,
+)
 from confluent_kafka.admin import AdminClient
 
 Row = dict[str, Any]
@@ -43,8 +54,16 @@ SECURITY_OPTIONS = [
     "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "super.users=User:ANONYMOUS",
 ]
+# The members stay until a step lets them leave, however slow the machine is.
+GROUP_OPTIONS = [
+    *(f"group.{kind}.{bound}session.timeout.ms=3600000" for kind in ("consumer", "streams") for bound in ("", "max.")),
+    "group.streams.initial.rebalance.delay.ms=0",
+    "share.coordinator.state.topic.num.partitions=2",
+]
 # The orders that are processed before the kill, sent before it, and sent in all.
 SETTLED, SENT, ALL = 100, 200, 300
+# The orders from which a new rate holds. The last two rates come after the kill.
+RATES = [0, 50, 150, 250, 280, 400]
 CITIES = ["Turin", "Lyon", "Porto"]
 JOBS = f"""
 CREATE SOURCE orders (id BIGINT, customer BIGINT, amount BIGINT, at TIMESTAMP, WATERMARK FOR at AS at - INTERVAL '10' SECOND);
@@ -61,6 +80,23 @@ CREATE SINK live FROM totals WITH (connector = 'sqlite', path = '{HERE}/live.db'
 CREATE SINK archive FROM orders WITH (connector = 'sqlite', path = '{HERE}/archive.db');
 CREATE SINK lake FROM orders WITH (connector = 'iceberg', warehouse = '{HERE}/lake', table = 'shop.orders', commit.interval.ms = 500);
 """
+ORDERS = """
+CREATE SOURCE orders (id BIGINT, customer BIGINT, amount BIGINT, at TIMESTAMP, tags ARRAY<TEXT>, band AS amount / 50,
+  WATERMARK FOR at AS at - INTERVAL '10' SECOND);
+CREATE MATERIALIZED VIEW copies AS SELECT id FROM orders;
+"""
+# What the queries of `views` read, besides the orders. Nobody declares the topic `wide`.
+VIEW_INPUTS = """
+CREATE TABLE ledger (id BIGINT PRIMARY KEY, customer BIGINT, amount BIGINT) WITH (topic = 'orders');
+CREATE TABLE rates (customer BIGINT PRIMARY KEY, rate BIGINT, since TIMESTAMP, WATERMARK FOR since AS since);
+CREATE VIEW bursts AS SELECT id, amount, at FROM orders WHERE (id + 3) % 10 < 7;
+"""
+LAKE = f"""
+CREATE TABLE stock (id BIGINT PRIMARY KEY, n BIGINT);
+CREATE SOURCE moves (id BIGINT, n BIGINT) WITH (topic = 'stock');
+CREATE SINK present FROM stock WITH (connector = 'iceberg', warehouse = '{HERE}/lake', mode = 'upsert', commit.interval.ms = 100);
+CREATE SINK past FROM moves WITH (connector = 'iceberg', warehouse = '{HERE}/lake', commit.interval.ms = 100);
+"""
 PIPELINE = """name: shop
 owner: team-shop
 topics:
@@ -73,13 +109,20 @@ alerts:
 class Node:
     """A node of the released binary, and the steps for a later one."""
 
-    def __init__(self, binary: Path, folder: Path, options: list[str]) -> None:
-        self.binary, self.folder, self.options = binary, folder, options
+    def __init__(self, binary: Path, folder: Path, options: list[str], flags: Iterable[str] = ()) -> None:
+        self.binary, self.folder, self.options, self.flags = binary, folder, options, list(flags)
         self.steps: list[Row] = []
-        self.env = dict(os.environ, MAINSTEM_REGISTRY="127.0.0.1:0", MAINSTEM_CONNECT="127.0.0.1:0")
-        command = [str(binary), "server", "--data-dir", "data", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0"]
-        command += [word for option in options for word in ("-o", option)]
-        self.process = subprocess.Popen(command, cwd=folder, env=self.env, stderr=subprocess.PIPE, text=True)
+        self.ports: list[dict[str, int]] = []
+        self.env = os.environ | {f"MAINSTEM_{name}": "127.0.0.1:0" for name in ("REGISTRY", "CONNECT", "PSQL")}
+        # A busy machine leaves no idle time.
+        self.env["MAINSTEM_QUERY_PRIORITY"] = "normal"
+
+    def start(self, addresses: str = "--listen 127.0.0.1:0") -> None:
+        command = [str(self.binary), "server", "--data-dir", "data", "--http", "127.0.0.1:0", *addresses.split(), *self.flags]
+        command += [word for option in self.options for word in ("-o", option)]
+        self.process = subprocess.Popen(command, cwd=self.folder, env=self.env, stderr=subprocess.PIPE, text=True)
+
+    def await_banner(self) -> None:
         variables = {"kafka": "MAINSTEM_BOOTSTRAP", "registry": "MAINSTEM_REGISTRY_URL", "connect": "MAINSTEM_CONNECT_URL"}
         for line in self.process.stderr or []:
             name, value, *_ = line.split()
@@ -87,6 +130,7 @@ class Node:
                 break
             if name in variables:
                 self.env[variables[name]] = value
+        threading.Thread(target=sys.stderr.writelines, args=[self.process.stderr], daemon=True).start()
         self.client: Row = {"bootstrap.servers": self.env["MAINSTEM_BOOTSTRAP"]}
 
     def run(self, arguments: str, text: str = "") -> str:
@@ -97,7 +141,7 @@ class Node:
         self.process.kill()
         self.process.wait()
 
-    def later(self, line: str, rows: Iterable[Row] = (), text: str = "", kind: str = "run") -> None:
+    def later(self, line: str | list[int], rows: Iterable[Row] = (), text: str = "", kind: str = "run") -> None:
         """Adds a step: a shell line with its input, and the JSON rows that it must print. They may have more keys."""
         self.steps.append({kind: line, "input": text, "rows": list(rows)})
 
@@ -222,15 +266,13 @@ def start_jobs(node: Node) -> None:
     until(lambda: "position" in node.run("connector offsets tail --json"))
 
 
-def kill_in_a_step(node: Node) -> None:
+def kill_in_a_step(node: Node, make: Callable[[int], Row] = order) -> None:
     """Kills the node when a view has written results, but hasn't committed them."""
     [log] = (node.folder / "data/copies-0").glob("*.log")
     size = log.stat().st_size
-    with (node.folder / "in.txt").open("a") as file:
-        file.write(numbers(SETTLED, SENT))
     producer = Producer(node.client | {"linger.ms": 100})
     for number in range(SETTLED, SENT):
-        producer.produce("orders", json.dumps(order(number)))
+        producer.produce("orders", json.dumps(make(number)))
     producer.flush()
     until(lambda: log.stat().st_size > size)
     node.kill()
@@ -269,35 +311,402 @@ def expect_results(node: Node) -> None:
     node.later("mainstem consume lines --until-end --committed --json", ({"value": str(it)} for it in range(ALL)), kind="until")
 
 
-def pack(node: Node, archive: Path) -> None:
-    # Iceberg stores the real path of the lake. HERE is as long, so the files stay valid, once SQLite has emptied its checksummed log.
-    for catalog in node.folder.glob("lake/catalog.db"):
+def write_journal(node: Node) -> None:
+    """Acknowledged records that only the journal has. A busy partition keeps its latest ones in memory, and not yet in its log."""
+    node.run("topic create busy --partitions 1")
+    producer = Producer(node.client | {"enable.idempotence": True, "linger.ms": 0, "batch.size": 60_000})
+    values: list[str] = []
+    [log] = (node.folder / "data/busy-0").glob("*.log")
+
+    def send(count: int, padding: int) -> None:
+        for _ in range(count):
+            values.append(f"record {len(values)}." + "x" * padding)
+            producer.produce("busy", values[-1])
+        assert producer.flush(60) == 0
+
+    def last_is_missing() -> bool:
+        send(30, 50_000)
+        send(3, 0)
+        return values[-1].encode() not in log.read_bytes()
+
+    until(last_is_missing)
+    node.kill()
+    holders = {it.suffix for it in (node.folder / "data").rglob("*") if it.is_file() and values[-1].encode() in it.read_bytes()}
+    if holders != {".wal"}:
+        sys.exit(f"the last record is in {holders}; run this again, on ext4 or XFS with 2 GiB free")
+
+    node.later("busy", text=str(len(values) - 1), kind="resend")
+    node.later("mainstem produce busy", text="new\n")
+    digest = hashlib.sha256("".join(f"{value}\n" for value in [*values, "new"]).encode()).hexdigest()
+    node.later(f"mainstem consume busy --until-end | sha256sum | grep -q {digest}")
+
+
+def string(value: str) -> bytes:
+    """A compact string of Kafka's protocol."""
+    return bytes([len(value) + 1]) + value.encode()
+
+
+def array(*items: bytes) -> bytes:
+    return bytes([len(items) + 1]) + b"".join(items)
+
+
+# In Kafka's protocol, these are a null string or array, the end of a structure, and a structure that is null or present.
+NULL, END, ABSENT, PRESENT = b"\0", b"\0", b"\xff", b"\1"
+
+
+def heartbeat(api_key: int, group: str, member: str, epoch: int, rest: bytes) -> bytes:
+    """The frame of a heartbeat in version 0."""
+    body = struct.pack(">hhih", api_key, 0, 1, -1) + END + string(group) + string(member) + struct.pack(">i", epoch) + rest + END
+    return struct.pack(">i", len(body)) + body
+
+
+def streams_heartbeat(epoch: int) -> bytes:
+    """An application that counts `work` in a store. It joins with epoch 0, and later has the topic's one task."""
+    changelog = string("counts-changelog") + struct.pack(">ih", 0, 0) + array(string("cleanup.policy") + string("compact") + END) + END
+    subtopology = string("0") + array(string("work")) + array() + array(changelog) + array() * 3 + END
+    if epoch == 0:
+        state = struct.pack(">i", 3_600_000) + PRESENT + struct.pack(">i", 0) + array(subtopology) + END + array() * 3
+        process = string("process") + PRESENT + string("app.example") + struct.pack(">H", 7070) + END + array(string("zone") + string("a") + END)
+    else:
+        state = struct.pack(">i", -1) + ABSENT + array(string("0") + array(struct.pack(">i", 0)) + END) + array() * 2
+        process = NULL + ABSENT + NULL
+    return heartbeat(88, "counts", "instance", epoch, struct.pack(">i", 0) + NULL * 2 + state + process + NULL * 2 + b"\0")
+
+
+def write_streams_group(node: Node) -> None:
+    """The member speaks the protocol itself, because only Java has Kafka Streams."""
+    node.run("group reset counts --topic work --to-offset 4 --yes")
+    host, port = node.client["bootstrap.servers"].split(":")
+    with socket.create_connection((host, int(port))) as connection, connection.makefile("rb") as responses:
+
+        def send(epoch: int) -> int:
+            connection.sendall(streams_heartbeat(epoch))
+            response = responses.read(int.from_bytes(responses.read(4)))
+            assert response[9:12] == b"\0\0" + NULL, response
+            return int.from_bytes(response[12 + response[12] :][:4])
+
+        def has_task() -> bool:
+            send(0)
+            return json.loads(node.run("group describe counts --json"))["member_id"] == "instance"
+
+        until(has_task)
+        epoch = send(send(0))
+    node.later("mainstem group describe counts --json", [{"topic": "work", "committed": 4, "member_id": "instance"}])
+    node.later(list(streams_heartbeat(epoch)), [{"error": 0}], kind="heartbeat")
+    node.later("mainstem config get --topic counts-changelog cleanup.policy --json", [{"value": "compact"}])
+
+
+def write_consumer_group(node: Node) -> Consumer:
+    """A group with the consumer protocol. Its member is there while the returned consumer lives."""
+    settings = {"group.id": "billing", "group.protocol": "consumer", "auto.offset.reset": "earliest", "enable.auto.commit": False}
+    consumer = Consumer(node.client | settings)
+    consumer.subscribe(["^wo.k"])
+    consumer.commit(consumer.consume(6, 60)[-1], asynchronous=False)
+    member = consumer.memberid()
+    node.later("mainstem group describe billing --json", [{"topic": "work", "committed": 6, "member_id": member}])
+    leave = heartbeat(68, "billing", member, -1, NULL * 2 + struct.pack(">i", -1) + NULL * 3)
+    node.later(list(leave), [{"error": 0}], kind="heartbeat")
+    node.later("mainstem consume work --group billing --until-end --json", ({"value": str(it)} for it in range(6, 11)))
+    return consumer
+
+
+def write_queue(node: Node) -> ShareConsumer:
+    """A share group with accepted, released and rejected records. The finished ones are no prefix of the partition."""
+    node.run("topic create dlq.work --partitions 1 -o errors.deadletterqueue.group.enable=true")
+    letters = "errors.deadletterqueue.topic.name=dlq.work errors.deadletterqueue.copy.record.enable=true"
+    node.run(f"config set --group workers share.auto.offset.reset=earliest {letters}")
+    consumer = ShareConsumer(node.client | {"group.id": "workers", "share.acknowledgement.mode": "explicit"})
+    consumer.subscribe(["work"])
+    records: list[Any] = []
+
+    def has_records() -> bool:
+        records.extend(consumer.poll(1))
+        return bool(records)
+
+    until(has_records)
+    assert len(records) == 10
+    kinds = {2: AcknowledgeType.RELEASE, 5: AcknowledgeType.REJECT, 7: AcknowledgeType.RELEASE}
+    for record in records:
+        consumer.acknowledge(record, kinds.get(record.offset(), AcknowledgeType.ACCEPT))
+    assert not any(consumer.commit_sync().values())
+    until(lambda: json.loads(node.run("group describe workers --json"))["lag"] == 2)
+    node.later("mainstem group describe workers --json", [{"committed": 2, "lag": 3}])
+    deliveries = [{"value": value, "delivery_count": count} for value, count in [("2", 2), ("7", 2), ("10", 1)]]
+    node.later("mainstem consume work --share workers --until-end --json", deliveries)
+    node.later("mainstem consume dlq.work --until-end --json", [{"value": "5"}])
+    node.later("mainstem config get --group workers errors.deadletterqueue.topic.name --json", [{"value": "dlq.work"}])
+    return consumer
+
+
+def write_groups(node: Node) -> None:
+    node.run("topic create work --partitions 1")
+    node.run("produce work", numbers(0, 10))
+    node.run("cluster telemetry on --interval 77s --clients nobody")
+    kinds = {"billing": "consumer", "counts": "streams", "workers": "share"}
+    node.later("mainstem group list --json", ({"group": group, "type": kind} for group, kind in kinds.items()), kind="until")
+    node.later("mainstem cluster telemetry status --json | grep -q 77000")
+    node.later("mainstem produce work", text="10\n")
+    write_streams_group(node)
+    _members = write_consumer_group(node), write_queue(node)
+    node.kill()
+
+
+def tagged_order(number: int) -> Row:
+    return order(number) | {"tags": ["new", "gift", "rush"][: number % 4]}
+
+
+def rate(number: int) -> Row:
+    """The rate of customer 0 from the time of an order on."""
+    return {"customer": 0, "rate": number, "since": order(number)["at"]}
+
+
+@dataclass
+class View:
+    query: str
+    # Its rows once it has read all orders, with their values in the order of the columns.
+    rows: Iterable[tuple[Any, ...]]
+    options: str = ""
+
+    def create(self, node: Node, name: str) -> None:
+        node.run("sql", f"CREATE MATERIALIZED VIEW {name} {self.options and f'WITH ({self.options})'} AS {self.query}")
+
+    def expect(self, node: Node, name: str) -> None:
+        rows = [dict(zip("abc", row, strict=False)) for row in sorted(self.rows)]
+        node.later_sql(f"SELECT * FROM {name} ORDER BY {', '.join(rows[0])}", rows)
+
+
+def views() -> dict[str, View]:
+    """Their columns are called a, b and c. Each result depends on orders from before the kill and from after it."""
+    amounts = [order(number)["amount"] for number in range(ALL)]
+    ids, customers, ttl = range(ALL), range(5), "state.ttl = '1 day'"
+    ranked = sorted(ids, key=lambda it: (-amounts[it], it))
+    totals = sorted(((sum(amounts[it::5]), it) for it in customers), reverse=True)
+    # The watermark is the time of this order.
+    watermark = ALL - 2
+    # A session has seven orders, and ends 15 seconds after its last. The kill is in the middle of one.
+    sessions = [range(max(start, 0), start + 7) for start in range(-3, watermark - 8, 10)]
+    session = "FROM SESSION(bursts, at, INTERVAL '15' SECOND) GROUP BY window_start, window_end"
+    left, right = (Counter(amounts[it] % 20 for it in ids if (it % 5 < 3) == side) for side in (True, False))
+    sides = "SELECT amount % 20 AS a FROM ledger WHERE customer < 3 {} ALL SELECT amount % 20 FROM ledger WHERE customer >= 3"
+    tags = Counter((amounts[it] // 50, tag) for it in ids for tag in tagged_order(it)["tags"])
+    return {
+        "podium": View(
+            "SELECT customer AS a, row_number() OVER (PARTITION BY customer ORDER BY amount DESC, id) AS b, id AS c FROM orders QUALIFY b <= 3",
+            [(it, place + 1, id) for it in customers for place, id in enumerate([id for id in ranked if id % 5 == it][:3])],
+        ),
+        "earliest": View("SELECT DISTINCT ON (id / 70) id / 70 AS a, id AS b FROM orders ORDER BY id / 70, at", enumerate(ids[::70])),
+        "leaders": View("SELECT sum(amount) AS a, customer AS b FROM orders GROUP BY customer ORDER BY a DESC, b DESC LIMIT 2", totals[:2]),
+        "keyless": View("SELECT customer AS a FROM orders ORDER BY amount DESC, id LIMIT 12", [(it % 5,) for it in ranked[:12]]),
+        "sessions": View(f"SELECT min(id) AS a, sum(amount) AS b {session}", [(it[0], sum(amounts[id] for id in it)) for it in sessions]),
+        "events": View(f"SELECT array_agg(id ORDER BY id) AS a {session}", [(list(it),) for it in sessions], ttl),
+        "growing": View(
+            "SELECT count(*) AS a FROM CUMULATE(orders, at, INTERVAL '5' MINUTE, INTERVAL '1' HOUR) GROUP BY window_start, window_end",
+            [(count,) for count in range(30, watermark, 30)],
+        ),
+        "running": View(
+            "SELECT id AS a, sum(amount) OVER (PARTITION BY customer ORDER BY at) AS b FROM orders",
+            [(it, sum(amounts[it % 5 : it + 1 : 5])) for it in range(watermark)],
+        ),
+        "partners": View(
+            "SELECT x.id AS a, coalesce(y.id, -1) AS b FROM orders x LEFT JOIN orders y ON y.id = x.id + 150",
+            [(it, it + 150 if it + 150 < ALL else -1) for it in ids],
+            ttl,
+        ),
+        "distincts": View(
+            "SELECT customer AS a, count(DISTINCT amount % 90) AS b FROM orders GROUP BY customer",
+            [(it, len({amount % 90 for amount in amounts[it::5]})) for it in customers],
+            ttl,
+        ),
+        "estimate": View("SELECT approx_distinct(id / 30) AS a FROM orders", [(ALL // 30,)]),
+        "priced": View(
+            "SELECT o.id AS a, r.rate AS b FROM orders o JOIN rates FOR SYSTEM_TIME AS OF o.at r ON r.customer = o.customer",
+            [(it, max(since for since in RATES if since <= it)) for it in range(0, watermark, 5)],
+            "idle.timeout = 'off'",
+        ),
+        "surplus": View(sides.format("EXCEPT"), [(it,) for it in (left - right).elements()]),
+        "common": View(sides.format("INTERSECT"), [(it,) for it in (left & right).elements()]),
+        "costly": View(
+            "SELECT id AS a FROM ledger WHERE id > (SELECT avg(id) FROM ledger)", [(it,) for it in ids if it > sum(ids) / ALL]
+        ),
+        "unseen": View(
+            "SELECT id AS a FROM ledger WHERE id NOT IN (SELECT id - 140 FROM ledger)", [(it,) for it in ids if it + 140 not in ids]
+        ),
+        "tagged": View(
+            "SELECT band AS a, tag AS b, count(*) AS c FROM orders CROSS JOIN UNNEST(tags) AS t (tag) GROUP BY band, tag",
+            [(*key, count) for key, count in tags.items()],
+        ),
+    }
+
+
+def write_views(node: Node, chosen: dict[str, View]) -> None:
+    node.run("topic create orders --partitions 1")
+    node.run("topic create rates --partitions 1")
+    node.run("produce orders", lines(map(tagged_order, range(SETTLED))))
+    node.run("produce rates", lines(rate(it) for it in RATES[:-2]))
+    node.run("sql --wait", ORDERS + VIEW_INPUTS)
+    node.later("mainstem produce orders", text=lines(map(tagged_order, range(SENT, ALL))))
+    node.later("mainstem produce rates", text=lines(rate(it) for it in RATES[-2:]))
+    for name, view in chosen.items():
+        view.create(node, name)
+        view.expect(node, name)
+    node.run("sql --wait", "".join(f"SELECT count(*) FROM {name};" for name in ["copies", *chosen]))
+    node.later_sql("SELECT id FROM copies ORDER BY id", ({"id": it} for it in range(ALL)))
+
+
+def write_progress(node: Node) -> None:
+    """A job with more than 64 partitions has another format of its progress. A sink to a file has its position there."""
+    node.run("topic create wide --partitions 65")
+    node.run("produce wide --format json --key id", lines({"id": it} for it in range(20)))
+    sink = f"CREATE SINK changes FROM wide WITH (connector = 'file', path = '{HERE}/changes.jsonl')"
+    node.run("sql --wait", f"CREATE MATERIALIZED VIEW summed AS SELECT sum(id) AS total FROM wide; {sink}; SELECT * FROM summed")
+    node.later("mainstem produce wide --format json --key id", text=lines({"id": it} for it in range(20, 30)))
+    node.later_sql("SELECT total FROM summed", [{"total": sum(range(30))}])
+    node.later("""grep -o '"id":[0-9]*' changes.jsonl | sort -t : -k 2n | sed 's/.*/{&}/'""", ({"id": it} for it in range(30)), kind="until")
+
+
+def write_lake(node: Node) -> None:
+    """Tables whose files the sinks have merged: one with upserts, a history, and a topic's own."""
+    rounds = [[{"id": it, "n": number} for it in (number, number + 1, 100 + number % 3)] for number in range(25)]
+    counts = "SELECT count(*) FROM present; SELECT count(*) FROM past"
+
+    def commit(rows: list[Row]) -> None:
+        node.run("produce stock --format json --key id", lines(rows))
+        node.run("sql --wait", counts)
+
+    node.run("topic create stock --partitions 1")
+    node.run("sql --wait", LAKE)
+    commit(rounds[0])
+    node.run("topic create visits --partitions 1 -o mainstem.table=append -o mainstem.table.commit.ms=100")
+    node.run("produce visits", lines({"id": it} for it in range(7)))
+    until(lambda: any(node.folder.glob("lake/topics/visits/metadata/snap-*")))
+    node.run("connector status table-visits --wait")
+    # Delete files name data files in compressed pages. So the tables get their final path before the first upsert.
+    node.kill()
+    relocate_lake(node.folder)
+    node.start()
+    node.await_banner()
+    for rows in rounds[1:13]:
+        commit(rows)
+    merges = "node GET /iceberg/v1/namespaces/default/tables/{} | grep -o '\"operation\":\"replace\"' | wc -l"
+
+    node.later(" && ".join(f"{merges.format(table)} > {table}.merges && [ $(cat {table}.merges) -gt 0 ]" for table in ("present", "past")))
+    for rows in rounds[13:]:
+        node.later(f"mainstem produce stock --format json --key id && mainstem sql --wait -e '{counts}' >/dev/null", text=lines(rows))
+    every = [row for rows in rounds for row in rows]
+    latest = {row["id"]: row for row in every}
+    node.later_sql("SELECT id, n FROM present ORDER BY id", (latest[it] for it in sorted(latest)))
+    node.later_sql("SELECT id, n FROM past ORDER BY _offset", every)
+    for table in ("present", "past"):
+        node.later(f"[ $({merges.format(table)}) -gt $(cat {table}.merges) ] && echo {{}}", [{}], kind="until")
+    node.later("mainstem produce visits", text=lines({"id": it} for it in range(7, 10)))
+    total = "node GET /iceberg/v1/namespaces/topics/tables/visits | grep -o '\"total-records\":\"[0-9]*\"' | sort -t '\"' -k 4n | tail -n 1"
+    node.later(f"{total} | grep -v '\"7\"' | sed 's/.*/{{&}}/'", [{"total-records": "10"}], kind="until")
+
+
+def write_cluster(nodes: list[Node]) -> None:
+    """The third node dies first, and misses records, a topic and changes of the ISR."""
+    first = nodes[0]
+    first.run("topic create records --partitions 3")
+    first.run("produce records --format json --key id", lines({"id": it} for it in range(SETTLED)))
+    first.run("consume records --group billing --from-beginning --until-end")
+    first.run("sql --wait", "CREATE SOURCE records (id BIGINT); CREATE MATERIALIZED VIEW summed AS SELECT sum(id) AS total FROM records")
+    write_security(first)
+    first.run("sql --wait", "SELECT * FROM summed")
+    nodes[2].kill()
+    first.run("produce records --format json --key id", lines({"id": it} for it in range(SETTLED, SENT)))
+    first.run("topic create missed --partitions 1 --replication-factor 2 -o min.insync.replicas=1")
+    first.run("produce missed", "one\n")
+
+    first.later("mainstem produce records --format json --key id", text=lines({"id": it} for it in range(SENT, ALL)))
+    first.later_sql("SELECT id FROM records ORDER BY id", ({"id": it} for it in range(ALL)))
+    first.later_sql("SELECT total FROM summed", [{"total": sum(range(ALL))}])
+    first.later("mainstem consume records --group billing --until-end | sort", ({"id": it} for it in range(SETTLED, ALL)))
+    first.later("mainstem consume missed --until-end --json", [{"value": "one"}])
+    first.later("for node in 1 2 3; do mainstem cluster may-stop $node --wait=90s >/dev/null || exit; done")
+
+
+def relocate_lake(folder: Path) -> None:
+    """Iceberg stores the real path of the lake. HERE is as long, so the files stay valid, once SQLite has emptied its checksummed log."""
+    for catalog in folder.glob("lake/catalog.db"):
         connection = sqlite3.connect(catalog)
         connection.execute("PRAGMA wal_checkpoint(TRUNCATE)")
         connection.close()
+    for file in filter(Path.is_file, folder.glob("lake/**/*")):
+        file.write_bytes(file.read_bytes().replace(str(folder).encode(), HERE.encode()))
+
+
+def pack(node: Node, archive: Path) -> None:
+    relocate_lake(node.folder)
     real = str(node.folder).encode()
     with zipfile.ZipFile(archive, "w", zipfile.ZIP_DEFLATED, compresslevel=9) as packed:
-        packed.writestr("steps.json", json.dumps({"options": node.options, "steps": node.steps}))
+        packed.writestr("steps.json", json.dumps({"options": node.options, "flags": node.flags, "ports": node.ports, "steps": node.steps}))
         for file in sorted(it for it in node.folder.rglob("*") if it.is_file()):
             name, content = file.relative_to(node.folder), file.read_bytes()
-            if name.parts[0] == "lake":
-                content = content.replace(real, HERE.encode())
-            # Definitions and pipelines note the temporary folder that they came from. Their jobs don't use it.
-            if real in content and name.parent.name not in ("mainstem.definitions-0", "mainstem.pipelines-0"):
+            # Definitions, pipelines and a cluster's SQL workers note the temporary folder that they came from. Their jobs don't use it.
+            if real in content and not name.parent.name.startswith(("mainstem.definitions-", "mainstem.pipelines-", "__consumer_offsets-")):
                 sys.exit(f"{name} has a path of this machine")
             packed.writestr(str(name), content)
 
 
 @contextmanager
-def recording(binary: Path, archive: Path, options: list[str]) -> Iterator[Node]:
+def working_directory() -> Iterator[Path]:
     with tempfile.TemporaryDirectory(prefix="m", dir="/tmp") as folder:
         assert len(folder) == len(HERE)
-        node = Node(binary, Path(folder), OPTIONS + options)
+        yield Path(folder)
+
+
+@contextmanager
+def recording(binary: Path, archive: Path, options: list[str], flags: Iterable[str] = ()) -> Iterator[Node]:
+    with working_directory() as folder:
+        node = Node(binary, folder, OPTIONS + options, flags)
+        node.start()
         try:
+            node.await_banner()
             yield node
         finally:
             node.kill()
         pack(node, archive)
+
+
+def record_cluster(binary: Path, archive: Path) -> None:
+    """The test finds the second and the third node in the folders 2 and 3, and replaces the ports."""
+    with working_directory() as folder:
+        nodes = [Node(binary, folder / it, OPTIONS + TRANSACTION_OPTIONS + SECURITY_OPTIONS) for it in (".", "2", "3")]
+        (folder / "key").write_text(nodes[0].run("cluster key"))
+        with ExitStack() as sockets:
+            free = (sockets.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(6))
+            ports = nodes[0].ports = [{"kafka": next(free), "cluster": next(free)} for _ in nodes]
+        assert all(port >= 10_000 for it in ports for port in it.values()), "a port needs five digits"
+        cluster = f"--cluster {','.join('127.0.0.1:' + str(it['cluster']) for it in ports)} --cluster-key {folder}/key"
+        with ExitStack() as running:
+            for node, own in zip(nodes, ports, strict=True):
+                node.folder.mkdir(exist_ok=True)
+                node.start(f"{cluster} --listen 127.0.0.1:{own['kafka']} --cluster-listen 127.0.0.1:{own['cluster']}")
+                running.callback(node.kill)
+            for node in nodes:
+                node.await_banner()
+            write_cluster(nodes)
+        pack(nodes[0], archive)
+
+
+def record_version_3(binary: Path, folder: Path) -> None:
+    record_cluster(binary, folder / "cluster.zip")
+    with recording(binary, folder / "journal.zip", ["journal.bytes=16777216"]) as node:
+        write_journal(node)
+    with recording(binary, folder / "groups.zip", GROUP_OPTIONS) as node:
+        write_groups(node)
+    # The journal would have a second copy of most records.
+    options = [*TRANSACTION_OPTIONS, "journal.bytes=0"]
+    with recording(binary, folder / "views.zip", options) as node:
+        write_progress(node)
+        write_views(node, views())
+        kill_in_a_step(node, tagged_order)
+    with recording(binary, folder / "disk.zip", options, ["--state-memory", "0"]) as node:
+        write_views(node, {name: views()[name] for name in ("podium", "partners")})
+        kill_in_a_step(node, tagged_order)
+        assert any(node.folder.glob("data/sql-state/*/*")), "no state is on disk"
+    with recording(binary, folder / "lake.zip", options, ["--lake", f"{HERE}/lake"]) as node:
+        write_lake(node)
 
 
 def main(binary: Path, version: int) -> None:
@@ -313,8 +722,12 @@ def main(binary: Path, version: int) -> None:
         write_schemas_and_pipeline(node)
         start_jobs(node)
         _open_transaction = write_transactions(node)
+        with (node.folder / "in.txt").open("a") as file:
+            file.write(numbers(SETTLED, SENT))
         kill_in_a_step(node)
         expect_results(node)
+    if version >= 3:
+        record_version_3(binary, folder)
 
 
 if __name__ == "__main__":
