@@ -28,9 +28,6 @@ use tokio::signal::unix::{SignalKind, signal};
 use cli::{Command, ConfigCommand};
 use failure::Failure;
 
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 fn main() -> std::process::ExitCode {
     #[cfg(feature = "products")]
     if let Some(process) = commands::sql_process::SqlProcess::requested() {

@@ -16,3 +16,7 @@ pub mod words;
 pub use input::Converter;
 pub use mistake::Mistake;
 pub use options::{InputFormat, ProduceOptions};
+
+/// The binary's allocator. Its entry points are compiled where it is declared, so in `mainstem` every allocation would run unoptimised code.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
