@@ -3,7 +3,7 @@
 //! Invariant: a commit changes only the parts that its updates name. The iceberg crate drops every field that it doesn't model, such as the refs
 //! of a version 1 table. So a commit edits the stored JSON, and takes only those parts from the crate.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::io::{Read, Write};
 use std::sync::Arc;
 
@@ -13,11 +13,14 @@ use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use iceberg::compression::CompressionCodec;
 use iceberg::io::FileIO;
-use iceberg::spec::{MAIN_BRANCH, TableMetadata};
+use iceberg::spec::{
+    MAIN_BRANCH, Operation, Snapshot, Summary, TableMetadata, TableMetadataBuilder,
+};
 use iceberg::{Error, ErrorKind, MetadataLocation, Result, TableUpdate};
 use serde_json::{Value, json};
 
-use super::read_metadata;
+use super::snapshot::latest_ms;
+use super::{names, read_metadata};
 
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 
@@ -89,7 +92,7 @@ impl Document {
     /// The next version. It isn't written yet.
     pub(super) fn apply(self, updates: Vec<TableUpdate>) -> Result<Self> {
         let previous = Some(self.location.clone());
-        let mut builder = Arc::unwrap_or_clone(self.metadata).into_builder(previous);
+        let mut builder = next_version(Arc::unwrap_or_clone(self.metadata), previous)?;
         for update in updates {
             check_supported(&update)?;
             builder = update.apply(builder)?;
@@ -118,6 +121,29 @@ impl Document {
             .write(self.stored.clone())
             .await
     }
+}
+
+/// Begins a version whose time isn't before the last one's.
+fn next_version(table: TableMetadata, previous: Option<String>) -> Result<TableMetadataBuilder> {
+    let at_ms = latest_ms(&table);
+    if at_ms <= names::now_ms() {
+        return Ok(table.into_builder(previous));
+    }
+    // The crate takes the time from the clock, or from the last snapshot that was added. So we add one, and remove it.
+    let id = i64::MIN;
+    let stamp = Snapshot::builder()
+        .with_snapshot_id(id)
+        .with_sequence_number(table.last_sequence_number())
+        .with_timestamp_ms(at_ms)
+        .with_manifest_list("")
+        .with_summary(Summary {
+            operation: Operation::Append,
+            additional_properties: HashMap::new(),
+        })
+        .with_row_range(table.next_row_id(), 0)
+        .build();
+    let stamped = table.into_builder(previous).add_snapshot(stamp)?;
+    Ok(stamped.remove_snapshots(&[id]))
 }
 
 fn refs_are_objects(refs: &Value) -> bool {

@@ -247,7 +247,7 @@ impl<'a> Draft<'a> {
             .with_sequence_number(sequence)
             .with_summary(summary(metadata, operation, self.counts.build()))
             .with_schema_id(metadata.current_schema_id())
-            .with_timestamp_ms(names::now_ms());
+            .with_timestamp_ms(names::now_ms().max(latest_ms(metadata).saturating_add(1)));
         let snapshot = match next_row {
             // The writer has assigned row ids that our copy of the list lacks.
             Some(next_row) => snapshot
@@ -268,6 +268,12 @@ impl<'a> Draft<'a> {
         self.written.push(location.clone());
         Ok(location)
     }
+}
+
+/// The time of a table's last change. It is in the future if a writer's clock was ahead, and Iceberg refuses an earlier one.
+pub(super) fn latest_ms(table: &TableMetadata) -> i64 {
+    let logged = table.history().last().map(|entry| entry.timestamp_ms);
+    table.last_updated_ms().max(logged.unwrap_or(i64::MIN))
 }
 
 pub(super) fn is_ours(snapshot: &Snapshot) -> bool {

@@ -240,6 +240,32 @@ async fn append(sink: &mut TopicTable, ids: std::ops::Range<i64>) {
     }
 }
 
+#[tokio::test]
+async fn a_table_from_the_future_goes_on_and_its_times_never_go_back() {
+    let (dir, mut sink) = table_with(json!({})).await;
+    append(&mut sink, 0..1).await;
+    let ahead = super::names::now_ms() + 2 * 3_600_000;
+    edit(&dir, |json| {
+        json["last-updated-ms"] = ahead.into();
+        json["snapshots"][0]["timestamp-ms"] = ahead.into();
+        json["snapshot-log"][0]["timestamp-ms"] = ahead.into();
+    });
+    append(&mut sink, 1..3).await;
+    // This version has no snapshot of its own.
+    let wider = fields(&[("id", DataType::Int64), ("note", DataType::Utf8)]);
+    let claimed = open_with(&dir, &wider).claim(&partitions()).await;
+    assert_eq!(claimed.expect("adds the column"), at(&[3]));
+
+    let json = metadata(&dir);
+    for list in ["snapshots", "snapshot-log"] {
+        let entries = json[list].as_array().expect("a list").iter();
+        let times = Vec::from_iter(entries.filter_map(|it| it["timestamp-ms"].as_i64()));
+        assert_eq!(times, [ahead, ahead + 1, ahead + 2], "{list}");
+    }
+    assert_eq!(json["last-updated-ms"], ahead + 2);
+    assert_eq!(json["last-sequence-number"], 3);
+}
+
 fn count_files(dir: &tempfile::TempDir, part: &str) -> usize {
     let files = std::fs::read_dir(dir.path().join("lake/demo/orders/metadata"));
     let names = files
