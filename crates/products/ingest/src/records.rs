@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use mainstem_client::SendError;
-use mainstem_protocol::Str;
 use mainstem_protocol::batch::{BatchBuilder, HEADER_BYTES};
 use mainstem_protocol::hash::partition_of_key;
+use mainstem_protocol::{ErrorCode, Str};
 
 use crate::limits::{BATCH_BYTES_MAX, RECORDS_BYTES_MAX, RECORDS_MAX, STICKY_MS};
 use crate::refusal::Refusal;
@@ -150,6 +150,7 @@ impl Run {
         if let SendError::Rejected {
             records, message, ..
         } = &error
+            && error.code() != Some(ErrorCode::InvalidTimestamp)
             && let Some(first) = records.first()
             && let Some(&index) = usize::try_from(first.index)
                 .ok()

@@ -85,12 +85,26 @@ pub(crate) enum Refusal {
     Busy,
     #[error("The node is stopping. The records may be stored.")]
     Stopped,
+    #[error(
+        "The cluster refuses the time that this node gave the records, so the clocks of the nodes differ: {0}."
+    )]
+    Clock(SendError),
     #[error("The cluster didn't confirm the records: {0}.")]
-    Send(#[from] SendError),
+    Send(SendError),
     #[error("The transaction failed: {0}.")]
     Transaction(#[from] TransactionError),
     #[error("The idempotency keys can't be read: {0}.")]
     Receipts(#[from] ReadError),
+}
+
+impl From<SendError> for Refusal {
+    fn from(error: SendError) -> Self {
+        // No format lets the caller choose a timestamp.
+        match error.code() {
+            Some(ErrorCode::InvalidTimestamp) => Self::Clock(error),
+            _ => Self::Send(error),
+        }
+    }
 }
 
 impl From<ClientError> for Refusal {
@@ -148,6 +162,7 @@ impl Refusal {
             Self::Send(error) if !error.may_be_stored() => status_of(error.code()),
             Self::Busy
             | Self::Stopped
+            | Self::Clock(_)
             | Self::Send(_)
             | Self::Transaction(_)
             | Self::Receipts(_) => StatusCode::SERVICE_UNAVAILABLE,
@@ -194,7 +209,6 @@ fn status_of(code: Option<ErrorCode>) -> StatusCode {
         }
         Some(
             ErrorCode::InvalidRecord
-            | ErrorCode::InvalidTimestamp
             | ErrorCode::InvalidTopicException
             | ErrorCode::PolicyViolation,
         ) => StatusCode::UNPROCESSABLE_ENTITY,

@@ -101,3 +101,34 @@ fn origins_are_compared_as_browsers_write_them() {
         assert_eq!(covers.ok(), expected, "{given}");
     }
 }
+
+#[test]
+fn a_refused_timestamp_is_the_fault_of_the_node() {
+    use mainstem_client::{RejectedRecord, SendError};
+    use mainstem_protocol::ErrorCode::{InvalidRecord, InvalidTimestamp};
+
+    let run = crate::records::Run {
+        partition: 0,
+        indexes: vec![7],
+        bytes: 0,
+    };
+    for (code, blamed, status, words) in [
+        (InvalidTimestamp, 1, 503, "clocks"),
+        (InvalidTimestamp, 0, 503, "clocks"),
+        (InvalidRecord, 1, 422, "Record 7"),
+    ] {
+        let record = RejectedRecord {
+            index: 0,
+            message: None,
+        };
+        let refusal = run.explain(SendError::Rejected {
+            topic: "t".into(),
+            partition: 0,
+            code,
+            message: String::new(),
+            records: vec![record; blamed].into(),
+        });
+        assert_eq!(refusal.status().as_u16(), status, "{refusal}");
+        assert!(refusal.to_string().contains(words), "{refusal}");
+    }
+}

@@ -3,6 +3,7 @@
 use axum::http::StatusCode;
 use mainstem_access::Denied;
 use mainstem_client::{ClientError, ReadError, TableError, TransactionError};
+use mainstem_protocol::ErrorCode;
 use mainstem_schema::SchemaError;
 use mainstem_schema::client::limits::{IMPORTS_BYTES_MAX, IMPORTS_MAX};
 use mainstem_web::ApiError;
@@ -132,13 +133,24 @@ pub enum StoreError {
     #[error(transparent)]
     Read(#[from] ReadError),
     #[error(transparent)]
-    Write(#[from] TransactionError),
+    Write(TransactionError),
+    #[error("the cluster refuses this node's time, so the clocks of the nodes differ: {0}")]
+    Clock(TransactionError),
     #[error(transparent)]
     Topic(#[from] TableError),
     #[error("the change may be stored or not, so repeat the request: {0}")]
     Unknown(ClientError),
     #[error("the cluster didn't respond in time")]
     Timeout,
+}
+
+impl From<TransactionError> for StoreError {
+    fn from(error: TransactionError) -> Self {
+        match error.code() {
+            Some(ErrorCode::InvalidTimestamp) => Self::Clock(error),
+            _ => Self::Write(error),
+        }
+    }
 }
 
 impl RegistryError {
@@ -181,6 +193,7 @@ impl RegistryError {
             Self::InvalidRule(_) => 42210,
             Self::ContextNotEmpty(_) => 42211,
             Self::Request(error) => error.error_code,
+            Self::Store(StoreError::Clock(_)) => 50301,
             Self::Store(StoreError::Timeout) => 50002,
             Self::Store(_) | Self::Unreadable { .. } => 50001,
         }
@@ -213,6 +226,7 @@ impl From<RegistryError> for ApiError {
             404 => StatusCode::NOT_FOUND,
             409 => StatusCode::CONFLICT,
             422 => StatusCode::UNPROCESSABLE_ENTITY,
+            503 => StatusCode::SERVICE_UNAVAILABLE,
             _ => StatusCode::INTERNAL_SERVER_ERROR,
         };
         Self::new(status, error.code(), error.to_string())
@@ -223,5 +237,31 @@ fn scope_name(scope: &Option<String>) -> String {
     match scope {
         Some(subject) => format!("Subject '{subject}'"),
         None => "The registry".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use mainstem_client::SendError;
+
+    use super::*;
+
+    #[test]
+    fn a_refused_timestamp_names_the_clock_and_may_be_repeated() {
+        for (code, status) in [
+            (ErrorCode::InvalidTimestamp, 503),
+            (ErrorCode::InvalidRecord, 500),
+        ] {
+            let refused = TransactionError::Send(SendError::Rejected {
+                topic: "_schemas".into(),
+                partition: 0,
+                code,
+                message: String::new(),
+                records: Vec::new().into(),
+            });
+            let error = ApiError::from(RegistryError::Store(refused.into()));
+            assert_eq!(error.status.as_u16(), status);
+            assert_eq!(error.message.contains("clocks"), status == 503);
+        }
     }
 }

@@ -43,7 +43,7 @@ pub enum TransactionError {
 
 impl TransactionError {
     /// The broker's code, if a broker refused.
-    pub(super) fn code(&self) -> Option<ErrorCode> {
+    pub fn code(&self) -> Option<ErrorCode> {
         match self {
             Self::Send(cause) => cause.code(),
             Self::Request(cause) => cause.code(),
