@@ -1,6 +1,7 @@
 //! Drives the tracker: reads the stored rules, notifies the receivers and saves the state.
 
 use std::collections::BTreeSet;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard};
 use std::{fs, io};
@@ -14,7 +15,7 @@ use tokio::sync::watch;
 
 use super::authors::Authors;
 use super::feed::Feeds;
-use super::limits::{RETRY_FIRST, RETRY_LONGEST, STORE_TIMEOUT};
+use super::limits::{RETRY_FIRST, RETRY_LONGEST, SPARE_BYTES, STORE_TIMEOUT};
 use super::observation::Observation;
 use super::tracker::{Tracker, is_due};
 use super::webhook::Webhook;
@@ -46,6 +47,7 @@ struct State {
     rules: RuleSet,
     store: Option<RuleStore>,
     unreadable: Vec<UnreadableEntry>,
+    has_save_failed: bool,
 }
 
 /// The file's contents. It has a copy of the stored rules and silences, because the cluster may be down after a restart.
@@ -65,13 +67,16 @@ impl Alerts {
     pub fn new(options: AlertOptions, directory: Option<&Path>) -> Self {
         let file = directory.map(|directory| directory.join(FILE));
         let saved = file.as_deref().and_then(load);
-        let (file, saved) = (file.filter(|_| saved.is_some()), saved.unwrap_or_default());
+        let (file, mut saved) = (file.filter(|_| saved.is_some()), saved.unwrap_or_default());
+        // The file must have its spare room before the disk is full.
+        saved.tracker.is_unsaved = true;
         let rules = options.rules.clone().with_stored(saved.rules.clone());
         let state = State {
             saved,
             rules,
             store: None,
             unreadable: Vec::new(),
+            has_save_failed: false,
         };
         Self {
             options,
@@ -289,13 +294,18 @@ impl Alerts {
 
     /// It doesn't sync: losing the file costs only the history and a repeated notification.
     fn save(&self) {
-        let saved = &mut self.state().saved;
-        if let Some(file) = &self.file
-            && std::mem::take(&mut saved.tracker.is_unsaved)
-            && let Err(error) = write(file, saved)
+        let state = &mut *self.state();
+        let is_due = std::mem::take(&mut state.saved.tracker.is_unsaved) || state.has_save_failed;
+        let Some(file) = self.file.as_ref().filter(|_| is_due) else {
+            return;
+        };
+        let written = write(file, &state.saved);
+        if let Err(error) = &written
+            && !state.has_save_failed
         {
             tracing::warn!(%error, "can't save the alerts in {}", file.display());
         }
+        state.has_save_failed = written.is_err();
     }
 
     fn now_ms(&self) -> i64 {
@@ -356,8 +366,23 @@ fn load(file: &Path) -> Option<Saved> {
     }
 }
 
+/// The file ends with spaces. A full disk has no room for a new file, but the alert about it fits into the old one.
+///
+/// Otherwise a node that dies then would never send the end of that alert.
 fn write(file: &Path, saved: &Saved) -> io::Result<()> {
     let temporary = file.with_extension("alerts.tmp");
-    fs::write(&temporary, VERSION.encode(saved)?)?;
-    fs::rename(temporary, file)
+    let mut bytes = VERSION.encode(saved)?;
+    let needed = bytes.len();
+    bytes.resize(needed + SPARE_BYTES, b' ');
+    let Err(error) = fs::write(&temporary, &bytes) else {
+        return fs::rename(temporary, file);
+    };
+    let _ = fs::remove_file(temporary); // it may not exist
+    let room = fs::metadata(file).map_or(0, |old| usize::try_from(old.len()).unwrap_or(0));
+    if room < needed {
+        return Err(error);
+    }
+    bytes.resize(room, b' ');
+    let mut old = fs::OpenOptions::new().write(true).open(file)?;
+    old.write_all(&bytes)
 }

@@ -48,3 +48,5 @@ pub(super) const FEED_FIELDS: usize = 64;
 pub(super) const FEED_FIELD_CHARS: usize = 200;
 /// How long one poll waits for records.
 pub(super) const FEED_POLL: Duration = Duration::from_millis(100);
+/// The room in the file of alerts for those that fire while the disk is full.
+pub(super) const SPARE_BYTES: usize = 32 << 10;

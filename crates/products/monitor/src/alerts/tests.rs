@@ -167,6 +167,32 @@ fn alerts_survive_a_restart_and_a_damaged_file_is_dropped() {
 }
 
 #[test]
+fn an_alert_that_fires_on_a_full_disk_resolves_after_a_restart() {
+    let directory = tempfile::tempdir().unwrap();
+    let start = || Alerts::new(AlertOptions::default(), Some(directory.path()));
+    let alerts = start();
+    alerts.evaluate(&seen(0, '-'));
+    let size = || {
+        directory
+            .path()
+            .join("monitor.alerts")
+            .metadata()
+            .unwrap()
+            .len()
+    };
+    let room = size();
+    // As on a full disk, no new file can be written.
+    std::fs::create_dir(directory.path().join("monitor.alerts.tmp")).unwrap();
+    (1..4).for_each(|minute| alerts.evaluate(&seen(minute, '+')));
+    assert_eq!(size(), room);
+
+    let alerts = start();
+    assert_eq!(alerts.active().len(), 1);
+    (4..6).for_each(|minute| alerts.evaluate(&seen(minute, '-')));
+    assert_eq!((alerts.active().len(), alerts.history().len()), (0, 1));
+}
+
+#[test]
 fn mistakes_name_the_line_and_the_remedy() {
     for (rule, expected) in [
         (
