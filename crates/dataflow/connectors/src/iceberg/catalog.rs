@@ -166,7 +166,7 @@ impl SqliteOptions {
         if warehouse.is_empty() {
             return Err(Problem::new(
                 WAREHOUSE,
-                "set it to the folder of the tables",
+                "set it to the folder of the tables; for a topic with mainstem.table, start the nodes with --files DIR",
             ));
         }
         Ok(Self {
