@@ -14,6 +14,7 @@ spec:
     - { name: console, port: 8080 }
     - { name: registry, port: 8081 }
     - { name: connect, port: 8083 }
+    - { name: psql, port: 9432 }
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -76,6 +77,9 @@ spec:
             - --secure
             # The volume's own directory belongs to root, and may have a lost+found.
             - --data-dir=/mainstem-data/node
+            # For the tables of topics, and the files of connectors and sinks.
+            - --files=/mainstem-data/files
+            - --psql=0.0.0.0:9432
             - --set=node.id=$(NODE_ID)
           env:
             - name: NODE_ID
@@ -100,6 +104,7 @@ spec:
             - { name: console, containerPort: 8080 }
             - { name: registry, containerPort: 8081 }
             - { name: connect, containerPort: 8083 }
+            - { name: psql, containerPort: 9432 }
           # Plain HTTP, which a node also serves while it waits for others or recovers its logs. So it needs no startup probe.
           livenessProbe:
             httpGet: { path: /healthz, port: console }
