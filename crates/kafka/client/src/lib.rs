@@ -42,6 +42,7 @@ mod security;
 mod share;
 mod shared;
 mod state;
+mod stop_check;
 pub mod stored;
 mod table;
 mod transaction;
@@ -79,6 +80,7 @@ pub use security::{Security, SecurityError, SettingsError};
 pub use share::{Acknowledgement, Acquired, ShareConsumer, ShareOffset, Unconfirmed};
 pub use shared::SharedConnections;
 pub use state::state_word;
+pub use stop_check::{Copies, StopCheck, TopicCopies};
 pub use table::{LogTable, TableError, TableWriter};
 pub use transaction::{Outcome, TransactionError, TransactionalWriter, WriterOptions};
 pub use transaction_admin::{

@@ -130,12 +130,13 @@ async fn replication(client: &Cluster, survey: &Survey) -> Replication {
     // Without a quorum, or without the permission, the rest is still worth showing.
     let moves = client.moves().await.unwrap_or_default();
     let ids = survey.cluster.nodes.iter().map(|node| node.id);
+    let check = survey.stop_check();
     Replication {
         partitions: Some(Partitions {
             moving: moves.len(),
             ..partitions(survey)
         }),
-        may_stop: ids.filter(|id| survey.obstacles(*id).is_empty()).collect(),
+        may_stop: ids.filter(|id| check.obstacles(*id).is_empty()).collect(),
         leaving: remove::leaving(client).await.unwrap_or_default(),
     }
 }

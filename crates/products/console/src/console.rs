@@ -231,6 +231,13 @@ impl UserConsole {
         Ok(Arc::new(shown))
     }
 
+    /// Whether the cluster has topics that [`Self::snapshot`] leaves out for this caller.
+    pub(crate) fn hides_topics(&self) -> bool {
+        let all = self.latest();
+        self.rights.caller().is_some()
+            && self.visible().snapshot(&all).topics.len() < all.topics.len()
+    }
+
     /// Waits for a snapshot that shows the caller's change. The change holds even if that fails.
     pub(crate) async fn refresh(&self) {
         let _ = self.monitor().refresh().await;

@@ -45,7 +45,7 @@ pub(super) async fn run(global: &Global, id: i32, wait: Duration) -> Result<(), 
 
 async fn obstacles(client: &Cluster, id: i32) -> Result<Vec<String>, ClientError> {
     let survey = Survey::take(client).await?;
-    let mut found = survey.obstacles(id);
+    let mut found = survey.stop_check().obstacles(id);
     // The list of topics silently leaves out those that the user may not see. The list of logs doesn't.
     if found.is_empty() {
         let logs = client.partition_sizes().await?;

@@ -1,12 +1,14 @@
-//! What the commands know about a cluster's replicas, and why a node can't stop.
+//! What the commands know about a cluster's replicas.
 
 use std::collections::BTreeMap;
 
-use mainstem_client::{ClientError, Cluster, ClusterDetail, PartitionDetail, TopicDetail};
+use mainstem_client::{
+    ClientError, Cluster, ClusterDetail, Copies, PartitionDetail, StopCheck, TopicCopies,
+    TopicDetail,
+};
 
 use crate::commands::topic::MIN_ISR;
 use crate::failure::Failure;
-use crate::output::counted;
 
 pub(super) struct Survey {
     pub(super) cluster: ClusterDetail,
@@ -38,56 +40,22 @@ impl Survey {
         })
     }
 
-    /// What a stop of this node would break. Empty if it may stop.
-    pub(super) fn obstacles(&self, id: i32) -> Vec<String> {
-        let topics = self.topics.iter().filter_map(|topic| {
-            let min_isr = self
-                .min_isr
-                .get(&topic.name)
-                .and_then(|it| it.trim().parse().ok());
-            let harms = topic
-                .partitions
-                .iter()
-                .filter_map(|it| harm(it, min_isr, id));
-            let (count, what) = (harms.clone().count(), harms.min()?);
-            let count = counted(count.try_into().unwrap_or(i64::MAX), "partition");
-            Some(format!("{count} of topic {} {what}", topic.name))
-        });
-        let quorum = self.quorum_obstacle(id).map(str::to_owned);
-        quorum.into_iter().chain(topics).collect()
-    }
-
-    fn quorum_obstacle(&self, id: i32) -> Option<&'static str> {
-        let quorum = match &self.cluster.quorum {
-            _ if self.cluster.is_lone() => return Some("it is the only node"),
-            None => {
-                return Some(
-                    "the state of the quorum is unknown; it needs DESCRIBE on the cluster",
-                );
-            }
-            Some(quorum) if quorum.leader.is_none() => return Some("the quorum has no leader"),
-            Some(quorum) => quorum,
+    pub(super) fn stop_check(&self) -> StopCheck {
+        let copies = |partition: &PartitionDetail| Copies {
+            replicas: partition.replicas.len(),
+            isr: partition.isr.clone(),
         };
-        let is_down =
-            |voter: i32| voter == id || self.cluster.fenced.iter().any(|it| it.id == voter);
-        let left = quorum
-            .voters
-            .iter()
-            .filter(|voter| !is_down(**voter))
-            .count();
-        (left * 2 <= quorum.voters.len()).then_some("the quorum would lose its majority")
-    }
-}
-
-fn harm(partition: &PartitionDetail, min_isr: Option<usize>, id: i32) -> Option<&'static str> {
-    let left = partition
-        .isr
-        .contains(&id)
-        .then(|| partition.isr.len() - 1)?;
-    match min_isr.map(|min| min.min(partition.replicas.len())) {
-        _ if left == 0 => Some("would go offline"),
-        Some(min) => (left < min).then_some("would refuse acks=all"),
-        None => Some("may need it; you may not see that topic's configuration"),
+        let topics = self.topics.iter().map(|topic| TopicCopies {
+            name: topic.name.clone(),
+            min_isr: (self.min_isr.get(&topic.name)).and_then(|it| it.trim().parse().ok()),
+            partitions: topic.partitions.iter().map(copies).collect(),
+        });
+        StopCheck {
+            is_lone: self.cluster.is_lone(),
+            quorum: self.cluster.quorum.clone(),
+            down: self.cluster.fenced.iter().map(|node| node.id).collect(),
+            topics: topics.collect(),
+        }
     }
 }
 

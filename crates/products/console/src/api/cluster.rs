@@ -5,8 +5,11 @@ mod tests;
 
 use std::collections::BTreeMap;
 
+use mainstem_client::{Copies, QuorumDetail, StopCheck, TopicCopies};
 use mainstem_monitor::Snapshot;
-use mainstem_monitor::model::{Node, NodeHealth, Part, Partition, Quorum, Throughput, Topic};
+use mainstem_monitor::model::{
+    Node, NodeHealth, NodeState, Part, Partition, Quorum, Throughput, Topic,
+};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -70,6 +73,10 @@ struct ClusterNode {
     node: Node,
     #[serde(flatten)]
     duties: NodeDuties,
+    /// The verdict of `mainstem cluster may-stop`.
+    may_stop: bool,
+    /// The first 200 reasons why it must keep running.
+    stop_obstacles: Vec<String>,
 }
 
 #[derive(Default, Serialize, JsonSchema)]
@@ -83,10 +90,11 @@ struct NodeDuties {
 }
 
 async fn cluster(console: UserConsole) -> Result<Json<ClusterReport>, ApiError> {
-    Ok(Json(report(&*console.snapshot().await?)))
+    let snapshot = console.snapshot().await?;
+    Ok(Json(report(&snapshot, console.hides_topics())))
 }
 
-fn report(snapshot: &Snapshot) -> ClusterReport {
+fn report(snapshot: &Snapshot, hides_topics: bool) -> ClusterReport {
     let offline = partitions(snapshot).filter(|(_, it)| it.leader.is_none());
     let under_replicated =
         partitions(snapshot).filter(|(_, it)| it.leader.is_some() && it.is_under_replicated());
@@ -113,7 +121,7 @@ fn report(snapshot: &Snapshot) -> ClusterReport {
                 partition: partition.clone(),
             })
             .collect(),
-        nodes: nodes(snapshot),
+        nodes: nodes(snapshot, hides_topics),
         disks_failure: snapshot.failure(Part::Disks).map(str::to_owned),
         health: snapshot.health.as_ref().map(|health| NodeHealth {
             apis: health.apis.clone(),
@@ -139,7 +147,7 @@ fn partitions(snapshot: &Snapshot) -> impl Iterator<Item = (&Topic, &Partition)>
     topics.flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)))
 }
 
-fn nodes(snapshot: &Snapshot) -> Vec<ClusterNode> {
+fn nodes(snapshot: &Snapshot, hides_topics: bool) -> Vec<ClusterNode> {
     let mut duties = BTreeMap::<i32, NodeDuties>::new();
     for (_, partition) in partitions(snapshot) {
         for replica in &partition.replicas {
@@ -151,11 +159,45 @@ fn nodes(snapshot: &Snapshot) -> Vec<ClusterNode> {
             leader.sole_copies += usize::from(partition.isr.len() < 2);
         }
     }
-    let with_duties = |node: &Node| ClusterNode {
-        node: node.clone(),
-        duties: duties.remove(&node.id).unwrap_or_default(),
+    let check = stop_check(snapshot);
+    let with_duties = |node: &Node| {
+        let mut obstacles = check.obstacles(node.id);
+        obstacles.truncate(CLUSTER_ROWS_MAX);
+        if obstacles.is_empty() && hides_topics {
+            obstacles.push("you may not see all topics; ask as an administrator".to_owned());
+        }
+        ClusterNode {
+            node: node.clone(),
+            duties: duties.remove(&node.id).unwrap_or_default(),
+            may_stop: obstacles.is_empty(),
+            stop_obstacles: obstacles,
+        }
     };
     snapshot.nodes.iter().map(with_duties).collect()
+}
+
+fn stop_check(snapshot: &Snapshot) -> StopCheck {
+    let copies = |partition: &Partition| Copies {
+        replicas: partition.replicas.len(),
+        isr: partition.isr.clone(),
+    };
+    let topics = snapshot.topics.iter().map(|topic| TopicCopies {
+        name: topic.name.clone(),
+        min_isr: topic.config.as_ref().and_then(|config| config.min_isr),
+        partitions: topic.partitions.iter().map(copies).collect(),
+    });
+    let nodes = snapshot.nodes.iter();
+    let down = nodes.filter(|node| node.state != NodeState::Running);
+    StopCheck {
+        is_lone: snapshot.nodes.len() <= 1,
+        quorum: snapshot.quorum.as_ref().map(|quorum| QuorumDetail {
+            leader: quorum.leader,
+            voters: quorum.voters.clone(),
+            ..QuorumDetail::default()
+        }),
+        down: down.map(|node| node.id).collect(),
+        topics: topics.collect(),
+    }
 }
 
 /// The rows with the most bytes, in their original order.

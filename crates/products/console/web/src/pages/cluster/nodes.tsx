@@ -4,6 +4,8 @@ import { Meter, Note, Section, Status, Table, format, safe, subjectHref, type Ap
 
 type Props = { report: Api["ClusterReport"] };
 
+const OBSTACLES_SHOWN = 3;
+
 const NODE_COLUMNS: Column<Api["ClusterNode"]>[] = [
   { id: "node", title: "Node", width: 70, cell: (node) => node.name, sortBy: (node) => node.id },
   {
@@ -83,6 +85,15 @@ const STATE_COLUMN: Column<Api["ClusterNode"]> = {
   ),
 };
 
+/** The verdict of `mainstem cluster may-stop`. */
+const MAY_STOP_COLUMN: Column<Api["ClusterNode"]> = {
+  id: "may-stop",
+  title: "May stop",
+  wide: true,
+  width: 100,
+  cell: ({ may_stop }) => <Status level={may_stop ? "ok" : "warn"}>{may_stop ? "yes" : "no"}</Status>,
+};
+
 const RISK_COLUMNS: Column<Api["PartitionAtRisk"]>[] = [
   { id: "topic", title: "Topic", cell: (row) => row.topic },
   { id: "partition", title: "Partition", numeric: true, width: 90, cell: (row) => row.partition.index },
@@ -106,7 +117,9 @@ const RISK_COLUMNS: Column<Api["PartitionAtRisk"]>[] = [
 export function Nodes({ report }: Props) {
   const { quorum, nodes } = report;
   const columns =
-    nodes.length > 1 ? [...NODE_COLUMNS.slice(0, 1), STATE_COLUMN, ...NODE_COLUMNS.slice(1)] : NODE_COLUMNS;
+    nodes.length > 1
+      ? [...NODE_COLUMNS.slice(0, 1), STATE_COLUMN, MAY_STOP_COLUMN, ...NODE_COLUMNS.slice(1)]
+      : NODE_COLUMNS;
   return (
     <Section title="Nodes" note={`cluster id ${safe(report.id)}`}>
       {quorum?.leader != null && (
@@ -122,6 +135,15 @@ export function Nodes({ report }: Props) {
         columns={columns}
         secondary={report.at_risk.length > 0}
       />
+      {nodes.length > 1 &&
+        nodes
+          .filter((node) => !node.may_stop)
+          .map(({ id, stop_obstacles: all }) => (
+            <p class="soft" key={id}>
+              Node {id} must keep running: {safe(all.slice(0, OBSTACLES_SHOWN).join("; "))}
+              {all.length > OBSTACLES_SHOWN && "; and more"}.
+            </p>
+          ))}
     </Section>
   );
 }
