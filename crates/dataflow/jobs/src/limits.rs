@@ -56,7 +56,7 @@ pub const TRANSACTION_TIME: Duration = Duration::from_secs(60);
 pub const OPEN_PROBLEMS: usize = 16;
 /// The shortest and the longest wait before a task starts again, or a worker connects again.
 pub const RESTART: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(2));
-/// How long a worker tries to leave its team.
+/// How long a worker tries to leave its team, and a service to abort its transactions.
 pub const LEAVE_TIME: Duration = Duration::from_secs(2);
 /// How long a sink may take for a commit before the job reports it.
 pub const SINK_SLOW: Duration = Duration::from_secs(10);

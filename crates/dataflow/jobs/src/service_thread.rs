@@ -1,11 +1,16 @@
 //! A thread with a runtime for one service.
+//!
+//! Invariant: a stop aborts the transactions that it interrupts, so that no reader on another node waits for their timeout.
 
 use std::io;
 use std::thread::JoinHandle;
 
+use mainstem_client::Abandoned;
+use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
 
 use crate::background;
+use crate::limits::LEAVE_TIME;
 
 #[derive(Clone, Copy)]
 pub enum Priority {
@@ -23,13 +28,18 @@ impl ServiceThread {
         priority: Priority,
         serve: impl AsyncFnOnce(oneshot::Receiver<()>) -> io::Result<()> + Send + 'static,
     ) -> io::Result<Self> {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()?;
+        let runtime = new_runtime()?;
         let (stop, stopped) = oneshot::channel();
         let work = move || {
-            if let Err(error) = runtime.block_on(serve(stopped)) {
-                tracing::error!(%error, "{name} has stopped");
+            let abandoned = Abandoned::during(move || {
+                if let Err(error) = runtime.block_on(serve(stopped)) {
+                    tracing::error!(%error, "{name} has stopped");
+                }
+                // Its tasks may have writers too.
+                drop(runtime);
+            });
+            if let Err(error) = abort(abandoned) {
+                tracing::warn!(%error, "{name} leaves a transaction open until its timeout");
             }
         };
         let thread = match priority {
@@ -47,4 +57,18 @@ impl Drop for ServiceThread {
             let _ = thread.join(); // a panic is in the log already
         }
     }
+}
+
+fn new_runtime() -> io::Result<Runtime> {
+    tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+}
+
+fn abort(abandoned: Abandoned) -> io::Result<()> {
+    if abandoned.is_empty() {
+        return Ok(());
+    }
+    let aborted = async { tokio::time::timeout(LEAVE_TIME, abandoned.abort()).await };
+    new_runtime()?.block_on(aborted)?.map_err(io::Error::other)
 }

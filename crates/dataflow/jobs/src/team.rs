@@ -23,6 +23,9 @@ pub const WORKERS: &str = "mainstem-jobs";
 /// A worker that is silent for so long has ended, and its jobs move. Kafka accepts no shorter time by default.
 const SESSION: Duration = Duration::from_secs(6);
 const HEARTBEAT: Duration = Duration::from_secs(1);
+/// Only a heartbeat tells a worker that another has left, so the jobs of that one pause for up to this long.
+const HEARTBEAT_WITH_PEERS: Duration = Duration::from_millis(200);
+const SUCCESSION_LOOK: Duration = Duration::from_millis(20);
 
 /// A worker, as the others see it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -73,6 +76,8 @@ impl Team {
 pub struct Seat {
     worker: Member,
     membership: Membership,
+    cluster: Cluster,
+    group: String,
 }
 
 impl Seat {
@@ -81,12 +86,18 @@ impl Seat {
         let options = MemberOptions {
             instance: keeps_seat.then(|| worker.id.clone()),
             session_timeout: SESSION,
-            heartbeat: HEARTBEAT,
+            heartbeat: if keeps_seat {
+                HEARTBEAT
+            } else {
+                HEARTBEAT_WITH_PEERS
+            },
             ..MemberOptions::new(group)
         };
         let line = Bytes::from(line(worker));
         Self {
             worker: worker.clone(),
+            cluster: cluster.clone(),
+            group: group.to_owned(),
             membership: Membership::join(cluster, options, Arc::new(Everybody(line))),
         }
     }
@@ -107,6 +118,17 @@ impl Seat {
     pub async fn leave(&mut self) {
         // If it fails, the others notice after the session.
         let _ = self.membership.leave().await;
+    }
+
+    /// Waits until the others have formed a team, or the group can't be described.
+    ///
+    /// A coordinator stores only whole generations. If it stopped before that, its successor would wait a session for the worker that left.
+    pub(crate) async fn until_succeeded(&self) {
+        while let Ok(Some(group)) = self.cluster.describe_group(&self.group).await
+            && group.state.ends_with("Rebalance")
+        {
+            tokio::time::sleep(SUCCESSION_LOOK).await;
+        }
     }
 }
 

@@ -113,6 +113,10 @@ impl<P: Product> Worker<P> {
         if let Some(mut seat) = self.seat.take() {
             // If the cluster doesn't respond, the others notice after the session.
             let _ = tokio::time::timeout(LEAVE_TIME, seat.leave()).await;
+            // The group's coordinator may be on this node, which stops next.
+            if self.joining.is_in_cluster {
+                let _ = tokio::time::timeout(LEAVE_TIME, seat.until_succeeded()).await;
+            }
         }
         self.slots.end_all().await;
         self.product.close();

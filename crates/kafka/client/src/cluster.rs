@@ -136,6 +136,10 @@ impl Cluster {
         &self.inner.options.bootstrap
     }
 
+    pub(crate) fn options(&self) -> &ClusterOptions {
+        &self.inner.options
+    }
+
     pub(crate) fn security(&self) -> &Security {
         &self.inner.options.security
     }

@@ -82,7 +82,7 @@ pub use shared::SharedConnections;
 pub use state::state_word;
 pub use stop_check::{Copies, StopCheck, TopicCopies};
 pub use table::{LogTable, TableError, TableWriter};
-pub use transaction::{Outcome, TransactionError, TransactionalWriter, WriterOptions};
+pub use transaction::{Abandoned, Outcome, TransactionError, TransactionalWriter, WriterOptions};
 pub use transaction_admin::{
     ProducerDetail, TransactionDetail, TransactionFilter, TransactionListing,
 };

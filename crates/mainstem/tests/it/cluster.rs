@@ -52,7 +52,7 @@ impl Nodes {
         node
     }
 
-    fn start_all(&self) -> Vec<Node> {
+    pub(crate) fn start_all(&self) -> Vec<Node> {
         together(|at| self.start(at))
     }
 }
@@ -119,6 +119,37 @@ fn records_and_a_view_outlive_a_node_and_then_all() {
     let ids = sql(&nodes[2], &["--json"], "SELECT id FROM e");
     let distinct: BTreeSet<_> = ids.lines().into_iter().collect();
     assert_eq!((ids.lines().len(), distinct.len()), (300, 300), "{ids:?}");
+}
+
+#[test]
+fn a_polite_stop_leaves_no_worker_behind_in_its_group() {
+    let cluster = Nodes::new();
+    let mut nodes = cluster.start_all();
+    nodes[0].must("topic create e");
+    let view = "CREATE SOURCE e (id INT); CREATE MATERIALIZED VIEW v AS SELECT id FROM e;";
+    check(&nodes[0], view, &[]);
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap();
+    let workers = |node: &Node| {
+        runtime.block_on(async {
+            let options = mainstem_client::ClusterOptions {
+                bootstrap: node.address.clone(),
+                ..Default::default()
+            };
+            let client = mainstem_client::Cluster::connect(options).await.unwrap();
+            client.describe_group("mainstem-jobs").await.unwrap()
+        })
+    };
+    until("the team", || {
+        workers(&nodes[0]).is_some_and(|it| it.state == "Stable" && it.members.len() == 3)
+    });
+    // The next coordinator knows only what this one has stored.
+    let coordinator = workers(&nodes[0]).unwrap().coordinator;
+    let at = nodes.iter().position(|node| node.address == coordinator);
+    nodes.remove(at.unwrap()).terminate();
+    assert_eq!(workers(&nodes[0]).unwrap().members.len(), 2);
 }
 
 #[test]

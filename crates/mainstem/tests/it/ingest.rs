@@ -72,3 +72,36 @@ fn posted_records_obey_logins_rights_and_quotas() {
     let found = transcript::run(include_str!("ingest_secure.txt"), perform);
     check_file("tests/it/ingest_secure.txt", &found);
 }
+
+#[tokio::test]
+async fn a_polite_stop_leaves_no_transaction_open() {
+    use mainstem_client::NewRecord;
+
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::spawn(server(dir.path()));
+    let post = |key: u8| format!("post /topics/orders -H 'Idempotency-Key: {key}' -d {{}}");
+    shell(&node, &node.command(&[]), dir.path(), &post(1));
+    // An earlier transaction in each partition keeps the next request waiting, with its own open.
+    let mut blocker = crate::txn::writer(&node, "blocker").await;
+    let topic = "mainstem.http-receipts".into();
+    for partition in (0..8).map(Some) {
+        let record = NewRecord::new(&topic, None, None);
+        let record = NewRecord {
+            partition,
+            ..record
+        };
+        blocker.append(record).await.unwrap().await.unwrap();
+    }
+    let background = format!("{} >/dev/null 2>&1 &", post(2));
+    shell(&node, &node.command(&[]), dir.path(), &background);
+    let is_open = |node: &Node| {
+        let listed = node.must("txn list").out.to_lowercase();
+        let mut own = listed
+            .lines()
+            .filter(|line| line.contains("mainstem.http:"));
+        own.any(|line| line.contains("ongoing"))
+    };
+    crate::connect::until("the transaction", || is_open(&node));
+    assert_eq!(node.interrupt().0, Some(0));
+    assert!(!is_open(&Node::spawn(server(dir.path()))));
+}

@@ -154,6 +154,12 @@ impl Node {
         self.child.wait().unwrap();
     }
 
+    /// Stops it politely, and waits for its end.
+    pub(crate) fn terminate(mut self) {
+        signal("TERM", self.child.id());
+        assert_eq!(self.child.wait().unwrap().code(), Some(0));
+    }
+
     /// Sends Ctrl-C once. Returns the exit code and the output since the node was ready.
     pub(crate) fn interrupt(mut self) -> (Option<i32>, String) {
         signal("INT", self.child.id());

@@ -15,7 +15,7 @@ use crate::node::Node;
 use crate::wire::{Wire, produce_request};
 
 /// A writer with an open transaction of one record in `orders-0`.
-async fn writer(node: &Node, id: &str) -> TransactionalWriter {
+pub(crate) async fn writer(node: &Node, id: &str) -> TransactionalWriter {
     let options = ClusterOptions {
         bootstrap: node.address.clone(),
         ..ClusterOptions::default()

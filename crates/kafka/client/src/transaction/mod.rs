@@ -4,6 +4,7 @@
 //! transaction is committed only if every record and position of it is acknowledged. A new one begins only after the outcome of the last one
 //! is known.
 
+mod abandoned;
 mod end;
 mod error;
 mod positions;
@@ -26,6 +27,7 @@ use crate::producer::Identity;
 use crate::{ClientError, Cluster, Delivery, NewRecord, Producer, ProducerOptions};
 use requests::{ask, is_fenced};
 
+pub use abandoned::Abandoned;
 pub use error::{Outcome, TransactionError};
 pub(crate) use requests::claim;
 
@@ -62,7 +64,7 @@ enum Phase {
 
 /// The only writer with its transactional id.
 ///
-/// If it is dropped with an open transaction, the transaction is aborted by the next claim, or after its timeout.
+/// If it is dropped with an open transaction, the transaction is aborted by the next claim, by [`Abandoned::abort`], or after its timeout.
 #[derive(Debug)]
 pub struct TransactionalWriter {
     id: Str,
@@ -96,6 +98,7 @@ impl Drop for TransactionalWriter {
     /// Nobody can commit the records that are left. Sent later, they would only hold back readers.
     fn drop(&mut self) {
         self.producer.discard();
+        abandoned::note(self);
     }
 }
 
