@@ -167,6 +167,13 @@ impl Global {
             .is_some()
     }
 
+    /// Whether no option, variable or file names a cluster.
+    #[cfg(feature = "products")]
+    pub(crate) fn has_default_bootstrap(&self) -> bool {
+        let is_chosen = |it: &Origin| it.option == "--bootstrap" && it.from != "default";
+        self.bootstrap == BOOTSTRAP && !self.origins.iter().any(is_chosen)
+    }
+
     /// The value of an option, if it is on the command line.
     pub(crate) fn typed(&self, option: &str) -> Option<&str> {
         let mut origins = self.origins.iter();

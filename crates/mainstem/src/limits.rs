@@ -33,3 +33,8 @@ pub(crate) const CONFIGS_PER_REQUEST: usize = 500;
 pub(crate) const OBSTACLES_SHOWN: usize = 3;
 /// How far the metadata of a node may be behind.
 pub(crate) const CLUSTER_LAG: Duration = Duration::from_secs(10);
+/// How long a command waits for each response while it looks for a cluster's services, and how long once one node has responded.
+#[cfg(feature = "products")]
+pub(crate) const DISCOVERY_TIME: Duration = Duration::from_secs(5);
+#[cfg(feature = "products")]
+pub(crate) const DISCOVERY_GRACE: Duration = Duration::from_millis(300);

@@ -59,9 +59,12 @@ pub(crate) fn with_bootstrap(hint: &str, bootstrap: &str) -> String {
 fn with_options(hint: &str, value: impl Fn(&str) -> Option<String>) -> String {
     let parts = hint.split(SEPARATOR).map(|part| {
         let command = COMMANDS.iter().find(|(command, _)| part.contains(command));
-        let options = command
-            .into_iter()
-            .flat_map(|(_, addresses)| addresses.iter().chain(&LOGIN));
+        let options = command.into_iter().flat_map(|(_, addresses)| {
+            // Without its URL, a command asks the cluster for it.
+            let is_unnamed = matches!(addresses, [only] if value(only).is_none());
+            let addresses = if is_unnamed { CLUSTER } else { *addresses };
+            addresses.iter().chain(&LOGIN)
+        });
         let options = options.filter_map(|option| Some(format!(" {option} {}", value(option)?)));
         format!("{part}{}", options.collect::<String>())
     });

@@ -28,6 +28,9 @@ const WITHOUT_ESCAPES: [&str; 6] = [
 pub(crate) struct Profile {
     properties: BTreeMap<String, Secret>,
     pub(crate) security: Security,
+    /// The URLs that the cluster has named for its services. `None` if it wasn't asked, or didn't respond.
+    #[cfg(feature = "products")]
+    pub(crate) learned: Option<BTreeMap<http::Service, String>>,
 }
 
 impl Profile {

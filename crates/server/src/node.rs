@@ -9,7 +9,9 @@ use mainstem_client::ClusterOptions;
 use mainstem_connect::Connect;
 use mainstem_console::{ConsoleOptions, Requests};
 use mainstem_ingest::Origin;
+use mainstem_jobs::{Priority, ServiceThread};
 use mainstem_monitor::alerts::AlertOptions;
+use mainstem_monitor::directory::NodeUrls;
 use mainstem_monitor::{Monitor, MonitorOptions};
 use mainstem_sql::{Files, Owners, Reports, Site, StateDisk, TopicWatch, WorkerOptions};
 
@@ -168,7 +170,7 @@ impl NodeProducts {
             .iter()
             .map(|url| ("console", url.clone()));
         let urls = console.chain(self.sockets.urls(Some(node)));
-        let urls = urls.chain(psql::url(&self.psql, node)).collect();
+        let urls: Vec<_> = urls.chain(psql::url(&self.psql, node)).collect();
         let tables = Tables::new(node, self.lake, &worker.files);
         let services = self.sockets.start(&worker, Some((node, tables)))?;
         node.check_contracts_with(Arc::new(RegistryChecker(services.registry.clone())));
@@ -199,6 +201,7 @@ impl NodeProducts {
         self.started
             .get_or_init(|| (services.connect.clone(), monitoring.monitor.clone()));
         Ok(Running {
+            _directory: publish(node, &worker, &urls)?,
             urls,
             warnings,
             _ingest: self.ingest.start(node, &worker.cluster, &services)?,
@@ -210,6 +213,31 @@ impl NodeProducts {
             _services: services,
         })
     }
+}
+
+/// Tells commands where the services of a member are. A lone node creates no topic unasked.
+fn publish(
+    node: &RunningNode,
+    worker: &WorkerOptions,
+    urls: &[(&str, String)],
+) -> std::io::Result<Option<ServiceThread>> {
+    if worker.site.is_none() {
+        return Ok(None);
+    }
+    let find = |name| urls.iter().find(|it| it.0 == name).map(|it| it.1.clone());
+    let urls = NodeUrls {
+        console: find("console"),
+        registry: find("registry"),
+        connect: find("connect"),
+    };
+    let (cluster, id) = (worker.cluster.clone(), node.report.node_id);
+    let thread = ServiceThread::spawn("directory", Priority::Normal, async move |stop| {
+        tokio::select! {
+            () = urls.publish(&cluster, id) => Ok(()),
+            _ = stop => Ok(()),
+        }
+    });
+    thread.map(Some)
 }
 
 /// The address that people give their clients.

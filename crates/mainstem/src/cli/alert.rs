@@ -11,9 +11,9 @@ use clap::{Args, Subcommand};
   mainstem alert rules
   mainstem alert check alerts.yaml")]
 pub(crate) struct AlertOptions {
-    /// The address of the console, which evaluates the rules [default: http://127.0.0.1:8080]
+    /// The address of the console, which evaluates the rules. Can be several, separated by commas [default: the cluster's, or http://127.0.0.1:8080]
     #[arg(long, global = true, value_name = "URL", env = "MAINSTEM_CONSOLE_URL", hide_env_values = true, help_heading = super::CONNECTION)]
-    pub(crate) console_url: Option<reqwest::Url>,
+    pub(crate) console_url: Option<String>,
     #[command(subcommand)]
     pub(crate) command: AlertCommand,
 }
@@ -42,7 +42,7 @@ pub(crate) enum AlertCommand {
 pub(crate) struct StatusOptions {
     #[command(flatten)]
     pub(crate) target: super::pipeline::deploy::TargetOptions,
-    /// The address of the console, which evaluates the alert rules [default: http://127.0.0.1:8080]
+    /// The address of the console, which evaluates the alert rules. Can be several, separated by commas [default: the cluster's, or http://127.0.0.1:8080]
     #[arg(long, value_name = "URL", env = "MAINSTEM_CONSOLE_URL", hide_env_values = true, help_heading = super::CONNECTION)]
     pub(crate) console_url: Option<String>,
 }

@@ -29,7 +29,7 @@ pub(crate) struct ServiceOptions {
   mainstem connector list
   mainstem connector status orders")]
 pub(crate) struct ConnectorOptions {
-    /// The address of Kafka Connect's API: Mainstem's, or Apache's [default: http://127.0.0.1:8083]
+    /// The address of Kafka Connect's API: Mainstem's, or Apache's. Can be several, separated by commas [default: the cluster's, or http://127.0.0.1:8083]
     #[arg(long, global = true, value_name = "URL", env = "MAINSTEM_CONNECT_URL", hide_env_values = true, help_heading = super::CONNECTION)]
     pub(crate) connect_url: Option<String>,
     #[command(subcommand)]

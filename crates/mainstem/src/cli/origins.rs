@@ -53,7 +53,7 @@ pub(crate) fn parsed_from(
 
 /// The addresses of services on the command line. Hints repeat them.
 fn typed_urls(matches: &ArgMatches) -> impl Iterator<Item = Origin> {
-    ["registry_url", "connect_url"]
+    ["registry_url", "connect_url", "console_url"]
         .into_iter()
         .filter_map(|id| {
             let value = matches.try_get_raw(id).ok()??.next()?;

@@ -7,7 +7,7 @@ use mainstem_schema::Reference;
 
 #[derive(Debug, Clone, Args)]
 pub(crate) struct RegistryOptions {
-    /// The address of the schema registry: Mainstem's, or Confluent's. May contain USER:PASSWORD@ [default: http://127.0.0.1:8081]
+    /// The address of the schema registry: Mainstem's, or Confluent's. May contain USER:PASSWORD@. Can be several, separated by commas [default: the cluster's, or http://127.0.0.1:8081]
     #[arg(
         long,
         global = true,

@@ -6,24 +6,12 @@ use crate::profile::http::Service;
 /// For `mainstem config where`.
 pub(crate) fn origins(global: &Global) -> [Origin; 4] {
     [
-        (
-            Service::Registry,
-            "--registry-url",
-            Some("MAINSTEM_REGISTRY_URL"),
-        ),
-        (
-            Service::Connect,
-            "--connect-url",
-            Some("MAINSTEM_CONNECT_URL"),
-        ),
-        (
-            Service::Console,
-            "--console-url",
-            Some("MAINSTEM_CONSOLE_URL"),
-        ),
-        (Service::Metrics, "--metrics-url", None),
+        (Service::Registry, Some("MAINSTEM_REGISTRY_URL")),
+        (Service::Connect, Some("MAINSTEM_CONNECT_URL")),
+        (Service::Console, Some("MAINSTEM_CONSOLE_URL")),
+        (Service::Metrics, None),
     ]
-    .map(|(service, option, variable)| {
+    .map(|(service, variable)| {
         let (property, default) = service.names();
         let in_variable = variable
             .and_then(|name| Some((std::env::var(name).ok()?, format!("environment, {name}"))));
@@ -35,7 +23,7 @@ pub(crate) fn origins(global: &Global) -> [Origin; 4] {
         let chosen = in_variable.or(in_file);
         let (url, from) = chosen.unwrap_or_else(|| (default.to_owned(), "default".to_owned()));
         Origin {
-            option: option.to_owned(),
+            option: service.option().to_owned(),
             value: without_login(&url),
             from,
         }

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use mainstem_client::when::rfc3339;
 use mainstem_monitor::alerts::RuleSet;
+use mainstem_monitor::split_urls;
 use mainstem_schema::client::{HttpSecurity, root_cause};
 use reqwest::Url;
 use serde_json::Value;
@@ -42,12 +43,17 @@ pub(crate) async fn run(global: &Global, options: AlertOptions) -> Result<(), Fa
         AlertCommand::Rules => ("/api/alerts/rules", "rules", RULES),
         AlertCommand::Check { files } => return check(global, &files),
     };
-    let mut http = global.profile.http();
-    let url = http.url(
-        Service::Console,
-        options.console_url.as_ref().map(Url::as_str),
-    );
-    let body = read(global, &http.security, &url, path).await?;
+    let need = (Service::Console, options.console_url.as_deref());
+    let command = async |global: &Global| {
+        let mut http = global.profile.http();
+        let urls = http.url(need.0, need.1);
+        let body = read(global, &http.security, &urls, path).await?;
+        show(global, &body, key, columns)
+    };
+    super::discovery::using(global, need, command).await
+}
+
+fn show(global: &Global, body: &Value, key: &str, columns: &[Column]) -> Result<(), Failure> {
     let items = body[key].as_array().map_or(&[][..], Vec::as_slice);
     if global.json {
         return items
@@ -69,18 +75,37 @@ pub(crate) async fn run(global: &Global, options: AlertOptions) -> Result<(), Fa
 pub(super) async fn read(
     global: &Global,
     security: &HttpSecurity,
-    url: &str,
+    urls: &str,
     path: &str,
 ) -> Result<Value, Failure> {
-    let mut url = Url::parse(url).map_err(|error| {
-        Failure::usage(
-            format!("the console's URL is invalid: {error}"),
-            "check --console-url and mainstem.console.url",
-        )
-    })?;
-    url.set_path(path);
-    let read = get(global, security, url.clone()).await;
-    read.map_err(|error| unreadable(&url, &error))
+    Ok(read_any(global, security, urls, path).await?.1)
+}
+
+/// Asks the consoles of a list in turn, until one serves. Returns its URL too.
+pub(super) async fn read_any(
+    global: &Global,
+    security: &HttpSecurity,
+    urls: &str,
+    path: &str,
+) -> Result<(Url, Value), Failure> {
+    let mut last = None;
+    for url in split_urls(urls) {
+        let mut url = Url::parse(url).map_err(|error| {
+            Failure::usage(
+                format!("the console's URL is invalid: {error}"),
+                "check --console-url and mainstem.console.url",
+            )
+        })?;
+        url.set_path(path);
+        match get(global, security, url.clone()).await {
+            Ok(body) => return Ok((url, body)),
+            Err(error) if error.status().is_some_and(|it| it.is_client_error()) => {
+                return Err(unreadable(&url, &error));
+            }
+            Err(error) => last = Some(unreadable(&url, &error)),
+        }
+    }
+    Err(last.expect("a list has at least one URL"))
 }
 
 fn unreadable(url: &Url, error: &reqwest::Error) -> Failure {

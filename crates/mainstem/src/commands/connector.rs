@@ -20,6 +20,12 @@ use crate::profile::http::Service;
 const LOOK: Duration = Duration::from_millis(50);
 
 pub(crate) async fn run(global: &Global, options: ConnectorOptions) -> Result<(), Failure> {
+    let url = options.connect_url.clone();
+    let command = async |global: &Global| execute(global, options).await;
+    super::discovery::using(global, (Service::Connect, url.as_deref()), command).await
+}
+
+async fn execute(global: &Global, options: ConnectorOptions) -> Result<(), Failure> {
     let mut http = global.profile.http();
     let url = http.url(Service::Connect, options.connect_url.as_deref());
     let api = &ConnectClient::secured(&url, global.timeout, &http.security)?;

@@ -86,7 +86,7 @@ fn decoder(global: &Global, options: &ConsumeOptions) -> Result<Decoder, Failure
     let (registry, is_named) = (client(&global, &options)?, is_named(&global, &options));
     let fits = async move {
         let url = crate::profile::http::Service::Registry.default_url();
-        let found = client_for_cluster(&global, &options).await.map(drop);
+        let found = client_for_cluster(&global, &options).await;
         found.map_err(|_| format!("this cluster has no registry at {url}; set --registry-url"))
     };
     Ok(Decoder::new(registry, is_named, Box::pin(fits)))

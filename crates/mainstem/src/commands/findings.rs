@@ -98,7 +98,15 @@ pub(super) async fn alerts(
 pub(super) fn verdict(global: &Global, findings: &[Finding]) -> Result<(), Failure> {
     match findings.iter().filter(|one| one.is_problem()).count() {
         0 => {
-            say(global, "found no problems");
+            let unchecked = findings.iter().filter(|one| one.check == "unchecked");
+            let unchecked = Vec::from_iter(unchecked.map(|one| one.subject.as_str())).join("; ");
+            match unchecked.is_empty() {
+                true => say(global, "found no problems"),
+                false => say(
+                    global,
+                    &format!("not checked: {unchecked}   ·   the rest is fine"),
+                ),
+            }
             Ok(())
         }
         count => Err(Failure::no(format!(

@@ -13,6 +13,8 @@ mod consume;
 #[cfg(feature = "products")]
 mod demo;
 #[cfg(feature = "products")]
+mod discovery;
+#[cfg(feature = "products")]
 mod doctor;
 #[cfg(feature = "products")]
 mod findings;

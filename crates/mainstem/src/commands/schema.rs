@@ -8,6 +8,7 @@ use mainstem_stdx::nearest;
 use mainstem_terminal::streams::stdout_is_terminal;
 use serde_json::{Value, json};
 
+use super::discovery;
 use crate::cli::{Global, RegistryOptions, SchemaCommand, SchemaOptions};
 use crate::confirm::confirm;
 use crate::defaults::BOOTSTRAP;
@@ -21,6 +22,12 @@ const SUBJECT_SOFT_DELETED: i32 = 40404;
 const VERSION_SOFT_DELETED: i32 = 40406;
 
 pub(crate) async fn run(global: &Global, options: SchemaOptions) -> Result<(), Failure> {
+    let url = options.registry.registry_url.clone();
+    let command = async |global: &Global| execute(global, options).await;
+    discovery::using(global, (Service::Registry, url.as_deref()), command).await
+}
+
+async fn execute(global: &Global, options: SchemaOptions) -> Result<(), Failure> {
     // These commands need no cluster, so they look at it only if the user chose one.
     let client = match global.bootstrap.as_str() {
         BOOTSTRAP => client(global, &options.registry)?,
@@ -66,11 +73,13 @@ pub(super) fn is_named(global: &Global, options: &RegistryOptions) -> bool {
         .is_some()
 }
 
-/// Refuses the default registry if it belongs to another cluster, where the same ids stand for other schemas.
+/// Asks the cluster for its registry. Refuses the default one if it belongs to another cluster, where the same ids stand for other schemas.
 pub(super) async fn client_for_cluster(
     global: &Global,
     options: &RegistryOptions,
 ) -> Result<Client, Failure> {
+    let need = (Service::Registry, options.registry_url.as_deref());
+    let global = &discovery::learn_urls(global, &[need]).await;
     let client = client(global, options)?;
     if !is_named(global, options)
         && let Some(id) = client.cluster_id().await?

@@ -32,7 +32,11 @@ const GLANCE: Duration = Duration::from_millis(200);
 const FOR_LATE_RECORDS: &str = "\n  if the records aren't in the order of time, as in many files, use GROUP BY date_trunc('day', ...) instead of a window, or wait longer: WITH (lateness = '1 day')";
 
 pub(crate) async fn run(global: &Global, options: &SqlOptions) -> Result<(), Failure> {
-    let global = &file::choose(global, options)?;
+    let mut global = file::choose(global, options)?;
+    if let Some(console) = &options.console_url {
+        super::discovery::adopt_cluster(&mut global, console).await;
+    }
+    let global = &global;
     let cluster = global.cluster_options()?;
     if !cluster.security.is_plaintext() {
         // Fail at once if the login is wrong.
@@ -45,7 +49,7 @@ pub(crate) async fn run(global: &Global, options: &SqlOptions) -> Result<(), Fai
         // The variable only says where the console is. The option also chooses to use it.
         let url = options.console_url.clone();
         let url = url.or_else(|| std::env::var("MAINSTEM_CONSOLE_URL").ok());
-        let mut remote = Remote::new(global, url.as_deref(), options.wait)?;
+        let mut remote = Remote::connect(global, url.as_deref(), options.wait).await?;
         if scripts.is_empty() {
             return shell::run(global, &mut remote).await;
         }

@@ -16,11 +16,12 @@ use mainstem_sql::{Session, Unavailable};
 use serde_json::json;
 
 use super::findings::{self, Finding};
-use super::{connect, pipeline};
+use super::{connect, discovery, pipeline};
 use crate::cli::{Global, StatusOptions};
 use crate::failure::Failure;
 use crate::limits::STATUS_FINDINGS_SHOWN;
 use crate::output::{print, say};
+use crate::profile::http::Service;
 use mainstem_terminal::streams::stdout_is_terminal;
 use mainstem_terminal::words::quoted;
 use services::Services;
@@ -33,6 +34,9 @@ struct Report {
 }
 
 pub(crate) async fn run(global: &Global, options: &StatusOptions) -> Result<(), Failure> {
+    let [registry, connectors] = pipeline::target::needs(&options.target);
+    let console = (Service::Console, options.console_url.as_deref());
+    let global = &discovery::learn(global, &[registry, connectors, console]).await;
     let cluster = connect(global).await?;
     let detail = cluster.describe_with_quorum(None).await?;
     // Without a quorum, a read may wait for a leader that can't be elected.

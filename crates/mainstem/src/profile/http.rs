@@ -1,12 +1,12 @@
 //! The URLs of the HTTP services, and the login for them.
 //!
-//! Invariant: the password goes only to a URL from an option, a variable or the file of `--command-config`. Any program may listen at a default.
+//! Invariant: the password goes only to a URL from an option, a variable, the file of `--command-config`, or the cluster. Any program may listen at a default.
 
 use mainstem_schema::client::HttpSecurity;
 
 use super::Profile;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Service {
     Registry,
     Connect,
@@ -25,6 +25,15 @@ impl Service {
         }
     }
 
+    pub(crate) fn option(self) -> &'static str {
+        match self {
+            Self::Registry => "--registry-url",
+            Self::Connect => "--connect-url",
+            Self::Console => "--console-url",
+            Self::Metrics => "--metrics-url",
+        }
+    }
+
     pub(crate) fn default_url(self) -> &'static str {
         self.names().1
     }
@@ -34,7 +43,7 @@ impl Service {
 pub(crate) fn advice(status: u16) -> Option<&'static str> {
     match status {
         401 => Some(
-            "check the login: --user NAME or --command-config FILE. It is sent only to a URL that you name, with https:// or on this machine",
+            "check the login: --user NAME or --command-config FILE. It is sent only to a URL that you or the cluster name, with https:// or on this machine",
         ),
         403 => Some(crate::advice::DENIED),
         _ => None,
@@ -71,21 +80,30 @@ impl Profile {
 }
 
 impl Http<'_> {
-    /// The URL that the user chose, if any. `option` comes from the command line or the environment.
+    /// The URLs that the user chose or the cluster has named, if any. `option` comes from the command line or the environment.
     pub(crate) fn chosen(&mut self, service: Service, option: Option<&str>) -> Option<String> {
-        let url = option.or(self.profile.get(service.names().0))?;
+        let profile = self.profile;
+        let named = option.or(profile.get(service.names().0));
         // Confluent's registry often has users of its own.
-        let own = self.profile.get("basic.auth.user.info");
-        let own = own.filter(|_| service == Service::Registry);
-        let shared = self.profile.security.user_and_password();
-        let shared = shared.map(|(user, password)| format!("{user}:{}", password.reveal()));
-        if let Some(user_info) = own.or(shared.as_deref()) {
+        if let (Service::Registry, Some(url)) = (service, named)
+            && let Some(user_info) = profile.get("basic.auth.user.info")
+        {
             self.security.log_in(url, user_info);
         }
+        let url = named.or_else(|| Some(profile.learned.as_ref()?.get(&service)?.as_str()))?;
+        self.log_in(url);
         Some(url.to_owned())
     }
 
-    /// The URL that the user chose, or else the default.
+    /// Uses the cluster's login at these URLs, unless they have one.
+    pub(crate) fn log_in(&mut self, urls: &str) {
+        if let Some((user, password)) = self.profile.security.user_and_password() {
+            let user_info = format!("{user}:{}", password.reveal());
+            self.security.log_in(urls, &user_info);
+        }
+    }
+
+    /// The chosen URLs, or else the default.
     pub(crate) fn url(&mut self, service: Service, option: Option<&str>) -> String {
         let chosen = self.chosen(service, option);
         chosen.unwrap_or_else(|| service.default_url().to_owned())

@@ -18,6 +18,7 @@ mod connect;
 #[cfg(feature = "products")]
 mod demo;
 mod directories;
+mod discovery;
 #[cfg(feature = "products")]
 mod doctor;
 mod end_to_end;

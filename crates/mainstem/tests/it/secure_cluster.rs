@@ -9,7 +9,7 @@ use crate::http_rights::request;
 use crate::node::{BINARY, run};
 use crate::secured::{PASSWORD, Secured, fails, succeeded};
 
-fn new_key() -> String {
+pub(crate) fn new_key() -> String {
     let mut command = Command::new(BINARY);
     command.args(["cluster", "key"]);
     succeeded(run(command, "")).out
@@ -31,7 +31,7 @@ fn start(cluster: &Nodes, at: usize) -> Secured {
 }
 
 /// With the users alice, an administrator, and victor, a viewer.
-fn start_all(key: &str) -> (Nodes, Vec<Secured>) {
+pub(crate) fn start_all(key: &str) -> (Nodes, Vec<Secured>) {
     let cluster = Nodes::new();
     replace(&cluster.dir.path().join("key"), key);
     let nodes = crate::cluster::together(|at| start(&cluster, at));

@@ -239,6 +239,9 @@ fn status_tells_a_user_what_is_hidden() {
     let hidden = "info      The views, sinks and pipelines can't be checked: only admins";
     let viewer = run(secured.user("vera", &status), "");
     shows(&viewer, 0, &["topic\torders\t", hidden]);
+    let verdict = "not checked: views, sinks and pipelines";
+    assert!(viewer.err.contains(verdict), "{viewer:?}");
+    assert!(!viewer.err.contains("no problems"), "{viewer:?}");
     let nobody = run(secured.user("nobody", &status), "");
     shows(
         &nobody,
@@ -246,4 +249,16 @@ fn status_tells_a_user_what_is_hidden() {
         &[hidden, "info      The disks can't be checked"],
     );
     assert!(!nobody.out.contains("orders"), "{nobody:?}");
+}
+
+#[test]
+fn a_table_without_a_folder_names_the_option_of_the_node() {
+    let dir = tempfile::tempdir().unwrap();
+    let secured = Secured::start(dir.path(), &[]);
+    secured.must("topic create t");
+    secured.must("config set --topic t mainstem.table=append");
+    until("the advice", || {
+        let status = run(secured.admin("connector status table-t"), "");
+        status.err.contains("start the nodes with --files DIR")
+    });
 }

@@ -7,6 +7,7 @@
 pub mod alerts;
 mod collector;
 pub mod connect;
+pub mod directory;
 pub mod flow;
 mod jobs;
 mod lag;
@@ -18,6 +19,7 @@ mod options;
 mod scrape;
 pub mod series;
 mod slope;
+mod urls;
 pub mod yaml;
 
 pub use collector::Collector;
@@ -26,3 +28,4 @@ pub use model::{Int64, Snapshot};
 pub use monitor::Monitor;
 pub use options::MonitorOptions;
 pub use scrape::{ScrapeError, Scraper};
+pub use urls::split_urls;

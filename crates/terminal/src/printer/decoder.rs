@@ -18,7 +18,7 @@ use crate::limits::UNUSABLE_SCHEMAS_MAX;
 use crate::mistake::Mistake;
 use crate::streams::warn;
 
-type Fits = Pin<Box<dyn Future<Output = Result<(), String>>>>;
+type Fits = Pin<Box<dyn Future<Output = Result<Client, String>>>>;
 
 pub struct Decoder {
     registry: Client,
@@ -33,7 +33,7 @@ pub struct Decoder {
 }
 
 impl Decoder {
-    /// `fits` finds out whether the registry is that of the cluster. If not, it returns the cause.
+    /// `fits` returns the registry of the cluster, which replaces `registry`, or why there is none.
     pub fn new(registry: Client, is_named: bool, fits: Fits) -> Self {
         Self {
             registry,
@@ -97,12 +97,15 @@ impl Decoder {
         record: &Record,
         id: SchemaId,
     ) -> Result<Option<Arc<Schema>>, Mistake> {
-        if let Some(fits) = self.unchecked.take()
-            && let Err(cause) = fits.await
-        {
-            self.is_enabled = false;
-            self.warn(record, id, cause);
-            return Ok(None);
+        if let Some(fits) = self.unchecked.take() {
+            match fits.await {
+                Ok(registry) => self.registry = registry,
+                Err(cause) => {
+                    self.is_enabled = false;
+                    self.warn(record, id, cause);
+                    return Ok(None);
+                }
+            }
         }
         let error = match self.registry.schema(id).await {
             Ok(schema) => return Ok(Some(schema)),

@@ -10,7 +10,7 @@ use crate::cli::{CONNECTION, RegistryOptions};
 pub(crate) struct TargetOptions {
     #[command(flatten)]
     pub(crate) registry: RegistryOptions,
-    /// The address of Kafka Connect's API: Mainstem's, or Apache's [default: http://127.0.0.1:8083]
+    /// The address of Kafka Connect's API: Mainstem's, or Apache's. Can be several, separated by commas [default: the cluster's, or http://127.0.0.1:8083]
     #[arg(long, value_name = "URL", env = "MAINSTEM_CONNECT_URL", hide_env_values = true, help_heading = CONNECTION)]
     pub(crate) connect_url: Option<String>,
 }

@@ -36,6 +36,8 @@ async fn watch(global: &Global, options: &DoctorOptions) -> Result<Snapshot, Fai
     // A node at the default address probably has its other services at theirs.
     let is_default = global.bootstrap == ClusterOptions::default().bootstrap;
     let is_default = is_default && global.profile.security.is_plaintext();
+    let need = (Service::Connect, options.connect_url.as_deref());
+    let global = &crate::commands::discovery::learn_urls(global, &[need]).await;
     let mut http = global.profile.http();
     let connect_url = http.chosen(Service::Connect, options.connect_url.as_deref());
     let metrics_url = http.chosen(Service::Metrics, options.metrics_url.as_deref());

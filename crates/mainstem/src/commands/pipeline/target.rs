@@ -9,12 +9,20 @@ use serde_json::json;
 use crate::cli::Global;
 use crate::cli::pipeline::FolderOptions;
 use crate::cli::pipeline::deploy::TargetOptions;
-use crate::commands::{schema, sql};
+use crate::commands::{discovery, schema, sql};
 use crate::failure::Failure;
 use crate::output::{print, say};
 use crate::profile::http::Service;
 
+pub(crate) fn needs(options: &TargetOptions) -> [(Service, Option<&str>); 2] {
+    [
+        (Service::Registry, options.registry.registry_url.as_deref()),
+        (Service::Connect, options.connect_url.as_deref()),
+    ]
+}
+
 pub(crate) async fn connect(global: &Global, options: &TargetOptions) -> Result<Target, Failure> {
+    let global = &discovery::learn(global, &needs(options)).await;
     // The default registry may be absent or belong to another cluster. That matters only to pipelines with schemas.
     let has_registry = schema::is_named(global, &options.registry)
         || schema::client_for_cluster(global, &options.registry)

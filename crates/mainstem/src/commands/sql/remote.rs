@@ -1,5 +1,6 @@
 //! Runs statements on a node, which applies the user's permissions. Only admins may read the definitions themselves.
 
+use mainstem_monitor::split_urls;
 use mainstem_schema::client::root_cause;
 use mainstem_sql::{Place, SqlError};
 use reqwest::Url;
@@ -9,6 +10,7 @@ use super::failure;
 use super::print::Printer;
 use super::runner::{Question, Runner};
 use crate::cli::Global;
+use crate::commands::{alert, discovery};
 use crate::failure::Failure;
 use crate::limits::SQL_LINE_BYTES_MAX;
 use crate::output::{say, warn};
@@ -24,7 +26,12 @@ pub(super) struct Remote {
 }
 
 impl Remote {
-    pub(super) fn new(global: &Global, option: Option<&str>, waits: bool) -> Result<Self, Failure> {
+    pub(super) async fn connect(
+        global: &Global,
+        option: Option<&str>,
+        waits: bool,
+    ) -> Result<Self, Failure> {
+        let global = &discovery::learn_urls(global, &[(Service::Console, option)]).await;
         let mut http = global.profile.http();
         let url = http.chosen(Service::Console, option).ok_or_else(|| {
             Failure::with_hint(
@@ -32,6 +39,14 @@ impl Remote {
                 NAME_THE_CONSOLE,
             )
         })?;
+        // A statement is never repeated, so the choice of a console comes first.
+        let url = match split_urls(&url).len() {
+            1 => url,
+            _ => alert::read_any(global, &http.security, &url, "/api/me")
+                .await?
+                .0
+                .to_string(),
+        };
         let mut url = Url::parse(&url).map_err(|error| {
             Failure::usage(
                 format!("the console's URL is invalid: {error}"),

@@ -4,13 +4,14 @@
 
 use mainstem_monitor::alerts::Alert;
 use mainstem_monitor::connect::ConnectClient;
+use mainstem_monitor::split_urls;
 use mainstem_schema::client::{Client, HttpSecurity};
 use reqwest::{Method, Url};
 
 use super::Report;
 use super::parts::{Kind, Row, count};
 use crate::cli::{Global, StatusOptions};
-use crate::commands::alert;
+use crate::commands::{alert, discovery};
 use crate::failure::Failure;
 use crate::profile::http::Service;
 
@@ -53,9 +54,9 @@ impl Services {
             connect.greet(global, &security),
             console.alerts(global, &security),
         );
-        let subjects = registry.seen(subjects, "schemas", "--registry-url", report);
-        let connected = connect.seen(connected, "connectors", "--connect-url", report);
-        let alerts = console.seen(alerts, "console's alerts", "--console-url", report);
+        let subjects = registry.seen(subjects, "schemas", Service::Registry, report);
+        let connected = connect.seen(connected, "connectors", Service::Connect, report);
+        let alerts = console.seen(alerts, "console's alerts", Service::Console, report);
         let parts = [
             subjects.map(|subjects| registry.row("registry", Some(count(subjects, "subject")))),
             connected.map(|()| connect.row("connect", None)),
@@ -111,12 +112,12 @@ impl Place<'_> {
         ))
     }
 
-    /// Reports a failure. It is a problem only if the user named the service: Apache Kafka has none of them.
+    /// Reports a failure. It is a problem only if the user or the cluster named the service: Apache Kafka has none of them.
     fn seen<T>(
         &self,
         result: Result<T, Failure>,
         what: &str,
-        option: &str,
+        service: Service,
         report: &mut Report,
     ) -> Option<T> {
         match result {
@@ -127,7 +128,7 @@ impl Place<'_> {
             }
             Err(_) => {
                 let cause = format!("nothing at {} serves this cluster", self.address());
-                let hint = format!("If there are any, add {option} URL.");
+                let hint = discovery::unknown(service);
                 report.unseen(what, Failure::with_hint(cause, hint), true);
             }
         }
@@ -142,9 +143,9 @@ impl Place<'_> {
         }
     }
 
-    /// The URL without its password.
+    /// The URLs without their passwords.
     fn address(&self) -> String {
-        let url = Url::parse(&self.url);
-        url.map_or_else(|_| String::new(), |url| url.origin().ascii_serialization())
+        let urls = split_urls(&self.url).into_iter().flat_map(Url::parse);
+        Vec::from_iter(urls.map(|url| url.origin().ascii_serialization())).join(",")
     }
 }

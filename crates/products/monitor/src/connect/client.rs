@@ -1,5 +1,7 @@
-//! A client of Kafka Connect's REST API.
+//! A client of Kafka Connect's REST API. With several workers, it stays with one until that fails.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use mainstem_schema::client::{HttpSecurity, root_cause};
@@ -8,6 +10,7 @@ use reqwest::{Method, StatusCode, Url};
 use serde_json::Value;
 
 use super::limits::RESPONSE_BYTES_MAX;
+use crate::split_urls;
 
 /// `server` is the URL without a password.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -40,11 +43,20 @@ pub enum ConnectError {
 /// Clones share their connections.
 #[derive(Clone)]
 pub struct ConnectClient {
+    /// At least one.
+    workers: Arc<[Worker]>,
+    /// The index of the worker that responded last.
+    current: Arc<AtomicUsize>,
+}
+
+/// Each has its own client, because each has its own login.
+struct Worker {
     http: reqwest::Client,
     url: Url,
 }
 
 impl ConnectClient {
+    /// `url` may be a list with commas.
     pub fn new(url: &str, timeout: Duration) -> Result<Self, ConnectError> {
         Self::secured(url, timeout, &HttpSecurity::default())
     }
@@ -55,15 +67,12 @@ impl ConnectClient {
         timeout: Duration,
         security: &HttpSecurity,
     ) -> Result<Self, ConnectError> {
-        let url = Url::parse(url)
-            .ok()
-            .filter(|url| ["http", "https"].contains(&url.scheme()))
-            .ok_or(ConnectError::Url)?;
-        let http = security.client(std::slice::from_ref(&url)).timeout(timeout);
-        let http = http.build().map_err(|error| ConnectError::Setup {
-            cause: error.to_string(),
-        })?;
-        Ok(Self { http, url })
+        let workers = split_urls(url).into_iter();
+        let workers = workers.map(|url| Worker::new(url, timeout, security));
+        Ok(Self {
+            workers: workers.collect::<Result<_, _>>()?,
+            current: Arc::default(),
+        })
     }
 
     /// Sends a request. `None` if the server doesn't find the path.
@@ -81,46 +90,33 @@ impl ConnectClient {
         {
             return Err(ConnectError::Name);
         }
-        let mut url = self.url.clone();
-        url.path_segments_mut()
-            .expect("an HTTP URL has a path")
-            .pop_if_empty()
-            .extend(path);
-        url.set_query(Some(query).filter(|query| !query.is_empty()));
-        let request = body
-            .iter()
-            .fold(self.http.request(method, url), |request, body| {
-                request.json(body)
-            });
-        let mut response = request
-            .send()
-            .await
-            .map_err(|error| self.unreachable(&error))?;
-        let mut bytes = Vec::new();
-        while let Some(chunk) = response
-            .chunk()
-            .await
-            .map_err(|error| self.unreachable(&error))?
-        {
-            if bytes.len() + chunk.len() > RESPONSE_BYTES_MAX {
-                return Err(ConnectError::TooLarge {
-                    server: self.server(),
-                });
+        let (first, count) = (self.current.load(Ordering::Relaxed), self.workers.len());
+        let mut last = ConnectError::Url;
+        for at in (first..first + count).map(|at| at % count) {
+            let worker = &self.workers[at];
+            let mut request = worker.http.request(method.clone(), worker.url(path, query));
+            if let Some(body) = body {
+                request = request.json(body);
             }
-            bytes.extend_from_slice(&chunk);
+            last = match request.send().await {
+                // The worker may have got the request, and a second one could repeat its effect.
+                Err(error) if method == Method::POST && !error.is_connect() => {
+                    return Err(worker.unreachable(&error));
+                }
+                Err(error) => worker.unreachable(&error),
+                Ok(response) => {
+                    let is_serving = response.status() != StatusCode::SERVICE_UNAVAILABLE;
+                    match worker.read(response).await {
+                        Err(error) if !is_serving => error,
+                        read => {
+                            self.current.store(at, Ordering::Relaxed);
+                            return read;
+                        }
+                    }
+                }
+            };
         }
-        let body: Value = serde_json::from_slice(&bytes).unwrap_or_default();
-        match response.status() {
-            StatusCode::NOT_FOUND => Ok(None),
-            status if status.is_success() => Ok(Some(body)),
-            status => Err(ConnectError::Refused {
-                status,
-                message: body["message"].as_str().map_or_else(
-                    || format!("{} responded with {status}", self.server()),
-                    str::to_owned,
-                ),
-            }),
-        }
+        Err(last)
     }
 
     /// Sends a request for a path that must exist.
@@ -193,6 +189,62 @@ impl ConnectClient {
             .filter(|option| option["type"] == "PASSWORD")
             .map(|option| text(&option["name"]).to_owned())
             .collect())
+    }
+
+    fn server(&self) -> String {
+        self.workers[self.current.load(Ordering::Relaxed)].server()
+    }
+}
+
+impl Worker {
+    fn new(url: &str, timeout: Duration, security: &HttpSecurity) -> Result<Self, ConnectError> {
+        let url = Url::parse(url)
+            .ok()
+            .filter(|url| ["http", "https"].contains(&url.scheme()))
+            .ok_or(ConnectError::Url)?;
+        let http = security.client(std::slice::from_ref(&url)).timeout(timeout);
+        let http = http.build().map_err(|error| ConnectError::Setup {
+            cause: error.to_string(),
+        })?;
+        Ok(Self { http, url })
+    }
+
+    fn url(&self, path: &[&str], query: &str) -> Url {
+        let mut url = self.url.clone();
+        url.path_segments_mut()
+            .expect("an HTTP URL has a path")
+            .pop_if_empty()
+            .extend(path);
+        url.set_query(Some(query).filter(|query| !query.is_empty()));
+        url
+    }
+
+    async fn read(&self, mut response: reqwest::Response) -> Result<Option<Value>, ConnectError> {
+        let mut bytes = Vec::new();
+        while let Some(chunk) = response
+            .chunk()
+            .await
+            .map_err(|error| self.unreachable(&error))?
+        {
+            if bytes.len() + chunk.len() > RESPONSE_BYTES_MAX {
+                return Err(ConnectError::TooLarge {
+                    server: self.server(),
+                });
+            }
+            bytes.extend_from_slice(&chunk);
+        }
+        let body: Value = serde_json::from_slice(&bytes).unwrap_or_default();
+        match response.status() {
+            StatusCode::NOT_FOUND => Ok(None),
+            status if status.is_success() => Ok(Some(body)),
+            status => Err(ConnectError::Refused {
+                status,
+                message: body["message"].as_str().map_or_else(
+                    || format!("{} responded with {status}", self.server()),
+                    str::to_owned,
+                ),
+            }),
+        }
     }
 
     fn server(&self) -> String {
