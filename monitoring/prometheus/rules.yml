@@ -8,6 +8,18 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Node {{ $labels.instance }} is down."
+      - alert: NodeSick
+        expr: mainstem_node_health{state="serving"} == 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "Node {{ $labels.instance }} is sick or cut off. Its log says why."
+      - alert: ReplicasDamaged
+        expr: mainstem_damaged_replicas > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "Node {{ $labels.instance }} has logs that it can't open or mend."
       - alert: PartitionsOffline
         expr: mainstem_offline_partitions > 0
         for: 30s

@@ -13,6 +13,7 @@ use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use mainstem_access::{Authority, Caller, Rights, Surface};
 use mainstem_security::tls::{MappingRules, TlsAcceptor};
 
@@ -29,7 +30,11 @@ pub struct Gate {
     pub(crate) tls: Option<TlsAcceptor>,
     /// `None` unless client certificates log in.
     pub(crate) mapping: Option<Arc<MappingRules>>,
+    presence: Option<Presence>,
 }
+
+/// Waits until a node of a cluster is sure that its answers are current. The error says why it doesn't serve.
+pub type Presence = Arc<dyn Fn() -> BoxFuture<'static, Result<(), String>> + Send + Sync>;
 
 /// Where a request comes from.
 #[derive(Clone, Copy, Debug)]
@@ -50,6 +55,7 @@ impl Gate {
                 .map(|authority| Arc::new(Logins::new(authority, External::default()))),
             tls,
             mapping: None,
+            presence: None,
         }
     }
 
@@ -59,7 +65,7 @@ impl Gate {
         Self {
             tls: self.tls.map(|tls| tls.for_http_with_certificates()),
             mapping: Some(Arc::new(rules)),
-            logins: self.logins,
+            ..self
         }
     }
 
@@ -74,6 +80,23 @@ impl Gate {
         let authority = self.logins.take().map(|old| old.authority.clone());
         self.logins = authority.map(|it| Arc::new(Logins::new(it, external)));
         self
+    }
+
+    /// Refuses every request that needs a login, or would on a node with logins, while the node isn't part of its cluster.
+    #[must_use]
+    pub fn with_presence(self, presence: Presence) -> Self {
+        Self {
+            presence: Some(presence),
+            ..self
+        }
+    }
+
+    /// See [`Presence`].
+    pub(crate) async fn confirm(&self) -> Result<(), String> {
+        match &self.presence {
+            Some(presence) => presence().await,
+            None => Ok(()),
+        }
     }
 
     /// False if the gate is open.

@@ -23,7 +23,7 @@ mod visitor;
 pub use endpoint::Endpoint;
 pub use error::{ApiError, CHALLENGE, PageError, status_name};
 pub use extract::{Json, Path, Query};
-pub use gate::Gate;
+pub use gate::{Gate, Presence};
 pub use guard::WRITE_HEADER;
 pub use limits::{Limits, TOKEN_LIFETIME_MAX};
 pub use listener::{Guest, LimitedListener, Stream};

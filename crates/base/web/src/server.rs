@@ -121,6 +121,11 @@ async fn identify(parts: &Parts, connection: &Connection, door: Door) -> Result<
     if (door.is_public)(&parts.method, parts.uri.path()) {
         return Ok(stranger);
     }
+    // The figures of a node that is out matter most.
+    if parts.uri.path() != "/metrics" {
+        let unavailable = |why| ApiError::with_status(StatusCode::SERVICE_UNAVAILABLE, why);
+        gate.confirm().await.map_err(unavailable)?;
+    }
     stranger
         .identify(&parts.method, &parts.headers, connection.certificate())
         .await

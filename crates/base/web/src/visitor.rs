@@ -160,6 +160,11 @@ impl Visitor {
         }
     }
 
+    /// Waits until the node is sure that its answers are current. See [`crate::Presence`].
+    pub async fn confirm(&self) -> Result<(), String> {
+        self.gate.confirm().await
+    }
+
     /// Completes within a second after [`Self::is_current`] turns false. A long response must end then. Without logins, it never completes.
     pub async fn ended(&self) {
         if !self.has_logins() {

@@ -5,6 +5,7 @@
 
 pub mod config;
 pub mod control;
+pub mod health;
 mod image;
 pub mod limits;
 pub mod stream;

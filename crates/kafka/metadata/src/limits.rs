@@ -30,3 +30,15 @@ pub const LOST_CHANGES_MAX: i32 = 100_000;
 pub const MOVES_PER_PLAN_MAX: usize = 1_000;
 /// Most subscriptions to client metrics. Each report of a client is matched against all of them.
 pub const SUBSCRIPTIONS_MAX: usize = 32;
+/// A node's clock is wrong if it differs by more from those of most nodes, in so many heartbeats in a row.
+pub const CLOCK_ERROR_MS_MAX: u64 = 30_000;
+pub const CLOCK_REPORTS_MIN: u32 = 4;
+/// The events that the metadata keeps, and the partitions that each one names.
+pub const EVENTS_MAX: usize = 256;
+pub const CHANGES_PER_EVENT_MAX: usize = 4;
+/// A node that flaps waits twice as long for its leaderships each time, at most so often.
+pub const FLAP_DOUBLINGS_MAX: u32 = 6;
+/// Most epochs in the report of one log.
+pub const REPORTED_EPOCHS_MAX: usize = 32;
+/// While a replica's node is opening its logs, a log that was cut waits for it up to so many times the usual time.
+pub const STARTING_PATIENCES: u64 = 60;

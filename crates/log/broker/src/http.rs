@@ -26,6 +26,7 @@ use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::routing::get;
 use mainstem_access::{Operation, Resource, Rights, Surface};
+use mainstem_replication::State;
 use mainstem_web::{Door, Gate, LimitedListener, PageError};
 
 use crate::guard::connection_limits::{descriptor_limit, http_connections_max};
@@ -49,18 +50,22 @@ pub(crate) async fn serve(
 ) -> std::io::Result<()> {
     // Without logins, an address for other machines has names that the node doesn't know.
     let is_guarded = gate.has_logins() || listener.local_addr()?.ip().is_loopback();
-    let (metadata, node_id) = (page.metadata.clone(), page.node_id);
+    let node = page.clone();
     let ready = move |RawQuery(query): RawQuery| {
-        let asked = query.filter(|it| it == "in-sync");
-        let lagging = asked.map_or(0, |_| replicas::lagging(&metadata.load(), node_id));
-        std::future::ready(match (is_ready.load(Ordering::Relaxed), lagging) {
-            (true, 0) => (StatusCode::OK, "ready\n".to_owned()),
-            (true, _) => (
-                StatusCode::SERVICE_UNAVAILABLE,
-                format!("not ready: {lagging} of its replicas are behind\n"),
-            ),
-            (false, _) => (StatusCode::SERVICE_UNAVAILABLE, "not ready\n".to_owned()),
-        })
+        let in_sync = query.is_some_and(|it| it == "in-sync");
+        std::future::ready(
+            match (
+                is_ready.load(Ordering::Relaxed),
+                why_not_ready(&node, in_sync),
+            ) {
+                (true, None) => (StatusCode::OK, "ready\n".to_owned()),
+                (true, Some(why)) => (
+                    StatusCode::SERVICE_UNAVAILABLE,
+                    format!("not ready: {why}\n"),
+                ),
+                (false, _) => (StatusCode::SERVICE_UNAVAILABLE, "not ready\n".to_owned()),
+            },
+        )
     };
     let metrics = move |scope: Result<Query<_>, QueryRejection>, request: Request| {
         let page = page.clone();
@@ -100,6 +105,21 @@ pub(crate) async fn serve(
     .with_gate(gate, Surface::Console)
     .serve(router)
     .await
+}
+
+fn why_not_ready(node: &MetricsPage, in_sync: bool) -> Option<String> {
+    let image = node.metadata.load();
+    let is_fenced = image.broker(node.node_id).is_none_or(|it| it.fenced);
+    match node.vitals.state() {
+        State::Out(why) => Some(why.to_string()),
+        _ if is_fenced => Some("it is fenced".to_owned()),
+        _ if !in_sync => None,
+        _ if !node.vitals.is_sure() => Some("it isn't up to date with the cluster".to_owned()),
+        _ => match replicas::lagging(&image, node.node_id) {
+            0 => None,
+            lagging => Some(format!("{lagging} of its replicas are behind")),
+        },
+    }
 }
 
 async fn no_such_page() -> PageError {

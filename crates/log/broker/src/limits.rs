@@ -119,8 +119,15 @@ pub const JOURNAL_GAIN_MIN: f64 = 1.3;
 pub const JOURNAL_TRIAL_WINDOWS: u32 = 60;
 /// The longest pause of the journal.
 pub const JOURNAL_PAUSE: Duration = Duration::from_secs(60);
-/// A member of a cluster gives up its partitions and the quorum if a write or a sync takes longer.
-pub const DISK_HANG_MS: i64 = 5_000;
+/// The size of the file that a start on a full disk deletes.
+pub const BALLAST_BYTES: usize = 4 << 20;
+/// Bytes that a replica sends for another one's mend. Damage that is longer needs a new copy of the log.
+pub const MEND_BYTES: usize = 8 << 20;
+/// Offsets of one log that wait to be checked for damage. Further ones are dropped, and found again later.
+pub const SUSPECTS_MAX: usize = 256;
+/// How long a request over HTTP waits while the node isn't sure that it is up to date, and how often it looks.
+pub const UNSURE_WAIT: Duration = Duration::from_secs(5);
+pub const UNSURE_LOOK: Duration = Duration::from_millis(10);
 /// How long ListOffsets on a member of a cluster waits for earlier records to be committed.
 pub const LIST_OFFSETS_WAIT: Duration = Duration::from_millis(500);
 /// Commands that may wait for the controller.

@@ -24,7 +24,7 @@ use crate::data_dir::compaction::CompactionState;
 use crate::data_dir::housekeeping::Housekeeping;
 use crate::data_dir::log_dirs::LogDirs;
 use crate::data_dir::space::DiskSpace;
-use crate::deployment::{Deployment, ProducerIds};
+use crate::deployment::{Deployment, ProducerIds, Vitals};
 use crate::groups::coordinators::{GroupCoordinator, ShareStates, TransactionCoordinator};
 use crate::groups::queues::Queues;
 use crate::guard::audit::Audit;
@@ -58,6 +58,7 @@ pub(crate) struct Node {
     /// `None` if ACLs are off.
     pub(crate) authorizer: Option<Arc<Authorizer>>,
     pub(crate) deployment: Deployment,
+    pub(crate) vitals: Arc<Vitals>,
     pub(crate) groups: Arc<GroupCoordinator>,
     pub(crate) share_states: ShareStates,
     pub(crate) transactions: Arc<TransactionCoordinator>,

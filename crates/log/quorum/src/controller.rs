@@ -3,20 +3,21 @@
 
 use mainstem_metadata::config::cluster;
 use mainstem_metadata::control::{
-    Balancer, Decision, Sessions, alter_partition, emptied_nodes, grant_producer_ids,
-    http_sessions, unregister,
+    Balancer, Cause, Decision, Heartbeat, HeartbeatResponse, Sessions, alter_partition,
+    emptied_nodes, grant_producer_ids, http_sessions, narrate, unregister,
 };
+use mainstem_metadata::health::adopt_ailments;
 use mainstem_metadata::stream::leader_change;
 use mainstem_protocol::batch::{ControlKind, control_batch};
 use mainstem_protocol::messages::{BrokerRegistrationRequest, VotersRecord};
 use mainstem_protocol::records::encode_plain;
-use mainstem_protocol::{ErrorCode, Message};
+use mainstem_protocol::{ErrorCode, Message, Uuid};
 
 use crate::describe::describe;
 use crate::draft::{Draft, Waiter};
 use crate::fault::Fault;
 use crate::interface::{Effect, Step};
-use crate::limits::TICK;
+use crate::limits::{TICK, TICKS_BEFORE_HAND_OVER};
 use crate::observers::{Observers, fetch_snapshot};
 use crate::requests::{Caller, Request};
 use crate::roster::{Applicant, JoinError, Seat};
@@ -25,6 +26,9 @@ use crate::voter::Voter;
 
 pub(crate) struct Controller {
     epoch: i32,
+    node_id: i32,
+    /// The tick before which an ailing disk is no reason to hand over.
+    stays_until: u64,
     draft: Draft,
     sessions: Sessions,
     balancer: Balancer,
@@ -41,6 +45,10 @@ impl Controller {
         let leader_id = voter.leader().map_or(-1, |seat| seat.node_id);
         let change = leader_change(draft.next_batch(), now_ms, leader_id, &voters);
         draft.add_control(change.map_err(Fault::encode)?);
+        let adopted = Vec::from_iter(adopt_ailments(&draft.image));
+        let story = narrate(&draft.image, &adopted, Cause::Controller(leader_id), now_ms);
+        let added = draft.add(&adopted).and_then(|()| draft.tell(story));
+        added.map_err(|code| Fault::encode(code.name()))?;
         let mut sessions = Sessions::new(&draft.image, ticks);
         if let Some((node_id, silence)) = voter.take_predecessor() {
             // Its session counts from its last message. If it is alive after all, it needs a moment to find this node.
@@ -50,6 +58,8 @@ impl Controller {
         }
         Ok(Self {
             epoch,
+            node_id: leader_id,
+            stays_until: voter.ticks + TICKS_BEFORE_HAND_OVER,
             draft,
             sessions,
             balancer: Balancer::default(),
@@ -66,15 +76,29 @@ impl Controller {
         self.is_current(voter) && voter.committed.fold.image.at.epoch == self.epoch
     }
 
-    pub(crate) fn tick(&mut self, voter: &Voter) -> Result<(), Fault> {
+    pub(crate) fn tick(&mut self, voter: &mut Voter, now_ms: i64) -> Result<(), Fault> {
+        self.step_aside(voter);
         self.observers.expire(voter.ticks);
         let records = self.sessions.tick(&self.draft.image);
-        let added = self.draft.add_many(&records).and_then(|()| self.balance());
+        let added = self.draft.decide(&records, self.sessions.cause(), now_ms);
+        let added = added.and_then(|()| self.balance(now_ms));
         added.map_err(|code| Fault::encode(code.name()))
     }
 
+    /// Every commit waits for the controller's disk. So a controller with an ailing one hands over, if another voter's is sound.
+    fn step_aside(&mut self, voter: &mut Voter) {
+        let mut voters = self.draft.roster.voters.iter();
+        if voter.ticks >= self.stays_until
+            && self.sessions.disk_ailment(self.node_id).is_some()
+            && voters.any(|seat| self.sessions.has_sound_disk(seat.node_id))
+        {
+            self.stays_until = voter.ticks + TICKS_BEFORE_HAND_OVER;
+            voter.hand_over();
+        }
+    }
+
     /// Moves replicas, and removes the leaving nodes that have neither a replica nor a vote.
-    fn balance(&mut self) -> Result<(), ErrorCode> {
+    fn balance(&mut self, now_ms: i64) -> Result<(), ErrorCode> {
         let draft = &mut self.draft;
         if draft.is_changing_quorum() {
             return Ok(());
@@ -86,7 +110,7 @@ impl Controller {
         else {
             return Ok(());
         };
-        draft.add_many(&moves)?;
+        draft.decide(&moves, Cause::Balancer, now_ms)?;
         for id in emptied_nodes(&draft.image) {
             let mut roster = draft.roster.clone();
             if roster.members().any(|member| member.node_id == id) {
@@ -107,12 +131,23 @@ impl Controller {
         self.observers.on_closed(connection);
     }
 
-    pub(crate) fn change(&mut self, step: Step, out: &mut Vec<Effect>) {
-        let (records, reply) = step(&self.draft.image);
+    pub(crate) fn on_gone(&mut self, directory: Uuid) {
+        if let Some(seat) = self.draft.roster.seat(directory) {
+            self.sessions.on_gone(seat.node_id);
+        }
+    }
+
+    pub(crate) fn change(&mut self, step: Step, now_ms: i64, out: &mut Vec<Effect>) {
+        let (mut records, reply) = step(&self.draft.image);
         if self.draft.is_full() {
             return reply(Err(ErrorCode::RequestTimedOut));
         }
-        let result = self.draft.add(&records);
+        self.sessions.amend(&self.draft.image, &mut records);
+        let story = narrate(&self.draft.image, &records, Cause::Request, now_ms);
+        let result = self
+            .draft
+            .add(&records)
+            .and_then(|()| self.draft.tell(story));
         self.draft.wait(Waiter::Change(reply, result), out);
     }
 
@@ -138,6 +173,9 @@ impl Controller {
         let is_registered = |id| self.draft.image.broker(id).is_some() || origin == Some(id);
         let mut roster = self.draft.roster.clone();
         let result = roster.join(applicant, is_running, is_registered);
+        if let Ok(node_id) = result {
+            self.sessions.on_joined(node_id);
+        }
         self.draft.set_roster(roster);
         self.draft.wait(Waiter::Join(connection, result), out);
     }
@@ -159,24 +197,50 @@ impl Controller {
                 let response = describe(voter, &self.observers, (&request, caller.version), now_ms);
                 out.push(caller.respond(&response));
             }
-            Request::Heartbeat(request) => {
-                let decision = self.sessions.heartbeat(image, &request, caller.connection);
-                match decision.records.is_empty() {
-                    true => out.push(caller.respond(&decision.response)),
-                    false => self.commit(caller, &decision, out),
-                }
-            }
+            Request::Heartbeat(beat) => self.heartbeat(voter, caller, &beat, now_ms, out),
             _ if self.draft.is_full() => out.push(caller.refuse(ErrorCode::RequestTimedOut)),
-            Request::Register(request) => self.register(voter, caller, &request, out),
+            Request::Register(request) => self.register(voter, caller, &request, now_ms, out),
             Request::AlterPartition(request) => {
-                self.commit(caller, &alter_partition(image, &request), out);
+                let (decision, cause) = (
+                    alter_partition(image, &request),
+                    Cause::Leader(request.broker_id),
+                );
+                self.commit(caller, &decision, cause, now_ms, out);
             }
             Request::HttpSessions(request) => {
-                self.commit(caller, &http_sessions::store(image, &request), out);
+                let decision = http_sessions::store(image, &request);
+                self.commit(caller, &decision, Cause::Request, now_ms, out);
             }
             Request::AllocateProducerIds(request) => {
-                self.commit(caller, &grant_producer_ids(image, &request), out);
+                let decision = grant_producer_ids(image, &request);
+                self.commit(caller, &decision, Cause::Request, now_ms, out);
             }
+        }
+    }
+
+    /// A broker sends no heartbeat while it waits for a response. So if that waited for a slow commit, the session would end.
+    fn heartbeat(
+        &mut self,
+        voter: &Voter,
+        caller: Caller,
+        beat: &Heartbeat,
+        now_ms: i64,
+        out: &mut Vec<Effect>,
+    ) {
+        let Decision { records, response } =
+            (self.sessions).heartbeat(&self.draft.image, beat, caller.connection, now_ms);
+        let must_wait = response.should_shut_down && !records.is_empty();
+        let committed = voter.committed.fold.image.at.offset;
+        let response = HeartbeatResponse {
+            response,
+            metadata_offset: beat.report.as_ref().map(|_| committed),
+        };
+        match self.draft.decide(&records, self.sessions.cause(), now_ms) {
+            Ok(()) if must_wait => {
+                (self.draft).wait(Waiter::Request(caller, caller.respond(&response)), out)
+            }
+            Ok(()) => out.push(caller.respond(&response)),
+            Err(code) => out.push(caller.refuse(code)),
         }
     }
 
@@ -185,6 +249,7 @@ impl Controller {
         voter: &Voter,
         caller: Caller,
         request: &BrokerRegistrationRequest,
+        now_ms: i64,
         out: &mut Vec<Effect>,
     ) {
         // A late request from before a wipe would end the registration of the new directory.
@@ -195,11 +260,18 @@ impl Controller {
         }
         let (image, cluster_id) = (&self.draft.image, &voter.options.cluster_id);
         let decision = (self.sessions).register(image, cluster_id, request, caller.connection);
-        self.commit(caller, &decision, out);
+        self.commit(caller, &decision, self.sessions.cause(), now_ms, out);
     }
 
-    fn commit(&mut self, caller: Caller, decision: &Decision<impl Message>, out: &mut Vec<Effect>) {
-        let response = match self.draft.add_many(&decision.records) {
+    fn commit(
+        &mut self,
+        caller: Caller,
+        decision: &Decision<impl Message>,
+        cause: Cause,
+        now_ms: i64,
+        out: &mut Vec<Effect>,
+    ) {
+        let response = match self.draft.decide(&decision.records, cause, now_ms) {
             Ok(()) => caller.respond(&decision.response),
             Err(code) => caller.refuse(code),
         };

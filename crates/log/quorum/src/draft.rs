@@ -6,6 +6,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use mainstem_metadata::control::{Cause, Story, narrate};
 use mainstem_metadata::stream::{RECORDS_PER_BATCH, encode_records, record_batch};
 use mainstem_metadata::{Changed, MetadataImage};
 use mainstem_protocol::ErrorCode;
@@ -25,6 +26,7 @@ pub(crate) enum Waiter {
     Change(Reply, Result<(), ErrorCode>),
     Request(Caller, Effect),
     Join(u64, Result<i32, JoinError>),
+    Log(Vec<String>),
 }
 
 impl Waiter {
@@ -33,6 +35,7 @@ impl Waiter {
             Self::Change(reply, result) => reply(result),
             Self::Request(_, response) => out.push(response),
             Self::Join(connection, result) => out.push(Effect::Joined { connection, result }),
+            Self::Log(lines) => out.push(Effect::Log(lines)),
         }
     }
 
@@ -46,6 +49,7 @@ impl Waiter {
                 let result = Err(JoinError::NotController);
                 out.push(Effect::Joined { connection, result });
             }
+            Self::Log(_) => {}
         }
     }
 }
@@ -135,6 +139,30 @@ impl Draft {
     /// Adds records of which any prefix may be committed alone.
     pub(crate) fn add_many(&mut self, records: &[MetadataRecord]) -> Result<(), ErrorCode> {
         (records.chunks(RECORDS_PER_BATCH)).try_for_each(|some| self.add(some))
+    }
+
+    /// Adds the event of the last decision, and has its lines logged after the commit.
+    pub(crate) fn tell(&mut self, story: Story) -> Result<(), ErrorCode> {
+        self.add(&story.records)?;
+        if let Some(last) = self.slots.back_mut().filter(|_| !story.lines.is_empty()) {
+            last.waiters.push(Waiter::Log(story.lines));
+        }
+        Ok(())
+    }
+
+    /// Like [`Self::add_many`], with the event that tells of the records.
+    pub(crate) fn decide(
+        &mut self,
+        records: &[MetadataRecord],
+        cause: Cause,
+        now_ms: i64,
+    ) -> Result<(), ErrorCode> {
+        if records.is_empty() {
+            return Ok(());
+        }
+        let story = narrate(&self.image, records, cause, now_ms);
+        self.add_many(records)?;
+        self.tell(story)
     }
 
     /// The offset and epoch of the next batch.

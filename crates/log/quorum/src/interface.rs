@@ -32,7 +32,7 @@ pub enum Input {
         from: Uuid,
         bytes: Bytes,
     },
-    /// A peer's Raft connection has closed. If it is the leader, the election starts without waiting for the timeout.
+    /// A peer's connection has closed, and so has its port. Neither an election nor its session waits for the timeout.
     PeerClosed {
         directory: Uuid,
     },
@@ -68,6 +68,8 @@ pub enum Effect {
     Write(Write),
     /// A response with its size, ready for the socket.
     Respond { connection: u64, frame: Bytes },
+    /// Lines for the node's log, about partitions whose change is committed.
+    Log(Vec<String>),
     /// The request can't be decoded, or isn't served.
     Close { connection: u64 },
     /// The node's id, once its seat is committed.

@@ -2,6 +2,8 @@
 
 use core::time::Duration;
 
+use mainstem_metadata::control::SessionTicks;
+
 /// The time between two [`crate::Input::Tick`].
 pub const TICK: Duration = Duration::from_millis(50);
 /// Ticks between Raft's heartbeats.
@@ -18,6 +20,38 @@ pub const APPENDS_IN_FLIGHT_MAX: usize = 64;
 pub const HELD_MESSAGES_MAX: usize = 1_024;
 /// Most peers whose address is known only from their Hello.
 pub const LEARNED_PEERS_MAX: usize = 1_024;
+
+/// Between two heartbeats of a broker, unless `broker.heartbeat.interval.ms` is given.
+pub const HEARTBEAT: Duration = Duration::from_millis(250);
+/// Between two heartbeats of a broker that waits to be let in or out.
+pub const HEARTBEAT_EAGER: Duration = Duration::from_millis(20);
+/// A broker is fenced after this time without a heartbeat, unless `broker.session.timeout.ms` is given.
+pub const SESSION: Duration = Duration::from_millis(1_500);
+/// The rest of a session whose process has ended.
+pub const SESSION_AFTER_CLOSE: Duration = Duration::from_millis(300);
+/// A preferred leader returns after it was in sync for this long.
+pub const BEFORE_PREFERRED: Duration = Duration::from_secs(10);
+/// How long an election waits for further logs, if the best one so far is in doubt.
+pub const FOR_EVIDENCE: Duration = Duration::from_secs(10);
+/// How long the controller holds an observer's Fetch if there is nothing new.
+pub const OBSERVER_WAIT_MS: i32 = 500;
+/// How long a heartbeat or an observer's Fetch may take before the node drops its connection.
+pub const CONTROL_CALL: Duration = Duration::from_secs(3);
+/// A controller with an ailing disk hands over only after this many ticks. By then it knows the other voters' disks.
+pub const TICKS_BEFORE_HAND_OVER: u64 = 20;
+
+/// The controller's timeouts. `returns_leaders` is `auto.leader.rebalance.enable`.
+pub fn session_ticks(session: Duration, returns_leaders: bool) -> SessionTicks {
+    let ticks = |time: Duration| {
+        u32::try_from(time.as_millis().div_ceil(TICK.as_millis())).unwrap_or(u32::MAX)
+    };
+    SessionTicks {
+        session: ticks(session),
+        after_close: ticks(SESSION_AFTER_CLOSE),
+        before_preferred: returns_leaders.then(|| ticks(BEFORE_PREFERRED)),
+        for_evidence: ticks(FOR_EVIDENCE),
+    }
+}
 
 /// The number of voters, and the number if at least that many nodes were listed.
 pub const VOTERS: usize = 3;

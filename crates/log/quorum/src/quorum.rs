@@ -46,11 +46,16 @@ impl Quorum {
         let active = self.controller.as_mut().filter(|it| it.is_active(voter));
         match input {
             Input::Tick => {
-                active.map_or(Ok(()), |controller| controller.tick(voter))?;
+                active.map_or(Ok(()), |controller| controller.tick(voter, now_ms))?;
                 voter.tick();
             }
             Input::Message { from, bytes } => voter.receive(from, bytes, now_ms)?,
-            Input::PeerClosed { directory } => voter.on_peer_closed(directory),
+            Input::PeerClosed { directory } => {
+                voter.on_peer_closed(directory);
+                if let Some(controller) = &mut self.controller {
+                    controller.on_gone(directory);
+                }
+            }
             Input::Written(written) => voter.on_written(written, out),
             Input::HandOver => voter.hand_over(),
             Input::Request { connection, frame } => self.request(connection, frame, now_ms),
@@ -77,7 +82,7 @@ impl Quorum {
                 }
             }
             Input::Change(step) => match active {
-                Some(controller) => controller.change(step, out),
+                Some(controller) => controller.change(step, now_ms, out),
                 None => {
                     let (_, reply) = step(&voter.committed.fold.image);
                     reply(Err(ErrorCode::NotController));

@@ -2,15 +2,15 @@
 
 use bytes::Bytes;
 use mainstem_metadata::METADATA_TOPIC;
+use mainstem_metadata::control::Heartbeat;
 use mainstem_protocol::frame::{RequestHeader, encode_response};
 use mainstem_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
 use mainstem_protocol::messages::{
     AllocateProducerIdsRequest, AllocateProducerIdsResponse, AlterPartitionRequest,
-    AlterPartitionResponse, BrokerHeartbeatRequest, BrokerHeartbeatResponse,
-    BrokerRegistrationRequest, BrokerRegistrationResponse, DescribeQuorumRequest,
-    DescribeQuorumResponse, FetchRequest, FetchResponse, FetchSnapshotRequest,
-    FetchSnapshotResponse, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
-    fetch_response, fetch_snapshot_response,
+    AlterPartitionResponse, BrokerHeartbeatResponse, BrokerRegistrationRequest,
+    BrokerRegistrationResponse, DescribeQuorumRequest, DescribeQuorumResponse, FetchRequest,
+    FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, IncrementalAlterConfigsRequest,
+    IncrementalAlterConfigsResponse, fetch_response, fetch_snapshot_response,
 };
 use mainstem_protocol::{ApiKey, Decoder, ErrorCode, Message, Str, Uuid};
 
@@ -25,7 +25,7 @@ const FETCH_SNAPSHOT_WITH_ENDPOINTS: i16 = 1;
 #[derive(Debug)]
 pub(crate) enum Request {
     Register(BrokerRegistrationRequest),
-    Heartbeat(BrokerHeartbeatRequest),
+    Heartbeat(Heartbeat),
     AlterPartition(AlterPartitionRequest),
     AllocateProducerIds(AllocateProducerIdsRequest),
     HttpSessions(IncrementalAlterConfigsRequest),

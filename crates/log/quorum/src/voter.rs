@@ -36,7 +36,7 @@ struct Unwritten {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Contact {
     tick: u64,
-    /// True if its connection has closed since.
+    /// True if its process has ended since.
     is_closed: bool,
     pub(crate) at_ms: i64,
     /// When it last had every committed entry, or -1.
@@ -141,7 +141,7 @@ impl Voter {
         (self.contact(member)).is_some_and(|it| !it.is_closed && is_recent(it))
     }
 
-    /// The previous leader's node id, and the ticks since its last message. They are `u64::MAX` if its connection has closed.
+    /// The previous leader's node id, and the ticks since its last message. They are `u64::MAX` if its process has ended.
     pub(crate) fn take_predecessor(&mut self) -> Option<(i32, u64)> {
         let id = self.predecessor.take()?;
         let contact = self.contacts.get(&id)?;
@@ -245,7 +245,8 @@ impl Voter {
         });
         let best = others.max_by_key(|voter| {
             let heard = self.contact(voter).map(|contact| contact.tick);
-            (self.is_alive(voter), self.matched(voter), heard)
+            let is_healthy = self.committed.fold.image.ailment(voter.node_id).is_none();
+            (self.is_alive(voter), is_healthy, self.matched(voter), heard)
         });
         // A follower would forward the request to its leader.
         if let Some(best) = best.map(Seat::raft_id).filter(|_| self.leads()) {

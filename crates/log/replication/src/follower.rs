@@ -1,5 +1,6 @@
 //! What a follower asks for, and how it repairs a log that differs from its leader's (KIP-101, KIP-279, KIP-595).
 
+use crate::limits::{FETCH_BYTES_FIRST, FETCH_BYTES_MAX, FETCH_BYTES_MIN, FETCH_TRANSFER_MS};
 use crate::{Ends, EpochEnd};
 
 /// A follower's Fetch of one partition.
@@ -10,6 +11,32 @@ pub struct Fetch {
     pub offset: i64,
     /// The epoch of the follower's last batch.
     pub last_epoch: Option<i32>,
+}
+
+/// How many bytes a follower asks one leader for. It follows the speed of the link.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Appetite(usize);
+
+impl Default for Appetite {
+    fn default() -> Self {
+        Self(FETCH_BYTES_FIRST)
+    }
+}
+
+impl Appetite {
+    pub fn bytes(self) -> usize {
+        self.0
+    }
+
+    /// `transfer_ms` counts from the first byte of the response to its last.
+    pub fn on_response(&mut self, bytes: usize, transfer_ms: u64) {
+        let next = match transfer_ms {
+            slow if slow > FETCH_TRANSFER_MS => bytes.min(self.0) / 2,
+            quick if quick <= FETCH_TRANSFER_MS / 4 => self.0.max(4 * bytes),
+            _ => self.0,
+        };
+        self.0 = next.clamp(FETCH_BYTES_MIN, FETCH_BYTES_MAX);
+    }
 }
 
 /// A change of the follower's log, before it fetches again.

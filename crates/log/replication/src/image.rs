@@ -1,6 +1,7 @@
 //! Reads assignments and brokers from the metadata image.
 
 use mainstem_metadata::control::min_isr;
+use mainstem_metadata::health::Ailment;
 use mainstem_metadata::{MetadataImage, Topic};
 use mainstem_protocol::Uuid;
 
@@ -35,5 +36,9 @@ impl Brokers for MetadataImage {
 
     fn is_active(&self, id: i32) -> bool {
         self.broker(id).is_some_and(|broker| broker.is_active())
+    }
+
+    fn delays_writes(&self, id: i32) -> bool {
+        self.ailment(id).is_some_and(Ailment::delays_writes)
     }
 }

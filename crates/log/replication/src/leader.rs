@@ -1,10 +1,14 @@
 //! A leader's view of its followers: how far they are, and which of them belong in the ISR.
+//!
+//! A follower is a burden if its disk is ailing, or if it alone has held back a commit for seconds. It stays out of the ISR while enough
+//! others are in it: the minimum, and a majority of the replicas.
 
 use std::collections::BTreeMap;
 
 use mainstem_protocol::ErrorCode;
 
 use crate::isr::{Isr, Proposal};
+use crate::limits::{BAR_DOUBLINGS_MAX, BAR_MS, HOLD_BACK_MS_MIN};
 use crate::{Ends, EpochEnd, Fetch};
 
 /// A partition as the metadata image has it.
@@ -28,6 +32,9 @@ pub trait Brokers {
 
     /// True if a broker is neither fenced nor stopping.
     fn is_active(&self, id: i32) -> bool;
+
+    /// True if a broker's disk is slow, full or worse.
+    fn delays_writes(&self, id: i32) -> bool;
 }
 
 /// How a leader responds to a follower's Fetch.
@@ -49,11 +56,29 @@ struct Progress {
     caught_up_ms: Option<i64>,
     /// True if it is about to join the ISR. The high watermark waits for it, or it might never get there.
     is_joining: bool,
+    /// An offset that enough others had while the high watermark waited for this follower, and since when.
+    debt: Option<(i64, i64)>,
+    /// Until when it is a burden for such a debt, and how often that time has doubled.
+    barred: Option<(i64, u32)>,
 }
 
 impl Progress {
     fn has_caught_up_since(&self, time_ms: i64) -> bool {
         self.caught_up_ms >= Some(time_ms)
+    }
+
+    fn is_burden(&self, id: i32, brokers: &impl Brokers, now_ms: i64) -> bool {
+        self.barred.is_some_and(|(until_ms, _)| now_ms < until_ms) || brokers.delays_writes(id)
+    }
+
+    fn bar(&mut self, now_ms: i64) {
+        let memory_ms = BAR_MS << BAR_DOUBLINGS_MAX;
+        let recent = self
+            .barred
+            .filter(|(until_ms, _)| now_ms - until_ms < memory_ms);
+        let doublings = recent.map_or(0, |(_, before)| BAR_DOUBLINGS_MAX.min(before + 1));
+        self.barred = Some((now_ms + (BAR_MS << doublings), doublings));
+        self.debt = None;
     }
 
     fn may_join(&self, id: i32, brokers: &impl Brokers) -> bool {
@@ -69,6 +94,8 @@ pub(crate) struct Leader {
     /// The log end at the election.
     pub(crate) epoch_start: i64,
     min_isr: usize,
+    /// So many members must be left without a follower that is a burden.
+    enough: usize,
     lag_ms_max: i64,
     /// The partition epoch in which the controller waits for the end of a recovery.
     recovers_in: Option<i32>,
@@ -89,6 +116,7 @@ impl Leader {
             epoch: assignment.leader_epoch,
             epoch_start: ends.log_end,
             min_isr: 0,
+            enough: 0,
             lag_ms_max,
             recovers_in: None,
             isr: Isr::new(assignment.isr.clone(), assignment.partition_epoch),
@@ -101,6 +129,7 @@ impl Leader {
     /// Takes an assignment of the same leader epoch.
     pub(crate) fn update(&mut self, assignment: &Assignment, now_ms: i64) {
         self.min_isr = assignment.min_isr.min(assignment.replicas.len());
+        self.enough = self.min_isr.max(assignment.replicas.len() / 2 + 1);
         self.recovers_in = assignment
             .is_recovering
             .then_some(assignment.partition_epoch);
@@ -175,6 +204,13 @@ impl Leader {
         let Some(progress) = self.followers.get_mut(&id) else {
             return;
         };
+        // An earlier run of the broker may have had another disk. The high watermark must not wait while this one copies everything.
+        if progress.broker_epoch != broker_epoch && !self.isr.counts(id) {
+            *progress = Progress {
+                log_start: progress.log_start,
+                ..Progress::default()
+            };
+        }
         // Under steady load a follower never reaches the log end. It is enough to reach that of its previous Fetch.
         let times = progress.fetched.into_iter().chain([(now_ms, ends.log_end)]);
         let reached = times
@@ -218,11 +254,58 @@ impl Leader {
         self.followers.iter().map(lag).collect()
     }
 
+    /// Bars the followers that have held back a commit for too long.
+    pub(crate) fn time_debts(&mut self, ends: &Ends, high_watermark: i64, now_ms: i64) {
+        let members = self.isr.committed().iter();
+        let end = |id| {
+            self.followers
+                .get(id)
+                .map_or(Some(ends.safe_end()), |it| it.end)
+        };
+        let mut reached = Vec::from_iter(members.filter_map(end));
+        reached.sort_unstable_by(|one, other| other.cmp(one));
+        let due = reached
+            .get(self.enough - 1)
+            .copied()
+            .filter(|it| *it > high_watermark);
+        let patience_ms = HOLD_BACK_MS_MIN.max(self.lag_ms_max / 10);
+        for (id, progress) in &mut self.followers {
+            let is_awaited = progress.is_joining || self.isr.counts(*id);
+            // One that hasn't fetched in this epoch holds back everything.
+            let is_owed = |(offset, _): &(i64, i64)| is_awaited && progress.end < Some(*offset);
+            let new = due.map(|offset| (offset, now_ms));
+            progress.debt = progress.debt.filter(is_owed).or(new.filter(is_owed));
+            if (progress.debt).is_some_and(|(_, since_ms)| now_ms - since_ms >= patience_ms) {
+                progress.bar(now_ms);
+            }
+        }
+    }
+
+    /// True if the ISR has enough members that are no burden. The leader may be one itself, if nobody could take over.
+    fn can_spare_burdens(&self, brokers: &impl Brokers, now_ms: i64) -> bool {
+        let is_fit = |id: &&i32| match self.followers.get(id) {
+            Some(progress) => !progress.is_burden(**id, brokers, now_ms),
+            None => !brokers.delays_writes(**id),
+        };
+        self.isr.committed().iter().filter(is_fit).count() >= self.enough
+    }
+
+    /// True if a follower must stay out of the ISR.
+    fn is_spared(&self, id: i32, brokers: &impl Brokers, now_ms: i64) -> bool {
+        let progress = self.followers.get(&id);
+        progress.is_some_and(|it| it.is_burden(id, brokers, now_ms))
+            && self.can_spare_burdens(brokers, now_ms)
+    }
+
     /// Decides again which followers the high watermark waits for.
     pub(crate) fn review(&mut self, brokers: &impl Brokers, now_ms: i64) {
+        let mut followers = self.followers.iter();
+        let spares = followers.any(|(id, it)| it.is_burden(*id, brokers, now_ms))
+            && self.can_spare_burdens(brokers, now_ms);
         for (id, progress) in &mut self.followers {
             progress.is_joining = progress.has_caught_up_since(now_ms - self.lag_ms_max)
-                && progress.may_join(*id, brokers);
+                && progress.may_join(*id, brokers)
+                && !(spares && progress.is_burden(*id, brokers, now_ms));
         }
     }
 
@@ -232,17 +315,22 @@ impl Leader {
         id: i32,
         high_watermark: i64,
         brokers: &impl Brokers,
+        now_ms: i64,
     ) -> Option<Proposal> {
         let progress = self.followers.get(&id)?;
         let has_all = progress.end >= Some(high_watermark.max(self.epoch_start));
-        if self.isr.counts(id) || !has_all || !progress.may_join(id, brokers) {
+        if self.isr.counts(id)
+            || !has_all
+            || !progress.may_join(id, brokers)
+            || self.is_spared(id, brokers, now_ms)
+        {
             return None;
         }
         let members = self.isr.committed().iter().copied().chain([id]);
         self.propose(&Vec::from_iter(members), brokers)
     }
 
-    /// Asks to remove the followers that lag. Any proposal also ends a recovery.
+    /// Asks to remove the followers that lag, and the burdens that it can spare. Any proposal also ends a recovery.
     pub(crate) fn shrink(
         &mut self,
         ends: &Ends,
@@ -254,6 +342,7 @@ impl Leader {
         };
         let mut members = self.isr.committed().to_vec();
         members.retain(|id| self.followers.get(id).is_none_or(is_in_sync));
+        members.retain(|id| !self.is_spared(*id, brokers, now_ms));
         let is_recovering = self.recovers_in == Some(self.isr.partition_epoch());
         match is_recovering || members.len() < self.isr.committed().len() {
             true => self.propose(&members, brokers),

@@ -76,6 +76,11 @@ impl Replica {
         self.high_watermark
     }
 
+    /// That of its role. -1 without one.
+    pub fn leader_epoch(&self) -> i32 {
+        self.leader_epoch
+    }
+
     /// Raises the high watermark as far as the positions allow. Returns it if it has moved. Call it after every other input.
     pub fn advance(&mut self, ends: &Ends) -> Option<i64> {
         let end = match &self.role {
@@ -190,10 +195,11 @@ impl Replica {
             id,
             self.high_watermark,
             brokers,
+            now_ms,
         )))
     }
 
-    /// Looks for followers that lag. Call it every few seconds, and after [`Self::assign`].
+    /// Looks for followers that lag. Call it every [`crate::limits::REVIEW_MS`], and after [`Self::assign`].
     pub fn tick(
         &mut self,
         (ends, brokers): (&Ends, &impl Brokers),
@@ -202,6 +208,7 @@ impl Replica {
         let Role::Leader(leader) = &mut self.role else {
             return None;
         };
+        leader.time_debts(ends, self.high_watermark, now_ms);
         leader.review(brokers, now_ms);
         leader.shrink(ends, brokers, now_ms)
     }
@@ -267,11 +274,6 @@ impl Replica {
             offset: ends.log_end,
             last_epoch,
         })
-    }
-
-    /// False if the role or the log has changed since a Fetch was sent. Its response must then be dropped.
-    pub fn awaits(&self, sent: &Fetch, ends: &Ends, last_epoch: Option<i32>) -> bool {
-        self.fetch(ends, last_epoch).as_ref() == Some(sent)
     }
 
     /// Takes the leader's high watermark, after the batches of a response are appended.

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use mainstem_protocol::frame::{decode_response_header, encode_request};
 use mainstem_protocol::{Decoder, Message, Request};
+use mainstem_quorum::limits::CONTROL_CALL;
 
-use crate::limits::CALL_MS_MAX;
 use crate::schedule::{Host, Packet, Schedule};
 use crate::stop::Stop;
 
@@ -14,7 +14,8 @@ pub(crate) struct Line {
     server: Host,
     pub(crate) connection: u64,
     correlation_id: i32,
-    deadline_ms: Option<i64>,
+    /// When the request in flight was sent.
+    pub(crate) sent_ms: Option<i64>,
 }
 
 impl Line {
@@ -24,21 +25,26 @@ impl Line {
             server,
             connection: schedule.connect(client),
             correlation_id: 0,
-            deadline_ms: None,
+            sent_ms: None,
         }
     }
 
     /// True if a request may be sent. A line that has timed out, or leads to another node than `server`, reconnects first.
     pub(crate) fn is_free(&mut self, server: Host, schedule: &mut Schedule) -> bool {
         if self.is_late(schedule) || self.server != server {
-            self.close(schedule);
-            *self = Self::new(self.client, server, schedule);
+            self.reset(server, schedule);
         }
-        self.deadline_ms.is_none()
+        self.sent_ms.is_none()
+    }
+
+    /// Closes the connection, and opens another one.
+    pub(crate) fn reset(&mut self, server: Host, schedule: &mut Schedule) {
+        self.close(schedule);
+        *self = Self::new(self.client, server, schedule);
     }
 
     pub(crate) fn is_late(&self, schedule: &Schedule) -> bool {
-        self.deadline_ms.is_some_and(|it| it <= schedule.now_ms)
+        (self.sent_ms).is_some_and(|it| schedule.now_ms - it >= CONTROL_CALL.as_millis() as i64)
     }
 
     pub(crate) fn close(&self, schedule: &mut Schedule) {
@@ -46,7 +52,7 @@ impl Line {
     }
 
     pub(crate) fn send(&mut self, packet: Packet, schedule: &mut Schedule) {
-        self.deadline_ms = Some(schedule.now_ms + CALL_MS_MAX);
+        self.sent_ms = Some(schedule.now_ms);
         schedule.send(self.client, self.server, packet);
     }
 
@@ -61,7 +67,7 @@ impl Line {
 
     /// Frees the line. Returns false if nothing was in flight.
     pub(crate) fn finish(&mut self) -> bool {
-        self.deadline_ms.take().is_some()
+        self.sent_ms.take().is_some()
     }
 
     /// `None` for a response that is repeated or late.

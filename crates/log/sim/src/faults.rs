@@ -1,10 +1,10 @@
 //! The faults that strike a cluster, and how often.
 
-use mainstem_metadata::control::alter_partition_reassignments;
-use mainstem_protocol::messages::AlterPartitionReassignmentsRequest;
+use mainstem_metadata::control::{alter_partition_reassignments, elect_leaders};
 use mainstem_protocol::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,
 };
+use mainstem_protocol::messages::{AlterPartitionReassignmentsRequest, ElectLeadersRequest};
 use mainstem_quorum::Input;
 
 use crate::limits::{PARTITIONS, REPLICAS, TOPIC};
@@ -28,12 +28,23 @@ pub(crate) enum Strike {
     Isolate,
     /// The node's Raft connections close, though it is alive.
     FalseAlarm,
+    ResetConnections,
+    /// Its syncs take 2 s.
+    SlowDisk,
+    FillDisk,
+    /// It copies records more slowly than clients write them.
+    NarrowLink,
+    Delay,
+    WrongClock,
+    /// Only a healthy cluster gets it, because it takes a copy away.
+    Damage,
+    /// Also cures all machines.
     MendLinks,
     ChangeWeather,
 }
 
 /// Each with its weight.
-const STRIKES: [(Strike, u32); 13] = [
+const STRIKES: [(Strike, u32); 19] = [
     (Strike::Kill, 3),
     (Strike::PowerCut, 3),
     (Strike::PowerCutSoon, 4),
@@ -45,7 +56,13 @@ const STRIKES: [(Strike, u32); 13] = [
     (Strike::CutOneWay, 3),
     (Strike::Isolate, 3),
     (Strike::FalseAlarm, 1),
-    (Strike::MendLinks, 8),
+    (Strike::ResetConnections, 1),
+    (Strike::SlowDisk, 1),
+    (Strike::FillDisk, 1),
+    (Strike::NarrowLink, 1),
+    (Strike::Delay, 1),
+    (Strike::WrongClock, 1),
+    (Strike::MendLinks, 10),
     (Strike::ChangeWeather, 3),
 ];
 
@@ -68,6 +85,18 @@ pub(crate) fn weather(schedule: &mut Schedule) -> Weather {
         late: rate(),
         slow_sync: rate(),
     }
+}
+
+/// What an operator asks for when a partition has no leader, and no replica is known to be complete.
+pub(crate) fn unclean_election() -> Input {
+    let request = ElectLeadersRequest {
+        election_type: 1,
+        topic_partitions: None,
+        ..ElectLeadersRequest::default()
+    };
+    Input::Change(Box::new(move |image| {
+        (elect_leaders(image, &request).records, Box::new(drop))
+    }))
 }
 
 /// Moves a partition to any three of so many nodes, or cancels its move.

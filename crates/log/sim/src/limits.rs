@@ -2,7 +2,7 @@
 
 use mainstem_storage::TailOptions;
 
-pub(crate) const NODES_MAX: usize = 5;
+pub(crate) const NODES_MAX: usize = 6;
 pub(crate) const TOPIC: &str = "orders";
 pub(crate) const PARTITIONS: i32 = 3;
 pub(crate) const REPLICAS: usize = 3;
@@ -13,14 +13,16 @@ pub(crate) const CLUSTER_ID: &str = "simulated";
 pub(crate) const TICK_MS: i64 = 50;
 pub(crate) const FAULTS_MS: i64 = 25_000;
 /// How long the cluster may take to heal, and then to become equal.
-pub(crate) const HEALING_MS_MAX: i64 = 30_000;
-pub(crate) const HEARTBEAT_MS: i64 = 250;
-pub(crate) const OBSERVER_WAIT_MS: i32 = 500;
-pub(crate) const CALL_MS_MAX: i64 = 800;
+pub(crate) const HEALING_MS_MAX: i64 = 60_000;
+/// How long one node is sick, and when it must have stepped aside.
+pub(crate) const SICKNESS_MS: i64 = 14_000;
+pub(crate) const SETTLED_MS: i64 = 10_000;
+/// How often a node without a controller asks all nodes.
+pub(crate) const SEARCH_MS: i64 = 200;
 /// A follower with nothing to fetch asks again after this time, and repeats a lost Fetch after twice that.
 pub(crate) const IDLE_FETCH_MS: i64 = 150;
-/// The replicas' clock runs this much faster, so that a follower that lags leaves the ISR within 1.5 s.
-pub(crate) const REPLICA_CLOCK: i64 = 20;
+/// `replica.lag.time.max.ms` in every other run. With the default, no ISR would fall below its minimum within [`FAULTS_MS`].
+pub(crate) const SHORT_LAG_MS: i64 = 1_500;
 /// Small, so that a snapshot takes several requests.
 pub(crate) const FETCH_BYTES: i32 = 700;
 /// Small, so that logs have several segments.

@@ -6,35 +6,21 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use mainstem_protocol::batch::{BatchHeader, batches};
+use mainstem_replication::Checkpoint;
 use mainstem_storage::disk::MemDisk;
 use mainstem_storage::{Log, LogConfig, OpenError, OpenMode, Repair, StoredJournal};
 
 use crate::limits::{DATA_DIR, SEGMENT_BYTES, TOPIC};
 use crate::stop::{Stop, ensure};
 
-/// A replica's lines in the checkpoint files of its node.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Checkpoint {
-    pub(crate) log_start: i64,
-    pub(crate) recovery_point: i64,
-    pub(crate) high_watermark: i64,
-}
-
-impl Checkpoint {
-    pub(crate) fn lower_to(&mut self, ceiling: i64) {
-        self.recovery_point = self.recovery_point.min(ceiling);
-        self.high_watermark = self.high_watermark.min(ceiling);
-    }
-}
-
-/// Replays the journal into the logs that `stored` knows. Returns how many batches only the journal had.
+/// Replays the journal into the logs that `stored` knows. Returns how many batches only the journal had, and whether durable ones are lost.
 pub(crate) fn replay(
     disk: &MemDisk,
     stored: impl Fn(i32) -> Option<Checkpoint> + Sync,
-) -> Result<u64, Stop> {
+) -> Result<(u64, bool), Stop> {
     let found = StoredJournal::find(Arc::new(disk.clone()), Path::new(DATA_DIR));
     let Some(mut journal) = found.map_err(Stop::disk)? else {
-        return Ok(0);
+        return Ok((0, false));
     };
     let open = |(_, index)| {
         stored(index)
@@ -42,12 +28,17 @@ pub(crate) fn replay(
             .transpose()
     };
     let logs = journal.replay(open, 1, 0).map_err(Stop::disk)?;
+    let has_lost = logs.values().any(|it| it.has_lost_data);
+    journal.remove().map_err(Stop::disk)?;
+    Ok((logs.values().map(|it| it.restored).sum(), has_lost))
+}
+
+pub(crate) fn check_whole(has_lost: bool) -> Result<(), Stop> {
     ensure!(
-        !logs.values().any(|it| it.has_lost_data),
+        !has_lost,
         "a power cut would lose durable records that the journal needs"
     );
-    journal.remove().map_err(Stop::disk)?;
-    Ok(logs.values().map(|it| it.restored).sum())
+    Ok(())
 }
 
 fn recover(
@@ -62,6 +53,7 @@ fn recover(
     let mode = OpenMode {
         recovery_point: stored.recovery_point,
         log_start: stored.log_start,
+        keeps_cuts: true,
         ..OpenMode::default()
     };
     let dir = Path::new(DATA_DIR).join(format!("{TOPIC}-{index}"));

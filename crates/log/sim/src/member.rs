@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use mainstem_metadata::METADATA_TOPIC;
-use mainstem_metadata::control::{Registration, registration_request};
+use mainstem_metadata::control::{
+    Heartbeat, Registration, ReplicaReport, Report, registration_request,
+};
 use mainstem_metadata::stream::{Fold, SnapshotId};
 use mainstem_protocol::batch::batches;
 use mainstem_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
@@ -15,17 +17,16 @@ use mainstem_protocol::messages::{
 };
 use mainstem_protocol::{ErrorCode, RecordBatches, Str, Uuid};
 use mainstem_quorum::JoinError;
-use mainstem_replication::{Altered, Proposal};
+use mainstem_quorum::limits::{HEARTBEAT, HEARTBEAT_EAGER, OBSERVER_WAIT_MS};
+use mainstem_replication::{Altered, Assignment, Checkpoint, Proposal, Sighting};
 
 use crate::calls::Line;
 use crate::history::History;
-use crate::limits::{
-    CLUSTER_ID, FETCH_BYTES, HEARTBEAT_MS, NODES_MAX, OBSERVER_WAIT_MS, PARTITIONS, TOPIC,
-};
-use crate::log_files::Checkpoint;
+use crate::limits::{CLUSTER_ID, FETCH_BYTES, PARTITIONS, TOPIC};
 use crate::replicas::Local;
 use crate::schedule::{Host, Packet, Schedule};
 use crate::stop::{Stop, ensure};
+use crate::vitals::Vitals;
 
 /// What a broker keeps in its small files. They are lost only with the whole disk.
 #[derive(Clone, Debug)]
@@ -34,6 +35,8 @@ pub(crate) struct Identity {
     pub(crate) node_id: Option<i32>,
     pub(crate) broker_epoch: Option<i64>,
     pub(crate) checkpoints: [Checkpoint; PARTITIONS as usize],
+    /// True if a bit was flipped in its logs. The controller may then take them for more complete than they are.
+    pub(crate) is_damaged: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,6 +60,13 @@ pub(crate) struct Member {
     pub(crate) locals: BTreeMap<i32, Local>,
     /// The node that it takes for the controller.
     controller: Host,
+    /// The newest epoch of a controller that it has found.
+    controller_epoch: i32,
+    /// True after a refusal or a timeout, until it has found a controller.
+    is_searching: bool,
+    /// Where its voter last saw the leader.
+    leader: Option<Host>,
+    pub(crate) vitals: Vitals,
     observer: Line,
     /// For Join, then registration, then heartbeats.
     session: Line,
@@ -82,6 +92,10 @@ impl Member {
             fold: Fold::default(),
             locals,
             controller: host,
+            controller_epoch: 0,
+            is_searching: true,
+            leader: None,
+            vitals: Vitals::new(schedule.now_ms),
             observer: Line::new(host, host, schedule),
             session: Line::new(host, host, schedule),
             isr: Line::new(host, host, schedule),
@@ -127,9 +141,15 @@ impl Member {
     /// Sends the requests that are due. `leader` is where this node's voter sees the leader.
     pub(crate) fn tick(&mut self, leader: Option<Host>, schedule: &mut Schedule) {
         if self.session.is_late(schedule) || self.observer.is_late(schedule) {
-            self.try_another(schedule);
+            self.is_searching = true;
         }
-        self.controller = leader.unwrap_or(self.controller);
+        if std::mem::replace(&mut self.leader, leader) != leader {
+            self.controller = leader.unwrap_or(self.controller);
+        }
+        let is_overdue = |sent_ms| self.vitals.health.is_overdue(sent_ms, schedule.now_ms);
+        if self.is_searching || self.session.sent_ms.is_some_and(is_overdue) {
+            self.vitals.search(self.host, schedule);
+        }
         if self.session.is_free(self.controller, schedule) {
             self.keep_session(schedule);
         }
@@ -137,6 +157,10 @@ impl Member {
         let Some((broker_id, broker_epoch)) = self.broker() else {
             return;
         };
+        let voters = self.fold.quorum.voters.iter();
+        let voters =
+            Vec::from_iter(voters.filter_map(|it| schedule.hosts.get(&it.voter_id).copied()));
+        self.vitals.survey(self.host, &voters, schedule);
         if self.isr.is_free(self.controller, schedule) {
             self.alter_partitions((broker_id, broker_epoch), schedule);
         }
@@ -149,8 +173,39 @@ impl Member {
         }
     }
 
-    fn try_another(&mut self, schedule: &mut Schedule) {
-        self.controller = schedule.pick(schedule.hosts.len().min(NODES_MAX));
+    /// `epoch` is that of the sender, if it is the active controller.
+    pub(crate) fn on_probed(&mut self, from: Host, sighting: Sighting, epoch: Option<i32>) {
+        self.vitals.on_sighting(from, sighting);
+        let is_wanted = |it: &i32| self.is_searching || *it > self.controller_epoch;
+        if let Some(epoch) = epoch.filter(is_wanted) {
+            (self.controller, self.controller_epoch, self.is_searching) = (from, epoch, false);
+        }
+    }
+
+    pub(crate) fn reset_connections(&mut self, schedule: &mut Schedule) {
+        self.session.reset(self.controller, schedule);
+        self.observer.reset(self.controller, schedule);
+        // A new connection takes a few round trips.
+        self.next_heartbeat_ms = schedule.now_ms + schedule.below(600);
+    }
+
+    fn report(&self, schedule: &Schedule) -> Report {
+        let image = &self.fold.image;
+        let replicas = self.locals.iter().filter_map(|(index, local)| {
+            let topic = image.topic(TOPIC)?;
+            let role = Assignment::of(image, (topic, *index), (self.id(), self.incarnation))?;
+            role.leader.is_none().then(|| ReplicaReport {
+                partition: (topic.id, *index),
+                leader_epoch: role.leader_epoch,
+                log: Some(local.real.log_end()),
+            })
+        });
+        Report {
+            ailment: self.vitals.health.disk_ailment(),
+            clock_ms: schedule.clock_ms(self.host),
+            replicas: replicas.collect(),
+            ..Report::default()
+        }
     }
 
     fn keep_session(&mut self, schedule: &mut Schedule) {
@@ -165,7 +220,8 @@ impl Member {
                     want_shut_down: self.phase != Phase::Serving,
                     ..BrokerHeartbeatRequest::default()
                 };
-                self.session.call(&request, schedule);
+                let report = Some(self.report(schedule));
+                self.session.call(&Heartbeat { request, report }, schedule);
             }
         } else if self.phase == Phase::Joining {
             let join = Packet::Join(self.session.connection, directory, node_id);
@@ -195,7 +251,7 @@ impl Member {
         }
         self.session.finish();
         match result {
-            Err(JoinError::NotController) => self.try_another(schedule),
+            Err(JoinError::NotController) => self.is_searching = true,
             Err(error) => return Err(Stop::violation(error)),
             Ok(id) => {
                 let is_own = *schedule.hosts.entry(id).or_insert(self.host) == self.host;
@@ -233,7 +289,7 @@ impl Member {
         };
         match code.map(ErrorCode::from_code) {
             None | Some(ErrorCode::DuplicateBrokerRegistration | ErrorCode::SnapshotNotFound) => {}
-            Some(ErrorCode::NotController) => self.try_another(schedule),
+            Some(ErrorCode::NotController) => self.is_searching = true,
             // A late registration of an earlier incarnation has replaced this one.
             Some(ErrorCode::StaleBrokerEpoch) => return Err(Stop::Exit("its epoch is stale")),
             Some(ErrorCode::None) if connection == self.observer.connection => {
@@ -258,14 +314,18 @@ impl Member {
             }
             return Ok(response.map(|response| response.error_code));
         }
-        let response = self.session.response::<BrokerHeartbeatRequest>(frame)?;
-        if let Some(done) = response.as_ref().filter(|it| it.error_code == 0) {
-            self.next_heartbeat_ms = now_ms + HEARTBEAT_MS;
-            if done.should_shut_down {
+        let sent_ms = self.session.sent_ms.unwrap_or(now_ms);
+        let answer = self.session.response::<Heartbeat>(frame)?;
+        if let Some(done) = answer.as_ref().filter(|it| it.response.error_code == 0) {
+            self.vitals.health.on_heard(done, sent_ms, now_ms);
+            let is_eager = done.response.is_fenced || self.phase == Phase::Stopping;
+            let pause = if is_eager { HEARTBEAT_EAGER } else { HEARTBEAT };
+            self.next_heartbeat_ms = now_ms + pause.as_millis() as i64;
+            if done.response.should_shut_down {
                 self.phase = Phase::Released;
             }
         }
-        Ok(response.map(|response| response.error_code))
+        Ok(answer.map(|it| it.response.error_code))
     }
 
     fn observe(&mut self, schedule: &mut Schedule) {
@@ -373,7 +433,7 @@ impl Member {
     fn alter_partitions(&mut self, (broker_id, broker_epoch): (i32, i64), schedule: &mut Schedule) {
         let pending = self.locals.iter();
         let pending =
-            pending.filter_map(|(index, it)| Some((*index, it.replica.proposal()?.clone())));
+            pending.filter_map(|(index, it)| Some((*index, it.real.replica.proposal()?.clone())));
         self.proposals = pending.collect();
         let topic = self.fold.image.topic(TOPIC);
         let Some(topic) = topic.filter(|_| !self.proposals.is_empty()) else {
@@ -401,7 +461,7 @@ impl Member {
         let results = response.topics.into_iter().flat_map(|it| it.partitions);
         for (result, (index, sent)) in results.zip(&self.proposals) {
             if let Some(local) = self.locals.get_mut(index) {
-                local.replica.on_altered(sent, &Altered::from(result));
+                local.real.replica.on_altered(sent, &Altered::from(result));
             }
         }
         // A deposed controller may not know the broker's epoch yet. Only a heartbeat decides that.

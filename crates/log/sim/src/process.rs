@@ -5,10 +5,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use mainstem_metadata::MetadataImage;
-use mainstem_metadata::control::{SessionTicks, TopicDefaults, create_topics};
+use mainstem_metadata::control::{TopicDefaults, create_topics};
 use mainstem_protocol::Uuid;
 use mainstem_protocol::messages::{CreateTopicsRequest, create_topics_request::CreatableTopic};
+use mainstem_quorum::limits::{SESSION, session_ticks};
 use mainstem_quorum::{Effect, Input, Options, Quorum, Seat, Store, Write};
+use mainstem_replication::limits::REVIEW_MS;
+use mainstem_replication::{Sighting, State};
 use mainstem_storage::Tails;
 use mainstem_storage::disk::MemDisk;
 use mainstem_storage::journal::{Group, Journal, JournalOptions};
@@ -21,16 +24,10 @@ use crate::log_files;
 use crate::member::{Identity, Member, Phase};
 use crate::replicas::Local;
 use crate::schedule::{
-    Event, Fetched, Host, Packet, Schedule, Timer, address_of, client_of, host_at,
+    Event, Fetched, Host, Packet, ReplicaFetch, Schedule, Timer, address_of, client_of, host_at,
 };
 use crate::shared::Shared;
 use crate::stop::Stop;
-
-const SESSIONS: SessionTicks = SessionTicks {
-    session: 30,
-    after_close: 6,
-    before_preferred: 40,
-};
 
 #[derive(Debug)]
 pub(crate) struct Process {
@@ -48,13 +45,14 @@ pub(crate) struct Process {
     /// The history has seen the metadata below this offset.
     checked: i64,
     is_flush_due: bool,
+    next_review_ms: i64,
 }
 
 impl Process {
     pub(crate) fn start(
         host: Host,
         disk: &MemDisk,
-        identity: Identity,
+        mut identity: Identity,
         shared: &mut Shared,
     ) -> Result<Self, Stop> {
         let (data_dir, schedule) = (Path::new(DATA_DIR), &mut shared.schedule);
@@ -63,12 +61,15 @@ impl Process {
             directory: identity.directory,
             cluster_id: CLUSTER_ID.to_owned(),
             seed: schedule.dice.bits(),
-            sessions: SESSIONS,
+            sessions: session_ticks(SESSION, true),
         };
         let mut quorum = Quorum::new(options, stored).map_err(Stop::violation)?;
         quorum.set_snapshot_entries(shared.snapshot_entries);
         let stored = |index| identity.checkpoints.get(index as usize).copied();
-        shared.history.restored += log_files::replay(disk, stored)?;
+        let (restored, has_lost) = log_files::replay(disk, stored)?;
+        log_files::check_whole(has_lost && !identity.is_damaged)?;
+        identity.broker_epoch.take_if(|_| has_lost);
+        shared.history.restored += restored;
         let options = JournalOptions {
             file_bytes: JOURNAL_FILE_BYTES,
             files_max: JOURNAL_FILES,
@@ -83,12 +84,13 @@ impl Process {
         let (mut locals, has_journal) = (BTreeMap::new(), !schedule.happens(4));
         let tails = Arc::new(Tails::new(TAILS));
         for (index, stored) in (0..).zip(identity.checkpoints) {
-            let mut local = Local::open(disk.clone(), index, stored)?;
+            let mut local = Local::open(disk.clone(), index, stored, shared.lag_ms_max)?;
             if has_journal {
-                let joined = (local.log).join_journal(journal.clone(), (Uuid::default(), index));
+                let joined =
+                    (local.real.log).join_journal(journal.clone(), (Uuid::default(), index));
                 joined.map_err(Stop::disk)?;
             }
-            (local.log).join_tails(tails.clone(), (Uuid::default(), index));
+            (local.real.log).join_tails(tails.clone(), (Uuid::default(), index));
             locals.insert(index, local);
         }
         let mut process = Self {
@@ -103,6 +105,7 @@ impl Process {
             greeted: BTreeSet::new(),
             checked: 0,
             is_flush_due: false,
+            next_review_ms: 0,
         };
         process.set(1, Timer::Tick, schedule);
         shared.history.has_changed = true;
@@ -115,8 +118,24 @@ impl Process {
         schedule.after(delay_ms, self.host, Event::Timer { run, timer });
     }
 
+    /// Sets a timer for the end of a sync.
+    fn set_after_sync(&mut self, timer: Timer, schedule: &mut Schedule) {
+        self.member.vitals.busy.insert(timer, schedule.now_ms);
+        self.set(schedule.sync_ms(self.host), timer, schedule);
+    }
+
     pub(crate) fn on_timer(&mut self, timer: Timer, shared: &mut Shared) -> Result<(), Stop> {
+        self.member.vitals.busy.remove(&timer);
         match timer {
+            Timer::Probed => {
+                self.member.vitals.health.on_probed(shared.schedule.now_ms);
+                Ok(())
+            }
+            Timer::Checkpointed(index) => {
+                let local = self.member.locals.get_mut(&index);
+                local.map_or(Ok(()), |it| it.finish_repair(shared))?;
+                self.run_replica(index, shared)
+            }
             Timer::Tick => self.tick(shared),
             Timer::Flush => {
                 self.is_flush_due = false;
@@ -126,7 +145,7 @@ impl Process {
                 let write = self.writes.pop_front().expect("a write has set the timer");
                 let written = self.store.write(write).map_err(Stop::disk)?;
                 if !self.writes.is_empty() {
-                    self.set(shared.schedule.sync_ms(), timer, &mut shared.schedule);
+                    self.set_after_sync(timer, &mut shared.schedule);
                 }
                 self.tell(Input::Written(written), shared)
             }
@@ -170,6 +189,10 @@ impl Process {
             Packet::Joined(connection, result) => {
                 return self.member.on_joined(connection, result, schedule);
             }
+            Packet::Probe | Packet::Probed(..) => {
+                self.on_probe(from, &packet, schedule);
+                return Ok(());
+            }
             Packet::Response(connection, frame) => {
                 return (self.member).on_response((connection, &frame), schedule, history);
             }
@@ -181,26 +204,55 @@ impl Process {
                 }
                 return self.run_replica(request.partition, shared);
             }
-            Packet::Fetched(sent, fetched) => {
-                // A follower's records are durable when it fetches. Only a sync for another reason can overlap a truncation.
-                if matches!(fetched, Fetched::Diverging(_)) && schedule.happens(2) {
-                    self.sync(sent.partition, schedule);
-                }
-                // A response can't outlive the connection of its request.
-                if self.member.broker() == Some((sent.follower, sent.broker_epoch))
-                    && let Some(local) = self.member.locals.get_mut(&sent.partition)
-                {
-                    local.on_fetched(&sent, fetched, shared)?;
-                }
-                return self.run_replica(sent.partition, shared);
-            }
+            Packet::Fetched(sent, fetched) => return self.on_fetched(&sent, fetched, shared),
         };
         self.tell(input, shared)
     }
 
+    fn on_probe(&mut self, from: Host, packet: &Packet, schedule: &mut Schedule) {
+        if let Packet::Probed(sighting, epoch) = *packet {
+            return self.member.on_probed(from, sighting, epoch);
+        }
+        let is_led =
+            self.member.broker().is_some() && self.member.vitals.health.is_led(schedule.now_ms);
+        let sighting = if is_led {
+            Sighting::Led
+        } else {
+            Sighting::Leaderless
+        };
+        let epoch = self.quorum.is_active().then(|| self.quorum.epoch());
+        schedule.send(self.host, from, Packet::Probed(sighting, epoch));
+    }
+
+    fn on_fetched(
+        &mut self,
+        sent: &ReplicaFetch,
+        fetched: Fetched,
+        shared: &mut Shared,
+    ) -> Result<(), Stop> {
+        let (index, schedule) = (sent.partition, &mut shared.schedule);
+        // A follower's records are durable when it fetches. Only a sync for another reason can overlap a truncation.
+        if matches!(fetched, Fetched::Diverging(_)) && schedule.happens(2) {
+            self.sync(index, schedule);
+        }
+        // A response can't outlive the connection of its request.
+        if self.member.broker() == Some((sent.follower, sent.broker_epoch))
+            && let Some(local) = self.member.locals.get_mut(&index)
+            && local.on_fetched(self.host, &sent.fetch, fetched, schedule)?
+        {
+            match schedule.happens(2) {
+                true => local.finish_repair(shared)?,
+                false => self.set_after_sync(Timer::Checkpointed(index), schedule),
+            }
+        }
+        self.run_replica(index, shared)
+    }
+
     /// Passes an input to the quorum. Sometimes further inputs follow before its effects are taken.
     pub(crate) fn tell(&mut self, input: Input, shared: &mut Shared) -> Result<(), Stop> {
-        let handled = self.quorum.handle(input, shared.schedule.now_ms);
+        let handled = self
+            .quorum
+            .handle(input, shared.schedule.clock_ms(self.host));
         handled.map_err(Stop::violation)?;
         if !self.is_flush_due && shared.schedule.happens(8) {
             self.is_flush_due = true;
@@ -218,7 +270,7 @@ impl Process {
 
     fn flush(&mut self, shared: &mut Shared) -> Result<(), Stop> {
         let (host, schedule) = (self.host, &mut shared.schedule);
-        let effects = self.quorum.effects(schedule.now_ms);
+        let effects = self.quorum.effects(schedule.clock_ms(host));
         let effects = effects.map_err(Stop::violation)?;
         let elections = shared.history.elections();
         (shared.history).check_voter(&self.quorum, &mut self.checked)?;
@@ -240,10 +292,11 @@ impl Process {
                 Effect::Joined { connection, result } => {
                     (client_of(connection), Packet::Joined(connection, result))
                 }
+                Effect::Log(_) => continue,
                 Effect::Close { .. } => return Err(Stop::violation("a valid request was dropped")),
                 Effect::Write(write) => {
                     if self.writes.is_empty() {
-                        self.set(schedule.sync_ms(), Timer::Written, schedule);
+                        self.set_after_sync(Timer::Written, schedule);
                     }
                     self.writes.push_back(write);
                     continue;
@@ -263,6 +316,9 @@ impl Process {
         let is_active = self.quorum.is_active();
         let leader = self.quorum.leader().map(|seat| host_at(&seat.address));
         self.member.tick(leader, schedule);
+        if self.member.vitals.look_at_disk(self.host, schedule) {
+            self.set(schedule.sync_ms(self.host), Timer::Probed, schedule);
+        }
         self.tell(Input::Tick, shared)?;
         if self.member.phase == Phase::Released {
             self.tell(Input::HandOver, shared)?;
@@ -280,10 +336,24 @@ impl Process {
                 self.tell(change, shared)?;
             }
         }
+        self.tick_replicas(shared)
+    }
+
+    fn tick_replicas(&mut self, shared: &mut Shared) -> Result<(), Stop> {
+        let now_ms = shared.schedule.now_ms;
+        let is_review_due = now_ms >= self.next_review_ms;
+        if is_review_due {
+            self.next_review_ms = now_ms + REVIEW_MS;
+        }
+        let is_out = matches!(self.member.vitals.health.state(None), State::Out(_));
+        let takes_writes =
+            shared.has_load && !is_out && !shared.schedule.conditions[self.host].is_full;
         for index in 0..PARTITIONS {
             if let Some(local) = self.member.locals.get_mut(&index) {
-                local.tick(&self.member.fold.image, shared.schedule.now_ms);
-                if shared.has_load && shared.schedule.happens(3) {
+                if is_review_due {
+                    local.real.tick(&self.member.fold.image, now_ms);
+                }
+                if takes_writes && shared.schedule.happens(3) {
                     local.produce(shared)?;
                 }
                 if shared.schedule.happens(20) {
@@ -312,11 +382,7 @@ impl Process {
             && let Some(group) = self.journal.take_group()
         {
             self.group = Some(group);
-            self.set(
-                shared.schedule.sync_ms(),
-                Timer::Journaled,
-                &mut shared.schedule,
-            );
+            self.set_after_sync(Timer::Journaled, &mut shared.schedule);
         }
         Ok(())
     }
@@ -329,7 +395,7 @@ impl Process {
         }
         for ((_, index), receipt) in receipts {
             if let Some(local) = self.member.locals.get_mut(&index) {
-                local.log.on_journaled(receipt);
+                local.real.log.on_journaled(receipt);
             }
             self.run_replica(index, shared)?;
         }
@@ -339,7 +405,7 @@ impl Process {
     fn sync(&mut self, index: i32, schedule: &mut Schedule) {
         let local = self.member.locals.get_mut(&index);
         if local.is_some_and(Local::start_sync) {
-            self.set(schedule.sync_ms(), Timer::Synced(index), schedule);
+            self.set_after_sync(Timer::Synced(index), schedule);
         }
     }
 }

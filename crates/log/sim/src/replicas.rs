@@ -1,15 +1,18 @@
-//! Drives one real replica and its log: roles, appends, syncs, and both sides of a follower's Fetch.
+//! Drives the broker's own [`LocalReplica`]: roles, appends, syncs, and both sides of a follower's Fetch.
 
 use mainstem_metadata::MetadataImage;
 use mainstem_protocol::{ErrorCode, Uuid};
-use mainstem_replication::{Assignment, Change, Ends, EpochEnd, Repair, Replica, Safety, Served};
+use mainstem_replication::{
+    Assignment, Change, Checkpoint, Fetch, FollowError, Follower, LocalReplica, Mismatch, Plan,
+    Repair, Replica, Served, Start,
+};
 use mainstem_storage::disk::MemDisk;
-use mainstem_storage::{AppendError, Log, SyncTicket, validate_fetched};
+use mainstem_storage::{AppendError, SyncTicket, validate_fetched};
 
 use crate::clients::{Client, append_plain};
 use crate::history::History;
-use crate::limits::{FETCH_BYTES, IDLE_FETCH_MS, REPLICA_CLOCK, TOPIC, TRIAL_CUTS};
-use crate::log_files::{self, Checkpoint};
+use crate::limits::{FETCH_BYTES, IDLE_FETCH_MS, TOPIC, TRIAL_CUTS};
+use crate::log_files;
 use crate::schedule::{Fetched, Host, Packet, ReplicaFetch, Schedule};
 use crate::shared::Shared;
 use crate::stop::{Stop, ensure};
@@ -17,8 +20,8 @@ use crate::stop::{Stop, ensure};
 #[derive(Debug)]
 pub(crate) struct Local {
     index: i32,
-    pub(crate) log: Log,
-    pub(crate) replica: Replica,
+    pub(crate) real: LocalReplica,
+    lag_ms_max: i64,
     pub(crate) stored: Checkpoint,
     disk: MemDisk,
     /// Only a leader has one.
@@ -28,25 +31,38 @@ pub(crate) struct Local {
     leader: Option<i32>,
     next_fetch_ms: i64,
     ticket: Option<SyncTicket>,
+    /// A repair that has begun, with the Fetch that has led to it.
+    repair: Option<(Fetch, Plan)>,
     /// The history has seen everything below this offset.
     checked: i64,
 }
 
 impl Local {
-    pub(crate) fn open(disk: MemDisk, index: i32, stored: Checkpoint) -> Result<Self, Stop> {
+    pub(crate) fn open(
+        disk: MemDisk,
+        index: i32,
+        stored: Checkpoint,
+        lag_ms_max: i64,
+    ) -> Result<Self, Stop> {
         let mut log = log_files::open(disk.clone(), index, stored)?;
         log.flush().map_err(Stop::disk)?;
+        let start = Start::Idle {
+            high_watermark: stored.high_watermark,
+            lag_ms_max,
+        };
+        let mut real = LocalReplica::new(log, start, true);
         Ok(Self {
             index,
-            replica: Replica::recovered(stored.high_watermark, &ends(&log)),
-            stored,
+            stored: real.checkpoint(),
+            real,
+            lag_ms_max,
             disk,
             client: None,
             trial_cuts: 0,
-            log,
             leader: None,
             next_fetch_ms: 0,
             ticket: None,
+            repair: None,
             checked: 0,
         })
     }
@@ -62,18 +78,12 @@ impl Local {
         let topic = image.topic(TOPIC);
         let assignment =
             topic.and_then(|it| Assignment::of(image, (it, self.index), (id, incarnation)));
-        let (ends, now_ms) = (ends(&self.log), now_ms * REPLICA_CLOCK);
-        let change = match assignment {
-            Some(assignment) => self.replica.assign(id, &assignment, (&ends, image), now_ms),
-            None => self.replica.suspend(),
-        };
-        match change {
+        match self.real.assign(id, assignment.as_ref(), image, now_ms) {
             Some(Change::Lead { epoch }) => {
                 history
                     .partition(self.index)
                     .note_leader(epoch, incarnation)?;
-                self.log.begin_epoch(epoch);
-                let client = Client::of(self.index, history.workload, &self.log)?;
+                let client = Client::of(self.index, history.workload, &self.real.log)?;
                 (self.leader, self.client) = (None, Some(client));
             }
             Some(Change::Follow { leader }) => {
@@ -81,13 +91,14 @@ impl Local {
             }
             None => {}
         }
+        self.real.tick(image, now_ms);
         let state = topic.and_then(|it| it.partition(self.index));
         let is_current = image
             .broker(id)
             .is_some_and(|it| it.incarnation == incarnation);
         if is_current
             && state.is_some_and(|it| !it.replicas.contains(&id))
-            && self.log.log_end() > 0
+            && self.real.log.log_end() > 0
         {
             history.departures += 1;
             return self.depart();
@@ -97,36 +108,33 @@ impl Local {
 
     /// A replica that has moved away loses its log.
     fn depart(&mut self) -> Result<(), Stop> {
-        (
-            self.stored.recovery_point,
-            self.stored.high_watermark,
-            self.checked,
-        ) = (0, 0, 0);
-        self.log.restart_at(0, 0).map_err(Stop::disk)?;
-        self.replica = Replica::recovered(0, &ends(&self.log));
+        (self.stored.recovery_point, self.stored.high_watermark) = (0, 0);
+        if self.repair.take().is_some() {
+            self.real.cancel_repair();
+        }
+        self.checked = 0;
+        self.real.log.restart_at(0, 0).map_err(Stop::disk)?;
+        self.real.replica =
+            Replica::recovered(0, &self.real.ends()).with_lag_limit(self.lag_ms_max);
         self.checkpoint();
         Ok(())
     }
 
-    pub(crate) fn tick(&mut self, image: &MetadataImage, now_ms: i64) {
-        let ends = ends(&self.log);
-        self.replica.tick((&ends, image), now_ms * REPLICA_CLOCK);
-    }
-
     /// Handles one request of a client, if this replica leads.
     pub(crate) fn produce(&mut self, shared: &mut Shared) -> Result<(), Stop> {
-        let (log, schedule, history) = (&mut self.log, &mut shared.schedule, &mut shared.history);
+        let (schedule, history) = (&mut shared.schedule, &mut shared.history);
         let waits_for_all = !schedule.happens(4);
-        let Ok(epoch) = self.replica.admit(waits_for_all) else {
+        let Ok(epoch) = self.real.admit(waits_for_all) else {
             return Ok(());
         };
+        let log = &mut self.real.log;
         match self.client.as_mut().filter(|_| waits_for_all) {
             Some(Client::Producer(it)) => it.send(log, epoch, &mut history.acknowledged),
             Some(Client::Coordinated(it)) if schedule.happens(3) => {
                 it.send(log, epoch, &mut history.told, schedule)
             }
             Some(Client::Admin) if schedule.happens(12) => {
-                let offset = self.replica.high_watermark() - schedule.below(12);
+                let offset = self.real.replica.high_watermark() - schedule.below(12);
                 let committed = history.partition(self.index);
                 committed.start = committed.start.max(offset);
                 self.delete_before(offset)
@@ -136,38 +144,35 @@ impl Local {
     }
 
     fn delete_before(&mut self, offset: i64) -> Result<(), Stop> {
-        let upto = self.replica.high_watermark();
-        if offset.min(upto) <= self.log.log_start() {
+        let upto = self.real.replica.high_watermark();
+        if offset.min(upto) <= self.real.log.log_start() {
             return Ok(());
         }
-        let moved = self.log.move_log_start(offset.min(upto), upto);
+        let moved = self.real.log.move_log_start(offset.min(upto), upto);
         moved.map_err(Stop::disk)?;
-        if self.log.storable_start() < self.log.log_start() {
+        if self.real.log.storable_start() < self.real.log.log_start() {
             // A broker waits for the running flush, and then for its own.
             self.end_ticket()?;
-            self.log.flush().map_err(Stop::disk)?;
+            self.real.log.flush().map_err(Stop::disk)?;
         }
         self.checkpoint();
-        let removed = self.log.apply_retention(0, upto).map_err(Stop::disk)?;
+        let removed = self.real.log.apply_retention(0, upto).map_err(Stop::disk)?;
         removed.remove().map_err(Stop::disk)
     }
 
     pub(crate) fn checkpoint(&mut self) {
-        self.stored = Checkpoint {
-            log_start: self.log.storable_start(),
-            recovery_point: self.log.flushed_end(),
-            high_watermark: self.replica.high_watermark(),
-        };
+        self.stored = self.real.checkpoint();
     }
 
     pub(crate) fn needs_sync(&self) -> bool {
-        self.log.needs_flush()
+        self.real.log.needs_flush()
     }
 
     /// Returns false if a sync is running already.
     pub(crate) fn start_sync(&mut self) -> bool {
         let is_free = self.ticket.is_none();
-        self.ticket.get_or_insert_with(|| self.log.sync_ticket());
+        self.ticket
+            .get_or_insert_with(|| self.real.log.sync_ticket());
         is_free
     }
 
@@ -180,10 +185,10 @@ impl Local {
         let Some(ticket) = self.ticket.take() else {
             return Ok(());
         };
-        if self.log.is_current(&ticket) {
+        if self.real.log.is_current(&ticket) {
             ticket.sync().map_err(Stop::disk)?;
         }
-        self.log.on_synced(&ticket);
+        self.real.log.on_synced(&ticket);
         Ok(())
     }
 
@@ -196,18 +201,19 @@ impl Local {
         let copy = self.disk.crash(schedule.dice.bits());
         let (index, stored) = (self.index, self.stored);
         let replayed = log_files::replay(&copy, |it| (it == index).then_some(stored));
-        let survivor = replayed.and_then(|_| log_files::open(copy, index, stored));
+        let replayed = replayed.and_then(|(_, has_lost)| log_files::check_whole(has_lost));
+        let survivor = replayed.and_then(|()| log_files::open(copy, index, stored));
         let survivor = survivor.map_err(Stop::violation)?;
-        log_files::check_survivor(&self.log, &survivor, self.stored.high_watermark)
+        log_files::check_survivor(&self.real.log, &survivor, self.stored.high_watermark)
     }
 
     /// Moves the high watermark. Every batch below it counts as acknowledged.
     pub(crate) fn advance(&mut self, shared: &mut Shared) -> Result<(), Stop> {
-        self.replica.advance(&ends(&self.log));
-        let (history, high_watermark) = (&mut shared.history, self.replica.high_watermark());
+        self.real.advance();
+        let (history, high_watermark) = (&mut shared.history, self.real.replica.high_watermark());
         let checked = std::mem::replace(&mut self.checked, high_watermark);
         if checked != high_watermark {
-            history.check_replica(self.index, &self.log, checked..high_watermark)?;
+            history.check_replica(self.index, &self.real.log, checked..high_watermark)?;
         }
         let (committed, acknowledged) = (
             &history.partitions[self.index as usize],
@@ -231,9 +237,8 @@ impl Local {
         schedule: &mut Schedule,
     ) {
         if schedule.now_ms >= self.next_fetch_ms
-            && let Some(fetch) = self
-                .replica
-                .fetch(&ends(&self.log), self.log.last_batch_epoch())
+            && self.repair.is_none()
+            && let Some(fetch) = self.real.position().map(|it| it.fetch)
             && let Some(leader) = self.leader.and_then(|id| schedule.hosts.get(&id).copied())
         {
             let request = ReplicaFetch {
@@ -253,15 +258,13 @@ impl Local {
         image: &MetadataImage,
         now_ms: i64,
     ) -> Result<Fetched, Stop> {
-        let (log, ends) = (&self.log, ends(&self.log));
-        let served = self.replica.serve(
-            (request.follower, Some(request.broker_epoch)),
-            &request.fetch,
-            (&ends, image),
-            |epoch, _| end_of(log, epoch),
-            now_ms * REPLICA_CLOCK,
-        );
-        self.replica.advance(&ends);
+        let follower = Follower {
+            id: request.follower,
+            broker_epoch: Some(request.broker_epoch),
+        };
+        let served = self.real.serve(follower, &request.fetch, image, now_ms);
+        self.real.advance();
+        let (log, ends) = (&self.real.log, self.real.ends());
         let (log_start, log_end) = (ends.log_start, ends.log_end);
         Ok(match served {
             Err(ErrorCode::OffsetOutOfRange) => Fetched::OutOfRange(log_start..log_end),
@@ -272,93 +275,113 @@ impl Local {
                 Fetched::Batches {
                     bytes: slice.map_err(Stop::disk)?.bytes,
                     log_start,
-                    high_watermark: self.replica.high_watermark(),
+                    high_watermark: self.real.replica.high_watermark(),
                 }
             }
         })
     }
 
+    /// Returns true if a repair has begun. [`Self::finish_repair`] follows once its checkpoints are written.
     pub(crate) fn on_fetched(
         &mut self,
-        sent: &ReplicaFetch,
+        host: Host,
+        sent: &Fetch,
         fetched: Fetched,
-        shared: &mut Shared,
-    ) -> Result<(), Stop> {
-        let (before, now_ms) = (ends(&self.log), shared.schedule.now_ms);
-        if !(self.replica).awaits(&sent.fetch, &before, self.log.last_batch_epoch()) {
-            return Ok(());
-        }
-        self.next_fetch_ms = now_ms + IDLE_FETCH_MS;
-        let repair = match fetched {
+        schedule: &mut Schedule,
+    ) -> Result<bool, Stop> {
+        let done = match fetched {
             Fetched::Failed(code) => {
                 ensure!(code.is_retriable(), "a follower got {code:?}");
-                None
+                Ok(None)
             }
-            Fetched::OutOfRange(leaders) => Repair::of_range(leaders, &before),
+            Fetched::OutOfRange(leaders) => {
+                self.real.begin_repair(sent, Mismatch::OutOfRange(leaders))
+            }
             Fetched::Diverging(leaders) => {
-                let own = end_of(&self.log, leaders.epoch);
-                Some(Repair::of_divergence(leaders, own, &before))
+                self.real.begin_repair(sent, Mismatch::Diverging(leaders))
+            }
+            Fetched::Batches { bytes, .. }
+                if schedule.conditions[host].is_full && !bytes.is_empty() =>
+            {
+                Ok(None)
             }
             Fetched::Batches {
                 bytes,
                 log_start,
                 high_watermark,
             } => {
-                let batches = validate_fetched(&bytes, sent.fetch.leader_epoch);
-                for batch in batches.map_err(Stop::violation)? {
-                    match self.log.append_as_follower(&batch, 0) {
-                        // A leader orders the repair only once its high watermark has left its log start. Until then a broker retries.
-                        Err(AppendError::BelowEnd { .. }) if high_watermark == log_start => {
-                            return Ok(());
-                        }
-                        appended => appended.map_err(Stop::disk)?,
+                let batches =
+                    validate_fetched(&bytes, sent.leader_epoch).map_err(Stop::violation)?;
+                match self.real.append_fetched(sent, &batches, high_watermark, 0) {
+                    // A leader orders the repair only once its high watermark has left its log start. Until then a broker retries.
+                    Err(FollowError::Append(AppendError::BelowEnd { .. }))
+                        if high_watermark == log_start =>
+                    {
+                        Ok(None)
+                    }
+                    Err(error) => Err(error),
+                    Ok(()) => {
+                        return self
+                            .on_appended(!bytes.is_empty(), log_start, schedule)
+                            .map(|()| false);
                     }
                 }
-                if !bytes.is_empty() {
-                    self.next_fetch_ms = now_ms;
-                    self.try_power_cut(&mut shared.schedule)?;
-                }
-                self.replica.on_fetched(high_watermark, &ends(&self.log));
-                self.delete_before(log_start)?;
-                None
             }
         };
-        repair.map_or(Ok(()), |repair| self.repair(repair, &mut shared.history))
+        let plan = match done {
+            Err(FollowError::Outdated) => return Ok(false),
+            done => done.map_err(Stop::disk)?,
+        };
+        self.next_fetch_ms = schedule.now_ms + IDLE_FETCH_MS;
+        let has_begun = plan.is_some();
+        self.repair = plan.map(|plan| (*sent, plan)).or(self.repair.take());
+        Ok(has_begun)
     }
 
-    fn repair(&mut self, repair: Repair, history: &mut History) -> Result<(), Stop> {
-        let ceiling = repair.ceiling(|offset| self.log.end_before(offset));
-        self.stored.lower_to(ceiling.map_err(Stop::disk)?);
-        match repair {
-            Repair::TruncateTo(offset) => {
-                self.log.truncate_to(offset, 0).map_err(Stop::disk)?;
+    fn on_appended(
+        &mut self,
+        has_records: bool,
+        leaders_start: i64,
+        schedule: &mut Schedule,
+    ) -> Result<(), Stop> {
+        self.next_fetch_ms = schedule.now_ms + if has_records { 0 } else { IDLE_FETCH_MS };
+        if has_records {
+            self.try_power_cut(schedule)?;
+        }
+        self.delete_before(leaders_start)
+    }
+
+    pub(crate) fn finish_repair(&mut self, shared: &mut Shared) -> Result<(), Stop> {
+        let Some((sent, plan)) = self.repair.take() else {
+            return Ok(());
+        };
+        if plan.needs_checkpoint {
+            self.checkpoint();
+        }
+        if let Some(ending) = plan.ending {
+            let kept = ending.and_then(|it| it.keep(shared.schedule.now_ms));
+            ensure!(
+                kept.map_err(Stop::disk)?.bytes > 0,
+                "a cut has kept nothing"
+            );
+        }
+        match self.real.finish_repair(&sent, 0) {
+            Err(FollowError::Outdated) => return Ok(()),
+            finished => finished.map_err(Stop::disk)?,
+        }
+        match plan.repair {
+            Repair::TruncateTo(_) => {
                 self.trial_cuts = TRIAL_CUTS;
-                history.truncations += 1;
+                shared.history.truncations += 1;
+                self.try_power_cut(&mut shared.schedule)?;
             }
-            Repair::RestartAt(offset) => {
-                self.stored.log_start = self.stored.log_start.min(offset);
-                self.log.restart_at(offset, 0).map_err(Stop::disk)?;
-                self.stored.log_start = offset;
-                history.restarts += 1;
+            Repair::RestartAt(_) => {
+                self.checkpoint();
+                shared.history.restarts += 1;
             }
         }
-        self.replica.on_repaired(&ends(&self.log));
         self.next_fetch_ms = 0;
-        history.has_changed = true;
+        shared.history.has_changed = true;
         Ok(())
     }
-}
-
-fn ends(log: &Log) -> Ends {
-    Ends {
-        log_start: log.log_start(),
-        durable_end: log.durable_end(),
-        log_end: log.log_end(),
-        safety: Safety::Disk,
-    }
-}
-
-fn end_of(log: &Log, epoch: i32) -> Option<EpochEnd> {
-    let found = log.epochs().end_of(epoch, log.log_end());
-    found.map(|(epoch, end)| EpochEnd { epoch, end })
 }

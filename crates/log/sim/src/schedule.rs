@@ -7,10 +7,13 @@ use std::ops::Range;
 use bytes::Bytes;
 use mainstem_protocol::{ErrorCode, Uuid};
 use mainstem_quorum::JoinError;
-use mainstem_replication::{EpochEnd, Fetch};
+use mainstem_replication::{EpochEnd, Fetch, Sighting};
 use mainstem_stdx::Dice;
 
 use crate::limits::NODES_MAX;
+
+/// The time of day at which a run begins.
+const EPOCH_MS: i64 = 1 << 40;
 
 /// The position of a node in the world. It isn't its node id.
 pub(crate) type Host = usize;
@@ -24,6 +27,9 @@ pub(crate) enum Packet {
     Closed(u64),
     Join(u64, Uuid, Option<i32>),
     Joined(u64, Result<i32, JoinError>),
+    Probe,
+    /// With the epoch of the sender, if it is the active controller.
+    Probed(Sighting, Option<i32>),
     Fetch(ReplicaFetch),
     Fetched(ReplicaFetch, Fetched),
 }
@@ -49,7 +55,7 @@ pub(crate) enum Fetched {
 }
 
 /// Something that a process has set for itself. It is void once that process has ended.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Timer {
     Tick,
     /// The store finishes its oldest write.
@@ -58,6 +64,10 @@ pub(crate) enum Timer {
     Synced(i32),
     /// The sync of the journal's oldest group ends.
     Journaled,
+    /// The checkpoints for the repair of this partition are written.
+    Checkpointed(i32),
+    /// The probe of the disk ends.
+    Probed,
     /// Carry out the quorum's effects, after a burst of inputs.
     Flush,
 }
@@ -78,11 +88,27 @@ pub(crate) struct Weather {
     pub(crate) slow_sync: u32,
 }
 
+/// What ails one machine. The default is a healthy one.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Condition {
+    /// Added to each sync.
+    pub(crate) sync_ms: i64,
+    /// Its disk has no room for records.
+    pub(crate) is_full: bool,
+    /// Added to each packet from or to it.
+    pub(crate) delay_ms: i64,
+    /// Added for each byte of records that it fetches.
+    pub(crate) ms_per_byte: i64,
+    /// How far its clock is ahead.
+    pub(crate) skew_ms: i64,
+}
+
 #[derive(Debug)]
 pub(crate) struct Schedule {
     pub(crate) now_ms: i64,
     pub(crate) dice: Dice,
     pub(crate) weather: Weather,
+    pub(crate) conditions: [Condition; NODES_MAX],
     /// Links that drop everything, as (from, to).
     pub(crate) cuts: BTreeSet<(Host, Host)>,
     /// Where each node id runs.
@@ -103,6 +129,7 @@ impl Schedule {
             now_ms: 0,
             dice: Dice::new(seed),
             weather: Weather::default(),
+            conditions: Default::default(),
             cuts: BTreeSet::new(),
             hosts: BTreeMap::new(),
             trace: 0,
@@ -157,11 +184,17 @@ impl Schedule {
         self.due.push(Reverse(key));
     }
 
-    pub(crate) fn sync_ms(&mut self) -> i64 {
-        match self.happens(self.weather.slow_sync) {
+    pub(crate) fn sync_ms(&mut self, host: Host) -> i64 {
+        let usual_ms = match self.happens(self.weather.slow_sync) {
             true => self.below(900),
             false => 1 + self.below(12),
-        }
+        };
+        usual_ms + self.conditions[host].sync_ms
+    }
+
+    /// The time of day on a machine.
+    pub(crate) fn clock_ms(&self, host: Host) -> i64 {
+        EPOCH_MS + self.now_ms + self.conditions[host].skew_ms
     }
 
     pub(crate) fn send(&mut self, from: Host, to: Host, packet: Packet) {
@@ -177,7 +210,23 @@ impl Schedule {
             true => self.below(1_500),
             false => 1 + self.below(4),
         };
-        self.after(delay, to, Event::Packet { from, packet });
+        let (sender, receiver) = (self.conditions[from], self.conditions[to]);
+        let distance = if from == to {
+            0
+        } else {
+            sender.delay_ms + receiver.delay_ms
+        };
+        let transfer = match &packet {
+            Packet::Fetched(_, Fetched::Batches { bytes, .. }) => {
+                bytes.len() as i64 * receiver.ms_per_byte
+            }
+            _ => 0,
+        };
+        self.after(
+            delay + distance + transfer,
+            to,
+            Event::Packet { from, packet },
+        );
     }
 
     /// Moves the clock to the next event, or to `until_ms` if that comes first.

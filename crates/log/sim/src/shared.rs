@@ -10,4 +10,5 @@ pub(crate) struct Shared {
     /// True while clients write.
     pub(crate) has_load: bool,
     pub(crate) snapshot_entries: u64,
+    pub(crate) lag_ms_max: i64,
 }

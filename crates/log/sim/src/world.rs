@@ -1,12 +1,18 @@
 //! The machines of one run, and its phases.
 
+mod sickness;
+mod wholeness;
+
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::Arc;
 
 use mainstem_metadata::control::cluster_records;
+use mainstem_quorum::limits::{VOTERS, VOTERS_MAX};
 use mainstem_quorum::{Founding, Input, Seat, Status, Store};
+use mainstem_replication::Sighting;
+use mainstem_replication::limits::LAG_MS_MAX;
 use mainstem_storage::disk::{Disk, MemDisk};
 
 use crate::coordinator::Workload;
@@ -14,6 +20,7 @@ use crate::faults::{self, Strike};
 use crate::history::History;
 use crate::limits::{
     CLUSTER_ID, DATA_DIR, FAULTS_MS, HEALING_MS_MAX, MIN_ISR, NODES_MAX, PARTITIONS, REPLICAS,
+    SHORT_LAG_MS,
 };
 use crate::member::{Identity, Phase};
 use crate::process::Process;
@@ -52,7 +59,9 @@ pub struct Report {
     pub accepted: u64,
     pub power_cuts: u64,
     pub wipes: u64,
-    /// True if a partition stayed offline, because the last replica that was known to be complete was wiped.
+    /// Logs in which a bit was flipped.
+    pub damages: u64,
+    /// True if a partition needed an unclean election, because the last replica that was known to be complete was wiped.
     pub needs_operator: bool,
 }
 
@@ -109,13 +118,14 @@ struct World {
 impl World {
     fn new(seed: u64, workload: Workload) -> Self {
         let mut schedule = Schedule::new(seed);
-        let count = [3, 3, 3, 4, NODES_MAX][schedule.pick(5)];
+        let count = [3, 3, 3, 3, 4, 5, NODES_MAX][schedule.pick(7)];
         let machines = (0..count)
             .map(|host| new_machine(host, &mut schedule))
             .collect();
         Self {
             shared: Shared {
                 snapshot_entries: [3, 10, 40, 1_000][schedule.pick(4)],
+                lag_ms_max: [LAG_MS_MAX, SHORT_LAG_MS][schedule.pick(2)],
                 schedule,
                 history: History::new(workload),
                 has_load: true,
@@ -156,15 +166,16 @@ impl World {
             let pause = self.shared.schedule.below(pause_max);
             self.pass(pause)?;
             let strike = strikes[self.shared.schedule.pick(strikes.len())];
-            self.strike(strike);
+            let host = self.victim();
+            self.strike_at(host, strike);
             self.reassign()?;
         }
-        self.calm();
-        self.wait_for("heal", |it| it.is_whole() || it.needs_operator())?;
-        if self.needs_operator() {
-            self.report.needs_operator = true;
-            return Ok(());
-        }
+        self.heal()?;
+        // Preferred leaders return, and followers that were barred are trusted again.
+        self.pass(2_000)?;
+        self.wait_for("stay whole", Self::is_whole)?;
+        self.endure_sickness()?;
+        self.heal()?;
         let before = self.shared.history.progress();
         self.wait_for("accept writes", |world| {
             let now = world.shared.history.progress();
@@ -174,12 +185,31 @@ impl World {
         self.wait_for("become equal", |it| it.is_whole() && it.is_equal())
     }
 
+    fn heal(&mut self) -> Result<(), Stop> {
+        self.calm();
+        self.wait_for("heal", |it| {
+            it.is_whole() || (it.needs_operator() && it.all_serve())
+        })?;
+        if self.needs_operator() {
+            // An election by evidence must then find the complete replica, so all checks still hold.
+            self.report.needs_operator = true;
+            self.pass(1_000)?;
+            self.ask_controller(faults::unclean_election())?;
+            self.wait_for("heal", Self::is_whole)?;
+        }
+        Ok(())
+    }
+
     /// The first nodes are listed, and the others join later.
     fn found(&mut self) -> Result<(), Stop> {
         let schedule = &mut self.shared.schedule;
         let count = self.machines.len();
         let listed = if schedule.happens(3) { 3 } else { count };
-        self.voters = if listed == NODES_MAX { NODES_MAX } else { 3 };
+        self.voters = if listed >= VOTERS_MAX {
+            VOTERS_MAX
+        } else {
+            VOTERS
+        };
         let seats = (1..).zip(0..listed).map(|(node_id, host)| Seat {
             node_id,
             directory: self.machines[host].identity.directory,
@@ -271,6 +301,15 @@ impl World {
             (Event::Timer { run, timer }, Some(process)) if run == process.run => {
                 process.on_timer(timer, shared)?;
             }
+            (
+                Event::Packet {
+                    from,
+                    packet: Packet::Probe,
+                },
+                None,
+            ) => {
+                (shared.schedule).send(host, from, Packet::Probed(Sighting::Down, None));
+            }
             _ => {}
         }
         Ok(())
@@ -280,9 +319,11 @@ impl World {
     fn check_candidates(&self) -> Result<(), Stop> {
         let history = &self.shared.history;
         for (index, state) in history.states() {
-            for Process { member, .. } in self.processes() {
+            for Process { member, .. } in
+                self.processes().filter(|it| !it.member.identity.is_damaged)
+            {
                 let broker = (member.id(), member.identity.directory);
-                history.check_candidate(broker, (index, state), &member.locals[&index].log)?;
+                history.check_candidate(broker, (index, state), &member.locals[&index].real.log)?;
             }
         }
         Ok(())
@@ -333,8 +374,8 @@ impl World {
         active.filter(|_| schedule.happens(2)).unwrap_or(any)
     }
 
-    fn strike(&mut self, strike: Strike) {
-        let (host, count) = (self.victim(), self.machines.len());
+    fn strike_at(&mut self, host: Host, strike: Strike) {
+        let count = self.machines.len();
         if strike == Strike::Wipe && !self.can_spare_a_disk() {
             return;
         }
@@ -375,99 +416,60 @@ impl World {
                     schedule.send(host, peer, Packet::PeerClosed(machine.identity.directory));
                 }
             }
-            (Strike::MendLinks, _) => schedule.cuts.clear(),
+            (Strike::ResetConnections, Some(it)) => it.member.reset_connections(schedule),
+            (
+                Strike::SlowDisk
+                | Strike::FillDisk
+                | Strike::NarrowLink
+                | Strike::Delay
+                | Strike::WrongClock,
+                _,
+            ) => self.afflict(host, strike),
+            (Strike::MendLinks, _) => (schedule.cuts, schedule.conditions) = Default::default(),
             (Strike::ChangeWeather, _) => schedule.weather = faults::weather(schedule),
-            (Strike::PowerCutSoon | Strike::PoliteStop | Strike::HandOver, _) => {}
+            (
+                Strike::PowerCutSoon
+                | Strike::PoliteStop
+                | Strike::HandOver
+                | Strike::ResetConnections
+                | Strike::Damage,
+                _,
+            ) => {}
         }
     }
 
     /// Starts or cancels a move, in a cluster that has a node to spare.
     fn reassign(&mut self) -> Result<(), Stop> {
-        let (count, schedule) = (self.machines.len(), &mut self.shared.schedule);
+        let count = self.machines.len();
+        if count <= REPLICAS {
+            return Ok(());
+        }
+        let request = faults::reassignment(count, &mut self.shared.schedule);
+        self.ask_controller(request)
+    }
+
+    fn ask_controller(&mut self, request: Input) -> Result<(), Stop> {
         let mut processes = self
             .machines
             .iter_mut()
             .filter_map(|it| it.process.as_mut());
-        let Some(active) = processes.find(|it| count > REPLICAS && it.quorum.is_active()) else {
+        let Some(active) = processes.find(|it| it.quorum.is_active()) else {
             return Ok(());
         };
-        let request = faults::reassignment(count, schedule);
-        active
-            .quorum
-            .handle(request, schedule.now_ms)
-            .map_err(Stop::violation)
+        let handled = active.quorum.handle(request, self.shared.schedule.now_ms);
+        handled.map_err(Stop::violation)
     }
 
     fn calm(&mut self) {
         self.has_faults = false;
         self.shared.schedule.note(0, "the faults end");
-        self.shared.schedule.cuts.clear();
+        self.strike_at(0, Strike::MendLinks);
         self.shared.schedule.weather = Weather::default();
         for host in 0..self.machines.len() {
             if self.machines[host].is_doomed {
                 self.end(host, Death::PowerCut);
             }
         }
-    }
-
-    /// True if the last wipe is repaired, so that every entry and record has a copy on another disk.
-    fn can_spare_a_disk(&self) -> bool {
-        let history = &self.shared.history;
-        let directories = Vec::from_iter(self.machines.iter().map(|it| it.identity.directory));
-        let voters = &history.fold.quorum.voters;
-        let brokers = history.fold.image.brokers();
-        let registered = Vec::from_iter(brokers.flat_map(|broker| &broker.directories));
-        voters.len() == self.voters
-            && history.states().count() > 0
-            && (voters.iter()).all(|voter| directories.contains(&voter.voter_directory_id))
-            && directories.iter().all(|it| registered.contains(&it))
-            && (history.states()).all(|(_, it)| it.isr.len() + it.eligible_leaders.len() >= MIN_ISR)
-    }
-
-    /// One wipe alone never leads here: another replica must have left the ELR too.
-    fn needs_operator(&self) -> bool {
-        let history = &self.shared.history;
-        let has_no_candidate = history.states().any(|(_, it)| {
-            it.isr.len() + it.eligible_leaders.len() + it.last_eligible_leaders.len() == 0
-        });
-        has_no_candidate && history.has_missed_epoch && self.report.wipes > 0
-    }
-
-    /// True if all nodes serve, all voters vote, and all replicas are in sync.
-    fn is_whole(&self) -> bool {
-        let history = &self.shared.history;
-        let serves = |process: &&Process| {
-            let broker = history.fold.image.broker(process.member.id());
-            process.member.phase == Phase::Serving
-                && broker.is_some_and(|it| {
-                    it.is_active() && it.incarnation == process.member.incarnation
-                })
-        };
-        let in_sync = history
-            .states()
-            .filter(|(_, it)| it.isr.len() == REPLICAS && !it.is_moving());
-        self.can_spare_a_disk()
-            && self.processes().filter(serves).count() == self.machines.len()
-            && self.processes().any(|it| it.quorum.is_active())
-            && in_sync.count() == PARTITIONS as usize
-    }
-
-    /// True if every observer, voter and replica has everything, and nothing else.
-    fn is_equal(&self) -> bool {
-        let history = &self.shared.history;
-        let at = history.fold.image.at;
-        let voters = self.processes().filter(|it| it.quorum.image().at == at);
-        voters.count() == self.voters
-            && self.processes().all(|Process { member, .. }| {
-                let mut own = history
-                    .states()
-                    .filter(|(_, it)| it.replicas.contains(&member.id()));
-                member.fold.image == history.fold.image
-                    && own.all(|(index, _)| {
-                        let (local, end) = (&member.locals[&index], history.end_of(index));
-                        local.log.log_end() == end && local.replica.high_watermark() == end
-                    })
-            })
     }
 }
 
@@ -486,6 +488,7 @@ fn new_machine(host: Host, schedule: &mut Schedule) -> Machine {
             node_id: None,
             broker_epoch: None,
             checkpoints: Default::default(),
+            is_damaged: false,
         },
         process: None,
         paused_until_ms: 0,

@@ -95,6 +95,12 @@ impl LeaderEpochs {
         true
     }
 
+    /// The epochs that start below `offset`, each with its start.
+    pub fn below(&self, offset: i64) -> &[(i32, i64)] {
+        let count = self.entries.partition_point(|entry| entry.1 < offset);
+        self.entries.split_at(count).0
+    }
+
     /// The epoch in which `offset` was appended.
     pub fn epoch_of(&self, offset: i64) -> Option<i32> {
         self.entries

@@ -16,6 +16,7 @@ mod append;
 mod checkpoint;
 mod compact;
 mod config;
+mod cuts;
 pub mod disk;
 mod file_batches;
 mod gap;
@@ -37,6 +38,7 @@ mod recovery;
 mod replay;
 mod retention;
 mod scan;
+mod scrub;
 mod segment;
 mod segments;
 pub mod span;
@@ -58,6 +60,7 @@ pub use compact::{
     ReplacedSegments, Replacement, Step,
 };
 pub use config::{CompressionPolicy, LogConfig, RecordValidation};
+pub use cuts::{Ending, Kept, expire_cuts};
 pub use file_batches::{FoundBatches, StoredBatches};
 pub use leader_epochs::LeaderEpochs;
 pub use log::{Failure, Log, LogError};
@@ -67,6 +70,7 @@ pub use read::{InSegment, LogSlice, ReadError, TimestampedOffset, search_segment
 pub use recovery::{OpenError, OpenMode, Repair};
 pub use replay::{ReplayError, Replayed, StoredJournal};
 pub use retention::RemovedSegments;
+pub use scrub::{Damage, Patch, Scrub, Scrubbed};
 pub use span::Span;
 pub use sync::SyncTicket;
 pub use tail::{TailOptions, Tails};

@@ -91,3 +91,9 @@ pub const TAIL_ENTRY_BYTES_MAX: usize = 1024 * 1024;
 pub const TAIL_REST_TICKS: u64 = 10;
 
 const _: () = assert!(UNPACK_BYTES_MIN < UNPACK_BYTES_MAX);
+/// Bytes that a scrub reads at a time.
+pub const SCRUB_BYTES: usize = 1 << 20;
+/// A replica keeps at most so many bytes of one cut, in so many files for each log, for so long.
+pub const CUT_BYTES_MAX: u64 = 1 << 30;
+pub const CUT_FILES_MAX: usize = 16;
+pub const CUT_RETENTION_MS: i64 = 7 * 24 * 3_600 * 1_000;

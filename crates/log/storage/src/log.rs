@@ -14,6 +14,7 @@ use std::sync::{Arc, Weak};
 use mainstem_protocol::ErrorCode;
 
 use crate::LogConfig;
+use crate::compact::Expiry;
 use crate::disk::{Disk, is_disk_full, is_no_descriptor, write_small};
 use crate::journal::Link;
 use crate::leader_epochs::{self, LeaderEpochs};
@@ -49,6 +50,10 @@ pub struct Log {
     pub(crate) epochs: LeaderEpochs,
     /// Everything below this offset was compacted.
     pub(crate) compacted_to: i64,
+    pub(crate) expiry: Expiry,
+    /// The offset of the latest file of [`crate::cuts`], when the log was opened.
+    pub(crate) cut_at: Option<i64>,
+    pub(crate) damaged_at: Option<i64>,
     /// How often the log was truncated or restarted. Offsets are used again afterwards, so an earlier sync or compaction pass
     /// doesn't apply to them. A pass reads this without the log's lock.
     pub(crate) truncations: Arc<AtomicU64>,

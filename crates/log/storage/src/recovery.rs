@@ -21,37 +21,34 @@
 //!
 //! A follower copies the leader's gaps. They lie inside its segments, or are recorded: see [`crate::gap`].
 
+mod faults;
 mod listing;
 
 use std::collections::BTreeMap;
 use std::io;
-use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use mainstem_protocol::batch::{BatchError, BatchHeader};
+use mainstem_protocol::batch::BatchError;
 
 use crate::LogConfig;
-use crate::disk::{Disk, DiskFile, PAGE_BYTES};
+use crate::compact::Expiry;
+use crate::cuts::Ending;
+use crate::disk::Disk;
 use crate::gap;
 use crate::leader_epochs::LeaderEpochs;
-use crate::limits::SMALL_FILE_BYTES_MAX;
 use crate::log::Log;
 use crate::mark::Mark;
 use crate::marker::is_marker;
 use crate::producers::{Landmarks, Producers};
-use crate::scan::{Found, HeaderScan, read_exact, to_u64, to_usize};
-use crate::segment::{Segment, file_name, paths, remove_files};
+use crate::scan::{Found, HeaderScan};
+use crate::segment::{Segment, paths, remove_files};
 use crate::segments::Segments;
 use crate::transactions::{Sources, Transactions};
 use crate::unsynced::Unsynced;
-
-/// The format of the batches that this build reads.
-const MAGIC: i8 = 2;
-/// Every format starts with an offset and a length. The length counts the bytes after these.
-const FRAME_BYTES: u64 = 12;
-/// Every format has its magic at this byte.
-const MAGIC_AT: usize = 16;
+use faults::{
+    MAGIC, damaged, has_sound_batch, is_misplaced, is_padding, unknown_format, whole_batch_magic,
+};
 
 /// What is known about a log before it is opened.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -70,6 +67,8 @@ pub struct OpenMode {
     pub compacted_by_kafka: bool,
     /// Fail instead of truncating the log if a valid batch follows a damaged one, because that isn't a torn write.
     pub refuse_damage: bool,
+    /// For a log that other replicas can replace: keep what is cut, see [`crate::Ending`], and also cut at a batch that is out of place.
+    pub keeps_cuts: bool,
 }
 
 impl OpenMode {
@@ -146,9 +145,12 @@ impl Log {
                 false => Unsynced::with_names(),
             },
             repair: None,
+            bases: listing.segments.clone(),
+            damaged_at: None,
         };
         recovery.load_segments(&listing.segments)?;
         let scanned = std::mem::take(&mut recovery.scanned);
+        let damaged_at = recovery.damaged_at;
         let (segments, mut epochs, repair) = recovery.finish()?;
         if repair.is_some() {
             // Otherwise the next power cut could bring back removed segments, after new batches have taken their offsets.
@@ -188,6 +190,10 @@ impl Log {
             segments,
             epochs,
             compacted_to: mode.compacted_within(log_end),
+            expiry: Expiry::ALONE,
+            cut_at: (repair.as_ref().map(|it| it.at_offset))
+                .or(listing.cut.map(|(offset, _)| offset)),
+            damaged_at,
             truncations: Arc::default(),
             taken: Vec::new(),
             failure: None,
@@ -214,6 +220,9 @@ struct Recovery {
     unsynced: Unsynced,
     /// Set once something was cut. Every later segment is removed.
     repair: Option<Repair>,
+    /// Base offsets of all segments.
+    bases: Vec<i64>,
+    damaged_at: Option<i64>,
 }
 
 impl Recovery {
@@ -222,6 +231,7 @@ impl Recovery {
         while let Some(base) = bases.next() {
             if self.repair.is_none() && self.has_lost_batches_before(base)? {
                 let what = format!("the batches before offset {base} are missing");
+                self.keep(self.end, base, 0);
                 self.note_repair(0, self.end, what);
             }
             if let Some(repair) = &mut self.repair {
@@ -266,6 +276,27 @@ impl Recovery {
         Ok(is_suspect && !gap::is_recorded(&*self.disk, &self.dir, self.end..base)?)
     }
 
+    /// Keeps everything from a position in the segment `base` on. The log must open even if that fails, for example on a full disk.
+    fn keep(&self, offset: i64, base: i64, position: u64) {
+        if !self.mode.keeps_cuts {
+            return;
+        }
+        let later = self.bases.iter().filter(|it| **it >= base);
+        let parts = later.map_while(|&it| {
+            let [path, ..] = paths(&self.dir, it);
+            let file = self.disk.open(&path, false).ok()?;
+            let range = if it == base { position } else { 0 }..file.length().ok()?;
+            Some((file, range))
+        });
+        let ending = Ending {
+            disk: self.disk.clone(),
+            dir: self.dir.clone(),
+            offset,
+            parts: parts.collect(),
+        };
+        let _ = ending.keep(self.now_ms);
+    }
+
     fn note_repair(&mut self, cut_bytes: u64, at_offset: i64, what: String) {
         self.repair = Some(Repair {
             dir: self.dir.to_path_buf(),
@@ -296,7 +327,10 @@ impl Recovery {
                 (Some(end), _) => return Ok((segment, end, None)),
                 // Keep a damaged segment that isn't the last one, so that nothing before or after the damage is removed. Reading
                 // the damaged batch returns an error.
-                (None, Some(next)) => return Ok((segment, next, None)),
+                (None, Some(next)) => {
+                    self.damaged_at = Some(base);
+                    return Ok((segment, next, None));
+                }
                 (None, None) => {}
             }
         }
@@ -311,7 +345,7 @@ impl Recovery {
         let (mut segment, length) = Segment::open_bare(&*self.disk, &self.dir, base, self.now_ms)?;
         let file = segment.file();
         let mut scan = HeaderScan::new(&*file, 0, length);
-        let mut end = base;
+        let (mut end, mut last) = (base, (base, -1));
         let bad = loop {
             let (position, what, is_whole) = match scan.next()? {
                 Found::End => break None,
@@ -326,7 +360,15 @@ impl Recovery {
                             let is_whole = header.base_offset < end;
                             (position, BatchError::Length { length }, is_whole)
                         }
+                        Ok(())
+                            if mode.keeps_cuts
+                                && is_misplaced(&*file, position..length, &header, last)? =>
+                        {
+                            let length = header.last_offset_delta;
+                            (position, BatchError::Length { length }, true)
+                        }
                         Ok(()) => {
+                            last = (header.next_offset(), header.leader_epoch);
                             self.epochs.follow(&header);
                             if is_marker(&header) {
                                 self.scanned.insert(base, true);
@@ -343,6 +385,7 @@ impl Recovery {
             if let (Some(next), true) = (next, was_synced && !mode.refuse_damage) {
                 // Keep the segment, as in `load_segment`. Reading the damaged batch returns an error.
                 segment.keep_damaged(length);
+                self.damaged_at = Some(base);
                 self.store_rebuilt_indexes(&mut segment)?;
                 return Ok((segment, next, None));
             }
@@ -359,10 +402,15 @@ impl Recovery {
             break Some(what);
         };
         let may_be_padded = next.is_none() && !mode.clean && end >= mode.recovery_point;
-        let cut = match bad {
-            Some(what) => cut_bad_end(&segment, length, may_be_padded)?.map(|bytes| (bytes, what)),
-            None => None,
-        };
+        let mut cut = None;
+        if let Some(what) = bad {
+            if !(may_be_padded && is_padding(&segment, length)?) {
+                self.keep(end, base, segment.size());
+                cut = Some((length - segment.size(), what));
+            }
+            segment.cut_torn_end()?;
+            file.sync()?;
+        }
         // The indexes of the active segment are written when it closes. Writing them now would cost a sync for each partition.
         if next.is_some() {
             self.store_rebuilt_indexes(&mut segment)?;
@@ -377,65 +425,6 @@ impl Recovery {
         self.unsynced.add_files([offsets, times]);
         Ok(())
     }
-}
-
-/// Returns how many bytes were cut. `None` if they were only the zeros with which a [tail](crate::Tails) fills its last page.
-fn cut_bad_end(segment: &Segment, length: u64, may_be_padded: bool) -> io::Result<Option<u64>> {
-    let (file, size) = (segment.file(), segment.size());
-    let is_padding = may_be_padded
-        && length == size.next_multiple_of(to_u64(PAGE_BYTES))
-        && read_exact(&*file, size, to_usize(length - size))?
-            .iter()
-            .all(|it| *it == 0);
-    segment.cut_torn_end()?;
-    file.sync()?;
-    Ok((!is_padding).then_some(length - size))
-}
-
-fn damaged(base: i64, position: u64, what: &BatchError) -> io::Error {
-    let name = file_name(base, "log");
-    let what = format!("{name}, byte {position}: {what}, and sound batches follow");
-    io::Error::new(io::ErrorKind::InvalidData, what)
-}
-
-fn unknown_format(base: i64, position: u64, magic: i8) -> io::Error {
-    let (name, what) = (file_name(base, "log"), BatchError::Magic { magic });
-    let what = format!("{name}, byte {position}: {what}; use the release that wrote it");
-    io::Error::new(io::ErrorKind::InvalidData, what)
-}
-
-/// The magic of the batch at the start of `bytes`, if the batch ends inside them and may follow offset `end`.
-fn whole_batch_magic(file: &dyn DiskFile, bytes: Range<u64>, end: i64) -> io::Result<Option<i8>> {
-    let left = bytes.end.saturating_sub(bytes.start);
-    if to_usize(left) <= MAGIC_AT {
-        return Ok(None);
-    }
-    let head = read_exact(file, bytes.start, MAGIC_AT + 1)?;
-    let magic = || {
-        let (offset, rest) = head.split_first_chunk::<8>()?;
-        let length = u64::try_from(i32::from_be_bytes(*rest.first_chunk::<4>()?)).ok()?;
-        let size = FRAME_BYTES + length;
-        let is_whole = to_usize(size) > MAGIC_AT && size <= left;
-        let magic = i8::from_be_bytes([*head.get(MAGIC_AT)?]);
-        (is_whole && i64::from_be_bytes(*offset) >= end).then_some(magic)
-    };
-    Ok(magic())
-}
-
-/// Whether a valid batch that may follow offset `end` starts at any byte after the damaged place. Then the damage isn't a torn
-/// write. Only [`SMALL_FILE_BYTES_MAX`] bytes are checked.
-fn has_sound_batch(file: &dyn DiskFile, from: u64, length: u64, end: i64) -> io::Result<bool> {
-    let left = length.saturating_sub(from).min(SMALL_FILE_BYTES_MAX);
-    let bytes = read_exact(file, from, usize::try_from(left).unwrap_or(0))?;
-    let sound = |at: usize| {
-        let rest = bytes.get(at..).unwrap_or_default();
-        let Ok(header) = BatchHeader::parse(rest) else {
-            return false;
-        };
-        let whole = rest.get(..header.size_in_bytes());
-        header.base_offset >= end && whole.is_some_and(|whole| header.check_crc(whole).is_ok())
-    };
-    Ok((1..bytes.len()).any(sound))
 }
 
 /// Next offset after the last batch of a segment. `None` if the segment doesn't end with a whole batch.

@@ -196,7 +196,12 @@ impl Replayed {
     ) -> Result<(), ReplayError> {
         self.has_lost_data |= entry.durable_end > self.log.log_end();
         if entry.after == self.log.log_end() {
+            let was_cut = self.log.ends_at_cut();
             self.log.append_as_follower(batch, now_ms)?;
+            // The cut may also have removed later batches, which bypassed the journal.
+            if was_cut {
+                self.log.note_cut();
+            }
             self.restored += 1;
             self.repair = None;
         }

@@ -7,14 +7,18 @@ use crate::connect::{JSON, request, until};
 use crate::node::Node;
 
 /// Only members of a cluster have these. The broker's tests check them.
-const OF_MEMBERS: [&str; 10] = [
+const OF_MEMBERS: [&str; 14] = [
+    "mainstem_cluster_ailing_nodes",
     "mainstem_cluster_moves",
     "mainstem_cluster_nodes",
     "mainstem_cluster_partitions",
+    "mainstem_damaged_replicas",
     "mainstem_follower_lag_records",
+    "mainstem_mends_total",
     "mainstem_metadata_age_seconds",
     "mainstem_metadata_offset",
     "mainstem_node_fenced",
+    "mainstem_node_health",
     "mainstem_quorum_epoch",
     "mainstem_quorum_leader",
     "mainstem_quorum_voters",

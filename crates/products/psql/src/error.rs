@@ -23,6 +23,9 @@ pub(crate) enum PsqlError {
     Login { reason: String },
     #[error("the login has ended; connect again")]
     LoginEnded,
+    /// The node is cut off from its cluster, or its disk is dead.
+    #[error("{0}")]
+    Out(String),
     #[error("too many connections: the limit is {0}")]
     Full(usize),
     #[error("the node is stopping")]
@@ -111,6 +114,7 @@ impl PsqlError {
             Self::Login { .. } => "28P01",
             Self::Full(_) => "53300",
             Self::Stopping => "57P01",
+            Self::Out(_) => "57P03",
             Self::Crashed => "57P02",
             Self::Syntax(_) => "42601",
             Self::Sql(error) => match error.cluster {

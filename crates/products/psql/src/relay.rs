@@ -45,6 +45,7 @@ pub(crate) async fn requests(
         match kind {
             METADATA_CHANGED => return Err(PsqlError::Protocol("its type is unknown")),
             QUERY | EXECUTE if !visitor.is_current() => return Err(PsqlError::LoginEnded),
+            QUERY | EXECUTE => visitor.confirm().await.map_err(PsqlError::Out)?,
             _ => {}
         }
         if changes.borrow_and_update().has_changed() {

@@ -99,6 +99,8 @@ pub(crate) async fn log_in(
     })?;
     output.send(&Authentication::Ok)?;
     // A token or a certificate names its own user.
+    // A client with several hosts then tries the next one.
+    visitor.confirm().await.map_err(PsqlError::Out)?;
     let known = visitor
         .rights()
         .and_then(|it| Some(it.caller()?.principal.to_string()));

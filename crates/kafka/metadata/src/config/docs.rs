@@ -122,6 +122,15 @@ const OWN: &[PropertyDoc] = &[
     },
     PropertyDoc {
         scope: Scope::Broker,
+        name: "log.scrub.interval.ms",
+        value_type: "LONG",
+        default: Some("604800000"),
+        dynamic: false,
+        text: "How often a node of a cluster reads all its logs, to mend damaged bytes from other replicas: at each start, and then at this interval of at least a second. With 0, it mends only the damage that a start or a read finds.",
+        served: Served::Yes,
+    },
+    PropertyDoc {
+        scope: Scope::Broker,
         name: "record.validation",
         value_type: "STRING",
         default: Some("uncompressed"),

@@ -20,8 +20,8 @@ const UNASSIGNED: Uuid = Uuid(1u128.to_be_bytes());
 
 /// The request of a cluster's member. `previous_epoch` is its last broker epoch, if its logs have lost nothing since.
 ///
-/// A broker that dies before it has stored its new epoch should register again with the same incarnation. It then keeps that epoch
-/// and its place in the ELRs, under any controller. This is safe if it stores the epoch before its first heartbeat and Fetch.
+/// A broker that dies before it has stored its new epoch presents the one before. The same controller accepts that as clean. Another one
+/// takes the broker out of the ELRs.
 pub fn registration_request(
     registration: &Registration,
     cluster_id: &Str,

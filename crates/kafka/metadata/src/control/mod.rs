@@ -15,10 +15,14 @@ mod configs;
 mod create_partitions;
 mod create_topics;
 mod delete_topics;
+mod diagnosis;
 mod election_scan;
 mod elections;
 mod errors;
+mod events;
+mod evidence;
 mod features;
+mod heartbeat;
 pub mod http_sessions;
 mod min_isr;
 mod partition_change;
@@ -50,11 +54,13 @@ pub use create_topics::{TopicDefaults, check_topic_name, create_topics};
 pub use delete_topics::delete_topics;
 pub use elections::elect_leaders;
 pub use errors::TopicNameError;
+pub use events::{Cause, Story, narrate};
 pub use features::{
     ELR_FEATURE, Feature, FirstLevelError, GROUP_FEATURE, KRAFT_FEATURE, METADATA_FEATURE,
     METADATA_VERSION, SHARE_FEATURE, STREAMS_FEATURE, SUPPORTED_FEATURES, StoredLevelError,
     TRANSACTION_FEATURE, check_first_levels, check_stored_level, first_levels, supported_features,
 };
+pub use heartbeat::{Doubt, Heartbeat, HeartbeatResponse, LogEnd, ReplicaReport, Report};
 pub use min_isr::min_isr;
 pub use producer_ids::{allocate_producer_ids, grant_producer_ids};
 pub use quotas::alter_client_quotas;

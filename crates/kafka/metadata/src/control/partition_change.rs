@@ -14,6 +14,7 @@ use std::collections::BTreeSet;
 use mainstem_protocol::Uuid;
 use mainstem_protocol::messages::{MetadataRecord, PartitionChangeRecord};
 
+use super::evidence::{Ballot, Evidence, Pool, Verdict};
 use super::features::ELR_FEATURE;
 use super::min_isr::{min_isr, topic_value};
 use crate::{Broker, MetadataImage, PartitionState, Topic};
@@ -30,7 +31,10 @@ pub(super) struct Candidates {
     pub(super) active: BTreeSet<i32>,
     /// Brokers with an open connection. They are elected before the others, which may be about to be fenced.
     pub(super) connected: BTreeSet<i32>,
+    /// Brokers that lead only what no other can.
+    pub(super) ailing: BTreeSet<i32>,
     pub(super) leaving: BTreeSet<i32>,
+    pub(super) evidence: Evidence,
 }
 
 impl Candidates {
@@ -39,15 +43,22 @@ impl Candidates {
         Self {
             active: active.map(|broker| broker.id).collect(),
             connected: BTreeSet::new(),
+            ailing: image.ailments().map(|(id, _)| id).collect(),
             leaving: image.leaving(),
+            evidence: Evidence::default(),
         }
+    }
+
+    /// True if a replica should lead only while no other can.
+    fn is_unfit(&self, broker: i32, partition: (Uuid, i32)) -> bool {
+        self.ailing.contains(&broker) || self.evidence.is_damaged(broker, partition)
     }
 
     /// The best of `replicas` that is in `among`.
     fn choose(&self, replicas: &[i32], among: &[i32]) -> Option<i32> {
         let ids = replicas.iter().copied();
         ids.filter(|id| among.contains(id) && self.active.contains(id))
-            .min_by_key(|id| !self.connected.contains(id))
+            .min_by_key(|id| (!self.connected.contains(id), self.ailing.contains(id)))
     }
 }
 
@@ -90,6 +101,8 @@ pub(super) struct PartitionChange<'a> {
     before: &'a PartitionState,
     /// Borrowed until it changes, because a scan leaves most partitions alone.
     after: Cow<'a, PartitionState>,
+    /// True if the leader epoch ends although the leader stays.
+    forces_epoch: bool,
 }
 
 /// Offers every partition to `decide`, and returns the records of those that it changed.
@@ -131,6 +144,7 @@ impl<'a> PartitionChange<'a> {
             index,
             before,
             after: Cow::Borrowed(before),
+            forces_epoch: false,
         }
     }
 
@@ -198,29 +212,94 @@ impl<'a> PartitionChange<'a> {
     }
 
     /// Elects a leader if there is none: from the ISR, else from the ELR, else the last known leader, else any replica if the topic allows it.
+    /// Outside the ISR, the election may wait for evidence.
     pub(super) fn elect(&mut self, candidates: &Candidates) {
         let state = self.state();
         if state.leader != NO_LEADER {
             return;
         }
-        let choose = |among: &[i32]| candidates.choose(&state.replicas, among);
+        if let Some(leader) = candidates.choose(&state.replicas, &state.isr) {
+            self.after.to_mut().leader = leader;
+            return;
+        }
         let has_no_isr = state.isr.is_empty();
         let has_none_complete = has_no_isr && state.eligible_leaders.is_empty();
-        let eligible = choose(&state.eligible_leaders).filter(|_| has_no_isr);
-        let last_known = choose(&state.last_eligible_leaders).filter(|_| has_none_complete);
-        let any = choose(&self.last_resorts(candidates)).filter(|_| self.rules.allows_unclean);
-        if let Some(leader) = choose(&state.isr) {
-            self.after.to_mut().leader = leader;
-        } else if let Some(leader) = eligible {
-            self.set_isr(vec![leader]);
-            self.after.to_mut().leader = leader;
-        } else if let Some(leader) = last_known.or(any) {
-            self.set_isr(vec![leader]);
-            let state = self.after.to_mut();
-            state.leader = leader;
+        let pools = [
+            has_no_isr.then(|| (Pool::Eligible, state.eligible_leaders.clone())),
+            has_none_complete.then(|| (Pool::LastKnown, state.last_eligible_leaders.clone())),
+            (self.rules.allows_unclean).then(|| (Pool::Any, self.last_resorts(candidates))),
+        ];
+        for (pool, among) in pools.into_iter().flatten() {
+            let (state, is_patient) = (self.state(), candidates.evidence.patience.is_some());
+            let copies = self.rules.min_isr.min(state.settled());
+            let verdict = candidates.evidence.judge(Ballot {
+                partition: self.id(),
+                state: self.before,
+                pool,
+                among: &among,
+                active: &candidates.active,
+                witnesses_min: if self.rules.allows_unclean { 0 } else { copies },
+            });
+            match verdict {
+                Verdict::Elect { leader, short } => return self.crown(leader, pool, &short),
+                Verdict::Wait => return,
+                Verdict::Unknown(mute) => {
+                    if let Some(leader) = candidates.choose(&state.replicas, &mute) {
+                        return self.crown(leader, pool, &[]);
+                    }
+                    // A candidate is about to report, so a worse pool must wait.
+                    let is_due = |id: &i32| {
+                        candidates.active.contains(id)
+                            && !candidates.evidence.is_broken(*id, self.id())
+                    };
+                    if is_patient && among.iter().any(is_due) {
+                        return;
+                    }
+                }
+            }
+        }
+    }
+
+    /// Makes a replica outside the ISR the leader. Those in `short` have lost records.
+    fn crown(&mut self, leader: i32, pool: Pool, short: &[i32]) {
+        self.set_isr(vec![leader]);
+        let state = self.after.to_mut();
+        state.leader = leader;
+        state.eligible_leaders.retain(|id| !short.contains(id));
+        if pool != Pool::Eligible {
             state.leader_recovery = RECOVERING;
             // The new leader's log now defines what is committed.
             state.eligible_leaders.clear();
+        }
+    }
+
+    /// Moves the leadership from an unfit replica to a fit one in the ISR. That one then drops an ailing broker, if it can spare it.
+    pub(super) fn relieve(&mut self, candidates: &Candidates) {
+        let (state, id) = (self.state(), self.id());
+        if !candidates.is_unfit(state.leader, id) {
+            return;
+        }
+        let mut fit = state.isr.clone();
+        fit.retain(|it| candidates.connected.contains(it) && !candidates.is_unfit(*it, id));
+        if let Some(leader) = candidates.choose(&state.replicas, &fit) {
+            self.after.to_mut().leader = leader;
+        }
+    }
+
+    /// Takes a broken replica out, so that it can copy the log anew. The last copy stays.
+    ///
+    /// The leader may still count a Fetch that the replica sent in `last_epoch`, so that epoch must end.
+    pub(super) fn release(&mut self, broker: i32, last_epoch: i32, candidates: &Candidates) {
+        let state = self.state();
+        let is_other = |id: &i32| {
+            candidates.active.contains(id) && !candidates.evidence.is_broken(*id, self.id())
+        };
+        let counts = state.isr.contains(&broker) || state.eligible_leaders.contains(&broker);
+        let forces_epoch = state.leader_epoch <= last_epoch;
+        if (counts || forces_epoch) && state.isr.iter().any(is_other) {
+            self.forces_epoch = forces_epoch;
+            self.remove(broker, ReplicaLog::MaybeTruncated);
+            self.elect(candidates);
         }
     }
 
@@ -229,7 +308,8 @@ impl<'a> PartitionChange<'a> {
         let state = self.state();
         let first = state.replicas.first().copied();
         first.filter(|id| {
-            *id != state.leader && state.isr.contains(id) && candidates.active.contains(id)
+            let is_fit = candidates.active.contains(id) && !candidates.is_unfit(*id, self.id());
+            *id != state.leader && state.isr.contains(id) && is_fit
         })
     }
 
@@ -243,7 +323,9 @@ impl<'a> PartitionChange<'a> {
     /// A removed replica deletes its log. If a later move adds it again, its old Fetch must not count.
     pub(super) fn ends_leader_epoch(&self) -> bool {
         let is_removed = |id: &i32| !self.after.replicas.contains(id);
-        self.before.leader != self.after.leader || self.before.replicas.iter().any(is_removed)
+        self.forces_epoch
+            || self.before.leader != self.after.leader
+            || self.before.replicas.iter().any(is_removed)
     }
 
     /// `None` if nothing has changed.
@@ -251,7 +333,7 @@ impl<'a> PartitionChange<'a> {
         let (before, Cow::Owned(after)) = (self.before, &self.after) else {
             return None;
         };
-        if before == after {
+        if before == after && !self.forces_epoch {
             return None;
         }
         let mut record = PartitionChangeRecord {

@@ -6,6 +6,7 @@ use mainstem_protocol::messages::{MetadataRecord, UnregisterBrokerRecord};
 
 use super::configs::{cluster_record, current, difference};
 use crate::config::cluster::LEAVING;
+use crate::health::ailment_record;
 use crate::{ConfigResource, MetadataImage};
 
 /// The leaving nodes that have no replica.
@@ -30,6 +31,11 @@ pub fn unregister(image: &MetadataImage, broker_id: i32) -> Vec<MetadataRecord> 
         LEAVING,
         Some(&*others).filter(|it| !it.is_empty()),
     ));
+    records.extend(
+        image
+            .ailment(broker_id)
+            .map(|_| ailment_record(broker_id, None)),
+    );
     let broker_epoch = image.broker(broker_id).map_or(-1, |broker| broker.epoch);
     records.push(
         UnregisterBrokerRecord {

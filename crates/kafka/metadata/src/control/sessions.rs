@@ -13,19 +13,25 @@
 //!
 //! So a fenced broker never leads.
 
+mod care;
+
 use std::collections::BTreeMap;
 
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::messages::{
-    BrokerHeartbeatRequest, BrokerHeartbeatResponse, BrokerRegistrationChangeRecord,
-    BrokerRegistrationRequest, BrokerRegistrationResponse, MetadataRecord, RegisterBrokerRecord,
+    BrokerHeartbeatResponse, BrokerRegistrationChangeRecord, BrokerRegistrationRequest,
+    BrokerRegistrationResponse, MetadataRecord, RegisterBrokerRecord,
 };
 
 use super::Decision;
 use super::balance::ask_to_even_out;
 use super::bootstrap::{fence_broker, unfence_broker};
 use super::brokers::{check_registration, is_wiped, registration_record, retire_incarnation};
+use super::diagnosis::Diagnosis;
 use super::election_scan::ElectionScan;
+use super::events::{Cause, Disk, Fence};
+use super::evidence::{Evidence, Patience};
+use super::heartbeat::Heartbeat;
 use super::partition_change::{Candidates, ReplicaLog, change_partitions, withdraw_broker};
 use crate::{Broker, MetadataImage};
 
@@ -34,10 +40,12 @@ use crate::{Broker, MetadataImage};
 pub struct SessionTicks {
     /// From a broker's last message until it is fenced.
     pub session: u32,
-    /// The rest of a session whose connection has closed.
+    /// The rest of a session whose process has ended.
     pub after_close: u32,
-    /// How long a preferred leader must be in sync before it is elected.
-    pub before_preferred: u32,
+    /// How long a preferred leader must be in sync before it is elected. `None` if it never is.
+    pub before_preferred: Option<u32>,
+    /// How long an election waits for further logs, if the best one so far is in doubt.
+    pub for_evidence: u32,
 }
 
 /// The soft state of the active controller. Drop it together with the draft of the image.
@@ -46,6 +54,11 @@ pub struct Sessions {
     ticks: SessionTicks,
     by_broker: BTreeMap<i32, Session>,
     scan: ElectionScan,
+    evidence: Evidence,
+    /// True if evidence has come since the last election.
+    has_news: bool,
+    diagnosis: Diagnosis,
+    cause: Cause,
 }
 
 #[derive(Debug)]
@@ -53,6 +66,8 @@ struct Session {
     ticks_left: u32,
     /// The connection of the last message, while it is open.
     connection: Option<u64>,
+    /// True if its process is known to have ended.
+    is_gone: bool,
     /// The last metadata offset that the broker has reported.
     applied_offset: i64,
     /// The offset from which on a stopping broker is in no ISR.
@@ -67,6 +82,7 @@ impl Session {
         Self {
             ticks_left,
             connection: None,
+            is_gone: false,
             applied_offset: -1,
             withdrawn_at: None,
             presented_epoch: None,
@@ -83,8 +99,17 @@ impl Sessions {
     pub fn new(image: &MetadataImage, ticks: SessionTicks) -> Self {
         let unfenced = image.brokers().filter(|broker| !broker.fenced);
         let sessions = unfenced.map(|broker| (broker.id, Session::new(ticks.session)));
+        let mut evidence = Evidence::default();
+        evidence.patience = Some(Patience {
+            short: ticks.session.min(ticks.for_evidence).into(),
+            long: ticks.for_evidence.into(),
+        });
         Self {
             ticks,
+            evidence,
+            has_news: false,
+            diagnosis: Diagnosis::default(),
+            cause: Cause::Scan,
             by_broker: sessions.collect(),
             scan: ElectionScan::new(ticks.before_preferred),
         }
@@ -97,14 +122,26 @@ impl Sessions {
         }
     }
 
-    /// Shortens the sessions whose last message came on this connection.
+    /// A closed connection alone shortens no session: the network may have reset it.
     pub fn on_closed(&mut self, connection: u64) {
         for session in self.by_broker.values_mut() {
-            if session.connection == Some(connection) {
-                session.connection = None;
-                session.ticks_left = session.ticks_left.min(self.ticks.after_close);
-            }
+            session.connection.take_if(|own| *own == connection);
         }
+    }
+
+    /// Shortens the session of a broker whose port is closed, unless it has connected again.
+    pub fn on_gone(&mut self, broker: i32) {
+        self.evidence.starting.remove(&broker);
+        let session = self.by_broker.get_mut(&broker);
+        if let Some(session) = session.filter(|it| it.connection.is_none()) {
+            session.is_gone = true;
+            session.ticks_left = session.ticks_left.min(self.ticks.after_close);
+        }
+    }
+
+    /// Why the last decision with records was taken.
+    pub fn cause(&self) -> Cause {
+        self.cause
     }
 
     /// True if the broker has a live session on an open connection.
@@ -153,6 +190,7 @@ impl Sessions {
                 cordoned_log_dirs: old.cordoned_directories.clone(),
                 ..registration_record(request, old.epoch)
             };
+            self.cause = Cause::Request;
             return Ok((Vec::new(), amended));
         }
         if image.broker(id).is_some() && self.is_connected(id) {
@@ -166,6 +204,14 @@ impl Sessions {
             true => ReplicaLog::Intact,
             false => ReplicaLog::MaybeTruncated,
         };
+        let disk = match (on_same_disk, is_clean) {
+            (None, _) => Disk::New,
+            (Some(_), true) => Disk::Intact,
+            (Some(_), false) => Disk::MaybeTruncated,
+        };
+        self.cause = Cause::Started(id, disk);
+        self.evidence.forget(id);
+        self.diagnosis.forget(id);
         let mut records = retire_incarnation(image, request, log, self.candidates(image));
         if image.broker(id).is_none_or(|old| old.rack != request.rack) {
             records.extend(ask_to_even_out(image));
@@ -179,12 +225,13 @@ impl Sessions {
         Ok((records, registration_record(request, broker_epoch)))
     }
 
-    /// Renews a session, and fences, unfences or stops its broker. The response needn't wait for the commit.
+    /// Renews a session, and fences, unfences or stops its broker. Only a response that lets it stop must wait for the commit.
     pub fn heartbeat(
         &mut self,
         image: &MetadataImage,
-        request: &BrokerHeartbeatRequest,
+        Heartbeat { request, report }: &Heartbeat,
         connection: u64,
+        now_ms: i64,
     ) -> Decision<BrokerHeartbeatResponse> {
         let mut response = BrokerHeartbeatResponse::default();
         let Some(broker) = image.broker_in_epoch(request.broker_id, request.broker_epoch) else {
@@ -192,23 +239,24 @@ impl Sessions {
             let records = Vec::new();
             return Decision { records, response };
         };
+        self.hear(broker.id, report.as_ref(), now_ms);
         let session = self.renew(broker.id, connection);
         session.applied_offset = request.current_metadata_offset;
         session.presented_epoch = None;
         let is_withdrawn = session.withdrawn_at.is_some();
         let is_stopping = request.want_shut_down || broker.in_controlled_shutdown;
         response.is_caught_up = request.current_metadata_offset >= broker.epoch;
-        let (records, is_fenced) = if broker.fenced {
-            match response.is_caught_up && !request.want_fence && !is_stopping {
-                true => (self.unfence(image, broker), false),
-                false => (Vec::new(), true),
+        let fence = (self.grave_ailment(image, broker.id).map(Fence::Ailing))
+            .or(request.want_fence.then_some(Fence::Asked))
+            .or(self.may_stop(image, broker).then_some(Fence::Stopped));
+        let may_serve = response.is_caught_up && fence.is_none() && !is_stopping;
+        let (records, is_fenced) = match (broker.fenced, fence) {
+            (true, _) if may_serve => (self.unfence(image, broker), false),
+            (false, Some(why)) => (self.fence(image, broker, why), true),
+            (false, None) if is_stopping && !is_withdrawn => {
+                (self.begin_stop(image, broker), false)
             }
-        } else if request.want_fence || self.may_stop(image, broker) {
-            (self.fence(image, broker), true)
-        } else if is_stopping && !is_withdrawn {
-            (self.begin_stop(image, broker), false)
-        } else {
-            (Vec::new(), false)
+            (is_fenced, _) => (self.care_for(image, broker.id), is_fenced),
         };
         response.is_fenced = is_fenced;
         response.should_shut_down = is_fenced && is_stopping;
@@ -218,22 +266,36 @@ impl Sessions {
     /// Counts one tick. Fences at most one broker, or else holds the elections that are due.
     pub fn tick(&mut self, image: &MetadataImage) -> Vec<MetadataRecord> {
         self.by_broker.retain(|id, _| image.broker(*id).is_some());
+        self.evidence.now += 1;
         let mut expired = None;
         for broker in image.brokers() {
             let whole = if broker.fenced { 0 } else { self.ticks.session };
             let session = self.by_broker.entry(broker.id);
             let session = session.or_insert_with(|| Session::new(whole));
             session.ticks_left = session.ticks_left.saturating_sub(1);
-            if session.ticks_left == 0 && !broker.fenced {
-                expired = expired.or(Some(broker));
+            if session.ticks_left == 0 {
+                self.evidence.forget(broker.id);
+                self.diagnosis.forget(broker.id);
+                let why = if session.is_gone {
+                    Fence::Gone
+                } else {
+                    Fence::Silent
+                };
+                expired = expired.or((!broker.fenced).then_some((broker, why)));
             }
+        }
+        if self.evidence.has_any() {
+            self.scan.on_new_candidate();
         }
         let is_scan_due = self.scan.tick(image);
         match expired {
-            Some(broker) => self.fence(image, broker),
+            Some((broker, why)) => self.fence(image, broker, why),
             None if is_scan_due => {
+                self.cause = Cause::Scan;
                 let candidates = self.candidates(image);
-                self.scan.run(image, candidates)
+                let mut records = self.scan.run(image, candidates);
+                records.extend(self.clear_ailments_of_the_dead(image));
+                records
             }
             None => Vec::new(),
         }
@@ -246,7 +308,7 @@ impl Sessions {
             self.scan.on_new_candidate();
         }
         session.ticks_left = self.ticks.session;
-        session.connection = Some(connection);
+        (session.connection, session.is_gone) = (Some(connection), false);
         session
     }
 
@@ -254,17 +316,23 @@ impl Sessions {
         let ids = self.by_broker.keys().copied();
         Candidates {
             connected: ids.filter(|id| self.is_connected(*id)).collect(),
+            evidence: self.evidence.clone(),
             ..Candidates::new(image)
         }
     }
 
-    fn fence(&self, image: &MetadataImage, broker: &Broker) -> Vec<MetadataRecord> {
+    fn fence(&mut self, image: &MetadataImage, broker: &Broker, why: Fence) -> Vec<MetadataRecord> {
+        self.cause = Cause::Fenced(broker.id, why);
+        if why != Fence::Stopped {
+            self.scan.on_fault(broker.id);
+        }
         let mut records = withdraw_broker(image, broker, self.candidates(image));
         records.push(fence_broker(broker.id, broker.epoch));
         records
     }
 
-    fn unfence(&self, image: &MetadataImage, broker: &Broker) -> Vec<MetadataRecord> {
+    fn unfence(&mut self, image: &MetadataImage, broker: &Broker) -> Vec<MetadataRecord> {
+        self.cause = Cause::Unfenced(broker.id);
         let mut candidates = self.candidates(image);
         candidates.active.insert(broker.id);
         let mut records = vec![unfence_broker(broker.id, broker.epoch)];
@@ -273,6 +341,7 @@ impl Sessions {
     }
 
     fn begin_stop(&mut self, image: &MetadataImage, broker: &Broker) -> Vec<MetadataRecord> {
+        self.cause = Cause::Stopping(broker.id);
         let mut records = Vec::new();
         if !broker.in_controlled_shutdown {
             let mark = BrokerRegistrationChangeRecord {

@@ -4,6 +4,7 @@ mod balance;
 mod cluster;
 mod configs;
 mod features;
+mod health;
 mod placement;
 mod random;
 mod sessions;

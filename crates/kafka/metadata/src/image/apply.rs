@@ -10,6 +10,7 @@ use mainstem_protocol::{Str, Uuid};
 
 use super::acls::read_acl;
 use super::{Broker, Changed, ConfigResource, Endpoint, MetadataImage, PartitionState, Topic};
+use crate::health::{self, Ailment};
 
 /// A record doesn't fit the image. The log is corrupt, or was written by software that this build doesn't understand.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -303,6 +304,15 @@ impl MetadataImage {
             self.configs.remove(&resource);
         } else {
             self.configs.insert(resource.clone(), Arc::new(values));
+        }
+        if resource == health::resource(health::AILMENTS) {
+            let value = fields.value.as_deref();
+            match (fields.name.parse(), value.and_then(Ailment::from_name)) {
+                (Ok(id), Some(ailment)) => _ = self.ailments.insert(id, ailment),
+                (Ok(id), None) => _ = self.ailments.remove(&id),
+                (Err(_), _) => self.ailments_epoch = value.and_then(|it| it.parse().ok()),
+            }
+            changed.brokers.extend(fields.name.parse::<i32>());
         }
         changed.configs.insert(resource);
     }

@@ -32,6 +32,7 @@ use mainstem_access::own_names::is_internal;
 use mainstem_protocol::{Str, Uuid};
 
 use crate::config::TopicTable;
+use crate::health::Ailment;
 pub use acls::{Acls, read_acl};
 pub use apply::ApplyError;
 pub use quotas::{AppliedQuota, ClientQuotas, EntityName, QuotaEntity, QuotaKey};
@@ -204,6 +205,7 @@ pub struct Changed {
     pub topics: BTreeSet<Uuid>,
     pub removed_topics: BTreeSet<Uuid>,
     pub configs: BTreeSet<ConfigResource>,
+    /// Brokers with another registration, state or ailment.
     pub brokers: BTreeSet<i32>,
     pub features: bool,
     pub quotas: bool,
@@ -227,7 +229,8 @@ impl Changed {
             topics,
             removed_topics,
             configs: differing(&before.configs, &after.configs),
-            brokers: differing(&before.brokers, &after.brokers),
+            brokers: &differing(&before.brokers, &after.brokers)
+                | &differing(&before.ailments, &after.ailments),
             features: before.features != after.features,
             quotas: before.quotas != after.quotas,
         }
@@ -242,6 +245,10 @@ pub struct MetadataImage {
     users: Users,
     acls: Arc<Acls>,
     brokers: OrdMap<i32, Arc<Broker>>,
+    /// Read from `configs`, because a leader asks for them in every Fetch of a follower.
+    ailments: OrdMap<i32, Ailment>,
+    /// See [`crate::health::EPOCH`].
+    ailments_epoch: Option<i32>,
     topics_by_id: OrdMap<Uuid, Arc<Topic>>,
     topics_by_name: OrdMap<Str, Arc<Topic>>,
     configs: OrdMap<ConfigResource, Arc<BTreeMap<Str, Str>>>,
@@ -261,6 +268,8 @@ impl Default for MetadataImage {
             users: Users::default(),
             acls: Arc::default(),
             brokers: OrdMap::new(),
+            ailments: OrdMap::new(),
+            ailments_epoch: None,
             topics_by_id: OrdMap::new(),
             topics_by_name: OrdMap::new(),
             configs: OrdMap::new(),
@@ -302,6 +311,15 @@ impl MetadataImage {
 
     pub fn brokers(&self) -> impl Iterator<Item = &Arc<Broker>> {
         self.brokers.values()
+    }
+
+    pub fn ailment(&self, broker: i32) -> Option<Ailment> {
+        let stored = self.ailments.get(&broker).copied();
+        stored.filter(|_| self.ailments_epoch == Some(self.at.epoch))
+    }
+
+    pub fn ailments(&self) -> impl Iterator<Item = (i32, Ailment)> {
+        (self.ailments.keys()).filter_map(|id| Some((*id, self.ailment(*id)?)))
     }
 
     pub fn topic(&self, name: &str) -> Option<&Arc<Topic>> {

@@ -37,6 +37,7 @@ const AUDIT: &str = "audit.enable";
 const DURABILITY: &str = "durability";
 const JOURNAL_BYTES: &str = "journal.bytes";
 const TAIL_BYTES: &str = "tail.bytes";
+const SCRUB_INTERVAL: &str = "log.scrub.interval.ms";
 const RECORD_VALIDATION: &str = "record.validation";
 
 /// Properties that were given and checked. All others have their defaults.
@@ -201,6 +202,8 @@ impl Properties {
             let files = [PAGE_BYTES, JOURNAL_FILE_BYTES_MAX];
             let bounds = files.map(|file| (file * JOURNAL_FILES_MAX) as u64);
             check_size(name, value, bounds).map_err(refuse)?;
+        } else if name == SCRUB_INTERVAL {
+            check_size(name, value, [1_000, 365 * 24 * 3_600_000]).map_err(refuse)?;
         } else if name == TAIL_BYTES {
             let bounds = [TAIL_BLOCKS_MIN * TAIL_BLOCK_BYTES, TAIL_BYTES_MAX];
             check_size(name, value, bounds).map_err(refuse)?;
@@ -386,6 +389,12 @@ impl Properties {
     pub(crate) fn journal_bytes(&self) -> u64 {
         let bytes = self.own(JOURNAL_BYTES).and_then(|it| it.parse().ok());
         bytes.unwrap_or(0)
+    }
+
+    /// `None` if no scrub runs.
+    pub(crate) fn scrub_interval(&self) -> Option<std::time::Duration> {
+        let every_ms = self.own(SCRUB_INTERVAL)?.parse().ok().filter(|it| *it > 0);
+        every_ms.map(std::time::Duration::from_millis)
     }
 
     /// The most memory that tails may take. Without a sync before each response, there can be none.

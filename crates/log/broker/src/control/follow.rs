@@ -8,6 +8,7 @@ use std::time::Instant;
 
 use arc_swap::ArcSwap;
 use mainstem_metadata::config::Contract;
+use mainstem_metadata::health::{self, Event};
 use mainstem_metadata::{Changed, ConfigResource, MetadataImage, Topic};
 use mainstem_protocol::Uuid;
 use mainstem_replication::Assignment;
@@ -64,6 +65,10 @@ impl Applier {
             self.remove_topic(&before, *id);
         }
         let has_removed = !changed.removed_topics.is_empty();
+        self.log_dirs.retain_unopened(|name, index| {
+            let (old, new) = (before.topic(name), image.topic(name));
+            new.is_some_and(|it| old.is_none_or(|old| old.id == it.id) && self.is_here(it, index))
+        });
         if has_removed {
             self.forget_checkpoints();
         }
@@ -80,6 +85,7 @@ impl Applier {
         let has_new_roles = self.assign_roles(image, &affected);
         self.metadata.store(Arc::new(image.clone()));
         self.deployment.published.send_replace(());
+        log_events(&before, image, changed);
         // This follows the publication, because fetchers and the Fetch of a follower read the published image.
         self.resume_replication(image, &affected, has_new_roles || has_removed);
         if changed
@@ -113,7 +119,7 @@ impl Applier {
     }
 
     /// Checkpoints contain topic names. The entry of a deleted log must not be used for a new one with the same name.
-    fn forget_checkpoints(&self) {
+    pub(super) fn forget_checkpoints(&self) {
         if let Err(error) = self.log_dirs.checkpoint(&self.partitions, &self.metadata) {
             tracing::warn!(%error, "can't remove a deleted log from the checkpoints");
         }
@@ -159,7 +165,20 @@ impl Applier {
             for partition in self.partitions.of_topic(topic.id).iter() {
                 let assignment =
                     Assignment::of(image, (topic, partition.index), (self.node_id, incarnation));
-                has_changed |= partition.assign(self.node_id, assignment.as_ref(), image);
+                let is_new = partition.assign(self.node_id, assignment.as_ref(), image);
+                has_changed |= is_new;
+                if is_new
+                    && assignment.as_ref().is_some_and(|it| it.replicas.len() > 1)
+                    && partition.has_future_epoch()
+                {
+                    tracing::error!(topic = %topic.name, partition = partition.index, "the last batch of this log has a leader epoch that never existed, so it is damaged");
+                    self.partitions
+                        .reports
+                        .note_broken(partition.id(), partition.give_up());
+                }
+                let leaderless = assignment.filter(|it| it.leader.is_none());
+                let log = leaderless.and_then(|it| Some((it.leader_epoch, partition.log_end()?)));
+                self.partitions.reports.note_role(partition.id(), log);
             }
         }
         has_changed
@@ -211,9 +230,10 @@ impl Applier {
         topic: &Topic,
     ) -> Result<Vec<Repair>, DataDirError> {
         let is_open = |index: &i32| self.partitions.by_id(topic.id, *index).is_some();
+        let is_broken = |index: &i32| self.partitions.reports.is_broken((topic.id, *index));
         let missing: Vec<_> = self
             .placed_here(topic)
-            .filter(|index| !is_open(index))
+            .filter(|index| !is_open(index) && !is_broken(index))
             .collect();
         if missing.is_empty() {
             return Ok(Vec::new());
@@ -225,9 +245,19 @@ impl Applier {
         let mut repairs = Vec::new();
         let logs = in_parallel(SYNC_THREADS, missing.iter(), |index| {
             let (id, journal) = ((topic.id, *index), self.sync.journal.as_ref());
-            (self.log_dirs).open_partition(&topic.name, id, config.clone(), journal)
+            match (self.log_dirs).open_partition(&topic.name, id, config.clone(), journal) {
+                Err(error) if self.deployment.is_member() => {
+                    self.note_unopened(topic, *index, &error);
+                    Ok(None)
+                }
+                opened => opened.map(Some),
+            }
         })?;
-        for (index, opened) in missing.into_iter().zip(logs) {
+        for (index, opened) in missing
+            .into_iter()
+            .zip(logs)
+            .filter_map(|(at, it)| Some((at, it?)))
+        {
             repairs.extend(opened.repair);
             let start = match self.deployment.is_member() {
                 true => Start::Idle {
@@ -247,6 +277,15 @@ impl Applier {
         open.sort_by_key(|partition| partition.index);
         self.partitions.put(&topic.name, topic.id, open);
         Ok(repairs)
+    }
+
+    /// A member goes on without the log. See [`Self::renew_broken`].
+    fn note_unopened(&self, topic: &Topic, index: i32, error: &DataDirError) {
+        if self.log_dirs.unopened(&topic.name, index).is_none() {
+            tracing::error!(topic = %topic.name, partition = index, %error, "can't open a log; other replicas serve the partition, and this one is copied anew or tried again");
+        }
+        self.log_dirs.note_unopened(&topic.name, index, error);
+        self.partitions.reports.note_broken((topic.id, index), -1);
     }
 
     /// The partitions of a topic that have a replica on this node.
@@ -290,6 +329,7 @@ impl Applier {
     fn delete_logs(&self, partitions: &[Arc<Partition>]) {
         for partition in partitions {
             partition.remove();
+            self.partitions.reports.forget(partition.id());
             let path = self.log_dirs.path_of(&partition.topic, partition.index);
             match self.log_dirs.rename_for_deletion(&path) {
                 Ok(renamed) => self.housekeeping.remove_dir(renamed),
@@ -320,5 +360,23 @@ impl Applier {
                 partition.set_contract(contract.clone());
             }
         }
+    }
+}
+
+/// Every node logs the controller's events, so the log of any one shows what has happened.
+fn log_events(before: &MetadataImage, after: &MetadataImage, changed: &Changed) {
+    let resource = health::resource(health::EVENTS);
+    let Some(events) = after
+        .config(&resource)
+        .filter(|_| changed.configs.contains(&resource))
+    else {
+        return;
+    };
+    let last = before
+        .config(&resource)
+        .and_then(|it| it.keys().next_back());
+    let new = events.iter().filter(|(offset, _)| Some(*offset) > last);
+    for Event { kind, text, .. } in new.filter_map(|(_, value)| Event::parse(value)) {
+        tracing::info!(event = kind, "{text}");
     }
 }

@@ -4,3 +4,4 @@ pub(crate) mod cluster;
 pub(crate) mod controller;
 pub(crate) mod follow;
 pub(crate) mod format;
+mod renewal;

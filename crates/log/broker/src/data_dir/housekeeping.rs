@@ -1,5 +1,6 @@
 //! Background work on a thread of its own: retention, checkpoints, and deleting files.
 
+use std::cell::Cell;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,9 +9,11 @@ use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
 use mainstem_metadata::MetadataImage;
+use mainstem_metadata::health::Ailment;
 use mainstem_storage::Tails;
 
 use crate::config::Properties;
+use crate::data_dir::ballast;
 use crate::data_dir::log_dirs::LogDirs;
 use crate::data_dir::space::DiskSpace;
 use crate::limits::{CHECKPOINT, DISK_LOOK, PRODUCER_EXPIRY};
@@ -69,6 +72,9 @@ pub(crate) struct Housekeeper {
     pub(crate) log_dirs: Arc<LogDirs>,
     pub(crate) space: Arc<DiskSpace>,
     pub(crate) tails: Option<Arc<Tails>>,
+    /// A member writes its ballast soon after its start. A lone node waits for a checkpoint, because many run only briefly.
+    pub(crate) is_member: bool,
+    pub(crate) has_ballast: Cell<bool>,
 }
 
 impl Housekeeper {
@@ -112,6 +118,21 @@ impl Housekeeper {
     fn tick(&self) {
         self.flush_tails();
         self.look_at_space();
+        if self.is_member {
+            self.keep_ballast();
+        }
+    }
+
+    fn keep_ballast(&self) {
+        let LogDirs { disk, dir, .. } = &*self.log_dirs;
+        if !self.has_ballast.get() && !self.space.is_full() {
+            self.has_ballast.set(ballast::restore(&**disk, dir));
+        }
+    }
+
+    /// By a wrong clock, records and producers may look expired that aren't.
+    fn trusts_clock(&self) -> bool {
+        self.metadata.load().ailment(self.log_dirs.meta.node_id) != Some(Ailment::WrongClock)
     }
 
     fn flush_tails(&self) {
@@ -133,7 +154,9 @@ impl Housekeeper {
     fn expire_producers(&self) {
         let now_ms = now_ms();
         for partition in self.partitions.all() {
-            partition.expire_producers(now_ms);
+            if self.trusts_clock() {
+                partition.expire_producers(now_ms);
+            }
         }
     }
 
@@ -145,12 +168,13 @@ impl Housekeeper {
         for partition in self.partitions.all() {
             partition.flush_journaled();
         }
+        self.keep_ballast();
     }
 
     fn retain(&self) {
         let now_ms = now_ms();
         for partition in self.partitions.all() {
-            if !partition.has_retired(now_ms) {
+            if !(partition.has_retired(now_ms) && self.trusts_clock()) {
                 continue;
             }
             match partition.retire(now_ms) {

@@ -8,6 +8,7 @@
 mod checkpoints;
 mod journal;
 mod opening;
+mod unopened;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -54,6 +55,11 @@ pub(crate) struct LogDirs {
     replayed: Mutex<BTreeMap<LogId, Replayed>>,
     /// See [`OpenMode::is_synced`].
     is_synced: AtomicBool,
+    /// True on a member of a cluster. Other replicas can replace its logs, so it keeps what it cuts, and starts without a log that it can't open.
+    is_replicated: bool,
+    unopened: Mutex<BTreeMap<(String, i32), unopened::Unopened>>,
+    /// False if no folder of a damaged log is left.
+    may_have_damaged: AtomicBool,
     has_started: AtomicBool,
     has_lost_data: AtomicBool,
     /// What this run has stored in each checkpoint. Held while they are written, because several threads do that.
@@ -199,11 +205,27 @@ impl LogDirs {
             high_watermarks,
             replayed: Mutex::default(),
             is_synced: AtomicBool::new(false),
+            is_replicated: false,
+            unopened: Mutex::default(),
+            may_have_damaged: AtomicBool::new(true),
             has_started: AtomicBool::new(false),
             has_lost_data: AtomicBool::new(false),
             checkpoints: Mutex::default(),
             _lock: lock,
         })
+    }
+
+    pub(crate) fn of_member(self) -> Self {
+        Self {
+            is_replicated: true,
+            ..self
+        }
+    }
+
+    /// True if what the start has read still describes a log.
+    fn is_as_found(&self, topic: &str, index: i32) -> bool {
+        !self.has_started.load(Ordering::Acquire)
+            || self.unopened(topic, index).is_some_and(|it| it.is_stored)
     }
 
     /// Called once all existing partitions are open. The state found at startup doesn't apply to logs that are opened later.
@@ -228,11 +250,11 @@ impl LogDirs {
     /// The offset that a checkpoint had at the start.
     fn stored(&self, offsets: &Offsets, topic: &str, index: i32) -> Option<i64> {
         let offset = offsets.get(&(topic.to_owned(), index)).copied();
-        offset.filter(|_| !self.has_started.load(Ordering::Acquire))
+        offset.filter(|_| self.is_as_found(topic, index))
     }
 
     fn mode(&self, topic: &str, index: i32) -> OpenMode {
-        if self.has_started.load(Ordering::Acquire) {
+        if !self.is_as_found(topic, index) {
             return OpenMode::default();
         }
         let key = (topic.to_owned(), index);
@@ -248,6 +270,7 @@ impl LogDirs {
                 .recovery_points
                 .contains_key(&(METADATA_TOPIC.to_owned(), 0)),
             refuse_damage: false,
+            keeps_cuts: self.is_replicated,
         }
     }
 

@@ -12,6 +12,7 @@ mod leaders;
 mod offsets;
 pub(crate) mod peers;
 mod producer_ids;
+mod vitals;
 
 use std::sync::Arc;
 use std::sync::mpsc::SyncSender;
@@ -30,6 +31,7 @@ pub(crate) use forwarding::{LENGTH_BYTES, Sender, caller_of};
 pub(crate) use leaders::partition_state;
 pub(crate) use offsets::Readable;
 pub(crate) use producer_ids::ProducerIds;
+pub(crate) use vitals::Vitals;
 
 /// A lone node or a cluster, as the parts of one node see it.
 #[derive(Clone, Debug)]

@@ -13,6 +13,7 @@ use mainstem_metadata::config::group::group_property;
 use mainstem_metadata::config::telemetry::subscription_property;
 use mainstem_metadata::config::{broker_doc, topic_doc};
 use mainstem_metadata::control::TopicNameError;
+use mainstem_metadata::health;
 use mainstem_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use mainstem_protocol::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
@@ -101,7 +102,8 @@ pub(crate) async fn handle(
 }
 
 /// Kinds of resources that have settings.
-const KINDS: [i8; 5] = [
+const KINDS: [i8; 6] = [
+    health::RESOURCE_TYPE,
     ConfigResource::TOPIC,
     ConfigResource::BROKER,
     ConfigResource::BROKER_LOGGER,
@@ -143,6 +145,7 @@ fn describe(
         ConfigResource::BROKER_LOGGER => logger(sources, asked),
         ConfigResource::GROUP => group(sources, asked, request.include_synonyms),
         ConfigResource::CLIENT_METRICS => subscription(sources, asked, request.include_synonyms),
+        health::RESOURCE_TYPE => Ok(stored_health(sources, asked)),
         _ => return malformed(asked.resource),
     };
     let (code, message, mut configs) = match described {
@@ -159,6 +162,31 @@ fn describe(
         resource_name: asked.resource.resource_name.clone(),
         configs,
     }
+}
+
+/// The ailments of the nodes, or the cluster's events.
+fn stored_health(sources: &Sources<'_>, asked: &Asked<'_>) -> Vec<DescribeConfigsResourceResult> {
+    let resource = ConfigResource {
+        resource_type: health::RESOURCE_TYPE,
+        name: asked.resource.resource_name.clone(),
+    };
+    let stored = sources
+        .image
+        .config(&resource)
+        .into_iter()
+        .flat_map(|it| it.iter());
+    let counts = |name: &Str| {
+        name.parse()
+            .is_ok_and(|id| sources.image.ailment(id).is_some())
+    };
+    let stored = stored.filter(|(name, _)| resource.name != health::AILMENTS || counts(name));
+    let results = stored.map(|(name, value)| DescribeConfigsResourceResult {
+        name: name.clone(),
+        value: Some(value.clone()),
+        read_only: true,
+        ..DescribeConfigsResourceResult::default()
+    });
+    results.collect()
 }
 
 /// Memory for one result, as values and as bytes.

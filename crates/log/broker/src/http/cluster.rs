@@ -4,11 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use mainstem_metadata::MetadataImage;
+use mainstem_metadata::health::Ailment;
+use mainstem_replication::State;
 
 use super::replicas::Totals;
 use crate::deployment::peers::Peers;
 use crate::observe::metrics::Text;
 use crate::replica::partition::Partition;
+use crate::replica::partitions::Partitions;
 
 /// The cluster as this node sees it. This takes no partition's lock.
 #[rustfmt::skip]
@@ -64,4 +67,31 @@ pub(super) fn write_followers(text: &mut Text, partitions: &[Arc<Partition>]) {
     for (follower, lag) in sums {
         text.sample(name, &[("follower", &follower.to_string())], lag);
     }
+}
+
+/// The health of this node and of all. This takes no partition's lock.
+#[rustfmt::skip]
+pub(super) fn write_health(text: &mut Text, health: &Health<'_>) {
+    let is = |wanted: fn(State) -> bool| usize::from(wanted(health.state));
+    let states = [
+        ("serving", is(|it| it == State::Serving)),
+        ("following", is(|it| matches!(it, State::Following(_)))),
+        ("out", is(|it| matches!(it, State::Out(_)))),
+    ];
+    by_state(text, ("mainstem_node_health", "1 for the health of this node: it serves, leads only what no healthy node can, or turns clients away."), &states);
+    let ailing = Ailment::ALL.map(|ailment| {
+        let count = health.image.ailments().filter(|(_, it)| *it == ailment).count();
+        ([("ailment", ailment.name())], [count])
+    });
+    text.families("gauge", [("mainstem_cluster_ailing_nodes", "Nodes that have stepped aside, by their ailment.")], ailing.into_iter());
+    let reports = &health.partitions.reports;
+    text.single(("mainstem_damaged_replicas", "gauge", "Replicas on this node that can't be opened, or have damage that isn't mended."), reports.damaged().len() + reports.broken().len());
+    text.single(("mainstem_mends_total", "counter", "Times that this node has mended damaged bytes from another replica."), health.mends);
+}
+
+pub(super) struct Health<'a> {
+    pub(super) state: State,
+    pub(super) image: &'a MetadataImage,
+    pub(super) partitions: &'a Partitions,
+    pub(super) mends: u64,
 }

@@ -2,6 +2,7 @@
 //! otherwise.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -19,7 +20,7 @@ use super::{cluster, logs};
 use crate::data_dir::compaction::CompactionState;
 use crate::data_dir::log_dirs::LogDirs;
 use crate::data_dir::space::DiskSpace;
-use crate::deployment::Deployment;
+use crate::deployment::{Deployment, Vitals};
 use crate::groups::coordinators::{GroupCoordinator, ShareStates};
 use crate::groups::queues::Queues;
 use crate::guard::audit::Audit;
@@ -39,6 +40,7 @@ use crate::runtime::clock::uptime_ms;
 pub(crate) struct MetricsPage {
     pub(crate) cluster_id: Str,
     pub(crate) node_id: i32,
+    pub(crate) vitals: Arc<Vitals>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) telemetry: Arc<Telemetry>,
     pub(crate) connections: Arc<Connections>,
@@ -167,6 +169,13 @@ impl MetricsPage {
         process(&mut text);
         if let Some(peers) = self.deployment.peers() {
             cluster::write(&mut text, peers, &self.metadata.load());
+            let health = cluster::Health {
+                state: self.vitals.state(),
+                image: &self.metadata.load(),
+                partitions: &self.partitions,
+                mends: self.sync.mends.load(Ordering::Relaxed),
+            };
+            cluster::write_health(&mut text, &health);
         }
         topics::write_clients(&mut text, &self.metrics.clients());
         self.telemetry.reports.write_metrics(&mut text, uptime_ms());

@@ -83,6 +83,7 @@ impl Assembly {
             sync: Arc::new(sync.with_tails(config.properties.tail_bytes())),
             deployment,
             producer_ids,
+            vitals: Arc::default(),
             housekeeping,
             space: Arc::new(DiskSpace::new(log_dirs.disk.clone(), log_dirs.dir.clone())),
             compaction: Arc::default(),

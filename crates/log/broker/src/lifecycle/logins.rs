@@ -33,7 +33,17 @@ pub(super) fn gate(node: &Node, control: &Core) -> Result<Gate, PropertyError> {
         verifier.prepare();
     }
     let gate = node.listeners.gate(authority(node));
-    Ok(gate.with_providers(sign_on, verifiers.first().cloned()))
+    let (gate, vitals) = (
+        gate.with_providers(sign_on, verifiers.first().cloned()),
+        node.vitals.clone(),
+    );
+    Ok(match node.deployment.is_member() {
+        true => gate.with_presence(Arc::new(move || {
+            let vitals = vitals.clone();
+            Box::pin(async move { vitals.confirm().await })
+        })),
+        false => gate,
+    })
 }
 
 fn authority(node: &Node) -> Option<Arc<dyn Authority>> {

@@ -80,7 +80,7 @@ pub(super) fn start(
     });
     // A process loses its lock when it closes any descriptor of the file, so the two locks can't overlap.
     drop(lock);
-    let log_dirs = LogDirs::open(disk.clone(), &dir, node_id)?;
+    let log_dirs = LogDirs::open(disk.clone(), &dir, node_id)?.of_member();
     let replicas = Core::plain("replicas".to_owned()).map_err(thread_error)?;
     let (assembly, member, repairs) = keeping_mark(log_dirs, |log_dirs| {
         log_dirs.replay_journal(|_| joined.note_lost_data().map_err(StartError::from))?;
@@ -200,6 +200,14 @@ impl RunningNode {
     pub fn cluster(&self) -> Option<(String, usize)> {
         let address = self.node.deployment.peers()?.dialer.card().address?;
         Some((address, self.node.metadata.load().brokers().count()))
+    }
+
+    /// True while the node turns clients away, because it is cut off or its disk is dead.
+    pub fn is_out(&self) -> bool {
+        matches!(
+            self.node.vitals.state(),
+            mainstem_replication::State::Out(_)
+        )
     }
 
     /// The host at which the other nodes of its cluster reach this one. `None` for a lone node.

@@ -37,6 +37,7 @@ use tokio::sync::watch;
 use crate::config::{Listener, NodeConfig, PropertyError};
 use crate::control::cluster::{ClusterError, Member, check_alone};
 use crate::control::controller::{self, MetadataLog, MetadataLogError};
+use crate::data_dir::ballast;
 use crate::data_dir::log_dirs::{DataDirError, LogDirs, Replay};
 use crate::deployment::Deployment;
 use crate::guard::connection_limits::{open_files_max, raise_descriptor_limit};
@@ -144,6 +145,7 @@ pub fn start(config: NodeConfig) -> Result<RunningNode, StartError> {
         Some(disk) => disk.clone(),
         None => Arc::new(BudgetDisk::new(open_files_max(descriptors))),
     };
+    ballast::drop_if_full(&*disk, &config.data_dir);
     if let Some(cluster) = config.cluster.clone() {
         return member::start(config, &cluster, &disk, descriptors, began);
     }
@@ -380,6 +382,7 @@ impl RunningNode {
             member.hand_over();
         }
         self.closing.send_replace(true);
+        self.node.vitals.stop();
         let deadline = Instant::now() + DRAIN;
         while self.node.connections.count() > 0 && Instant::now() < deadline {
             std::thread::sleep(Duration::from_millis(2));
@@ -407,7 +410,8 @@ impl RunningNode {
             None => {}
         }
         checkpoint(&node)?;
-        if clean {
+        // A log that wasn't opened may still need its recovery.
+        if clean && !node.log_dirs.has_unopened() {
             node.log_dirs.leave_clean(node.deployment.broker_epoch())?;
         }
         Ok(())

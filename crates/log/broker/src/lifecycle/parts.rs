@@ -37,6 +37,8 @@ pub(super) fn applier(node: &Node) -> Applier {
 pub(super) fn housekeeper(node: &Node) -> Housekeeper {
     Housekeeper {
         tails: node.sync.tails.clone(),
+        is_member: node.deployment.is_member(),
+        has_ballast: false.into(),
         metadata: node.metadata.clone(),
         partitions: node.partitions.clone(),
         log_dirs: node.log_dirs.clone(),
@@ -80,6 +82,7 @@ pub(super) fn metrics_page(node: &Node) -> MetricsPage {
         groups: node.groups.clone(),
         quotas: node.quotas.clone(),
         audit: node.audit.clone(),
+        vitals: node.vitals.clone(),
     }
 }
 

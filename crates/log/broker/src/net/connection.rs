@@ -86,7 +86,7 @@ impl Accounts {
 /// Why a connection ended.
 #[derive(Debug, thiserror::Error)]
 enum End {
-    /// The peer closed it or was idle for too long, or the node is stopping.
+    /// The peer closed it or was idle for too long, or the node is stopping or out.
     #[error("closed")]
     Quiet,
     #[error("the client hadn't logged in yet, and another needed its place")]

@@ -44,12 +44,14 @@ impl Entrance {
 
     /// Serves a connection like a client's. No limit on connections applies, because clients must not crowd out replication.
     pub(crate) fn adopt(&self, mut transport: Transport, peer: SocketAddr, insider: Insider) {
-        let (listener, principal) = match (insider, &self.own) {
-            (Insider::Node, _) => (&self.listener, Principal::node()),
-            (Insider::Product, Some(own)) => (own, Principal::anonymous()),
-            (Insider::Product, None) => return,
+        let (listener, principal, closing) = match (insider, &self.own, self.node.vitals.admit()) {
+            (Insider::Node, ..) => (&self.listener, Principal::node(), self.closing.clone()),
+            (Insider::Product, Some(own), Some(dismissal)) => {
+                (own, Principal::anonymous(), dismissal)
+            }
+            (Insider::Product, ..) => return,
         };
-        let (core, closing) = (self.next_core(), self.closing.clone());
+        let core = self.next_core();
         let place = (self.node.clone(), core, listener.clone());
         let open = self.node.connections.enter_as_node(peer.ip());
         let (caller, told_host) = (

@@ -66,6 +66,9 @@ pub(crate) async fn accept(
         };
         match accepted {
             Ok((stream, peer)) => {
+                let Some(dismissal) = node.vitals.admit() else {
+                    continue;
+                };
                 let Some(open) = node.connections.enter(peer.ip()) else {
                     if let Some(more) = node.connections.warnings.permit(Instant::now()) {
                         tracing::info!(%peer, more, "rejected a connection: this address has reached max.connections.per.ip");
@@ -94,7 +97,7 @@ pub(crate) async fn accept(
                 let source = Source::new(listener.address, peer.ip());
                 let enter = || node.connections.strangers.enter(source, Instant::now());
                 let counted = (open, listener.has_strangers().then(enter));
-                core.spawn(serve(place, stream, counted, peer, closing.clone()));
+                core.spawn(serve(place, stream, counted, peer, dismissal));
             }
             Err(error) => {
                 // No descriptor is free. Wait for some to be closed instead of spinning.

@@ -3,4 +3,5 @@
 pub(crate) mod fetch_sessions;
 pub(crate) mod partition;
 pub(crate) mod partitions;
+pub(crate) mod reports;
 pub(crate) mod sync;

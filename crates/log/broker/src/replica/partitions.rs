@@ -10,6 +10,7 @@ use mainstem_stdx::lock;
 use tokio::sync::Notify;
 
 use crate::replica::partition::{Leadership, Partition, PartitionId};
+use crate::replica::reports::Reports;
 
 /// How a client identifies a topic in Produce and Fetch: by name up to version 12, by id from version 13 on.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -37,6 +38,7 @@ pub(crate) struct Partitions {
     /// The leaders that want to change their ISR.
     proposing: Mutex<BTreeMap<PartitionId, Arc<Partition>>>,
     proposed: Notify,
+    pub(crate) reports: Reports,
 }
 
 fn at(partitions: Option<&TopicPartitions>, index: i32) -> Option<&Arc<Partition>> {

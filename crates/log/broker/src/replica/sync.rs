@@ -22,7 +22,6 @@ use tokio::sync::Notify;
 
 use crate::limits::{DESCRIPTOR_RETRY, SYNC_THREADS, UNDURABLE_BYTES_MAX};
 use crate::observe::metrics::Histogram;
-use crate::runtime::clock::uptime_ms;
 use crate::runtime::descriptors::MaybeNoDescriptor;
 use crate::runtime::disk_watch::DiskWatch;
 use crate::runtime::wakeups::Wakeups;
@@ -79,6 +78,10 @@ pub(crate) struct SyncQueue {
     /// Covers the appends and syncs of all partitions.
     pub(crate) watch: DiskWatch,
     has_failure: AtomicBool,
+    /// True if a partition may have a segment that is suspected of damage.
+    pub(crate) has_suspects: AtomicBool,
+    /// How often damage was mended in place.
+    pub(crate) mends: AtomicU64,
 }
 
 impl SyncQueue {
@@ -97,6 +100,8 @@ impl SyncQueue {
             room: Notify::new(),
             watch: DiskWatch::default(),
             has_failure: AtomicBool::new(false),
+            has_suspects: AtomicBool::new(false),
+            mends: AtomicU64::new(0),
         }
     }
 
@@ -109,9 +114,9 @@ impl SyncQueue {
         Self { tails, ..self }
     }
 
-    /// True while the disk hangs, and from the failure of a log until the node restarts. It takes no lock.
-    pub(crate) fn is_stuck(&self) -> bool {
-        self.has_failure.load(Ordering::Relaxed) || self.watch.hangs(uptime_ms())
+    /// True from the failure of a log until the node restarts.
+    pub(crate) fn has_failure(&self) -> bool {
+        self.has_failure.load(Ordering::Relaxed)
     }
 
     /// Records that a log is offline.

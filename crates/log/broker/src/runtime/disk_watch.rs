@@ -5,8 +5,6 @@
 
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 
-use crate::limits::DISK_HANG_MS;
-
 #[derive(Debug, Default)]
 pub(crate) struct DiskWatch {
     running: [AtomicUsize; 2],
@@ -25,14 +23,14 @@ impl DiskWatch {
         Watched(group)
     }
 
-    /// True if an operation has run for more than [`DISK_HANG_MS`]. One task calls this, regularly.
-    pub(crate) fn hangs(&self, now_ms: i64) -> bool {
+    /// An operation has been running for at least so long. One task calls this, regularly.
+    pub(crate) fn busy_ms(&self, now_ms: i64) -> i64 {
         let closed = !self.open.load(Ordering::Relaxed);
         if self.running[usize::from(closed)].load(Ordering::Relaxed) == 0 {
             self.open.store(closed, Ordering::Relaxed);
             self.swapped_ms.store(now_ms, Ordering::Relaxed);
         }
-        now_ms - self.swapped_ms.load(Ordering::Relaxed) > DISK_HANG_MS
+        now_ms - self.swapped_ms.load(Ordering::Relaxed)
     }
 }
 
@@ -48,8 +46,8 @@ mod tests {
 
     #[test]
     fn a_busy_disk_does_not_hang_but_one_long_operation_does() {
-        let (watch, mut times) = (DiskWatch::default(), (1..).map(|n| n * DISK_HANG_MS));
-        let mut hangs = || watch.hangs(times.next().unwrap());
+        let (watch, mut times) = (DiskWatch::default(), (1..).map(|n| n * 100));
+        let mut hangs = || watch.busy_ms(times.next().unwrap()) > 100;
         let mut last = watch.begin();
         for _ in 0..5 {
             assert!(!hangs());

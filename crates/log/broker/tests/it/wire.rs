@@ -96,7 +96,16 @@ impl Wire {
 
     /// Reads the response to a request that was already sent.
     pub(crate) fn answer<R: Request>(&mut self, version: i16, _: &R) -> R::Response {
-        let frame = self.frame().expect("an answer");
+        Self::decode::<R>(self.frame().expect("an answer"), version)
+    }
+
+    /// `None` if the node closes the connection.
+    pub(crate) fn try_ask<R: Request>(&mut self, version: i16, request: &R) -> Option<R::Response> {
+        self.send(&request_bytes(version, request));
+        Some(Self::decode::<R>(self.frame()?, version))
+    }
+
+    fn decode<R: Request>(frame: Bytes, version: i16) -> R::Response {
         let (id, mut decoder) =
             decode_response_header(R::KEY, version, Decoder::new(frame)).unwrap();
         assert_eq!(id, 7);

@@ -190,6 +190,10 @@ fn a_step_stays_in_one_batch_and_a_fence_is_split() {
     cluster.change(0, records);
     cluster.tell(0, Input::Closed { connection: 1 });
     cluster.ticks(SESSIONS.after_close as usize);
+    assert!(!cluster.image(0).broker(1).unwrap().fenced);
+    let directory = seat(0, 0).directory;
+    cluster.tell(0, Input::PeerClosed { directory });
+    cluster.ticks(SESSIONS.after_close as usize);
     assert!(cluster.image(0).broker(1).unwrap().fenced);
-    assert_eq!(batch_sizes(&cluster, start), [2_501, 1_000, 1_000, 501]);
+    assert_eq!(batch_sizes(&cluster, start), [2_501, 1_000, 1_000, 502]);
 }

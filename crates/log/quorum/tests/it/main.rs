@@ -29,7 +29,8 @@ const CLUSTER: &str = "test";
 const SESSIONS: SessionTicks = SessionTicks {
     session: 30,
     after_close: 6,
-    before_preferred: 200,
+    before_preferred: Some(200),
+    for_evidence: 200,
 };
 
 type Outcome = mpsc::Receiver<Result<(), ErrorCode>>;
@@ -169,6 +170,7 @@ impl Cluster {
         for effect in node.quorum.effects(0).unwrap() {
             is_busy = true;
             match effect {
+                Effect::Log(_) => {}
                 Effect::Write(write) => self.nodes[at].writes.push_back(write),
                 Effect::Send { to, bytes } => {
                     let peer = self

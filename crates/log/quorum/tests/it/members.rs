@@ -35,8 +35,8 @@ fn the_founder_adds_three_or_five_voters_one_at_a_time() {
                 (status.leader, status.seats.len()),
                 (Some(seat(0, 0)), listed)
             );
-            // The snapshot, the LeaderChange, and a VotersRecord for each new voter.
-            assert_eq!(status.high_watermark, 1 + voters as i64);
+            // The snapshot, the LeaderChange, its event, and a VotersRecord for each new voter.
+            assert_eq!(status.high_watermark, 2 + voters as i64);
         }
     }
 }

@@ -217,11 +217,11 @@ fn the_quorum_is_described_at_every_version() {
         let quorum = &response.topics[0].partitions[0];
         assert_eq!(
             (quorum.leader_id, quorum.leader_epoch, quorum.high_watermark),
-            (1, 2, 5)
+            (1, 2, 6)
         );
         let states = quorum.current_voters.iter().chain(&quorum.observers);
         let ends = states.map(|state| (state.replica_id, state.log_end_offset));
-        assert_eq!(Vec::from_iter(ends), [(1, 5), (2, 5), (3, 4), (4, 4)]);
+        assert_eq!(Vec::from_iter(ends), [(1, 6), (2, 6), (3, 5), (4, 4)]);
         assert_eq!(response.nodes.len(), if version >= 2 { 4 } else { 0 });
     }
 }

@@ -146,5 +146,6 @@ fn snapshots_free_old_segments() {
     assert_eq!(files(&disk, ".log").len(), 1);
     cluster.nodes[0] = Node::start(seat(0, 0), disk);
     cluster.settle();
-    assert_eq!(cluster.image(0).records(), before);
+    // The new controller has added its event.
+    assert_eq!(cluster.image(0).records().split_last().unwrap().1, before);
 }

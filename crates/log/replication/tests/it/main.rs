@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test may fail loudly")]
 
+mod health;
 mod schedules;
 mod traps;
 
@@ -20,6 +21,10 @@ impl Brokers for Fenced {
 
     fn is_active(&self, id: i32) -> bool {
         !self.0.contains(&id)
+    }
+
+    fn delays_writes(&self, _: i32) -> bool {
+        false
     }
 }
 
@@ -147,10 +152,7 @@ impl Node {
     }
 
     fn receive(&mut self, sent: &Fetch, response: &Response) {
-        if !self
-            .replica
-            .awaits(sent, &self.ends(), self.log.last().copied())
-        {
+        if self.fetch() != Some(*sent) {
             return;
         }
         match response {

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use mainstem_protocol::batch::{BatchError, BatchHeader, RecordRef, records, retain_records};
 
+use super::Expiry;
 use super::key_map::KeyMap;
 use super::open_transactions::OpenTransactions;
 use crate::limits::UNPACK_BYTES_MAX;
@@ -26,6 +27,7 @@ pub(super) enum LastBatch {
 pub(super) struct Rules {
     pub(super) now_ms: i64,
     pub(super) delete_retention_ms: i64,
+    pub(super) expiry: Expiry,
     pub(super) record_bytes_max: usize,
     pub(super) producers: BTreeMap<i64, LastBatch>,
 }
@@ -65,6 +67,7 @@ impl Rules {
         Self {
             now_ms,
             delete_retention_ms: log.config.delete_retention_ms,
+            expiry: log.expiry,
             record_bytes_max: log.config.max_decompressed_message_bytes,
             producers: producers
                 .map(|(id, entry)| (id, last_batch(entry)))
@@ -87,7 +90,10 @@ impl Rules {
             false => transactions.meet_data(header),
         };
         let horizon = header.delete_horizon_ms();
-        let is_past_horizon = horizon.is_some_and(|horizon| horizon <= self.now_ms);
+        let is_past_horizon = horizon.is_some_and(|horizon| {
+            let marked_ms = horizon.saturating_sub(self.delete_retention_ms);
+            horizon <= self.now_ms && self.expiry.allows(header.last_offset(), marked_ms)
+        });
         let drops_all = is_useless && (!is_control || is_past_horizon);
         let keeps_header = is_last || self.is_last_of_producer(header);
         if drops_all && !keeps_header {

@@ -145,6 +145,12 @@ pub trait Disk: Send + Sync + Debug {
     }
 }
 
+/// True if bytes that a file should have are missing, or are in a bad sector.
+pub fn is_unreadable(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::UnexpectedEof
+        || error.raw_os_error() == Some(rustix::io::Errno::IO.raw_os_error())
+}
+
 /// Reads a small file into memory. `None` if it doesn't exist.
 pub fn read_small(disk: &dyn Disk, path: &Path) -> io::Result<Option<Vec<u8>>> {
     let file = match disk.open(path, false) {

@@ -5,14 +5,16 @@ use std::path::Path;
 
 use crate::compact::finish_swaps;
 use crate::disk::{Disk, Entry};
-use crate::gap;
 use crate::segment::parse_name;
+use crate::{cuts, gap};
 
 /// Base offsets of the files in a directory, by type.
 pub(super) struct Listing {
     pub(super) segments: Vec<i64>,
     pub(super) snapshots: Vec<i64>,
     pub(super) transactions: Vec<i64>,
+    /// The offset and the time of the latest file of [`crate::cuts`].
+    pub(super) cut: Option<(i64, i64)>,
 }
 
 /// Creates the directory if it is missing.
@@ -21,6 +23,7 @@ pub(super) fn list(disk: &dyn Disk, dir: &Path) -> io::Result<Listing> {
         segments: Vec::new(),
         snapshots: Vec::new(),
         transactions: Vec::new(),
+        cut: None,
     };
     let mut indexes = Vec::new();
     for entry in entries(disk, dir)? {
@@ -43,7 +46,10 @@ pub(super) fn list(disk: &dyn Disk, dir: &Path) -> io::Result<Listing> {
                 indexes.push((base, path));
             }
             "index" | "timeindex" | gap::EXTENSION => indexes.push((base, path)),
-            _ => {}
+            _ => {
+                let cuts = listing.cut.into_iter().chain(cuts::parse(&entry.name));
+                listing.cut = cuts.max_by_key(|(_, time_ms)| *time_ms);
+            }
         }
     }
     listing.segments.sort_unstable();

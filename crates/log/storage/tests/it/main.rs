@@ -11,6 +11,7 @@ mod budget;
 #[path = "../../../../kafka/protocol/tests/it/checksum.rs"]
 mod checksum;
 mod crash;
+mod damage;
 mod follower;
 mod full;
 mod log;

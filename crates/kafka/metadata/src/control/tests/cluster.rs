@@ -24,7 +24,8 @@ use crate::{ConfigResource, PartitionState};
 pub(super) const TICKS: SessionTicks = SessionTicks {
     session: 30,
     after_close: 6,
-    before_preferred: 200,
+    before_preferred: Some(200),
+    for_evidence: 200,
 };
 
 pub(super) struct Cluster {
@@ -36,6 +37,8 @@ pub(super) struct Cluster {
     pub(super) dies_after: Option<usize>,
     /// For each partition, the replicas that have every committed record.
     complete: BTreeMap<(Uuid, usize), BTreeSet<i32>>,
+    /// What each broker reports, if it speaks version 1.
+    pub(super) reports: BTreeMap<i32, Report>,
     last_id: u128,
 }
 
@@ -68,6 +71,7 @@ impl Cluster {
             running: BTreeSet::new(),
             dies_after: None,
             complete: BTreeMap::new(),
+            reports: BTreeMap::new(),
             last_id: 1_000,
         };
         cluster.commit(&cluster_records(2));
@@ -103,6 +107,11 @@ impl Cluster {
     }
 
     fn check(&mut self, before: &MetadataImage) {
+        let replicas = || self.reports.values().flat_map(|it| &it.replicas);
+        let trust = Trust {
+            has_logs: replicas().any(|it| it.log.is_some()),
+            has_broken: replicas().any(|it| it.log.is_none()),
+        };
         for topic in self.image.topics() {
             for (index, state) in topic.partitions.iter().enumerate() {
                 let all = || state.replicas.iter().copied().collect();
@@ -111,7 +120,7 @@ impl Cluster {
                     .topic(&topic.name)
                     .and_then(|old| old.partitions.get(index));
                 if let Some(old) = old {
-                    follow_change(complete, old, state);
+                    follow_change(complete, [old, state], trust);
                 }
                 for id in state.isr.iter().chain(&state.eligible_leaders) {
                     assert!(complete.contains(id), "{id} lacks records: {state:?}");
@@ -203,9 +212,9 @@ impl Cluster {
             want_shut_down: wish == "stop",
             ..BrokerHeartbeatRequest::default()
         };
-        let decision = self
-            .sessions
-            .heartbeat(&self.image, &request, id.unsigned_abs().into());
+        let report = self.reports.get(&id).cloned();
+        let (beat, connection) = (Heartbeat { request, report }, id.unsigned_abs().into());
+        let decision = self.sessions.heartbeat(&self.image, &beat, connection, 0);
         self.commit(&decision.records);
         match decision.response {
             response if response.error_code != 0 => code(response.error_code),
@@ -333,7 +342,8 @@ impl Cluster {
             topic_partitions: (!partitions.is_empty()).then(|| vec![asked]),
             ..ElectLeadersRequest::default()
         };
-        let decision = elect_leaders(&self.image, &request);
+        let mut decision = elect_leaders(&self.image, &request);
+        self.sessions.amend(&self.image, &mut decision.records);
         self.commit(&decision.records);
         let results = &decision.response.replica_election_results[0].partition_result;
         results
@@ -405,7 +415,14 @@ impl Cluster {
             ["kill", id] => {
                 self.running.remove(&number(id));
                 self.sessions.on_closed(id.parse().unwrap());
+                self.sessions.on_gone(number(id));
             }
+            ["joins", id] => self.sessions.on_joined(number(id)),
+            ["reset", id] => {
+                self.running.remove(&number(id));
+                self.sessions.on_closed(id.parse().unwrap());
+            }
+            ["report", id, ref what @ ..] => self.report(number(id), what),
             ["shorten", id, ticks] => self.sessions.shorten(number(id), ticks.parse().unwrap()),
             ["tick", count] => (0..number(count)).for_each(|_| self.tick()),
             ["failover"] => self.sessions = Sessions::new(&self.image, TICKS),
@@ -438,12 +455,20 @@ impl Cluster {
     }
 }
 
+/// What the brokers have reported. The transcripts check what follows from it.
+#[derive(Clone, Copy)]
+struct Trust {
+    has_logs: bool,
+    has_broken: bool,
+}
+
 /// Updates the replicas that have every committed record.
-fn follow_change(complete: &mut BTreeSet<i32>, old: &PartitionState, new: &PartitionState) {
+fn follow_change(complete: &mut BTreeSet<i32>, [old, new]: [&PartitionState; 2], trust: Trust) {
     let has_shrunk = old.replicas.iter().any(|id| !new.replicas.contains(id));
+    let is_released = new.leader_epoch > old.leader_epoch && trust.has_broken;
     assert_eq!(
         new.leader_epoch,
-        old.leader_epoch + i32::from(new.leader != old.leader || has_shrunk)
+        old.leader_epoch + i32::from(new.leader != old.leader || has_shrunk || is_released)
     );
     assert_eq!(new.directories.len(), new.replicas.len());
     complete.retain(|id| new.replicas.contains(id));
@@ -451,6 +476,8 @@ fn follow_change(complete: &mut BTreeSet<i32>, old: &PartitionState, new: &Parti
     if old.leader >= 0 && (new.leader == old.leader || has_shrunk) {
         // The leader adds only replicas that have caught up.
         complete.extend(new.isr.iter().filter(|id| !old.isr.contains(id)));
+    } else if new.leader >= 0 && trust.has_logs && new.leader_recovery == 0 {
+        complete.insert(new.leader);
     } else if new.leader >= 0 && !was_eligible {
         assert_eq!(new.leader_recovery, 1, "an unclean election must be marked");
         *complete = BTreeSet::from([new.leader]);

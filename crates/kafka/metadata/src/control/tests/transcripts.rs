@@ -3,7 +3,7 @@
 use super::cluster::Cluster;
 
 /// Each line has commands, an arrow, and then their outcomes in brackets and the partitions. See [`Cluster::run`].
-fn check(transcript: &str) {
+pub(super) fn check(transcript: &str) {
     let mut cluster = Cluster::new("---");
     for line in transcript.trim().lines() {
         let (commands, expected) = line.split_once("->").unwrap();

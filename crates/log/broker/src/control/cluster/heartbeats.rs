@@ -1,21 +1,23 @@
-//! Keeps a member's session alive, and tells the controller whether the node wants to serve or to stop.
+//! Keeps a member's session alive. It tells the controller whether the node wants to serve or to stop, and reports what the node has seen.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use mainstem_metadata::MetadataImage;
+use mainstem_metadata::control::{Heartbeat, HeartbeatResponse, Report};
+use mainstem_metadata::health::Ailment;
 use mainstem_protocol::messages::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 use mainstem_protocol::{ErrorCode, Message};
-use mainstem_quorum::Input;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-use super::limits::{CONTROL_CALL, HEARTBEAT_EAGER};
-use super::voter::Voter;
+use super::checkup::Checkup;
+use super::limits::{CHECKUP, CONTROL_CALL, HEARTBEAT_EAGER};
 use crate::config::Halt;
 use crate::deployment::peers::hello::Purpose;
-use crate::deployment::peers::{Backoff, Link, Peers};
-use crate::node::Node;
+use crate::deployment::peers::{Backoff, Link};
+use crate::runtime::clock::{now_ms, uptime_ms};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Phase {
@@ -27,78 +29,155 @@ pub(super) enum Phase {
 }
 
 pub(super) struct Heartbeats {
-    pub(super) node: Arc<Node>,
-    pub(super) peers: Arc<Peers>,
-    pub(super) voter: Voter,
+    pub(super) checkup: Arc<Checkup>,
     pub(super) phase: watch::Sender<Phase>,
     pub(super) interval: Duration,
     pub(super) halt: Halt,
 }
 
+/// Why the heartbeats on one link have ended.
+enum End {
+    /// No more are needed.
+    Done,
+    Failed,
+    /// This link leads to a newer controller.
+    Succeeded(Box<Link>),
+}
+
 impl Heartbeats {
     /// Begins on the connection of the registration.
-    pub(super) async fn run(self, mut link: Link) {
-        while self.beat_on(link).await.is_none() {
-            Backoff::default().wait().await;
-            link = match self.peers.dialer.find_controller(Purpose::Control).await {
-                Ok(link) => link,
-                Err(refusal) => return self.halt.fault(refusal),
-            };
+    pub(super) async fn run(self, link: Link) {
+        tokio::select! {
+            () = self.beat(link) => {}
+            () = self.checkup.run() => {}
         }
     }
 
-    /// Returns `Some` if no more heartbeats are needed, and `None` if the link has failed.
-    async fn beat_on(&self, mut link: Link) -> Option<()> {
+    async fn beat(&self, mut link: Link) {
+        let dialer = &self.checkup.peers.dialer;
+        loop {
+            link = match self.beat_on(link).await {
+                End::Done => return,
+                End::Succeeded(link) => *link,
+                End::Failed => {
+                    Backoff::default().wait().await;
+                    match dialer.find_controller(Purpose::Control).await {
+                        Ok(link) => link,
+                        Err(refusal) => return self.halt.fault(refusal),
+                    }
+                }
+            };
+            // A node without a vote hears of no election, so its other links to the old controller would wait for their timeouts.
+            let found = link.welcome.card.address.clone();
+            (dialer.leader)
+                .send_if_modified(|known| std::mem::replace(known, found.clone()) != found);
+        }
+    }
+
+    async fn beat_on(&self, mut link: Link) -> End {
+        let Checkup { node, peers, .. } = &*self.checkup;
         let (mut phase, mut published) = (
             self.phase.subscribe(),
-            self.node.deployment.published.subscribe(),
+            node.deployment.published.subscribe(),
         );
-        let mut deposed = std::pin::pin!(self.peers.dialer.deposed(&link));
+        let mut deposed = std::pin::pin!(peers.dialer.deposed(&link));
         loop {
-            let request = self.request(*phase.borrow_and_update());
-            let response = tokio::select! {
-                response = link.call(&request, BrokerHeartbeatRequest::MAX_VERSION, CONTROL_CALL) => response.ok()?,
-                () = &mut deposed => return None,
+            let beat = self.heartbeat(*phase.borrow_and_update(), link.version());
+            let answer = tokio::select! {
+                answer = self.call(&mut link, &beat) => answer,
+                () = &mut deposed => Err(End::Failed),
+            };
+            let response = match answer {
+                Ok(answer) => answer.response,
+                Err(end) => return end,
             };
             match ErrorCode::from_code(response.error_code) {
                 ErrorCode::None if response.should_shut_down => {
                     self.phase.send_replace(Phase::Released);
-                    return Some(());
+                    return End::Done;
                 }
                 ErrorCode::None => {}
                 ErrorCode::StaleBrokerEpoch => {
                     self.end_replaced().await;
-                    return Some(());
+                    return End::Done;
                 }
-                _ => return None,
+                _ => return End::Failed,
             }
             // A node that stops waits until all others have reported its last records.
             let is_awaited = |image: &MetadataImage| {
-                image.at.offset > request.current_metadata_offset
+                image.at.offset > beat.request.current_metadata_offset
                     && image
                         .brokers()
                         .any(|broker| broker.in_controlled_shutdown && !broker.fenced)
             };
+            let news = async {
+                node.partitions.reports.news.notified().await;
+                // The reports of one image come together.
+                sleep(HEARTBEAT_EAGER).await;
+            };
             tokio::select! {
-                () = sleep(self.pause(&request, &response)) => {}
+                () = sleep(self.pause(&beat, &response)) => {}
+                () = news => {}
                 _ = phase.changed() => {}
-                _ = published.wait_for(|()| is_awaited(&self.node.metadata.load())) => {}
-                () = link.closed() => return None,
-                () = &mut deposed => return None,
+                _ = published.wait_for(|()| is_awaited(&node.metadata.load())) => {}
+                () = link.closed() => return End::Failed,
+                () = &mut deposed => return End::Failed,
             }
         }
     }
 
+    /// Looks for a newer controller while a response is late. The old one may only be slow, so its link stays.
+    async fn call(&self, link: &mut Link, beat: &Heartbeat) -> Result<HeartbeatResponse, End> {
+        let (checkup, sent_ms, epoch) = (&self.checkup, uptime_ms(), link.welcome.epoch);
+        let current = link.welcome.card.address.clone();
+        let successor = async {
+            loop {
+                sleep(CHECKUP).await;
+                if checkup.health().is_overdue(sent_ms, uptime_ms()) {
+                    checkup
+                        .peers
+                        .dialer
+                        .saw_silence
+                        .store(true, Ordering::Relaxed);
+                    let found = checkup
+                        .peers
+                        .dialer
+                        .find_other(Purpose::Control, current.clone())
+                        .await;
+                    if let Some(link) = found.ok().filter(|it| it.welcome.epoch > epoch) {
+                        return link;
+                    }
+                }
+            }
+        };
+        let answer = tokio::select! {
+            answer = link.call(beat, Heartbeat::MAX_VERSION, CONTROL_CALL) => answer,
+            link = successor => return Err(End::Succeeded(Box::new(link))),
+        };
+        let answer = answer.map_err(|_| End::Failed)?;
+        if answer.response.error_code == 0 {
+            checkup
+                .peers
+                .dialer
+                .saw_silence
+                .store(false, Ordering::Relaxed);
+            checkup.health().on_heard(&answer, sent_ms, uptime_ms());
+            checkup.publish();
+        }
+        Ok(answer)
+    }
+
     /// The image shows whether the node was removed, or whether its id has a new registration.
     async fn end_replaced(&self) {
-        let id = self.peers.node_id;
+        let Checkup { node, peers, .. } = &*self.checkup;
+        let id = peers.node_id;
         let is_over = |image: &MetadataImage| {
             image
                 .broker(id)
-                .is_none_or(|it| it.epoch > self.peers.broker_epoch())
+                .is_none_or(|it| it.epoch > peers.broker_epoch())
         };
-        let _ = timeout(CONTROL_CALL, self.node.image_where(is_over)).await;
-        match self.node.metadata.load().broker(id) {
+        let _ = timeout(CONTROL_CALL, node.image_where(is_over)).await;
+        match node.metadata.load().broker(id) {
             None => self.halt.note_removal(),
             Some(_) => self.halt.fault(format!(
                 "another process has registered as node {id}, so this one stops"
@@ -106,28 +185,37 @@ impl Heartbeats {
         }
     }
 
-    fn request(&self, phase: Phase) -> BrokerHeartbeatRequest {
-        // Otherwise acks=all would wait for this node's disk until it drops out of every ISR.
-        let is_stuck = self.node.sync.is_stuck() || self.voter.is_stuck();
-        if is_stuck {
-            self.voter.tell(Input::HandOver);
-        }
-        BrokerHeartbeatRequest {
-            broker_id: self.peers.node_id,
-            broker_epoch: self.peers.broker_epoch(),
-            current_metadata_offset: self.node.metadata.load().at.offset,
+    fn heartbeat(&self, phase: Phase, version: i16) -> Heartbeat {
+        let Checkup { node, peers, .. } = &*self.checkup;
+        let ailment = self.checkup.health().disk_ailment();
+        // A controller that gets no report can only fence the node.
+        let is_stuck = version == 0 && ailment.is_some_and(Ailment::is_grave);
+        // The offset is read first, so the reports are at least as new.
+        let request = BrokerHeartbeatRequest {
+            broker_id: peers.node_id,
+            broker_epoch: peers.broker_epoch(),
+            current_metadata_offset: node.metadata.load().at.offset,
             want_fence: phase == Phase::Starting || is_stuck,
             want_shut_down: phase == Phase::Stopping,
             ..BrokerHeartbeatRequest::default()
-        }
+        };
+        let report = (version >= 1).then(|| Report {
+            ailment,
+            clock_ms: now_ms(),
+            unreached: peers.reach.unreached(),
+            replicas: node.partitions.reports.all(),
+            damaged: node.partitions.reports.damaged(),
+        });
+        Heartbeat { request, report }
     }
 
     fn pause(
         &self,
-        request: &BrokerHeartbeatRequest,
+        Heartbeat { request, report }: &Heartbeat,
         response: &BrokerHeartbeatResponse,
     ) -> Duration {
-        match request.want_shut_down || (response.is_fenced && !request.want_fence) {
+        let is_ailing = report.as_ref().is_some_and(|it| it.ailment.is_some());
+        match request.want_shut_down || (response.is_fenced && !request.want_fence && !is_ailing) {
             true => HEARTBEAT_EAGER.min(self.interval),
             false => self.interval,
         }

@@ -18,7 +18,7 @@ use super::voter::VoterThreads;
 use crate::config::{ClusterConfig, NodeConfig, address_text};
 use crate::control::controller::mark_as_replicated;
 use crate::deployment::peers::Dialer;
-use crate::deployment::peers::hello::Card;
+use crate::deployment::peers::hello::{Card, PROTOCOL};
 use crate::runtime::clock::{now_ms, random_uuid};
 
 /// A node that has a place in its cluster, and the newest metadata.
@@ -147,6 +147,7 @@ fn first_card(config: &NodeConfig, file: &MemberFile, meta: Option<&MetaProperti
         node_id: meta.map(|meta| meta.node_id).or_else(given),
         voters: file.content.voters.clone(),
         generation: file.content.generation,
+        protocol: PROTOCOL,
         has_acls: config.properties.has_authorizer(),
         ..Card::default()
     }

@@ -2,22 +2,22 @@
 
 use std::time::Duration;
 
-/// Between two heartbeats, unless `broker.heartbeat.interval.ms` is given.
-pub(super) const HEARTBEAT: Duration = Duration::from_millis(250);
-/// Between two heartbeats of a node that waits to be let in or out.
-pub(super) const HEARTBEAT_EAGER: Duration = Duration::from_millis(20);
-/// A node is fenced after this time without a heartbeat, unless `broker.session.timeout.ms` is given.
-pub(super) const SESSION: Duration = Duration::from_millis(1_500);
-/// The rest of a session whose connection has closed. A live node reconnects sooner.
-pub(super) const SESSION_AFTER_CLOSE: Duration = Duration::from_millis(300);
-/// A preferred leader returns after it was in sync for this long.
-pub(super) const BEFORE_PREFERRED: Duration = Duration::from_secs(10);
-/// How long the controller holds an observer's Fetch if there is nothing new.
-pub(super) const OBSERVER_WAIT_MS: i32 = 500;
+pub(super) use mainstem_quorum::limits::{
+    CONTROL_CALL, HEARTBEAT, HEARTBEAT_EAGER, OBSERVER_WAIT_MS, SESSION,
+};
+
+/// How often a node looks at its own health.
+pub(super) const CHECKUP: Duration = Duration::from_millis(100);
+/// A look that comes so much later shows that the process was paused.
+pub(super) const PAUSE_MS_MIN: i64 = 1_000;
+/// How often a node tries the leaders that it doesn't hear from.
+pub(super) const REACH_LOOK: Duration = Duration::from_millis(250);
+/// How often a log is opened again that failed for another cause than damage.
+pub(super) const REOPEN: Duration = Duration::from_secs(2);
+/// No role changes meanwhile, so that takes at most one part in this many of the time.
+pub(super) const REOPEN_SHARE: u32 = 100;
 /// Bytes of the metadata log, or of a snapshot, in one response.
 pub(super) const OBSERVER_BYTES: i32 = 4 << 20;
-/// How long a heartbeat or an observer's Fetch may take before the node looks for the controller again.
-pub(super) const CONTROL_CALL: Duration = Duration::from_secs(3);
 /// How long a stop waits for other nodes to take over its partitions.
 pub(super) const HAND_OVER_PARTITIONS: Duration = Duration::from_secs(10);
 /// How long a stop waits for another voter to take over the quorum.
@@ -39,3 +39,5 @@ pub(super) const RAFT_SEND: Duration = Duration::from_secs(60);
 pub(super) const FULL_DISK_RETRY: Duration = Duration::from_millis(100);
 /// Inputs that the voter takes before it acts on them.
 pub(super) const VOTER_BURST: usize = 256;
+/// Decisions whose lines wait for the node's log. The lines of further ones are dropped, and their events remain.
+pub(super) const LOGGED_DECISIONS_MAX: usize = 256;

@@ -15,6 +15,8 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 
+use super::answers::answer_asks;
+use super::checkup::Checkup;
 use super::transport::receive;
 use super::voter::{Outcome, Voter};
 use crate::deployment::peers::hello::{self, Card, Hello, HelloError, Purpose, Refusal, Welcome};
@@ -22,6 +24,7 @@ use crate::deployment::peers::limits::{CONNECT, FRAME_BYTES_MAX, HELLO_BYTES_MAX
 use crate::deployment::peers::{Dialer, LinkError, read_frame, write_frame};
 use crate::guard::strangers::{Source, Stranger, Strangers};
 use crate::net::{Entrance, Transport};
+use crate::runtime::clock::uptime_ms;
 use crate::runtime::warnings::Warnings;
 
 /// The parts that serve the listener. They are set while the node starts.
@@ -31,6 +34,7 @@ pub(super) struct Front {
     pub(super) key: Option<ClusterKey>,
     pub(super) voter: OnceLock<Voter>,
     pub(super) broker: OnceLock<Entrance>,
+    pub(super) checkup: OnceLock<Arc<Checkup>>,
     pub(super) warnings: Warnings,
 }
 
@@ -128,28 +132,90 @@ impl Front {
                 .map_or(0, |voter| voter.status.borrow().epoch),
             joined_as: admitted.clone().ok().flatten(),
             refusal: admitted.err(),
+            is_led: (self.checkup.get()).is_some_and(|it| it.health().is_led(uptime_ms())),
         };
         write_frame(&mut stream, hello::encode(&welcome)).await?;
-        let Some(voter) = self.voter.get().filter(|_| welcome.refusal.is_none()) else {
-            return Ok(());
-        };
-        let distrusted = transport.distrusted();
-        match purpose {
-            Purpose::Raft => tokio::select! {
-                () = carry_messages(voter, transport, card) => {}
-                () = distrusted => {}
-            },
-            Purpose::Control => {
-                tokio::select! {
-                    _ = self.answer_requests(voter, transport, connection) => {}
-                    () = distrusted => {}
+        if let Some(voter) = self.voter.get().filter(|_| welcome.refusal.is_none()) {
+            match purpose {
+                Purpose::Broker => self.pass_on(transport, peer, insider),
+                Purpose::Join => {}
+                _ => {
+                    self.converse(voter, transport, Hello { purpose, card }, connection)
+                        .await
                 }
-                voter.tell(Input::Closed { connection });
             }
-            Purpose::Broker => self.pass_on(transport, peer, insider),
-            Purpose::Probe | Purpose::Join => {}
         }
         Ok(())
+    }
+
+    /// Serves Raft's messages, the controller's requests, or asks.
+    async fn converse(
+        &self,
+        voter: &Voter,
+        mut transport: Transport,
+        Hello { purpose, card }: Hello,
+        connection: u64,
+    ) {
+        let (distrusted, mut has_session) = (transport.distrusted(), false);
+        let serve = async {
+            match (purpose, self.checkup.get()) {
+                (Purpose::Raft, _) => self.carry_messages(voter, transport, &card).await,
+                (Purpose::Control, _) => {
+                    _ = self
+                        .answer_requests(voter, transport, connection, &mut has_session)
+                        .await
+                }
+                (_, Some(checkup)) if card.cluster_id == self.dialer.card().cluster_id => {
+                    answer_asks(&checkup.node, transport.stream()).await;
+                }
+                (_, _) => {}
+            }
+        };
+        tokio::select! {
+            () = serve => {}
+            () = distrusted => {}
+        }
+        if purpose == Purpose::Control {
+            voter.tell(Input::Closed { connection });
+        }
+        if (has_session || purpose == Purpose::Raft) && self.is_gone(&card).await {
+            let directory = card.directory;
+            voter.tell(Input::PeerClosed { directory });
+        }
+    }
+
+    /// True if the process of a card has ended. A connection alone may have been reset, and so may a second one.
+    async fn is_gone(&self, card: &Card) -> bool {
+        let address = card.address.as_deref().unwrap_or_default();
+        for _ in 0..2 {
+            match self.dialer.dial(address, Purpose::Probe).await {
+                Ok(link) => return link.welcome.card.incarnation != card.incarnation,
+                Err(LinkError::Socket(_) | LinkError::Key(HandshakeError::Closed(_))) => {}
+                Err(_) => return false,
+            }
+        }
+        true
+    }
+
+    /// Tells the voter where a node is now.
+    pub(super) fn introduce(&self, card: &Card) {
+        if let Some((voter, address)) = self.voter.get().zip(card.address.clone()) {
+            voter.learn(Seat {
+                node_id: card.node_id.unwrap_or(-1),
+                directory: card.directory,
+                address,
+            });
+        }
+    }
+
+    /// A message counts as one from the node that said Hello, whatever it claims.
+    async fn carry_messages(&self, voter: &Voter, mut transport: Transport, card: &Card) {
+        self.introduce(card);
+        let from = card.directory;
+        receive(transport.stream(), |bytes| {
+            voter.tell(Input::Message { from, bytes })
+        })
+        .await;
     }
 
     fn pass_on(&self, transport: Transport, peer: SocketAddr, insider: Insider) {
@@ -212,19 +278,25 @@ impl Front {
         Err(Refusal::Unreached(format!("{address} ({cause})")))
     }
 
-    /// Serves the controller's APIs, one request at a time. Ends as soon as the peer closes, because that shortens its session.
+    /// Serves the controller's APIs, one request at a time. Ends as soon as the peer closes, because its process may have ended.
     async fn answer_requests(
         &self,
         voter: &Voter,
         mut transport: Transport,
         connection: u64,
+        has_session: &mut bool,
     ) -> Option<()> {
         loop {
             let frame = read_frame(&mut transport.stream(), FRAME_BYTES_MAX)
                 .await
                 .ok()?;
+            let api = ApiKey::from_code(frame.clone().try_get_i16().ok()?);
+            *has_session |= matches!(
+                api,
+                Some(ApiKey::BrokerRegistration | ApiKey::BrokerHeartbeat)
+            );
             let answer = async {
-                if frame.clone().try_get_i16().ok()? == ApiKey::Envelope.code() {
+                if api == Some(ApiKey::Envelope) {
                     return crate::net::answer_envelope(self.broker.get(), frame).await;
                 }
                 match voter
@@ -260,24 +332,4 @@ async fn join(voter: &Voter, card: &Card, connection: u64) -> Result<i32, Refusa
         }
         Some(Outcome::Joined(Err(error))) => Err(Refusal::NotAdmitted(error.to_string())),
     }
-}
-
-/// A message counts as one from the node that said Hello, whatever it claims.
-async fn carry_messages(voter: &Voter, mut transport: Transport, card: Card) {
-    let directory = card.directory;
-    if let Some(address) = card.address {
-        voter.learn(Seat {
-            node_id: card.node_id.unwrap_or(-1),
-            directory,
-            address,
-        });
-    }
-    receive(transport.stream(), |bytes| {
-        voter.tell(Input::Message {
-            from: directory,
-            bytes,
-        });
-    })
-    .await;
-    voter.tell(Input::PeerClosed { directory });
 }

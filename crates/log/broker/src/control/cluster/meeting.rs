@@ -5,8 +5,8 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use mainstem_metadata::control::SessionTicks;
-use mainstem_quorum::{Options, Quorum, Seat, Store, TICK};
+use mainstem_quorum::limits::session_ticks;
+use mainstem_quorum::{Options, Quorum, Seat, Store};
 use mainstem_security::tls::Insider;
 use mainstem_storage::disk::Disk;
 use tokio::sync::watch;
@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 
 use super::error::ClusterError;
 use super::founding::{Answer, Verdict, decide, missing};
-use super::limits::{BEFORE_PREFERRED, PROBE, SESSION, SESSION_AFTER_CLOSE, WAITING_LOOK};
+use super::limits::{PROBE, SESSION, WAITING_LOOK};
 use super::listener::{Front, accept};
 use super::observer::Observer;
 use super::patient_disk::Patience;
@@ -57,15 +57,8 @@ pub(super) fn given_time(properties: &Properties, name: &str) -> Option<Duration
     ))
 }
 
-fn session_ticks(properties: &Properties) -> SessionTicks {
-    let ticks = |time: Duration| {
-        u32::try_from(time.as_millis().div_ceil(TICK.as_millis())).unwrap_or(u32::MAX)
-    };
-    SessionTicks {
-        session: ticks(given_time(properties, "broker.session.timeout.ms").unwrap_or(SESSION)),
-        after_close: ticks(SESSION_AFTER_CLOSE),
-        before_preferred: ticks(BEFORE_PREFERRED),
-    }
+pub(super) fn session(properties: &Properties) -> Duration {
+    given_time(properties, "broker.session.timeout.ms").unwrap_or(SESSION)
 }
 
 /// The answers of the listed nodes, and what they show about this machine.
@@ -93,6 +86,7 @@ impl Base {
             key: cluster.key.clone(),
             voter: OnceLock::new(),
             broker: OnceLock::new(),
+            checkup: OnceLock::new(),
             warnings: Warnings::default(),
         });
         let waiting = watch::Sender::new("the listed nodes".to_owned());
@@ -148,7 +142,10 @@ impl Base {
             directory: dialer.card().directory,
             cluster_id: cluster_id.to_owned(),
             seed: u128::from_be_bytes(random_bytes()) as u64,
-            sessions: session_ticks(properties),
+            sessions: session_ticks(
+                session(properties),
+                properties.flag("auto.leader.rebalance.enable"),
+            ),
         };
         dialer.change_card(|card| {
             card.cluster_id = Some(cluster_id.to_owned());
@@ -253,7 +250,7 @@ impl Base {
         }
     }
 
-    /// Notes the voters that the nodes of a cluster have named. Returns the newest generation of its quorum.
+    /// Notes the nodes of a cluster, and the voters that they have named. Returns the newest generation of its quorum.
     fn learn(&self, round: &Round, cluster_id: &str) -> i64 {
         let cards = round
             .answers
@@ -266,6 +263,10 @@ impl Base {
             own.voters.sort_unstable();
             own.voters.dedup();
         });
+        // If most voters have moved, the roster has no address at which they could elect a leader and store the new ones.
+        for card in cards.clone() {
+            self.front.introduce(card);
+        }
         cards
             .map(|card| card.generation)
             .fold(self.front.dialer.card().generation, i64::max)

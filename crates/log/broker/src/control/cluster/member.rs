@@ -13,13 +13,14 @@ use mainstem_quorum::Input;
 use tokio::sync::{SetOnce, watch};
 use tokio::time::{sleep, timeout};
 
+use super::checkup::Checkup;
 use super::error::ClusterError;
 use super::heartbeats::{Heartbeats, Phase};
 use super::joining::Joined;
 use super::limits::{
     FIRST_UNFENCING, HAND_OVER_PARTITIONS, HAND_OVER_QUORUM, HEARTBEAT, HEARTBEAT_EAGER,
 };
-use super::meeting::{Base, given_time};
+use super::meeting::{Base, given_time, session};
 use super::voter::{Voter, VoterThreads, until_fault};
 use crate::config::Durability;
 use crate::control::follow::Applier;
@@ -124,10 +125,15 @@ impl Joined {
         };
         let thread = Some(spawn("observer", follow).map_err(ClusterError::Thread)?);
         let phase = watch::Sender::new(Phase::Starting);
+        let checkup = Checkup::new(
+            node.clone(),
+            peers.clone(),
+            voter.voter.clone(),
+            session(properties),
+        );
+        let _ = base.front.checkup.set(checkup.clone());
         let heartbeats = Heartbeats {
-            node: node.clone(),
-            peers: peers.clone(),
-            voter: voter.voter.clone(),
+            checkup,
             phase: phase.clone(),
             interval: given_time(properties, "broker.heartbeat.interval.ms").unwrap_or(HEARTBEAT),
             halt: base.halt.clone(),

@@ -11,6 +11,8 @@
 //! | `observer` | applies the metadata log to the node |
 //! | `replicas` | fetches from leaders, and reports changes of the ISR |
 
+mod answers;
+mod checkup;
 mod error;
 mod file;
 mod founding;

@@ -2,8 +2,8 @@
 //!
 //! The observer stores only where the voters are: a member does nothing before it has reached the controller, and then gets the latest snapshot.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Instant;
 
 use bytes::{Bytes, BytesMut};
 use mainstem_metadata::control::{StoredLevelError, check_stored_level};
@@ -17,7 +17,7 @@ use tokio::runtime::Handle;
 use tokio::sync::SetOnce;
 
 use super::file::MemberFile;
-use super::limits::{CONTROL_CALL, OBSERVER_BYTES, OBSERVER_WAIT_MS};
+use super::limits::{CONTROL_CALL, OBSERVER_BYTES, OBSERVER_WAIT_MS, REOPEN, REOPEN_SHARE};
 use crate::config::address_text;
 use crate::control::follow::Applier;
 use crate::deployment::peers::hello::Purpose;
@@ -77,7 +77,7 @@ impl Observer {
         runtime: &Handle,
         stop: &SetOnce<()>,
     ) -> Result<(), ObserverError> {
-        let mut unopened = BTreeSet::new();
+        let mut next_retry = Instant::now();
         loop {
             peers.note_heard(self.view);
             let voters = self.dialer.card().voters;
@@ -99,9 +99,14 @@ impl Observer {
                 continue;
             }
             let image = &self.fold.image;
-            unopened.retain(|id| applier.open_topic(&applier.metadata.load(), *id).is_err());
             if image.at != applier.metadata.load().at {
-                unopened.extend(applier.apply(image, &std::mem::take(&mut self.fold.changed)));
+                // A member's log that has no room counts as broken, so no topic is returned.
+                applier.apply(image, &std::mem::take(&mut self.fold.changed));
+            }
+            let began = Instant::now();
+            applier.renew_broken(image, began >= next_retry);
+            if began >= next_retry {
+                next_retry = began + REOPEN.max(REOPEN_SHARE * began.elapsed());
             }
         }
     }

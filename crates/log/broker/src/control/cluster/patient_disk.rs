@@ -1,7 +1,6 @@
 //! The disk of a running voter, on which a write waits for room.
 //!
-//! Raft can't skip or refuse a write. So a full disk counts as a hanging one: the node hands over its work, and returns once there
-//! is room.
+//! Raft can't skip or refuse a write. So the node hands over its work meanwhile, and returns once there is room.
 //!
 //! Invariant: only operations that give the same result when repeated are retried. A sync never is.
 

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use mainstem_protocol::Uuid;
@@ -74,7 +75,10 @@ async fn converse(
         tokio::select! {
             biased;
             pulse = link.pulse() => heard = pulse.ok().map(|()| Instant::now())?,
-            () = sleep_until(heard + RAFT_SILENCE) => return None,
+            () = sleep_until(heard + RAFT_SILENCE) => {
+                dialer.saw_silence.store(true, Ordering::Relaxed);
+                return None;
+            }
             message = queue.recv() => next = Some(message?),
         }
     }

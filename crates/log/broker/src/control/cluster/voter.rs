@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, SyncSender, channel, sync_channel};
 use std::thread::JoinHandle;
 use std::time::Instant;
 
@@ -11,12 +11,12 @@ use mainstem_quorum::{Effect, Fault, Input, JoinError, Quorum, Seat, Status, Sto
 use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 
-use super::limits::VOTER_BURST;
+use super::limits::{LOGGED_DECISIONS_MAX, VOTER_BURST};
 use super::patient_disk::Patience;
 use super::transport::Outboxes;
 use crate::config::Halt;
 use crate::deployment::peers::Dialer;
-use crate::runtime::clock::{now_ms, uptime_ms};
+use crate::runtime::clock::now_ms;
 use crate::runtime::disk_watch::DiskWatch;
 use crate::runtime::threads::spawn;
 
@@ -42,17 +42,13 @@ enum Event {
 pub(super) struct Voter {
     events: Sender<Event>,
     pub(super) status: watch::Receiver<Status>,
-    writes: Arc<DiskWatch>,
+    /// Covers the writes of its store.
+    pub(super) writes: Arc<DiskWatch>,
 }
 
 impl Voter {
     pub(super) fn tell(&self, input: Input) {
         let _ = self.events.send(Event::Input(input));
-    }
-
-    /// True while a write of its store hangs.
-    pub(super) fn is_stuck(&self) -> bool {
-        self.writes.hangs(uptime_ms())
     }
 
     pub(super) fn learn(&self, seat: Seat) {
@@ -73,7 +69,7 @@ impl Voter {
     }
 }
 
-/// The two threads. Dropping this ends them.
+/// Its threads. Dropping this ends them.
 #[derive(Debug)]
 pub(super) struct VoterThreads {
     pub(super) voter: Voter,
@@ -99,7 +95,9 @@ impl VoterThreads {
             status: status.subscribe(),
             writes: Arc::default(),
         };
+        let (lines, to_log) = sync_channel::<Vec<String>>(LOGGED_DECISIONS_MAX);
         let driver = Driver {
+            lines,
             quorum,
             writes,
             outboxes: Outboxes::new(dialer.clone(), runtime),
@@ -110,6 +108,12 @@ impl VoterThreads {
         let (writer, writer_halt, halt) = (voter.clone(), halt.clone(), halt.clone());
         patience.set(true);
         let threads = vec![
+            spawn("quorum-log", move || {
+                to_log
+                    .iter()
+                    .flatten()
+                    .for_each(|line| tracing::info!("{line}"));
+            })?,
             spawn("quorum-writer", move || {
                 until_fault(&writer_halt, || write(store, &to_write, &writer));
             })?,
@@ -157,6 +161,7 @@ fn write(
 struct Driver {
     quorum: Quorum,
     writes: Sender<Write>,
+    lines: SyncSender<Vec<String>>,
     outboxes: Outboxes,
     /// The connections with a request in the core.
     waiting: HashMap<u64, oneshot::Sender<Outcome>>,
@@ -213,6 +218,8 @@ impl Driver {
         let (connection, outcome) = match effect {
             Effect::Send { to, bytes } => return self.outboxes.send(to, bytes),
             Effect::Write(write) => return drop(self.writes.send(write)),
+            // There may be thousands, and a slow reader of the log must not delay a tick.
+            Effect::Log(lines) => return drop(self.lines.try_send(lines)),
             Effect::Respond { connection, frame } => (connection, Some(Outcome::Frame(frame))),
             Effect::Joined { connection, result } => (connection, Some(Outcome::Joined(result))),
             Effect::Close { connection } => (connection, None),

@@ -42,6 +42,16 @@ impl LogDirs {
                 compacted.push(entry(checkpoint.compacted_to));
             }
         }
+        for (key, _) in lock(&self.unopened).iter().filter(|(_, it)| it.is_stored) {
+            for (lines, found) in [
+                (&mut starts, &self.log_starts),
+                (&mut compacted, &self.compacted),
+                (&mut recovery_points, &self.recovery_points),
+                (&mut high_watermarks, &self.high_watermarks),
+            ] {
+                lines.extend(found.get(key).map(|offset| (key.0.clone(), key.1, *offset)));
+            }
+        }
         for (name, lines) in [
             (file::LOG_STARTS, starts),
             (file::COMPACTED, compacted),

@@ -6,13 +6,14 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use mainstem_stdx::lock;
-use mainstem_storage::disk::{PAGE_BYTES, read_small};
+use mainstem_storage::disk::{PAGE_BYTES, is_disk_full, read_small};
 use mainstem_storage::journal::{Journal, JournalOptions, LogId};
 use mainstem_storage::limits::JOURNAL_FILE_BYTES_MAX;
 use mainstem_storage::log_dir::read_partition_metadata;
-use mainstem_storage::{Log, LogConfig, OpenError, Replayed, StoredJournal};
+use mainstem_storage::{Log, LogConfig, OpenError, ReplayError, Replayed, StoredJournal};
 
 use super::{DataDirError, LogDirs, METADATA_DIR, QUORUM_STATE, partition_of};
 use crate::config::{Durability, Properties};
@@ -52,13 +53,31 @@ impl LogDirs {
             tracing::warn!(directory = %self.dir.display(), "another system has run since the journal was written, so it isn't replayed; its files are kept as *.stale");
             return Ok(Replay::Stale);
         }
-        let replayed = self.replay(&mut stored)?;
+        let is_partial = AtomicBool::new(false);
+        let replayed = match self.replay(&mut stored, &is_partial) {
+            Err(error @ DataDirError::Journal(ReplayError::Damaged { .. }))
+                if self.is_replicated =>
+            {
+                tracing::error!(%error, "this node may have lost its latest records, and copies them from other replicas");
+                is_partial.store(true, Ordering::Relaxed);
+                BTreeMap::new()
+            }
+            replayed => replayed?,
+        };
         let mut short = replayed.values().filter(|it| it.has_lost_data);
         for Replayed { log, .. } in short.clone() {
             tracing::error!(directory = %log.dir().display(), log_end = log.log_end(), "this log has lost records that were on disk");
         }
-        short.next().map_or(Ok(()), |it| on_loss(it.log.dir()))?;
-        stored.remove().map_err(DataDirError::from)?;
+        let is_partial = is_partial.into_inner();
+        let lossy = short.next().map(|it| it.log.dir());
+        lossy
+            .or(is_partial.then_some(&self.dir))
+            .map_or(Ok(()), on_loss)?;
+        match is_partial {
+            true => stored.set_aside(),
+            false => stored.remove(),
+        }
+        .map_err(DataDirError::from)?;
         let batches = replayed.values().map(|it| it.restored).sum();
         if batches > 0 {
             tracing::info!(batches, "restored records from the journal");
@@ -98,9 +117,12 @@ impl LogDirs {
     }
 
     /// It finds the logs by their directories, because a member has no metadata of its own.
+    ///
+    /// A member skips a log that it can't open, and sets `is_partial`.
     fn replay(
         &self,
         stored: &mut StoredJournal,
+        is_partial: &AtomicBool,
     ) -> Result<BTreeMap<LogId, Replayed>, DataDirError> {
         let mut entries = self.entries()?;
         // The last one counts. A copy of a directory under another name has the same id, but no checkpoint.
@@ -130,6 +152,13 @@ impl LogDirs {
                 cause: std::io::Error::other(what.clone()),
             }),
             (None, None) => Ok(None),
+        };
+        let open = |id| match open(id) {
+            Err(OpenError::Disk { cause, .. }) if self.is_replicated && !is_disk_full(&cause) => {
+                is_partial.store(true, Ordering::Relaxed);
+                Ok(None)
+            }
+            opened => opened,
         };
         Ok(stored.replay(open, SYNC_THREADS, now_ms())?)
     }

@@ -58,8 +58,11 @@ impl LogDirs {
         let recovery_point = self.stored(&self.recovery_points, topic, index);
         if recovery_point.is_some_and(|point| !exists || (same && log.log_end() < point)) {
             self.has_lost_data.store(true, Ordering::Release);
+            // After the start, only its report in an election can show the loss.
+            log.note_cut();
         }
         let high_watermark = self.stored(&self.high_watermarks, topic, index);
+        self.retain_unopened(|other, at| (other, at) != (topic, index));
         Ok(OpenedLog {
             log,
             repair,

@@ -1,6 +1,7 @@
 //! Opens connections in this node's name, and finds the active controller.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -16,10 +17,12 @@ use super::link::{Link, LinkError};
 #[derive(Debug)]
 pub(crate) struct Dialer {
     card: Mutex<Card>,
-    /// The address of the quorum's leader, if this node's voter knows it.
+    /// The address of the quorum's leader, if this node's voter knows it or its heartbeats have found it.
     pub(crate) leader: watch::Sender<Option<String>>,
     /// The latest [`Refusal::Unreached`].
     pub(crate) unreached: watch::Sender<Option<String>>,
+    /// True if a connection has gone silent since the last answered heartbeat. A dying process closes its connections, and a firewall doesn't.
+    pub(crate) saw_silence: AtomicBool,
     tls: Option<TlsConnector>,
 }
 
@@ -29,6 +32,7 @@ impl Dialer {
             card: Mutex::new(card),
             leader: watch::Sender::new(None),
             unreached: watch::Sender::new(None),
+            saw_silence: AtomicBool::new(false),
             tls,
         })
     }
@@ -51,10 +55,19 @@ impl Dialer {
         self: &Arc<Self>,
         purpose: Purpose,
     ) -> Result<Link, Refusal> {
+        self.find_other(purpose, None).await
+    }
+
+    /// The same, without asking one address. A controller that is only busy must not get further connections.
+    pub(crate) async fn find_other(
+        self: &Arc<Self>,
+        purpose: Purpose,
+        except: Option<String>,
+    ) -> Result<Link, Refusal> {
         let mut leader = self.leader.subscribe();
         // Each address has its own attempts, so a dead machine delays no other.
         let mut attempts = JoinSet::new();
-        let mut addresses = BTreeSet::new();
+        let mut addresses = BTreeSet::from_iter(except);
         loop {
             let (card, named) = (self.card(), leader.borrow_and_update().clone());
             for address in card.listed.into_iter().chain(card.voters).chain(named) {
@@ -94,7 +107,7 @@ impl Dialer {
         }
     }
 
-    /// Waits until this node's voter follows another leader than the node at the end of `link`. A dead machine closes no connection.
+    /// Waits until this node knows another leader than the node at the end of `link`. A dead machine closes no connection.
     pub(crate) fn deposed(&self, link: &Link) -> impl Future<Output = ()> + use<> {
         let (mut leader, address) = (self.leader.subscribe(), link.welcome.card.address.clone());
         async move {

@@ -6,14 +6,22 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 const KEY: i16 = 10_000;
-/// The version of everything private between nodes.
+/// The version of the frame. Release 0.3 accepts no other, so the nodes agree on everything else through their cards.
 const VERSION: i16 = 0;
+/// The newest version of the cluster's protocol that this node speaks. It also speaks all earlier ones, and a connection has the lower
+/// of its two nodes'.
+///
+/// | version | release | adds |
+/// |---|---|---|
+/// | 0 | 0.3 | |
+/// | 1 | 0.4 | the report after a heartbeat, and [`super::asks`] |
+pub(crate) const PROTOCOL: i16 = 1;
 
 /// What a connection is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Purpose {
-    /// Only the exchange of cards.
+    /// The exchange of cards. From version 1 on, asks may follow.
     Probe,
     /// Asks the active controller for a place in the cluster.
     Join,
@@ -53,6 +61,9 @@ pub(crate) struct Card {
     /// The controller checks the permissions of forwarded requests, so all nodes must agree on this.
     #[serde(default)]
     pub(crate) has_acls: bool,
+    /// Its [`PROTOCOL`].
+    #[serde(default)]
+    pub(crate) protocol: i16,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -70,6 +81,9 @@ pub(crate) struct Welcome {
     pub(crate) epoch: i32,
     /// The node id that a Join got.
     pub(crate) joined_as: Option<i32>,
+    /// True if a controller answers the node's heartbeats.
+    #[serde(default)]
+    pub(crate) is_led: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
@@ -100,7 +114,7 @@ pub(crate) enum Refusal {
 pub(crate) enum HelloError {
     #[error("it isn't a node of a Mainstem cluster")]
     Foreign,
-    #[error("it speaks version {0} of the cluster's protocol, and this node speaks {VERSION}")]
+    #[error("its Hello has version {0}, and this node reads only {VERSION}")]
     Version(i16),
     #[error("its Hello is invalid: {0}")]
     Body(#[from] serde_json::Error),

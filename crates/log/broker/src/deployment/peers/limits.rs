@@ -25,3 +25,7 @@ pub(crate) const FRAME_BYTES_MAX: usize = (1 << 30) + (1 << 20);
 pub(super) const READ_STEP_BYTES: usize = 16 << 20;
 /// A consumer counts as a reader of followers for this long after its Fetch.
 pub(super) const READER_MS: i64 = 30_000;
+/// The size of an ask. It names each compacted partition that two nodes share.
+pub(crate) const ASK_BYTES_MAX: usize = 16 << 20;
+/// A leader whose fetcher has finished no round for so long is tried with a new connection.
+pub(super) const LEADER_SILENCE_MS: i64 = 1_000;

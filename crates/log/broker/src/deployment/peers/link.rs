@@ -4,7 +4,7 @@ use std::io;
 use std::net::IpAddr;
 use std::pin::pin;
 use std::task::{Context, Waker};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use mainstem_protocol::frame::{decode_response_header, encode_request};
@@ -12,8 +12,9 @@ use mainstem_protocol::{DecodeError, Decoder, EncodeError, Message, Request, Str
 use mainstem_security::tls::{HandshakeError, TlsConnector};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::time::timeout;
 
-use super::hello::{self, Hello, HelloError, Refusal, Welcome};
+use super::hello::{self, Hello, HelloError, PROTOCOL, Refusal, Welcome};
 use super::limits::{CONNECT, FRAME_BYTES_MAX, HELLO_BYTES_MAX, READ_STEP_BYTES};
 
 const CLIENT_ID: Str = Str::from_static("mainstem-node");
@@ -61,6 +62,8 @@ pub(crate) struct Link {
     correlation_id: i32,
     /// What the other node said when the connection began.
     pub(crate) welcome: Welcome,
+    /// The size of the last response, and the time from its first byte to its last.
+    pub(crate) transfer: (usize, Duration),
 }
 
 impl Link {
@@ -90,33 +93,62 @@ impl Link {
                     local_ip,
                     correlation_id: 0,
                     welcome,
+                    transfer: Default::default(),
                 }),
             }
         };
-        tokio::time::timeout(CONNECT, greet).await?
+        timeout(CONNECT, greet).await?
+    }
+
+    /// The version of the cluster's protocol that both nodes speak.
+    pub(crate) fn version(&self) -> i16 {
+        PROTOCOL.min(self.welcome.card.protocol)
     }
 
     /// Sends a request and waits for its response. If this future is dropped, the link must be dropped too.
+    ///
+    /// It fails after `silence` without a byte. So a large response may take any time on a narrow link.
     pub(crate) async fn call<Q: Request>(
         &mut self,
         request: &Q,
         version: i16,
-        timeout: Duration,
+        silence: Duration,
     ) -> Result<Q::Response, LinkError> {
         self.correlation_id = self.correlation_id.wrapping_add(1);
         let frame =
             encode_request(version, self.correlation_id, Some(CLIENT_ID), request)?.to_bytes();
-        let exchange = async {
-            self.stream.write_all(&frame).await?;
-            self.stream.flush().await?;
-            read_frame(&mut self.stream, FRAME_BYTES_MAX).await
-        };
-        let frame = tokio::time::timeout(timeout, exchange).await??;
+        let frame = self.round_trip(&frame, silence).await?;
         let (id, mut decoder) = decode_response_header(Q::KEY, version, Decoder::new(frame))?;
         if id != self.correlation_id {
             return Err(LinkError::OutOfStep);
         }
         Ok(Q::Response::decode(&mut decoder, version)?)
+    }
+
+    /// Like [`Self::call`], for a body that isn't Kafka's.
+    pub(super) async fn exchange(
+        &mut self,
+        body: Bytes,
+        silence: Duration,
+    ) -> Result<Bytes, LinkError> {
+        timeout(silence, self.send(body)).await??;
+        self.round_trip(&[], silence).await
+    }
+
+    async fn round_trip(&mut self, frame: &[u8], silence: Duration) -> Result<Bytes, LinkError> {
+        let stream = &mut self.stream;
+        let begin = async {
+            stream.write_all(frame).await?;
+            stream.flush().await?;
+            read_length(stream, FRAME_BYTES_MAX).await
+        };
+        let length = timeout(silence, begin).await??;
+        let (began, mut response) = (Instant::now(), BytesMut::new());
+        while response.len() < length {
+            timeout(silence, read_more(stream, &mut response, length)).await??;
+        }
+        self.transfer = (length, began.elapsed());
+        Ok(response.freeze())
     }
 
     /// Sends a frame that gets no response.
@@ -148,6 +180,14 @@ pub(crate) async fn read_frame(
     stream: &mut (impl AsyncRead + Unpin),
     bytes_max: usize,
 ) -> io::Result<Bytes> {
+    let (length, mut frame) = (read_length(stream, bytes_max).await?, BytesMut::new());
+    while frame.len() < length {
+        read_more(stream, &mut frame, length).await?;
+    }
+    Ok(frame.freeze())
+}
+
+async fn read_length(stream: &mut (impl AsyncRead + Unpin), bytes_max: usize) -> io::Result<usize> {
     let mut length = [0; 4];
     stream.read_exact(&mut length).await?;
     let length = usize::try_from(u32::from_be_bytes(length)).unwrap_or(usize::MAX);
@@ -155,15 +195,21 @@ pub(crate) async fn read_frame(
         let what = format!("a frame has {length} bytes, and the limit is {bytes_max}");
         return Err(io::Error::new(io::ErrorKind::InvalidData, what));
     }
-    let mut frame = BytesMut::new();
-    while frame.len() < length {
-        let step = (length - frame.len()).min(READ_STEP_BYTES);
-        frame.reserve(step);
-        if stream.read_buf(&mut (&mut frame).limit(step)).await? == 0 {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
+    Ok(length)
+}
+
+/// Reads at least one byte of a frame that has `length` in all.
+async fn read_more(
+    stream: &mut (impl AsyncRead + Unpin),
+    frame: &mut BytesMut,
+    length: usize,
+) -> io::Result<()> {
+    let step = (length - frame.len()).min(READ_STEP_BYTES);
+    frame.reserve(step);
+    match stream.read_buf(&mut frame.limit(step)).await? {
+        0 => Err(io::ErrorKind::UnexpectedEof.into()),
+        _ => Ok(()),
     }
-    Ok(frame.freeze())
 }
 
 /// Writes a frame after its length.

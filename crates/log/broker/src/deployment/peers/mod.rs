@@ -1,9 +1,11 @@
 //! How a member of a cluster calls the other nodes and the active controller. A lone node has none of this.
 
+pub(crate) mod asks;
 mod dialer;
 pub(crate) mod hello;
 pub(crate) mod limits;
 mod link;
+mod reach;
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -34,6 +36,7 @@ pub(crate) struct Peers {
     /// Runs replication in the background. It stops before the logs close.
     pub(crate) runtime: Handle,
     pub(crate) dialer: Arc<Dialer>,
+    pub(crate) reach: reach::Reach,
     broker_epoch: AtomicI64,
     /// Until this uptime, consumers count as reading from this node's followers.
     readers_until_ms: AtomicI64,
@@ -72,6 +75,7 @@ impl Peers {
             incarnation: dialer.card().incarnation,
             runtime,
             dialer,
+            reach: reach::Reach::default(),
             broker_epoch: AtomicI64::new(-1),
             readers_until_ms: AtomicI64::new(0),
             metadata,
@@ -118,14 +122,14 @@ impl Peers {
     }
 
     /// Opens a connection to a broker, at the address in the image.
-    pub(crate) async fn connect(&self, broker_id: i32) -> Result<Link, LinkError> {
+    pub(crate) async fn dial(&self, broker_id: i32, purpose: Purpose) -> Result<Link, LinkError> {
         let address = self.metadata.load().broker(broker_id).and_then(|broker| {
             let mut endpoints = broker.endpoints.iter();
             let endpoint = endpoints.find(|endpoint| endpoint.name == CLUSTER_LISTENER)?;
             Some(address_text(&endpoint.host, endpoint.port))
         });
         let address = address.ok_or(LinkError::UnknownNode(broker_id))?;
-        let link = self.dialer.dial(&address, Purpose::Broker).await?;
+        let link = self.dialer.dial(&address, purpose).await?;
         match link.welcome.card.node_id == Some(broker_id) {
             true => Ok(link),
             false => Err(LinkError::UnknownNode(broker_id)),
@@ -142,7 +146,7 @@ impl Peers {
         let target = Target::Broker(broker_id);
         let mut link = match self.take_idle(target) {
             Some(link) => link,
-            None => self.connect(broker_id).await?,
+            None => self.dial(broker_id, Purpose::Broker).await?,
         };
         let response = link.call(request, version, CALL).await?;
         self.keep_idle(target, link);

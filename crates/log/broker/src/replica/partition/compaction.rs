@@ -29,7 +29,7 @@ pub(super) enum Compactable {
 impl State {
     /// True if a segment keeps the log from being compacted.
     fn has_bad_segment(&self) -> bool {
-        matches!(self.compactable, Compactable::Bad(segment) if segment >= self.log.first_segment())
+        matches!(self.compactable, Compactable::Bad(segment) if segment >= self.local.log.first_segment())
     }
 
     /// Tries again after a new configuration, which may allow larger records, for example.
@@ -78,8 +78,12 @@ impl Partition {
         let need = self.with(|state| {
             let is_healthy = state.compactable == Compactable::Yes;
             let is_ready = state.compactable != Compactable::Later && !state.has_bad_segment();
-            let dirt = state.log.dirt(state.replica.high_watermark(), now_ms);
-            let is_due = dirt.is_due(state.log.config()) && state.log.failure().is_none();
+            let dirt = state
+                .local
+                .log
+                .dirt(state.local.replica.high_watermark(), now_ms);
+            let is_due =
+                dirt.is_due(state.local.log.config()) && state.local.log.failure().is_none();
             Ok((is_ready && is_due).then(|| Need {
                 is_healthy,
                 is_internal: is_internal(&self.topic),
@@ -96,13 +100,34 @@ impl Partition {
     ) -> Result<Pass, PartitionError> {
         let compaction = self.with(|state| {
             state.compactable = Compactable::Later;
-            let dirt = state.log.dirt(state.replica.high_watermark(), now_ms);
-            Ok(state.log.begin_compaction(&dirt, limits, now_ms))
+            let dirt = state
+                .local
+                .log
+                .dirt(state.local.replica.high_watermark(), now_ms);
+            Ok(state.local.log.begin_compaction(&dirt, limits, now_ms))
         })?;
         Ok(Pass {
             partition: self.clone(),
             compaction,
         })
+    }
+
+    pub(crate) fn is_compacted(&self) -> bool {
+        self.config.load().compact
+    }
+
+    /// Everything below this offset is compacted.
+    pub(crate) fn compacted_to(&self) -> i64 {
+        self.with(|state| Ok(state.local.log.compacted_to()))
+            .unwrap_or(0)
+    }
+
+    /// Takes the lowest [`Self::compacted_to`] of the other replicas.
+    pub(crate) fn on_others_compacted(&self, below: i64, now_ms: i64) {
+        let mut state = self.lock();
+        if state.compactable != Compactable::Later {
+            state.local.log.on_others_compacted(below, now_ms);
+        }
     }
 
     /// True if a batch of the log can't be compacted.
@@ -114,7 +139,7 @@ impl Partition {
     /// Puts a rewritten segment in the place of the old ones. The caller holds `files`.
     fn swap(&self, replacement: Replacement) -> Result<(), PassError> {
         let _retention_waits = lock(&self.removal);
-        if !self.with(|state| Ok(state.log.can_replace(&replacement)))? {
+        if !self.with(|state| Ok(state.local.log.can_replace(&replacement)))? {
             replacement.discard().map_err(CompactionError::from)?;
             return Err(PassError::Outdated);
         }
@@ -125,7 +150,7 @@ impl Partition {
             return Err(CompactionError::from(error).into());
         }
         let replaced = self.with(|state| {
-            let replaced = state.log.replace(replacement)?;
+            let replaced = state.local.log.replace(replacement)?;
             self.swaps.fetch_add(1, Ordering::Release);
             Ok(replaced)
         })?;
@@ -139,9 +164,9 @@ impl Partition {
         };
         let is_gone =
             matches!(cause, CompactionError::Disk(cause) if cause.kind() == ErrorKind::NotFound);
-        let bad_segment = cause.bad_segment();
+        let bad_segment = cause.bad_segment().inspect(|base| self.suspect(*base));
         let mut state = self.lock();
-        if is_gone && state.log.has_lost_segments(compaction) {
+        if is_gone && state.local.log.has_lost_segments(compaction) {
             return PassError::Outdated;
         }
         state.compactable = bad_segment.map_or(Compactable::Again, Compactable::Bad);
@@ -151,7 +176,7 @@ impl Partition {
     /// Rejects further appends, because only the next start can repair the files.
     fn fail_swap(&self, error: std::io::Error) -> PassError {
         tracing::error!(topic = %self.topic, partition = self.index, %error, "can't replace a compacted segment; the partition rejects records until the node restarts");
-        self.lock().log.fail(Failure::Write, &error);
+        self.lock().local.log.fail(Failure::Write, &error);
         self.queue.note_failure();
         CompactionError::from(error).into()
     }
@@ -175,7 +200,7 @@ impl Pass {
             Ok(Step::Swap(replacement)) => partition.swap(*replacement).map(|()| Some(0)),
             Ok(Step::Done(compacted_to)) => {
                 let done = partition.with(|state| {
-                    state.log.on_compacted(compacted_to);
+                    state.local.log.on_compacted(compacted_to);
                     Ok(None)
                 });
                 done.map_err(PassError::from)

@@ -41,8 +41,8 @@ impl Leadership {
         batch: &ValidBatch,
     ) -> Result<Option<(Appended, i64)>, PartitionError> {
         self.with(|state| {
-            let stored = state.log.find_duplicate(batch)?;
-            Ok(stored.map(|stored| (stored, state.log.log_start())))
+            let stored = state.local.log.find_duplicate(batch)?;
+            Ok(stored.map(|stored| (stored, state.local.log.log_start())))
         })
     }
 }

@@ -1,6 +1,7 @@
 //! Why an operation on a partition failed, with Kafka's error codes.
 
 use mainstem_protocol::ErrorCode;
+use mainstem_replication::FollowError;
 use mainstem_storage::{AppendError, Invalid, LogError, ReadError};
 
 use super::RejectedRecords;
@@ -19,6 +20,8 @@ pub(crate) enum PartitionError {
     Outdated,
     #[error("can't write the checkpoints: {0}")]
     Checkpoint(std::io::Error),
+    #[error("can't mend a segment: {0}")]
+    Mend(std::io::Error),
     #[error("fewer replicas are in sync than min.insync.replicas")]
     NotEnoughReplicas,
     /// A topic that is only compacted keeps the last record of each key.
@@ -45,7 +48,9 @@ pub(crate) enum PartitionError {
 impl PartitionError {
     pub(crate) fn code(&self) -> ErrorCode {
         match self {
-            Self::Offline | Self::Load(_) | Self::Checkpoint(_) => ErrorCode::KafkaStorageError,
+            Self::Offline | Self::Load(_) | Self::Checkpoint(_) | Self::Mend(_) => {
+                ErrorCode::KafkaStorageError
+            }
             Self::Deleted => ErrorCode::UnknownTopicOrPartition,
             Self::NotLeader | Self::Outdated => ErrorCode::NotLeaderOrFollower,
             Self::NotEnoughReplicas => ErrorCode::NotEnoughReplicas,
@@ -76,6 +81,17 @@ impl PartitionError {
                 LogError::Offline { .. } | LogError::Disk { .. } | LogError::Range { .. } => None,
             },
             _ => None,
+        }
+    }
+}
+
+impl From<FollowError> for PartitionError {
+    fn from(error: FollowError) -> Self {
+        match error {
+            FollowError::Outdated => Self::Outdated,
+            FollowError::Log(error) => error.into(),
+            FollowError::Append(error) => error.into(),
+            FollowError::Read(error) => error.into(),
         }
     }
 }

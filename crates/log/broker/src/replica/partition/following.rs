@@ -1,35 +1,16 @@
 //! A follower's side of replication: it appends what its leader sent, and cuts off what the leader lacks.
-//!
-//! Invariants:
-//! - A response changes the log only if role and log are still those of its request.
-//! - No checkpoint on disk names an offset above a cut when it begins. Recovery would report lost records, or trust bytes that were never synced.
 
 use std::io;
 use std::sync::{Arc, PoisonError};
 
 use bytes::Bytes;
-use mainstem_replication::{EpochEnd, Fetch, Repair};
-use mainstem_storage::{ValidBatch, validate_fetched};
+use mainstem_replication::{Fetch, Mismatch, Position, Repair};
+use mainstem_storage::{Ending, Kept, ValidBatch, validate_fetched};
 
 use super::waits::wake_fetches;
-use super::{Durability, Partition, PartitionError, State, ends_of};
+use super::{Durability, Partition, PartitionError};
 use crate::runtime::clock::now_ms;
 use crate::runtime::wakeups::Woken;
-
-/// What a follower's Fetch says about its log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Position {
-    pub(crate) fetch: Fetch,
-    pub(crate) log_start: i64,
-}
-
-/// Why a follower can't continue at its log end.
-#[derive(Clone, Debug)]
-pub(crate) enum Mismatch {
-    Diverging(EpochEnd),
-    /// The leader's log start and log end.
-    OutOfRange(std::ops::Range<i64>),
-}
 
 impl Partition {
     /// Waits until the whole log is safe, because the leader counts everything below the position as stored.
@@ -46,16 +27,10 @@ impl Partition {
                 {
                     return Err(PartitionError::Outdated);
                 }
-                if state.log.failure().is_some() {
+                if state.local.log.failure().is_some() || !state.local.follows() {
                     return Err(PartitionError::Offline);
                 }
-                let log = &state.log;
-                let ends = ends_of(log, self.durability);
-                let fetch = state.replica.fetch(&ends, log.last_batch_epoch());
-                let position = fetch.filter(|_| !state.is_new).map(|fetch| Position {
-                    fetch,
-                    log_start: ends.log_start,
-                });
+                let position = state.local.position().filter(|_| !state.is_new);
                 // With `Durability::Disk`, each append is in the journal or has requested a flush.
                 let must_ask = state.is_new || self.durability == Durability::PageCache;
                 let must_ask = must_ask && position.is_none() && !state.queued;
@@ -86,16 +61,11 @@ impl Partition {
         let (now_ms, mut enqueue, mut woken) = (now_ms(), false, Woken::default());
         let _watched = self.queue.watch.begin();
         let appended = self.with(|state| {
-            self.check_awaited(state, sent)?;
-            for batch in &batches {
-                state.log.append_as_follower(batch, now_ms)?;
-                enqueue |= self.on_appended(state);
-            }
-            let ends = ends_of(&state.log, self.durability);
-            state.replica.on_fetched(high_watermark, &ends);
-            state.log.on_committed(state.replica.high_watermark());
+            let old_end = state.local.log.log_end();
+            let appended = (state.local).append_fetched(sent, &batches, high_watermark, now_ms);
+            enqueue = state.local.log.log_end() != old_end && self.on_appended(state);
             wake_fetches(state, &mut woken);
-            Ok(())
+            Ok(appended?)
         });
         self.queue.wakeups.wake(woken);
         if enqueue {
@@ -111,12 +81,7 @@ impl Partition {
         sent: &Fetch,
         leaders: i64,
     ) -> Result<bool, PartitionError> {
-        let has_moved = self.with(|state| {
-            self.check_awaited(state, sent)?;
-            let (before, upto) = (state.log.log_start(), state.replica.high_watermark());
-            state.log.move_log_start(leaders.min(upto), upto)?;
-            Ok(state.log.log_start() > before)
-        })?;
+        let has_moved = self.with(|state| Ok(state.local.follow_log_start(sent, leaders)?))?;
         if has_moved {
             self.sync_soon();
         }
@@ -132,84 +97,53 @@ impl Partition {
     ) -> Result<(), PartitionError> {
         // Syncs, retention and each step of a compaction hold the read lock.
         let _alone = self.files.write().unwrap_or_else(PoisonError::into_inner);
-        let planned = self.with(|state| {
-            self.check_awaited(state, sent)?;
-            if let Some(repair) = self.plan(state, mismatch) {
-                let ceiling = repair.ceiling(|offset| state.log.end_before(offset))?;
-                state.repair = Some((repair, ceiling));
-            }
-            Ok(state.repair)
-        })?;
-        let Some((repair, ceiling)) = planned else {
+        let Some(plan) = self.with(|state| Ok(state.local.begin_repair(sent, mismatch)?))? else {
             return Ok(());
         };
-        let lowered = self.lower_checkpoints(ceiling, &checkpoint);
-        let repaired = lowered.and_then(|()| self.with(|state| self.cut(state, sent, repair)));
-        self.lock().repair = None;
-        repaired?;
-        match repair {
+        if plan.needs_checkpoint
+            && let Err(error) = checkpoint()
+        {
+            self.lock().local.cancel_repair();
+            return Err(PartitionError::Checkpoint(error));
+        }
+        let kept = plan
+            .ending
+            .map(|it| it.and_then(|it| Ending::keep(it, now_ms())));
+        let (before, new_end) = self.with(|state| {
+            let before = super::offsets_of(state);
+            let cut = state.local.finish_repair(sent, now_ms());
+            self.count_undurable(state);
+            Ok(cut.map(|()| (before, state.local.log.log_end()))?)
+        })?;
+        if let Some(kept) = kept {
+            self.warn_of_cut(new_end..before.log_end, before.high_watermark, kept);
+        }
+        match plan.repair {
             // The log start has moved.
             Repair::RestartAt(_) => checkpoint().map_err(PartitionError::Checkpoint),
             Repair::TruncateTo(_) => Ok(()),
         }
     }
 
-    fn plan(&self, state: &State, mismatch: Mismatch) -> Option<Repair> {
-        let ends = ends_of(&state.log, self.durability);
-        match mismatch {
-            Mismatch::OutOfRange(leaders) => Repair::of_range(leaders, &ends),
-            Mismatch::Diverging(leaders) => {
-                let own = state.log.epochs().end_of(leaders.epoch, ends.log_end);
-                let own = own.map(|(epoch, end)| EpochEnd { epoch, end });
-                Some(Repair::of_divergence(leaders, own, &ends))
+    fn warn_of_cut(&self, cut: std::ops::Range<i64>, high_watermark: i64, kept: io::Result<Kept>) {
+        let (topic, partition, new_end, old_end) = (&self.topic, self.index, cut.start, cut.end);
+        let kept = match kept {
+            Ok(Kept {
+                path,
+                dropped_bytes: 0,
+                ..
+            }) => format!("they are kept in {}", path.display()),
+            Ok(Kept { path, bytes, .. }) => {
+                format!("their first {bytes} bytes are kept in {}", path.display())
             }
-        }
-    }
-
-    fn lower_checkpoints(
-        &self,
-        ceiling: i64,
-        checkpoint: impl Fn() -> io::Result<()>,
-    ) -> Result<(), PartitionError> {
-        // The checkpoints are usually older than the tail that is cut, so a failover doesn't wait for them.
-        if self.lock().checkpointed > ceiling {
-            checkpoint().map_err(PartitionError::Checkpoint)?;
-            self.lock().checkpointed = ceiling;
-        }
-        Ok(())
-    }
-
-    fn cut(&self, state: &mut State, sent: &Fetch, repair: Repair) -> Result<(), PartitionError> {
-        if !self.is_awaited(state, sent) {
-            return Err(PartitionError::Outdated);
-        }
-        let old_end = state.log.log_end();
-        let cut = match repair {
-            Repair::TruncateTo(offset) => state.log.truncate_to(offset, now_ms()),
-            Repair::RestartAt(offset) => state.log.restart_at(offset, now_ms()),
+            Err(error) => format!("they can't be kept: {error}"),
         };
-        self.count_undurable(state);
-        cut?;
-        let ends = ends_of(&state.log, self.durability);
-        let (topic, partition, new_end) = (&self.topic, self.index, ends.log_end);
-        if new_end < state.replica.high_watermark() {
-            tracing::warn!(%topic, partition, old_end, new_end, "removed committed records, because the new leader lacks them");
+        // The high watermark may be from an old checkpoint, so the other records aren't known to be uncommitted.
+        let records = if new_end < high_watermark {
+            "committed records"
         } else {
-            tracing::debug!(%topic, partition, old_end, new_end, "moved the log end to follow the leader");
-        }
-        state.replica.on_repaired(&ends);
-        Ok(())
-    }
-
-    fn check_awaited(&self, state: &State, sent: &Fetch) -> Result<(), PartitionError> {
-        match state.repair.is_none() && self.is_awaited(state, sent) {
-            true => Ok(()),
-            false => Err(PartitionError::Outdated),
-        }
-    }
-
-    fn is_awaited(&self, state: &State, sent: &Fetch) -> bool {
-        let (log, ends) = (&state.log, ends_of(&state.log, self.durability));
-        !state.is_closed && state.replica.awaits(sent, &ends, log.last_batch_epoch())
+            "records"
+        };
+        tracing::warn!(%topic, partition, old_end, new_end, "removed {records}, because the new leader lacks them; {kept}");
     }
 }

@@ -66,7 +66,7 @@ impl Leadership {
     ) -> Result<R, PartitionError> {
         let done = self
             .partition
-            .with(|state| match state.replica.admit(false) {
+            .with(|state| match state.local.replica.admit(false) {
                 Ok(epoch) if epoch == self.leader_epoch => section(state),
                 _ => Err(PartitionError::NotLeader),
             });
@@ -122,21 +122,22 @@ impl Leadership {
         let mut woken = Woken::default();
         let _watched = self.queue.watch.begin();
         let (appended, log_start, enqueue) = self.with(|state| {
-            if state.repair.is_some() {
-                // The replica was elected during a repair, whose checkpoints aren't written yet.
-                return Err(PartitionError::NotLeader);
-            }
-            let admitted = state.replica.admit(self.waits_for_all);
-            let epoch = admitted.map_err(|_| PartitionError::NotEnoughReplicas)?;
+            let epoch = state
+                .local
+                .admit(self.waits_for_all)
+                .map_err(|code| match code {
+                    ErrorCode::NotEnoughReplicas => PartitionError::NotEnoughReplicas,
+                    _ => PartitionError::NotLeader,
+                })?;
             let ready = match self.waits_for_all {
                 true => Ok(()),
-                false => state.log.end_tail().map_err(AppendError::from),
+                false => state.local.log.end_tail().map_err(AppendError::from),
             };
             let appended = ready
-                .and_then(|()| state.log.append_as_leader(batch, epoch, now_ms))
+                .and_then(|()| state.local.log.append_as_leader(batch, epoch, now_ms))
                 .map_err(PartitionError::from)
                 .inspect_err(|error| self.log_failure(error))?;
-            let log_start = state.log.log_start();
+            let log_start = state.local.log.log_start();
             if appended.duplicate {
                 return Ok((appended, log_start, false));
             }
@@ -160,11 +161,11 @@ impl Leadership {
         self.check_deletion()?;
         let mut woken = Woken::default();
         let start = self.with(|state| {
-            let upto = state.replica.high_watermark();
+            let upto = state.local.replica.high_watermark();
             let offset = if offset == -1 { upto } else { offset };
-            state.log.move_log_start(offset, upto)?;
+            state.local.log.move_log_start(offset, upto)?;
             wake_parked(state, &mut woken);
-            Ok(state.log.log_start())
+            Ok(state.local.log.log_start())
         })?;
         self.queue.wakeups.wake(woken);
         self.sync_soon();

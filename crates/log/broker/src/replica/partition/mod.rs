@@ -12,6 +12,7 @@ mod contracts;
 mod error;
 mod following;
 mod leadership;
+mod mending;
 mod produced;
 mod reads;
 mod roles;
@@ -23,22 +24,22 @@ mod waits;
 
 pub(crate) use compaction::{Pass, PassError};
 pub(crate) use error::{Lack, PartitionError};
-pub(crate) use following::{Mismatch, Position};
 pub(crate) use leadership::Leadership;
+pub(crate) use mainstem_replication::{Follower, Mismatch, Position, Start};
 pub(crate) use produced::RejectedRecords;
 pub(crate) use reads::{FetchedBatches, ForDisk, Isolation, written_ms};
 pub(crate) use roles::Followed;
-pub(crate) use serving::Follower;
 pub(crate) use transactions::{Conditions, Marker};
 
-use std::sync::atomic::{AtomicI32, AtomicU64};
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicI32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Instant;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use mainstem_metadata::config::Contract;
 use mainstem_protocol::{ErrorCode, Str, Uuid};
-use mainstem_replication::{Ends, Repair, Replica, Safety};
+use mainstem_replication::{Checkpoint, LocalReplica};
 use mainstem_stdx::{OffsetWaiters, lock};
 use mainstem_storage::{AppendError, Failure, Log, LogConfig, LogError, ProducerEntry};
 use tokio::sync::Notify;
@@ -55,22 +56,9 @@ use waits::abandon;
 
 pub(crate) type PartitionId = mainstem_storage::journal::LogId;
 
-/// How a replica starts.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Start {
-    /// On a lone node, it leads this epoch.
-    Alone { leader_epoch: i32 },
-    /// In a cluster, it waits for its role. Records above the stored high watermark may never have been committed.
-    Idle {
-        high_watermark: i64,
-        lag_ms_max: i64,
-    },
-}
-
 #[derive(Debug)]
 struct State {
-    log: Log,
-    replica: Replica,
+    local: LocalReplica,
     committed: OffsetWaiters<(RuntimeId, Committed)>,
     /// Once `committed` has this many entries, those of disconnected clients are removed.
     look_at: usize,
@@ -78,14 +66,8 @@ struct State {
     /// Fetches of followers, which wait for an append.
     parked: Vec<Arc<FetchWait>>,
     followed: Option<Followed>,
-    /// A repair that has begun, and the highest offset that a checkpoint may name. Nothing is appended meanwhile.
-    repair: Option<(Repair, i64)>,
-    /// No checkpoint, on disk or being written, has a higher offset for this log.
-    checkpointed: i64,
     /// True until a new log was synced once. A follower appends nothing before.
     is_new: bool,
-    /// A fetcher's blocking thread may outlive its runtime, and must not change a closed log.
-    is_closed: bool,
     /// In the sync queue, or being synced.
     queued: bool,
     /// A sync was requested since the last one began.
@@ -108,7 +90,7 @@ impl State {
 
     /// False once a sync failed or the code panicked: then nothing more is synced or committed.
     fn can_sync(&self) -> bool {
-        self.log.failure() < Some(Failure::Sync)
+        self.local.log.failure() < Some(Failure::Sync)
     }
 }
 
@@ -136,6 +118,8 @@ pub(crate) struct Partition {
     swaps: AtomicU64,
     /// Notified after a sync or a failure, and when the role or a follower's log start has changed.
     progress: Notify,
+    /// Offsets whose segments must be checked for damage.
+    suspects: Mutex<BTreeSet<i64>>,
 }
 
 /// Offsets that a response reports.
@@ -146,16 +130,6 @@ pub(crate) struct Offsets {
     pub(crate) log_end: i64,
     /// Every transaction below this offset has ended.
     pub(crate) last_stable: i64,
-}
-
-/// Offsets of a partition that survive a restart.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Checkpoint {
-    pub(crate) log_start: i64,
-    pub(crate) recovery_point: i64,
-    pub(crate) high_watermark: i64,
-    /// Everything below this offset is compacted.
-    pub(crate) compacted_to: i64,
 }
 
 impl Partition {
@@ -170,21 +144,14 @@ impl Partition {
         if let Some(tails) = &queue.tails {
             log.join_tails(tails.clone(), (topic_id, index));
         }
-        let ends = ends_of(&log, durability);
-        let (replica, led_epoch) = match start {
-            Start::Alone { leader_epoch } => {
-                log.begin_epoch(leader_epoch);
-                (Replica::alone(leader_epoch, &ends), leader_epoch)
-            }
-            Start::Idle {
-                high_watermark,
-                lag_ms_max,
-            } => (
-                Replica::recovered(high_watermark, &ends).with_lag_limit(lag_ms_max),
-                NOT_LED,
-            ),
+        let led_epoch = match start {
+            Start::Alone { leader_epoch } => leader_epoch,
+            Start::Idle { .. } => NOT_LED,
         };
-        log.on_committed(replica.high_watermark());
+        let suspects = BTreeSet::from_iter(log.damaged_at());
+        queue
+            .has_suspects
+            .fetch_or(!suspects.is_empty(), Ordering::Release);
         Self {
             topic,
             topic_id,
@@ -201,18 +168,15 @@ impl Partition {
             removal: Mutex::new(()),
             swaps: AtomicU64::new(0),
             progress: Notify::new(),
+            suspects: Mutex::new(suspects),
             state: Mutex::new(State {
                 is_new: log.has_unsynced_files(),
-                log,
-                replica,
+                local: LocalReplica::new(log, start, durability == Durability::Disk),
                 committed: OffsetWaiters::default(),
                 look_at: COMMIT_WAITS_LOOK,
                 fetches: Vec::new(),
                 parked: Vec::new(),
                 followed: None,
-                repair: None,
-                checkpointed: ends.log_end,
-                is_closed: false,
                 queued: false,
                 dirty: false,
                 undurable_bytes: 0,
@@ -232,14 +196,14 @@ impl Partition {
         section: impl FnOnce(&mut State) -> Result<R, PartitionError>,
     ) -> Result<R, PartitionError> {
         let mut state = self.lock();
-        if state.log.failure() == Some(Failure::Panic) {
+        if state.local.log.failure() == Some(Failure::Panic) {
             return Err(PartitionError::Offline);
         }
         if state.removed {
             return Err(PartitionError::Deleted);
         }
         let result = section(&mut state);
-        if result.is_err() && state.log.failure().is_some() {
+        if result.is_err() && state.local.log.failure().is_some() {
             self.queue.note_failure();
             self.count_undurable(&mut state);
         }
@@ -267,7 +231,7 @@ impl Partition {
         woken: &mut Woken,
     ) {
         let could_sync = state.can_sync();
-        state.log.fail(failure, cause);
+        state.local.log.fail(failure, cause);
         self.queue.note_failure();
         self.progress.notify_waiters();
         if could_sync {
@@ -281,7 +245,7 @@ impl Partition {
         if self.durability == Durability::Disk {
             let new = match state.removed || !state.can_sync() {
                 true => 0,
-                false => state.log.undurable_bytes(),
+                false => state.local.log.undurable_bytes(),
             };
             let old = std::mem::replace(&mut state.undurable_bytes, new);
             self.queue.change_undurable(old, new);
@@ -292,10 +256,10 @@ impl Partition {
     fn on_appended(&self, state: &mut State) -> bool {
         self.count_undurable(state);
         let wants_sync = match self.durability {
-            Durability::Disk => state.log.needs_flush(),
+            Durability::Disk => state.local.log.needs_flush(),
             Durability::PageCache => {
-                let ends = ends_of(&state.log, self.durability);
-                state.log.has_unsynced_files() || ends.safe_end() < ends.log_end
+                let ends = state.local.ends();
+                state.local.log.has_unsynced_files() || ends.safe_end() < ends.log_end
             }
         };
         wants_sync && state.want_sync()
@@ -315,7 +279,7 @@ impl Partition {
 
     /// False after a write or a sync has failed. This lasts until the node restarts.
     pub(crate) fn is_writable(&self) -> bool {
-        let is_writable = self.with(|state| Ok(state.log.failure().is_none()));
+        let is_writable = self.with(|state| Ok(state.local.log.failure().is_none()));
         is_writable.unwrap_or(false)
     }
 
@@ -325,19 +289,20 @@ impl Partition {
         view: impl Fn(i64, &ProducerEntry) -> T,
     ) -> Result<Vec<T>, PartitionError> {
         self.with(|state| {
-            let all = state.log.producers();
+            let all = state.local.log.producers();
             Ok(all.map(|(id, entry)| view(id, entry)).collect())
         })
     }
 
     pub(crate) fn size_bytes(&self) -> u64 {
-        self.with(|state| Ok(state.log.size_bytes())).unwrap_or(0)
+        self.with(|state| Ok(state.local.log.size_bytes()))
+            .unwrap_or(0)
     }
 
     pub(crate) fn set_config(&self, config: LogConfig) {
         self.config.store(Arc::new(config.clone()));
         let _ = self.with(|state| {
-            state.log.set_config(config);
+            state.local.log.set_config(config);
             state.forgive_bad_segment();
             Ok(())
         });
@@ -346,8 +311,8 @@ impl Partition {
     /// Whether retention would delete segments now.
     pub(crate) fn has_retired(&self, now_ms: i64) -> bool {
         let has_some = self.with(|state| {
-            let upto = state.replica.high_watermark();
-            Ok(state.log.has_removable_segments(now_ms, upto))
+            let upto = state.local.replica.high_watermark();
+            Ok(state.local.log.has_removable_segments(now_ms, upto))
         });
         has_some.unwrap_or(false)
     }
@@ -355,7 +320,7 @@ impl Partition {
     /// Drops the state of producers that have been idle for too long.
     pub(crate) fn expire_producers(&self, now_ms: i64) {
         let _ = self.with(|state| {
-            state.log.expire_producers(now_ms);
+            state.local.log.expire_producers(now_ms);
             Ok(())
         });
     }
@@ -368,8 +333,8 @@ impl Partition {
         let _deletion_waits = self.files.read().unwrap_or_else(PoisonError::into_inner);
         let _compaction_waits = lock(&self.removal);
         let removed = self.with(|state| {
-            let upto = state.replica.high_watermark();
-            Ok(state.log.apply_retention(now_ms, upto)?)
+            let upto = state.local.replica.high_watermark();
+            Ok(state.local.log.apply_retention(now_ms, upto)?)
         })?;
         self.sync_soon();
         Ok(removed.remove())
@@ -388,20 +353,7 @@ impl Partition {
     /// acknowledged earlier must not be lost.
     pub(crate) fn checkpoint(&self) -> Option<Checkpoint> {
         let mut state = self.lock();
-        let (ceiling, start_max) = match state.repair {
-            Some((Repair::TruncateTo(offset) | Repair::RestartAt(offset), ceiling)) => {
-                (ceiling, offset)
-            }
-            None => (i64::MAX, i64::MAX),
-        };
-        let checkpoint = Checkpoint {
-            log_start: state.log.storable_start().min(start_max),
-            recovery_point: state.log.flushed_end().min(ceiling),
-            high_watermark: state.replica.high_watermark().min(ceiling),
-            compacted_to: state.log.compacted_to().min(ceiling),
-        };
-        let highest = checkpoint.recovery_point.max(checkpoint.high_watermark);
-        state.checkpointed = state.checkpointed.max(highest);
+        let checkpoint = state.local.checkpoint();
         (!state.removed).then_some(checkpoint)
     }
 
@@ -411,7 +363,7 @@ impl Partition {
         let mut state = self.lock();
         let mut woken = Woken::default();
         state.removed = true;
-        state.log.leave_journal();
+        state.local.log.leave_journal();
         self.count_undurable(&mut state);
         abandon(&mut state, ErrorCode::UnknownTopicOrPartition, &mut woken);
         // `abandon` has woken the fetches. Drop them here, because `leave` does nothing once the partition is removed.
@@ -426,32 +378,22 @@ impl Partition {
     pub(crate) fn close(&self) -> Result<(), PartitionError> {
         let _repair_ends = self.files.write().unwrap_or_else(PoisonError::into_inner);
         self.with(|state| {
-            state.is_closed = true;
-            Ok(state.log.close()?)
+            // A fetcher's blocking thread may outlive its runtime, and must not change a closed log.
+            state.local.stop_following();
+            Ok(state.local.log.close()?)
         })
-    }
-}
-
-fn ends_of(log: &Log, durability: Durability) -> Ends {
-    Ends {
-        log_start: log.log_start(),
-        durable_end: log.durable_end(),
-        log_end: log.log_end(),
-        safety: match durability {
-            Durability::Disk => Safety::Disk,
-            Durability::PageCache => Safety::PageCache {
-                flush_messages: log.config().flush_messages,
-            },
-        },
     }
 }
 
 fn offsets_of(state: &State) -> Offsets {
     Offsets {
-        log_start: state.log.log_start(),
-        high_watermark: state.replica.high_watermark(),
-        log_end: state.log.log_end(),
-        last_stable: state.log.last_stable(state.replica.high_watermark()),
+        log_start: state.local.log.log_start(),
+        high_watermark: state.local.replica.high_watermark(),
+        log_end: state.local.log.log_end(),
+        last_stable: state
+            .local
+            .log
+            .last_stable(state.local.replica.high_watermark()),
     }
 }
 

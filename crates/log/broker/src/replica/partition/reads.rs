@@ -159,7 +159,7 @@ impl Partition {
         self.with(|state| {
             in_range(state, from)?;
             let is_current = self.swaps.load(Ordering::Acquire) == swaps;
-            Ok(is_current.then(|| state.log.find_aborted(from, next_offset)))
+            Ok(is_current.then(|| state.local.log.find_aborted(from, next_offset)))
         })
     }
 
@@ -174,7 +174,10 @@ impl Partition {
             self.with(|state| {
                 offsets = in_range(state, from)?;
                 let limit = isolation.end(&offsets);
-                let span = state.log.find(wanted, limit, max_bytes, min_one_batch);
+                let span = state
+                    .local
+                    .log
+                    .find(wanted, limit, max_bytes, min_one_batch);
                 Ok(span?)
             })
         };
@@ -187,7 +190,7 @@ impl Partition {
     pub(crate) fn available(&self, isolation: Isolation, from: i64) -> Result<u64, PartitionError> {
         self.with(|state| {
             let end = isolation.end(&in_range(state, from)?);
-            Ok(state.log.bytes_between(from, end.max(from)))
+            Ok(state.local.log.bytes_between(from, end.max(from)))
         })
     }
 
@@ -205,10 +208,10 @@ impl Partition {
         let mut limit = 0;
         let mut find = |from| {
             self.with(|state| {
-                limit = state.replica.high_watermark();
+                limit = state.local.replica.high_watermark();
                 // Retention may have moved the log start.
-                let from = state.log.log_start().max(from);
-                Ok(state.log.find_time(timestamp, from, limit))
+                let from = state.local.log.log_start().max(from);
+                Ok(state.local.log.find_time(timestamp, from, limit))
             })
         };
         let search = |span: &TimeSpan, from| {
@@ -224,20 +227,25 @@ impl Partition {
         keep_searching: KeepSearching<'_>,
     ) -> Result<Option<TimestampedOffset>, PartitionError> {
         again_if_gone(|| {
-            let span = self
-                .with(|state| Ok(state.log.find_max_timestamp(state.replica.high_watermark())))?;
+            let span = self.with(|state| {
+                Ok(state
+                    .local
+                    .log
+                    .find_max_timestamp(state.local.replica.high_watermark()))
+            })?;
             Ok(span.search(keep_searching)?)
         })
     }
 
     pub(crate) fn epoch_of(&self, offset: i64) -> Option<i32> {
-        self.with(|state| Ok(state.log.epochs().epoch_of(offset)))
+        self.with(|state| Ok(state.local.log.epochs().epoch_of(offset)))
             .ok()
             .flatten()
     }
 
     /// Converts the error of a failed read. If retention deleted the file meanwhile, the offset is out of range.
     fn explain(&self, from: i64, error: ReadError) -> PartitionError {
+        self.suspect_after(from, &error);
         match self.offsets() {
             Ok(offsets) if from < offsets.log_start => out_of_range(from, offsets),
             _ => error.into(),

@@ -4,12 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use mainstem_metadata::MetadataImage;
+use mainstem_metadata::control::LogEnd;
 use mainstem_protocol::ErrorCode;
 use mainstem_replication::{Altered, Assignment, Change, Proposal};
 
 use super::leadership::NOT_LED;
 use super::waits::{abandon, fail_commits};
-use super::{Partition, State, ends_of};
+use super::{Partition, State};
 use crate::runtime::clock::uptime_ms;
 use crate::runtime::wakeups::Woken;
 
@@ -29,16 +30,8 @@ impl Partition {
         image: &MetadataImage,
     ) -> bool {
         let must_sync = self.change_role(|state, woken| {
-            let ends = ends_of(&state.log, self.durability);
-            let change = match assignment {
-                Some(it) => state.replica.assign(id, it, (&ends, image), uptime_ms()),
-                None => state.replica.suspend(),
-            }?;
-            let (led, leader) = match change {
-                Change::Lead { epoch } => {
-                    state.log.begin_epoch(epoch);
-                    (epoch, None)
-                }
+            let (led, leader) = match state.local.assign(id, assignment, image, uptime_ms())? {
+                Change::Lead { epoch } => (epoch, None),
                 Change::Follow { leader } => (NOT_LED, leader),
             };
             self.led_epoch.store(led, Ordering::Release);
@@ -56,6 +49,11 @@ impl Partition {
         must_sync.flatten().is_some()
     }
 
+    /// What an election compares. `None` if the log is offline.
+    pub(crate) fn log_end(&self) -> Option<LogEnd> {
+        self.with(|state| Ok(state.local.log_end())).ok()
+    }
+
     /// `None` unless this replica is a follower.
     pub(crate) fn followed(&self) -> Option<Followed> {
         self.lock().followed
@@ -63,22 +61,19 @@ impl Partition {
 
     /// Looks for followers that lag or were fenced. Returns true if there is a new [`Self::proposal`].
     pub(crate) fn review_isr(&self, image: &MetadataImage) -> bool {
-        let proposal = self.change_role(|state, _| {
-            let ends = ends_of(&state.log, self.durability);
-            state.replica.tick((&ends, image), uptime_ms())
-        });
+        let proposal = self.change_role(|state, _| state.local.tick(image, uptime_ms()));
         proposal.flatten().is_some()
     }
 
     /// The change of the ISR to ask the controller for.
     pub(crate) fn proposal(&self) -> Option<Proposal> {
-        let proposal = self.with(|state| Ok(state.replica.proposal().cloned()));
+        let proposal = self.with(|state| Ok(state.local.replica.proposal().cloned()));
         proposal.ok().flatten()
     }
 
     /// Takes the controller's response. Returns true if the proposal must be sent again.
     pub(crate) fn on_altered(&self, sent: &Proposal, altered: &Altered) -> bool {
-        self.change_role(|state, _| state.replica.on_altered(sent, altered)) == Some(true)
+        self.change_role(|state, _| state.local.replica.on_altered(sent, altered)) == Some(true)
     }
 
     /// Runs `change`, and then ends the waits that the new role or ISR decides. `None` if the partition is offline or removed.
@@ -87,7 +82,7 @@ impl Partition {
         let changed = self.with(|state| {
             let result = change(state, &mut woken);
             self.advance(state, &mut woken);
-            if state.replica.admit(true) == Err(ErrorCode::NotEnoughReplicas) {
+            if state.local.replica.admit(true) == Err(ErrorCode::NotEnoughReplicas) {
                 fail_commits(state, ErrorCode::NotEnoughReplicasAfterAppend, &mut woken);
             }
             Ok(result)

@@ -9,20 +9,13 @@ use arc_swap::ArcSwap;
 use bytes::Bytes;
 use mainstem_metadata::MetadataImage;
 use mainstem_protocol::ErrorCode;
-use mainstem_replication::{EpochEnd, Served};
+use mainstem_replication::{Follower, Served};
 use mainstem_storage::{ReadError, Span, search_segments};
 
 use super::reads::again_if_gone;
-use super::{ForDisk, Leadership, Offsets, PartitionError, Position, ends_of, offsets_of};
+use super::{ForDisk, Leadership, Offsets, PartitionError, Position, offsets_of};
 use crate::runtime::clock::uptime_ms;
 use crate::runtime::wakeups::{FetchWait, Woken};
-
-/// The sender of a replica's Fetch.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Follower {
-    pub(crate) id: i32,
-    pub(crate) broker_epoch: Option<i64>,
-}
 
 impl Leadership {
     /// Records a follower's position. Call it once for each Fetch, when that arrives.
@@ -36,15 +29,8 @@ impl Leadership {
         let served = self.with(|state| {
             // An image from before the lock could undo a later review, and make the high watermark wait for a fenced broker.
             let image = metadata.load();
-            let (ends, epochs) = (ends_of(&state.log, self.durability), state.log.epochs());
-            let end_of = |epoch, log_end| {
-                let (epoch, end) = epochs.end_of(epoch, log_end)?;
-                Some(EpochEnd { epoch, end })
-            };
-            let sender = (follower.id, follower.broker_epoch);
-            let (replica, known) = (&mut state.replica, (&ends, &**image));
-            let served = replica.serve(sender, &position.fetch, known, end_of, uptime_ms());
-            if replica.note_log_start(follower.id, position.log_start) {
+            let served = (state.local).serve(follower, &position.fetch, &**image, uptime_ms());
+            if (state.local.replica).note_log_start(follower.id, position.log_start) {
                 self.progress.notify_waiters();
             }
             self.advance(state, &mut woken);
@@ -76,16 +62,16 @@ impl Leadership {
         let mut find = |from| {
             self.with(|state| {
                 offsets = offsets_of(state);
-                let log = &state.log;
+                let log = &state.local.log;
                 let span = log.find(from, log.log_end(), max_bytes, min_one_batch)?;
                 truncations = truncations.or(span.as_ref().map(|_| log.truncations()));
                 Ok(span)
             })
         };
-        let read = |span: &Span, _| Ok(read(span)?);
+        let read = |span: &Span, at| Ok(read(span).inspect_err(|it| self.suspect_after(at, it))?);
         let found = again_if_gone(|| search_segments(from, &mut find, read));
         if let Some(before) = truncations
-            && self.with(|state| Ok(state.log.truncations()))? != before
+            && self.with(|state| Ok(state.local.log.truncations()))? != before
         {
             return Err(PartitionError::NotLeader);
         }
@@ -114,7 +100,7 @@ impl Leadership {
         loop {
             let progress = self.progress.notified();
             let image = metadata.load_full();
-            if self.with(|state| Ok(state.replica.have_followers_deleted(offset, &*image)))? {
+            if self.with(|state| Ok(state.local.replica.have_followers_deleted(offset, &*image)))? {
                 return Ok(());
             }
             progress.await;
@@ -123,27 +109,27 @@ impl Leadership {
 
     /// Whether the high watermark waits for a follower.
     pub(crate) fn waits_for(&self, follower: i32) -> bool {
-        self.lock().replica.waits_for(follower)
+        self.lock().local.replica.waits_for(follower)
     }
 
     /// The in-sync followers from which a consumer can read at this offset.
     pub(crate) fn holders(&self, offset: i64) -> Vec<i32> {
-        let holders = self.with(|state| Ok(state.replica.holders(offset).collect()));
+        let holders = self.with(|state| Ok(state.local.replica.holders(offset).collect()));
         holders.unwrap_or_default()
     }
 
     /// Each follower's node id, with the number of offsets that it lacks.
     pub(crate) fn follower_lags(&self) -> Vec<(i32, i64)> {
         let lags = self.with(|state| {
-            let ends = ends_of(&state.log, self.durability);
-            Ok(state.replica.follower_lags(&ends))
+            let ends = state.local.ends();
+            Ok(state.local.replica.follower_lags(&ends))
         });
         lags.unwrap_or_default()
     }
 
     /// Fails until a new leader has committed everything that the previous one may have shown (KIP-207).
     pub(crate) fn check_caught_up(&self) -> Result<(), ErrorCode> {
-        let latest = self.with(|state| Ok(state.replica.latest_offset()));
+        let latest = self.with(|state| Ok(state.local.replica.latest_offset()));
         latest.map_err(|error| error.code())?.map(|_| ())
     }
 
@@ -153,8 +139,11 @@ impl Leadership {
             return Ok(None); // no leader had this epoch
         }
         self.with(|state| {
-            let end = state.replica.end_of_newest_epoch(state.log.log_end());
-            Ok(state.log.epochs().end_of(epoch, end))
+            let end = state
+                .local
+                .replica
+                .end_of_newest_epoch(state.local.log.log_end());
+            Ok(state.local.log.epochs().end_of(epoch, end))
         })
     }
 }

@@ -21,11 +21,13 @@ impl Partition {
 
     /// Waits until a checkpoint would have the present log start. Whatever moved it has requested the flush.
     pub(crate) async fn start_storable(&self) -> Result<(), PartitionError> {
-        let start = self.with(|state| Ok(state.log.log_start()))?;
+        let start = self.with(|state| Ok(state.local.log.log_start()))?;
         loop {
             let progress = self.progress.notified();
             let is_storable = self.with(|state| match state.can_sync() {
-                true => Ok(state.log.storable_start() >= start.min(state.log.log_start())),
+                true => {
+                    Ok(state.local.log.storable_start() >= start.min(state.local.log.log_start()))
+                }
                 false => Err(PartitionError::Offline),
             });
             match is_storable? {
@@ -39,7 +41,7 @@ impl Partition {
     pub(crate) fn on_journaled(&self, receipt: Receipt, woken: &mut Woken) {
         let mut state = self.lock();
         if !state.removed && state.can_sync() {
-            state.log.on_journaled(receipt);
+            state.local.log.on_journaled(receipt);
             self.count_undurable(&mut state);
             self.advance(&mut state, woken);
             drop(state);
@@ -47,9 +49,22 @@ impl Partition {
         }
     }
 
+    /// Takes the partition offline after a sync outside the sync threads has failed.
+    pub(super) fn fail_sync(&self, error: &std::io::Error) {
+        let mut woken = Woken::default();
+        self.log_failed_sync(error);
+        self.fail(&mut self.lock(), Failure::Sync, error, &mut woken);
+        self.queue.wakeups.wake(woken);
+    }
+
+    fn log_failed_sync(&self, error: &std::io::Error) {
+        tracing::error!(topic = %self.topic, partition = self.index, %error, "a sync failed; the partition is offline until the node restarts");
+    }
+
     /// Requests a flush if only the journal keeps some records durable.
     pub(crate) fn flush_journaled(self: &Arc<Self>) {
-        let has_some = self.with(|state| Ok(state.log.flushed_end() < state.log.durable_end()));
+        let has_some =
+            self.with(|state| Ok(state.local.log.flushed_end() < state.local.log.durable_end()));
         if has_some.unwrap_or(false) {
             self.sync_soon();
         }
@@ -59,8 +74,8 @@ impl Partition {
     pub(crate) fn sync_when_due(self: &Arc<Self>, now_ms: i64) {
         let is_due = self.with(|state| {
             let waited_ms = now_ms.saturating_sub(state.synced_ms);
-            let has_more = state.log.log_end() > state.log.durable_end();
-            Ok(has_more && waited_ms >= state.log.config().flush_ms && state.want_sync())
+            let has_more = state.local.log.log_end() > state.local.log.durable_end();
+            Ok(has_more && waited_ms >= state.local.log.config().flush_ms && state.want_sync())
         });
         if is_due.unwrap_or(false) {
             self.queue.push(self.clone());
@@ -84,13 +99,13 @@ impl Syncable for Partition {
             return None;
         }
         state.dirty = false;
-        Some(state.log.sync_ticket())
+        Some(state.local.log.sync_ticket())
     }
 
     fn sync(&self, ticket: &SyncTicket) -> std::io::Result<()> {
         let _deletion_waits = self.files.read().unwrap_or_else(PoisonError::into_inner);
         // If the topic was deleted, its file names may belong to a new topic.
-        match self.with(|state| Ok(state.log.is_current(ticket))) {
+        match self.with(|state| Ok(state.local.log.is_current(ticket))) {
             Ok(true) => ticket.sync(),
             // A repair has done the ticket's work, and its leader epochs are stale.
             Ok(false) => Ok(()),
@@ -107,14 +122,14 @@ impl Syncable for Partition {
         }
         match result {
             Ok(()) => {
-                state.log.on_synced(ticket);
+                state.local.log.on_synced(ticket);
                 self.count_undurable(&mut state);
                 state.synced_ms = now_ms();
                 state.is_new = false;
                 self.advance(&mut state, &mut woken);
             }
             Err(error) => {
-                tracing::error!(topic = %self.topic, partition = self.index, %error, "a sync failed; the partition is offline until the node restarts");
+                self.log_failed_sync(&error);
                 self.fail(&mut state, Failure::Sync, &error, &mut woken);
             }
         }

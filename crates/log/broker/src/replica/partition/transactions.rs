@@ -62,7 +62,7 @@ impl Leadership {
         marker: &Marker,
     ) -> Result<Option<i32>, PartitionError> {
         self.with(|state| {
-            let found = state.log.producer(marker.producer_id);
+            let found = state.local.log.producer(marker.producer_id);
             let is_open = |entry: &&ProducerEntry| {
                 entry.open_transaction.is_some() && entry.epoch <= marker.producer_epoch
             };
@@ -77,7 +77,7 @@ impl Leadership {
         start: &TransactionStart,
     ) -> Result<Verification, PartitionError> {
         self.with(|state| {
-            let begun = state.log.begin_verification(start, now_ms());
+            let begun = state.local.log.begin_verification(start, now_ms());
             Ok(begun.map_err(AppendError::from)?)
         })
     }

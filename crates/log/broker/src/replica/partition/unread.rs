@@ -63,7 +63,7 @@ impl Partition {
             return Ok(Vec::new());
         };
         let upto = transactional.next_back().unwrap_or(first).next_offset();
-        let span = self.with(|state| Ok(state.log.find_aborted(first.base_offset, upto)))?;
+        let span = self.with(|state| Ok(state.local.log.find_aborted(first.base_offset, upto)))?;
         Ok(span.read()?)
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use mainstem_protocol::ErrorCode;
 use tokio::sync::oneshot;
 
-use super::{Leadership, Partition, State, ends_of};
+use super::{Leadership, Partition, State};
 use crate::limits::COMMIT_WAITS_LOOK;
 use crate::runtime::wakeups::{FetchWait, RuntimeId, Woken};
 
@@ -18,13 +18,13 @@ impl Leadership {
     ) -> impl Future<Output = Result<(), ErrorCode>> + Send + use<> {
         let (sender, receiver) = oneshot::channel();
         let known = self.with(|state| {
-            if state.replica.high_watermark() >= offset {
+            if state.local.replica.high_watermark() >= offset {
                 return Ok(Some(Ok(())));
             }
             if !state.can_sync() {
                 return Ok(Some(Err(ErrorCode::KafkaStorageError)));
             }
-            if state.replica.admit(true).is_err() {
+            if state.local.replica.admit(true).is_err() {
                 return Ok(Some(Err(ErrorCode::NotEnoughReplicasAfterAppend)));
             }
             if state.committed.len() >= state.look_at {
@@ -86,11 +86,9 @@ impl Partition {
 
     /// Reports the log's ends to the replica. If that raises the high watermark, it wakes everything that waited.
     pub(super) fn advance(&self, state: &mut State, woken: &mut Woken) {
-        let ends = ends_of(&state.log, self.durability);
-        let Some(high_watermark) = state.replica.advance(&ends) else {
+        let Some(high_watermark) = state.local.advance() else {
             return;
         };
-        state.log.on_committed(high_watermark);
         for waiter in state.committed.reached(high_watermark) {
             woken.commit(waiter, Ok(()));
         }

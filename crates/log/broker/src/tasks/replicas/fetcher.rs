@@ -13,21 +13,23 @@ use std::time::Duration;
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::messages::fetch_request::ReplicaState;
 use mainstem_protocol::messages::{FetchRequest, FetchResponse};
+use mainstem_replication::Appetite;
 use tokio::sync::watch;
 use tokio::task::coop::consume_budget;
 use tokio::task::{JoinError, spawn_blocking};
 use tokio::time::{Instant, timeout};
 
-use super::limits::{
-    CALL, FETCH_BYTES, FETCH_VERSION, FETCH_WAIT, READERS_WAIT, RETRY_MAX, RETRY_MIN,
-};
+use super::limits::{CALL, FETCH_VERSION, FETCH_WAIT, READERS_WAIT, RETRY_MAX, RETRY_MIN};
 use super::loans::Loans;
 use super::responses::{CopyError, Received, add_ranges, carry_out};
 use super::session::{Positions, Session, sessionless};
+use crate::deployment::peers::asks::Ask;
+use crate::deployment::peers::hello::Purpose;
 use crate::deployment::peers::{Link, LinkError, Peers};
 use crate::guard::quota::CopyThrottle;
 use crate::node::Node;
 use crate::replica::partition::{Partition, PartitionError, PartitionId, Position};
+use crate::runtime::clock::uptime_ms;
 use crate::runtime::warnings::Warnings;
 
 /// The partitions of a fetcher, each with the epoch of its leader.
@@ -45,6 +47,7 @@ pub(super) struct Fetcher {
     warnings: Warnings,
     served_first: PartitionId,
     loans: Loans,
+    appetite: Appetite,
     /// The partitions of the express twin. `None` in the twin itself.
     express: Option<watch::Sender<Assigned>>,
 }
@@ -110,6 +113,23 @@ impl Member {
             .of_follower(&node.metadata.load(), node.node_id, name)
     }
 
+    /// The leader sends its bytes without checking them, so only a follower sees their damage.
+    fn doubt_leader(&self, error: &CopyError, peers: &Arc<Peers>, leader: i32) {
+        if let CopyError::Partition(
+            cause @ (PartitionError::Invalid(_) | PartitionError::Append(_)),
+        ) = error
+            && cause.lacks().is_none()
+            && self.pause == RETRY_MAX
+            && let Ok(offsets) = self.partition.offsets()
+        {
+            let (ask, peers) = (
+                Ask::Suspect(self.partition.id().into(), offsets.log_end),
+                peers.clone(),
+            );
+            tokio::spawn(async move { peers.ask(leader, &ask).await });
+        }
+    }
+
     fn fail(&mut self, error: &CopyError, warnings: &Warnings) {
         let was_longest = self.pause == RETRY_MAX;
         self.pause = longer(self.pause);
@@ -137,6 +157,7 @@ impl Fetcher {
             warnings: Warnings::default(),
             served_first: PartitionId::default(),
             loans: Loans::default(),
+            appetite: Appetite::default(),
             express: None,
         }
     }
@@ -155,6 +176,9 @@ impl Fetcher {
     async fn repeat(mut self, mut assigned: watch::Receiver<Assigned>) {
         let mut pause = Duration::ZERO;
         loop {
+            if pause.is_zero() && self.express.is_some() {
+                self.peers.reach.note_round(self.leader, uptime_ms());
+            }
             match self.round(&mut assigned).await {
                 Ok(()) => pause = Duration::ZERO,
                 Err(error) => {
@@ -183,7 +207,10 @@ impl Fetcher {
             Some(connection) => (true, connection),
             None => (
                 false,
-                (self.peers.connect(self.leader).await?, Session::default()),
+                (
+                    self.peers.dial(self.leader, Purpose::Broker).await?,
+                    Session::default(),
+                ),
             ),
         };
         let wait = if may_park { wait } else { Duration::ZERO };
@@ -197,6 +224,8 @@ impl Fetcher {
             response = link.call(&request, FETCH_VERSION, CALL) => response?,
             () = self.newcomer(assigned), if may_park => return Ok(()),
         };
+        let (bytes, took) = link.transfer;
+        (self.appetite).on_response(bytes, u64::try_from(took.as_millis()).unwrap_or(u64::MAX));
         if response.error_code != 0 {
             return Err(RoundError::Refused(ErrorCode::from_code(
                 response.error_code,
@@ -318,7 +347,7 @@ impl Fetcher {
             },
             max_wait_ms: i32::try_from(wait.as_millis()).unwrap_or(0),
             min_bytes: 1,
-            max_bytes: FETCH_BYTES,
+            max_bytes: i32::try_from(self.appetite.bytes()).unwrap_or(i32::MAX),
             ..listed
         })
     }
@@ -365,7 +394,10 @@ impl Fetcher {
         for (id, result) in spawn_blocking(move || carry_out(&node, received)).await? {
             match (self.members.get_mut(&id), result) {
                 (Some(member), Ok(())) => member.pause = Duration::ZERO,
-                (Some(member), Err(error)) => member.fail(&error, &self.warnings),
+                (Some(member), Err(error)) => {
+                    member.fail(&error, &self.warnings);
+                    member.doubt_leader(&error, &self.peers, self.leader);
+                }
                 (None, _) => {}
             }
         }

@@ -1,11 +1,13 @@
-//! The background tasks of a member's replicas: one fetcher for each leader, and the changes of ISRs.
+//! The background tasks of a member's replicas: one fetcher for each leader, the changes of ISRs, and the care for their logs.
 //!
 //! They only carry messages and keep time. `mainstem_replication` decides.
 
+mod compacted;
 mod fetcher;
 mod isr;
 mod limits;
 mod loans;
+mod mender;
 mod responses;
 mod session;
 
@@ -17,6 +19,7 @@ use tokio::task::{AbortHandle, JoinSet};
 
 use crate::deployment::peers::Peers;
 use crate::node::Node;
+use crate::replica::partition::Partition;
 use fetcher::{Assigned, Fetcher};
 
 /// Starts the tasks. They end with the runtime of `peers`.
@@ -25,6 +28,27 @@ pub(crate) fn start(node: &Arc<Node>, peers: &Arc<Peers>) {
     runtime.spawn(run_fetchers(node.clone(), peers.clone()));
     runtime.spawn(isr::review(node.clone()));
     runtime.spawn(isr::send_proposals(node.clone(), peers.clone()));
+    runtime.spawn(compacted::follow(node.clone(), peers.clone()));
+    runtime.spawn(mender::attend(node.clone(), peers.clone()));
+    runtime.spawn(mender::tidy(node.clone()));
+    if let Some(every) = node.config.properties.scrub_interval() {
+        runtime.spawn(mender::patrol(node.clone(), every));
+    }
+}
+
+/// The other nodes with a replica of a partition. Those in sync come first.
+fn other_replicas(node: &Node, partition: &Partition) -> Vec<i32> {
+    let image = node.metadata.load();
+    let state = image
+        .topic_by_id(partition.topic_id)
+        .and_then(|it| it.partition(partition.index));
+    let Some(state) = state else {
+        return Vec::new();
+    };
+    let mut others = state.replicas.clone();
+    others.retain(|id| *id != node.node_id);
+    others.sort_by_key(|id| !state.isr.contains(id));
+    others
 }
 
 /// Keeps one fetcher for each broker that leads a partition of this node.
@@ -36,6 +60,7 @@ async fn run_fetchers(node: Arc<Node>, peers: Arc<Peers>) {
         fetchers.retain(|leader, (_, task)| {
             if !by_leader.contains_key(leader) {
                 task.abort();
+                peers.reach.forget(*leader);
                 return false;
             }
             !task.is_finished()

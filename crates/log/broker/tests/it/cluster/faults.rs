@@ -1,9 +1,10 @@
-//! Disks that a test can fill, break or hang.
+//! Disks that a test can fill, break, slow down or hang.
 
 use std::io;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
+use std::time::Duration;
 
 use mainstem_broker::NodeConfig;
 use mainstem_broker::disk::{Disk, disk_full};
@@ -18,6 +19,8 @@ pub(super) enum Fault {
     WritesHang,
     SyncsHang,
     SyncsFail,
+    /// Each takes 0.7 s.
+    SyncsCrawl,
 }
 
 #[derive(Debug, Default)]
@@ -60,6 +63,10 @@ impl Hooks for Faults {
                 | (Some(Fault::SyncsHang), Access::Sync) => {
                     self.is_hanging.store(true, Ordering::Release);
                     active = self.healed.wait(active).unwrap();
+                }
+                (Some(Fault::SyncsCrawl), Access::Sync) => {
+                    drop(self.healed.wait_timeout(active, Duration::from_millis(700)));
+                    return Ok(());
                 }
                 _ => return Ok(()),
             }

@@ -1,6 +1,7 @@
 //! Several real nodes in one process. Each has a loopback address of its own, so its ports stay free while it is down.
 
 mod coordinators;
+mod damage;
 mod disks;
 mod express;
 mod faults;
@@ -12,6 +13,7 @@ mod queues;
 mod replication;
 mod routing;
 mod share_offsets;
+mod sickness;
 mod transactions;
 
 use std::net::{Ipv4Addr, SocketAddr};
@@ -164,9 +166,10 @@ impl Nodes {
         &self.running[&id]
     }
 
-    /// The ids of the nodes that run.
+    /// The ids of the nodes that run, and don't turn clients away.
     pub(crate) fn live(&self) -> Vec<i32> {
-        self.running.keys().copied().collect()
+        let serving = self.running.iter().filter(|(_, node)| !node.is_out());
+        serving.map(|(id, _)| *id).collect()
     }
 
     /// Ends a node like a crash.
@@ -224,7 +227,7 @@ impl Nodes {
             topics: None,
             ..MetadataRequest::default()
         };
-        let mut topics = self.wire(id).ask(12, &all).topics.into_iter();
+        let mut topics = self.wire(id).try_ask(12, &all)?.topics.into_iter();
         topics
             .find(|found| found.name.as_deref() == Some(topic))?
             .partitions

@@ -41,7 +41,7 @@ fn set(nodes: &Nodes, name: &str, value: &str) {
     eventually(|| retriable(any(nodes).ask(1, &request).responses[0].error_code));
 }
 
-fn reassign(nodes: &Nodes, replicas: &[i32]) {
+pub(super) fn reassign(nodes: &Nodes, replicas: &[i32]) {
     let request = AlterPartitionReassignmentsRequest {
         topics: vec![ReassignableTopic {
             name: TOPIC.into(),

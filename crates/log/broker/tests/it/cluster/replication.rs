@@ -10,11 +10,12 @@ use mainstem_protocol::messages::create_topics_request::CreatableTopic;
 use mainstem_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use mainstem_protocol::messages::fetch_response::PartitionData;
 use mainstem_protocol::messages::{
-    CreateTopicsRequest, DeleteTopicsRequest, FetchRequest, MetadataRequest,
+    CreateTopicsRequest, DeleteTopicsRequest, ElectLeadersRequest, FetchRequest, MetadataRequest,
 };
 use mainstem_protocol::{ErrorCode, Str};
 
 use super::faults::{Fault, Faults, restart_on, start_faulty};
+use super::moving::reassign;
 use super::{Nodes, until};
 use crate::offsets::list_offset;
 use crate::power_failure::delete_records;
@@ -240,7 +241,6 @@ fn below_the_minimum_isr_records_are_stored_but_stay_invisible_even_after_a_rest
 #[test]
 fn a_leader_that_misses_its_replacement_commits_nothing_and_loses_its_tail() {
     let (nodes, [one, ..]) = faulty();
-    nodes.create("broken", &[&[1]]);
     commit(&nodes, &sequenced(7, 0, 0));
     // Node 1 hangs while it applies this topic, so it learns of no later change.
     let deaf = one.inject("jam-0", Fault::WritesHang);
@@ -263,10 +263,13 @@ fn a_leader_that_misses_its_replacement_commits_nothing_and_loses_its_tail() {
         code(&produce(&mut nodes.wire(1), TOPIC, sequenced(7, 0, 1))),
         ErrorCode::None
     );
-    // A failed log makes it ask to be fenced.
-    let _broken = one.inject("broken-0", Fault::SyncsFail);
-    produce_with(&mut nodes.wire(1), "broken", 1, b"");
+    reassign(&nodes, &[2, 3, 1]);
+    let preferred = ElectLeadersRequest {
+        topic_partitions: None,
+        ..ElectLeadersRequest::default()
+    };
     let leader = until("another leader", || {
+        nodes.wire(2).ask(2, &preferred);
         let leaders = [2, 3].map(|id| nodes.partition(id, TOPIC, 0).unwrap().leader_id);
         (leaders[0] > 1 && leaders[0] == leaders[1]).then_some(leaders[0])
     });

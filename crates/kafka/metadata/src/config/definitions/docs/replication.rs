@@ -8,7 +8,7 @@ use super::{honoured, not_yet, partly};
 
 #[rustfmt::skip]
 pub(super) const DOCS: &[BrokerDoc] = &[
-    not_yet("auto.leader.rebalance.enable", OWN_CLUSTER, "Whether leadership returns to the preferred replicas automatically."),
+    honoured("auto.leader.rebalance.enable", "Whether leadership returns to the preferred replicas automatically. The value on the node of the active controller counts."),
     not_yet("follower.fetch.last.tiered.offset.enable", TIERED, "Whether a new follower skips records that are already in remote storage."),
     not_yet("leader.imbalance.check.interval.seconds", OWN_CLUSTER, "How often to check whether the preferred replicas are leaders, in seconds."),
     honoured("min.insync.replicas", "Number of in-sync replicas that a write with `acks=all` needs. Topics can override it."),

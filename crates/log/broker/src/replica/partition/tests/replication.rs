@@ -130,9 +130,10 @@ impl Holder {
 
     fn bytes(&self) -> Vec<Bytes> {
         let state = self.partition.lock();
-        let (mut from, mut all) = (state.log.log_start(), Vec::new());
-        while from < state.log.log_end() {
+        let (mut from, mut all) = (state.local.log.log_start(), Vec::new());
+        while from < state.local.log.log_end() {
             let slice = state
+                .local
                 .log
                 .read(from, i64::MAX, 1 << 20, true)
                 .expect("readable");

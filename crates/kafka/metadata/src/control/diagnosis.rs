@@ -1,0 +1,64 @@
+//! Finds a node's ailment. It reports that of its disk itself. A wrong clock and a closed port show only in the reports of all nodes.
+
+use std::collections::BTreeMap;
+
+use super::heartbeat::Report;
+use crate::health::Ailment;
+use crate::limits::{CLOCK_ERROR_MS_MAX, CLOCK_REPORTS_MIN, NODES_MIN};
+
+/// The latest reports of the running brokers.
+#[derive(Debug, Default)]
+pub(super) struct Diagnosis(BTreeMap<i32, Signs>);
+
+#[derive(Debug)]
+struct Signs {
+    disk: Option<Ailment>,
+    /// Its clock, minus the controller's.
+    ahead_ms: i64,
+    /// How many reports in a row had a wrong clock. A single one may have been delayed.
+    wrong_clocks: u32,
+    unreached: Vec<i32>,
+}
+
+impl Diagnosis {
+    pub(super) fn take(&mut self, broker: i32, report: &Report, now_ms: i64) {
+        let wrong_before = self.0.remove(&broker).map_or(0, |it| it.wrong_clocks);
+        let ahead_ms = report.clock_ms.saturating_sub(now_ms);
+        let others = self.0.values().map(|it| it.ahead_ms);
+        let differing = others.filter(|it| it.abs_diff(ahead_ms) > CLOCK_ERROR_MS_MAX);
+        let (differing, nodes) = (differing.count(), self.0.len() + 1);
+        let wrong_clocks = match differing * 2 > nodes {
+            true => wrong_before.saturating_add(1),
+            // Two nodes that disagree can't tell which one is wrong.
+            false if differing * 2 == nodes => wrong_before,
+            false => 0,
+        };
+        let signs = Signs {
+            disk: report.ailment,
+            ahead_ms,
+            wrong_clocks,
+            unreached: report.unreached.clone(),
+        };
+        self.0.insert(broker, signs);
+    }
+
+    pub(super) fn forget(&mut self, broker: i32) {
+        self.0.remove(&broker);
+    }
+
+    pub(super) fn disk(&self, broker: i32) -> Option<Ailment> {
+        self.0.get(&broker)?.disk
+    }
+
+    /// The worst ailment of a broker.
+    pub(super) fn of(&self, broker: i32) -> Option<Ailment> {
+        let own = self.0.get(&broker)?;
+        // One node alone may have the fault at its own end.
+        let failing = self.0.values().filter(|it| it.unreached.contains(&broker));
+        let is_unreachable = failing.count() >= NODES_MIN - 1;
+        let is_wrong = own.wrong_clocks >= CLOCK_REPORTS_MIN;
+        (own.disk)
+            .or(is_unreachable.then_some(Ailment::Unreachable))
+            .or(is_wrong.then_some(Ailment::WrongClock))
+    }
+}

@@ -1,0 +1,139 @@
+//! Acts on what the brokers report: ailments, broken replicas, and the logs of partitions without a leader.
+//!
+//! Invariant: an ailing broker gives up only what healthy ones can take. If all are ailing, nothing changes.
+
+use mainstem_protocol::messages::MetadataRecord;
+
+use super::Sessions;
+use crate::MetadataImage;
+use crate::control::events::Cause;
+use crate::control::heartbeat::Report;
+use crate::control::partition_change::{NO_LEADER, PartitionChange, TopicRules, change_partitions};
+use crate::health::{Ailment, ailment_record, epoch_record};
+use crate::limits::NODES_MIN;
+
+impl Sessions {
+    pub(super) fn hear(&mut self, broker: i32, report: Option<&Report>, now_ms: i64) {
+        self.has_news |= self.evidence.take(broker, report);
+        match report {
+            Some(report) => self.diagnosis.take(broker, report, now_ms),
+            None => self.diagnosis.forget(broker),
+        }
+    }
+
+    /// A node has joined. It opens its logs next, which may take minutes.
+    pub fn on_joined(&mut self, broker: i32) {
+        self.evidence.starting.insert(broker, self.evidence.now);
+    }
+
+    /// The ailment of a broker's disk, as it has last reported it.
+    pub fn disk_ailment(&self, broker: i32) -> Option<Ailment> {
+        self.diagnosis.disk(broker)
+    }
+
+    /// True if a broker runs, and has reported nothing against its disk.
+    pub fn has_sound_disk(&self, broker: i32) -> bool {
+        self.is_connected(broker) && self.diagnosis.disk(broker).is_none()
+    }
+
+    /// The ailment for which a broker is fenced. `None` also if too few others could go on without it.
+    pub(super) fn grave_ailment(&self, image: &MetadataImage, broker: i32) -> Option<Ailment> {
+        let ailment = self.diagnosis.disk(broker).filter(|it| it.is_grave())?;
+        let others = image.brokers().filter(|it| it.is_active());
+        let others = others.filter(|it| self.diagnosis.disk(it.id).is_none());
+        (others.count() >= NODES_MIN - 1).then_some(ailment)
+    }
+
+    /// Takes one decision about a broker's last report. The next heartbeat brings the next one.
+    pub(super) fn care_for(&mut self, image: &MetadataImage, broker: i32) -> Vec<MetadataRecord> {
+        let (stored, found) = (image.ailment(broker), self.diagnosis.of(broker));
+        // A new controller hasn't heard all nodes yet, so it can't confirm what they have found together.
+        let is_early = found.is_none() && !self.has_heard_all();
+        if found != stored && !is_early {
+            return self.mark(image, broker, found);
+        }
+        let released = self.release_broken(image, broker);
+        if !released.is_empty() {
+            self.cause = Cause::Broken(broker);
+            return released;
+        }
+        if !std::mem::take(&mut self.has_news) {
+            return Vec::new();
+        }
+        self.cause = Cause::Evidence;
+        let candidates = self.candidates(image);
+        change_partitions(image, |change| change.elect(&candidates))
+    }
+
+    fn has_heard_all(&self) -> bool {
+        self.evidence.now >= 2 * u64::from(self.ticks.session)
+    }
+
+    fn mark(
+        &mut self,
+        image: &MetadataImage,
+        broker: i32,
+        ailment: Option<Ailment>,
+    ) -> Vec<MetadataRecord> {
+        self.cause = Cause::Health(broker, ailment);
+        let mut records = vec![
+            epoch_record(image.at.epoch),
+            ailment_record(broker, ailment),
+        ];
+        if ailment.is_some() && image.ailment(broker).is_none() {
+            self.scan.on_fault(broker);
+            let mut candidates = self.candidates(image);
+            candidates.ailing.insert(broker);
+            records.extend(change_partitions(image, |it| it.relieve(&candidates)));
+        }
+        records
+    }
+
+    fn release_broken(&self, image: &MetadataImage, broker: i32) -> Vec<MetadataRecord> {
+        let mut candidates = None;
+        let broken = self.evidence.broken(broker);
+        let records = broken.filter_map(|((topic, index), last_epoch)| {
+            let topic = image.topic_by_id(topic)?;
+            let rules = TopicRules::new(image, topic);
+            let mut change = PartitionChange::new(rules, index, topic.partition(index)?);
+            let candidates = candidates.get_or_insert_with(|| self.candidates(image));
+            change.release(broker, last_epoch, candidates);
+            change.record()
+        });
+        records.collect()
+    }
+
+    /// Nobody knows any more how a node is that has no session.
+    pub(super) fn clear_ailments_of_the_dead(&self, image: &MetadataImage) -> Vec<MetadataRecord> {
+        let is_dead = |id: &i32| self.by_broker.get(id).is_none_or(|it| it.ticks_left == 0);
+        let dead = image.ailments().map(|(id, _)| id);
+        let dead = dead.filter(|id| self.has_heard_all() && is_dead(id));
+        dead.map(|id| ailment_record(id, None)).collect()
+    }
+
+    /// Repeats the elections of a client's request with the evidence, which its decision didn't have. They don't wait for more.
+    pub fn amend(&self, image: &MetadataImage, records: &mut [MetadataRecord]) {
+        let mut candidates = None;
+        for record in records {
+            if let MetadataRecord::PartitionChange(asked) = record
+                && asked.leader > NO_LEADER
+                && asked.replicas.is_none()
+                && let Some(topic) = image.topic_by_id(asked.topic_id)
+                && let Some(state) = topic.partition(asked.partition_id)
+                && state.leader == NO_LEADER
+            {
+                let candidates = candidates.get_or_insert_with(|| self.candidates(image));
+                candidates.evidence.patience = None;
+                let mut rules = TopicRules::new(image, topic);
+                // Only an unclean election gives such a partition a leader, even if it has found an eligible one.
+                rules.allows_unclean = true;
+                let mut change = PartitionChange::new(rules, asked.partition_id, state);
+                change.elect(candidates);
+                // Without a record, every candidate is broken.
+                *record = change
+                    .record()
+                    .unwrap_or_else(|| change.epoch_bump().into());
+            }
+        }
+    }
+}

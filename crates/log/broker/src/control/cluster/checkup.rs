@@ -1,0 +1,168 @@
+//! Drives a member's [`Health`]: it looks at the disk, asks the other nodes when the controller is silent, and tells the ports.
+
+use std::io::ErrorKind;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use futures::future::join_all;
+use mainstem_quorum::Input;
+use mainstem_replication::limits::DISK_HANG_MS;
+use mainstem_replication::{DiskSigns, Health, Sighting, State};
+use mainstem_stdx::lock;
+use tokio::time::{sleep, timeout};
+
+use super::limits::{CHECKUP, PAUSE_MS_MIN, REACH_LOOK};
+use super::voter::Voter;
+use crate::data_dir::ballast;
+use crate::deployment::peers::hello::Purpose;
+use crate::deployment::peers::{LinkError, Peers};
+use crate::node::Node;
+use crate::runtime::clock::uptime_ms;
+use crate::runtime::threads::spawn;
+
+#[derive(Debug)]
+pub(super) struct Checkup {
+    pub(super) node: Arc<Node>,
+    pub(super) peers: Arc<Peers>,
+    pub(super) voter: Voter,
+    health: Arc<Mutex<Health>>,
+}
+
+impl Checkup {
+    pub(super) fn new(
+        node: Arc<Node>,
+        peers: Arc<Peers>,
+        voter: Voter,
+        session: Duration,
+    ) -> Arc<Self> {
+        let session_ms = i64::try_from(session.as_millis()).unwrap_or(i64::MAX / 4);
+        Arc::new(Self {
+            node,
+            peers,
+            voter,
+            health: Arc::new(Mutex::new(Health::new(session_ms, uptime_ms()))),
+        })
+    }
+
+    pub(super) fn health(&self) -> MutexGuard<'_, Health> {
+        lock(&self.health)
+    }
+
+    /// Runs until it is dropped.
+    pub(super) async fn run(&self) {
+        tokio::join!(self.watch_disk(), self.survey(), self.reach_leaders());
+    }
+
+    /// Tells the ports and the log of the present state.
+    pub(super) fn publish(&self) {
+        let (image, health) = (self.node.metadata.load(), self.health());
+        let state = health.state(image.ailment(self.node.node_id));
+        let before = (self.node.vitals).set(state, health.sure_until_ms(image.at.offset));
+        drop(health);
+        match state {
+            _ if state == before => {}
+            State::Serving => tracing::info!("this node is healthy again"),
+            State::Following(why) => {
+                tracing::warn!(
+                    remedy = why.remedy(),
+                    "this node leaves its partitions to healthy nodes, because {why}"
+                );
+            }
+            State::Out(why) => tracing::error!("this node turns its clients away, because {why}"),
+        }
+    }
+
+    async fn watch_disk(&self) {
+        let (node, mut looked_ms) = (&self.node, uptime_ms());
+        loop {
+            sleep(CHECKUP).await;
+            let now_ms = uptime_ms();
+            // After a pause of the process, every running write looks old.
+            if now_ms - std::mem::replace(&mut looked_ms, now_ms) >= PAUSE_MS_MIN {
+                continue;
+            }
+            let quorum_ms = self.voter.writes.busy_ms(now_ms);
+            // An active controller hands over by itself. A leader whose write hangs may never become active.
+            if quorum_ms > DISK_HANG_MS {
+                self.voter.tell(Input::HandOver);
+            }
+            let signs = DiskSigns {
+                busy_ms: node.sync.watch.busy_ms(now_ms).max(quorum_ms),
+                is_full: node.space.is_full(),
+                has_failed: node.sync.has_failure(),
+            };
+            let mut health = self.health();
+            if health.look_at_disk(signs, now_ms) {
+                self.probe(&mut health);
+            }
+            drop(health);
+            self.publish();
+        }
+    }
+
+    /// A probe has a thread of its own, which no stop waits for.
+    fn probe(&self, health: &mut Health) {
+        let (disk, dir) = (
+            self.node.log_dirs.disk.clone(),
+            self.node.log_dirs.dir.clone(),
+        );
+        let shared = self.health.clone();
+        let started = spawn("disk-probe", move || {
+            // Only its time counts. The logs notice a disk that fails.
+            let _ = ballast::probe(&*disk, &dir);
+            lock(&shared).on_probed(uptime_ms());
+        });
+        if started.is_err() {
+            health.on_probed(uptime_ms());
+        }
+    }
+
+    async fn survey(&self) {
+        loop {
+            sleep(CHECKUP).await;
+            let began_ms = uptime_ms();
+            if !self.health().has_lost_contact(began_ms) {
+                continue;
+            }
+            let card = self.peers.dialer.card();
+            let others = card
+                .voters
+                .iter()
+                .filter(|it| Some(*it) != card.address.as_ref());
+            let sightings = join_all(others.map(|address| self.sight(address))).await;
+            (self.health()).on_surveyed(&sightings, card.voters.len(), began_ms);
+            self.publish();
+        }
+    }
+
+    async fn sight(&self, address: &str) -> Sighting {
+        let patience = Duration::from_millis(self.health().survey_ms().unsigned_abs());
+        match timeout(patience, self.peers.dialer.dial(address, Purpose::Probe)).await {
+            Ok(Ok(link)) if link.welcome.is_led => Sighting::Led,
+            Ok(Ok(_)) => Sighting::Leaderless,
+            Ok(Err(LinkError::Socket(error)))
+                if error.kind() == ErrorKind::ConnectionRefused
+                    && !self.peers.dialer.saw_silence.load(Ordering::Relaxed) =>
+            {
+                Sighting::Down
+            }
+            Ok(Err(_)) | Err(_) => Sighting::Silent,
+        }
+    }
+
+    /// Finds the leaders that this node can't connect to.
+    async fn reach_leaders(&self) {
+        loop {
+            sleep(REACH_LOOK).await;
+            let (peers, image) = (&self.peers, self.node.metadata.load_full());
+            let mut doubted = peers.reach.doubted(uptime_ms());
+            doubted.retain(|id| image.broker(*id).is_some_and(|it| it.is_active()));
+            let fails = async |id| peers.dial(id, Purpose::Probe).await.is_err().then_some(id);
+            let unreached = join_all(doubted.into_iter().map(fails)).await;
+            peers
+                .reach
+                .set_unreached(unreached.into_iter().flatten().collect());
+        }
+    }
+}

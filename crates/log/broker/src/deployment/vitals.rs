@@ -1,0 +1,88 @@
+//! The node's health, as its ports see it. `crate::control::cluster::checkup` sets it. A lone node always serves.
+
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+
+use mainstem_replication::State;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+
+use crate::limits::{UNSURE_LOOK, UNSURE_WAIT};
+use crate::runtime::clock::uptime_ms;
+
+#[derive(Debug)]
+pub(crate) struct Vitals {
+    state: watch::Sender<State>,
+    /// See [`mainstem_replication::Health::sure_until_ms`].
+    sure_until_ms: AtomicI64,
+    /// True while the connections of clients must end.
+    dismissal: watch::Sender<bool>,
+    is_stopping: AtomicBool,
+}
+
+impl Default for Vitals {
+    fn default() -> Self {
+        Self {
+            state: watch::Sender::new(State::Serving),
+            sure_until_ms: AtomicI64::new(i64::MAX),
+            dismissal: watch::Sender::new(false),
+            is_stopping: AtomicBool::new(false),
+        }
+    }
+}
+
+impl Vitals {
+    pub(crate) fn state(&self) -> State {
+        *self.state.borrow()
+    }
+
+    /// Returns the state before.
+    pub(crate) fn set(&self, state: State, sure_until_ms: i64) -> State {
+        self.sure_until_ms.store(sure_until_ms, Ordering::Relaxed);
+        let before = self.state.send_replace(state);
+        self.update_dismissal();
+        before
+    }
+
+    /// Dismisses all clients for good.
+    pub(crate) fn stop(&self) {
+        self.is_stopping.store(true, Ordering::Release);
+        self.update_dismissal();
+    }
+
+    fn update_dismissal(&self) {
+        self.dismissal.send_if_modified(|is_dismissed| {
+            let is_out = matches!(self.state(), State::Out(_));
+            let must = is_out || self.is_stopping.load(Ordering::Acquire);
+            std::mem::replace(is_dismissed, must) != must
+        });
+    }
+
+    /// For a new connection of a client. `None` if it must be closed at once: then its client asks another node.
+    pub(crate) fn admit(&self) -> Option<watch::Receiver<bool>> {
+        let dismissal = self.dismissal.subscribe();
+        let is_dismissed = *dismissal.borrow();
+        (!is_dismissed).then_some(dismissal)
+    }
+
+    pub(crate) fn is_sure(&self) -> bool {
+        uptime_ms() < self.sure_until_ms.load(Ordering::Relaxed)
+    }
+
+    /// Waits until the node is sure that its answers are current. The error is a message for the caller.
+    pub(crate) async fn confirm(&self) -> Result<(), String> {
+        let deadline = Instant::now() + UNSURE_WAIT;
+        let why = loop {
+            match self.state() {
+                State::Out(why) => break why.to_string(),
+                _ if self.is_sure() => return Ok(()),
+                _ if Instant::now() >= deadline => {
+                    break "it isn't up to date with the cluster".to_owned();
+                }
+                _ => sleep(UNSURE_LOOK).await,
+            }
+        };
+        Err(format!(
+            "This node doesn't serve, because {why}. Use another node."
+        ))
+    }
+}

@@ -1,0 +1,256 @@
+//! Finds damage in this node's logs, and mends it with the bytes of other replicas.
+//!
+//! A slow patrol reads every log. It, a start and a failed read only name suspects. One task then checks and mends them, at full speed.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use mainstem_metadata::PartitionState;
+use mainstem_metadata::control::min_isr;
+use mainstem_protocol::batch::batches;
+use mainstem_storage::{Damage, Scrub, Scrubbed};
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::limits::{
+    MEND_LOOK, MEND_RETRY_MAX, SCRUB_RATE_MAX, SCRUB_RATE_MIN, TIDIES_PER_EXPIRY, TIDY,
+};
+use crate::deployment::peers::Peers;
+use crate::deployment::peers::asks::Ask;
+use crate::node::Node;
+use crate::replica::partition::{Partition, PartitionId};
+use crate::runtime::clock::{now_ms, random_bytes};
+
+/// Why a suspect segment isn't known to be sound.
+#[derive(Debug, thiserror::Error)]
+enum Unmended {
+    #[error("it has changed meanwhile, or can't be read or written")]
+    Interrupted,
+    #[error("{}, and no other replica has offered sound bytes", .0.what)]
+    NoCopy(Damage),
+    #[error("{0}")]
+    NeedsNewCopy(String),
+}
+
+/// Reads all logs, again and again. It begins at a random one, so that frequent restarts starve none.
+pub(super) async fn patrol(node: Arc<Node>, every: Duration) {
+    loop {
+        let (began, mut all) = (Instant::now(), node.partitions.all());
+        let first = u128::from_be_bytes(random_bytes()) as usize % all.len().max(1);
+        all.rotate_left(first);
+        let bytes: u64 = all.iter().map(|it| it.size_bytes()).sum();
+        let rate = (bytes / every.as_secs().max(1)).clamp(SCRUB_RATE_MIN, SCRUB_RATE_MAX);
+        for partition in all {
+            let (mut offset, end) = (0, partition.offsets().map_or(0, |it| it.log_end));
+            while let Some(scrub) = partition.scrub(offset).filter(|_| offset < end) {
+                let next = scrub.end();
+                if let Some((_, Some(damage))) = check(&partition, scrub, Some(rate)).await {
+                    partition.suspect(damage.offset);
+                }
+                offset = next;
+            }
+        }
+        sleep_until(began + every).await;
+    }
+}
+
+/// Goes on with a pass until its end or its first damage. `rate` is in bytes per second. `None` if it was interrupted.
+async fn check(
+    partition: &Arc<Partition>,
+    mut scrub: Scrub,
+    rate: Option<u64>,
+) -> Option<(Scrub, Option<Damage>)> {
+    loop {
+        let (partition, before) = (partition.clone(), scrub.position());
+        let step = spawn_blocking(move || (partition.scrub_step(&mut scrub), scrub));
+        let (scrubbed, returned) = step.await.ok()?;
+        scrub = returned;
+        if let Some(rate) = rate {
+            sleep(Duration::from_millis(
+                (scrub.position() - before) * 1_000 / rate,
+            ))
+            .await;
+        }
+        match scrubbed.ok()? {
+            Scrubbed::Sound => {}
+            Scrubbed::Done => return Some((scrub, None)),
+            Scrubbed::Damaged(damage) => return Some((scrub, Some(damage))),
+        }
+    }
+}
+
+pub(super) async fn attend(node: Arc<Node>, peers: Arc<Peers>) {
+    // For each partition whose last check has failed or found nothing: its next check, and the pause before it.
+    let mut pauses = BTreeMap::<PartitionId, (Instant, Duration)>::new();
+    loop {
+        sleep(MEND_LOOK).await;
+        if !node.sync.has_suspects.swap(false, Ordering::AcqRel) {
+            continue;
+        }
+        pauses.retain(|_, (next, _)| next.elapsed() < MEND_RETRY_MAX);
+        for partition in node.partitions.all() {
+            let (suspects, paused) = (
+                partition.take_suspects(),
+                pauses.get(&partition.id()).copied(),
+            );
+            if paused.is_some_and(|(next, _)| next > Instant::now()) {
+                suspects.iter().for_each(|it| partition.suspect(*it));
+            } else if !suspects.is_empty() {
+                mend_all(&node, &peers, &partition, suspects).await;
+                let pause = paused.map_or(MEND_LOOK, |(_, it)| MEND_RETRY_MAX.min(it * 2));
+                pauses.insert(partition.id(), (Instant::now() + pause, pause));
+            }
+        }
+    }
+}
+
+/// `suspects` ascend.
+async fn mend_all(node: &Node, peers: &Peers, partition: &Arc<Partition>, suspects: Vec<i64>) {
+    let (topic, index, mut checked) = (&partition.topic, partition.index, i64::MIN);
+    let mut is_damaged = false;
+    for offset in suspects {
+        let Some(scrub) = partition.scrub(offset).filter(|_| offset >= checked) else {
+            continue;
+        };
+        checked = scrub.end();
+        let mended = mend_segment(node, peers, partition, scrub, offset).await;
+        is_damaged |= mended
+            .as_ref()
+            .is_err_and(|it| !matches!(it, Unmended::Interrupted));
+        match mended {
+            Ok(()) => continue,
+            Err(Unmended::Interrupted) => {}
+            Err(error @ Unmended::NeedsNewCopy(_)) if can_be_spared(node, partition) => {
+                tracing::error!(%topic, partition = index, %error, "this replica can't be mended in place, so it leaves the ISR and copies its log anew");
+                return (node.partitions.reports).note_broken(partition.id(), partition.give_up());
+            }
+            Err(error) => {
+                tracing::error!(%topic, partition = index, %error, "this replica is damaged; still trying to mend it")
+            }
+        }
+        partition.suspect(offset);
+    }
+    (node.partitions.reports).note_damage(partition.id(), is_damaged);
+}
+
+async fn mend_segment(
+    node: &Node,
+    peers: &Peers,
+    partition: &Arc<Partition>,
+    mut scrub: Scrub,
+    suspect: i64,
+) -> Result<(), Unmended> {
+    loop {
+        let (stopped, damage) = check(partition, scrub, None)
+            .await
+            .ok_or(Unmended::Interrupted)?;
+        let Some(damage) = damage else {
+            let partition = partition.clone();
+            return match spawn_blocking(move || partition.is_unreadable(suspect)).await {
+                Ok(true) => Err(Unmended::NeedsNewCopy(format!(
+                    "the index for offset {suspect} is damaged"
+                ))),
+                Ok(false) | Err(_) => Ok(()),
+            };
+        };
+        scrub = mend_damage(node, peers, partition, stopped, damage).await?;
+    }
+}
+
+async fn mend_damage(
+    node: &Node,
+    peers: &Peers,
+    partition: &Arc<Partition>,
+    mut scrub: Scrub,
+    damage: Damage,
+) -> Result<Scrub, Unmended> {
+    let offsets = partition.offsets().map_err(|_| Unmended::Interrupted)?;
+    if damage.offset >= offsets.high_watermark {
+        // Others may have other records there. A leader's followers can't get past it, though.
+        return Err(match partition.leadership() {
+            Some(_) => Unmended::NeedsNewCopy(damage.what),
+            None => Unmended::NoCopy(damage),
+        });
+    }
+    let (ask, mut has_copy) = (
+        Ask::Batches(partition.id().into(), damage.wanted.max(offsets.log_start)),
+        false,
+    );
+    for other in super::other_replicas(node, partition) {
+        let theirs = peers.ask(other, &ask).await.unwrap_or_default();
+        if !batches(&theirs)
+            .flatten()
+            .any(|(it, _)| it.last_offset() >= damage.offset)
+        {
+            continue;
+        }
+        let mending = partition.clone();
+        let mended =
+            spawn_blocking(move || mending.mend(&mut scrub, &theirs).map(|fits| (fits, scrub)));
+        let Ok(Ok((fits, returned))) = mended.await else {
+            return Err(Unmended::Interrupted);
+        };
+        if fits {
+            tracing::warn!(
+                damage = damage.what,
+                from_node = other,
+                "mended damaged bytes; check the disk"
+            );
+            node.sync.mends.fetch_add(1, Ordering::Relaxed);
+            return Ok(returned);
+        }
+        (scrub, has_copy) = (returned, true);
+    }
+    Err(match has_copy {
+        true => Unmended::NeedsNewCopy(damage.what),
+        false => Unmended::NoCopy(damage),
+    })
+}
+
+/// True if the partition accepts writes as before while this replica copies it anew.
+fn can_be_spared(node: &Node, partition: &Partition) -> bool {
+    let image = node.metadata.load();
+    let state = image
+        .topic_by_id(partition.topic_id)
+        .and_then(|it| it.partition(partition.index));
+    state.is_some_and(|state| {
+        let others = state.isr.iter().filter(|id| **id != node.node_id).count();
+        others
+            >= min_isr(&image, &partition.topic)
+                .min(state.isr.len())
+                .max(1)
+    })
+}
+
+/// Removes what was kept for an operator: old cuts, and the folders of logs that have been copied anew.
+pub(super) async fn tidy(node: Arc<Node>) {
+    for round in 0.. {
+        let node = node.clone();
+        let _ = spawn_blocking(move || {
+            let image = node.metadata.load();
+            node.log_dirs.clear_damaged(|topic, index| {
+                let state = image.topic(topic).and_then(|it| it.partition(index));
+                let id = &node.node_id;
+                // The new copy may need the room.
+                let must_go = |it: &PartitionState| {
+                    node.space.is_full() && it.isr.len() >= min_isr(&image, &topic.into())
+                };
+                state.is_none_or(|it| {
+                    it.isr.contains(id) || !it.replicas.contains(id) || must_go(it)
+                })
+            });
+            for partition in node
+                .partitions
+                .all()
+                .iter()
+                .filter(|_| round % TIDIES_PER_EXPIRY == 0)
+            {
+                partition.expire_cuts(&*node.log_dirs.disk, now_ms());
+            }
+        })
+        .await;
+        sleep(TIDY).await;
+    }
+}

@@ -1,0 +1,229 @@
+//! A node's health: whether it serves, may only follow, or is out.
+//!
+//! The node judges its own disk, and its contact with the controller. The controller decides what the cluster can spare.
+//!
+//! Invariant: a node takes its metadata for current only within a session after it sent a heartbeat that was answered. The controller
+//! fences it no earlier.
+
+use mainstem_metadata::control::HeartbeatResponse;
+use mainstem_metadata::health::Ailment;
+
+use crate::limits::{
+    CALM_DOUBLINGS_MAX, CALM_MS, DISK_HANG_MS, PROBE_PAUSE_MS, SLOW_SPELL_MS, SLOW_SYNC_MS,
+};
+
+#[derive(Debug)]
+pub struct Health {
+    session_ms: i64,
+    /// When the last answered heartbeat was sent.
+    heard_ms: i64,
+    /// The metadata that the node must apply before it is sure again, because it was out of contact.
+    missed_offset: i64,
+    is_fenced: bool,
+    /// What the other voters have shown since the contact was lost.
+    survey: Option<Survey>,
+    /// The disk's ailment, and when it last showed.
+    disk: Option<(Ailment, i64)>,
+    /// How often the wait after an ailment has doubled, and when the last one ended.
+    relapses: Option<(u32, i64)>,
+    probe: Probe,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Survey {
+    /// The others may have fenced this node, and gone on.
+    MayHaveQuorum,
+    NoQuorum {
+        began_ms: i64,
+    },
+}
+
+/// A small write and a sync. They show whether the disk is slow, or only busy with something large.
+#[derive(Debug, Default)]
+struct Probe {
+    running_since: Option<i64>,
+    next_ms: i64,
+    /// When the first of the slow probes in a row began.
+    slow_since: Option<i64>,
+}
+
+/// What the node sees of its disk.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct DiskSigns {
+    /// How long its oldest write or sync has been running.
+    pub busy_ms: i64,
+    pub is_full: bool,
+    pub has_failed: bool,
+}
+
+/// What a voter shows to a node that reaches no controller.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Sighting {
+    /// A controller answers its heartbeats.
+    Led,
+    Leaderless,
+    /// Its port is closed.
+    Down,
+    Silent,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum State {
+    Serving,
+    /// It serves clients, but leads only what no healthy node can.
+    Following(Ailment),
+    /// It turns clients away.
+    Out(Outage),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Outage {
+    #[error("it is cut off from the other nodes")]
+    CutOff,
+    #[error("{0}")]
+    Disk(Ailment),
+}
+
+impl Health {
+    /// For a node that has just registered.
+    pub fn new(session_ms: i64, now_ms: i64) -> Self {
+        Self {
+            session_ms,
+            heard_ms: now_ms,
+            missed_offset: -1,
+            is_fenced: true,
+            survey: None,
+            disk: None,
+            relapses: None,
+            probe: Probe::default(),
+        }
+    }
+
+    /// Call it several times a second. Returns true if the driver must begin a probe.
+    pub fn look_at_disk(&mut self, signs: DiskSigns, now_ms: i64) -> bool {
+        let probe = &mut self.probe;
+        let probing_ms = probe.running_since.map_or(0, |began| now_ms - began);
+        let is_slow = probing_ms >= SLOW_SYNC_MS
+            && (probe.slow_since).is_some_and(|since| now_ms - since >= SLOW_SPELL_MS);
+        let found = [
+            (signs.has_failed, Ailment::FailedDisk),
+            // A write may wait for room.
+            (signs.is_full, Ailment::FullDisk),
+            (
+                signs.busy_ms.max(probing_ms) > DISK_HANG_MS,
+                Ailment::HangingDisk,
+            ),
+            (is_slow, Ailment::SlowDisk),
+        ];
+        let found = found.into_iter().find_map(|(is, it)| is.then_some(it));
+        let is_in_doubt = probe.slow_since.is_some();
+        let is_curing = matches!(
+            self.disk,
+            Some((Ailment::SlowDisk | Ailment::HangingDisk, _))
+        );
+        let is_due = probe.running_since.is_none()
+            && (is_in_doubt || now_ms >= probe.next_ms)
+            && (is_in_doubt || is_curing || signs.busy_ms >= SLOW_SYNC_MS);
+        if is_due {
+            probe.running_since = Some(now_ms);
+        }
+        self.note(found, now_ms);
+        is_due
+    }
+
+    pub fn on_probed(&mut self, now_ms: i64) {
+        let began = self.probe.running_since.take().expect("a probe was begun");
+        let is_slow = now_ms - began >= SLOW_SYNC_MS;
+        self.probe.slow_since = self.probe.slow_since.or(Some(began)).filter(|_| is_slow);
+        self.probe.next_ms = now_ms + PROBE_PAUSE_MS;
+    }
+
+    /// An ailment ends only after a calm time. That doubles with each relapse.
+    fn note(&mut self, found: Option<Ailment>, now_ms: i64) {
+        let memory_ms = CALM_MS << (CALM_DOUBLINGS_MAX + 1);
+        match (found, self.disk) {
+            (Some(ailment), before) => {
+                if before.is_none() {
+                    let recent = self.relapses.filter(|(_, end)| now_ms - end < memory_ms);
+                    let doublings = recent.map_or(0, |(before, _)| before + 1);
+                    self.relapses = Some((doublings.min(CALM_DOUBLINGS_MAX), now_ms));
+                }
+                self.disk = Some((ailment, now_ms));
+            }
+            (None, Some((_, seen_ms))) => {
+                let doublings = self.relapses.map_or(0, |(doublings, _)| doublings);
+                if now_ms - seen_ms >= CALM_MS << doublings && self.probe.slow_since.is_none() {
+                    (self.disk, self.relapses) = (None, Some((doublings, now_ms)));
+                }
+            }
+            (None, None) => {}
+        }
+    }
+
+    /// What its heartbeats report.
+    pub fn disk_ailment(&self) -> Option<Ailment> {
+        self.disk.map(|(ailment, _)| ailment)
+    }
+
+    /// Takes the response to a heartbeat that was sent at `sent_ms`.
+    pub fn on_heard(&mut self, answer: &HeartbeatResponse, sent_ms: i64, now_ms: i64) {
+        if self.has_lost_contact(now_ms) || self.is_fenced {
+            self.missed_offset = answer.metadata_offset.unwrap_or(-1);
+        }
+        self.heard_ms = self.heard_ms.max(sent_ms);
+        self.is_fenced = answer.response.is_fenced;
+        self.survey = None;
+    }
+
+    /// True once the node should look for a newer controller, without giving up the one that it has.
+    pub fn is_overdue(&self, sent_ms: i64, now_ms: i64) -> bool {
+        now_ms - sent_ms >= self.session_ms / 3
+    }
+
+    /// True while the driver must ask the other voters, again and again. It waits for each at most [`Self::survey_ms`].
+    pub fn has_lost_contact(&self, now_ms: i64) -> bool {
+        now_ms - self.heard_ms >= self.session_ms
+    }
+
+    pub fn survey_ms(&self) -> i64 {
+        self.session_ms * 2 / 3
+    }
+
+    /// True if a controller has answered so recently that others may take it for alive.
+    pub fn is_led(&self, now_ms: i64) -> bool {
+        now_ms - self.heard_ms < self.session_ms / 2
+    }
+
+    /// Takes a sighting of each voter but this node. The survey began at `began_ms`.
+    pub fn on_surveyed(&mut self, sightings: &[Sighting], voters: usize, began_ms: i64) {
+        let may_vote = |it: &&Sighting| matches!(it, Sighting::Led | Sighting::Silent);
+        if self.has_lost_contact(began_ms) {
+            self.survey = Some(
+                match sightings.iter().filter(may_vote).count() * 2 > voters {
+                    true => Survey::MayHaveQuorum,
+                    false => Survey::NoQuorum { began_ms },
+                },
+            );
+        }
+    }
+
+    /// `stored` is the node's ailment in the image.
+    pub fn state(&self, stored: Option<Ailment>) -> State {
+        match self.disk_ailment() {
+            _ if self.survey == Some(Survey::MayHaveQuorum) => State::Out(Outage::CutOff),
+            Some(it) if it.is_grave() && self.is_fenced => State::Out(Outage::Disk(it)),
+            own => own.or(stored).map_or(State::Serving, State::Following),
+        }
+    }
+
+    /// Until this time, the node's metadata is as current as that of any node. `applied` is the offset of its image.
+    ///
+    /// Without a quorum nothing can change, so the node stays sure for as long as the surveys show that.
+    pub fn sure_until_ms(&self, applied: i64) -> i64 {
+        match self.survey {
+            Some(Survey::NoQuorum { began_ms }) => began_ms + 2 * self.session_ms,
+            None if applied >= self.missed_offset => self.heard_ms + self.session_ms,
+            Some(Survey::MayHaveQuorum) | None => i64::MIN,
+        }
+    }
+}
