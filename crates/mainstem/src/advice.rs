@@ -61,6 +61,9 @@ impl<'a> Asked<'a> {
             ErrorCode::UnknownTopicOrPartition => format!(
                 "list the topics: mainstem topic list   ·   create it: mainstem topic create {topic}"
             ),
+            ErrorCode::InvalidTopicException if mainstem_access::own_names::is_internal(topic) => {
+                "the node writes its internal topics itself: choose another topic".to_owned()
+            }
             ErrorCode::InvalidTopicException => {
                 "use at most 249 letters, digits, '.', '_' and '-'".to_owned()
             }

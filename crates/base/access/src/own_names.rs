@@ -59,6 +59,42 @@ pub const TOPICS: [(&str, Purpose); 16] = [
     (CONNECT_TOPICS[2], Purpose::Product),
 ];
 
+/// How one of the node's topics must look to do its job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Shape {
+    /// `None` if any number works.
+    pub partitions: Option<i32>,
+    pub properties: &'static [(&'static str, &'static str)],
+    /// False if Apache Kafka or its tools use the name too. They may ask for another shape.
+    pub is_fixed: bool,
+}
+
+/// Part of the stored format: a receipt's id chooses its partition.
+pub const RECEIPT_PARTITIONS: u8 = 8;
+
+/// A client may create one of the node's topics before the node does. The topic gets this shape, whoever is first.
+pub fn shape(topic: &str) -> Option<Shape> {
+    const COMPACTED: &[(&str, &str)] = &[("cleanup.policy", "compact")];
+    const KEPT: &[(&str, &str)] = &[("retention.ms", "-1"), ("retention.bytes", "-1")];
+    let (partitions, properties, is_fixed) = match topic {
+        ALERTS_TOPIC | REDRIVES_TOPIC | DEFINITIONS_TOPIC | PIPELINES_TOPIC | REPORTS_TOPIC => {
+            (Some(1), COMPACTED, true)
+        }
+        RECEIPTS_TOPIC => (Some(RECEIPT_PARTITIONS.into()), &[][..], true),
+        OFFSETS_TOPIC | TRANSACTIONS_TOPIC => (None, COMPACTED, false),
+        SHARE_STATE_TOPIC => (None, KEPT, false),
+        _ if topic == SCHEMAS_TOPIC || CONNECT_TOPICS.contains(&topic) => {
+            (Some(1), COMPACTED, false)
+        }
+        _ => return None,
+    };
+    Some(Shape {
+        partitions,
+        properties,
+        is_fixed,
+    })
+}
+
 /// `None` for the topics of users.
 pub fn purpose(topic: &str) -> Option<Purpose> {
     let row = TOPICS.iter().find(|(name, _)| *name == topic);

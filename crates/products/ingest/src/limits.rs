@@ -36,8 +36,7 @@ pub(crate) const STICKY_MS: i64 = 100;
 
 pub(crate) const IDEMPOTENCY_KEY_BYTES_MAX: usize = 255;
 pub(crate) const RECEIPT_LIFETIME_MS: i64 = 24 * 3_600_000;
-/// Part of the stored format: a receipt's id chooses its partition.
-pub(crate) const RECEIPT_PARTITIONS: u8 = 8;
+pub(crate) use mainstem_access::own_names::RECEIPT_PARTITIONS;
 /// Receipts of one partition in memory. One more evicts the oldest.
 pub(crate) const RECEIPTS_MAX: usize = 130_000;
 /// How long a fetch of receipts may be parked.

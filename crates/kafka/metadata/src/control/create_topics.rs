@@ -1,5 +1,6 @@
 //! CreateTopics (key 19).
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
@@ -20,7 +21,7 @@ use super::{Decision, MutationQuota};
 use crate::config::{check_topic_value, listed_topic_configs};
 use crate::image::partition_record;
 use crate::limits::{PARTITIONS_PER_REQUEST_MAX, RECORDS_PER_REQUEST_MAX, TOPIC_NAME_BYTES_MAX};
-use crate::own_names::{is_reserved, purpose};
+use crate::own_names::{is_reserved, purpose, shape};
 use crate::{ConfigResource, MetadataImage, PartitionState, Topic};
 
 /// Defaults for what a request leaves out.
@@ -60,6 +61,7 @@ pub fn create_topics(
     let mut topics = Vec::with_capacity(asked.len());
     let names = Names::new(image, &request.topics);
     for topic in &asked {
+        let topic = &*with_shape(topic);
         let planned = if repeated.contains(&topic.name) {
             Err(CreateTopicError::Repeated)
         } else {
@@ -198,6 +200,49 @@ fn check_name(names: &Names<'_>, name: &Str) -> Result<(), CreateTopicError> {
     }
 }
 
+/// Fills in what the request for one of the node's own topics leaves out.
+fn with_shape(topic: &CreatableTopic) -> Cow<'_, CreatableTopic> {
+    let Some(shape) = shape(&topic.name) else {
+        return Cow::Borrowed(topic);
+    };
+    let mut topic = topic.clone();
+    if topic.num_partitions == -1 && topic.assignments.is_empty() {
+        topic.num_partitions = shape.partitions.unwrap_or(-1);
+    }
+    for (name, value) in shape.properties {
+        if !topic.configs.iter().any(|it| it.name == *name) {
+            topic.configs.push(CreatableTopicConfig {
+                name: Str::from_static(name),
+                value: Some(Str::from_static(value)),
+            });
+        }
+    }
+    Cow::Owned(topic)
+}
+
+/// Refuses a shape with which a product of the node would fail.
+fn check_shape(topic: &CreatableTopic, count: usize) -> Result<(), CreateTopicError> {
+    let Some(shape) = shape(&topic.name).filter(|it| it.is_fixed) else {
+        return Ok(());
+    };
+    let refuse = |needs: String| {
+        let name = topic.name.clone();
+        Err(CreateTopicError::Shape { name, needs })
+    };
+    if let Some(needed) = shape.partitions
+        && usize::try_from(needed) != Ok(count)
+    {
+        return refuse(format!("{needed} partition(s)"));
+    }
+    for (name, value) in shape.properties {
+        let mut given = topic.configs.iter().filter(|it| it.name == *name);
+        if given.any(|it| it.value.as_deref() != Some(value)) {
+            return refuse(format!("{name}={value}"));
+        }
+    }
+    Ok(())
+}
+
 fn check_configs(topic: &str, configs: &[CreatableTopicConfig]) -> Result<(), CreateTopicError> {
     let without_value = configs.iter().filter(|config| config.value.is_none());
     let names: Vec<_> = without_value
@@ -236,6 +281,7 @@ fn plan(
     } else {
         assigned(image, &placer, topic)?
     };
+    check_shape(topic, partitions.len())?;
     Ok(Topic {
         name: topic.name.detached(),
         id,

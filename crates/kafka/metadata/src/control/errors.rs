@@ -90,6 +90,8 @@ pub(super) enum CreateTopicError {
     Repeated,
     #[error("Creation of internal topic {name} is prohibited.")]
     Reserved { name: Str },
+    #[error("Topic {name} belongs to the node, and needs {needs}.")]
+    Shape { name: Str, needs: String },
     #[error("")]
     Throttled,
     #[error(transparent)]
@@ -123,7 +125,9 @@ pub(super) enum CreateTopicError {
 impl CreateTopicError {
     pub(super) fn code(&self) -> ErrorCode {
         match self {
-            Self::TooManyPartitions | Self::TooManyRecords => ErrorCode::PolicyViolation,
+            Self::TooManyPartitions | Self::TooManyRecords | Self::Shape { .. } => {
+                ErrorCode::PolicyViolation
+            }
             Self::Repeated
             | Self::Reserved { .. }
             | Self::AssignmentAndFactor

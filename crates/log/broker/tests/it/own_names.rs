@@ -2,8 +2,9 @@
 
 use mainstem_access::own_names::{Purpose, QUORUM_DIR, QUORUM_TOPIC, TOPICS, is_reserved};
 use mainstem_protocol::ErrorCode;
+use mainstem_protocol::batch::{BatchBuilder, BatchOptions};
 use mainstem_protocol::messages::CreateTopicsRequest;
-use mainstem_protocol::messages::create_topics_request::CreatableTopic;
+use mainstem_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 
 use crate::kafka_directory::{
     BEHIND, OTHER_ID, SNAPSHOT, directory, image, metadata, snapshot, topic_records,
@@ -12,10 +13,19 @@ use crate::power_failure::delete_topic;
 use crate::wire::{Wire, batch, code, node, produce, topic};
 
 pub(crate) fn create(wire: &mut Wire, name: &str) -> ErrorCode {
+    create_with(wire, name, -1, None)
+}
+
+fn create_with(wire: &mut Wire, name: &str, partitions: i32, policy: Option<&str>) -> ErrorCode {
+    let policy = policy.map(|policy| CreatableTopicConfig {
+        name: "cleanup.policy".into(),
+        value: Some(policy.into()),
+    });
     let topics = vec![CreatableTopic {
         name: name.into(),
-        num_partitions: 1,
+        num_partitions: partitions,
         replication_factor: 1,
+        configs: policy.into_iter().collect(),
         ..CreatableTopic::default()
     }];
     let request = CreateTopicsRequest {
@@ -23,6 +33,52 @@ pub(crate) fn create(wire: &mut Wire, name: &str) -> ErrorCode {
         ..CreateTopicsRequest::default()
     };
     ErrorCode::from_code(wire.ask(7, &request).topics[0].error_code)
+}
+
+#[test]
+fn a_topic_of_the_node_gets_its_shape_whoever_creates_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(dir.path());
+    let mut wire = Wire::to(&node);
+    for (name, partitions, policy, expected) in [
+        ("mainstem.status", 2, None, ErrorCode::PolicyViolation),
+        (
+            "mainstem.status",
+            1,
+            Some("delete"),
+            ErrorCode::PolicyViolation,
+        ),
+        (
+            "mainstem.http-receipts",
+            1,
+            None,
+            ErrorCode::PolicyViolation,
+        ),
+        ("mainstem.status", -1, None, ErrorCode::None),
+        ("__consumer_offsets", -1, None, ErrorCode::None),
+        // Kafka Connect's own workers choose the number.
+        ("connect-offsets", 3, Some("compact"), ErrorCode::None),
+    ] {
+        let created = create_with(&mut wire, name, partitions, policy);
+        assert_eq!(created, expected, "{name}");
+    }
+    // A request for metadata creates the others.
+    let receipts = topic(&mut wire, "mainstem.http-receipts");
+    assert_eq!(receipts.topics[0].partitions.len(), 8);
+    for name in [
+        "mainstem.definitions",
+        "mainstem.status",
+        "connect-configs",
+        "_schemas",
+    ] {
+        topic(&mut wire, name);
+        // Only a compacted topic refuses a record without a key.
+        let mut keyless = BatchBuilder::new(BatchOptions::default());
+        keyless.append(-1, None, Some(b"value"), &[]);
+        let produced = produce(&mut wire, name, keyless.build().unwrap());
+        assert_eq!(code(&produced), ErrorCode::InvalidRecord, "{name}");
+    }
+    node.stop().unwrap();
 }
 
 #[test]

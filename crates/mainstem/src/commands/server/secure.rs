@@ -63,7 +63,7 @@ pub(super) fn expand(options: &mut ServerOptions) -> Result<(), Failure> {
 /// node.
 #[cfg(feature = "products")]
 fn check_connect_topics(prefix: &str) -> Result<(), Failure> {
-    if prefix == "connect" || prefix.starts_with("mainstem.") {
+    if prefix == "connect" || prefix.starts_with(mainstem_access::own_names::PREFIX) {
         return Ok(());
     }
     Err(Failure::usage(

@@ -147,7 +147,7 @@ impl Group {
     pub fn is_internal(&self) -> bool {
         let name = self.name.as_str();
         matches!(name, "mainstem-jobs" | "mainstem-connect")
-            || name.starts_with("mainstem.")
+            || name.starts_with(mainstem_access::own_names::PREFIX)
             || name.starts_with("mainstem-mainstem.")
     }
 

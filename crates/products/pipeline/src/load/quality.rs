@@ -122,7 +122,7 @@ fn rule(
     };
     if node.key == FRESHNESS {
         let topic = input.topic()?;
-        if ["dlq.", "mainstem.", "_"]
+        if ["dlq.", mainstem_metadata::own_names::PREFIX, "_"]
             .iter()
             .any(|start| topic.starts_with(start))
         {

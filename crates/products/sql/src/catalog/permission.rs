@@ -198,6 +198,11 @@ pub(crate) fn check_new(
     if new.hides(name) {
         check_create(rights, name)?;
     }
+    // Others would take a computed column for a field of the topic's records.
+    let computes = |rows: &TopicSchema| rows.topic == name && !rows.computed.is_empty();
+    if new.schema.as_ref().is_some_and(computes) {
+        require_topic(rights, Operation::Write, name)?;
+    }
     if new.is_job() && OWN_WRITERS.contains(&Job::new(name, &[]).id().as_str()) {
         let name = name.to_owned();
         return Err(Refusal::Taken { name });

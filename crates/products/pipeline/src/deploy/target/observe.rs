@@ -91,7 +91,7 @@ impl Target {
     async fn add_groups(&self, all: &[String], observed: &mut Observed) -> Result<(), DeployError> {
         for group in all
             .iter()
-            .filter(|name| !name.starts_with("mainstem."))
+            .filter(|name| !name.starts_with(mainstem_metadata::own_names::PREFIX))
             .take(GROUPS)
         {
             for (name, _) in self.cluster.committed(group).await?.keys() {

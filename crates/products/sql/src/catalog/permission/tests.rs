@@ -138,6 +138,10 @@ const CREATIONS: &str = "
 ann  | CREATE SOURCE s (n INT) WITH (topic = 'orders') |
 ann  | CREATE SOURCE s (n INT) WITH (topic = 'inbox') |
 ann  | CREATE SOURCE s (n INT) WITH (topic = 'secret') | READ on topic secret
+ann  | CREATE SOURCE orders (n INT) |
+ann  | CREATE SOURCE orders (n INT, iban AS 'mine') | WRITE on topic orders
+ann  | CREATE SOURCE inbox (n INT, twice AS n * 2) |
+ann  | CREATE SOURCE s (n INT, twice AS n * 2) WITH (topic = 'orders') |
 ann  | CREATE SOURCE payouts (n INT) WITH (topic = 'inbox') | CREATE on topic payouts
 ann  | CREATE TABLE payouts (n INT PRIMARY KEY) WITH (topic = 'inbox') | CREATE on topic payouts
 ann  | VIEW payouts WITH (topic = 'totals', errors.deadletterqueue.topic.name = 'dlq.totals') AS SELECT n FROM orders | CREATE on topic payouts
