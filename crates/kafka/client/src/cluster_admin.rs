@@ -235,6 +235,29 @@ impl Cluster {
         Ok(result.configs.into_iter().map(entry).collect())
     }
 
+    /// The names and values of several resources of one type, in one request. For types that only Mainstem has.
+    pub async fn private_configs(
+        &self,
+        resource_type: i8,
+        names: &[&'static str],
+    ) -> Result<Vec<Vec<ConfigEntry>>, ClientError> {
+        let resources = names.iter().map(|name| DescribeConfigsResource {
+            resource_type,
+            resource_name: Str::from_static(name),
+            configuration_keys: None,
+        });
+        let request = DescribeConfigsRequest {
+            resources: resources.collect(),
+            ..DescribeConfigsRequest::default()
+        };
+        let results = self.ask_any(request).await?.results.into_iter();
+        let results = results.map(|result| {
+            check(&result.resource_name, result.error_code, None)?;
+            Ok(result.configs.into_iter().map(entry).collect())
+        });
+        results.collect()
+    }
+
     /// The configurations of several topics, in one request. Topics that fail are left out.
     pub async fn topic_configs(
         &self,

@@ -108,6 +108,7 @@ fn with_outages(mut alerts: Vec<Alert>, snapshot: &Snapshot) -> Vec<Alert> {
                 | Metric::ConnectorUp
                 | Metric::DiskFreeBytes
                 | Metric::NodeUp
+                | Metric::NodeSick
                 | Metric::QuorumUp
                 | Metric::OfflinePartitions
                 | Metric::UnderMinIsr

@@ -21,6 +21,7 @@ impl Visible<'_> {
         let sees_cluster = self.cluster();
         let node = |node: &Node| Node {
             disk: node.disk.filter(|_| sees_cluster),
+            ailment: node.ailment.clone().filter(|_| sees_cluster),
             ..node.clone()
         };
         // A cause may name any topic or group.
@@ -38,6 +39,14 @@ impl Visible<'_> {
             cluster_id: all.cluster_id.clone(),
             nodes: all.nodes.iter().map(node).collect(),
             quorum: all.quorum.clone().filter(|_| sees_cluster),
+            // An event may name any topic.
+            events: (all.events.as_ref().filter(|_| sees_cluster)).map(|it| {
+                if is_admin(self.0) {
+                    it.clone()
+                } else {
+                    Vec::new()
+                }
+            }),
             own_node: all.own_node,
             topics: all
                 .topics

@@ -4,6 +4,7 @@
 //! - It only reads. It creates no topic and no group.
 //! - Only missing metadata fails a snapshot. Any other part fails by itself.
 
+mod ailments;
 mod groups;
 mod timestamps;
 mod topics;
@@ -24,6 +25,7 @@ use crate::limits::{DISK_WINDOW_MS, PART_TIMEOUT, REQUEST_TIMEOUT};
 use crate::model::{AppliedPipeline, Disk, Job, JobState, Node, NodeState, Part, Quorum, Snapshot};
 use crate::scrape::Scraper;
 use crate::slope::Slope;
+use ailments::AilmentCollector;
 use groups::GroupCollector;
 use topics::TopicCollector;
 
@@ -34,6 +36,7 @@ pub struct Collector {
     pub(crate) cluster: Cluster,
     /// The node that runs this collector. The first bootstrap address is its own.
     pub(crate) own_node: Option<i32>,
+    ailments: AilmentCollector,
     topics: TopicCollector,
     groups: GroupCollector,
     /// With the id of the topic of definitions that it follows.
@@ -79,6 +82,7 @@ impl Collector {
         let scraper = |url| Scraper::new(url, options.http.clone());
         Ok(Self {
             own_node: None,
+            ailments: AilmentCollector::default(),
             topics: TopicCollector::default(),
             groups: GroupCollector::default(),
             jobs: None,
@@ -121,6 +125,9 @@ impl Collector {
                 .await,
             ..Snapshot::default()
         };
+        failures
+            .attempt(Part::Ailments, self.ailments.add(&cluster, &mut snapshot))
+            .await;
         if snapshot.is_stalled() {
             // Their timeouts would delay the alert about the quorum.
             let skipped = [Part::Groups, Part::Jobs, Part::Connectors];
@@ -235,6 +242,7 @@ impl Collector {
                     (false, true) => NodeState::Unreachable,
                     (false, false) => NodeState::Running,
                 },
+                ailment: None,
                 disk: fullest_disk(node.id),
             });
         nodes.collect()

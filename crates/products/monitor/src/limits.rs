@@ -30,3 +30,5 @@ pub(crate) const SCRAPE_BYTES_MAX: usize = 32 << 20;
 pub(crate) const SCRAPE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The time that a node's rates and percentiles cover, roughly.
 pub(crate) const SCRAPE_WINDOW_SECONDS: f64 = 10.0;
+/// After a cluster has refused to tell its nodes' health, it is asked again after this time. It may have been upgraded.
+pub(crate) const UNSUPPORTED_PAUSE_MS: i64 = 300_000;

@@ -93,6 +93,7 @@ metrics! {
     DescriptorsUsed "descriptors_used" Cluster Share "Open file descriptors, as a share of their limit.";
     Connections "connections" Cluster Count "Open connections.";
     NodeUp "node_up" Node Count "0 if the node is fenced or unreachable, else 1. A lone node has no value.";
+    NodeSick "node_sick" Node Count "1 if the node has stepped aside, such as for a slow disk or a wrong clock, else 0. Only a Mainstem cluster has it.";
     DiskUsed "disk_used" Node Share "How full the disk is.";
     DiskFreeBytes "disk_free_bytes" Node Bytes "The free space. It is 0 while the node refuses writes.";
     DiskFullInSeconds "disk_full_in_seconds" Node Seconds "The time until the disk is full.";

@@ -20,7 +20,7 @@ pub use int64::Int64;
 pub use job::{
     Job, JobDeadLetters, JobEventTime, JobGuarantee, JobInput, JobKind, JobOutput, JobState,
 };
-pub use node::{Disk, Node, NodeState, Quorum};
+pub use node::{ClusterEvent, Disk, Node, NodeAilment, NodeState, Quorum};
 pub use snapshot::{Part, Snapshot};
 pub use topic::{Partition, Topic, TopicSettings};
 

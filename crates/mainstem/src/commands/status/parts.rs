@@ -111,8 +111,10 @@ fn node(node: &Node) -> Row {
         let (percent, free) = (disk.used * 100.0, HumanBytes(disk.free_bytes));
         format!(" · disk {percent:.0}% full, {free} free")
     });
+    let ailment = (node.ailment.as_ref())
+        .map_or_else(String::new, |it| format!(" · {}: {}", it.name, it.cause));
     Row {
-        detail: Some(format!("{}{disk}", node.address)),
+        detail: Some(format!("{}{disk}{ailment}", node.address)),
         ..Row::new(Kind::Node, &node.name, &word(node.state))
     }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use mainstem_client::{Copies, QuorumDetail, StopCheck, TopicCopies};
 use mainstem_monitor::Snapshot;
 use mainstem_monitor::model::{
-    Node, NodeHealth, NodeState, Part, Partition, Quorum, Throughput, Topic,
+    ClusterEvent, Node, NodeHealth, NodeState, Part, Partition, Quorum, Throughput, Topic,
 };
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -36,6 +36,8 @@ struct ClusterReport {
     nodes: Vec<ClusterNode>,
     /// Null for a lone node, and if the caller may not see it.
     quorum: Option<Quorum>,
+    /// The latest fences, elections and changes of ISRs, newest first. Only an administrator sees them.
+    events: Vec<ClusterEvent>,
     /// The partitions that refuse `acks=all`. They also count as under-replicated.
     under_min_isr: usize,
     /// The node that serves this console, and that `health` describes. Null if the console runs by itself.
@@ -122,6 +124,7 @@ fn report(snapshot: &Snapshot, hides_topics: bool) -> ClusterReport {
             })
             .collect(),
         nodes: nodes(snapshot, hides_topics),
+        events: snapshot.events.clone().unwrap_or_default(),
         disks_failure: snapshot.failure(Part::Disks).map(str::to_owned),
         health: snapshot.health.as_ref().map(|health| NodeHealth {
             apis: health.apis.clone(),

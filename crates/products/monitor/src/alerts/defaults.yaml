@@ -24,6 +24,14 @@ rules:
     summary: "Node {subject} is down."
     remedy: "Start it, or read its log if it runs. See the other nodes: `mainstem cluster`"
 
+  - name: node-sick
+    metric: node_sick
+    above: 0
+    for: 30s
+    severity: critical
+    summary: "Node {subject} has stepped aside: its disk is slow or full, its clock is wrong, or other nodes can't reach it."
+    remedy: "Cure it. It returns by itself. See the cause: `mainstem status`"
+
   - name: part-unreadable
     metric: part_up
     below: 1

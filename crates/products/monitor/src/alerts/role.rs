@@ -73,7 +73,7 @@ impl Role {
             return Scope::Shared;
         };
         match alert.metric {
-            Metric::NodeUp => Scope::Shared,
+            Metric::NodeUp | Metric::NodeSick => Scope::Shared,
             Metric::ClusterUp | Metric::QuorumUp => Scope::Own,
             Metric::PartUp if alert.subject == Part::Health.name() => Scope::Own,
             // Every node reads the topic of such a rule.

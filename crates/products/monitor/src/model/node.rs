@@ -15,8 +15,28 @@ pub struct Node {
     pub rack: Option<String>,
     pub is_controller: bool,
     pub state: NodeState,
+    /// Why it has stepped aside. Null if it hasn't, or if that is unknown.
+    pub ailment: Option<NodeAilment>,
     /// Its fullest disk.
     pub disk: Option<Disk>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct NodeAilment {
+    /// Such as `full-disk` or `wrong-clock`.
+    pub name: String,
+    pub cause: String,
+    pub remedy: String,
+}
+
+/// A decision of the controller, with its reason.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct ClusterEvent {
+    pub id: String,
+    pub time_ms: i64,
+    /// `controller`, `start`, `stop`, `fence`, `unfence`, `health`, `election` or `isr`.
+    pub kind: String,
+    pub text: String,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
@@ -52,12 +72,21 @@ pub struct Disk {
 }
 
 impl Node {
-    pub(super) fn samples(&self, has_peers: bool) -> impl Iterator<Item = Sample<'_>> {
+    /// `is_checked` is true if the ailments are known.
+    pub(super) fn samples(
+        &self,
+        has_peers: bool,
+        is_checked: bool,
+    ) -> impl Iterator<Item = Sample<'_>> {
         let is_up = self.state == NodeState::Running;
         known(
             &self.name,
             [
                 (Metric::NodeUp, has_peers.then_some(f64::from(is_up))),
+                (
+                    Metric::NodeSick,
+                    is_checked.then_some(f64::from(self.ailment.is_some())),
+                ),
                 (Metric::DiskUsed, self.disk.map(|disk| disk.used)),
                 (
                     Metric::DiskFreeBytes,

@@ -3,8 +3,8 @@
 use mainstem_metadata::config::{DIVERT_TOPIC, default_divert_topic};
 
 use super::{
-    AppliedPipeline, Connector, Group, Job, Node, NodeHealth, NodeState, Quorum, Sample, Topic,
-    known,
+    AppliedPipeline, ClusterEvent, Connector, Group, Job, Node, NodeHealth, NodeState, Quorum,
+    Sample, Topic, known,
 };
 use crate::{Metric, SubjectKind};
 
@@ -17,6 +17,8 @@ pub struct Snapshot {
     pub nodes: Vec<Node>,
     /// `None` for a lone node, and if the monitor may not see it.
     pub quorum: Option<Quorum>,
+    /// The newest first. `None` unless a Mainstem cluster has told them, and the ailments of its nodes.
+    pub events: Option<Vec<ClusterEvent>>,
     /// The node that runs the monitor.
     pub own_node: Option<i32>,
     pub topics: Vec<Topic>,
@@ -40,10 +42,11 @@ pub enum Part {
     Jobs,
     Connectors,
     Health,
+    Ailments,
 }
 
 impl Part {
-    pub(crate) const ALL: [Self; 7] = [
+    pub(crate) const ALL: [Self; 8] = [
         Self::Offsets,
         Self::Disks,
         Self::Configs,
@@ -51,6 +54,7 @@ impl Part {
         Self::Jobs,
         Self::Connectors,
         Self::Health,
+        Self::Ailments,
     ];
 
     /// Whether the metric may lack values while this part can't be read.
@@ -59,6 +63,7 @@ impl Part {
         let parts: &[Self] = match (metric, metric.kind()) {
             (M::ClusterUp | M::PartUp | M::OfflinePartitions | M::UnderReplicated, _) => &[],
             (M::NodeUp | M::QuorumUp, _) => &[],
+            (M::NodeSick, _) => &[Self::Ailments],
             (M::UnderMinIsr, _) => &[Self::Configs],
             (M::LostInSeconds, _) => &[Self::Groups, Self::Offsets, Self::Configs],
             (
@@ -88,6 +93,7 @@ impl Part {
             Self::Jobs => "jobs",
             Self::Connectors => "connectors",
             Self::Health => "node's metrics",
+            Self::Ailments => "nodes' ailments",
         }
     }
 }
@@ -137,7 +143,7 @@ impl Snapshot {
             .chain(
                 self.nodes
                     .iter()
-                    .flat_map(move |node| node.samples(has_peers)),
+                    .flat_map(move |node| node.samples(has_peers, self.events.is_some())),
             )
             .chain(self.jobs.iter().flat_map(|job| job.samples(self.at_ms)))
             .chain(self.connectors.iter().flat_map(Connector::samples))

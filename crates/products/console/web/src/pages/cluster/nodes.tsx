@@ -80,8 +80,11 @@ const STATE_COLUMN: Column<Api["ClusterNode"]> = {
   id: "state",
   title: "State",
   width: 180,
-  cell: ({ state, is_controller }) => (
-    <Status level={state === "running" ? "ok" : "bad"}>{is_controller ? `${state}, controller` : state}</Status>
+  cell: ({ state, is_controller, ailment }) => (
+    <Status level={state !== "running" ? "bad" : ailment ? "warn" : "ok"}>
+      {safe(ailment?.name ?? state)}
+      {is_controller && ", controller"}
+    </Status>
   ),
 };
 
@@ -126,6 +129,14 @@ export function Nodes({ report }: Props) {
         <p class="soft">
           Node {quorum.leader} leads the quorum in epoch {quorum.epoch}. The voters are {quorum.voters.join(", ")}.
         </p>
+      )}
+      {nodes.map(
+        ({ id, ailment }) =>
+          ailment && (
+            <Note level="warn" key={id}>
+              Node {id} has stepped aside, because {safe(ailment.cause)}. {safe(ailment.remedy)}
+            </Note>
+          ),
       )}
       {report.disks_failure && <Note level="warn">The disks can't be read: {safe(report.disks_failure)}</Note>}
       <Table

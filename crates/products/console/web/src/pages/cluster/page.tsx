@@ -16,6 +16,7 @@ import {
 } from "../../kit";
 import { Clients } from "./clients";
 import { NodeConfig, chosenNode } from "./config";
+import { Events } from "./events";
 import { Health } from "./health";
 import { AtRisk, Nodes } from "./nodes";
 import { Reports } from "./reports";
@@ -83,6 +84,7 @@ function View({ view, report }: { view: string; report: Report }) {
       <>
         {report.at_risk.length > 0 && <AtRisk report={report} />}
         <Nodes report={report} />
+        {report.events.length > 0 && <Events events={report.events} />}
         <Health health={report.health} />
       </>
     );

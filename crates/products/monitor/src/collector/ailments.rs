@@ -1,0 +1,66 @@
+//! Reads what a cluster's controller has stored about its nodes' health, and its latest events.
+
+use mainstem_client::{ClientError, Cluster};
+use mainstem_metadata::health::{AILMENTS, Ailment, EVENTS, Event, RESOURCE_TYPE};
+use mainstem_protocol::ErrorCode;
+
+use crate::limits::UNSUPPORTED_PAUSE_MS;
+use crate::model::{ClusterEvent, NodeAilment, Snapshot};
+
+#[derive(Default)]
+pub(super) struct AilmentCollector {
+    /// Apache Kafka and release 0.3 refuse the request, and log that. So it is repeated only from this time on.
+    next_ms: i64,
+}
+
+impl AilmentCollector {
+    pub(super) async fn add(
+        &mut self,
+        cluster: &Cluster,
+        snapshot: &mut Snapshot,
+    ) -> Result<(), ClientError> {
+        if snapshot.quorum.is_none() || snapshot.nodes.len() < 2 || snapshot.at_ms < self.next_ms {
+            return Ok(());
+        }
+        let mut stored = match cluster
+            .private_configs(RESOURCE_TYPE, &[AILMENTS, EVENTS])
+            .await
+        {
+            Err(error) if error.code() == Some(ErrorCode::InvalidRequest) => {
+                self.next_ms = snapshot.at_ms + UNSUPPORTED_PAUSE_MS;
+                return Ok(());
+            }
+            stored => stored?.into_iter(),
+        };
+        let [ailments, events] = [(); 2].map(|()| stored.next().unwrap_or_default());
+        for node in &mut snapshot.nodes {
+            let entry = ailments.iter().find(|it| it.name == node.name);
+            node.ailment = entry.and_then(|it| it.value.as_deref()).map(describe);
+        }
+        let events = events.iter().rev().filter_map(|entry| {
+            let Event {
+                time_ms,
+                kind,
+                text,
+            } = Event::parse(entry.value.as_ref()?)?;
+            Some(ClusterEvent {
+                id: entry.name.clone(),
+                time_ms,
+                kind,
+                text,
+            })
+        });
+        snapshot.events = Some(events.collect());
+        Ok(())
+    }
+}
+
+/// A later release may have further ailments.
+fn describe(name: &str) -> NodeAilment {
+    let known = Ailment::from_name(name);
+    NodeAilment {
+        name: name.to_owned(),
+        cause: known.map_or_else(|| format!("it has the ailment {name}"), |it| it.to_string()),
+        remedy: known.map_or("Read its log.", Ailment::remedy).to_owned(),
+    }
+}
