@@ -84,12 +84,14 @@ fn damage(random: &mut Random, bytes: &mut Vec<u8>) {
     }
 }
 
-/// Divides `FUZZ_SECONDS`: one share for each call of [`seeds`] in the tests of protocol, storage and broker.
-const SHARES: u32 = 14;
+/// Divides `FUZZ_SECONDS` among the calls of [`seeds`]: ten in the tests of protocol and storage, and four in those of broker.
+const SHARES: u32 = 22;
 
 /// The seeds for one of the `parts` of a test.
 pub(crate) fn seeds(rounds: u64, parts: u32) -> impl Iterator<Item = u64> {
-    seeds::choose(rounds, SHARES * parts)
+    // The broker isn't optimised in tests, so its rounds need more time.
+    let is_broker = env!("CARGO_PKG_NAME") == "mainstem-broker";
+    seeds::choose(rounds, SHARES * parts / if is_broker { 3 } else { 1 })
 }
 
 /// Runs `target` on all samples, then on `rounds` damaged ones. The printed seed reproduces a failure; see [`seeds`].
