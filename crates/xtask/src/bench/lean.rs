@@ -87,8 +87,8 @@ impl<S: Read + Write + Send> Stream for S {}
 
 pub struct Connection(Box<dyn Stream>);
 
-impl From<TcpStream> for Connection {
-    fn from(socket: TcpStream) -> Self {
+impl<S: Read + Write + Send + 'static> From<S> for Connection {
+    fn from(socket: S) -> Self {
         Self(Box::new(socket))
     }
 }

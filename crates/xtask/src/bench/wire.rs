@@ -18,14 +18,14 @@ pub(super) const COORDINATOR_NOT_READY: [i16; 3] = [14, 15, 16];
 /// Bytes of a batch header.
 const BATCH_HEADER: usize = 61;
 
-pub(super) fn string(frame: &mut Vec<u8>, text: &str) {
+pub fn string(frame: &mut Vec<u8>, text: &str) {
     let length = i16::try_from(text.len()).expect("names are short");
     frame.extend(length.to_be_bytes());
     frame.extend(text.as_bytes());
 }
 
 /// Builds a request. Flexible versions need the tagged fields of the header at the start of `body`.
-pub(super) fn frame(api: (i16, i16), body: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
+pub fn frame(api: (i16, i16), body: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
     frame_from("bench", api, body)
 }
 
