@@ -1,4 +1,4 @@
-//! A command of `mainstem` that runs beside the faults. Its output goes to files, so it never waits for a reader.
+//! A command of `mainstem`, or a script, that runs beside the faults. Its output goes to files, so it never waits for a reader.
 
 use std::fs::{File, read_to_string};
 use std::process::{Command, Stdio};
@@ -7,8 +7,8 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 
 use super::sandbox::DIR;
-use crate::interop::Deadline;
 use crate::interop::running::Process;
+use crate::interop::{Deadline, python};
 
 /// `verify` gives up by itself after four phases of a minute.
 const FINISH_MAX: Duration = Duration::from_secs(300);
@@ -28,6 +28,16 @@ impl Client {
         command.stderr(File::create(format!("{DIR}/{name}.log"))?);
         let process = Process(command.stdin(Stdio::null()).spawn()?);
         Ok(Self { name, process })
+    }
+
+    /// Starts a script of `interop/fire`, which the first word names.
+    pub fn script(line: &str, title: &str) -> Result<Self> {
+        let (name, arguments) = line.split_once(' ').unwrap_or((line, ""));
+        let mut command = Command::new(python()?);
+        command.arg("-Bu").current_dir(DIR);
+        command.arg(crate::root().join(format!("interop/fire/{name}.py")));
+        command.args(arguments.split_whitespace());
+        Self::start(command, title)
     }
 
     pub fn output(&self) -> Result<String> {

@@ -65,6 +65,16 @@ impl Disk {
         Ok(())
     }
 
+    /// Leaves only a part of the reserve, which is a twentieth of the disk.
+    pub fn fill_to_reserve(&self) -> Result<()> {
+        let mut df = Command::new("df");
+        let table = df.args(["--output=avail", "-B1", &self.dir]).output()?;
+        let table = String::from_utf8(table.stdout)?;
+        let free: usize = table.lines().last().unwrap_or_default().trim().parse()?;
+        let ballast = free - BYTES / 80;
+        tool(&format!("fallocate -l {ballast} {}/ballast", self.dir))
+    }
+
     pub fn make_room(&self) -> Result<()> {
         tool(&format!("rm {}/ballast", self.dir))
     }

@@ -8,7 +8,8 @@ use std::ops::Range;
 use super::dice::Dice;
 
 pub const BLOCK: usize = 4096;
-pub const BYTES: usize = 1 << 30;
+/// A log gets a tail only while 2 GiB are free.
+pub const BYTES: usize = 4 << 30;
 static ZEROS: [u8; BLOCK] = [0; BLOCK];
 
 /// `None` is a block of zeros, which takes no memory.

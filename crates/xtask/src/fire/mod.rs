@@ -8,12 +8,14 @@ mod dice;
 mod disk;
 mod drive;
 mod fuse;
+mod login;
 mod network;
 mod outcome;
 mod probe;
 mod report;
 mod sandbox;
 mod schedule;
+mod steady;
 mod trial;
 
 use std::path::PathBuf;
@@ -22,8 +24,8 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use clap::ValueEnum;
 
-use crate::interop::{Profile, binary, launcher};
-use schedule::Kind;
+use crate::interop::{Profile, binary, launcher, python};
+use schedule::{Host, Kind};
 
 /// Options of `cargo xtask fire`.
 #[derive(Debug, clap::Args)]
@@ -31,6 +33,18 @@ pub struct Options {
     /// Test this build of Mainstem instead of building one.
     #[arg(long, value_name = "PATH")]
     built: Option<PathBuf>,
+    /// Start the nodes with this older build, and upgrade one at a time before the faults begin.
+    #[arg(long, value_name = "PATH", conflicts_with = "power_cuts")]
+    upgrade_from: Option<PathBuf>,
+    /// The nodes of the cluster. Three of them vote.
+    #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(3..=9))]
+    nodes: usize,
+    /// Run the nodes with TLS, logins and a cluster key.
+    #[arg(long)]
+    secure: bool,
+    /// Fail if librdkafka pauses for longer than a fault's limit. A busy machine stretches pauses.
+    #[arg(long)]
+    strict_pauses: bool,
     /// The same seed and choice of faults give the same schedule.
     #[arg(long, default_value_t = 1)]
     seed: u64,
@@ -66,10 +80,15 @@ impl Options {
         }
     }
 
+    /// The last host is a spare, for a node that joins.
+    fn hosts(&self) -> Vec<Host> {
+        (1..=self.nodes + 1).collect()
+    }
+
     /// Every wait has a limit of its own. This one is for a tool that hangs.
     fn time_limit(&self) -> Duration {
         let cuts = self.power_cuts.map(|it| Duration::from_mins(it.into()));
-        cuts.unwrap_or(self.duration * 5) + Duration::from_mins(15)
+        cuts.unwrap_or(self.duration * 5) + Duration::from_mins(15 + 2 * self.nodes as u64)
     }
 }
 
@@ -77,6 +96,10 @@ pub fn run(options: &Options) -> Result<()> {
     let Some(program) = sandbox::enter()? else {
         let built = options.built.clone();
         let program = built.map_or_else(|| binary(Profile::Release), Ok)?;
+        let is_there = options.upgrade_from.as_ref().is_none_or(|it| it.is_file());
+        ensure!(is_there, "--upgrade-from names no file");
+        // The sandbox has no network to install its packages.
+        python()?;
         return sandbox::run_inside(&program, options.time_limit());
     };
     let default = || crate::interop::target_dir().join(format!("fire/{}.html", options.seed));

@@ -9,9 +9,10 @@ use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::Result;
 
-use super::network;
+use super::login::Login;
 use super::outcome::Span;
-use super::schedule::{HOSTS, Host};
+use super::schedule::Host;
+use super::{network, steady};
 use crate::bench::lean::Connection;
 use crate::bench::wire;
 
@@ -53,11 +54,18 @@ pub struct Probe {
 }
 
 impl Probe {
-    pub fn start(clock: Instant, pace: Pace) -> Self {
+    pub fn start(clock: Instant, pace: Pace, hosts: &[Host], login: &Login) -> Self {
         let (sender, news) = channel();
         for partition in 0..PARTITIONS {
-            let sender = sender.clone();
-            std::thread::spawn(move || write(partition, clock, pace, &sender));
+            let writer = Writer {
+                partition,
+                clock,
+                pace,
+                hosts: hosts.to_vec(),
+                login: login.clone(),
+                news: sender.clone(),
+            };
+            std::thread::spawn(move || writer.run());
         }
         Self {
             pace,
@@ -90,35 +98,64 @@ impl Probe {
     }
 }
 
-/// Tries the hosts in turn instead of asking for the leader, so it also writes to one that has been deposed.
-fn write(partition: i32, clock: Instant, pace: Pace, news: &Sender<(i32, Span)>) -> Result<()> {
-    let (mut turn, mut connection) = (0, None);
-    loop {
-        let sent = clock.elapsed();
-        let now_ms = SystemTime::UNIX_EPOCH.elapsed()?.as_millis().try_into()?;
-        let records = pace.values(partition, sent).map(|it| (None, it.into()));
-        let batch = wire::batch_of(records, now_ms);
-        let request = wire::produce_as(TOPIC, TOPIC, &[partition], &batch);
-        connection = loop {
-            match attempt(connection.take(), HOSTS[turn % HOSTS.len()], &request) {
-                Ok(leader) => break Some(leader),
-                Err(_) => turn += 1,
-            }
-            std::thread::sleep(RETRY_AFTER);
-        };
-        news.send((partition, sent..clock.elapsed()))?;
-        std::thread::sleep(pace.pause);
+struct Writer {
+    partition: i32,
+    clock: Instant,
+    pace: Pace,
+    hosts: Vec<Host>,
+    login: Login,
+    news: Sender<(i32, Span)>,
+}
+
+impl Writer {
+    /// Tries the hosts in turn instead of asking for the leader, so it also writes to one that has been deposed.
+    fn run(&self) -> Result<()> {
+        let (partition, mut turn, mut connection) = (self.partition, 0, None);
+        loop {
+            let sent = self.clock.elapsed();
+            let request = request(TOPIC, partition, self.pace.values(partition, sent))?;
+            connection = loop {
+                let host = self.hosts[turn % self.hosts.len()];
+                let open = connection
+                    .take()
+                    .map_or_else(|| connect(&self.login, host), Ok);
+                match open.and_then(|it| attempt(it, &request)) {
+                    Ok(leader) => break Some(leader),
+                    Err(_) => turn += 1,
+                }
+                std::thread::sleep(RETRY_AFTER);
+            };
+            self.news.send((partition, sent..self.clock.elapsed()))?;
+            std::thread::sleep(self.pace.pause);
+        }
     }
 }
 
-fn attempt(open: Option<Connection>, host: Host, request: &[u8]) -> Result<Connection> {
-    let mut connection = open.map_or_else(|| connect(host), Ok)?;
+/// True if the node acknowledges a record for this partition of `steady` with `acks=1`.
+pub fn accepts(login: &Login, host: Host, partition: i32) -> bool {
+    // After the length, the header with its client id, and the transactional id.
+    const ACKS: usize = 4 + 8 + 2 + TOPIC.len() + 2;
+    let request = request(steady::TOPIC, partition, [String::new()].into_iter());
+    let response = request.and_then(|mut it| {
+        it[ACKS..ACKS + 2].copy_from_slice(&1i16.to_be_bytes());
+        attempt(connect(login, host)?, &it)
+    });
+    response.is_ok()
+}
+
+fn request(topic: &str, partition: i32, values: impl Iterator<Item = String>) -> Result<Vec<u8>> {
+    let now_ms = SystemTime::UNIX_EPOCH.elapsed()?.as_millis().try_into()?;
+    let batch = wire::batch_of(values.map(|it| (None, it.into())), now_ms);
+    Ok(wire::produce_as(TOPIC, topic, &[partition], &batch))
+}
+
+fn attempt(mut connection: Connection, request: &[u8]) -> Result<Connection> {
     wire::check_produced(&connection.ask(request)?)?;
     Ok(connection)
 }
 
-fn connect(host: Host) -> Result<Connection> {
+fn connect(login: &Login, host: Host) -> Result<Connection> {
     let stream = TcpStream::connect_timeout(&network::for_clients(host), CONNECT_MAX)?;
     stream.set_read_timeout(Some(RESPONSE_MAX))?;
-    Ok(stream.into())
+    login.open(stream)
 }

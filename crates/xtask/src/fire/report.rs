@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::outcome::{Outcome, Span};
-use super::schedule::{Action, HOSTS};
+use super::outcome::{Outcome, Span, Strike};
+use super::schedule::Action;
 
 const STYLE: &str = include_str!("report.css");
 // The chart, in pixels. A long run is wider than the page, and scrolls.
@@ -14,7 +14,8 @@ const SECOND_MIN: f64 = 1.5;
 const LANE: usize = 24;
 /// The height of a factor of ten in latency.
 const DECADE: f64 = 48.0;
-const BOTTOM: f64 = 360.0;
+/// The height of the latencies, below the lanes.
+const HEIGHT: f64 = 264.0;
 const FAMILIES: [&str; 5] = ["network", "process", "power", "disk", "membership"];
 
 pub fn page(outcome: &Outcome, arguments: &str) -> String {
@@ -34,7 +35,8 @@ pub fn page(outcome: &Outcome, arguments: &str) -> String {
 <p>Each line is the slowest write with <code>acks=all</code> that began at that time, including its retries.
 <figure>{chart}</figure><p>{legend}
 <h2>Every fault</h2>
-<table><tr><th>fault<th>at<th>lasted<th>slowest write{rows}</table></html>\n"
+<p>The pauses are the longest of librdkafka on its default settings.
+<table><tr><th>fault<th>at<th>lasted<th>slowest write<th>producer's pause<th>consumer's pause<th>limit{rows}</table></html>\n"
     )
 }
 
@@ -42,12 +44,13 @@ fn chart(outcome: &Outcome) -> String {
     let seconds = outcome.elapsed.as_secs_f64().max(1.0);
     let scale = SECOND_MIN.max(WIDTH_MIN / seconds);
     let x = |time: Duration| (LEFT + time.as_secs_f64() * scale) as usize;
-    let y = |time: Duration| BOTTOM - DECADE * (time.as_secs_f64() * 1e3).log10().clamp(0.0, 5.0);
+    let bottom = (outcome.hosts * LANE) as f64 + HEIGHT;
+    let y = |time: Duration| bottom - DECADE * (time.as_secs_f64() * 1e3).log10().clamp(0.0, 5.0);
     let right = x(outcome.elapsed);
     let rule = |y: f64, label: String| {
         format!("<path class=rule d='M{LEFT} {y}H{right}'/><text y={y} dy=4>{label}</text>")
     };
-    let mut svg = each(HOSTS, |it| {
+    let mut svg = each(1..=outcome.hosts, |it| {
         rule((it * LANE - LANE / 2) as f64, format!("host {it}"))
     });
     let decades = (0..6).map(|it| Duration::from_millis(10u64.pow(it)));
@@ -55,18 +58,18 @@ fn chart(outcome: &Outcome) -> String {
     let ticks = (0..=seconds as u64).step_by(if seconds < 180.0 { 10 } else { 60 });
     svg += &each(ticks.map(Duration::from_secs), |it| {
         format!(
-            "<text x={} y={BOTTOM} dx=-12 dy=20>{}</text>",
+            "<text x={} y={bottom} dx=-12 dy=20>{}</text>",
             x(it),
             clock(it)
         )
     });
-    for (fault, span) in &outcome.faults {
+    for Strike { fault, span, .. } in &outcome.strikes {
         let (class, left) = (family(fault.action), x(span.start));
         let rect = format!(
             "rect class={class} x={left} width={}",
             (x(span.end) - left).max(2)
         );
-        svg += &format!("<{rect} height={BOTTOM} opacity=.1 />");
+        svg += &format!("<{rect} height={bottom} opacity=.1 />");
         svg += &each(&fault.hosts, |host| {
             let top = (host - 1) * LANE + 4;
             format!("<{rect} y={top} height=16><title>{fault}</title></rect>")
@@ -77,18 +80,25 @@ fn chart(outcome: &Outcome) -> String {
         let column = slowest.entry(x(write.start)).or_default();
         *column = length(write).max(*column);
     }
-    let lines = each(slowest, |(x, it)| format!("M{x}.5 {BOTTOM}V{:.0}", y(it)));
-    let (width, height) = (right + 20, BOTTOM + 30.0);
+    let lines = each(slowest, |(x, it)| format!("M{x}.5 {bottom}V{:.0}", y(it)));
+    let (width, height) = (right + 20, bottom + 30.0);
     format!("<svg width={width} height={height}>{svg}<path class=writes d='{lines}'/></svg>")
 }
 
 fn rows(outcome: &Outcome) -> String {
-    each(&outcome.faults, |(fault, span)| {
+    each(&outcome.strikes, |strike| {
+        let Strike { fault, span, .. } = strike;
+        let [producer, consumer, limit] = pauses(strike);
+        let class = if strike.is_over_limit() {
+            "failed"
+        } else {
+            "within"
+        };
         let writes = outcome.writes.iter();
         let writes = writes.filter(|it| it.start < span.end && span.start < it.end);
         let slowest = writes.map(length).max();
         format!(
-            "\n<tr><td><span class={}>■</span> {fault}<td>{}<td>{:.1} s<td>{}",
+            "\n<tr><td><span class={}>■</span> {fault}<td>{}<td>{:.1} s<td>{}<td>{producer}<td>{consumer}<td><span class={class}>{limit}</span>",
             family(fault.action),
             clock(span.start),
             length(span).as_secs_f64(),
@@ -97,14 +107,25 @@ fn rows(outcome: &Outcome) -> String {
     })
 }
 
+/// The pauses of the producer and the consumer, and their limit.
+pub fn pauses(strike: &Strike) -> [String; 3] {
+    let [producer, consumer] = strike.pauses.map_or([None; 2], |it| it.map(Some));
+    let seconds = |time: Duration| format!("{:.1} s", time.as_secs_f64());
+    [producer, consumer, strike.pause_limit].map(|it| it.map_or("–".to_owned(), seconds))
+}
+
 fn family(action: Action) -> &'static str {
     let [network, process, power, disk, membership] = FAMILIES;
     match action {
         Action::Isolate | Action::Cut(_) | Action::OneWay(_) | Action::Firewall => network,
         Action::Pause | Action::Kill | Action::Stop => process,
+        Action::Delay | Action::Reset | Action::Narrow => network,
+        Action::PauseController | Action::Flap | Action::Absence | Action::Clock(_) => process,
         Action::Power => power,
         Action::Slow(_) | Action::Hang | Action::Fill | Action::Wipe => disk,
-        Action::Join | Action::Leave => membership,
+        Action::Reserve | Action::FullStart | Action::Replace | Action::Unclean(_) => disk,
+        Action::Flip(_) | Action::FlipAll(_) | Action::CrawlController(_) => disk,
+        Action::Join | Action::Leave | Action::Upgrade => membership,
     }
 }
 
@@ -139,7 +160,12 @@ mod tests {
             hosts: vec![2],
         };
         let outcome = Outcome {
-            faults: vec![(kill, span(61, 64))],
+            strikes: vec![Strike {
+                fault: kill,
+                span: span(61, 64),
+                pauses: Some([4, 6].map(Duration::from_secs)),
+                pause_limit: Some(Duration::from_secs(5)),
+            }],
             writes: vec![span(0, 9), span(60, 62), span(62, 63)],
             problems: vec!["<lost>".to_owned()],
             ..Outcome::default()
@@ -148,7 +174,7 @@ mod tests {
         for part in [
             "Under fire: failed",
             "&lt;lost>",
-            "killed<td>1:01<td>3.0 s<td>2000 ms",
+            "killed<td>1:01<td>3.0 s<td>2000 ms<td>4.0 s<td>6.0 s<td><span class=failed>5.0 s",
         ] {
             assert!(page.contains(part), "{part}");
         }

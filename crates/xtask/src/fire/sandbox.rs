@@ -14,8 +14,10 @@ use anyhow::{Context, Result, ensure};
 use crate::interop::must;
 use crate::interop::running::wait;
 
-/// Logs, the demo's files and the nodes' file systems. It is in memory, and only the sandbox sees it.
+/// Logs, scripts' files and the nodes' file systems. It is in memory, and only the sandbox sees it.
 pub const DIR: &str = "/run/fire";
+/// The demo's files. A secured node refuses to share a directory that has its keys.
+pub const SHARED: &str = "/run/fire/shared";
 /// Names the build to test. It is set only inside.
 const PROGRAM: &str = "XTASK_FIRE_PROGRAM";
 
@@ -50,7 +52,9 @@ pub fn enter() -> Result<Option<PathBuf>> {
         std::process::exit(1);
     });
     tool("mount -n -t tmpfs fire /run")?;
-    std::fs::create_dir(DIR)?;
+    // libfaketime leaves files there.
+    tool("mount -n -t tmpfs fire /dev/shm")?;
+    std::fs::create_dir_all(SHARED)?;
     Ok(Some(program.into()))
 }
 

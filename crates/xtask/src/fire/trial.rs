@@ -1,19 +1,24 @@
 //! Follows the schedule in rounds. Each round has its own `verify` and demo, and ends with their checks. The first problem ends the run.
 
-use std::collections::{BTreeMap, HashSet};
+mod drill;
+mod samples;
+
+use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::path::PathBuf;
 use std::thread::sleep;
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, Result, ensure};
 
-use super::Options;
 use super::client::Client;
 use super::cluster::{Cluster, PATIENCE};
-use super::outcome::Outcome;
+use super::outcome::{Outcome, Strike, longest};
 use super::probe::{self, Pace, Probe};
-use super::schedule::{Action, Schedule, Step};
+use super::schedule::{Action, Fault, Schedule, Step};
+use super::steady::{self, Steady};
+use super::{Options, report};
 use crate::interop::running::wait;
+use samples::Sample;
 
 /// About as many as a history of `verify` holds. After that, it would pause to check.
 const ROUND_RECORDS: u32 = 90_000;
@@ -37,7 +42,12 @@ struct Trial<'a> {
     clock: Instant,
     cluster: Cluster<'a>,
     schedule: Schedule,
+    /// The steps that come before the schedule's next one.
+    planned: VecDeque<Step>,
     probe: Probe,
+    steady: Steady,
+    /// The samples that haven't been checked.
+    samples: Vec<Sample>,
     outcome: Outcome,
 }
 
@@ -51,31 +61,41 @@ pub fn run(program: PathBuf, options: &Options) -> Result<Outcome> {
         probe::PARTITIONS
     );
     cluster.client(&create)?.finish()?;
+    // Each node leads one partition.
+    let (topic, nodes) = (steady::TOPIC, options.nodes);
+    let create = format!("topic create {topic} --partitions {nodes} -o retention.bytes=4000000");
+    cluster.client(&create)?.finish()?;
     let (clock, now) = (Instant::now(), SystemTime::UNIX_EPOCH.elapsed()?);
     println!(
         "seed {}; times count from {:.1} in Unix time",
         options.seed,
         now.as_secs_f64()
     );
+    let mut schedule = Schedule::new(options.seed, options.kinds(), nodes);
+    let upgrade = options.upgrade_from.as_ref().map(|_| schedule.upgrade());
+    let pace = options.power_cuts.map_or(Pace::LIGHT, |_| Pace::HEAVY);
     let mut trial = Trial {
         options,
         clock,
+        schedule,
+        planned: upgrade.unwrap_or_default().into(),
+        probe: Probe::start(clock, pace, &options.hosts(), &cluster.login),
+        steady: Steady::start(nodes, now)?,
+        samples: Vec::new(),
         cluster,
-        schedule: Schedule::new(options.seed, options.kinds()),
-        probe: Probe::start(
-            clock,
-            options.power_cuts.map_or(Pace::LIGHT, |_| Pace::HEAVY),
-        ),
         outcome: Outcome::default(),
     };
+    trial.await_clients(PATIENCE)?;
     while trial.outcome.problems.is_empty() && !trial.time_left().is_zero() {
         let result = trial.round();
         trial.outcome.note(result);
+        trial.measure_pauses();
     }
     let read = trial.read_probe();
     trial.outcome.note(read);
     trial.outcome.problems.extend(trial.cluster.finish());
     Ok(Outcome {
+        hosts: options.hosts().len(),
         elapsed: clock.elapsed(),
         writes: trial.probe.writes(),
         ..trial.outcome
@@ -87,8 +107,10 @@ impl Trial<'_> {
         match self.options.power_cuts {
             // An estimate. If it is too short, another round follows.
             Some(cuts) => {
-                Duration::from_secs(8) * (u32::from(cuts) - self.outcome.faults.len() as u32)
+                Duration::from_secs(8) * (u32::from(cuts) - self.outcome.strikes.len() as u32)
             }
+            // An upgrade isn't left half done.
+            None if self.is_upgrading() => Duration::from_secs(12) * self.planned.len() as u32,
             None => self
                 .options
                 .duration
@@ -96,17 +118,35 @@ impl Trial<'_> {
         }
     }
 
+    fn is_upgrading(&self) -> bool {
+        let mut faults = self.planned.iter().flat_map(|it| &it.faults);
+        faults.any(|it| it.0.action == Action::Upgrade)
+    }
+
+    fn next_step(&mut self) -> Step {
+        let planned = self.planned.pop_front();
+        planned.unwrap_or_else(|| self.schedule.step())
+    }
+
     fn round(&mut self) -> Result<()> {
         let fits = Duration::from_secs(ROUND_RECORDS.into()) / self.options.rate.unwrap_or(RATE);
         let length = self.time_left().min(fits).min(ROUND_MAX);
+        let mut step = self.next_step();
+        let length = length.max(step.length());
         let demo = self.start_demo(length + MARGIN)?;
         let verify = self.start_verify(length + MARGIN)?;
         let (began, before) = (Instant::now(), self.outcome.under_fire);
-        while began.elapsed() < length && !self.time_left().is_zero() {
-            let step = self.schedule.step();
+        loop {
             self.step(&step)?;
             self.outcome.under_fire = before + began.elapsed().min(length + MARGIN);
+            let is_over = self.time_left().is_zero() || !self.outcome.problems.is_empty();
+            step = self.next_step();
+            // A step that would outlast the loads begins the next round.
+            if is_over || began.elapsed() + step.length().max(MARGIN) > length + MARGIN {
+                break;
+            }
         }
+        self.planned.push_front(step);
         let verified = self.judge(verify);
         self.outcome.note(verified);
         if let Some(mut demo) = demo {
@@ -114,6 +154,8 @@ impl Trial<'_> {
             self.outcome.note(reconciled);
         }
         self.cluster.await_health()?;
+        self.check_samples()?;
+        self.await_clients(PATIENCE)?;
         self.say(&format!(
             "checked {} records so far",
             self.outcome.acknowledged
@@ -150,34 +192,106 @@ impl Trial<'_> {
     }
 
     fn step(&mut self, step: &Step) -> Result<()> {
+        let (first, lasts) = &step.faults[0];
+        if step.is_drill {
+            self.drill(first, *lasts)?;
+        } else {
+            self.overlap(step)?;
+        }
+        if first.action == Action::Upgrade && !self.is_upgrading() {
+            self.cluster.client("cluster upgrade")?.finish()?;
+        }
+        sleep(step.calm);
+        self.cluster.must_run()
+    }
+
+    fn overlap(&mut self, step: &Step) -> Result<()> {
         let has = |action| step.faults.iter().any(|(it, _)| it.action == action);
         // An operator replaces or removes one node at a time.
         if has(Action::Wipe) || has(Action::Leave) {
             self.cluster.await_health()?;
         }
-        let first = self.outcome.faults.len();
+        if step.is_busy {
+            let fault = &step.faults[0].0;
+            self.start_sample("busy", fault)?;
+            let tail = self
+                .cluster
+                .login
+                .gauge(fault.hosts[0], "mainstem_tail_bytes")?;
+            self.outcome.on_tails += u64::from(tail > Some(0.0));
+        }
+        let first = self.outcome.strikes.len();
         for (fault, lasts) in &step.faults {
-            self.say(&fault.to_string());
-            let now = self.clock.elapsed();
-            self.outcome.faults.push((fault.clone(), now..now + *lasts));
-            self.cluster.strike(fault)?;
+            self.strike(fault, None)?;
             sleep(*lasts);
         }
+        self.repair(first)?;
+        if has(Action::Wipe) {
+            self.cluster.await_health()?;
+        }
+        Ok(())
+    }
+
+    fn strike(&mut self, fault: &Fault, pause_limit: Option<Duration>) -> Result<()> {
+        self.say(&fault.to_string());
+        let now = self.clock.elapsed();
+        self.outcome.strikes.push(Strike {
+            fault: fault.clone(),
+            span: now..now,
+            pauses: None,
+            pause_limit,
+        });
+        self.cluster.strike(fault)
+    }
+
+    /// Repairs the faults from this one on.
+    fn repair(&mut self, first: usize) -> Result<()> {
         // In reverse, because a removal may wait for the node that the second fault has struck.
-        for (fault, span) in self.outcome.faults[first..].iter_mut().rev() {
-            self.cluster.repair(fault)?;
-            span.end = self.clock.elapsed();
+        for strike in self.outcome.strikes[first..].iter_mut().rev() {
+            self.cluster.repair(&strike.fault)?;
+            strike.span.end = self.clock.elapsed();
         }
         let repaired = self.clock.elapsed();
         wait("every partition accepts records again", PATIENCE, || {
             self.cluster.must_run()?;
             Ok(self.probe.works_since(repaired))
-        })?;
-        if has(Action::Wipe) {
-            self.cluster.await_health()?;
+        })
+    }
+
+    /// Waits until librdkafka writes and reads new records in every partition.
+    fn await_clients(&mut self, limit: Duration) -> Result<()> {
+        let (now, mut stalled) = (self.clock.elapsed(), Vec::new());
+        wait("librdkafka is served", limit, || {
+            stalled = self.steady.stalled_since(now)?;
+            Ok(stalled.is_empty())
+        })
+        .with_context(|| format!("no {}", stalled.join(", no ")))
+    }
+
+    /// Prints the pauses during the faults of the last round.
+    fn measure_pauses(&mut self) {
+        for strike in self
+            .outcome
+            .strikes
+            .iter_mut()
+            .filter(|it| it.pauses.is_none())
+        {
+            strike.pauses =
+                Some([false, true].map(|it| longest(&self.steady.waits, it, &strike.span)));
+            let [producer, consumer, limit] = report::pauses(strike);
+            let line = format!(
+                "producer {producer:>6}, consumer {consumer:>6}, limit {limit:>6}: {}",
+                strike.fault
+            );
+            let mark = if strike.is_over_limit() { "OVER" } else { "" };
+            println!("pause {mark:4}  {line}");
+            if strike.is_over_limit() && self.options.strict_pauses {
+                self.outcome
+                    .problems
+                    .push(format!("a pause is over its limit: {line}"));
+            }
         }
-        sleep(step.calm);
-        self.cluster.must_run()
+        self.steady.waits.clear();
     }
 
     fn judge(&mut self, mut verify: Client) -> Result<()> {

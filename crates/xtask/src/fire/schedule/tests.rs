@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, HashSet};
 use super::*;
 
 fn steps(seed: u64, kinds: &[Kind]) -> Vec<Step> {
-    let mut schedule = Schedule::new(seed, kinds);
+    let mut schedule = Schedule::new(seed, kinds, 3);
     (0..200).map(|_| schedule.step()).collect()
 }
 
@@ -22,7 +22,7 @@ fn exactly_the_chosen_faults_occur() {
         (&[Kind::Blackout][..], 1),
         (&[Kind::Membership], 2),
         (&[Kind::Wipe, Kind::Cut], 2),
-        (Kind::value_variants(), 14),
+        (Kind::value_variants(), 28),
     ] {
         let faults = steps(1, kinds).into_iter().flat_map(|it| it.faults);
         let seen = faults.map(|(it, _)| std::mem::discriminant(&it.action));
@@ -44,8 +44,19 @@ fn faults_strike_distinct_members_and_leave_three() {
                     _ => assert!(hosts.iter().all(|it| members.contains(it))),
                 }
                 assert!(*action != Action::Wipe || step.faults.len() == 1);
+                assert!(!step.is_drill || step.faults.len() == 1);
                 assert!(members.len() >= 3);
             }
         }
     }
+}
+
+#[test]
+fn an_upgrade_takes_each_node_once() {
+    let steps = Schedule::new(1, &[], 6).upgrade().into_iter();
+    let faults = steps.flat_map(|it| it.faults).map(|it| it.0);
+    let upgrades = faults.filter(|it| it.action == Action::Upgrade);
+    let mut hosts = Vec::from_iter(upgrades.flat_map(|it| it.hosts));
+    hosts.sort_unstable();
+    assert_eq!(hosts, [1, 2, 3, 4, 5, 6]);
 }
