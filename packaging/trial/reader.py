@@ -13,6 +13,7 @@ from pathlib import Path
 from hosts import HERE, REPOSITORY, WORK, sh
 
 KCAT = "kcat -F client.properties -t numbers"
+SQL = "timeout 120 mainstem sql --wait --json --command-config client.properties"
 
 
 def blocks(page: str) -> list[str]:
@@ -51,12 +52,14 @@ class Shell:
 
 @contextmanager
 def producing(bootstrap: str) -> Iterator[None]:
-    """Sends numbers with librdkafka, as alice. Each must be acknowledged, and stored once."""
+    """Sends numbers with librdkafka, as alice. Each must be acknowledged, stored once, and counted once by a view."""
     Path("client.properties").write_text(
         f"bootstrap.servers={bootstrap}\nsecurity.protocol=SASL_SSL\nssl.ca.location=ca.pem\nsasl.mechanism=SCRAM-SHA-512\n"
         f"ssl.endpoint.identification.algorithm=https\nsasl.username=alice\nsasl.password={Path('alice.password').read_text()}"
     )
     sh("mainstem topic create numbers --partitions 6 --command-config client.properties")
+    # A node runs the view in a child process, which must start in its container.
+    sh(SQL, "CREATE SOURCE numbers (line TEXT) WITH (format = 'text'); CREATE MATERIALIZED VIEW counted AS SELECT count(*) AS n FROM numbers")
     # Without -E, kcat exits once it has lost its connection to each node, even at different times.
     command = f"{KCAT} -P -E -X enable.idempotence=true -X message.timeout.ms=30000"
     with (WORK / "producer.log").open("w") as log:
@@ -82,7 +85,9 @@ def producing(bootstrap: str) -> Iterator[None]:
     assert "Delivery failed" not in (WORK / "producer.log").read_text()
     stored = sorted(map(int, sh(f"timeout 60 {KCAT} -C -e -q").split()))
     assert stored and stored == list(range(sent.result())), f"sent {sent.result()} records, and read {len(stored)}"
-    print(f"each of {len(stored)} records is stored once")
+    counted = json.loads(sh(SQL, "SELECT n FROM counted"))["n"]
+    assert counted == len(stored), f"the view counted {counted} of {len(stored)} records"
+    print(f"each of {len(stored)} records is stored and counted once")
 
 
 def fewest_in_sync() -> int:
