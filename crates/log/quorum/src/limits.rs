@@ -10,6 +10,8 @@ pub const TICK: Duration = Duration::from_millis(50);
 pub const HEARTBEAT_TICKS: usize = 2;
 /// The shortest election timeout. The longest is twice as long.
 pub const ELECTION_TICKS: usize = 10;
+/// A candidate waits about twice as long after each election without a winner, at most so often.
+pub const ELECTION_DOUBLINGS_MAX: u32 = 4;
 /// After the leader's connection has closed, the voters campaign this many ticks apart.
 pub const CAMPAIGN_STAGGER_TICKS: usize = 2;
 /// Most bytes of entries in one message, unless it has only one.

@@ -17,9 +17,9 @@ use crate::entries::Entries;
 use crate::fault::Fault;
 use crate::interface::{Effect, Options};
 use crate::limits::{
-    APPEND_BYTES_MAX, APPENDS_IN_FLIGHT_MAX, CAMPAIGN_STAGGER_TICKS, ELECTION_TICKS,
-    HEARTBEAT_TICKS, HELD_MESSAGES_MAX, LEARNED_PEERS_MAX, PROMOTION_LAG_MAX, SNAPSHOT_BYTES,
-    SNAPSHOT_ENTRIES,
+    APPEND_BYTES_MAX, APPENDS_IN_FLIGHT_MAX, CAMPAIGN_STAGGER_TICKS, ELECTION_DOUBLINGS_MAX,
+    ELECTION_TICKS, HEARTBEAT_TICKS, HELD_MESSAGES_MAX, LEARNED_PEERS_MAX, PROMOTION_LAG_MAX,
+    SNAPSHOT_BYTES, SNAPSHOT_ENTRIES,
 };
 use crate::roster::{Roster, Seat, raft_id};
 use crate::snapshot::Snapshot;
@@ -43,6 +43,28 @@ pub(crate) struct Contact {
     pub(crate) caught_up_ms: i64,
 }
 
+/// A vote is sent only once it is durable. On slow disks that outlasts an election, so each lost one makes the next longer.
+#[derive(Debug, Default)]
+struct Candidacy {
+    term: u64,
+    lost: u32,
+    extra_ticks: usize,
+}
+
+impl Candidacy {
+    /// Returns true if this tick must not count towards the timeout.
+    fn waits(&mut self, term: u64) -> bool {
+        if self.term != term {
+            self.term = term;
+            self.extra_ticks = ELECTION_TICKS * ((1 << self.lost) - 1);
+            self.lost = ELECTION_DOUBLINGS_MAX.min(self.lost + 1);
+        }
+        let waits = self.extra_ticks > 0;
+        self.extra_ticks -= usize::from(waits);
+        waits
+    }
+}
+
 pub(crate) struct Voter {
     node: RawNode<Entries>,
     pub(crate) committed: Committed,
@@ -52,6 +74,7 @@ pub(crate) struct Voter {
     pub(crate) ticks: u64,
     dice: Dice,
     election_timeout: usize,
+    candidacy: Candidacy,
     /// The last one that was passed to the store.
     vote: Vote,
     unwritten: VecDeque<Unwritten>,
@@ -90,6 +113,7 @@ impl Voter {
             dice: Dice::new(options.seed ^ config.id),
             options,
             election_timeout: ELECTION_TICKS,
+            candidacy: Candidacy::default(),
             vote,
             unwritten: VecDeque::new(),
             is_compacting: false,
@@ -175,6 +199,12 @@ impl Voter {
         self.ticks += 1;
         // A slow disk must not make an election time out. The library also panics if a lone voter wins with unwritten entries.
         if !self.leads() && !self.unwritten.is_empty() {
+            return;
+        }
+        let raft = &self.node.raft;
+        if raft.leader_id != INVALID_ID {
+            self.candidacy = Candidacy::default();
+        } else if raft.state == StateRole::Candidate && self.candidacy.waits(raft.term) {
             return;
         }
         // The library would take the timeout from the thread's random numbers.

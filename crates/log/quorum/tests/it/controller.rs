@@ -36,6 +36,29 @@ fn replies_wait_for_a_majority_of_disks_and_share_the_next_batch() {
 }
 
 #[test]
+fn voters_with_slow_disks_elect_a_controller() {
+    for ticks_per_write in [15, 30, 60] {
+        let mut cluster = Cluster::of(3);
+        cluster.nodes[0].is_cut = true;
+        let mut ages = [0; 3];
+        let is_elected = (0..2_000).any(|_| {
+            for (node, age) in cluster.nodes.iter_mut().zip(&mut ages) {
+                node.is_stuck = true;
+                *age = if node.writes.is_empty() { 0 } else { *age + 1 };
+                if *age == ticks_per_write {
+                    *age = 0;
+                    let written = node.store.write(node.writes.pop_front().unwrap());
+                    node.handle(Input::Written(written.unwrap()));
+                }
+            }
+            cluster.ticks(1);
+            cluster.active().is_some()
+        });
+        assert!(is_elected, "{ticks_per_write} ticks for each write");
+    }
+}
+
+#[test]
 fn a_follower_refuses_a_change_and_forwards_nothing() {
     let mut cluster = Cluster::of(3);
     let outcome = cluster.set(1, "a");
