@@ -7,8 +7,6 @@ use std::fmt;
 use mainstem_protocol::Str;
 use mainstem_protocol::messages::{ConfigRecord, MetadataRecord};
 
-use crate::{ConfigResource, MetadataImage};
-
 /// DescribeConfigs returns the two resources of this type. No client can change them.
 pub const RESOURCE_TYPE: i8 = 65;
 /// The resource with the ailment of each node that has one, by node id.
@@ -113,13 +111,6 @@ impl Event {
     }
 }
 
-pub fn resource(name: &'static str) -> ConfigResource {
-    ConfigResource {
-        resource_type: RESOURCE_TYPE,
-        name: Str::from_static(name),
-    }
-}
-
 pub(crate) fn record(resource: &'static str, name: Str, value: Option<Str>) -> MetadataRecord {
     let record = ConfigRecord {
         resource_type: RESOURCE_TYPE,
@@ -136,12 +127,6 @@ pub(crate) fn epoch_record(epoch: i32) -> MetadataRecord {
         Str::from_static(EPOCH),
         Some(Str::from(epoch.to_string())),
     )
-}
-
-/// What a new controller stores, so that the ailments go on counting.
-pub fn adopt_ailments(image: &MetadataImage) -> Option<MetadataRecord> {
-    let stored = image.config(&resource(AILMENTS))?;
-    (stored.len() > 1).then(|| epoch_record(image.at.epoch))
 }
 
 pub(crate) fn ailment_record(node: i32, ailment: Option<Ailment>) -> MetadataRecord {

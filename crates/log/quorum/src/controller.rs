@@ -6,7 +6,6 @@ use mainstem_metadata::control::{
     Balancer, Cause, Decision, Heartbeat, HeartbeatResponse, Sessions, alter_partition,
     emptied_nodes, grant_producer_ids, http_sessions, narrate, unregister,
 };
-use mainstem_metadata::health::adopt_ailments;
 use mainstem_metadata::stream::leader_change;
 use mainstem_protocol::batch::{ControlKind, control_batch};
 use mainstem_protocol::messages::{BrokerRegistrationRequest, VotersRecord};
@@ -45,7 +44,7 @@ impl Controller {
         let leader_id = voter.leader().map_or(-1, |seat| seat.node_id);
         let change = leader_change(draft.next_batch(), now_ms, leader_id, &voters);
         draft.add_control(change.map_err(Fault::encode)?);
-        let adopted = Vec::from_iter(adopt_ailments(&draft.image));
+        let adopted = Vec::from_iter(draft.image.adopt_ailments());
         let story = narrate(&draft.image, &adopted, Cause::Controller(leader_id), now_ms);
         let added = draft.add(&adopted).and_then(|()| draft.tell(story));
         added.map_err(|code| Fault::encode(code.name()))?;

@@ -18,6 +18,7 @@ mod compact;
 mod config;
 mod cuts;
 pub mod disk;
+mod expiry;
 mod file_batches;
 mod gap;
 mod index;

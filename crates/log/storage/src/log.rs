@@ -14,8 +14,8 @@ use std::sync::{Arc, Weak};
 use mainstem_protocol::ErrorCode;
 
 use crate::LogConfig;
-use crate::compact::Expiry;
 use crate::disk::{Disk, is_disk_full, is_no_descriptor, write_small};
+use crate::expiry::Expiry;
 use crate::journal::Link;
 use crate::leader_epochs::{self, LeaderEpochs};
 use crate::mark::Mark;

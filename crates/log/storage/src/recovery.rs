@@ -32,9 +32,9 @@ use std::sync::Arc;
 use mainstem_protocol::batch::BatchError;
 
 use crate::LogConfig;
-use crate::compact::Expiry;
 use crate::cuts::Ending;
 use crate::disk::Disk;
+use crate::expiry::Expiry;
 use crate::gap;
 use crate::leader_epochs::LeaderEpochs;
 use crate::log::Log;

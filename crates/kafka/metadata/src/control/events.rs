@@ -147,7 +147,7 @@ pub fn narrate(
 fn store(image: &MetadataImage, offset: i64, event: &Event) -> Vec<MetadataRecord> {
     let (name, value) = (format!("{offset:020}"), Str::from(event.value()));
     let mut records = vec![health::record(EVENTS, Str::from(name), Some(value))];
-    if let Some(stored) = image.config(&health::resource(EVENTS)) {
+    if let Some(stored) = image.config(&crate::ConfigResource::health(EVENTS)) {
         let oldest = stored.keys().rev().skip(EVENTS_MAX - 1);
         records.extend(oldest.map(|name| health::record(EVENTS, name.clone(), None)));
     }

@@ -305,7 +305,7 @@ impl MetadataImage {
         } else {
             self.configs.insert(resource.clone(), Arc::new(values));
         }
-        if resource == health::resource(health::AILMENTS) {
+        if resource == ConfigResource::health(health::AILMENTS) {
             let value = fields.value.as_deref();
             match (fields.name.parse(), value.and_then(Ailment::from_name)) {
                 (Ok(id), Some(ailment)) => _ = self.ailments.insert(id, ailment),

@@ -32,7 +32,7 @@ use mainstem_access::own_names::is_internal;
 use mainstem_protocol::{Str, Uuid};
 
 use crate::config::TopicTable;
-use crate::health::Ailment;
+use crate::health::{self, Ailment};
 pub use acls::{Acls, read_acl};
 pub use apply::ApplyError;
 pub use quotas::{AppliedQuota, ClientQuotas, EntityName, QuotaEntity, QuotaKey};
@@ -170,6 +170,14 @@ impl ConfigResource {
     pub const CLIENT_METRICS: i8 = 16;
     /// Wire value for groups.
     pub const GROUP: i8 = 32;
+
+    /// [`health::AILMENTS`] or [`health::EVENTS`].
+    pub fn health(name: &'static str) -> Self {
+        Self {
+            resource_type: health::RESOURCE_TYPE,
+            name: Str::from_static(name),
+        }
+    }
 
     pub const ALL_BROKERS: Self = Self {
         resource_type: Self::BROKER,
@@ -316,6 +324,11 @@ impl MetadataImage {
     pub fn ailment(&self, broker: i32) -> Option<Ailment> {
         let stored = self.ailments.get(&broker).copied();
         stored.filter(|_| self.ailments_epoch == Some(self.at.epoch))
+    }
+
+    /// What a new controller stores, so that the ailments go on counting.
+    pub fn adopt_ailments(&self) -> Option<mainstem_protocol::messages::MetadataRecord> {
+        (!self.ailments.is_empty()).then(|| health::epoch_record(self.at.epoch))
     }
 
     pub fn ailments(&self) -> impl Iterator<Item = (i32, Ailment)> {

@@ -365,7 +365,7 @@ impl Applier {
 
 /// Every node logs the controller's events, so the log of any one shows what has happened.
 fn log_events(before: &MetadataImage, after: &MetadataImage, changed: &Changed) {
-    let resource = health::resource(health::EVENTS);
+    let resource = ConfigResource::health(health::EVENTS);
     let Some(events) = after
         .config(&resource)
         .filter(|_| changed.configs.contains(&resource))

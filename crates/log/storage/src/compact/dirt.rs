@@ -44,6 +44,11 @@ impl Dirt {
 }
 
 impl Log {
+    /// Takes the lowest [`Self::compacted_to`] of the other replicas, or 0 if one is unknown. No pass may be running.
+    pub fn on_others_compacted(&mut self, below: i64, now_ms: i64) {
+        self.expiry.advance(below, self.compacted_to, now_ms);
+    }
+
     /// Everything below this offset was compacted.
     pub fn compacted_to(&self) -> i64 {
         self.compacted_to

@@ -20,7 +20,6 @@
 //! - A truncation or restart ends a pass: its key map may point at records that are gone.
 
 mod dirt;
-mod expiry;
 mod key_map;
 mod mapping;
 mod open_transactions;
@@ -38,7 +37,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use mainstem_protocol::batch::HEADER_BYTES;
 
 pub use dirt::Dirt;
-pub(crate) use expiry::Expiry;
 pub use retain::BadBatch;
 pub(crate) use swap::finish_swaps;
 pub use swap::{ReplacedSegments, Replacement};

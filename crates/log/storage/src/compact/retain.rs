@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use mainstem_protocol::batch::{BatchError, BatchHeader, RecordRef, records, retain_records};
 
-use super::Expiry;
 use super::key_map::KeyMap;
 use super::open_transactions::OpenTransactions;
+use crate::expiry::Expiry;
 use crate::limits::UNPACK_BYTES_MAX;
 use crate::log::Log;
 

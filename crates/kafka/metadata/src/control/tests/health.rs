@@ -5,7 +5,7 @@ use mainstem_protocol::{Decoder, Encoder, Message};
 use super::cluster::Cluster;
 use super::transcripts::check;
 use super::*;
-use crate::health::{self, Ailment, EVENTS, Event};
+use crate::health::{Ailment, EVENTS, Event};
 use crate::limits::EVENTS_MAX;
 
 impl Cluster {
@@ -120,7 +120,7 @@ fn an_ailment_does_not_count_under_a_controller_that_would_never_clear_it() {
     }
     cluster.image.at.epoch += 1;
     assert_eq!(cluster.image.ailment(1), None);
-    cluster.commit(&[health::adopt_ailments(&cluster.image).unwrap()]);
+    cluster.commit(&[cluster.image.adopt_ailments().unwrap()]);
     assert_eq!(cluster.image.ailment(1), Some(Ailment::SlowDisk));
 }
 
@@ -240,7 +240,9 @@ fn events_name_their_reason_and_only_the_latest_are_kept() {
     assert_eq!(story.lines[0], format!("{first} ({cause})"));
     cluster.commit(&[records, story.records].concat());
     let events = |image: &MetadataImage| {
-        let stored = image.config(&health::resource(EVENTS)).unwrap();
+        let stored = image
+            .config(&crate::ConfigResource::health(EVENTS))
+            .unwrap();
         Vec::from_iter(stored.values().map(|it| Event::parse(it).unwrap()))
     };
     let Event { kind, text, .. } = &events(&cluster.image)[0];

@@ -3,8 +3,6 @@
 //! A replica that was away still has the records that they delete or abort. Without them it would show those records again. So they stay
 //! until every replica has compacted past them: then no copy of such a record is left anywhere.
 
-use crate::log::Log;
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Expiry {
     /// Every other replica has compacted the log below this offset.
@@ -25,28 +23,20 @@ impl Expiry {
     };
 
     /// `marked_ms` is the time of the pass that gave the batch its delete horizon.
-    pub(super) fn allows(&self, last_offset: i64, marked_ms: i64) -> bool {
+    pub(crate) fn allows(&self, last_offset: i64, marked_ms: i64) -> bool {
         last_offset < self.below && marked_ms <= self.matched_ms
     }
-}
 
-impl Log {
-    /// Takes the lowest [`Self::compacted_to`] of the other replicas, or 0 if one is unknown. No pass may be running.
-    pub fn on_others_compacted(&mut self, below: i64, now_ms: i64) {
-        let expiry = &mut self.expiry;
-        if *expiry == Expiry::ALONE {
-            expiry.matched_ms = i64::MIN;
+    /// `below` is how far all other replicas have compacted, and `own` how far this one has.
+    pub(crate) fn advance(&mut self, below: i64, own: i64, now_ms: i64) {
+        if *self == Self::ALONE {
+            self.matched_ms = i64::MIN;
         }
-        expiry.below = below;
-        for (own, time_ms) in expiry
-            .awaited
-            .take()
-            .into_iter()
-            .chain([(self.compacted_to, now_ms)])
-        {
+        self.below = below;
+        for (own, time_ms) in self.awaited.take().into_iter().chain([(own, now_ms)]) {
             match below >= own && below > 0 {
-                true => expiry.matched_ms = time_ms,
-                false => _ = expiry.awaited.get_or_insert((own, time_ms)),
+                true => self.matched_ms = time_ms,
+                false => _ = self.awaited.get_or_insert((own, time_ms)),
             }
         }
     }
