@@ -12,6 +12,7 @@ mod leaders;
 mod offsets;
 pub(crate) mod peers;
 mod producer_ids;
+mod sockets;
 mod vitals;
 
 use std::sync::Arc;

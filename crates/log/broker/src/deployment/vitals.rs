@@ -1,11 +1,13 @@
 //! The node's health, as its ports see it. `crate::control::cluster::checkup` sets it. A lone node always serves.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use mainstem_replication::State;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
+use super::sockets::Sockets;
 use crate::limits::{UNSURE_LOOK, UNSURE_WAIT};
 use crate::runtime::clock::uptime_ms;
 
@@ -17,6 +19,7 @@ pub(crate) struct Vitals {
     /// True while the connections of clients must end.
     dismissal: watch::Sender<bool>,
     is_stopping: AtomicBool,
+    pub(crate) sockets: Arc<Sockets>,
 }
 
 impl Default for Vitals {
@@ -26,6 +29,7 @@ impl Default for Vitals {
             sure_until_ms: AtomicI64::new(i64::MAX),
             dismissal: watch::Sender::new(false),
             is_stopping: AtomicBool::new(false),
+            sockets: Arc::default(),
         }
     }
 }

@@ -97,7 +97,11 @@ pub(crate) async fn accept(
                 let source = Source::new(listener.address, peer.ip());
                 let enter = || node.connections.strangers.enter(source, Instant::now());
                 let counted = (open, listener.has_strangers().then(enter));
-                core.spawn(serve(place, stream, counted, peer, dismissal));
+                let listed = node.vitals.sockets.list(&stream, peer);
+                core.spawn(async move {
+                    serve(place, stream, counted, peer, dismissal).await;
+                    drop(listed);
+                });
             }
             Err(error) => {
                 // No descriptor is free. Wait for some to be closed instead of spinning.

@@ -17,6 +17,7 @@ use super::voter::Voter;
 use crate::data_dir::ballast;
 use crate::deployment::peers::hello::Purpose;
 use crate::deployment::peers::{LinkError, Peers};
+use crate::limits::DRAIN_CONNECTION;
 use crate::node::Node;
 use crate::runtime::clock::uptime_ms;
 use crate::runtime::threads::spawn;
@@ -51,7 +52,12 @@ impl Checkup {
 
     /// Runs until it is dropped.
     pub(super) async fn run(&self) {
-        tokio::join!(self.watch_disk(), self.survey(), self.reach_leaders());
+        tokio::join!(
+            self.watch_disk(),
+            self.survey(),
+            self.reach_leaders(),
+            self.evict()
+        );
     }
 
     /// Tells the ports and the log of the present state.
@@ -70,6 +76,18 @@ impl Checkup {
                 );
             }
             State::Out(why) => tracing::error!("this node turns its clients away, because {why}"),
+        }
+    }
+
+    /// Ends the connections that haven't ended by themselves, once the node is out.
+    async fn evict(&self) {
+        let mut was_out = false;
+        loop {
+            sleep(2 * DRAIN_CONNECTION).await;
+            let is_out = matches!(self.node.vitals.state(), State::Out(_));
+            if std::mem::replace(&mut was_out, is_out) && is_out {
+                self.node.vitals.sockets.shut_down();
+            }
         }
     }
 
