@@ -14,7 +14,7 @@ use mainstem_stdx::Backoff;
 use serde::{Deserialize, Serialize};
 
 /// The key of an entry is the id of its node. Like all topics with this prefix, only admins may use it.
-const TOPIC: &str = "mainstem.nodes";
+const TOPIC: &str = mainstem_access::own_names::NODES_TOPIC;
 const VERSION: Version = Version(1);
 const RETRY: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(30));
 
