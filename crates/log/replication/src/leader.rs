@@ -60,6 +60,8 @@ struct Progress {
     debt: Option<(i64, i64)>,
     /// Until when it is a burden for such a debt, and how often that time has doubled.
     barred: Option<(i64, u32)>,
+    /// True if it has been out of the ISR since it was barred. Only then is a new debt a relapse.
+    has_left: bool,
 }
 
 impl Progress {
@@ -76,7 +78,8 @@ impl Progress {
         let recent = self
             .barred
             .filter(|(until_ms, _)| now_ms - until_ms < memory_ms);
-        let doublings = recent.map_or(0, |(_, before)| BAR_DOUBLINGS_MAX.min(before + 1));
+        let relapse = u32::from(std::mem::take(&mut self.has_left));
+        let doublings = recent.map_or(0, |(_, before)| BAR_DOUBLINGS_MAX.min(before + relapse));
         self.barred = Some((now_ms + (BAR_MS << doublings), doublings));
         self.debt = None;
     }
@@ -271,6 +274,7 @@ impl Leader {
         let patience_ms = HOLD_BACK_MS_MIN.max(self.lag_ms_max / 10);
         for (id, progress) in &mut self.followers {
             let is_awaited = progress.is_joining || self.isr.counts(*id);
+            progress.has_left |= !is_awaited;
             // One that hasn't fetched in this epoch holds back everything.
             let is_owed = |(offset, _): &(i64, i64)| is_awaited && progress.end < Some(*offset);
             let new = due.map(|offset| (offset, now_ms));

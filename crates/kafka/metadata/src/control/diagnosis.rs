@@ -13,6 +13,8 @@ pub(super) struct Diagnosis(BTreeMap<i32, Signs>);
 #[derive(Debug)]
 struct Signs {
     disk: Option<Ailment>,
+    /// The tick of the first report in a row with an ailing disk.
+    ailing_since: Option<u64>,
     /// Its clock, minus the controller's.
     ahead_ms: i64,
     /// How many reports in a row had a wrong clock. A single one may have been delayed.
@@ -21,8 +23,10 @@ struct Signs {
 }
 
 impl Diagnosis {
-    pub(super) fn take(&mut self, broker: i32, report: &Report, now_ms: i64) {
-        let wrong_before = self.0.remove(&broker).map_or(0, |it| it.wrong_clocks);
+    pub(super) fn take(&mut self, broker: i32, report: &Report, now_ms: i64, tick: u64) {
+        let before = self.0.remove(&broker);
+        let wrong_before = before.as_ref().map_or(0, |it| it.wrong_clocks);
+        let since = before.and_then(|it| it.ailing_since).unwrap_or(tick);
         let ahead_ms = report.clock_ms.saturating_sub(now_ms);
         let others = self.0.values().map(|it| it.ahead_ms);
         let differing = others.filter(|it| it.abs_diff(ahead_ms) > CLOCK_ERROR_MS_MAX);
@@ -35,6 +39,7 @@ impl Diagnosis {
         };
         let signs = Signs {
             disk: report.ailment,
+            ailing_since: report.ailment.map(|_| since),
             ahead_ms,
             wrong_clocks,
             unreached: report.unreached.clone(),
@@ -48,6 +53,14 @@ impl Diagnosis {
 
     pub(super) fn disk(&self, broker: i32) -> Option<Ailment> {
         self.0.get(&broker)?.disk
+    }
+
+    pub(super) fn ailing_since(&self, broker: i32) -> Option<u64> {
+        self.0.get(&broker)?.ailing_since
+    }
+
+    pub(super) fn ailing_disks(&self) -> impl Iterator<Item = (i32, Ailment)> {
+        self.0.iter().filter_map(|(id, it)| Some((*id, it.disk?)))
     }
 
     /// The worst ailment of a broker.

@@ -121,6 +121,31 @@ fn a_follower_that_holds_back_commits_leaves_early_only_if_the_others_suffice() 
 }
 
 #[test]
+fn one_long_debt_is_no_relapse() {
+    let mut nodes = [0, 1, 2].map(|id| Node::new(id, &[], 0));
+    for node in &mut nodes {
+        node.assign(&assignment(0, 1, &[0, 1, 2]), 0);
+    }
+    let [leader, quick, slow] = &mut nodes;
+    // The controller takes this long to remove the slow one.
+    for now_ms in (0..25_000).step_by(500) {
+        leader.produce(false).unwrap();
+        leader.sync();
+        quick.copy(leader, now_ms);
+        quick.copy(leader, now_ms);
+        leader.high_watermark();
+        leader.replica.tick((&leader.ends(), &ALIVE), now_ms);
+    }
+    let mut without = assignment(0, 1, &[0, 1]);
+    without.partition_epoch += 1;
+    leader.assign(&without, 25_000);
+    slow.copy(leader, 28_000);
+    slow.copy(leader, 28_000);
+    leader.replica.tick((&leader.ends(), &ALIVE), 28_000);
+    assert!(leader.replica.waits_for(2));
+}
+
+#[test]
 fn the_high_watermark_does_not_wait_for_a_replaced_disk() {
     struct Restarted(i64);
     impl Brokers for Restarted {

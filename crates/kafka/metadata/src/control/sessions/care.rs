@@ -16,7 +16,9 @@ impl Sessions {
     pub(super) fn hear(&mut self, broker: i32, report: Option<&Report>, now_ms: i64) {
         self.has_news |= self.evidence.take(broker, report);
         match report {
-            Some(report) => self.diagnosis.take(broker, report, now_ms),
+            Some(report) => self
+                .diagnosis
+                .take(broker, report, now_ms, self.evidence.now),
             None => self.diagnosis.forget(broker),
         }
     }
@@ -49,7 +51,11 @@ impl Sessions {
         let (stored, found) = (image.ailment(broker), self.diagnosis.of(broker));
         // A new controller hasn't heard all nodes yet, so it can't confirm what they have found together.
         let is_early = found.is_none() && !self.has_heard_all();
-        if found != stored && !is_early {
+        // Disks that share their storage get slow together. New leaders would only add syncs, so the others get a session to report.
+        let is_recent = |since| self.evidence.now < since + u64::from(self.ticks.session);
+        let awaits_others = (stored, found) == (None, Some(Ailment::SlowDisk))
+            && self.diagnosis.ailing_since(broker).is_some_and(is_recent);
+        if found != stored && !is_early && !awaits_others {
             return self.mark(image, broker, found);
         }
         let released = self.release_broken(image, broker);
@@ -84,6 +90,12 @@ impl Sessions {
             self.scan.on_fault(broker);
             let mut candidates = self.candidates(image);
             candidates.ailing.insert(broker);
+            for (other, ailment) in self.diagnosis.ailing_disks() {
+                if candidates.ailing.insert(other) {
+                    self.scan.on_fault(other);
+                    records.push(ailment_record(other, Some(ailment)));
+                }
+            }
             records.extend(change_partitions(image, |it| it.relieve(&candidates)));
         }
         records

@@ -115,7 +115,7 @@ fn a_damaged_replica_leads_only_if_no_other_can() {
 #[test]
 fn an_ailment_does_not_count_under_a_controller_that_would_never_clear_it() {
     let mut cluster = Cluster::new("---");
-    for command in ["topic 123", "report 1 slow-disk", "tick 1"] {
+    for command in ["topic 123", "report 1 slow-disk", "tick 40"] {
         cluster.run(command);
     }
     cluster.image.at.epoch += 1;
@@ -155,11 +155,21 @@ fn an_ailing_leader_steps_aside_and_waits_longer_each_time() {
         topic 123 1; {WELL}; report 1 full-disk; tick 1 -> 2@1 isr=123, 1@0 isr=1
         tick 500                                        -> 2@1 isr=123, 1@0 isr=1
         report 1 well; tick 240                         -> 1@2 isr=123, 1@0 isr=1
-        report 1 slow-disk; tick 1; report 1 well       -> 2@3 isr=123, 1@0 isr=1
+        report 1 full-disk; tick 1; report 1 well       -> 2@3 isr=123, 1@0 isr=1
         tick 380                                        -> 2@3 isr=123, 1@0 isr=1
         tick 60                                         -> 1@4 isr=123, 1@0 isr=1
         tick 25600; move 0 213; elect preferred 0       -> 2@5 isr=123, 1@0 isr=1
         move 0 123; tick 240                            -> 1@6 isr=123, 1@0 isr=1"
+    ));
+}
+
+#[test]
+fn disks_that_get_slow_together_keep_their_leaders() {
+    check(&format!(
+        "
+        topic 123; {WELL}; report 1 slow-disk; tick 3            -> 1@0 isr=123
+        report 2 slow-disk; tick 1; report 3 slow-disk; tick 100 -> 1@0 isr=123
+        {WELL}; report 1 slow-disk; tick 40                      -> 2@1 isr=123"
     ));
 }
 
