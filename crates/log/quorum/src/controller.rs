@@ -236,7 +236,7 @@ impl Controller {
         };
         match self.draft.decide(&records, self.sessions.cause(), now_ms) {
             Ok(()) if must_wait => {
-                (self.draft).wait(Waiter::Request(caller, caller.respond(&response)), out)
+                (self.draft).wait(Waiter::Request(caller, caller.respond(&response)), out);
             }
             Ok(()) => out.push(caller.respond(&response)),
             Err(code) => out.push(caller.refuse(code)),

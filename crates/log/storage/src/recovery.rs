@@ -149,9 +149,9 @@ impl Log {
             damaged_at: None,
         };
         recovery.load_segments(&listing.segments)?;
-        let scanned = std::mem::take(&mut recovery.scanned);
-        let damaged_at = recovery.damaged_at;
+        let (scanned, damaged_at) = (std::mem::take(&mut recovery.scanned), recovery.damaged_at);
         let (segments, mut epochs, repair) = recovery.finish()?;
+        let cut_at = repair.as_ref().map(|it| it.at_offset);
         if repair.is_some() {
             // Otherwise the next power cut could bring back removed segments, after new batches have taken their offsets.
             disk.sync_dir(&dir)?;
@@ -191,8 +191,7 @@ impl Log {
             epochs,
             compacted_to: mode.compacted_within(log_end),
             expiry: Expiry::ALONE,
-            cut_at: (repair.as_ref().map(|it| it.at_offset))
-                .or(listing.cut.map(|(offset, _)| offset)),
+            cut_at: cut_at.or(listing.cut.map(|(offset, _)| offset)),
             damaged_at,
             truncations: Arc::default(),
             taken: Vec::new(),
@@ -343,9 +342,8 @@ impl Recovery {
         let mode = self.mode;
         self.scanned.insert(base, false);
         let (mut segment, length) = Segment::open_bare(&*self.disk, &self.dir, base, self.now_ms)?;
-        let file = segment.file();
+        let (file, mut end, mut last) = (segment.file(), base, (base, -1));
         let mut scan = HeaderScan::new(&*file, 0, length);
-        let (mut end, mut last) = (base, (base, -1));
         let bad = loop {
             let (position, what, is_whole) = match scan.next()? {
                 Found::End => break None,
@@ -370,9 +368,7 @@ impl Recovery {
                         Ok(()) => {
                             last = (header.next_offset(), header.leader_epoch);
                             self.epochs.follow(&header);
-                            if is_marker(&header) {
-                                self.scanned.insert(base, true);
-                            }
+                            *self.scanned.entry(base).or_default() |= is_marker(&header);
                             segment.make_room()?;
                             segment.note(&header, self.index_interval_bytes);
                             end = header.next_offset();

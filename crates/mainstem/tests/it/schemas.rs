@@ -177,7 +177,7 @@ async fn only_a_write_creates_the_topic_and_it_must_be_compacted() {
     let client = client(&node);
     assert!(client.subjects().await.unwrap().is_empty());
     client.register("s", Avro, "{", &[]).await.unwrap_err();
-    node.must("topic create _schemas");
+    node.must("topic create _schemas --set cleanup.policy=delete");
     let refusal = register(&client, "s", 1).await.unwrap_err().to_string();
     assert!(refusal.contains("cleanup.policy=compact"), "{refusal}");
     for subject in ["first", "second"] {
