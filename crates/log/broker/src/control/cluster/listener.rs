@@ -141,7 +141,7 @@ impl Front {
                 Purpose::Join => {}
                 _ => {
                     self.converse(voter, transport, Hello { purpose, card }, connection)
-                        .await
+                        .await;
                 }
             }
         }
@@ -163,7 +163,7 @@ impl Front {
                 (Purpose::Control, _) => {
                     _ = self
                         .answer_requests(voter, transport, connection, &mut has_session)
-                        .await
+                        .await;
                 }
                 (_, Some(checkup)) if card.cluster_id == self.dialer.card().cluster_id => {
                     answer_asks(&checkup.node, transport.stream()).await;
@@ -213,7 +213,7 @@ impl Front {
         self.introduce(card);
         let from = card.directory;
         receive(transport.stream(), |bytes| {
-            voter.tell(Input::Message { from, bytes })
+            voter.tell(Input::Message { from, bytes });
         })
         .await;
     }

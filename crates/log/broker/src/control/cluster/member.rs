@@ -125,12 +125,8 @@ impl Joined {
         };
         let thread = Some(spawn("observer", follow).map_err(ClusterError::Thread)?);
         let phase = watch::Sender::new(Phase::Starting);
-        let checkup = Checkup::new(
-            node.clone(),
-            peers.clone(),
-            voter.voter.clone(),
-            session(properties),
-        );
+        let session = session(properties);
+        let checkup = Checkup::new(node.clone(), peers.clone(), voter.voter.clone(), session);
         let _ = base.front.checkup.set(checkup.clone());
         let heartbeats = Heartbeats {
             checkup,

@@ -127,7 +127,7 @@ async fn mend_all(node: &Node, peers: &Peers, partition: &Arc<Partition>, suspec
                 return (node.partitions.reports).note_broken(partition.id(), partition.give_up());
             }
             Err(error) => {
-                tracing::error!(%topic, partition = index, %error, "this replica is damaged; still trying to mend it")
+                tracing::error!(%topic, partition = index, %error, "this replica is damaged; still trying to mend it");
             }
         }
         partition.suspect(offset);
