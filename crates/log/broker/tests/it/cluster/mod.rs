@@ -205,7 +205,9 @@ impl Nodes {
             ..CreateTopicsRequest::default()
         };
         until("the new topic", || {
-            let result = self.wire(self.live()[0]).ask(7, &request).topics.remove(0);
+            // A node that goes out closes the connection.
+            let mut response = self.wire(self.live()[0]).try_ask(7, &request)?;
+            let result = response.topics.remove(0);
             // An election can hide the outcome.
             match ErrorCode::from_code(result.error_code) {
                 ErrorCode::None | ErrorCode::TopicAlreadyExists => Some(()),
@@ -273,7 +275,7 @@ impl Nodes {
         };
         until("the quorum", || {
             self.wire(self.live()[0])
-                .ask(2, &request)
+                .try_ask(2, &request)?
                 .topics
                 .pop()?
                 .partitions
