@@ -148,6 +148,7 @@ impl History {
         {
             let value = Bytes::copy_from_slice(record.value.unwrap_or_default());
             if let Ok(MetadataRecord::Config(config)) = MetadataRecord::decode_value(value)
+                && config.resource_type == GROUP
                 && let Some(Ok(number)) = config.value.map(|value| value.parse())
             {
                 ensure!(
