@@ -333,10 +333,13 @@ impl Member {
             return;
         }
         let at = self.fold.image.at;
+        // A real node asks for megabytes. With small steps over a long distance, it would fall behind for good.
+        let is_distant = schedule.conditions.iter().any(|it| it.delay_ms > 0);
+        let max_bytes = FETCH_BYTES * if is_distant { 100 } else { 1 };
         if let Some((id, bytes)) = &self.download {
             return self
                 .observer
-                .call(&snapshot_request(*id, bytes.len()), schedule);
+                .call(&snapshot_request(*id, bytes.len(), max_bytes), schedule);
         }
         let partition = FetchPartition {
             current_leader_epoch: at.epoch,
@@ -352,7 +355,7 @@ impl Member {
                 replica_epoch: -1,
             },
             max_wait_ms: OBSERVER_WAIT_MS,
-            max_bytes: FETCH_BYTES,
+            max_bytes,
             topics: vec![FetchTopic {
                 topic_id: Uuid::METADATA_TOPIC,
                 partitions: vec![partition],
@@ -470,7 +473,7 @@ impl Member {
     }
 }
 
-fn snapshot_request(id: SnapshotId, position: usize) -> FetchSnapshotRequest {
+fn snapshot_request(id: SnapshotId, position: usize, max_bytes: i32) -> FetchSnapshotRequest {
     let partition = fetch_snapshot_request::PartitionSnapshot {
         snapshot_id: fetch_snapshot_request::SnapshotId {
             end_offset: id.end,
@@ -480,7 +483,7 @@ fn snapshot_request(id: SnapshotId, position: usize) -> FetchSnapshotRequest {
         ..Default::default()
     };
     FetchSnapshotRequest {
-        max_bytes: FETCH_BYTES,
+        max_bytes,
         topics: vec![fetch_snapshot_request::TopicSnapshot {
             name: Str::from_static(METADATA_TOPIC),
             partitions: vec![partition],

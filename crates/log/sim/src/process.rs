@@ -353,6 +353,9 @@ impl Process {
                 if is_review_due {
                     local.real.tick(&self.member.fold.image, now_ms);
                 }
+                if takes_writes && shared.is_steady && is_review_due {
+                    local.produce_plain(&mut shared.schedule)?;
+                }
                 if takes_writes && shared.schedule.happens(3) {
                     local.produce(shared)?;
                 }

@@ -143,6 +143,13 @@ impl Local {
         }
     }
 
+    pub(crate) fn produce_plain(&mut self, schedule: &mut Schedule) -> Result<(), Stop> {
+        match self.real.admit(false) {
+            Ok(epoch) => append_plain(&mut self.real.log, epoch, schedule),
+            Err(_) => Ok(()),
+        }
+    }
+
     fn delete_before(&mut self, offset: i64) -> Result<(), Stop> {
         let upto = self.real.replica.high_watermark();
         if offset.min(upto) <= self.real.log.log_start() {

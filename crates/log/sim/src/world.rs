@@ -129,6 +129,7 @@ impl World {
                 schedule,
                 history: History::new(workload),
                 has_load: true,
+                is_steady: false,
             },
             machines,
             voters: 0,
@@ -174,7 +175,9 @@ impl World {
         // Preferred leaders return, and followers that were barred are trusted again.
         self.pass(2_000)?;
         self.wait_for("stay whole", Self::is_whole)?;
+        self.shared.is_steady = true;
         self.endure_sickness()?;
+        self.shared.is_steady = false;
         self.heal()?;
         let before = self.shared.history.progress();
         self.wait_for("accept writes", |world| {

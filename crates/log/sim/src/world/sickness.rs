@@ -20,7 +20,8 @@ const SICKNESSES: [(Strike, i64, Option<Ailment>); 11] = [
     (Strike::Isolate, 5_000, None),
     (Strike::Wipe, 5_000, None),
     (Strike::Pause, 5_000, None),
-    (Strike::NarrowLink, 5_000, None),
+    // A preferred leader may return meanwhile, and it waits for the follower again.
+    (Strike::NarrowLink, 8_000, None),
     (Strike::Delay, 5_000, None),
     (Strike::ResetConnections, 2_000, None),
     (Strike::WrongClock, 2_000, Some(Ailment::WrongClock)),
