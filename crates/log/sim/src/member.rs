@@ -333,7 +333,7 @@ impl Member {
             return;
         }
         let at = self.fold.image.at;
-        // A real node asks for megabytes. With small steps over a long distance, it would fall behind for good.
+        // A real node asks for megabytes. A distant node that asks for less never catches up.
         let is_distant = schedule.conditions.iter().any(|it| it.delay_ms > 0);
         let max_bytes = FETCH_BYTES * if is_distant { 100 } else { 1 };
         if let Some((id, bytes)) = &self.download {

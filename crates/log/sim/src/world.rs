@@ -1,6 +1,7 @@
 //! The machines of one run, and its phases.
 
 mod sickness;
+mod strikes;
 mod wholeness;
 
 use std::collections::BTreeMap;
@@ -10,21 +11,20 @@ use std::sync::Arc;
 
 use mainstem_metadata::control::cluster_records;
 use mainstem_quorum::limits::{VOTERS, VOTERS_MAX};
-use mainstem_quorum::{Founding, Input, Seat, Status, Store};
+use mainstem_quorum::{Founding, Seat, Status, Store};
 use mainstem_replication::Sighting;
 use mainstem_replication::limits::LAG_MS_MAX;
 use mainstem_storage::disk::{Disk, MemDisk};
 
 use crate::coordinator::Workload;
-use crate::faults::{self, Strike};
+use crate::faults;
 use crate::history::History;
 use crate::limits::{
-    CLUSTER_ID, DATA_DIR, FAULTS_MS, HEALING_MS_MAX, MIN_ISR, NODES_MAX, PARTITIONS, REPLICAS,
-    SHORT_LAG_MS,
+    CLUSTER_ID, DATA_DIR, FAULTS_MS, HEALING_MS_MAX, MIN_ISR, NODES_MAX, PARTITIONS, SHORT_LAG_MS,
 };
-use crate::member::{Identity, Phase};
+use crate::member::Identity;
 use crate::process::Process;
-use crate::schedule::{Event, Host, Packet, Schedule, Weather, address_of};
+use crate::schedule::{Event, Host, Packet, Schedule, address_of};
 use crate::shared::Shared;
 use crate::stop::{Stop, ensure};
 
@@ -363,116 +363,6 @@ impl World {
         let down_max = [30, 600, 3_000][schedule.pick(3)];
         let delay = schedule.below(down_max);
         schedule.after(delay, host, Event::Start);
-    }
-
-    /// Half of all strikes hit the active controller.
-    fn victim(&mut self) -> Host {
-        let is_active =
-            |it: &Machine| (it.process.as_ref()).is_some_and(|it| it.quorum.is_active());
-        let (active, schedule) = (
-            self.machines.iter().position(is_active),
-            &mut self.shared.schedule,
-        );
-        let any = schedule.pick(self.machines.len());
-        active.filter(|_| schedule.happens(2)).unwrap_or(any)
-    }
-
-    fn strike_at(&mut self, host: Host, strike: Strike) {
-        let count = self.machines.len();
-        if strike == Strike::Wipe && !self.can_spare_a_disk() {
-            return;
-        }
-        let (machine, schedule) = (&mut self.machines[host], &mut self.shared.schedule);
-        schedule.note(host, format!("{strike:?}"));
-        match (strike, &mut machine.process) {
-            (Strike::Kill, _) => self.end(host, Death::Exit),
-            (Strike::PowerCut, _) => self.end(host, Death::PowerCut),
-            (Strike::PowerCutOfAll, _) => (0..count).for_each(|it| self.end(it, Death::PowerCut)),
-            (Strike::PowerCutSoon, _) if !machine.is_doomed => {
-                machine.is_doomed = true;
-                doom(&machine.disk, schedule);
-            }
-            (Strike::Wipe, _) => {
-                self.end(host, Death::PowerCut);
-                self.machines[host] = new_machine(host, &mut self.shared.schedule);
-                self.report.wipes += 1;
-            }
-            (Strike::Pause, _) => machine.paused_until_ms = schedule.now_ms + schedule.below(4_000),
-            (Strike::PoliteStop, Some(it)) if it.member.phase == Phase::Serving => {
-                it.member.phase = Phase::Stopping;
-            }
-            (Strike::HandOver, Some(process)) => {
-                let handled = process.quorum.handle(Input::HandOver, schedule.now_ms);
-                handled.expect("a hand-over can't fail");
-            }
-            (Strike::CutOneWay, _) => {
-                let peer = (host + 1 + schedule.pick(count - 1)) % count;
-                let link = [(host, peer), (peer, host)][schedule.pick(2)];
-                schedule.cuts.insert(link);
-            }
-            (Strike::Isolate, _) => {
-                let peers = (0..count).filter(|peer| *peer != host);
-                (schedule.cuts).extend(peers.flat_map(|peer| [(host, peer), (peer, host)]));
-            }
-            (Strike::FalseAlarm, _) => {
-                for peer in 0..count {
-                    schedule.send(host, peer, Packet::PeerClosed(machine.identity.directory));
-                }
-            }
-            (Strike::ResetConnections, Some(it)) => it.member.reset_connections(schedule),
-            (
-                Strike::SlowDisk
-                | Strike::FillDisk
-                | Strike::NarrowLink
-                | Strike::Delay
-                | Strike::WrongClock,
-                _,
-            ) => self.afflict(host, strike),
-            (Strike::MendLinks, _) => (schedule.cuts, schedule.conditions) = Default::default(),
-            (Strike::ChangeWeather, _) => schedule.weather = faults::weather(schedule),
-            (
-                Strike::PowerCutSoon
-                | Strike::PoliteStop
-                | Strike::HandOver
-                | Strike::ResetConnections
-                | Strike::Damage,
-                _,
-            ) => {}
-        }
-    }
-
-    /// Starts or cancels a move, in a cluster that has a node to spare.
-    fn reassign(&mut self) -> Result<(), Stop> {
-        let count = self.machines.len();
-        if count <= REPLICAS {
-            return Ok(());
-        }
-        let request = faults::reassignment(count, &mut self.shared.schedule);
-        self.ask_controller(request)
-    }
-
-    fn ask_controller(&mut self, request: Input) -> Result<(), Stop> {
-        let mut processes = self
-            .machines
-            .iter_mut()
-            .filter_map(|it| it.process.as_mut());
-        let Some(active) = processes.find(|it| it.quorum.is_active()) else {
-            return Ok(());
-        };
-        let handled = active.quorum.handle(request, self.shared.schedule.now_ms);
-        handled.map_err(Stop::violation)
-    }
-
-    fn calm(&mut self) {
-        self.has_faults = false;
-        self.shared.schedule.note(0, "the faults end");
-        self.strike_at(0, Strike::MendLinks);
-        self.shared.schedule.weather = Weather::default();
-        for host in 0..self.machines.len() {
-            if self.machines[host].is_doomed {
-                self.end(host, Death::PowerCut);
-            }
-        }
     }
 }
 
