@@ -279,7 +279,7 @@ impl Hosts {
         }))
     }
 
-    /// The origin of a URL, if it may be used. The rest could hide a second URL behind a comma.
+    /// The origin of a URL, if it may be used. The rest could hide a second URL after a comma.
     fn admit(&self, url: &str) -> Option<String> {
         let url = Url::parse(url).ok()?;
         let host = url.host_str()?.trim_matches(['[', ']']);
