@@ -2,6 +2,7 @@
 //!
 //! Changes go to the controller, and are repeated if it moves. If a broker rejects one, the error has the broker's message.
 
+use futures::future::BoxFuture;
 use mainstem_access::own_names;
 use mainstem_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use mainstem_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -124,44 +125,46 @@ impl NewTopic {
 
 impl Cluster {
     /// Makes a topic.
-    pub async fn create_topic(
-        &self,
-        topic: &NewTopic,
+    pub fn create_topic<'a>(
+        &'a self,
+        topic: &'a NewTopic,
         validate_only: bool,
-    ) -> Result<(), ClientError> {
-        let configs = topic
-            .configs
-            .iter()
-            .map(|(name, value)| CreatableTopicConfig {
-                name: Str::from(name),
-                value: Some(Str::from(value)),
+    ) -> BoxFuture<'a, Result<(), ClientError>> {
+        Box::pin(async move {
+            let configs = topic
+                .configs
+                .iter()
+                .map(|(name, value)| CreatableTopicConfig {
+                    name: Str::from(name),
+                    value: Some(Str::from(value)),
+                });
+            let wanted = CreatableTopic {
+                name: Str::from(&topic.name),
+                num_partitions: topic.partitions.unwrap_or(-1),
+                replication_factor: topic.replication_factor.unwrap_or(-1),
+                configs: configs.collect(),
+                ..CreatableTopic::default()
+            };
+            let request = CreateTopicsRequest {
+                topics: vec![wanted],
+                timeout_ms: 30_000,
+                validate_only,
+            };
+            let asked = self.ask_controller(request, |response| {
+                response.topics.first().map_or(0, |one| one.error_code)
             });
-        let wanted = CreatableTopic {
-            name: Str::from(&topic.name),
-            num_partitions: topic.partitions.unwrap_or(-1),
-            replication_factor: topic.replication_factor.unwrap_or(-1),
-            configs: configs.collect(),
-            ..CreatableTopic::default()
-        };
-        let request = CreateTopicsRequest {
-            topics: vec![wanted],
-            timeout_ms: 30_000,
-            validate_only,
-        };
-        let asked = self.ask_controller(request, |response| {
-            response.topics.first().map_or(0, |one| one.error_code)
-        });
-        let (response, is_repeated) = asked.await?;
-        let what = format!("topic {}", topic.name);
-        let exists = ErrorCode::TopicAlreadyExists;
-        match response.topics.first() {
-            Some(result) if is_repeated && result.error_code == exists.code() => {
-                let message = "it exists; an attempt that was interrupted may have created it";
-                Err(ClientError::refused(what, exists, Some(message)))
+            let (response, is_repeated) = asked.await?;
+            let what = format!("topic {}", topic.name);
+            let exists = ErrorCode::TopicAlreadyExists;
+            match response.topics.first() {
+                Some(result) if is_repeated && result.error_code == exists.code() => {
+                    let message = "it exists; an attempt that was interrupted may have created it";
+                    Err(ClientError::refused(what, exists, Some(message)))
+                }
+                Some(result) => check(&what, result.error_code, result.error_message.as_ref()),
+                None => Ok(()),
             }
-            Some(result) => check(&what, result.error_code, result.error_message.as_ref()),
-            None => Ok(()),
-        }
+        })
     }
 
     /// Creates a topic unless it exists. Returns true if it is new.

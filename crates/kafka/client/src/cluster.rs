@@ -21,6 +21,7 @@ use crate::limits::AUTO_CREATION;
 use crate::pauses::Pauses;
 use crate::pool::{Connections, Lane};
 use crate::{ClientError, ClusterOptions, Security};
+use futures::future::BoxFuture;
 use metadata::{Metadata, partition_of};
 
 #[derive(Debug)]
@@ -199,16 +200,18 @@ impl Cluster {
     }
 
     /// Asks for metadata of the named topics, or of all. With `create`, the broker may create those that don't exist.
-    pub(crate) async fn refresh(
+    pub(crate) fn refresh(
         &self,
         topics: Option<Vec<Str>>,
         create: bool,
-    ) -> Result<MetadataResponse, ClientError> {
-        let request = metadata_request(topics.as_deref(), create);
-        let mut response = self.ask_any(request).await?;
-        self.metadata()
-            .take(&mut response, topics.is_none(), Instant::now());
-        Ok(response)
+    ) -> BoxFuture<'_, Result<MetadataResponse, ClientError>> {
+        Box::pin(async move {
+            let request = metadata_request(topics.as_deref(), create);
+            let mut response = self.ask_any(request).await?;
+            self.metadata()
+                .take(&mut response, topics.is_none(), Instant::now());
+            Ok(response)
+        })
     }
 
     /// The metadata of a topic, if it is known and fresh.

@@ -18,7 +18,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use mainstem_protocol::frame::{decode_response_header, encode_request};
 use mainstem_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
-use mainstem_protocol::{ApiKey, Chunk, DecodeError, Decoder, ErrorCode, Message, Request, Str};
+use mainstem_protocol::{
+    ApiKey, Chunk, Chunks, DecodeError, Decoder, ErrorCode, Message, Request, Str,
+};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
@@ -218,6 +220,17 @@ impl Connection {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let encoded = encode_request(version, id, Some(self.client_id.clone()), request)
             .map_err(|cause| ClientError::Encode { api, cause })?;
+        self.queue_encoded((api, id), encoded, within, reply).await
+    }
+
+    /// Not generic, so that it isn't compiled once for each API.
+    async fn queue_encoded(
+        &self,
+        (api, id): (ApiKey, i32),
+        encoded: Chunks,
+        within: Duration,
+        reply: Reply,
+    ) -> Result<(), ClientError> {
         let chunks = encoded.as_slice().iter();
         let chunks = chunks.map(|chunk| match chunk {
             Chunk::Memory(bytes) => bytes.clone(),

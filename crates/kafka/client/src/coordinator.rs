@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use mainstem_protocol::messages::FindCoordinatorRequest;
 use mainstem_protocol::{ErrorCode, Request, Str};
 use mainstem_stdx::lock;
@@ -84,21 +85,23 @@ impl Coordinator {
         }
     }
 
-    async fn find(&self) -> Result<String, ClientError> {
-        let request = FindCoordinatorRequest {
-            key: self.key.clone(),
-            key_type: self.key_type as i8,
-            ..FindCoordinatorRequest::default()
-        };
-        let found = self.cluster.ask_any(request).await?;
-        match ErrorCode::from_code(found.error_code) {
-            ErrorCode::None => Ok(format!("{}:{}", found.host, found.port)),
-            code => {
-                self.cluster.doubt();
-                let message = found.error_message.as_deref();
-                Err(ClientError::refused(self.name(), code, message))
+    fn find(&self) -> BoxFuture<'_, Result<String, ClientError>> {
+        Box::pin(async move {
+            let request = FindCoordinatorRequest {
+                key: self.key.clone(),
+                key_type: self.key_type as i8,
+                ..FindCoordinatorRequest::default()
+            };
+            let found = self.cluster.ask_any(request).await?;
+            match ErrorCode::from_code(found.error_code) {
+                ErrorCode::None => Ok(format!("{}:{}", found.host, found.port)),
+                code => {
+                    self.cluster.doubt();
+                    let message = found.error_message.as_deref();
+                    Err(ClientError::refused(self.name(), code, message))
+                }
             }
-        }
+        })
     }
 
     /// Finds the coordinator again for the next request.

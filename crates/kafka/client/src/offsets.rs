@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use futures::future::BoxFuture;
 use mainstem_protocol::messages::delete_records_request::{
     DeleteRecordsPartition, DeleteRecordsTopic,
 };
@@ -28,6 +29,11 @@ pub enum OffsetSpec {
     Time(i64),
 }
 
+/// A topic and a partition.
+type Place = (Str, i32);
+/// A place with an offset and its time.
+type Listed = (Place, i64, i64);
+
 impl Cluster {
     /// An offset of a partition with its timestamp (-1 when not asked by time); `None` when nothing is as late as that.
     pub async fn offset(
@@ -50,28 +56,30 @@ impl Cluster {
     }
 
     /// Offsets of many partitions, with one request to each leader; those where nothing is as late as asked are left out.
-    pub async fn offsets(
-        &self,
-        places: &[(Str, i32)],
+    pub fn offsets<'a>(
+        &'a self,
+        places: &'a [Place],
         spec: OffsetSpec,
-    ) -> Result<BTreeMap<(Str, i32), i64>, ClientError> {
-        let attempt = || async {
-            let mut by_leader: BTreeMap<i32, Vec<(Str, i32)>> = BTreeMap::new();
-            for (topic, partition) in places {
-                let leader = self.leader(topic, *partition).await?;
-                let of_leader = by_leader.entry(leader).or_default();
-                of_leader.push((topic.clone(), *partition));
-            }
-            let mut offsets = BTreeMap::new();
-            for (leader, mut wanted) in by_leader {
-                wanted.sort();
-                let found = self.list_offsets(leader, &wanted, spec).await?;
-                let found = found.into_iter().filter(|(_, offset, _)| *offset >= 0);
-                offsets.extend(found.map(|(place, offset, _)| (place, offset)));
-            }
-            Ok(offsets)
-        };
-        retry(self.deadline(), attempt).await
+    ) -> BoxFuture<'a, Result<BTreeMap<Place, i64>, ClientError>> {
+        Box::pin(async move {
+            let attempt = || async {
+                let mut by_leader: BTreeMap<i32, Vec<(Str, i32)>> = BTreeMap::new();
+                for (topic, partition) in places {
+                    let leader = self.leader(topic, *partition).await?;
+                    let of_leader = by_leader.entry(leader).or_default();
+                    of_leader.push((topic.clone(), *partition));
+                }
+                let mut offsets = BTreeMap::new();
+                for (leader, mut wanted) in by_leader {
+                    wanted.sort();
+                    let found = self.list_offsets(leader, &wanted, spec).await?;
+                    let found = found.into_iter().filter(|(_, offset, _)| *offset >= 0);
+                    offsets.extend(found.map(|(place, offset, _)| (place, offset)));
+                }
+                Ok(offsets)
+            };
+            retry(self.deadline(), attempt).await
+        })
     }
 
     /// Offsets of all partitions of these topics, without retries. Partitions that fail are left out. Fails only if no leader responds.
@@ -140,32 +148,34 @@ impl Cluster {
     }
 
     /// One ListOffsets request; `places` stand in the order of their topics. Offset -1 where there is none.
-    async fn list_offsets(
-        &self,
+    fn list_offsets<'a>(
+        &'a self,
         leader: i32,
-        places: &[(Str, i32)],
+        places: &'a [Place],
         spec: OffsetSpec,
-    ) -> Result<Vec<((Str, i32), i64, i64)>, ClientError> {
-        let forget = |_: &ClientError| places.iter().for_each(|(topic, _)| self.forget(topic));
-        let mut request = request(places, spec);
-        for topic in &mut request.topics {
-            for wanted in &mut topic.partitions {
-                wanted.current_leader_epoch =
-                    self.leader_epoch(&topic.name, wanted.partition_index);
+    ) -> BoxFuture<'a, Result<Vec<Listed>, ClientError>> {
+        Box::pin(async move {
+            let forget = |_: &ClientError| places.iter().for_each(|(topic, _)| self.forget(topic));
+            let mut request = request(places, spec);
+            for topic in &mut request.topics {
+                for wanted in &mut topic.partitions {
+                    wanted.current_leader_epoch =
+                        self.leader_epoch(&topic.name, wanted.partition_index);
+                }
             }
-        }
-        let response = self.ask_broker(leader, request).await.inspect_err(forget)?;
-        let mut offsets = Vec::with_capacity(places.len());
-        for topic in response.topics {
-            let name = topic.name.detached();
-            for found in topic.partitions {
-                let what = format!("{name}-{}", found.partition_index);
-                check(&what, found.error_code, None).inspect_err(forget)?;
-                let place = (name.clone(), found.partition_index);
-                offsets.push((place, found.offset, found.timestamp));
+            let response = self.ask_broker(leader, request).await.inspect_err(forget)?;
+            let mut offsets = Vec::with_capacity(places.len());
+            for topic in response.topics {
+                let name = topic.name.detached();
+                for found in topic.partitions {
+                    let what = format!("{name}-{}", found.partition_index);
+                    check(&what, found.error_code, None).inspect_err(forget)?;
+                    let place = (name.clone(), found.partition_index);
+                    offsets.push((place, found.offset, found.timestamp));
+                }
             }
-        }
-        Ok(offsets)
+            Ok(offsets)
+        })
     }
 }
 

@@ -8,6 +8,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
+use futures::future::BoxFuture;
 use mainstem_stdx::lock;
 use tokio::runtime::Handle;
 
@@ -74,36 +75,41 @@ impl Connections {
     }
 
     /// The connection to an address, opened if necessary. If the caller stops waiting, the next one gets what was opened for it.
-    pub(crate) async fn to(&self, address: &str) -> Result<Connection, ClientError> {
-        let address: Arc<str> = address.into();
-        let slot = {
-            let mut slots = lock(&self.slots);
-            slots.entry(address.clone()).or_default().clone()
-        };
-        let began = Instant::now();
-        let mut slot = slot.lock_owned().await;
-        let connection = slot.connection.as_ref();
-        if let Some(connection) = connection.filter(|connection| connection.is_usable()) {
-            return Ok(connection.clone());
-        }
-        // If this caller waited for an attempt that failed, it doesn't wait for another one. Otherwise many callers would wait in turn.
-        if let Some((_, error)) = slot.failed.as_ref().filter(|(at, _)| *at >= began) {
-            return Err(error.clone());
-        }
-        // The socket belongs to the cluster's runtime, whichever runtime the caller uses.
-        let (to, options) = (address.clone(), self.options.clone());
-        let opened = self.runtime.spawn(async move {
-            let opened = Connection::open(to, &options).await;
-            match &opened {
-                Ok(connection) => slot.connection = Some(connection.clone()),
-                Err(error) => slot.failed = Some((Instant::now(), error.clone())),
+    pub(crate) fn to<'a>(
+        &'a self,
+        address: &'a str,
+    ) -> BoxFuture<'a, Result<Connection, ClientError>> {
+        Box::pin(async move {
+            let address: Arc<str> = address.into();
+            let slot = {
+                let mut slots = lock(&self.slots);
+                slots.entry(address.clone()).or_default().clone()
+            };
+            let began = Instant::now();
+            let mut slot = slot.lock_owned().await;
+            let connection = slot.connection.as_ref();
+            if let Some(connection) = connection.filter(|connection| connection.is_usable()) {
+                return Ok(connection.clone());
             }
-            opened
-        });
-        opened.await.unwrap_or_else(|_| {
-            Err(ClientError::Connect {
-                address: address.to_string(),
-                cause: "the runtime of the cluster has ended".to_owned(),
+            // If this caller waited for an attempt that failed, it doesn't wait for another one. Otherwise many callers would wait in turn.
+            if let Some((_, error)) = slot.failed.as_ref().filter(|(at, _)| *at >= began) {
+                return Err(error.clone());
+            }
+            // The socket belongs to the cluster's runtime, whichever runtime the caller uses.
+            let (to, options) = (address.clone(), self.options.clone());
+            let opened = self.runtime.spawn(async move {
+                let opened = Connection::open(to, &options).await;
+                match &opened {
+                    Ok(connection) => slot.connection = Some(connection.clone()),
+                    Err(error) => slot.failed = Some((Instant::now(), error.clone())),
+                }
+                opened
+            });
+            opened.await.unwrap_or_else(|_| {
+                Err(ClientError::Connect {
+                    address: address.to_string(),
+                    cause: "the runtime of the cluster has ended".to_owned(),
+                })
             })
         })
     }

@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
 use arc_swap::ArcSwap;
+use futures::future::BoxFuture;
 use mainstem_stdx::lock;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
@@ -135,34 +136,36 @@ impl TlsAcceptor {
     }
 
     /// Runs the handshake within its deadline. Call this in the connection's own task, not in the loop that accepts connections.
-    pub async fn accept(&self, stream: TcpStream) -> Result<Accepted, HandshakeError> {
-        let loaded = self.shared.loaded.load_full();
-        let config = match self.port {
-            Port::Kafka => &loaded.config,
-            Port::Http => &loaded.http_config,
-            Port::HttpWithCertificates => &loaded.http_config_with_certificates,
-        };
-        // The future is large. Without the box, every connection's task would keep room for it.
-        let handshake = Box::pin(self.handshakes.run(config.clone(), stream));
-        let stream = tokio::time::timeout(self.deadline, handshake).await;
-        let stream = stream.map_err(|_| HandshakeError::TimedOut)??;
-        let (_, session) = stream.get_ref();
-        let now = SystemTime::now();
-        let peer = session.peer_certificates();
-        let mut peer = peer
-            .map(|chain| Peer::new(chain, loaded.generation, now))
-            .transpose()?;
-        if let Some(peer) = &mut peer
-            && session.handshake_kind() == Some(HandshakeKind::Resumed)
-        {
-            // A resumed session skips the check of the certificate, which may have expired meanwhile.
-            peer.verify(&self.shared.loaded.load(), now)?;
-        }
-        let server_name = session.server_name().map(str::to_owned);
-        Ok(Accepted {
-            stream,
-            peer,
-            server_name,
+    pub fn accept(&self, stream: TcpStream) -> BoxFuture<'_, Result<Accepted, HandshakeError>> {
+        Box::pin(async move {
+            let loaded = self.shared.loaded.load_full();
+            let config = match self.port {
+                Port::Kafka => &loaded.config,
+                Port::Http => &loaded.http_config,
+                Port::HttpWithCertificates => &loaded.http_config_with_certificates,
+            };
+            // The future is large. Without the box, every connection's task would keep room for it.
+            let handshake = Box::pin(self.handshakes.run(config.clone(), stream));
+            let stream = tokio::time::timeout(self.deadline, handshake).await;
+            let stream = stream.map_err(|_| HandshakeError::TimedOut)??;
+            let (_, session) = stream.get_ref();
+            let now = SystemTime::now();
+            let peer = session.peer_certificates();
+            let mut peer = peer
+                .map(|chain| Peer::new(chain, loaded.generation, now))
+                .transpose()?;
+            if let Some(peer) = &mut peer
+                && session.handshake_kind() == Some(HandshakeKind::Resumed)
+            {
+                // A resumed session skips the check of the certificate, which may have expired meanwhile.
+                peer.verify(&self.shared.loaded.load(), now)?;
+            }
+            let server_name = session.server_name().map(str::to_owned);
+            Ok(Accepted {
+                stream,
+                peer,
+                server_name,
+            })
         })
     }
 

@@ -6,6 +6,7 @@ use std::task::Poll;
 use axum::http::header::AUTHORIZATION;
 use axum::http::{HeaderMap, HeaderValue, Method};
 use base64::prelude::{BASE64_STANDARD, Engine};
+use futures::future::BoxFuture;
 use mainstem_access::Surface;
 use mainstem_stdx::Secret;
 use tokio::net::TcpStream;
@@ -33,14 +34,17 @@ impl Guest {
     }
 
     /// Runs the TLS handshake.
-    pub async fn encrypt(&self, stream: TcpStream) -> io::Result<Box<dyn Stream>> {
-        let tls = self.connection.gate.tls.clone();
-        let tls = tls.ok_or(io::ErrorKind::Unsupported)?;
-        let stream = transport::open(stream, tls, self.connection.clone(), self.surface).await?;
-        match self.connection.peer().is_encrypted {
-            true => Ok(stream),
-            false => Err(io::ErrorKind::InvalidData.into()),
-        }
+    pub fn encrypt(&self, stream: TcpStream) -> BoxFuture<'_, io::Result<Box<dyn Stream>>> {
+        Box::pin(async move {
+            let tls = self.connection.gate.tls.clone();
+            let tls = tls.ok_or(io::ErrorKind::Unsupported)?;
+            let stream =
+                transport::open(stream, tls, self.connection.clone(), self.surface).await?;
+            match self.connection.peer().is_encrypted {
+                true => Ok(stream),
+                false => Err(io::ErrorKind::InvalidData.into()),
+            }
+        })
     }
 
     /// True if the traffic is encrypted, or never leaves this machine.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use axum::http::StatusCode;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64_URL, Engine};
+use futures::future::BoxFuture;
 use mainstem_access::{Login, Principal};
 use mainstem_security::sasl::{equal_secrets, fingerprint};
 use mainstem_stdx::Secret;
@@ -133,10 +134,12 @@ impl SignOn {
     }
 
     /// Calls the provider, so that the log shows a wrong issuer before anyone logs in.
-    pub async fn prepare(self: Arc<Self>) {
-        if let Err(error) = self.endpoints().await {
-            tracing::warn!(%error, "single sign-on doesn't work yet; the next login tries again");
-        }
+    pub fn prepare(self: Arc<Self>) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            if let Err(error) = self.endpoints().await {
+                tracing::warn!(%error, "single sign-on doesn't work yet; the next login tries again");
+            }
+        })
     }
 
     /// The provider's login page. `origin` is the console's, such as `https://kafka.example.com:8080`.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use futures::future::BoxFuture;
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::{AlgorithmFamily, Validation};
 use reqwest::Url;
@@ -82,18 +83,20 @@ impl Verifier {
     }
 
     /// Checks a token. This waits for the provider if the token's key is unknown or old.
-    pub async fn verify(&self, token: &str) -> Result<Bearer, TokenError> {
-        let claims = self.claims(token).await?;
-        let expiry = Duration::try_from_secs_f64(claims["exp"].as_f64().unwrap_or_default());
-        let end = (expiry.unwrap_or_default()).saturating_add(self.rules.clock_skew);
-        let left = end.saturating_sub(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default());
-        // On the Kafka port, a lifetime of 0 ms means that the session never ends.
-        if left.as_millis() == 0 {
-            return Err(TokenError::Expired);
-        }
-        Ok(Bearer {
-            user: user_in(&claims, &self.rules.user_claim)?.to_owned(),
-            lifetime: left.min(TOKEN_LIFETIME_MAX),
+    pub fn verify<'a>(&'a self, token: &'a str) -> BoxFuture<'a, Result<Bearer, TokenError>> {
+        Box::pin(async move {
+            let claims = self.claims(token).await?;
+            let expiry = Duration::try_from_secs_f64(claims["exp"].as_f64().unwrap_or_default());
+            let end = (expiry.unwrap_or_default()).saturating_add(self.rules.clock_skew);
+            let left = end.saturating_sub(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default());
+            // On the Kafka port, a lifetime of 0 ms means that the session never ends.
+            if left.as_millis() == 0 {
+                return Err(TokenError::Expired);
+            }
+            Ok(Bearer {
+                user: user_in(&claims, &self.rules.user_claim)?.to_owned(),
+                lifetime: left.min(TOKEN_LIFETIME_MAX),
+            })
         })
     }
 

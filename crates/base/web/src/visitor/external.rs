@@ -2,6 +2,7 @@
 
 use axum::http::header::HOST;
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
+use futures::future::BoxFuture;
 use mainstem_access::{Principal, Rights};
 use mainstem_security::sasl::random_token;
 use tokio::time::Instant;
@@ -65,30 +66,32 @@ impl Visitor {
         Ok((rights, session))
     }
 
-    pub(super) async fn check_external(
-        &self,
-        logins: &Logins,
-        verifier: &Verifier,
-        token: &str,
-    ) -> Result<Proof, ApiError> {
-        let error = match verifier.verify(token).await {
-            Ok(bearer) => {
-                let principal = Principal::user(&bearer.user);
-                if logins.external.is_first_use(token, self.peer.address) {
-                    self.note_login(&principal, BEARER);
+    pub(super) fn check_external<'a>(
+        &'a self,
+        logins: &'a Logins,
+        verifier: &'a Verifier,
+        token: &'a str,
+    ) -> BoxFuture<'a, Result<Proof, ApiError>> {
+        Box::pin(async move {
+            let error = match verifier.verify(token).await {
+                Ok(bearer) => {
+                    let principal = Principal::user(&bearer.user);
+                    if logins.external.is_first_use(token, self.peer.address) {
+                        self.note_login(&principal, BEARER);
+                    }
+                    return Ok(Proof::External(principal, Instant::now() + bearer.lifetime));
                 }
-                return Ok(Proof::External(principal, Instant::now() + bearer.lifetime));
-            }
-            Err(error) => error,
-        };
-        let claimed = Principal::anonymous();
-        logins.fail(claimed, BEARER, self.peer, self.surface).await;
-        let status = match error {
-            TokenError::Unavailable(_) => StatusCode::SERVICE_UNAVAILABLE,
-            _ => StatusCode::UNAUTHORIZED,
-        };
-        let message = format!("The login failed: {error}.");
-        Err(ApiError::with_status(status, message))
+                Err(error) => error,
+            };
+            let claimed = Principal::anonymous();
+            logins.fail(claimed, BEARER, self.peer, self.surface).await;
+            let status = match error {
+                TokenError::Unavailable(_) => StatusCode::SERVICE_UNAVAILABLE,
+                _ => StatusCode::UNAUTHORIZED,
+            };
+            let message = format!("The login failed: {error}.");
+            Err(ApiError::with_status(status, message))
+        })
     }
 
     /// The guard has checked that `Host` names this server.

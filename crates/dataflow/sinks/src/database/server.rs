@@ -5,6 +5,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use pgwire_replication::tls::rustls::maybe_upgrade_to_tls;
 use pgwire_replication::{SslMode, TlsConfig};
 use socket2::{SockRef, TcpKeepalive};
@@ -108,26 +109,28 @@ impl PostgresServer {
         }
     }
 
-    pub(super) async fn connect(&self) -> Result<Client, SinkError> {
-        let (Some(tls), [Host::Tcp(host), ..]) = (&self.tls, self.config.get_hosts()) else {
-            return Ok(spawn(self.config.connect(NoTls).await?));
-        };
-        let port = self
-            .config
-            .get_ports()
-            .first()
-            .copied()
-            .unwrap_or(DEFAULT_PORT);
-        let socket = self.open(host, port).await.map_err(|cause| {
-            let address = format!("{host}:{port}");
-            SinkError::Unreachable {
-                system: SYSTEM,
-                address,
-                cause,
-            }
-        })?;
-        let socket = maybe_upgrade_to_tls(socket, tls, host).await?;
-        Ok(spawn(self.config.connect_raw(socket, NoTls).await?))
+    pub(super) fn connect(&self) -> BoxFuture<'_, Result<Client, SinkError>> {
+        Box::pin(async move {
+            let (Some(tls), [Host::Tcp(host), ..]) = (&self.tls, self.config.get_hosts()) else {
+                return Ok(spawn(self.config.connect(NoTls).await?));
+            };
+            let port = self
+                .config
+                .get_ports()
+                .first()
+                .copied()
+                .unwrap_or(DEFAULT_PORT);
+            let socket = self.open(host, port).await.map_err(|cause| {
+                let address = format!("{host}:{port}");
+                SinkError::Unreachable {
+                    system: SYSTEM,
+                    address,
+                    cause,
+                }
+            })?;
+            let socket = maybe_upgrade_to_tls(socket, tls, host).await?;
+            Ok(spawn(self.config.connect_raw(socket, NoTls).await?))
+        })
     }
 
     /// Opens a socket as the driver would. The driver itself can't start our TLS.

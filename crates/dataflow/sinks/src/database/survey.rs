@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use futures::future::BoxFuture;
+
 use super::Driver;
 use super::mysql::Mysql;
 use super::mysql::server::MysqlServer;
@@ -16,12 +18,12 @@ use crate::SinkError;
 pub struct Survey(Option<Box<dyn Driver>>);
 
 impl Survey {
-    pub async fn postgres(server: &PostgresServer) -> Result<Self, SinkError> {
-        Ok(Self(Some(Box::new(Postgres::connect(server).await?))))
+    pub fn postgres(server: &PostgresServer) -> BoxFuture<'_, Result<Self, SinkError>> {
+        Box::pin(async move { Ok(Self(Some(Box::new(Postgres::connect(server).await?)))) })
     }
 
-    pub async fn mysql(server: &MysqlServer) -> Result<Self, SinkError> {
-        Ok(Self(Some(Box::new(Mysql::connect(server).await?))))
+    pub fn mysql(server: &MysqlServer) -> BoxFuture<'_, Result<Self, SinkError>> {
+        Box::pin(async move { Ok(Self(Some(Box::new(Mysql::connect(server).await?)))) })
     }
 
     pub fn sqlite(file: &Path) -> Result<Self, SinkError> {
@@ -32,17 +34,25 @@ impl Survey {
     }
 
     /// Fails if the table or a column is missing, and a writer with these permits couldn't add it.
-    pub async fn check(&mut self, table: &mut Table, permits: Permits) -> Result<(), SinkError> {
-        if let Some(driver) = &mut self.0 {
-            table.found = driver.columns(table).await?.into();
-        }
-        match table.check_columns() {
-            Ok(()) if table.found.is_empty() && !permits.may_create => Err(SinkError::NoTable {
-                table: table.name.clone(),
-            }),
-            Err(SinkError::NoColumn { .. }) if permits.may_add_columns => Ok(()),
-            checked => checked,
-        }
+    pub fn check<'a>(
+        &'a mut self,
+        table: &'a mut Table,
+        permits: Permits,
+    ) -> BoxFuture<'a, Result<(), SinkError>> {
+        Box::pin(async move {
+            if let Some(driver) = &mut self.0 {
+                table.found = driver.columns(table).await?.into();
+            }
+            match table.check_columns() {
+                Ok(()) if table.found.is_empty() && !permits.may_create => {
+                    Err(SinkError::NoTable {
+                        table: table.name.clone(),
+                    })
+                }
+                Err(SinkError::NoColumn { .. }) if permits.may_add_columns => Ok(()),
+                checked => checked,
+            }
+        })
     }
 
     /// A new table gets the columns of its first rows. Fails if `later` needs others. Call [`Self::check`] for `all` first.

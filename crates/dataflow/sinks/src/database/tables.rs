@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use mainstem_plugin::{Partition, Position};
 
 use super::claims::Claims;
@@ -55,16 +56,25 @@ pub struct Database {
 }
 
 impl Database {
-    pub async fn postgres(server: &PostgresServer, connector: &str) -> Result<Self, SinkError> {
-        Self::postgres_for(server, Owner::Connector(connector)).await
+    pub fn postgres<'a>(
+        server: &'a PostgresServer,
+        connector: &'a str,
+    ) -> BoxFuture<'a, Result<Self, SinkError>> {
+        Box::pin(async move { Self::postgres_for(server, Owner::Connector(connector)).await })
     }
 
-    pub async fn mysql(server: &MysqlServer, connector: &str) -> Result<Self, SinkError> {
-        Self::mysql_for(server, Owner::Connector(connector)).await
+    pub fn mysql<'a>(
+        server: &'a MysqlServer,
+        connector: &'a str,
+    ) -> BoxFuture<'a, Result<Self, SinkError>> {
+        Box::pin(async move { Self::mysql_for(server, Owner::Connector(connector)).await })
     }
 
-    pub async fn sqlite(file: &Path, connector: &str) -> Result<Self, SinkError> {
-        Self::sqlite_for(file, Owner::Connector(connector)).await
+    pub fn sqlite<'a>(
+        file: &'a Path,
+        connector: &'a str,
+    ) -> BoxFuture<'a, Result<Self, SinkError>> {
+        Box::pin(async move { Self::sqlite_for(file, Owner::Connector(connector)).await })
     }
 
     pub(crate) async fn postgres_for(
@@ -103,14 +113,16 @@ impl Database {
     }
 
     /// Takes partitions over from any other task, and returns the positions that are stored for them.
-    pub async fn claim(
-        &mut self,
-        partitions: &[Arc<Partition>],
-    ) -> Result<Vec<Position>, SinkError> {
-        match &mut self.claim {
-            Claim::Connector(claims) => claims.claim(&mut *self.driver, partitions).await,
-            Claim::Job(claim) => claim.claim(&mut *self.driver, partitions).await,
-        }
+    pub fn claim<'a>(
+        &'a mut self,
+        partitions: &'a [Arc<Partition>],
+    ) -> BoxFuture<'a, Result<Vec<Position>, SinkError>> {
+        Box::pin(async move {
+            match &mut self.claim {
+                Claim::Connector(claims) => claims.claim(&mut *self.driver, partitions).await,
+                Claim::Job(claim) => claim.claim(&mut *self.driver, partitions).await,
+            }
+        })
     }
 
     /// See [`JobClaim::has_other_copy`].
@@ -156,64 +168,70 @@ impl Database {
     }
 
     /// Creates and widens the tables that the changes need. Refuses the changes that still lack a column.
-    pub async fn prepare(
-        &mut self,
-        tables: &mut [Table],
-        changes: &[Change<'_>],
+    pub fn prepare<'a>(
+        &'a mut self,
+        tables: &'a mut [Table],
+        changes: &'a [Change<'a>],
         permits: Permits,
-    ) -> Result<(), SinkError> {
-        if self.known.len() > TABLES_MAX {
-            self.known.clear();
-        }
-        let mut is_written = vec![None; tables.len()];
-        for change in changes {
-            *is_written[change.table].get_or_insert(false) |= change.action.has_row();
-        }
-        for (table, is_written) in tables.iter_mut().zip(is_written) {
-            if let Some(is_written) = is_written {
-                self.fit(table, is_written, permits).await?;
+    ) -> BoxFuture<'a, Result<(), SinkError>> {
+        Box::pin(async move {
+            if self.known.len() > TABLES_MAX {
+                self.known.clear();
             }
-        }
-        let mut problems = Vec::new();
-        for table in tables {
-            // Later rows may have created or widened the table.
-            table.found = self.known.get(&table.name).cloned().unwrap_or_default();
-            problems.push(table.check_columns().err());
-        }
-        let refused = changes.iter().enumerate().filter_map(|(row, change)| {
-            Some(RefusedRow::new(row, problems[change.table].as_ref()?))
-        });
-        SinkError::refuse(refused.collect())
+            let mut is_written = vec![None; tables.len()];
+            for change in changes {
+                *is_written[change.table].get_or_insert(false) |= change.action.has_row();
+            }
+            for (table, is_written) in tables.iter_mut().zip(is_written) {
+                if let Some(is_written) = is_written {
+                    self.fit(table, is_written, permits).await?;
+                }
+            }
+            let mut problems = Vec::new();
+            for table in tables {
+                // Later rows may have created or widened the table.
+                table.found = self.known.get(&table.name).cloned().unwrap_or_default();
+                problems.push(table.check_columns().err());
+            }
+            let refused = changes.iter().enumerate().filter_map(|(row, change)| {
+                Some(RefusedRow::new(row, problems[change.table].as_ref()?))
+            });
+            SinkError::refuse(refused.collect())
+        })
     }
 
     /// Stores prepared changes and positions in one transaction. In [`SinkError::Refused`], `row` is the index of a change.
-    pub async fn commit(
-        &mut self,
-        tables: &[Table],
-        changes: &[Change<'_>],
-        positions: &[Position],
-    ) -> Result<(), SinkError> {
-        let (seal, awaits_references) = match &self.claim {
-            // This task may be the one that has yet to read the row that a foreign key refers to.
-            Claim::Connector(claims) => (claims.seal(positions)?, false),
-            // A job has only one table, so another sink writes that row.
-            Claim::Job(claim) => (claim.seal(positions), true),
-        };
-        let commit = Commit {
-            tables,
-            changes,
-            seal,
-            awaits_references,
-        };
-        match commit.store(&mut *self.driver).await {
-            Err(error) if !error.is_retriable() && !matches!(error, SinkError::Fenced { .. }) => {
-                for table in commit.used_tables() {
-                    check_unaltered(&mut *self.driver, table).await?;
-                }
+    pub fn commit<'a>(
+        &'a mut self,
+        tables: &'a [Table],
+        changes: &'a [Change<'a>],
+        positions: &'a [Position],
+    ) -> BoxFuture<'a, Result<(), SinkError>> {
+        Box::pin(async move {
+            let (seal, awaits_references) = match &self.claim {
+                // This task may be the one that has yet to read the row that a foreign key refers to.
+                Claim::Connector(claims) => (claims.seal(positions)?, false),
+                // A job has only one table, so another sink writes that row.
+                Claim::Job(claim) => (claim.seal(positions), true),
+            };
+            let commit = Commit {
+                tables,
+                changes,
+                seal,
+                awaits_references,
+            };
+            match commit.store(&mut *self.driver).await {
                 Err(error)
+                    if !error.is_retriable() && !matches!(error, SinkError::Fenced { .. }) =>
+                {
+                    for table in commit.used_tables() {
+                        check_unaltered(&mut *self.driver, table).await?;
+                    }
+                    Err(error)
+                }
+                done => done,
             }
-            done => done,
-        }
+        })
     }
 
     /// Creates or widens a table, as far as that is permitted.

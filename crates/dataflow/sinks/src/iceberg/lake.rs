@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use arrow_array::RecordBatch;
 use arrow_schema::{Schema, SchemaRef};
 use futures::TryStreamExt;
+use futures::future::BoxFuture;
 use iceberg::arrow::{arrow_schema_to_schema_auto_assign_ids, schema_to_arrow_schema};
 use iceberg::spec::DataFile;
 use iceberg::table::Table;
@@ -63,10 +64,15 @@ impl Lake {
         }
     }
 
-    pub async fn open(options: &LakeOptions, connector: &str) -> Result<Self, SinkError> {
-        Ok(Self::new(Home::Local(Box::new(
-            Local::open(options, connector).await?,
-        ))))
+    pub fn open<'a>(
+        options: &'a LakeOptions,
+        connector: &'a str,
+    ) -> BoxFuture<'a, Result<Self, SinkError>> {
+        Box::pin(async move {
+            Ok(Self::new(Home::Local(Box::new(
+                Local::open(options, connector).await?,
+            ))))
+        })
     }
 
     /// The lake of a SQL sink. Each commit must have an append to this table, because the table holds the positions.
@@ -93,19 +99,21 @@ impl Lake {
     }
 
     /// Takes partitions over from any other task, and returns the positions that are stored for them.
-    pub async fn claim(
-        &mut self,
-        partitions: &[Arc<Partition>],
-    ) -> Result<Vec<Position>, SinkError> {
-        match &mut self.home {
-            Home::Local(local) => local.claim(partitions).await,
-            Home::Remote(remote) => remote.claim(partitions).await,
-        }
+    pub fn claim<'a>(
+        &'a mut self,
+        partitions: &'a [Arc<Partition>],
+    ) -> BoxFuture<'a, Result<Vec<Position>, SinkError>> {
+        Box::pin(async move {
+            match &mut self.home {
+                Home::Local(local) => local.claim(partitions).await,
+                Home::Remote(remote) => remote.claim(partitions).await,
+            }
+        })
     }
 
     /// Loads the table `namespace.name`, if it exists.
-    pub async fn load(&self, name: &str) -> Result<Option<Target>, SinkError> {
-        self.load_at(&parse(name)?).await
+    pub fn load<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<Option<Target>, SinkError>> {
+        Box::pin(async move { self.load_at(&parse(name)?).await })
     }
 
     pub(crate) async fn load_at(&self, name: &TableIdent) -> Result<Option<Target>, SinkError> {
@@ -126,8 +134,12 @@ impl Lake {
     }
 
     /// If another task creates the table first, this returns that one.
-    pub async fn create(&self, name: &str, table: NewTable<'_>) -> Result<Target, SinkError> {
-        self.create_at(parse(name)?, table).await
+    pub fn create<'a>(
+        &'a self,
+        name: &'a str,
+        table: NewTable<'a>,
+    ) -> BoxFuture<'a, Result<Target, SinkError>> {
+        Box::pin(async move { self.create_at(parse(name)?, table).await })
     }
 
     pub(crate) async fn create_at(
@@ -153,50 +165,58 @@ impl Lake {
     }
 
     /// Adds the columns of `wanted` that the table lacks, and widens those that are too narrow.
-    pub async fn widen(&mut self, target: Target, wanted: &Schema) -> Result<Target, SinkError> {
-        if widen::widened(&target.0, wanted)?.is_none() {
-            return Ok(target);
-        }
-        let now = self.home.apply(target.edit(Kind::Widen(wanted))).await?;
-        Ok(Target(now.table, target.1))
+    pub fn widen<'a>(
+        &'a mut self,
+        target: Target,
+        wanted: &'a Schema,
+    ) -> BoxFuture<'a, Result<Target, SinkError>> {
+        Box::pin(async move {
+            if widen::widened(&target.0, wanted)?.is_none() {
+                return Ok(target);
+            }
+            let now = self.home.apply(target.edit(Kind::Widen(wanted))).await?;
+            Ok(Target(now.table, target.1))
+        })
     }
 
     /// Adds all files to their tables and stores the positions, in one atomic step. Then it tidies the tables: see [`Self::warning`].
-    pub async fn commit(
-        &mut self,
+    pub fn commit<'a>(
+        &'a mut self,
         mut appends: Vec<Append>,
-        positions: &[Position],
-    ) -> Result<(), SinkError> {
-        // A remote catalogue needs a snapshot even for positions alone. Without a table there are no rows that could be repeated.
-        if let (Home::Remote(remote), []) = (&self.home, &appends[..]) {
-            appends.extend(remote.load().await?.map(|now| Append::empty(&now.table)));
-        }
-        appends.sort_by(|a, b| a.table.identifier().cmp(b.table.identifier()));
-        let mut tables = Vec::new();
-        for group in appends.chunk_by(|a, b| a.table.identifier() == b.table.identifier()) {
-            let is_idle = matches!(self.home, Home::Local(_))
-                && group.iter().all(|it| it.is_empty() && !it.exact);
-            tables.push((
-                self.target(group[0].table.clone()),
-                if is_idle { &[] } else { group },
-            ));
-        }
-        let edits = Vec::from_iter(
-            tables
-                .iter()
-                .map(|(target, group)| target.edit(Kind::Rows(group))),
-        );
-        self.home.commit(&edits, Some(positions)).await?;
-        for edit in edits {
-            let name = edit.base.identifier();
-            let mut janitor = lock(&self.janitors).remove(name).unwrap_or_default();
-            janitor.tidy(&mut self.home, edit.base).await;
-            let mut janitors = lock(&self.janitors);
-            if janitors.len() < TENDED_TABLES_MAX {
-                janitors.insert(name.clone(), janitor);
+        positions: &'a [Position],
+    ) -> BoxFuture<'a, Result<(), SinkError>> {
+        Box::pin(async move {
+            // A remote catalogue needs a snapshot even for positions alone. Without a table there are no rows that could be repeated.
+            if let (Home::Remote(remote), []) = (&self.home, &appends[..]) {
+                appends.extend(remote.load().await?.map(|now| Append::empty(&now.table)));
             }
-        }
-        Ok(())
+            appends.sort_by(|a, b| a.table.identifier().cmp(b.table.identifier()));
+            let mut tables = Vec::new();
+            for group in appends.chunk_by(|a, b| a.table.identifier() == b.table.identifier()) {
+                let is_idle = matches!(self.home, Home::Local(_))
+                    && group.iter().all(|it| it.is_empty() && !it.exact);
+                tables.push((
+                    self.target(group[0].table.clone()),
+                    if is_idle { &[] } else { group },
+                ));
+            }
+            let edits = Vec::from_iter(
+                tables
+                    .iter()
+                    .map(|(target, group)| target.edit(Kind::Rows(group))),
+            );
+            self.home.commit(&edits, Some(positions)).await?;
+            for edit in edits {
+                let name = edit.base.identifier();
+                let mut janitor = lock(&self.janitors).remove(name).unwrap_or_default();
+                janitor.tidy(&mut self.home, edit.base).await;
+                let mut janitors = lock(&self.janitors);
+                if janitors.len() < TENDED_TABLES_MAX {
+                    janitors.insert(name.clone(), janitor);
+                }
+            }
+            Ok(())
+        })
     }
 
     /// Why the upkeep of a table fails. Its rows still arrive.
@@ -242,9 +262,11 @@ impl Target {
         Defaults::of(self.0.metadata().current_schema())
     }
 
-    pub async fn has_rows(&self) -> Result<bool, SinkError> {
-        let mut files = self.0.scan().select_empty().build()?.plan_files().await?;
-        Ok(files.try_next().await?.is_some())
+    pub fn has_rows(&self) -> BoxFuture<'_, Result<bool, SinkError>> {
+        Box::pin(async move {
+            let mut files = self.0.scan().select_empty().build()?.plan_files().await?;
+            Ok(files.try_next().await?.is_some())
+        })
     }
 
     /// True if a job with another name has copied the same topic to it.
@@ -263,11 +285,13 @@ impl Target {
     }
 
     /// Writes rows that have the columns of [`Self::schema`].
-    pub async fn write(self, rows: RecordBatch) -> Result<Append, SinkError> {
-        let files = write::files(&self.0, rows).await?;
-        Ok(Append {
-            files,
-            ..Append::empty(&self.0)
+    pub fn write(self, rows: RecordBatch) -> BoxFuture<'static, Result<Append, SinkError>> {
+        Box::pin(async move {
+            let files = write::files(&self.0, rows).await?;
+            Ok(Append {
+                files,
+                ..Append::empty(&self.0)
+            })
         })
     }
 }

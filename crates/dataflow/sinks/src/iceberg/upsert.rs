@@ -18,6 +18,7 @@ use super::{Append, Lake, Target, deletes, upkeep};
 use crate::SinkError;
 use crate::limits::COMMIT_ATTEMPTS;
 use follower::Follower;
+use futures::future::BoxFuture;
 pub use key::RowKey;
 pub(super) use key::identified;
 pub use unchanged::Unchanged;
@@ -51,42 +52,44 @@ impl Upserts {
     }
 
     /// Like [`Lake::commit`], and deletes stale rows in the same step.
-    pub async fn commit(
-        &mut self,
-        lake: &mut Lake,
+    pub fn commit<'a>(
+        &'a mut self,
+        lake: &'a mut Lake,
         appends: Vec<Append>,
         mut stale: Vec<(Keyed, Stale)>,
-        positions: &[Position],
-    ) -> Result<(), SinkError> {
-        let mut attempts = 1..COMMIT_ATTEMPTS;
-        loop {
-            let mut all = appends.clone();
-            for (keyed, rows) in &stale {
-                let table = keyed.table().clone();
-                let own =
-                    all.extract_if(.., |append| append.table.identifier() == table.identifier());
-                let files = own.flat_map(|append| append.files).collect();
-                let deletes = self.write_deletes(keyed, rows).await?;
-                all.push(Append {
-                    table,
-                    files,
-                    deletes,
-                    exact: true,
-                });
+        positions: &'a [Position],
+    ) -> BoxFuture<'a, Result<(), SinkError>> {
+        Box::pin(async move {
+            let mut attempts = 1..COMMIT_ATTEMPTS;
+            loop {
+                let mut all = appends.clone();
+                for (keyed, rows) in &stale {
+                    let table = keyed.table().clone();
+                    let own = all
+                        .extract_if(.., |append| append.table.identifier() == table.identifier());
+                    let files = own.flat_map(|append| append.files).collect();
+                    let deletes = self.write_deletes(keyed, rows).await?;
+                    all.push(Append {
+                        table,
+                        files,
+                        deletes,
+                        exact: true,
+                    });
+                }
+                match lake.commit(all.clone(), positions).await {
+                    Err(SinkError::Conflict { .. }) if attempts.next().is_some() => {}
+                    done => return done,
+                }
+                for Append { table, deletes, .. } in all {
+                    let unused =
+                        Vec::from_iter(deletes.iter().map(|(_, file)| file.file_path().to_owned()));
+                    upkeep::discard(table.file_io(), unused).await;
+                }
+                for (keyed, _) in &mut stale {
+                    keyed.reload(lake).await?;
+                }
             }
-            match lake.commit(all.clone(), positions).await {
-                Err(SinkError::Conflict { .. }) if attempts.next().is_some() => {}
-                done => return done,
-            }
-            for Append { table, deletes, .. } in all {
-                let unused =
-                    Vec::from_iter(deletes.iter().map(|(_, file)| file.file_path().to_owned()));
-                upkeep::discard(table.file_io(), unused).await;
-            }
-            for (keyed, _) in &mut stale {
-                keyed.reload(lake).await?;
-            }
-        }
+        })
     }
 
     /// A test for whether the table has exactly one row with a key.
@@ -95,24 +98,29 @@ impl Upserts {
         Ok(move |key| index.places(key).take(2).count() == 1)
     }
 
-    async fn follow(&mut self, keyed: &Keyed) -> Result<&Follower, SinkError> {
-        let (name, keys_max) = (keyed.table().identifier(), self.keys_max);
-        let mut follower = self.tables.remove(name).unwrap_or_default();
-        let others: u64 = self
-            .tables
-            .values()
-            .map(|other| other.index.live_rows())
-            .sum();
-        let admit = |rows| match others + rows {
-            keys if keys > keys_max => Err(SinkError::ManyKeys {
-                table: name.to_string(),
-                keys,
-                keys_max,
-            }),
-            _ => Ok(()),
-        };
-        follower.follow(keyed, admit).await?;
-        Ok(self.tables.entry(name.clone()).or_insert(follower))
+    fn follow<'a: 'k, 'k>(
+        &'a mut self,
+        keyed: &'k Keyed,
+    ) -> BoxFuture<'k, Result<&'a Follower, SinkError>> {
+        Box::pin(async move {
+            let (name, keys_max) = (keyed.table().identifier(), self.keys_max);
+            let mut follower = self.tables.remove(name).unwrap_or_default();
+            let others: u64 = self
+                .tables
+                .values()
+                .map(|other| other.index.live_rows())
+                .sum();
+            let admit = |rows| match others + rows {
+                keys if keys > keys_max => Err(SinkError::ManyKeys {
+                    table: name.to_string(),
+                    keys,
+                    keys_max,
+                }),
+                _ => Ok(()),
+            };
+            follower.follow(keyed, admit).await?;
+            Ok(&*self.tables.entry(name.clone()).or_insert(follower))
+        })
     }
 
     /// One file for each partition, with the id of its spec.

@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use futures::future::BoxFuture;
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::messages::{EndTxnRequest, EndTxnResponse};
 use mainstem_stdx::Backoff;
@@ -81,50 +82,52 @@ impl TransactionalWriter {
     }
 
     /// Asks the coordinator to end the transaction, until it says what became of it.
-    async fn end(&mut self) -> Outcome {
-        let deadline = self.cluster.deadline();
-        let mut backoff = Backoff::new(TRANSACTION_BACKOFF.0, TRANSACTION_BACKOFF.1);
-        loop {
-            let Phase::Ending { commit, in_doubt } = self.phase else {
-                return Outcome::Committed;
-            };
-            // If the caller stops waiting here, the request may have been sent.
-            self.phase = Phase::Ending {
-                commit,
-                in_doubt: true,
-            };
-            let error = match self.ask_end(commit).await {
-                Ok(_) if !commit && self.is_epoch_refused() && self.is_before_timeout() => {
-                    return self.yield_to_claim();
-                }
-                Ok(response) => {
-                    self.ended(Some(&response), commit);
+    fn end(&mut self) -> BoxFuture<'_, Outcome> {
+        Box::pin(async move {
+            let deadline = self.cluster.deadline();
+            let mut backoff = Backoff::new(TRANSACTION_BACKOFF.0, TRANSACTION_BACKOFF.1);
+            loop {
+                let Phase::Ending { commit, in_doubt } = self.phase else {
                     return Outcome::Committed;
+                };
+                // If the caller stops waiting here, the request may have been sent.
+                self.phase = Phase::Ending {
+                    commit,
+                    in_doubt: true,
+                };
+                let error = match self.ask_end(commit).await {
+                    Ok(_) if !commit && self.is_epoch_refused() && self.is_before_timeout() => {
+                        return self.yield_to_claim();
+                    }
+                    Ok(response) => {
+                        self.ended(Some(&response), commit);
+                        return Outcome::Committed;
+                    }
+                    Err(error) => error,
+                };
+                let in_doubt = in_doubt || may_have_ended(&error);
+                self.phase = Phase::Ending { commit, in_doubt };
+                if is_fenced(error.code()) {
+                    self.phase = Phase::Fenced;
+                    if commit && in_doubt {
+                        self.unknown = Some(error.clone());
+                        return Outcome::Unknown(error);
+                    }
+                    return Outcome::Aborted(self.fenced());
                 }
-                Err(error) => error,
-            };
-            let in_doubt = in_doubt || may_have_ended(&error);
-            self.phase = Phase::Ending { commit, in_doubt };
-            if is_fenced(error.code()) {
-                self.phase = Phase::Fenced;
-                if commit && in_doubt {
-                    self.unknown = Some(error.clone());
+                if error.code() == Some(ErrorCode::InvalidTxnState) {
+                    return self.ended_before(commit);
+                }
+                if error.is_retriable() && Instant::now() < deadline {
+                    tokio::time::sleep(backoff.next(chance())).await;
+                } else if in_doubt {
                     return Outcome::Unknown(error);
+                } else {
+                    // The cluster never got the request, so the transaction can only be aborted.
+                    return self.give_up(error.into());
                 }
-                return Outcome::Aborted(self.fenced());
             }
-            if error.code() == Some(ErrorCode::InvalidTxnState) {
-                return self.ended_before(commit);
-            }
-            if error.is_retriable() && Instant::now() < deadline {
-                tokio::time::sleep(backoff.next(chance())).await;
-            } else if in_doubt {
-                return Outcome::Unknown(error);
-            } else {
-                // The cluster never got the request, so the transaction can only be aborted.
-                return self.give_up(error.into());
-            }
-        }
+        })
     }
 
     /// The coordinator has no open transaction: it has aborted the transaction before, or there was nothing to abort.

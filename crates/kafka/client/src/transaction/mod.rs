@@ -25,6 +25,7 @@ use crate::coordinator::{Coordinator, KeyType};
 use crate::pool::Connections;
 use crate::producer::Identity;
 use crate::{ClientError, Cluster, Delivery, NewRecord, Producer, ProducerOptions};
+use futures::future::BoxFuture;
 use requests::{ask, is_fenced};
 
 pub use abandoned::Abandoned;
@@ -266,33 +267,39 @@ impl TransactionalWriter {
     }
 
     /// Tells the coordinator of an old transaction about a partition.
-    async fn add_partition(&mut self, topic: &Str, partition: i32) -> Result<(), TransactionError> {
-        let place = (topic.clone(), partition);
-        if self.known_partitions.contains(&place) {
-            return Ok(());
-        }
-        self.has_begun = true;
-        let request = |_| AddPartitionsToTxnRequest {
-            v3_and_below_transactional_id: self.id.clone(),
-            v3_and_below_producer_id: self.identity.id,
-            v3_and_below_producer_epoch: self.identity.epoch,
-            v3_and_below_topics: vec![AddPartitionsToTxnTopic {
-                name: topic.clone(),
-                partitions: vec![partition],
-            }],
-            ..AddPartitionsToTxnRequest::default()
-        };
-        let code = |response: &AddPartitionsToTxnResponse| {
-            let topics = response.results_by_topic_v3_and_below.iter();
-            let mut partitions = topics.flat_map(|topic| &topic.results_by_partition);
-            partitions
-                .next()
-                .map_or(0, |result| result.partition_error_code)
-        };
-        let deadline = self.cluster.deadline();
-        let added = ask(&self.coordinator, Terms::default(), request, code, deadline).await;
-        self.noticed(added)?;
-        self.known_partitions.insert(place);
-        Ok(())
+    fn add_partition<'a>(
+        &'a mut self,
+        topic: &'a Str,
+        partition: i32,
+    ) -> BoxFuture<'a, Result<(), TransactionError>> {
+        Box::pin(async move {
+            let place = (topic.clone(), partition);
+            if self.known_partitions.contains(&place) {
+                return Ok(());
+            }
+            self.has_begun = true;
+            let request = |_| AddPartitionsToTxnRequest {
+                v3_and_below_transactional_id: self.id.clone(),
+                v3_and_below_producer_id: self.identity.id,
+                v3_and_below_producer_epoch: self.identity.epoch,
+                v3_and_below_topics: vec![AddPartitionsToTxnTopic {
+                    name: topic.clone(),
+                    partitions: vec![partition],
+                }],
+                ..AddPartitionsToTxnRequest::default()
+            };
+            let code = |response: &AddPartitionsToTxnResponse| {
+                let topics = response.results_by_topic_v3_and_below.iter();
+                let mut partitions = topics.flat_map(|topic| &topic.results_by_partition);
+                partitions
+                    .next()
+                    .map_or(0, |result| result.partition_error_code)
+            };
+            let deadline = self.cluster.deadline();
+            let added = ask(&self.coordinator, Terms::default(), request, code, deadline).await;
+            self.noticed(added)?;
+            self.known_partitions.insert(place);
+            Ok(())
+        })
     }
 }

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use futures::future::BoxFuture;
 use mainstem_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse};
 use mainstem_protocol::{ErrorCode, Request, Str};
 use mainstem_stdx::Backoff;
@@ -33,24 +34,26 @@ pub(super) async fn ask<R: Request>(
 }
 
 /// Gets a producer id and an epoch that no other writer has. With an identity, only its owner gets the next epoch.
-pub(crate) async fn claim(
-    coordinator: &Coordinator,
-    (id, timeout): (&Str, Duration),
+pub(crate) fn claim<'a>(
+    coordinator: &'a Coordinator,
+    (id, timeout): (&'a Str, Duration),
     identity: Identity,
     deadline: Instant,
-) -> Result<Identity, ClientError> {
-    let request = |_| InitProducerIdRequest {
-        transactional_id: Some(id.clone()),
-        transaction_timeout_ms: i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX),
-        producer_id: identity.id,
-        producer_epoch: identity.epoch,
-        ..InitProducerIdRequest::default()
-    };
-    let code = |given: &InitProducerIdResponse| given.error_code;
-    let given = ask(coordinator, Terms::default(), request, code, deadline).await?;
-    Ok(Identity {
-        id: given.producer_id,
-        epoch: given.producer_epoch,
+) -> BoxFuture<'a, Result<Identity, ClientError>> {
+    Box::pin(async move {
+        let request = |_| InitProducerIdRequest {
+            transactional_id: Some(id.clone()),
+            transaction_timeout_ms: i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX),
+            producer_id: identity.id,
+            producer_epoch: identity.epoch,
+            ..InitProducerIdRequest::default()
+        };
+        let code = |given: &InitProducerIdResponse| given.error_code;
+        let given = ask(coordinator, Terms::default(), request, code, deadline).await?;
+        Ok(Identity {
+            id: given.producer_id,
+            epoch: given.producer_epoch,
+        })
     })
 }
 

@@ -7,6 +7,7 @@ use datafusion::arrow::array::RecordBatch;
 use datafusion::common::{Result, TableReference};
 use datafusion::prelude::SessionContext;
 use datafusion::sql::sqlparser::ast::ObjectName;
+use mainstem_sql::Session;
 
 use super::Facts;
 use super::builtin::{Builtin, KEYWORDS};
@@ -62,7 +63,7 @@ pub(super) async fn install(
     planner.register_udtf(KEYWORDS, Arc::new(exported(KEYWORDS)));
     for name in named {
         let table = match (definition(name), builtin(name)) {
-            (Some(query), _) => planner.sql(query).await?.cache().await?.into_view(),
+            (Some(query), _) => Session::table_in(planner, query).await?,
             (None, Some(table)) => table.table()?,
             (None, None) => continue,
         };

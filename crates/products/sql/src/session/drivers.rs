@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, Field, Fields};
+use datafusion::catalog::TableProvider;
 use datafusion::common::DataFusionError;
 use datafusion::datasource::empty::EmptyTable;
 use datafusion::logical_expr::LogicalPlan;
@@ -161,6 +162,14 @@ impl Session {
         Ok(mainstem_dialect::planner::planner_with(
             memory::for_query().map_err(failed)?,
         ))
+    }
+
+    /// The result of a query over the tables of a [`Self::planner`], as a table in memory.
+    pub fn table_in<'a>(
+        planner: &'a SessionContext,
+        query: &'a str,
+    ) -> LocalBoxFuture<'a, Result<Arc<dyn TableProvider>, DataFusionError>> {
+        Box::pin(async move { Ok(planner.sql(query).await?.cache().await?.into_view()) })
     }
 
     /// Runs a query over the tables that the caller has put into a [`Self::planner`].

@@ -6,6 +6,7 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use mysql_async::{ClientIdentity, Conn, DriverError, OptsBuilder, SslOpts};
 use percent_encoding::percent_decode_str;
 
@@ -109,34 +110,38 @@ impl MysqlServer {
     }
 
     /// Connects with more options of the driver.
-    pub async fn connect_with(
+    pub fn connect_with(
         &self,
-        more: impl FnOnce(OptsBuilder) -> OptsBuilder,
-    ) -> Result<Conn, SinkError> {
-        // The program has two providers, so the driver panics unless one is the default. This fails only if one is already.
-        #[allow(deprecated, reason = "all connectors use ring")]
-        let _ = rustls::crypto::ring::default_provider().install_default();
-        let plain = more(self.options());
-        let may_be_plain = self.ssl_mode == MysqlSslMode::Preferred && self.roots.is_none();
-        let connect = async {
-            let connected = match Conn::new(plain.clone().ssl_opts(self.tls())).await {
-                Err(mysql_async::Error::Driver(DriverError::NoClientSslFlagFromServer))
-                    if may_be_plain =>
-                {
-                    Conn::new(plain).await
-                }
-                connected => connected,
+        more: fn(OptsBuilder) -> OptsBuilder,
+    ) -> BoxFuture<'_, Result<Conn, SinkError>> {
+        Box::pin(async move {
+            // The program has two providers, so the driver panics unless one is the default. This fails only if one is already.
+            #[allow(deprecated, reason = "all connectors use ring")]
+            let _ = rustls::crypto::ring::default_provider().install_default();
+            let plain = more(self.options());
+            let may_be_plain = self.ssl_mode == MysqlSslMode::Preferred && self.roots.is_none();
+            let connect = async {
+                let connected = match Conn::new(plain.clone().ssl_opts(self.tls())).await {
+                    Err(mysql_async::Error::Driver(DriverError::NoClientSslFlagFromServer))
+                        if may_be_plain =>
+                    {
+                        Conn::new(plain).await
+                    }
+                    connected => connected,
+                };
+                connected.map_err(|error| match error {
+                    mysql_async::Error::Io(mysql_async::IoError::Io(cause)) => {
+                        SinkError::Unreachable {
+                            system: SYSTEM,
+                            address: format!("{}:{}", self.host, self.port),
+                            cause,
+                        }
+                    }
+                    other => other.into(),
+                })
             };
-            connected.map_err(|error| match error {
-                mysql_async::Error::Io(mysql_async::IoError::Io(cause)) => SinkError::Unreachable {
-                    system: SYSTEM,
-                    address: format!("{}:{}", self.host, self.port),
-                    cause,
-                },
-                other => other.into(),
-            })
-        };
-        response(CONNECT_PATIENCE, connect).await
+            response(CONNECT_PATIENCE, connect).await
+        })
     }
 
     fn options(&self) -> OptsBuilder {

@@ -9,6 +9,7 @@ use arrow_select::concat::concat_batches;
 use arrow_select::take::take_record_batch;
 use arrow_select::zip::zip;
 use futures::TryStreamExt;
+use futures::future::BoxFuture;
 
 use super::{Keyed, RowKey, Upserts};
 use crate::SinkError;
@@ -27,54 +28,58 @@ pub struct Unchanged {
 
 impl Upserts {
     /// Writes those of `rows` that `unchanged` lists, each with another key.
-    pub async fn write_completed(
-        &mut self,
-        keyed: &Keyed,
-        rows: &RecordBatch,
-        unchanged: &[Unchanged],
-    ) -> Result<Vec<Append>, SinkError> {
-        let (follower, schema) = (self.follow(keyed).await?, keyed.target.schema()?);
-        let columns = BTreeSet::from_iter(unchanged.iter().flat_map(|row| &row.columns).copied());
-        let ids = Vec::from_iter(
-            columns
-                .iter()
-                .filter_map(|at| scan::field_id(schema.field(*at))),
-        );
-        let place = |key| {
-            follower
-                .index
-                .places(key)
-                .next()
-                .expect("the key has a row")
-        };
-        let mut placed = Vec::from_iter(unchanged.iter().map(|row| (place(row.key), row)));
-        placed.sort_unstable_by_key(|(place, _)| *place);
-        let (mut appends, mut completed, mut bytes, mut done) = (Vec::new(), Vec::new(), 0, 0);
-        for in_file in placed.chunk_by(|(one, _), (next, _)| one.file == next.file) {
-            let live = follower.file(in_file[0].0.file);
-            let positions = in_file.iter().map(|(place, _)| place.row);
-            let mut batches =
-                scan::rows_at(keyed.table(), (&live.file, live.spec_id), &ids, positions).await?;
-            while let Some(stored) = batches.try_next().await? {
-                let part = &placed[done..][..stored.num_rows()];
-                let indexes =
-                    UInt64Array::from_iter_values(part.iter().map(|(_, it)| it.row as u64));
-                let mut values = take_record_batch(rows, &indexes)?.columns().to_vec();
-                for (at, old) in columns.iter().zip(stored.columns()) {
-                    let is_kept =
-                        Vec::from_iter(part.iter().map(|(_, it)| it.columns.contains(at)));
-                    values[*at] = zip(&BooleanArray::from(is_kept), old, &values[*at])?;
-                }
-                completed.push(RecordBatch::try_new(schema.clone(), values)?);
-                (bytes, done) = (bytes + stored.get_array_memory_size(), done + part.len());
-                if bytes >= SCAN_BYTES || done == placed.len() {
-                    let whole = concat_batches(&schema, &std::mem::take(&mut completed))?;
-                    appends.push(keyed.target.clone().write(whole).await?);
-                    bytes = 0;
+    pub fn write_completed<'a>(
+        &'a mut self,
+        keyed: &'a Keyed,
+        rows: &'a RecordBatch,
+        unchanged: &'a [Unchanged],
+    ) -> BoxFuture<'a, Result<Vec<Append>, SinkError>> {
+        Box::pin(async move {
+            let (follower, schema) = (self.follow(keyed).await?, keyed.target.schema()?);
+            let columns =
+                BTreeSet::from_iter(unchanged.iter().flat_map(|row| &row.columns).copied());
+            let ids = Vec::from_iter(
+                columns
+                    .iter()
+                    .filter_map(|at| scan::field_id(schema.field(*at))),
+            );
+            let place = |key| {
+                follower
+                    .index
+                    .places(key)
+                    .next()
+                    .expect("the key has a row")
+            };
+            let mut placed = Vec::from_iter(unchanged.iter().map(|row| (place(row.key), row)));
+            placed.sort_unstable_by_key(|(place, _)| *place);
+            let (mut appends, mut completed, mut bytes, mut done) = (Vec::new(), Vec::new(), 0, 0);
+            for in_file in placed.chunk_by(|(one, _), (next, _)| one.file == next.file) {
+                let live = follower.file(in_file[0].0.file);
+                let positions = in_file.iter().map(|(place, _)| place.row);
+                let mut batches =
+                    scan::rows_at(keyed.table(), (&live.file, live.spec_id), &ids, positions)
+                        .await?;
+                while let Some(stored) = batches.try_next().await? {
+                    let part = &placed[done..][..stored.num_rows()];
+                    let indexes =
+                        UInt64Array::from_iter_values(part.iter().map(|(_, it)| it.row as u64));
+                    let mut values = take_record_batch(rows, &indexes)?.columns().to_vec();
+                    for (at, old) in columns.iter().zip(stored.columns()) {
+                        let is_kept =
+                            Vec::from_iter(part.iter().map(|(_, it)| it.columns.contains(at)));
+                        values[*at] = zip(&BooleanArray::from(is_kept), old, &values[*at])?;
+                    }
+                    completed.push(RecordBatch::try_new(schema.clone(), values)?);
+                    (bytes, done) = (bytes + stored.get_array_memory_size(), done + part.len());
+                    if bytes >= SCAN_BYTES || done == placed.len() {
+                        let whole = concat_batches(&schema, &std::mem::take(&mut completed))?;
+                        appends.push(keyed.target.clone().write(whole).await?);
+                        bytes = 0;
+                    }
                 }
             }
-        }
-        assert_eq!(done, placed.len(), "each position has a row");
-        Ok(appends)
+            assert_eq!(done, placed.len(), "each position has a row");
+            Ok(appends)
+        })
     }
 }
