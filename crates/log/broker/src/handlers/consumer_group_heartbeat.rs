@@ -14,6 +14,7 @@ use crate::guard::authorization::Access;
 use crate::handlers::context::{RequestContext, Staged};
 use crate::limits::PATTERN_WAIT_MAX;
 use crate::node::Node;
+use crate::runtime::tasks::erased;
 
 pub(crate) async fn handle(
     cx: RequestContext,
@@ -61,12 +62,12 @@ async fn heartbeat(
         return Err(ErrorCode::UnknownServerError.into());
     };
     if let Some(pattern) = resolve {
-        tokio::spawn(resolve_pattern(
+        tokio::spawn(erased(resolve_pattern(
             cx.node.clone(),
             cx.access.clone(),
             group.detached(),
             pattern,
-        ));
+        )));
     }
     Ok(response)
 }

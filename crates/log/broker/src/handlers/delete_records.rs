@@ -17,6 +17,7 @@ use tokio::time::Instant;
 
 use crate::handlers::context::{RequestContext, Staged};
 use crate::replica::partition::Leadership;
+use crate::runtime::tasks::spawn_blocking;
 
 /// Memory for one entry of the response, as a value and as bytes.
 const ENTRY_BYTES: usize = 64;
@@ -110,7 +111,7 @@ async fn checkpoint(cx: &RequestContext, moved: &[&Leadership]) -> std::io::Resu
     }
     // This writes and syncs files, which would block the core.
     let node = cx.node.clone();
-    let written = tokio::task::spawn_blocking(move || node.checkpoint()).await;
+    let written = spawn_blocking(move || node.checkpoint()).await;
     written.map_err(std::io::Error::other).flatten()
 }
 

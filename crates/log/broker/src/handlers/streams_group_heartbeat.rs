@@ -19,6 +19,7 @@ use mainstem_protocol::{ErrorCode, Str};
 
 use super::create_topics;
 use crate::handlers::context::{RequestContext, Staged};
+use crate::runtime::tasks::erased;
 
 pub(crate) async fn handle(
     cx: RequestContext,
@@ -76,7 +77,7 @@ async fn heartbeat(
             group: group.clone(),
         };
         if cx.node.groups.streams(&group, begin).await == Ok(StreamsReply::MayCreate(true)) {
-            tokio::spawn(create(cx, group.detached(), first_topics(&missing)));
+            tokio::spawn(erased(create(cx, group.detached(), first_topics(&missing))));
         }
     }
     Ok(response)

@@ -24,6 +24,7 @@ use crate::observe::metrics::Text;
 use crate::replica::partition::{Partition, written_ms};
 use crate::replica::partitions::Partitions;
 use crate::runtime::clock::age_of;
+use crate::runtime::tasks::spawn_blocking;
 
 /// The lag of a group on a partition.
 #[derive(Debug)]
@@ -138,7 +139,7 @@ pub(super) async fn lags(
             lags,
         }
     };
-    let counted = tokio::task::spawn_blocking(move || commits.into_iter().map(count).collect());
+    let counted = spawn_blocking(move || commits.into_iter().map(count).collect());
     counted.await.unwrap_or_default()
 }
 

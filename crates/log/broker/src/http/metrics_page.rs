@@ -11,7 +11,6 @@ use mainstem_metadata::MetadataImage;
 use mainstem_protocol::{ApiKey, ErrorCode, Str};
 use serde::Deserialize;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::task::spawn_blocking;
 
 use super::kafka_names::{self, Counts};
 use super::lag::{self, GroupLag};
@@ -34,6 +33,7 @@ use crate::replica::partition::Partition;
 use crate::replica::partitions::Partitions;
 use crate::replica::sync::SyncQueue;
 use crate::runtime::clock::uptime_ms;
+use crate::runtime::tasks::spawn_blocking;
 
 /// The parts of the node that the page shows.
 #[derive(Debug)]

@@ -19,6 +19,8 @@ use crate::guard::logins::{OwnLogin, Sasl};
 use crate::limits::{CERTIFICATE_CHECK, CERTIFICATE_WARNING};
 use crate::net::{accept, bind};
 use crate::node::Node;
+use crate::runtime::tasks::erased;
+use crate::runtime::tasks::spawn_blocking;
 use crate::runtime::threads::Core;
 
 /// The sockets of all listeners, in the order of `listeners`. They don't accept connections yet.
@@ -129,12 +131,17 @@ impl Bound {
         let own = self.own.and_then(|own| Some((own.listener, own.socket?)));
         for listener in node.listeners.0.iter().cloned().zip(sockets).chain(own) {
             let cores = cores.iter().map(|core| core.handle.clone()).collect();
-            control
-                .handle
-                .spawn(accept(node.clone(), listener, cores, closing.clone()));
+            control.handle.spawn(erased(accept(
+                node.clone(),
+                listener,
+                cores,
+                closing.clone(),
+            )));
         }
         if node.listeners.with_tls().next().is_some() {
-            control.handle.spawn(watch_certificates(node.clone()));
+            control
+                .handle
+                .spawn(erased(watch_certificates(node.clone())));
         }
     }
 }
@@ -148,7 +155,7 @@ async fn watch_certificates(node: Arc<Node>) {
             node.listeners
                 .reload(|| node.effective(&node.metadata.load()));
         };
-        let _ = tokio::task::spawn_blocking(reload).await;
+        let _ = spawn_blocking(reload).await;
     }
 }
 

@@ -16,6 +16,7 @@ use crate::config::PropertyError;
 use crate::guard::audit::Auditor;
 use crate::guard::logins::OwnLogin;
 use crate::node::Node;
+use crate::runtime::tasks::erased;
 use crate::runtime::threads::Core;
 
 /// The gate of the HTTP servers. It accepts the tokens of the first listener with OAUTHBEARER.
@@ -24,7 +25,7 @@ use crate::runtime::threads::Core;
 pub(super) fn gate(node: &Node, control: &Core) -> Result<Gate, PropertyError> {
     let sign_on = node.config.properties.sign_on()?.map(Arc::new);
     if let Some(sign_on) = &sign_on {
-        control.handle.spawn(sign_on.clone().prepare());
+        control.handle.spawn(erased(sign_on.clone().prepare()));
     }
     let with_sasl = node.listeners.iter().filter_map(|it| it.sasl.as_ref());
     let verifiers = Vec::from_iter(with_sasl.filter_map(|it| it.settings.verifier.clone()));
@@ -91,7 +92,7 @@ impl RunningNode {
                     .await,
             )
         };
-        self.control.handle.spawn(change);
+        self.control.handle.spawn(erased(change));
         receiver.recv().unwrap_or(Err(ErrorCode::NotController))
     }
 }

@@ -35,6 +35,7 @@ use crate::guard::listeners::OpenListener;
 use crate::limits::{AUDIT_MINUTE, AUDIT_RETRY};
 use crate::net::Entrance;
 use crate::node::Node;
+use crate::runtime::tasks::erased;
 use crate::runtime::threads::Core;
 
 pub(super) fn start(
@@ -270,7 +271,7 @@ impl RunningNode {
         })?;
         self.control
             .handle
-            .spawn(keep_audit_topic(self.node.clone()));
+            .spawn(erased(keep_audit_topic(self.node.clone())));
         Ok(())
     }
 }

@@ -46,6 +46,7 @@ use crate::guard::listeners::ListenerTlsError;
 use crate::guard::logins::OwnLogin;
 use crate::limits::DRAIN;
 use crate::node::Node;
+use crate::runtime::tasks::erased;
 use crate::runtime::threads::{Core, spawn, start_cores};
 use assembly::{Assembly, Found};
 use disk_threads::DiskThreads;
@@ -250,9 +251,15 @@ fn start_coordinators(node: &Arc<Node>, control: &Core) {
     node.groups.start();
     node.share_states.shards.start();
     node.transactions.start();
-    control.handle.spawn(refill_producer_ids(node.clone()));
-    control.handle.spawn(restart_transactions(node.clone()));
-    control.handle.spawn(parts::audit_writer(node).run());
+    control
+        .handle
+        .spawn(erased(refill_producer_ids(node.clone())));
+    control
+        .handle
+        .spawn(erased(restart_transactions(node.clone())));
+    control
+        .handle
+        .spawn(erased(parts::audit_writer(node).run()));
 }
 
 /// Requests a new block of producer ids when a coordinator finds none. Its timers can't wait for one themselves.

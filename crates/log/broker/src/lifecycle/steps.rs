@@ -29,6 +29,7 @@ use crate::limits::{AUDIT_STOP, SYNC_THREADS};
 use crate::node::Node;
 use crate::replica::fetch_sessions::FetchSessions;
 use crate::runtime::clock::random_uuid;
+use crate::runtime::tasks::erased;
 use crate::runtime::threads::Core;
 
 pub(super) fn fetch_sessions(config: &NodeConfig) -> FetchSessions {
@@ -209,7 +210,7 @@ pub(super) fn serve_http(
 ) {
     let (is_ready, page) = (is_ready.clone(), Arc::new(metrics_page(node)));
     let more = node.config.pages.clone();
-    control.handle.spawn(async move {
+    control.handle.spawn(erased(async move {
         let served = match tokio::net::TcpListener::from_std(listener) {
             Ok(listener) => crate::http::serve(listener, is_ready, page, more, gate).await,
             Err(error) => Err(error),
@@ -217,7 +218,7 @@ pub(super) fn serve_http(
         if let Err(error) = served {
             tracing::error!(%error, "the HTTP server has stopped");
         }
-    });
+    }));
 }
 
 pub(super) fn report(node: &Node, repairs: Vec<Repair>) -> StartReport {

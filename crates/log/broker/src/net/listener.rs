@@ -13,6 +13,7 @@ use crate::config::Listener;
 use crate::guard::listeners::OpenListener;
 use crate::guard::strangers::Source;
 use crate::node::Node;
+use crate::runtime::tasks::erased;
 
 /// Binds a socket that doesn't accept connections yet. With `shares_port`, an IPv6 socket leaves IPv4 to another listener.
 pub(crate) fn bind(
@@ -98,10 +99,10 @@ pub(crate) async fn accept(
                 let enter = || node.connections.strangers.enter(source, Instant::now());
                 let counted = (open, listener.has_strangers().then(enter));
                 let listed = node.vitals.sockets.list(&stream, peer);
-                core.spawn(async move {
+                core.spawn(erased(async move {
                     serve(place, stream, counted, peer, dismissal).await;
                     drop(listed);
-                });
+                }));
             }
             Err(error) => {
                 // No descriptor is free. Wait for some to be closed instead of spinning.

@@ -11,6 +11,7 @@ use mainstem_protocol::{ErrorCode, Str};
 use super::Node;
 use crate::groups::coordinators::SHARE_STATE_TOPIC;
 use crate::limits::{SHARE_STATE_OPERATIONS, SHARE_STATE_WORK};
+use crate::runtime::tasks::erased;
 
 impl Node {
     /// Like [`Self::change_group`], for the requests that only share groups have.
@@ -37,21 +38,21 @@ impl Node {
         input: impl FnOnce(RequestId) -> GroupInput + Send + 'static,
     ) -> Result<GroupReply, Refusal> {
         let (node, group) = (self.clone(), group.clone());
-        let task = tokio::spawn(async move {
+        let task = tokio::spawn(erased(async move {
             let reply = node.groups.ask(&group, input).await?;
             match &reply {
                 GroupReply::Refused(refusal) => return Err(refusal.clone()),
                 GroupReply::Share(reply) => match &**reply {
                     ShareReply::Heartbeat {
                         work: Some(work), ..
-                    } => drop(tokio::spawn(node.carry_out(work.clone()))),
+                    } => drop(tokio::spawn(erased(node.carry_out(work.clone())))),
                     ShareReply::Work(work) => Box::pin(node.carry_out(work.clone())).await?,
                     _ => {}
                 },
                 _ => {}
             }
             Ok(reply)
-        });
+        }));
         task.await.map_err(|_| ErrorCode::NotCoordinator)?
     }
 

@@ -4,6 +4,7 @@ pub(crate) mod clock;
 pub(crate) mod descriptors;
 pub(crate) mod disk_watch;
 pub(crate) mod offload;
+pub(crate) mod tasks;
 pub(crate) mod threads;
 pub(crate) mod wakeups;
 pub(crate) mod warnings;

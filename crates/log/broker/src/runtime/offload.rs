@@ -8,6 +8,7 @@ use mainstem_protocol::ErrorCode;
 use tokio::sync::Semaphore;
 
 use crate::limits::{COLD_READS, PATTERN_THREADS, TIME_SEARCHES};
+use crate::runtime::tasks::spawn_blocking;
 use crate::runtime::threads::core_count;
 
 /// Blocking threads for one kind of work. If all are busy, more work waits without blocking its core.
@@ -55,7 +56,7 @@ impl Offload {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ErrorCode> {
         let permit = self.0.clone().acquire_owned().await;
-        let done = tokio::task::spawn_blocking(move || {
+        let done = spawn_blocking(move || {
             let _permit = permit;
             work()
         });

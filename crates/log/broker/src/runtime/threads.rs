@@ -9,6 +9,7 @@ use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::Notify;
 
 use crate::limits::BLOCKING_STACK_BYTES;
+use crate::runtime::tasks::erased;
 use crate::runtime::wakeups::{RuntimeId, Wakeups};
 
 pub(crate) fn core_count() -> usize {
@@ -27,7 +28,8 @@ impl Core {
     /// Starts the thread, and the task that completes its waits (see [`Wakeups`]).
     pub(crate) fn start(name: String, wakeups: &Arc<Wakeups>, id: RuntimeId) -> io::Result<Self> {
         let (core, wakeups) = (Self::plain(name)?, wakeups.clone());
-        core.handle.spawn(async move { wakeups.serve(id).await });
+        core.handle
+            .spawn(erased(async move { wakeups.serve(id).await }));
         Ok(core)
     }
 

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tokio::task::spawn_blocking;
 
 use crate::deployment::peers::asks::{Ask, Named};
 use crate::deployment::peers::limits::ASK_BYTES_MAX;
 use crate::deployment::peers::{Stream, read_frame, write_frame};
 use crate::node::Node;
+use crate::runtime::tasks::spawn_blocking;
 
 /// Ends when the other node closes the connection, or sends anything else.
 pub(super) async fn answer_asks(node: &Arc<Node>, mut stream: impl Stream) -> Option<()> {

@@ -5,15 +5,14 @@ use std::time::SystemTime;
 use mainstem_security::tls::ClusterKey;
 
 use crate::limits::CERTIFICATE_CHECK;
+use crate::runtime::tasks::spawn_blocking;
 
 pub(super) async fn follow(key: ClusterKey) {
     let mut reported = String::new();
     loop {
         tokio::time::sleep(CERTIFICATE_CHECK).await;
         let (shared, file) = (key.clone(), key.path().display());
-        let Ok(refreshed) =
-            tokio::task::spawn_blocking(move || shared.refresh(SystemTime::now())).await
-        else {
+        let Ok(refreshed) = spawn_blocking(move || shared.refresh(SystemTime::now())).await else {
             return;
         };
         let error = refreshed

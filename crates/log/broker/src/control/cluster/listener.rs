@@ -25,6 +25,7 @@ use crate::deployment::peers::{Dialer, LinkError, read_frame, write_frame};
 use crate::guard::strangers::{Source, Stranger, Strangers};
 use crate::net::{Entrance, Transport};
 use crate::runtime::clock::uptime_ms;
+use crate::runtime::tasks::erased;
 use crate::runtime::warnings::Warnings;
 
 /// The parts that serve the listener. They are set while the node starts.
@@ -54,7 +55,7 @@ pub(super) async fn accept(front: Arc<Front>, socket: TcpListener) {
             continue;
         }
         let (front, (stranger, eviction)) = (front.clone(), strangers.enter(source, now));
-        tokio::spawn(async move {
+        tokio::spawn(erased(async move {
             let served = tokio::select! {
                 served = front.serve((stream, stranger), peer, connection) => served,
                 Ok(()) = eviction => return,
@@ -66,7 +67,7 @@ pub(super) async fn accept(front: Arc<Front>, socket: TcpListener) {
                 Err(error) => front.warn(peer, &error),
                 Ok(()) => {}
             }
-        });
+        }));
     }
 }
 

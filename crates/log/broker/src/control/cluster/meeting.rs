@@ -24,6 +24,7 @@ use crate::config::{ClusterConfig, Halt, Halted, Properties, address_text};
 use crate::deployment::peers::hello::{Card, Purpose, Refusal};
 use crate::deployment::peers::{Dialer, LinkError};
 use crate::runtime::clock::random_bytes;
+use crate::runtime::tasks::erased;
 use crate::runtime::threads::Core;
 use crate::runtime::warnings::Warnings;
 
@@ -91,13 +92,13 @@ impl Base {
         });
         let waiting = watch::Sender::new("the listed nodes".to_owned());
         let entered = network.handle.enter();
-        tokio::spawn(accept(
+        tokio::spawn(erased(accept(
             front.clone(),
             tokio::net::TcpListener::from_std(sockets.cluster)?,
-        ));
-        tokio::spawn(waiting::tell(waiting.subscribe(), sockets.http));
+        )));
+        tokio::spawn(erased(waiting::tell(waiting.subscribe(), sockets.http)));
         if let Some(key) = cluster.key.clone() {
-            tokio::spawn(key::follow(key));
+            tokio::spawn(erased(key::follow(key)));
         }
         drop(entered);
         Ok(Self {

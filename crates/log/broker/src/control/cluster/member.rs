@@ -30,6 +30,7 @@ use crate::deployment::peers::limits::CONTROLLER_CALL;
 use crate::deployment::peers::{Backoff, Link, Peers};
 use crate::net::Entrance;
 use crate::node::Node;
+use crate::runtime::tasks::erased;
 use crate::runtime::threads::spawn;
 
 /// The control plane of a registered node. Dropping it ends all of its threads.
@@ -134,7 +135,7 @@ impl Joined {
             interval: given_time(properties, "broker.heartbeat.interval.ms").unwrap_or(HEARTBEAT),
             halt: base.halt.clone(),
         };
-        base.network.handle.spawn(heartbeats.run(link));
+        base.network.handle.spawn(erased(heartbeats.run(link)));
         Ok(Member {
             node: node.clone(),
             peers: peers.clone(),
@@ -256,14 +257,14 @@ impl Member {
             self.peers.clone(),
             self.voter.voter.clone(),
         );
-        self.base.network.handle.spawn(async move {
+        self.base.network.handle.spawn(erased(async move {
             if timeout(HAND_OVER_PARTITIONS, released(phase, &peers)).await == Ok(true) {
                 let _ = timeout(HAND_OVER_QUORUM, pass_quorum(voter, peers.node_id)).await;
             } else {
                 tracing::warn!("no controller took over this node's partitions; it stops anyway");
             }
             let _ = done.send(());
-        });
+        }));
         let _ = wait.recv();
     }
 }

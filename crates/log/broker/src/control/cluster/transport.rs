@@ -16,6 +16,7 @@ use super::limits::{RAFT_PULSE, RAFT_QUEUE, RAFT_SEND, RAFT_SILENCE};
 use crate::deployment::peers::hello::Purpose;
 use crate::deployment::peers::limits::FRAME_BYTES_MAX;
 use crate::deployment::peers::{Dialer, Stream, read_frame};
+use crate::runtime::tasks::erased;
 
 /// The queues of outgoing messages.
 pub(super) struct Outboxes {
@@ -44,7 +45,7 @@ impl Outboxes {
             let (sender, receiver) = mpsc::channel(RAFT_QUEUE);
             self.queues.insert(directory, (to.address.clone(), sender));
             self.runtime
-                .spawn(deliver(self.dialer.clone(), to, receiver));
+                .spawn(erased(deliver(self.dialer.clone(), to, receiver)));
         }
         let _ = self.queues[&directory].1.try_send(message);
     }

@@ -19,6 +19,7 @@ use tokio::sync::{Semaphore, oneshot};
 use crate::deployment::Deployment;
 use crate::limits::{MARKER_REQUEST_PARTITIONS, MARKER_REQUESTS_MAX, MARKER_WAIT};
 use crate::replica::partition::Marker;
+use crate::runtime::tasks::erased;
 
 /// The first version with the transaction version (KIP-1228).
 const VERSION: i16 = 2;
@@ -81,13 +82,13 @@ impl MarkerQueues {
         });
         // Each entry adds a task, and each task takes at least one entry if there is any. So none is left behind.
         let deployment = self.deployment.clone();
-        tokio::spawn(async move {
+        tokio::spawn(erased(async move {
             let _in_flight = queue.requests.acquire().await;
             let entries = next_request(&mut lock(&queue.entries));
             if !entries.is_empty() {
                 write(&deployment, node_id, entries).await;
             }
-        });
+        }));
         codes
     }
 }

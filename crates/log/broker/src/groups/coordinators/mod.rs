@@ -48,6 +48,7 @@ use crate::limits::{SHARD_LOADS, SHARD_MAILBOX};
 use crate::replica::partition::{Conditions, Leadership};
 use crate::replica::partitions::Partitions;
 use crate::runtime::offload::Offload;
+use crate::runtime::tasks::erased;
 
 /// What the driver needs to know about a state machine.
 pub(crate) trait Machine:
@@ -322,7 +323,10 @@ impl<M: Machine> Coordinator<M> {
                 partition,
             },
         };
-        let task = self.context.control.spawn(shard::run(start, receiver));
+        let task = self
+            .context
+            .control
+            .spawn(erased(shard::run(start, receiver)));
         let room = Arc::new(Semaphore::new(SHARD_MAILBOX));
         let mailbox = Mailbox { messages, room };
         let started = Started {

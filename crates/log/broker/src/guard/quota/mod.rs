@@ -33,6 +33,7 @@ use tokio::sync::Semaphore;
 use crate::config::Properties;
 use crate::limits::QUOTA_HELD_CONNECTIONS_MAX;
 use crate::observe::metrics::{Text, of};
+use crate::runtime::tasks::erased;
 use bucket::TokenBucket;
 use meters::Meters;
 use rate::{Rate, Window};
@@ -148,10 +149,10 @@ impl Quotas {
         }
         self.count(QuotaKey::Connection, wait_ms);
         let permit = self.held.clone().try_acquire_owned().ok()?;
-        tokio::spawn(async move {
+        tokio::spawn(erased(async move {
             tokio::time::sleep(Duration::from_millis(wait_ms)).await;
             drop((connection, permit));
-        });
+        }));
         None
     }
 

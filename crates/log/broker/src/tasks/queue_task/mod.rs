@@ -21,6 +21,7 @@ use crate::limits::QUEUE_RETRY;
 use crate::node::Node;
 use crate::replica::partition::Isolation;
 use crate::runtime::clock::now_ms;
+use crate::runtime::tasks::erased;
 
 /// Closes its queue when it is dropped, even by a panic.
 struct Task {
@@ -32,12 +33,12 @@ struct Task {
 /// Starts the task on the caller's core.
 pub(crate) fn start(node: Arc<Node>, queue: Arc<Queue>, core: usize) {
     let task = Task { node, queue, core };
-    tokio::spawn(async move {
+    tokio::spawn(erased(async move {
         tokio::select! {
             () = task.serve() => {}
             () = task.deposed() => {}
         }
-    });
+    }));
 }
 
 pub(crate) fn rules_of(node: &Node, group: &str) -> Rules {

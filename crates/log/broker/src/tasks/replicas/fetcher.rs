@@ -15,8 +15,8 @@ use mainstem_protocol::messages::fetch_request::ReplicaState;
 use mainstem_protocol::messages::{FetchRequest, FetchResponse};
 use mainstem_replication::Appetite;
 use tokio::sync::watch;
+use tokio::task::JoinError;
 use tokio::task::coop::consume_budget;
-use tokio::task::{JoinError, spawn_blocking};
 use tokio::time::{Instant, timeout};
 
 use super::limits::{CALL, FETCH_VERSION, FETCH_WAIT, READERS_WAIT, RETRY_MAX, RETRY_MIN};
@@ -30,6 +30,7 @@ use crate::guard::quota::CopyThrottle;
 use crate::node::Node;
 use crate::replica::partition::{Partition, PartitionError, PartitionId, Position};
 use crate::runtime::clock::uptime_ms;
+use crate::runtime::tasks::spawn_blocking;
 use crate::runtime::warnings::Warnings;
 
 /// The partitions of a fetcher, each with the epoch of its leader.

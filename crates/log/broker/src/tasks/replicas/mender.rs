@@ -11,7 +11,6 @@ use mainstem_metadata::PartitionState;
 use mainstem_metadata::control::min_isr;
 use mainstem_protocol::batch::batches;
 use mainstem_storage::{Damage, Scrub, Scrubbed};
-use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::limits::{
@@ -22,6 +21,7 @@ use crate::deployment::peers::asks::Ask;
 use crate::node::Node;
 use crate::replica::partition::{Partition, PartitionId};
 use crate::runtime::clock::{now_ms, random_bytes};
+use crate::runtime::tasks::spawn_blocking;
 
 /// Why a suspect segment isn't known to be sound.
 #[derive(Debug, thiserror::Error)]

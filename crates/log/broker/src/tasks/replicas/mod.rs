@@ -20,19 +20,20 @@ use tokio::task::{AbortHandle, JoinSet};
 use crate::deployment::peers::Peers;
 use crate::node::Node;
 use crate::replica::partition::Partition;
+use crate::runtime::tasks::erased;
 use fetcher::{Assigned, Fetcher};
 
 /// Starts the tasks. They end with the runtime of `peers`.
 pub(crate) fn start(node: &Arc<Node>, peers: &Arc<Peers>) {
     let runtime = &peers.runtime;
-    runtime.spawn(run_fetchers(node.clone(), peers.clone()));
-    runtime.spawn(isr::review(node.clone()));
-    runtime.spawn(isr::send_proposals(node.clone(), peers.clone()));
-    runtime.spawn(compacted::follow(node.clone(), peers.clone()));
-    runtime.spawn(mender::attend(node.clone(), peers.clone()));
-    runtime.spawn(mender::tidy(node.clone()));
+    runtime.spawn(erased(run_fetchers(node.clone(), peers.clone())));
+    runtime.spawn(erased(isr::review(node.clone())));
+    runtime.spawn(erased(isr::send_proposals(node.clone(), peers.clone())));
+    runtime.spawn(erased(compacted::follow(node.clone(), peers.clone())));
+    runtime.spawn(erased(mender::attend(node.clone(), peers.clone())));
+    runtime.spawn(erased(mender::tidy(node.clone())));
     if let Some(every) = node.config.properties.scrub_interval() {
-        runtime.spawn(mender::patrol(node.clone(), every));
+        runtime.spawn(erased(mender::patrol(node.clone(), every)));
     }
 }
 
@@ -69,7 +70,7 @@ async fn run_fetchers(node: Arc<Node>, peers: Arc<Peers>) {
             let (sender, _) = fetchers.entry(leader).or_insert_with(|| {
                 let (sender, receiver) = watch::channel(Assigned::new());
                 let fetcher = Fetcher::new(node.clone(), peers.clone(), leader);
-                (sender, tasks.spawn(fetcher.run(receiver)))
+                (sender, tasks.spawn(erased(fetcher.run(receiver))))
             });
             sender.send_replace(assigned);
         }

@@ -21,6 +21,7 @@ use tokio::sync::oneshot;
 use super::{StateRequest, StateResult};
 use crate::deployment::Deployment;
 use crate::limits::{SHARD_COMMIT_WAIT, SHARE_STATE_CALLS, SHARE_STATE_OPERATIONS};
+use crate::runtime::tasks::erased;
 
 #[derive(Debug)]
 pub(super) struct Remote {
@@ -80,7 +81,7 @@ impl Remote {
         queue.waiting.push(waiting);
         if queue.senders < SHARE_STATE_CALLS {
             queue.senders += 1;
-            self.runtime.spawn(self.clone().drain(node));
+            self.runtime.spawn(erased(self.clone().drain(node)));
         }
     }
 
