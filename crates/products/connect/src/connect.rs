@@ -33,14 +33,24 @@ impl Connect {
     }
 
     /// Serves the REST API and runs tasks until `stop` completes. Then it ends the tasks, so that other workers take over at once.
+    #[inline] // see `rest::router`
     pub fn serve<'a>(
         &'a self,
         listener: TcpListener,
         stop: BoxFuture<'a, ()>,
     ) -> BoxFuture<'a, std::io::Result<()>> {
+        self.serve_routes(crate::rest::router(self.0.clone()), listener, stop)
+    }
+
+    #[inline(never)]
+    fn serve_routes<'a>(
+        &'a self,
+        router: axum::Router,
+        listener: TcpListener,
+        stop: BoxFuture<'a, ()>,
+    ) -> BoxFuture<'a, std::io::Result<()>> {
         Box::pin(async move {
             self.0.runtime.get_or_init(tokio::runtime::Handle::current);
-            let router = crate::rest::router(self.0.clone());
             let gate = self.0.options.gate.clone();
             let serving = async {
                 tokio::select! {

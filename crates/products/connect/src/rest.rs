@@ -31,6 +31,8 @@ const VERSION: &str = "4.4.0";
 
 type Reply<T = Json<serde_json::Value>> = Result<T, RequestError>;
 
+// So the handlers are compiled in the caller's crate, which isn't optimised (ADR 51).
+#[inline]
 #[rustfmt::skip]
 pub(crate) fn router(service: Arc<Service>) -> Router {
     use Need::{Login, Manage, Operate, View};
