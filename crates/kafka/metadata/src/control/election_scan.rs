@@ -68,6 +68,7 @@ impl ElectionScan {
         &mut self,
         image: &MetadataImage,
         mut candidates: Candidates,
+        is_lagging: &dyn Fn(i32) -> bool,
     ) -> Vec<MetadataRecord> {
         candidates.active = &candidates.active & &candidates.connected;
         let earlier = std::mem::take(&mut self.due);
@@ -86,7 +87,7 @@ impl ElectionScan {
                 .map_or(0, |(doublings, _)| *doublings);
             let due = earlier.get(&change.id()).copied();
             let due = due.unwrap_or(self.now + (wait << doublings));
-            if due <= self.now && moved < PREFERRED_ELECTIONS_PER_SCAN_MAX {
+            if due <= self.now && !is_lagging(first) && moved < PREFERRED_ELECTIONS_PER_SCAN_MAX {
                 change.elect_preferred(&candidates);
                 moved += 1;
             } else {

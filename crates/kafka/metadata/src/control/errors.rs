@@ -244,7 +244,7 @@ pub(super) enum ReassignError {
     #[error("The replication factor is changed from {from} to {to}")]
     Factor { from: usize, to: usize },
     #[error(
-        "The reassignment can't be cancelled now, because only its new replicas have all records."
+        "The reassignment can't be cancelled now, because too few of its old replicas have all records."
     )]
     UncleanCancel,
     #[error("Unable to perform excessively large batch operation.")]

@@ -70,6 +70,10 @@ struct Session {
     is_gone: bool,
     /// The last metadata offset that the broker has reported.
     applied_offset: i64,
+    /// The image's offset at its last heartbeat.
+    expected_offset: i64,
+    /// True if it lacks metadata that is older than a heartbeat. It would learn late that it leads.
+    is_lagging: bool,
     /// The offset from which on a stopping broker is in no ISR.
     withdrawn_at: Option<i64>,
     /// The epoch that a clean registration presented, until its first heartbeat. A broker that dies before it has stored the new epoch
@@ -84,6 +88,8 @@ impl Session {
             connection: None,
             is_gone: false,
             applied_offset: -1,
+            expected_offset: -1,
+            is_lagging: false,
             withdrawn_at: None,
             presented_epoch: None,
         }
@@ -242,6 +248,8 @@ impl Sessions {
         self.hear(broker.id, report.as_ref(), now_ms);
         let session = self.renew(broker.id, connection);
         session.applied_offset = request.current_metadata_offset;
+        session.is_lagging = session.applied_offset < session.expected_offset;
+        session.expected_offset = image.at.offset;
         session.presented_epoch = None;
         let is_withdrawn = session.withdrawn_at.is_some();
         let is_stopping = request.want_shut_down || broker.in_controlled_shutdown;
@@ -293,7 +301,8 @@ impl Sessions {
             None if is_scan_due => {
                 self.cause = Cause::Scan;
                 let candidates = self.candidates(image);
-                let mut records = self.scan.run(image, candidates);
+                let is_lagging = |id| self.by_broker.get(&id).is_some_and(|it| it.is_lagging);
+                let mut records = self.scan.run(image, candidates, &is_lagging);
                 records.extend(self.clear_ailments_of_the_dead(image));
                 records
             }

@@ -38,7 +38,7 @@ impl PartitionChange<'_> {
         }
     }
 
-    /// Returns false, and changes nothing, if only added replicas have all records.
+    /// Returns false, and changes nothing, if the old replicas alone would be too few complete copies.
     pub(in crate::control) fn cancel_move(&mut self, candidates: &Candidates) -> bool {
         let state = self.state();
         let lists = [
@@ -47,7 +47,10 @@ impl PartitionChange<'_> {
             &state.last_eligible_leaders,
         ];
         let best = lists.into_iter().find(|ids| !ids.is_empty());
-        let is_clean = best.is_none_or(|ids| !without(ids, &state.adding).is_empty());
+        let complete = [&state.isr[..], &state.eligible_leaders].concat();
+        let copies = self.rules.min_isr.min(state.settled()).min(complete.len());
+        let is_clean = best.is_none_or(|ids| !without(ids, &state.adding).is_empty())
+            && without(&complete, &state.adding).len() >= copies;
         if is_clean {
             self.settle(without(&state.replicas, &state.adding), candidates);
         }

@@ -131,6 +131,17 @@ fn preferred_leaders_return_after_they_are_in_sync() {
 }
 
 #[test]
+fn a_preferred_leader_waits_until_its_metadata_is_current() {
+    let lagging = "beat 1 lag; tick 10; ".repeat(25);
+    check(&format!(
+        "
+        topic 123; restart 1 intact; up 1; isr 0 123; mute 1 -> 2@1 isr=123
+        {lagging} tick 1                                     -> 2@1 isr=123
+        beat 1 serve; tick 20                                -> 1@2 isr=123"
+    ));
+}
+
+#[test]
 fn unclean_elections_need_a_setting_or_a_request() {
     for command in [
         "set t unclean.leader.election.enable true; tick 20",
@@ -205,6 +216,18 @@ fn a_move_ends_once_its_new_replicas_are_in_sync() {
         cancel 0            -> [NoReassignmentInProgress] 3@2 isr=23
         isr 0 3; move 0 2   -> 3@2 isr=3 elr=2 drop=3
         isr 0 23            -> [NewLeaderElected] 2@3 isr=2",
+    );
+}
+
+#[test]
+fn a_cancellation_waits_while_an_added_replica_is_one_of_the_last_copies() {
+    check(
+        "
+        topic 12; move 0 123; isr 0 13 -> 1@0 isr=13 add=3
+        cancel 0                       -> [InvalidReplicaAssignment] 1@0 isr=13 add=3
+        isr 0 1                        -> 1@0 isr=1 elr=3 add=3
+        cancel 0                       -> [InvalidReplicaAssignment] 1@0 isr=1 elr=3 add=3
+        isr 0 12; cancel 0             -> 1@1 isr=12",
     );
 }
 
