@@ -388,6 +388,8 @@ impl Recovery {
             // The recovery point lags, so a newer batch after it may be synced too. Only a lower magic can be a torn write: its zeros.
             if let Some(magic) = whole_batch_magic(&*file, position..length, end)?
                 && (magic > MAGIC || (magic < MAGIC && was_synced))
+                // No checksum covers the magic. Before a sound batch of our format, it is more likely damaged, and the cut is kept.
+                && !(mode.keeps_cuts && has_sound_batch(&*file, position, length, end)?)
             {
                 return Err(unknown_format(base, position, magic));
             }

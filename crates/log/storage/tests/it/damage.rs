@@ -109,11 +109,7 @@ fn a_recovery_keeps_what_it_cuts_and_no_batch_that_is_out_of_place() {
         let disk = MemDisk::new();
         filled(&disk, small(), &[2; 12]);
         overwrite(&disk, &path, at, &[bytes[at] ^ bit]);
-        // A later format isn't damage that a recovery may cut.
-        let Ok((log, repair)) = open(Arc::new(disk.clone()), small(), MEMBER) else {
-            assert_eq!(at - size, 16);
-            continue;
-        };
+        let (log, repair) = open(Arc::new(disk.clone()), small(), MEMBER).unwrap();
         let (left, kept) = (contents(&log), cuts(&disk).concat());
         assert!(repair.is_some() && whole.starts_with(&left), "byte {at}");
         let total: usize = whole.iter().map(|it| it.1.len()).sum();
@@ -121,6 +117,19 @@ fn a_recovery_keeps_what_it_cuts_and_no_batch_that_is_out_of_place() {
         let (again, _) = open(Arc::new(disk), small(), MEMBER).unwrap();
         assert!(log.ends_at_cut() && again.ends_at_cut());
     }
+}
+
+#[test]
+fn a_member_never_cuts_a_log_that_ends_in_a_later_format() {
+    let disk = MemDisk::new();
+    let size = contents(&filled(&disk, small(), &[2; 2]))[0].1.len();
+    let (path, _) = first_file(&disk);
+    overwrite(&disk, &path, size + 16, &[3]);
+    let error = open(Arc::new(disk), small(), MEMBER).map(drop).unwrap_err();
+    assert!(
+        error.to_string().contains("use the release that wrote it"),
+        "{error}"
+    );
 }
 
 #[test]
