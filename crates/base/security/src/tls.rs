@@ -26,7 +26,7 @@ mod workers;
 pub use acceptor::{Accepted, Peer, ServerStream, TlsAcceptor};
 pub use certificate::Certificate;
 pub use cluster_key::{ClusterKey, ClusterKeyError, Insider};
-pub use connector::{ClientStream, TlsConnector};
+pub use connector::{ClientStream, Stores, TlsConnector};
 pub use error::{HandshakeError, StoreError, TlsError};
 pub use generate::{GenerateError, Generated};
 pub use mapping::{MappingError, MappingRules};

@@ -3,7 +3,8 @@
 //! Invariants: a caller may stop waiting at any point, and the connection stays usable. Responses arrive in the order of the requests,
 //! so a late or unexpected response ends the connection for all callers, and the next request opens a new one.
 //!
-//! A login may expire (KIP-368). The connection retires before that: its requests in flight finish, and later ones use a new connection.
+//! A login may expire (KIP-368). The connection retires before that, and when its certificate is renewed: its requests in flight
+//! finish, and later ones use a new connection.
 
 mod diagnosis;
 mod driver;
@@ -21,6 +22,7 @@ use mainstem_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use mainstem_protocol::{
     ApiKey, Chunk, Chunks, DecodeError, Decoder, ErrorCode, Message, Request, Str,
 };
+use mainstem_security::tls::{Stores, TlsConnector};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
@@ -44,6 +46,8 @@ pub(crate) struct Connection {
     broker: Arc<Broker>,
     /// `None` if the login doesn't expire.
     retires_at: Option<Instant>,
+    /// `None` without TLS.
+    stores: Option<Stores>,
 }
 
 /// What the broker said about itself.
@@ -89,6 +93,7 @@ impl Connection {
     ) -> Result<Self, ClientError> {
         let (requests, incoming) = mpsc::channel(REQUESTS_QUEUED);
         let driver = driver::Driver::new(address.clone(), incoming);
+        let stores = options.security.tls().map(TlsConnector::stores);
         transport::start(driver, &address, options.security.tls(), options.timeout).await?;
         let mut connection = Self {
             address,
@@ -98,6 +103,7 @@ impl Connection {
             next_id: Arc::default(),
             broker: Arc::default(),
             retires_at: None,
+            stores,
         };
         connection.broker = Arc::new(connection.learn_versions().await?);
         Ok(connection)
@@ -139,9 +145,11 @@ impl Connection {
         self.broker.transaction_version >= 2
     }
 
-    /// False if the connection is closed, or its login expires soon.
+    /// False if the connection is closed, or its login or its certificate expires soon.
     pub(crate) fn is_usable(&self) -> bool {
-        !self.requests.is_closed() && self.retires_at.is_none_or(|at| Instant::now() < at)
+        !self.requests.is_closed()
+            && self.retires_at.is_none_or(|at| Instant::now() < at)
+            && !self.stores.as_ref().is_some_and(Stores::are_replaced)
     }
 
     /// Sends a request and waits for the response. `fill` gets the version, since some fields exist only in some.

@@ -12,6 +12,7 @@ use std::time::{Duration, SystemTime};
 use arc_swap::ArcSwap;
 use futures::future::BoxFuture;
 use mainstem_stdx::lock;
+use rustls::CertificateError;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
@@ -175,7 +176,12 @@ impl TlsAcceptor {
         if peer.generation == loaded.generation && seconds(now) <= peer.verified_until {
             return Ok(());
         }
-        peer.verify(&loaded, now)
+        peer.verify(&loaded, now).map_err(|error| match error {
+            HandshakeError::Rejected(rustls::Error::InvalidCertificate(
+                CertificateError::UnknownIssuer | CertificateError::BadSignature,
+            )) => HandshakeError::AuthorityRemoved,
+            other => other,
+        })
     }
 
     /// Checks whether [`Self::reload`] would accept these settings.

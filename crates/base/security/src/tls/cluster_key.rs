@@ -188,8 +188,11 @@ mod tests {
             assert!(key.refresh(now).is_err(), "{bad}");
             assert_eq!(Generated::certificates(&key.authorities()), old.certificate);
         }
+        let stores = key.connector(Insider::Product).stores();
         write(&(new.pem() + &old.pem()));
+        assert!(!stores.are_replaced());
         assert!(key.refresh(now).unwrap());
+        assert!(stores.are_replaced());
         assert_eq!(key.authorities()[0].certificate, new.certificate);
         assert!(key.refresh(now + Duration::from_hours(70 * 24)).unwrap());
     }

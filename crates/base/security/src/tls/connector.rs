@@ -21,6 +21,20 @@ pub struct TlsConnector {
     name: Option<&'static str>,
 }
 
+/// What a connection was opened with.
+#[derive(Clone, Debug)]
+pub struct Stores {
+    used: Arc<ClientConfig>,
+    current: Arc<ArcSwap<ClientConfig>>,
+}
+
+impl Stores {
+    /// True once the connector has newer ones. The server may soon stop trusting the old certificate.
+    pub fn are_replaced(&self) -> bool {
+        !Arc::ptr_eq(&self.used, &self.current.load())
+    }
+}
+
 impl TlsConnector {
     /// Reads the stores. Without a truststore, the client trusts the system's certificate authorities.
     pub fn new(settings: &TlsSettings) -> Result<Self, TlsError> {
@@ -57,6 +71,14 @@ impl TlsConnector {
     /// Gives the stores of another connector to this one and to its clones.
     pub(super) fn replace(&self, other: &Self) {
         self.config.store(other.config.load_full());
+    }
+
+    /// The stores with which the connector opens connections now.
+    pub fn stores(&self) -> Stores {
+        Stores {
+            used: self.config.load_full(),
+            current: self.config.clone(),
+        }
     }
 
     /// The certificates of the truststore, as DER. Empty without a truststore.

@@ -102,6 +102,10 @@ pub enum HandshakeError {
     Host(String),
     #[error("{}", explain(.0))]
     Rejected(rustls::Error),
+    #[error(
+        "the authority of the peer's certificate was removed after it had connected; the peer may connect again with a newer certificate"
+    )]
+    AuthorityRemoved,
 }
 
 /// An X.509 v1 certificate can't be checked through a chain.
