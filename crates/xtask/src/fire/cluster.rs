@@ -121,6 +121,13 @@ impl<'a> Cluster<'a> {
         Client::start(self.command(&line, &[host]), "view")?.finish()
     }
 
+    /// Runs statements, and begins at one host.
+    pub fn sql(&self, host: Host, statements: &str) -> Result<String> {
+        let mut command = self.command("sql", &[host]);
+        command.args(["-e", statements]);
+        Client::start(command, "sql")?.finish()
+    }
+
     fn command(&self, line: &str, hosts: &[Host]) -> Command {
         let mut command = Command::new(&self.program);
         command.args(line.split_whitespace()).env("TMPDIR", SHARED);
@@ -352,6 +359,7 @@ impl<'a> Cluster<'a> {
         // A build with only the log has no options for these.
         server.envs([("MAINSTEM_REGISTRY", "off"), ("MAINSTEM_CONNECT", "off")]);
         if self.options.demo_rate > 0 {
+            server.env("MAINSTEM_REGISTRY", network::for_registry(host).to_string());
             server.args(["--files", SHARED]);
         }
         server.args(PROPERTIES.iter().flat_map(|it| ["-o", it]));

@@ -1,6 +1,6 @@
 //! How each kind of client reaches the nodes, with TLS and a login if the cluster is secured.
 
-use std::net::TcpStream;
+use std::net::{SocketAddr, TcpStream};
 use std::process::Command;
 use std::sync::Arc;
 
@@ -90,8 +90,14 @@ impl Login {
 
     /// Returns the status of a node's page, and its text. Without a response, the status is 0.
     pub fn get(&self, host: Host, path: &str) -> Result<(u16, String)> {
+        self.call(network::for_http(host), path, &["-m", "2"])
+    }
+
+    /// As [`Self::get`], for any service. `options` are curl's.
+    pub fn call(&self, address: SocketAddr, path: &str, options: &[&str]) -> Result<(u16, String)> {
         let mut curl = Command::new("curl");
-        curl.args(["-qs", "--noproxy", "*", "-m", "2", "-w", "%{http_code}"]);
+        curl.args(["-qs", "--noproxy", "*", "-w", "%{http_code}"])
+            .args(options);
         if let Some(Secret { password, .. }) = &self.0 {
             curl.args([
                 "--cacert",
@@ -101,7 +107,7 @@ impl Login {
             ]);
         }
         let scheme = if self.0.is_some() { "https" } else { "http" };
-        curl.arg(format!("{scheme}://{}{path}", network::for_http(host)));
+        curl.arg(format!("{scheme}://{address}{path}"));
         let mut text = String::from_utf8(curl.output().context("install curl")?.stdout)?;
         let status = text.split_off(text.len().saturating_sub(3)).parse()?;
         Ok((status, text))

@@ -15,6 +15,7 @@ use super::schedule::{Action, Fault, Host};
 const CLIENT_PORT: u16 = 19092;
 const NODE_PORT: u16 = 19093;
 const HTTP_PORT: u16 = 18080;
+const REGISTRY_PORT: u16 = 18081;
 /// The delay in each direction.
 pub const DELAY_MS: u32 = 75;
 /// The addresses of all hosts, in a range for documentation (RFC 5737). The router is outside of it.
@@ -35,6 +36,10 @@ pub fn for_nodes(host: Host) -> SocketAddr {
 
 pub fn for_http(host: Host) -> SocketAddr {
     (ip(host), HTTP_PORT).into()
+}
+
+pub fn for_registry(host: Host) -> SocketAddr {
+    (ip(host), REGISTRY_PORT).into()
 }
 
 /// Returns the script that delays packets.

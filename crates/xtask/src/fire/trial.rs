@@ -1,6 +1,7 @@
 //! Follows the schedule in rounds. Each round has its own `verify` and demo, and ends with their checks. The first problem ends the run.
 
 mod drill;
+mod freshness;
 mod samples;
 
 use std::collections::{BTreeMap, HashSet, VecDeque};

@@ -36,6 +36,10 @@ const FLIPPED: [usize; 5] = [7, 10, 17, 1000, 60_000];
 impl Trial<'_> {
     pub(super) fn drill(&mut self, fault: &Fault, lasts: Duration) -> Result<()> {
         let fault = &self.prepare(fault)?;
+        let known = match fault.action {
+            Action::Isolate => self.teach(fault.hosts[0])?,
+            _ => None,
+        };
         let (began, leaders) = (self.clock.elapsed(), self.spared_leaders(fault)?);
         self.strike(fault, fault.pause_limit())?;
         self.hold(fault)?;
@@ -49,7 +53,10 @@ impl Trial<'_> {
             let resumed = self.await_clients(RESUME_MAX);
             self.blame(fault, resumed.context("clients wait for the repair"));
         }
+        let missed = known.map(|it| self.change_again(it)).transpose()?;
+        self.blame(fault, missed.map_or(Ok(()), |it| self.knows(it).map(drop)));
         self.repair(self.outcome.strikes.len() - 1)?;
+        self.blame(fault, missed.map_or(Ok(()), |it| self.await_knowledge(it)));
         self.await_clients(PATIENCE)?;
         for partition in leaders {
             let waits = self.steady.since(began.saturating_sub(USUAL));
