@@ -3,6 +3,7 @@
 //! It depends on the broker's error code, and on the topic and properties that the user typed. Mainstem sends the same messages as Apache Kafka, so
 //! the advice works for both.
 
+use mainstem_access::own_names::{is_internal, is_reserved};
 use mainstem_broker::limits::{PARTITIONS_PER_REQUEST_MAX, RECORDS_PER_REQUEST_MAX};
 use mainstem_broker::{Scope, property_docs};
 use mainstem_client::SecurityError;
@@ -58,10 +59,15 @@ impl<'a> Asked<'a> {
         let topic = self.topic.unwrap_or("TOPIC");
         Some(match code {
             ErrorCode::TopicAlreadyExists => format!("see it: mainstem topic describe {topic}"),
+            ErrorCode::UnknownTopicOrPartition | ErrorCode::InvalidTopicException
+                if is_reserved(topic) && !is_internal(topic) =>
+            {
+                "the node keeps this name for itself: choose another topic".to_owned()
+            }
             ErrorCode::UnknownTopicOrPartition => format!(
                 "list the topics: mainstem topic list   ·   create it: mainstem topic create {topic}"
             ),
-            ErrorCode::InvalidTopicException if mainstem_access::own_names::is_internal(topic) => {
+            ErrorCode::InvalidTopicException if is_internal(topic) => {
                 "the node writes its internal topics itself: choose another topic".to_owned()
             }
             ErrorCode::InvalidTopicException => {

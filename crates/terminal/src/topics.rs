@@ -41,6 +41,9 @@ pub async fn existing_topic(
     let near = nearest(name, topics.iter().map(|topic| topic.name.as_str()));
     let create = format!("create it: mainstem topic create {name}");
     let hint = match near {
+        _ if mainstem_access::own_names::is_reserved(name) => {
+            "the node keeps this name for itself: choose another topic".to_owned()
+        }
         Some(near) => format!("did you mean \"{near}\"?   {create}"),
         None => create,
     };

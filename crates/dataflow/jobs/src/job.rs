@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use mainstem_access::own_names::PREFIX;
 use mainstem_protocol::Str;
 
 use crate::disk::DiskError;
@@ -33,7 +34,7 @@ impl Job {
 
     /// The transactional id, and the consumer group that shows the job's lag.
     pub fn id(&self) -> Str {
-        Str::from(format!("mainstem.{}", self.name))
+        Str::from(format!("{PREFIX}{}", self.name))
     }
 
     /// See [`late_topic`].
@@ -43,7 +44,7 @@ impl Job {
 
     /// The topic with the job's state and positions.
     pub fn state_topic(&self) -> Str {
-        Str::from(format!("mainstem.{}.state", self.name))
+        Str::from(format!("{PREFIX}{}.state", self.name))
     }
 }
 

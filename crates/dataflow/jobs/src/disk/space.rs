@@ -9,6 +9,8 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use mainstem_access::own_names::PREFIX;
+
 use super::DiskError;
 use crate::limits::{BLOCK_CACHE_SHARE, DISK_LEFT, OPEN_TABLES};
 
@@ -115,7 +117,7 @@ impl StateSpace {
 
 /// The job of a state topic. Other files in the directory aren't ours.
 fn job_of(topic: &str) -> Option<&str> {
-    topic.strip_prefix("mainstem.")?.strip_suffix(".state")
+    topic.strip_prefix(PREFIX)?.strip_suffix(".state")
 }
 
 /// States contain the rows of users, so nobody else may read them.
