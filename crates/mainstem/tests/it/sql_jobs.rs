@@ -166,6 +166,38 @@ fn a_view_moves_when_its_worker_dies() {
 }
 
 #[test]
+fn a_late_report_of_another_worker_does_not_stay() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    node.must("topic create e");
+    let views = ["a", "b"].map(|it| format!("CREATE MATERIALIZED VIEW {it} AS SELECT id FROM e"));
+    check(
+        &node,
+        &format!("CREATE SOURCE e (id INT); {}", views.join(";")),
+        &[],
+    );
+    let reports = node.must("consume mainstem.status --until-end --json").out;
+    let stale = reports.lines().map(|line| {
+        let record: serde_json::Value = serde_json::from_str(line).unwrap();
+        let [key, value] = ["key", "value"].map(|it| record[it].as_str().unwrap());
+        format!("{key}={}\n", value.replace("node 1", "former"))
+    });
+    let produce = ["produce", "mainstem.status", "--key-separator", "="];
+    assert_eq!(
+        node.run_with(&produce, &String::from_iter(stale)).code,
+        Some(0)
+    );
+    // One of the views stays on the node, and is idle.
+    let mut worker = node.command(&["worker", "--with-parent"]).spawn().unwrap();
+    until("the true reports", || {
+        let jobs = sql(&node, &[], "SHOW JOBS").out;
+        jobs.matches("running").count() == 2 && !jobs.contains("former")
+    });
+    worker.kill().unwrap();
+    worker.wait().unwrap();
+}
+
+#[test]
 fn a_sink_follows_no_link_out_of_its_files() {
     let [data, shared, outside] = [(); 3].map(|()| tempfile::tempdir().unwrap());
     let mut server = Node::server(data.path(), "127.0.0.1:0");

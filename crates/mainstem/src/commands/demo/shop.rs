@@ -151,11 +151,22 @@ impl<'a> Shop<'a> {
 
     /// Waits for the jobs, then shows the whole run with average rates.
     async fn drain(&mut self) -> Result<(), Failure> {
-        let drained = timeout(DRAIN_MAX, self.session.catch_up()).await;
-        drained
-            .map_err(|_| Failure::no("the pipeline didn't finish in time"))?
-            .map_err(failed)?;
+        let drained = timeout(DRAIN_MAX, self.session.catch_up()).await.ok();
+        let drained = drained.transpose().map_err(failed)?;
         let jobs = self.session.jobs().await.map_err(failed)?;
+        if drained.is_none() {
+            let states = Vec::from_iter(jobs.iter().map(|job| match &job.report {
+                Some(it) => format!(
+                    "{} is {} on {}, lag {}",
+                    job.name, it.state, it.worker, it.lag
+                ),
+                None => format!("{} has no worker", job.name),
+            }));
+            return Err(Failure::no(format!(
+                "the pipeline didn't finish in time: {}",
+                states.join("; ")
+            )));
+        }
         for job in &jobs {
             if let Some(cause) = job.report.as_ref().and_then(|report| report.failure()) {
                 return Err(Failure::no(format!("{} has failed: {cause}", job.name)));

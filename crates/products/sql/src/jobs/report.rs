@@ -256,6 +256,11 @@ impl Reporter {
         Ok(deliveries.settle().await?)
     }
 
+    /// Makes every report news.
+    pub(crate) fn forget(&mut self) {
+        self.published.clear();
+    }
+
     /// Removes the reports of jobs that don't exist any more.
     pub(crate) async fn remove(&mut self, names: Vec<String>) -> Result<(), ClientError> {
         let topic = Str::from_static(REPORTS);

@@ -32,6 +32,8 @@ use crate::jobs::report::{Report, Reporter};
 
 /// How often counters are published.
 const COUNTERS: Duration = Duration::from_secs(1);
+/// How long after a change of the team the last owner of a job may still report on it. That is longer than a session.
+const HANDOVER_MAX: Duration = Duration::from_secs(10);
 /// How often a worker looks for the first definition.
 const LOOK: Duration = Duration::from_millis(250);
 
@@ -179,6 +181,8 @@ impl Product for Sql {
             homeless: Vec::new(),
             reporter: Reporter::new(&cluster),
             counted: Instant::now(),
+            team: None,
+            handover_ends: Instant::now(),
             cluster,
         }))
     }
@@ -197,6 +201,9 @@ struct Following {
     reporter: Reporter,
     /// When counters were last published.
     counted: Instant,
+    /// The team of the last round.
+    team: Option<Team>,
+    handover_ends: Instant,
 }
 
 impl Definitions for Following {
@@ -246,7 +253,7 @@ impl Definitions for Following {
     async fn report(
         &mut self,
         slots: &mut Slots<String, Run>,
-        _: Option<&Team>,
+        team: Option<&Team>,
     ) -> Result<NextRound, Lost> {
         let context = &self.context;
         if !self.homeless.is_empty() {
@@ -257,6 +264,17 @@ impl Definitions for Following {
         context.states.sweep(slots, &self.catalog);
         context.limit_records(slots);
         let with_counters = self.counted.elapsed() >= COUNTERS;
+        if self.team.as_ref() != team {
+            let has_others = |it: &Team| it.workers.len() > 1;
+            if self.team.iter().chain(team).any(has_others) {
+                self.handover_ends = Instant::now() + HANDOVER_MAX;
+            }
+            self.team = team.cloned();
+        }
+        // A late report of the last owner would stay for as long as the job is idle.
+        if with_counters && Instant::now() < self.handover_ends {
+            self.reporter.forget();
+        }
         let reports = context.reports(slots);
         jobs::log_failures(slots, &reports);
         let has_news = context.options.share(&reports);
