@@ -9,7 +9,8 @@ use mainstem_metadata::control::HeartbeatResponse;
 use mainstem_metadata::health::Ailment;
 
 use crate::limits::{
-    CALM_DOUBLINGS_MAX, CALM_MS, DISK_HANG_MS, PROBE_PAUSE_MS, SLOW_SPELL_MS, SLOW_SYNC_MS,
+    CALM_DOUBLINGS_MAX, CALM_MS, DISK_HANG_MS, PAUSE_MS_MIN, PROBE_PAUSE_MS, SLOW_SPELL_MS,
+    SLOW_SYNC_MS,
 };
 
 #[derive(Debug)]
@@ -26,6 +27,7 @@ pub struct Health {
     disk: Option<(Ailment, i64)>,
     /// How often the wait after an ailment has doubled, and when the last one ended.
     relapses: Option<(u32, i64)>,
+    looked_ms: i64,
     probe: Probe,
 }
 
@@ -95,12 +97,17 @@ impl Health {
             survey: None,
             disk: None,
             relapses: None,
+            looked_ms: now_ms,
             probe: Probe::default(),
         }
     }
 
     /// Call it several times a second. Returns true if the driver must begin a probe.
     pub fn look_at_disk(&mut self, signs: DiskSigns, now_ms: i64) -> bool {
+        // After a pause of the process, every running write looks old.
+        if now_ms - std::mem::replace(&mut self.looked_ms, now_ms) >= PAUSE_MS_MIN {
+            return false;
+        }
         let probe = &mut self.probe;
         let probing_ms = probe.running_since.map_or(0, |began| now_ms - began);
         let is_slow = probing_ms >= SLOW_SYNC_MS

@@ -15,6 +15,8 @@ pub const DISK_HANG_MS: i64 = 5_000;
 /// A disk is slow if each probe takes this long, for so long in a row.
 pub const SLOW_SYNC_MS: i64 = 500;
 pub const SLOW_SPELL_MS: i64 = 3_000;
+/// A look at the disk that comes so much later shows that the process was paused.
+pub const PAUSE_MS_MIN: i64 = 1_000;
 /// Between two quick probes.
 pub const PROBE_PAUSE_MS: i64 = 500;
 /// A disk's ailment ends once it hasn't shown for so long. That doubles with each relapse, at most so often.

@@ -41,6 +41,23 @@ fn ailments(seconds: i64, sync_ms: impl Fn(i64) -> i64) -> Vec<(i64, Option<Ailm
 }
 
 #[test]
+fn a_pause_of_the_process_is_no_hanging_disk() {
+    let mut health = Health::new(SESSION_MS, 0);
+    let mut look = |now_ms| {
+        let signs = DiskSigns {
+            busy_ms: now_ms,
+            ..DiskSigns::default()
+        };
+        health.look_at_disk(signs, now_ms);
+        health.disk_ailment()
+    };
+    assert_eq!(
+        [look(6_000), look(6_100)],
+        [None, Some(Ailment::HangingDisk)]
+    );
+}
+
+#[test]
 fn a_disk_is_slow_only_after_seconds_and_returns_later_each_time() {
     let slow = Some(Ailment::SlowDisk);
     let during = |spells: &'static [i64], sync_ms| {

@@ -12,7 +12,7 @@ use mainstem_replication::{DiskSigns, Health, Sighting, State};
 use mainstem_stdx::lock;
 use tokio::time::{sleep, timeout};
 
-use super::limits::{CHECKUP, PAUSE_MS_MIN, REACH_LOOK};
+use super::limits::{CHECKUP, REACH_LOOK};
 use super::voter::Voter;
 use crate::data_dir::ballast;
 use crate::deployment::peers::hello::Purpose;
@@ -92,19 +92,11 @@ impl Checkup {
     }
 
     async fn watch_disk(&self) {
-        let (node, mut looked_ms) = (&self.node, uptime_ms());
+        let node = &self.node;
         loop {
             sleep(CHECKUP).await;
             let now_ms = uptime_ms();
-            // After a pause of the process, every running write looks old.
-            if now_ms - std::mem::replace(&mut looked_ms, now_ms) >= PAUSE_MS_MIN {
-                continue;
-            }
             let quorum_ms = self.voter.writes.busy_ms(now_ms);
-            // An active controller hands over by itself. A leader whose write hangs may never become active.
-            if quorum_ms > DISK_HANG_MS {
-                self.voter.tell(Input::HandOver);
-            }
             let signs = DiskSigns {
                 busy_ms: node.sync.watch.busy_ms(now_ms).max(quorum_ms),
                 is_full: node.space.is_full(),
@@ -114,7 +106,12 @@ impl Checkup {
             if health.look_at_disk(signs, now_ms) {
                 self.probe(&mut health);
             }
+            // An active controller hands over by itself. A leader whose write hangs may never become active.
+            let must_hand_over = quorum_ms > DISK_HANG_MS && health.disk_ailment().is_some();
             drop(health);
+            if must_hand_over {
+                self.voter.tell(Input::HandOver);
+            }
             self.publish();
         }
     }

@@ -8,8 +8,6 @@ pub(super) use mainstem_quorum::limits::{
 
 /// How often a node looks at its own health.
 pub(super) const CHECKUP: Duration = Duration::from_millis(100);
-/// A look that comes so much later shows that the process was paused.
-pub(super) const PAUSE_MS_MIN: i64 = 1_000;
 /// How often a node tries the leaders that it doesn't hear from.
 pub(super) const REACH_LOOK: Duration = Duration::from_millis(250);
 /// How often a log is opened again that failed for another cause than damage.
