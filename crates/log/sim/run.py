@@ -88,7 +88,8 @@ def run_mistakes() -> bool:
     program = build(mistakes)
     results = [passes(simulate(program, test), f"{test} without a mistake") for test in TESTS]
     for name, mistake in mistakes.items():
-        output = simulate(program, mistake.get("test", "cluster"), MAINSTEM_SIM_MISTAKE=name).stdout
+        seeds = {"MAINSTEM_SIM_SEEDS": mistake["seeds"]} if "seeds" in mistake else {}
+        output = simulate(program, mistake.get("test", "cluster"), MAINSTEM_SIM_MISTAKE=name, **seeds).stdout
         failures = re.findall(r"^MAINSTEM_SIM_SEEDS=1@(\d+) fails (.*)", output, re.MULTILINE)
         found = [(seed, what) for seed, what in failures if re.search(mistake["found"], what)]
         if found:
@@ -102,7 +103,7 @@ def run_mistakes() -> bool:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     commands = parser.add_subparsers(dest="command", required=True)
-    commands.add_parser("mistakes", help="check that the gate's seeds find every planted mistake")
+    commands.add_parser("mistakes", help="check that the seeds find every planted mistake")
     seeds = commands.add_parser("seeds", help="run many seeds")
     seeds.add_argument("count", type=int)
     seeds.add_argument("--first", type=int, default=0)

@@ -96,6 +96,7 @@ struct Machine {
     identity: Identity,
     process: Option<Process>,
     paused_until_ms: i64,
+    down_until_ms: i64,
     /// True if the disk is set to fail.
     is_doomed: bool,
 }
@@ -293,6 +294,10 @@ impl World {
         let pause = machine.paused_until_ms - shared.schedule.now_ms;
         match (event, &mut machine.process) {
             (event, Some(_)) if pause > 0 => shared.schedule.after(pause, host, event),
+            (Event::Start, None) if machine.down_until_ms > shared.schedule.now_ms => {
+                let rest = machine.down_until_ms - shared.schedule.now_ms;
+                shared.schedule.after(rest, host, Event::Start);
+            }
             (Event::Start, None) => {
                 shared.schedule.note(host, "starts");
                 let (disk, identity) = (&machine.disk, machine.identity.clone());
@@ -385,6 +390,7 @@ fn new_machine(host: Host, schedule: &mut Schedule) -> Machine {
         },
         process: None,
         paused_until_ms: 0,
+        down_until_ms: 0,
         is_doomed: false,
     }
 }

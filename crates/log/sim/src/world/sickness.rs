@@ -115,9 +115,16 @@ impl World {
     }
 
     /// Cuts the power of all nodes, and flips a bit in each log of one, where its recovery takes that for a torn write.
+    ///
+    /// Another node stays down for longer than an election waits, so the only sound log may be one that isn't eligible.
     fn damage(&mut self, host: Host) -> Result<(), Stop> {
         self.strike_at(host, Strike::PowerCutOfAll);
-        let (machine, schedule) = (&mut self.machines[host], &mut self.shared.schedule);
+        let (count, schedule) = (self.machines.len(), &mut self.shared.schedule);
+        if self.voters >= 3 {
+            let late = (host + 1 + schedule.pick(count - 1)) % count;
+            self.machines[late].down_until_ms = schedule.now_ms + SICKNESS_MS + SETTLED_MS;
+        }
+        let machine = &mut self.machines[host];
         machine.identity.is_damaged = true;
         for (index, stored) in machine.identity.checkpoints.iter().enumerate() {
             let dir = Path::new(DATA_DIR).join(format!("{TOPIC}-{index}"));
@@ -154,11 +161,12 @@ impl World {
             [-7_200_000, 7_200_000][schedule.pick(2)],
             20 + schedule.below(80),
         );
+        let ms_per_byte = [5, 200][schedule.pick(2)];
         let condition: &mut Condition = &mut schedule.conditions[host];
         match strike {
             Strike::SlowDisk => condition.sync_ms = 2_000,
             Strike::FillDisk => condition.is_full = true,
-            Strike::NarrowLink => condition.ms_per_byte = 5,
+            Strike::NarrowLink => condition.ms_per_byte = ms_per_byte,
             Strike::Delay => condition.delay_ms = delay_ms,
             _ => condition.skew_ms = skew_ms,
         }
