@@ -358,8 +358,10 @@ impl<'a> Cluster<'a> {
         server.args(["--listen", &network::for_clients(host).to_string()]);
         // A build with only the log has no options for these.
         server.envs([("MAINSTEM_REGISTRY", "off"), ("MAINSTEM_CONNECT", "off")]);
-        if self.options.demo_rate > 0 {
+        if self.options.secure {
             server.env("MAINSTEM_REGISTRY", network::for_registry(host).to_string());
+        }
+        if self.options.demo_rate > 0 {
             server.args(["--files", SHARED]);
         }
         server.args(PROPERTIES.iter().flat_map(|it| ["-o", it]));

@@ -8,7 +8,7 @@ use crate::fire::network::{for_http, for_registry};
 use crate::fire::schedule::Host;
 use crate::interop::running::wait;
 
-const LOOK_UP: &str = "SELECT version FROM fresh WHERE id = 1";
+const LOOK_UP: &str = r#"{"sql": "SELECT version FROM fresh WHERE id = 1"}"#;
 const JSON: &str = "content-type: application/json";
 /// Seconds. A node waits a while before it refuses.
 const CALL_MAX: &str = "15";
@@ -21,9 +21,10 @@ pub(super) struct Change {
 }
 
 impl Trial<'_> {
-    /// Makes a change while the victim is well, so that it has an old answer to give. `None` if the nodes run without their products.
+    /// Makes a change while the victim is well, so that it has an old answer to give. `None` without `--secure`: other hosts then get
+    /// neither SQL nor the registry.
     pub(super) fn teach(&self, victim: Host) -> Result<Option<Change>> {
-        if self.options.demo_rate == 0 {
+        if !self.options.secure {
             return Ok(None);
         }
         let version = 2 * self.outcome.strikes.len();
@@ -76,7 +77,11 @@ impl Trial<'_> {
             format!("/subjects/fresh-{version}/versions/1"),
         );
         let schema = login.call(for_registry(victim), &path, &["-m", CALL_MAX])?;
-        let row = login.call(for_http(victim), "/sql", &["-m", CALL_MAX, "-d", LOOK_UP])?;
+        let row = login.call(
+            for_http(victim),
+            "/sql",
+            &["-m", CALL_MAX, "-H", JSON, "-d", LOOK_UP],
+        )?;
         let is_new = |(status, text): (u16, String), new: String| match status {
             200 if text.contains(&new) => Ok(true),
             0 | 500.. => Ok(false),
