@@ -33,6 +33,8 @@ pub const SUBSCRIPTIONS_MAX: usize = 32;
 /// A node's clock is wrong if it differs by more from those of most nodes, in so many heartbeats in a row.
 pub const CLOCK_ERROR_MS_MAX: u64 = 30_000;
 pub const CLOCK_REPORTS_MIN: u32 = 4;
+/// For so many sessions, a slow disk keeps its leaderships while another node is still judging its own.
+pub const STRAINED_SESSIONS_MAX: u64 = 4;
 /// The events that the metadata keeps, and the partitions that each one names.
 pub const EVENTS_MAX: usize = 256;
 pub const CHANGES_PER_EVENT_MAX: usize = 4;

@@ -28,6 +28,8 @@ pub struct Health {
     /// How often the wait after an ailment has doubled, and when the last one ended.
     relapses: Option<(u32, i64)>,
     looked_ms: i64,
+    /// When a write or a probe was last seen to be slow.
+    strained_ms: Option<i64>,
     probe: Probe,
 }
 
@@ -98,6 +100,7 @@ impl Health {
             disk: None,
             relapses: None,
             looked_ms: now_ms,
+            strained_ms: None,
             probe: Probe::default(),
         }
     }
@@ -110,6 +113,9 @@ impl Health {
         }
         let probe = &mut self.probe;
         let probing_ms = probe.running_since.map_or(0, |began| now_ms - began);
+        if signs.busy_ms.max(probing_ms) >= SLOW_SYNC_MS {
+            self.strained_ms = Some(now_ms);
+        }
         let is_slow = probing_ms >= SLOW_SYNC_MS
             && (probe.slow_since).is_some_and(|since| now_ms - since >= SLOW_SPELL_MS);
         let found = [
@@ -170,6 +176,11 @@ impl Health {
     /// What its heartbeats report.
     pub fn disk_ailment(&self) -> Option<Ailment> {
         self.disk.map(|(ailment, _)| ailment)
+    }
+
+    /// True if the disk has just been slow. Its heartbeats report that too.
+    pub fn is_strained(&self) -> bool {
+        (self.strained_ms).is_some_and(|at_ms| self.looked_ms - at_ms < SLOW_SPELL_MS)
     }
 
     /// Takes the response to a heartbeat that was sent at `sent_ms`.

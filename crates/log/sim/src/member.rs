@@ -202,6 +202,7 @@ impl Member {
         });
         Report {
             ailment: self.vitals.health.disk_ailment(),
+            is_strained: self.vitals.health.is_strained(),
             clock_ms: schedule.clock_ms(self.host),
             replicas: replicas.collect(),
             ..Report::default()

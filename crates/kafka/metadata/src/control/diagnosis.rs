@@ -13,6 +13,7 @@ pub(super) struct Diagnosis(BTreeMap<i32, Signs>);
 #[derive(Debug)]
 struct Signs {
     disk: Option<Ailment>,
+    is_strained: bool,
     /// The tick of the first report in a row with an ailing disk.
     ailing_since: Option<u64>,
     /// Its clock, minus the controller's.
@@ -39,6 +40,7 @@ impl Diagnosis {
         };
         let signs = Signs {
             disk: report.ailment,
+            is_strained: report.is_strained,
             ailing_since: report.ailment.map(|_| since),
             ahead_ms,
             wrong_clocks,
@@ -57,6 +59,11 @@ impl Diagnosis {
 
     pub(super) fn ailing_since(&self, broker: i32) -> Option<u64> {
         self.0.get(&broker)?.ailing_since
+    }
+
+    /// True if some disk may be about to report an ailment.
+    pub(super) fn has_open_case(&self) -> bool {
+        (self.0.values()).any(|it| it.is_strained && it.disk.is_none())
     }
 
     pub(super) fn ailing_disks(&self) -> impl Iterator<Item = (i32, Ailment)> {

@@ -28,6 +28,8 @@ pub struct HeartbeatResponse {
 pub struct Report {
     /// Of its disk.
     pub ailment: Option<Ailment>,
+    /// True if its disk has just been slow, which may or may not become an ailment.
+    pub is_strained: bool,
     pub clock_ms: i64,
     /// The leaders that it can't connect to.
     pub unreached: Vec<i32>,
@@ -80,6 +82,7 @@ impl Report {
         let (topics, indexes) = (from.array_uuid(true)?, from.array_i32(true)?);
         Ok(Self {
             ailment: by_code(&Ailment::ALL, ailment),
+            is_strained: !from.is_empty() && from.i8()? != 0,
             clock_ms,
             unreached,
             replicas,
@@ -95,7 +98,9 @@ impl Report {
         self.replicas.iter().try_for_each(|it| it.encode(to))?;
         let (topics, indexes): (Vec<_>, Vec<_>) = self.damaged.iter().copied().unzip();
         to.put_array_uuid(&topics, true)?;
-        to.put_array_i32(&indexes, true)
+        to.put_array_i32(&indexes, true)?;
+        to.put_i8(self.is_strained.into());
+        Ok(())
     }
 }
 

@@ -10,7 +10,7 @@ use crate::control::events::Cause;
 use crate::control::heartbeat::Report;
 use crate::control::partition_change::{NO_LEADER, PartitionChange, TopicRules, change_partitions};
 use crate::health::{Ailment, ailment_record, epoch_record};
-use crate::limits::NODES_MIN;
+use crate::limits::{NODES_MIN, STRAINED_SESSIONS_MAX};
 
 impl Sessions {
     pub(super) fn hear(&mut self, broker: i32, report: Option<&Report>, now_ms: i64) {
@@ -51,8 +51,13 @@ impl Sessions {
         let (stored, found) = (image.ailment(broker), self.diagnosis.of(broker));
         // A new controller hasn't heard all nodes yet, so it can't confirm what they have found together.
         let is_early = found.is_none() && !self.has_heard_all();
-        // Disks that share their storage get slow together. New leaders would only add syncs, so the others get a session to report.
-        let is_recent = |since| self.evidence.now < since + u64::from(self.ticks.session);
+        // Disks that share their storage get slow together. New leaders would only add syncs, so the others get time to report.
+        let sessions = match self.diagnosis.has_open_case() {
+            true => STRAINED_SESSIONS_MAX,
+            false => 1,
+        };
+        let is_recent =
+            |since| self.evidence.now < since + sessions * u64::from(self.ticks.session);
         let awaits_others = (stored, found) == (None, Some(Ailment::SlowDisk))
             && self.diagnosis.ailing_since(broker).is_some_and(is_recent);
         if found != stored && !is_early && !awaits_others {

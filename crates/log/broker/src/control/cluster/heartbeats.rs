@@ -188,6 +188,7 @@ impl Heartbeats {
     fn heartbeat(&self, phase: Phase, version: i16) -> Heartbeat {
         let Checkup { node, peers, .. } = &*self.checkup;
         let ailment = self.checkup.health().disk_ailment();
+        let is_strained = self.checkup.health().is_strained();
         // A controller that gets no report can only fence the node.
         let is_stuck = version == 0 && ailment.is_some_and(Ailment::is_grave);
         // The offset is read first, so the reports are at least as new.
@@ -200,6 +201,7 @@ impl Heartbeats {
             ..BrokerHeartbeatRequest::default()
         };
         let report = (version >= 1).then(|| Report {
+            is_strained,
             ailment,
             clock_ms: now_ms(),
             unreached: peers.reach.unreached(),
