@@ -3,8 +3,8 @@
 
 use mainstem_metadata::config::cluster;
 use mainstem_metadata::control::{
-    Balancer, Cause, Decision, Heartbeat, HeartbeatResponse, Sessions, alter_partition,
-    emptied_nodes, grant_producer_ids, http_sessions, narrate, unregister,
+    Balancer, Cause, Decision, Heartbeat, HeartbeatResponse, Predecessor, Sessions,
+    alter_partition, emptied_nodes, grant_producer_ids, http_sessions, narrate, unregister,
 };
 use mainstem_metadata::stream::leader_change;
 use mainstem_protocol::batch::{ControlKind, control_batch};
@@ -16,7 +16,7 @@ use crate::describe::describe;
 use crate::draft::{Draft, Waiter};
 use crate::fault::Fault;
 use crate::interface::{Effect, Step};
-use crate::limits::{TICK, TICKS_BEFORE_HAND_OVER};
+use crate::limits::{ELECTION_TICKS, TICK, TICKS_BEFORE_HAND_OVER};
 use crate::observers::{Observers, fetch_snapshot};
 use crate::requests::{Caller, Request};
 use crate::roster::{Applicant, JoinError, Seat};
@@ -45,11 +45,23 @@ impl Controller {
         let change = leader_change(draft.next_batch(), now_ms, leader_id, &voters);
         draft.add_control(change.map_err(Fault::encode)?);
         let adopted = Vec::from_iter(draft.image.adopt_ailments());
-        let story = narrate(&draft.image, &adopted, Cause::Controller(leader_id), now_ms);
+        let predecessor = voter.take_predecessor();
+        let fate = match predecessor {
+            None => Predecessor::Unknown,
+            Some((id, u64::MAX)) => Predecessor::Ended(id),
+            Some((id, silence)) if silence >= ELECTION_TICKS as u64 => Predecessor::Silent(id),
+            Some((id, _)) => Predecessor::HandedOver(id),
+        };
+        let story = narrate(
+            &draft.image,
+            &adopted,
+            Cause::Controller(leader_id, fate),
+            now_ms,
+        );
         let added = draft.add(&adopted).and_then(|()| draft.tell(story));
         added.map_err(|code| Fault::encode(code.name()))?;
         let mut sessions = Sessions::new(&draft.image, ticks);
-        if let Some((node_id, silence)) = voter.take_predecessor() {
+        if let Some((node_id, silence)) = predecessor {
             // Its session counts from its last message. If it is alive after all, it needs a moment to find this node.
             let silence = u32::try_from(silence).unwrap_or(u32::MAX);
             let left = ticks.session.saturating_sub(silence);

@@ -15,7 +15,7 @@ use crate::{MetadataImage, PartitionState};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
     /// It has just become active.
-    Controller(i32),
+    Controller(i32, Predecessor),
     Started(i32, Disk),
     Unfenced(i32),
     Stopping(i32),
@@ -32,6 +32,16 @@ pub enum Cause {
     /// A client has asked.
     Request,
     Balancer,
+}
+
+/// What became of the last controller, as the new one saw it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Predecessor {
+    /// The new one has followed none since it started or last led.
+    Unknown,
+    Ended(i32),
+    Silent(i32),
+    HandedOver(i32),
 }
 
 /// What a node has started with.
@@ -63,7 +73,7 @@ pub struct Story {
 impl Cause {
     fn kind(self) -> Option<&'static str> {
         Some(match self {
-            Self::Controller(_) => "controller",
+            Self::Controller(..) => "controller",
             Self::Started(..) => "start",
             Self::Unfenced(_) => "unfence",
             Self::Stopping(_) => "stop",
@@ -80,7 +90,10 @@ impl fmt::Display for Cause {
     #[rustfmt::skip]
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
-            Self::Controller(id) => write!(out, "node {id} is the active controller"),
+            Self::Controller(id, Predecessor::Unknown) => write!(out, "node {id} is the active controller, because the quorum had none"),
+            Self::Controller(id, Predecessor::Ended(old)) => write!(out, "node {id} is the active controller, because the process of node {old} has ended"),
+            Self::Controller(id, Predecessor::Silent(old)) => write!(out, "node {id} is the active controller, because node {old} fell silent"),
+            Self::Controller(id, Predecessor::HandedOver(old)) => write!(out, "node {id} is the active controller, because node {old} has handed over"),
             Self::Started(id, Disk::New) => write!(out, "node {id} has started with a new disk"),
             Self::Started(id, Disk::Intact) => write!(out, "node {id} has started"),
             Self::Started(id, Disk::MaybeTruncated) => write!(out, "node {id} has started, and may have lost records"),
@@ -138,9 +151,11 @@ pub fn narrate(
         text,
     };
     let offset = image.at.offset + 1 + i64::try_from(records.len()).unwrap_or(0);
+    let election = matches!(cause, Cause::Controller(..)).then(|| cause.to_string());
+    let lines = changes.iter().map(|change| format!("{change} ({cause})"));
     Story {
         records: store(image, offset, &event),
-        lines: Vec::from_iter(changes.iter().map(|change| format!("{change} ({cause})"))),
+        lines: election.into_iter().chain(lines).collect(),
     }
 }
 

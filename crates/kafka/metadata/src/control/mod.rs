@@ -54,7 +54,7 @@ pub use create_topics::{TopicDefaults, check_topic_name, create_topics};
 pub use delete_topics::delete_topics;
 pub use elections::elect_leaders;
 pub use errors::TopicNameError;
-pub use events::{Cause, Story, narrate};
+pub use events::{Cause, Predecessor, Story, narrate};
 pub use features::{
     ELR_FEATURE, Feature, FirstLevelError, GROUP_FEATURE, KRAFT_FEATURE, METADATA_FEATURE,
     METADATA_VERSION, SHARE_FEATURE, STREAMS_FEATURE, SUPPORTED_FEATURES, StoredLevelError,

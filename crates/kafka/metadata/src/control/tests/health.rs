@@ -23,6 +23,7 @@ impl Cluster {
         let mut report = Report::default();
         match *what {
             ["well"] => {}
+            ["strained"] => report.is_strained = true,
             ["broken"] => report.replicas = replica(None),
             ["damaged"] => report.damaged = vec![partition],
             ["clock", ahead_ms] => report.clock_ms = ahead_ms.parse().unwrap(),
@@ -174,6 +175,15 @@ fn disks_that_get_slow_together_keep_their_leaders() {
 }
 
 #[test]
+fn a_slow_disk_waits_a_while_for_the_verdict_on_a_strained_one() {
+    check(&format!(
+        "
+        topic 123; {WELL}; report 2 strained; report 1 slow-disk; tick 100 -> 1@0 isr=123
+        tick 30                                                           -> 2@1 isr=123"
+    ));
+}
+
+#[test]
 fn if_all_disks_are_sick_the_last_copies_stay() {
     check(&format!(
         "
@@ -260,7 +270,15 @@ fn events_name_their_reason_and_only_the_latest_are_kept() {
     assert!(text.starts_with(&format!("{cause}; {first}; ")), "{text}");
     assert!(text.ends_with("; and 1 more partitions"), "{text}");
     for time_ms in 10..400 {
-        cluster.commit(&narrate(&cluster.image, &[], Cause::Controller(2), time_ms).records);
+        cluster.commit(
+            &narrate(
+                &cluster.image,
+                &[],
+                Cause::Controller(2, crate::control::Predecessor::Unknown),
+                time_ms,
+            )
+            .records,
+        );
     }
     let events = events(&cluster.image);
     assert_eq!(
