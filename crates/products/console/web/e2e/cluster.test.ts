@@ -11,7 +11,7 @@ describe("the cluster page", () => {
     await assert.rejects(site.run(["topic", "create", "copies", "--replication-factor", "3"]));
     await visit(site, "/cluster", async (page) => {
       await page.getByText("Every partition is online.").waitFor();
-      await page.getByText("3 partitions go offline").waitFor();
+      await page.getByText("3 partitions", { exact: true }).waitFor();
       await audit(page, "cluster-nodes");
 
       await page.getByRole("link", { name: "Requests" }).click();

@@ -16,14 +16,10 @@ const NODE_COLUMNS: Column<Api["ClusterNode"]>[] = [
   },
   {
     id: "stops",
-    title: "If it stops",
+    title: "Offline if it stops",
     wide: true,
     cell: ({ sole_copies, state }) =>
-      state !== "running"
-        ? "–"
-        : sole_copies
-          ? `${format.plural(sole_copies, "partition")} ${sole_copies === 1 ? "goes" : "go"} offline`
-          : "no partition goes offline",
+      state !== "running" ? "–" : sole_copies ? format.plural(sole_copies, "partition") : "no partition",
   },
   {
     id: "leaders",
@@ -92,10 +88,13 @@ const STATE_COLUMN: Column<Api["ClusterNode"]> = {
 const MAY_STOP_COLUMN: Column<Api["ClusterNode"]> = {
   id: "may-stop",
   title: "May stop",
-  wide: true,
   width: 100,
-  cell: ({ may_stop }) => <Status level={may_stop ? "ok" : "warn"}>{may_stop ? "yes" : "no"}</Status>,
+  cell: ({ may_stop, state }) =>
+    state === "running" ? <Status level={may_stop ? "ok" : "warn"}>{may_stop ? "yes" : "no"}</Status> : "–",
 };
+
+/** A narrow page has room for the state and the verdict alone. */
+const onlyIfWide = (column: Column<Api["ClusterNode"]>): Column<Api["ClusterNode"]> => ({ ...column, wide: true });
 
 const RISK_COLUMNS: Column<Api["PartitionAtRisk"]>[] = [
   { id: "topic", title: "Topic", cell: (row) => row.topic },
@@ -121,7 +120,7 @@ export function Nodes({ report }: Props) {
   const { quorum, nodes } = report;
   const columns =
     nodes.length > 1
-      ? [...NODE_COLUMNS.slice(0, 1), STATE_COLUMN, MAY_STOP_COLUMN, ...NODE_COLUMNS.slice(1)]
+      ? [...NODE_COLUMNS.slice(0, 1), STATE_COLUMN, MAY_STOP_COLUMN, ...NODE_COLUMNS.slice(1).map(onlyIfWide)]
       : NODE_COLUMNS;
   return (
     <Section title="Nodes" note={`cluster id ${safe(report.id)}`}>
@@ -148,7 +147,7 @@ export function Nodes({ report }: Props) {
       />
       {nodes.length > 1 &&
         nodes
-          .filter((node) => !node.may_stop)
+          .filter((node) => node.state === "running" && !node.may_stop)
           .map(({ id, stop_obstacles: all }) => (
             <p class="soft" key={id}>
               Node {id} must keep running: {safe(all.slice(0, OBSTACLES_SHOWN).join("; "))}

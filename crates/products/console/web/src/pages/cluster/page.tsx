@@ -110,8 +110,13 @@ function View({ view, report }: { view: string; report: Report }) {
 function Verdict({ report: { partitions, nodes, quorum, under_min_isr } }: { report: Report }) {
   const { total, offline, under_replicated } = partitions;
   const down = nodes.filter((node) => node.state !== "running").map((node) => node.name);
-  const outage = down.length > 0 && (
-    <b class="failed">{down.length === 1 ? `Node ${down[0]} is` : `Nodes ${down.join(", ")} are`} down. </b>
+  const sick = nodes.filter((node) => node.state === "running" && node.ailment).map((node) => node.name);
+  const subject = (names: string[]) => (names.length === 1 ? `Node ${names[0]} is` : `Nodes ${names.join(", ")} are`);
+  const outage = (
+    <>
+      {down.length > 0 && <b class="failed">{subject(down)} down. </b>}
+      {sick.length > 0 && <b class="failed">{subject(sick)} sick. </b>}
+    </>
   );
   if (quorum && quorum.leader == null) {
     return (
@@ -144,6 +149,8 @@ function Verdict({ report: { partitions, nodes, quorum, under_min_isr } }: { rep
 function tolerance(nodes: Report["nodes"]): string {
   if (nodes.length === 1) return "There is one node, so no other can take over if it stops.";
   const needed = nodes.filter((node) => node.sole_copies > 0).length;
+  if (!needed && !nodes.some((node) => node.state === "running" && node.may_stop))
+    return "No running node may stop now.";
   return needed
     ? `${needed} of ${nodes.length} nodes can't stop without taking partitions offline.`
     : "Every leader has an in-sync replica on another node.";
