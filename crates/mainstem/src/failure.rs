@@ -68,7 +68,7 @@ impl Failure {
             },
             ClientError::Lost { .. } | ClientError::Timeout { .. } => {
                 let hint =
-                    "the node may be overloaded or stopping: try again, or read its log".to_owned();
+                    "the node may be overloaded, stopping or cut off from the others: try again, name another, or read its log or /readyz".to_owned();
                 Self::Unreachable { message, hint }
             }
             ClientError::Security { cause, .. } => Self::Unreachable {

@@ -118,6 +118,14 @@ fn unreadable(url: &Url, error: &reqwest::Error) -> Failure {
     );
     match error.status().and_then(|status| advice(status.as_u16())) {
         Some(hint) => Failure::with_hint(message, hint),
+        None if error.status() == Some(reqwest::StatusCode::SERVICE_UNAVAILABLE) => {
+            Failure::Unreachable {
+                message,
+                hint: format!(
+                    "its node doesn't serve, and {place}/readyz says why   ·   name another with --console-url"
+                ),
+            }
+        }
         None => Failure::Unreachable {
             message,
             hint: "name it with --console-url   ·   or check once without it: mainstem doctor"

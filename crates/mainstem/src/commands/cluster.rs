@@ -6,9 +6,11 @@ mod survey;
 mod telemetry;
 mod upgrade;
 
+use std::collections::BTreeMap;
 use std::time::SystemTime;
 
 use mainstem_client::{Cluster, ClusterDetail};
+use mainstem_metadata::health::{AILMENTS, Ailment, RESOURCE_TYPE};
 use mainstem_security::tls::Generated;
 use serde::Serialize;
 use serde_json::json;
@@ -40,6 +42,8 @@ struct Replication {
     /// Any one of these may stop, as far as the user's topics show.
     may_stop: Vec<i32>,
     leaving: Vec<i32>,
+    /// The nodes that have stepped aside, each with the name of its ailment.
+    ailing: BTreeMap<i32, String>,
 }
 
 pub(crate) async fn run(global: &Global, command: Option<ClusterCommand>) -> Result<(), Failure> {
@@ -71,6 +75,12 @@ async fn show(global: &Global) -> Result<(), Failure> {
         warn(
             "this node reaches no leader of the quorum, so the states of partitions may be stale; start or reconnect a majority of the nodes",
         );
+    }
+    for (id, name) in &more.ailing {
+        warn(&match Ailment::from_name(name) {
+            Some(it) => format!("node {id} has stepped aside, because {it}. {}", it.remedy()),
+            None => format!("node {id} has stepped aside, and its log says why"),
+        });
     }
     if global.json {
         return print(&format!("{}\n", object(&cluster, &more)));
@@ -138,7 +148,15 @@ async fn replication(client: &Cluster, survey: &Survey) -> Replication {
         }),
         may_stop: ids.filter(|id| check.obstacles(*id).is_empty()).collect(),
         leaving: remove::leaving(client).await.unwrap_or_default(),
+        ailing: ailing(client).await,
     }
+}
+
+/// Empty for release 0.3 and Apache Kafka, which know no ailments.
+async fn ailing(client: &Cluster) -> BTreeMap<i32, String> {
+    let stored = client.private_configs(RESOURCE_TYPE, &[AILMENTS]).await;
+    let entries = stored.into_iter().flatten().flatten();
+    (entries.filter_map(|it| Some((it.name.parse().ok()?, it.value?)))).collect()
 }
 
 fn listed(ids: &[i32]) -> String {
@@ -214,7 +232,8 @@ fn state(cluster: &ClusterDetail, node: i32, is_fenced: bool) -> &'static str {
 fn object(cluster: &ClusterDetail, more: &Replication) -> serde_json::Value {
     let nodes = cluster.all_nodes().into_iter().map(|(node, is_fenced)| {
         let state = state(cluster, node.id, is_fenced);
-        json!({"id": node.id, "address": node.address, "rack": node.rack, "state": state})
+        let ailment = more.ailing.get(&node.id);
+        json!({"id": node.id, "address": node.address, "rack": node.rack, "state": state, "ailment": ailment})
     });
     let quorum = cluster.quorum.as_ref();
     let quorum =

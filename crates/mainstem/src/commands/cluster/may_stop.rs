@@ -39,7 +39,7 @@ pub(super) async fn run(global: &Global, id: i32, wait: Duration) -> Result<(), 
     }
     Err(Failure::with_hint(
         format!("node {id} must keep running: {}", summary(&found)),
-        "add --wait, and start any node that is down   ·   a topic needs more replicas than its min.insync.replicas",
+        "add --wait   ·   find a node that is down or sick: mainstem cluster   ·   a topic needs more replicas than its min.insync.replicas",
     ))
 }
 
@@ -55,6 +55,10 @@ async fn obstacles(client: &Cluster, id: i32) -> Result<Vec<String>, ClientError
         found.extend(hidden.map(|(topic, _)| {
             format!("topic {topic} is new, or you may not see it; ask as an administrator")
         }));
+    }
+    // That list waits for a node that hangs, until it is fenced. The survey is then out of date.
+    if found.is_empty() {
+        found = Survey::take(client).await?.stop_check().obstacles(id);
     }
     Ok(found)
 }
