@@ -12,6 +12,9 @@ use mainstem_client::Security;
 use mainstem_security::providers::{Providers, Unresolved};
 use mainstem_stdx::{Secret, nearest, properties, text};
 
+/// With this property, the URLs of the file count only if the cluster names none.
+pub(crate) const FAILOVER: &str = "mainstem.http.failover";
+
 const PROTOCOL: &str = "security.protocol";
 /// Only librdkafka has these properties, and a backslash means nothing in its files.
 const WITHOUT_ESCAPES: [&str; 6] = [

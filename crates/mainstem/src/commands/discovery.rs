@@ -3,7 +3,7 @@
 //! Members store their URLs in a topic. For the other nodes, we ask the consoles that the user named, or else those at the usual port.
 //!
 //! Invariants:
-//! - A URL that the user chose always wins.
+//! - A URL that the user chose always wins, unless its file asks for failover.
 //! - A learned URL is on a host that the cluster lists as a node, and has TLS if the connection to the cluster has.
 
 use std::collections::BTreeMap;
@@ -123,7 +123,9 @@ fn hasty(global: &Global) -> Global {
 }
 
 fn is_chosen(global: &Global, (service, option): Need<'_>) -> bool {
-    global.profile.http().chosen(service, option).is_some()
+    let must_ask =
+        option.is_none() && global.profile.fails_over() && global.profile.learned.is_none();
+    !must_ask && global.profile.http().chosen(service, option).is_some()
 }
 
 fn named_console(global: &Global, needs: &[Need<'_>]) -> Option<String> {

@@ -4,7 +4,7 @@
 
 use mainstem_schema::client::HttpSecurity;
 
-use super::Profile;
+use super::{FAILOVER, Profile};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Service {
@@ -57,6 +57,10 @@ pub(crate) struct Http<'a> {
 }
 
 impl Profile {
+    pub(crate) fn fails_over(&self) -> bool {
+        self.get(FAILOVER) == Some("true")
+    }
+
     /// True with a password or a client certificate.
     pub(crate) fn has_http_login(&self) -> bool {
         let tls = self.security.tls();
@@ -90,7 +94,11 @@ impl Http<'_> {
         {
             self.security.log_in(url, user_info);
         }
-        let url = named.or_else(|| Some(profile.learned.as_ref()?.get(&service)?.as_str()))?;
+        let learned = || Some(profile.learned.as_ref()?.get(&service)?.as_str());
+        let url = match option.is_none() && profile.fails_over() {
+            true => learned().or(named),
+            false => named.or_else(learned),
+        }?;
         self.log_in(url);
         Some(url.to_owned())
     }

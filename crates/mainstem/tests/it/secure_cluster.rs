@@ -137,6 +137,31 @@ fn rights_sessions_the_audit_log_and_owned_work_outlive_each_node() {
 }
 
 #[test]
+fn commands_with_the_file_of_admin_outlive_its_node() {
+    let (_cluster, mut nodes) = start_all(&new_key());
+    let file = nodes.iter().map(|it| it.dir.join("admin.properties"));
+    let (at, file) = file.enumerate().find(|(_, it)| it.exists()).unwrap();
+    until("the addresses of all nodes", || {
+        let stored = run(
+            nodes[at].admin("consume mainstem.nodes --until-end --json"),
+            "",
+        );
+        stored.lines().len() >= 3
+    });
+    nodes.remove(at).node.terminate();
+    for words in ["schema list", "connector list", "alert list"] {
+        until(words, || {
+            let mut command = std::process::Command::new(crate::node::BINARY);
+            command
+                .args(words.split(' '))
+                .arg("--command-config")
+                .arg(&file);
+            run(command, "").code == Some(0)
+        });
+    }
+}
+
+#[test]
 fn the_key_changes_while_the_cluster_runs_and_the_old_one_is_then_refused() {
     let (old, new) = (new_key(), new_key());
     let (cluster, mut nodes) = start_all(&old);

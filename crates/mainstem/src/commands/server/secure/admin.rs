@@ -17,6 +17,7 @@ use super::files::{self, AUTHORITY, JAVA, LIBRDKAFKA};
 use crate::cli::LogFormat;
 use crate::defaults::CONFIG_VARIABLE;
 use crate::failure::Failure;
+use crate::profile::FAILOVER;
 
 pub(super) const ADMIN: &str = "admin";
 const PASSWORD_ATTEMPTS: u32 = 5;
@@ -30,6 +31,7 @@ pub(super) struct Admin {
     password: Option<Secret>,
     /// In a cluster, the node with the lowest id creates the user. `None` if that is this node.
     keeper: Option<i32>,
+    has_other_nodes: bool,
 }
 
 impl Admin {
@@ -59,6 +61,7 @@ impl Admin {
                 bootstrap,
                 password,
                 keeper,
+                has_other_nodes: !node.other_nodes().is_empty(),
             };
             // The files come first. After a crash in between, the next start chooses another password.
             admin.write_files(apis)?;
@@ -91,6 +94,9 @@ impl Admin {
                 }
                 _ => format!("mainstem.{name}.url={url}\n"),
             };
+        }
+        if self.has_other_nodes {
+            java.extend([FAILOVER, "=true\n"]);
         }
         let jaas = |password| {
             format!(
