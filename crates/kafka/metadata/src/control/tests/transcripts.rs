@@ -223,10 +223,10 @@ fn a_move_ends_once_its_new_replicas_are_in_sync() {
 fn a_cancellation_waits_while_an_added_replica_is_one_of_the_last_copies() {
     check(
         "
-        topic 12; move 0 123; isr 0 13 -> 1@0 isr=13 add=3
-        cancel 0                       -> [InvalidReplicaAssignment] 1@0 isr=13 add=3
-        isr 0 1                        -> 1@0 isr=1 elr=3 add=3
-        cancel 0                       -> [InvalidReplicaAssignment] 1@0 isr=1 elr=3 add=3
+        topic 12; move 0 23; isr 0 13  -> 1@0 isr=13 add=3 drop=1
+        cancel 0                       -> [InvalidReplicaAssignment] 1@0 isr=13 add=3 drop=1
+        isr 0 1                        -> 1@0 isr=1 elr=3 add=3 drop=1
+        cancel 0                       -> [InvalidReplicaAssignment] 1@0 isr=1 elr=3 add=3 drop=1
         isr 0 12; cancel 0             -> 1@1 isr=12",
     );
 }
