@@ -12,7 +12,7 @@ use mainstem_replication::{DiskSigns, Health, Sighting, State};
 use mainstem_stdx::lock;
 use tokio::time::{sleep, timeout};
 
-use super::limits::{CHECKUP, REACH_LOOK};
+use super::limits::{CHECKUP, REACH_LOOK, SHARED_HANG_MS};
 use super::voter::Voter;
 use crate::data_dir::ballast;
 use crate::deployment::peers::hello::Purpose;
@@ -107,12 +107,22 @@ impl Checkup {
                 self.probe(&mut health);
             }
             // An active controller hands over by itself. A leader whose write hangs may never become active.
-            let must_hand_over = quorum_ms > DISK_HANG_MS && health.disk_ailment().is_some();
+            let must_hand_over = quorum_ms > self.patience_ms() && health.disk_ailment().is_some();
             drop(health);
             if must_hand_over {
                 self.voter.tell(Input::HandOver);
             }
             self.publish();
+        }
+    }
+
+    /// How long a write of the quorum may take. If other disks are slow too, an election takes far longer than that write.
+    fn patience_ms(&self) -> i64 {
+        let image = self.node.metadata.load();
+        let mut others = image.ailments().filter(|(id, _)| *id != self.node.node_id);
+        match others.any(|(_, it)| it.delays_writes()) {
+            true => SHARED_HANG_MS,
+            false => DISK_HANG_MS,
         }
     }
 

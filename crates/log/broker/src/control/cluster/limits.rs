@@ -8,6 +8,8 @@ pub(super) use mainstem_quorum::limits::{
 
 /// How often a node looks at its own health.
 pub(super) const CHECKUP: Duration = Duration::from_millis(100);
+/// A leader of the quorum hands over after a write of this length, even if other disks are ailing too.
+pub(super) const SHARED_HANG_MS: i64 = 30_000;
 /// How often a node tries the leaders that it doesn't hear from.
 pub(super) const REACH_LOOK: Duration = Duration::from_millis(250);
 /// How often a log is opened again that failed for another cause than damage.
