@@ -59,12 +59,12 @@ fn a_leader_with_a_full_disk_steps_aside_and_can_still_start() {
             .ok()
     });
     disks[0].set_capacity(Some(disks[0].used() + (64 << 10)));
-    assert_ne!(await_isr(&nodes, 2), 1);
+    let leader = await_isr(&nodes, 2);
+    assert_ne!(leader, 1);
     commit(&nodes, &batch(b"beside a full disk"));
-    await_event(
-        &nodes,
-        "node 1 steps aside, because its disk is full; orders-0: node 2 leads",
-    );
+    await_event(&nodes, "node 1 steps aside, because its disk is full");
+    // A new controller elects only once the others have connected, so this may be a later event.
+    await_event(&nodes, &format!("orders-0: node {leader} leads"));
     await_event(
         &nodes,
         "orders-0: node 1 leaves the ISR, because its disk is full",
