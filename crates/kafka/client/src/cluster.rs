@@ -287,6 +287,12 @@ impl Cluster {
         leader_of(&*self.known_topic(topic)?, partition).ok()
     }
 
+    /// The last known leader epoch of a partition.
+    pub(crate) fn known_epoch(&self, topic: &str, partition: i32) -> Option<i32> {
+        let epoch = self.metadata().leader_epoch(topic, partition);
+        epoch.filter(|epoch| *epoch >= 0)
+    }
+
     /// The leader epoch to send with a read, or -1. Without it, a deposed leader would go on serving a consumer as a follower (KIP-320).
     pub(crate) fn leader_epoch(&self, topic: &str, partition: i32) -> i32 {
         let metadata = self.metadata();

@@ -20,6 +20,7 @@ use crate::admin::check;
 use crate::cluster::retry;
 use crate::connection::Terms;
 use crate::coordinator::{Coordinator, KeyType};
+use crate::epochs::Epochs;
 use crate::{ClientError, Cluster, GroupIdentity, GroupKind};
 
 /// A group in a list.
@@ -169,7 +170,12 @@ impl Cluster {
 
     /// The committed offsets of a group.
     pub async fn committed(&self, group: &str) -> Result<BTreeMap<(Str, i32), i64>, ClientError> {
-        self.fetch_committed(group, false).await
+        Ok(self.fetch_committed(group, false).await?.0)
+    }
+
+    /// The leader epochs that were committed with the offsets of a group.
+    pub async fn committed_epochs(&self, group: &str) -> Result<Epochs, ClientError> {
+        Ok(self.fetch_committed(group, false).await?.1)
     }
 
     /// The committed offsets of a group. Waits for open transactions that commit offsets of it.
@@ -177,14 +183,14 @@ impl Cluster {
         &self,
         group: &str,
     ) -> Result<BTreeMap<(Str, i32), i64>, ClientError> {
-        self.fetch_committed(group, true).await
+        Ok(self.fetch_committed(group, true).await?.0)
     }
 
     async fn fetch_committed(
         &self,
         group: &str,
         require_stable: bool,
-    ) -> Result<BTreeMap<(Str, i32), i64>, ClientError> {
+    ) -> Result<(BTreeMap<(Str, i32), i64>, Epochs), ClientError> {
         let request = |version| OffsetFetchRequest {
             group_id: Str::from(group),
             topics: None,
@@ -203,16 +209,19 @@ impl Cluster {
         };
         let (response, _) = self.ask_coordinator(group, request, code).await?;
         check(&format!("group {group}"), code(&response), None)?;
-        let mut committed = BTreeMap::new();
+        let (mut committed, mut epochs) = (BTreeMap::new(), Epochs::new());
         for topic in response.topics {
             for partition in topic.partitions {
                 if partition.committed_offset >= 0 {
                     let place = (topic.name.detached(), partition.partition_index);
+                    if partition.committed_leader_epoch >= 0 {
+                        epochs.insert(place.clone(), partition.committed_leader_epoch);
+                    }
                     committed.insert(place, partition.committed_offset);
                 }
             }
         }
-        Ok(committed)
+        Ok((committed, epochs))
     }
 
     /// Commits offsets of an empty group.
@@ -224,6 +233,17 @@ impl Cluster {
         self.commit(&GroupIdentity::outsider(group), offsets).await
     }
 
+    /// The same, with the leader epochs of the batches before the offsets.
+    pub async fn set_committed_after(
+        &self,
+        group: &str,
+        offsets: &BTreeMap<(Str, i32), i64>,
+        epochs: &Epochs,
+    ) -> Result<(), ClientError> {
+        self.commit_after(&GroupIdentity::outsider(group), offsets, epochs)
+            .await
+    }
+
     /// Commits offsets of a group: for each partition the next one to read. Fails if the member's generation has ended.
     ///
     /// The coordinator stores a commit as one batch. Offsets that don't fit into one are committed in parts, so a failure may leave some of them.
@@ -232,12 +252,21 @@ impl Cluster {
         member: &GroupIdentity,
         offsets: &BTreeMap<(Str, i32), i64>,
     ) -> Result<(), ClientError> {
+        self.commit_after(member, offsets, &Epochs::new()).await
+    }
+
+    async fn commit_after(
+        &self,
+        member: &GroupIdentity,
+        offsets: &BTreeMap<(Str, i32), i64>,
+        epochs: &Epochs,
+    ) -> Result<(), ClientError> {
         let offsets: Vec<_> = offsets.iter().collect();
         let (mut left, mut count) = (offsets.as_slice(), offsets.len());
         loop {
             let (part, after) = left.split_at(count.min(left.len()));
             let too_large = Some(ErrorCode::InvalidCommitOffsetSize);
-            match self.commit_part(member, part).await {
+            match self.commit_part(member, part, epochs).await {
                 Err(error) if error.code() == too_large && part.len() > 1 => count = part.len() / 2,
                 Ok(()) if !after.is_empty() => left = after,
                 done => return done,
@@ -249,9 +278,10 @@ impl Cluster {
         &self,
         member: &GroupIdentity,
         offsets: &[(&(Str, i32), &i64)],
+        epochs: &Epochs,
     ) -> Result<(), ClientError> {
         let mut topics: Vec<OffsetCommitRequestTopic> = Vec::new();
-        for &((topic, partition), offset) in offsets {
+        for &(place @ (topic, partition), offset) in offsets {
             if topics.last().is_none_or(|last| last.name != *topic) {
                 topics.push(OffsetCommitRequestTopic {
                     name: topic.clone(),
@@ -262,8 +292,8 @@ impl Cluster {
                 last.partitions.push(OffsetCommitRequestPartition {
                     partition_index: *partition,
                     committed_offset: *offset,
+                    committed_leader_epoch: epochs.get(place).copied().unwrap_or(-1),
                     committed_metadata: Some(Str::EMPTY),
-                    ..Default::default()
                 });
             }
         }

@@ -22,6 +22,7 @@ mod cluster_admin;
 mod connection;
 mod consumer;
 mod coordinator;
+mod epochs;
 mod error;
 mod group_admin;
 mod group_consumer;
@@ -59,6 +60,7 @@ pub use cluster_admin::{
     ClusterDetail, ConfigEntry, ConfigTarget, FeatureDetail, NodeDetail, QuorumDetail,
 };
 pub use consumer::{Consumer, ConsumerOptions, Isolation, ReadError, Record, Start, Unread};
+pub use epochs::{EpochEnd, Epochs};
 pub use error::ClientError;
 pub use group_admin::{GroupDetail, GroupListing, Member};
 pub use group_consumer::{GroupConsumer, GroupOptions, GroupReadError};

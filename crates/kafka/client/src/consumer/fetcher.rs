@@ -7,9 +7,10 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use mainstem_protocol::batch::batches;
 use mainstem_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use mainstem_protocol::messages::{FetchRequest, FetchResponse};
-use mainstem_protocol::{ErrorCode, Str};
+use mainstem_protocol::{ErrorCode, RecordBatches, Str};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
@@ -236,11 +237,48 @@ async fn fetch(
         ..Terms::default()
     };
     let asked = connection.ask_on(terms, request);
-    let response = shared.cluster.unless_fenced(broker, wait, asked).await?;
+    let mut response = shared.cluster.unless_fenced(broker, wait, asked).await?;
     match ErrorCode::from_code(response.error_code) {
+        ErrorCode::None if options.checks_epochs => {
+            Box::pin(check_epochs(shared, leader, wants, &mut response)).await?;
+            Ok(response)
+        }
         ErrorCode::None => Ok(response),
         code => Err(ClientError::refused("fetch", code, None)),
     }
+}
+
+/// Refuses batches of a new leader epoch if the previous one ends before the wanted offset. They don't continue what was read.
+async fn check_epochs(
+    shared: &Shared,
+    leader: i32,
+    wants: &[Want],
+    response: &mut FetchResponse,
+) -> Result<(), ClientError> {
+    let by_place = BTreeMap::from_iter(wants.iter().map(|it| ((&*it.place.0, it.place.1), it)));
+    let (mut asked, mut doubted) = (Vec::new(), Vec::new());
+    for topic in &mut response.responses {
+        for data in &mut topic.partitions {
+            let bytes = data.records.clone().and_then(RecordBatches::into_memory);
+            if let Some(Ok((first, _))) = batches(&bytes.unwrap_or_default()).next()
+                && let Some(&want) = by_place.get(&(&*topic.topic, data.partition_index))
+                && let Some(epoch) = want.epoch.filter(|epoch| *epoch != first.leader_epoch)
+            {
+                asked.push((want.place.clone(), epoch));
+                doubted.push((want, data));
+            }
+        }
+    }
+    if asked.is_empty() {
+        return Ok(());
+    }
+    let ends = shared.cluster.ask_epoch_ends(leader, &asked).await?;
+    for (want, data) in doubted {
+        if ends.get(&want.place).is_some_and(|it| it.end < want.offset) {
+            data.error_code = ErrorCode::OffsetOutOfRange.code();
+        }
+    }
+    Ok(())
 }
 
 /// Hands a response to the state. Returns the partitions whose offsets have to be reset.

@@ -62,6 +62,8 @@ pub struct ConsumerOptions {
     pub isolation: Isolation,
     /// Where to continue if a partition doesn't have the next offset any more. By default that is an error.
     pub reset: Option<Start>,
+    /// Treat the next offset as out of range if the log has lost batches that were read. That costs a request for each new leader epoch.
+    pub checks_epochs: bool,
 }
 
 impl Default for ConsumerOptions {
@@ -74,6 +76,7 @@ impl Default for ConsumerOptions {
             unpack_bytes_max: UNPACK_BYTES_MAX,
             isolation: Isolation::ReadUncommitted,
             reset: None,
+            checks_epochs: false,
         }
     }
 }
@@ -141,6 +144,8 @@ struct Ready {
     count: usize,
     /// The position after them.
     next: i64,
+    /// The leader epoch of their last batch.
+    epoch: Option<i32>,
 }
 
 /// A consumer of partitions.
@@ -148,6 +153,7 @@ struct Ready {
 pub struct Consumer {
     shared: Arc<Shared>,
     positions: BTreeMap<Place, i64>,
+    epochs: BTreeMap<Place, i32>,
     boundaries: BTreeMap<Place, Boundary>,
     ready: VecDeque<Ready>,
     /// The records of all that is ready, in one list, so that `poll` copies none.
@@ -183,6 +189,7 @@ impl Consumer {
         Self {
             shared,
             positions: BTreeMap::new(),
+            epochs: BTreeMap::new(),
             boundaries: BTreeMap::new(),
             ready: VecDeque::new(),
             records: VecDeque::new(),
@@ -216,9 +223,17 @@ impl Consumer {
 
     /// Reads a partition from an offset on. It is assigned if it wasn't.
     pub fn seek(&mut self, topic: &Str, partition: i32, offset: i64) {
-        let place = (topic.clone(), partition);
+        self.seek_after((topic.clone(), partition), offset, None);
+    }
+
+    /// Like [`Self::seek`], for an offset that follows a batch of this leader epoch. See [`ConsumerOptions::checks_epochs`].
+    pub fn seek_after(&mut self, place: (Str, i32), offset: i64, epoch: Option<i32>) {
         self.forget(&place);
-        self.shared.state().seek(&place, offset);
+        self.shared.state().seek_after(&place, offset, epoch);
+        match epoch {
+            Some(epoch) => self.epochs.insert(place.clone(), epoch),
+            None => self.epochs.remove(&place),
+        };
         self.boundaries.insert(place.clone(), Boundary::new(offset));
         self.positions.insert(place, offset);
         self.shared.wanted.notify_one();
@@ -230,6 +245,7 @@ impl Consumer {
         self.forget(&place);
         self.shared.state().remove(&place);
         self.positions.remove(&place);
+        self.epochs.remove(&place);
         self.boundaries.remove(&place);
     }
 
@@ -248,6 +264,7 @@ impl Consumer {
         self.records.clear();
         self.shared.state().clear();
         self.positions.clear();
+        self.epochs.clear();
         self.boundaries.clear();
     }
 
@@ -258,7 +275,8 @@ impl Consumer {
         if self.ready.iter().any(|ready| ready.place == place)
             && let Some(position) = self.positions.get(&place).copied()
         {
-            self.seek(topic, partition, position);
+            let epoch = self.epochs.get(&place).copied();
+            self.seek_after(place.clone(), position, epoch);
         }
         self.shared.state().pause(&place, true);
     }
@@ -276,6 +294,11 @@ impl Consumer {
         &self.positions
     }
 
+    /// The leader epoch of the last batch that `poll` has returned of each partition. Only with [`ConsumerOptions::checks_epochs`].
+    pub fn epochs(&self) -> &BTreeMap<(Str, i32), i32> {
+        &self.epochs
+    }
+
     /// How far `poll` has returned whole transactions of a partition, since the last `seek`. Later records may belong to a transaction
     /// whose end comes with another call.
     pub(crate) fn boundary(&self, place: &(Str, i32)) -> Option<i64> {
@@ -290,6 +313,9 @@ impl Consumer {
         let filled = tokio::time::timeout(wait, self.fill()).await;
         filled.unwrap_or(Ok(()))?;
         for ready in self.ready.drain(..) {
+            if let Some(epoch) = ready.epoch {
+                self.epochs.insert(ready.place.clone(), epoch);
+            }
             self.positions.insert(ready.place, ready.next);
         }
         Ok(std::mem::take(&mut self.records).into())
@@ -357,7 +383,7 @@ impl Consumer {
         if before == 0 {
             records.reserve((self.usual_count + self.usual_count / 8).min(chunk.len()));
         }
-        let mut boundary = self.boundaries.get_mut(&chunk.place);
+        let (mut boundary, mut epoch) = (self.boundaries.get_mut(&chunk.place), -1);
         let fault = loop {
             if bytes >= POLL_BYTES {
                 break None;
@@ -365,6 +391,7 @@ impl Consumer {
             let (count, left) = (records.len(), chunk.len());
             match chunk.next_batch(&mut records, self.shared.options.unpack_bytes_max) {
                 Ok(Some(header)) => {
+                    epoch = header.leader_epoch;
                     if let Some(boundary) = &mut boundary {
                         boundary.pass(&header, records.len() > count);
                     }
@@ -379,6 +406,7 @@ impl Consumer {
             place: chunk.place.clone(),
             count: records.len() - before,
             next: chunk.position,
+            epoch: (self.shared.options.checks_epochs && epoch >= 0).then_some(epoch),
         });
         self.records = records.into();
         match fault {

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use mainstem_protocol::batch::{BatchError, batches};
+use mainstem_protocol::batch::{BatchError, BatchHeader, batches};
 use mainstem_protocol::messages::fetch_response::PartitionData;
 use mainstem_protocol::{ErrorCode, RecordBatches};
 
@@ -26,6 +26,8 @@ pub(super) struct Want {
     pub(super) place: Place,
     pub(super) version: u64,
     pub(super) offset: i64,
+    /// The leader epoch of the batch before the offset, if it is to be checked.
+    pub(super) epoch: Option<i32>,
 }
 
 /// What to do now.
@@ -46,6 +48,7 @@ struct Partition {
     version: u64,
     /// The next offset to fetch.
     next: i64,
+    epoch: Option<i32>,
     is_paused: bool,
     /// Chunks in the queue.
     queued: usize,
@@ -95,12 +98,17 @@ impl State {
 
     /// Reads a partition from an offset on. Drops what was fetched of it before.
     pub(super) fn seek(&mut self, place: &Place, offset: i64) {
+        self.seek_after(place, offset, None);
+    }
+
+    pub(super) fn seek_after(&mut self, place: &Place, offset: i64, epoch: Option<i32>) {
         let is_paused = self.partitions.get(place).is_some_and(|old| old.is_paused);
         self.remove(place);
         self.versions += 1;
         let partition = Partition {
             version: self.versions,
             next: offset,
+            epoch,
             is_paused,
             queued: 0,
             retry_at: None,
@@ -163,6 +171,7 @@ impl State {
                     place: place.clone(),
                     version: partition.version,
                     offset: partition.next,
+                    epoch: partition.epoch.filter(|_| self.options.checks_epochs),
                 }),
             }
         }
@@ -214,8 +223,11 @@ impl State {
         let Some(bytes) = bytes.filter(|bytes| !bytes.is_empty()) else {
             return false;
         };
-        let (bytes, next) = whole_batches(bytes);
-        partition.next = partition.next.max(next.unwrap_or(want.offset));
+        let (bytes, last) = whole_batches(bytes);
+        if let Some(last) = last {
+            partition.next = partition.next.max(last.next_offset());
+            partition.epoch = Some(last.leader_epoch).filter(|epoch| *epoch >= 0);
+        }
         partition.queued += 1;
         let chunk = Chunk::new(
             want.place.clone(),
@@ -234,7 +246,7 @@ impl State {
         let Some(partition) = self.current(want) else {
             return;
         };
-        partition.next = offset;
+        (partition.next, partition.epoch) = (offset, None);
         partition.queued += 1;
         let place = want.place.clone();
         let chunk = Chunk::new(place, offset, Bytes::new(), Vec::new(), isolation);
@@ -348,21 +360,21 @@ impl Partition {
     }
 }
 
-/// Cuts off an incomplete batch at the end, which comes again with the next fetch. Also returns the offset after the last batch. Anything
+/// Cuts off an incomplete batch at the end, which comes again with the next fetch. Also returns the header of the last batch. Anything
 /// else that is wrong is found when the batch is decoded.
-fn whole_batches(bytes: Bytes) -> (Bytes, Option<i64>) {
-    let (mut end, mut next) = (0, None);
+fn whole_batches(bytes: Bytes) -> (Bytes, Option<BatchHeader>) {
+    let (mut end, mut last) = (0, None);
     for batch in batches(&bytes) {
         match batch {
             Ok((header, batch)) => {
                 end += batch.len();
-                next = Some(header.next_offset());
+                last = Some(header);
             }
-            Err(BatchError::Truncated { .. }) if end > 0 => return (bytes.slice(..end), next),
+            Err(BatchError::Truncated { .. }) if end > 0 => return (bytes.slice(..end), last),
             Err(_) => break,
         }
     }
-    (bytes, next)
+    (bytes, last)
 }
 
 #[cfg(test)]

@@ -140,6 +140,7 @@ impl Source {
             return idle.remove(index).consumer;
         }
         let options = ConsumerOptions {
+            checks_epochs: false,
             // A fetch that waits at the log end would delay the reader's next user.
             max_wait: Duration::from_millis(1),
             idle_wait: None,
