@@ -2,8 +2,10 @@
 //!
 //! Invariant: a stream is read only after every table was read to the end that it had at the start. So lookups find what was there.
 
+use std::cmp::Ordering;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use mainstem_client::Record;
 use mainstem_protocol::Str;
@@ -38,6 +40,45 @@ impl Ends {
     }
 }
 
+/// Where a job has left off.
+pub(crate) struct Left<'a> {
+    pub(crate) positions: &'a [Position],
+    pub(crate) skipped: u64,
+    /// See [`Log::rejoin`].
+    pub(crate) ends: &'a BTreeMap<Place, i64>,
+}
+
+/// Where a partition continues, if that isn't its stored position.
+pub struct Jump {
+    pub next: i64,
+    /// Says which records are lost.
+    pub warning: String,
+}
+
+impl Jump {
+    /// `range` has the partition's offsets. `epoch_end` is where the leader epoch of the stored position ends now.
+    pub fn of(
+        (topic, index): &Place,
+        range: &Range<i64>,
+        stored: i64,
+        epoch_end: Option<i64>,
+    ) -> Option<Self> {
+        let (start, end) = (range.start, range.end.max(range.start));
+        let next = stored.min(epoch_end.unwrap_or(stored)).clamp(start, end);
+        let warning = match next.cmp(&stored) {
+            Ordering::Equal => return None,
+            Ordering::Greater => format!(
+                "{topic}-{index} has offsets {start} to {end}, and the job needs {stored}: records are lost, and it continues at {next}"
+            ),
+            Ordering::Less => format!(
+                "{topic}-{index} has lost offsets {next} to {} after they were read, so the result may have rows that the topic lacks; it continues at {next}",
+                stored - 1
+            ),
+        };
+        Some(Self { next, warning })
+    }
+}
+
 /// The topics that a job reads, and its positions in them.
 #[derive(Debug)]
 pub struct Inputs {
@@ -52,6 +93,8 @@ pub struct Inputs {
     caught_up: Ends,
     looked_at: i64,
     paused: BTreeSet<Place>,
+    /// True if a position has gone back, because the log has lost its records.
+    pub has_fallen: bool,
 }
 
 impl Inputs {
@@ -91,6 +134,7 @@ impl Inputs {
             caught_up: Ends::of(&topics),
             looked_at: now,
             paused: BTreeSet::new(),
+            has_fallen: false,
             topics,
         }
     }
@@ -102,9 +146,10 @@ impl Inputs {
         log: &mut impl Log,
         job: &Job,
         topics: BTreeMap<Str, Topic>,
-        (stored, skipped): (&[Position], u64),
+        left: &Left<'_>,
         status: &Status,
     ) -> Result<Self, JobError> {
+        let (stored, skipped) = (left.positions, left.skipped);
         let mut tables_read = Ends::of(&topics);
         tables_read
             .0
@@ -132,17 +177,15 @@ impl Inputs {
                 ));
             }
             for (partition, range) in &topic.partitions {
-                let next = known.next(topic, *partition).unwrap_or(range.start);
-                let possible = next.clamp(range.start, range.end);
-                if next != possible {
-                    inputs.skipped += (possible - next).max(0).unsigned_abs();
-                    status.warn(format!(
-                        "{}-{partition} has offsets {} to {}, and {} needs {next}: records are lost",
-                        topic.name, range.start, range.end, job.name
-                    ));
-                }
                 let place = (topic.name.clone(), *partition);
-                inputs.positions.insert(place, possible);
+                let mut next = known.next(topic, *partition).unwrap_or(range.start);
+                if let Some(jump) = Jump::of(&place, range, next, left.ends.get(&place).copied()) {
+                    inputs.skipped += (jump.next - next).max(0).unsigned_abs();
+                    inputs.has_fallen |= jump.next < next;
+                    status.warn_of_loss(format!("{}: {}", job.name, jump.warning));
+                    next = jump.next;
+                }
+                inputs.positions.insert(place, next);
             }
         }
         status.set_skipped(inputs.skipped);
@@ -291,4 +334,25 @@ async fn find(log: &mut impl Log, name: &Str) -> Result<Topic, JobError> {
     let found = log.find(name).await?;
     let topic = name.clone();
     Ok(found.ok_or(LogError::Missing { topic })?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_partition_continues_where_the_logs_diverge() {
+        for (stored, epoch_end, wanted) in [
+            (110, None, None),
+            (110, Some(110), None),
+            (110, Some(115), None),
+            (110, Some(100), Some(100)),
+            (120, None, Some(115)),
+            (10, Some(100), Some(50)),
+            (110, Some(20), Some(50)),
+        ] {
+            let jump = Jump::of(&("t".into(), 0), &(50..115), stored, epoch_end);
+            assert_eq!(jump.map(|it| it.next), wanted, "{stored} {epoch_end:?}");
+        }
+    }
 }

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use bytes::Bytes;
-use mainstem_client::{NewRecord, NewTopic, Record};
+use mainstem_client::{Epochs, NewRecord, NewTopic, Record};
 use mainstem_protocol::Str;
 
 use self::local::Local;
@@ -38,6 +38,7 @@ const CLOCK: Lines = Lines {
 };
 const STAMP: &[u8] = b"stamp";
 const LATE: &[u8] = b"late";
+const LOSS: &[u8] = b"loss";
 /// A cause of dead letters follows.
 const CAUSE: &[u8] = b"dead letters/";
 const OTHER_CAUSES: &str = "other causes";
@@ -163,13 +164,25 @@ impl Ledger {
     }
 
     /// Sets the progress of the current step.
-    pub(crate) fn set_progress(&mut self, skipped: u64, positions: Vec<Position>) {
+    pub(crate) fn set_progress(&mut self, skipped: u64, positions: Vec<Position>, epochs: Epochs) {
+        self.progress.epochs = epochs;
         self.progress.skipped = skipped;
         self.progress.positions = positions;
         let is_split = self.progress.is_split();
         PROGRESS.put(&mut self.runtime, &self.progress.encode(), is_split);
         if self.clock.is_used() {
             CLOCK.put(&mut self.runtime, &self.clock.encode(), is_split);
+        }
+    }
+
+    /// Makes a warning about lost records outlast the process, or repeats the stored one.
+    pub(crate) fn keep_loss(&mut self, status: &Status) {
+        let stored = self.runtime.get(LOSS).map(String::from_utf8_lossy);
+        let stored = stored.map(std::borrow::Cow::into_owned);
+        match status.keep_loss(stored.as_deref()) {
+            kept if kept == stored => {}
+            Some(kept) => self.runtime.put(Bytes::from_static(LOSS), kept.into()),
+            None => self.runtime.remove(Bytes::from_static(LOSS)),
         }
     }
 

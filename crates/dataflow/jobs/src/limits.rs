@@ -120,3 +120,33 @@ pub const LOAD_MARGIN: u64 = 3;
 pub const SLOW_SEEK: Duration = Duration::from_micros(100);
 /// Ranges of tombstones that a state remembers.
 pub const GAPS_MAX: usize = 1024;
+
+/// Rows that `reconcile` reads of another system in a second, unless the user chooses.
+pub const RECONCILE_RATE: u64 = 250_000;
+/// Prints are sorted into this many buckets, and each is compared by itself.
+pub const PRINT_BUCKETS: usize = 256;
+/// A bucket moves to a temporary file at this size.
+pub const BUCKET_BYTES: usize = 128 * 1024;
+/// Keys in one bucket. So one comparison takes about 128 million.
+pub const BUCKET_KEYS_MAX: usize = 500_000;
+/// The different lists of columns in one comparison.
+pub const HEADINGS_MAX: usize = 100_000;
+/// Records that are decoded for one call of an end.
+pub const PRINT_CHUNK: usize = 4096;
+/// Differences that one run repairs, and that an outcome lists.
+pub const REPAIRS_MAX: usize = 100_000;
+pub const DIFFERENCES_LISTED: usize = 1000;
+/// The records that one repair holds.
+pub const REPAIR_BYTES: usize = 32 * 1024 * 1024;
+/// How often a repair or a redrive starts again, because newer records have arrived meanwhile.
+pub const OVERTAKES_MAX: usize = 10;
+/// How long `reconcile` waits for a sink to catch up. Then it compares the rows that the sink has reached.
+pub const SINK_PATIENCE: Duration = Duration::from_secs(10);
+/// How long it waits for a source or a view, and for records that exist.
+pub const ARRIVAL_PATIENCE: Duration = Duration::from_secs(60);
+/// The longest time from a job's start to its first comparison.
+pub const FIRST_RECONCILE: Duration = Duration::from_secs(60);
+/// Dead letters that `reconcile` excuses, because they were redriven or dismissed.
+pub const EXCUSED_MAX: usize = 1_000_000;
+/// How long a reader of a redrive's progress waits for the open transaction of another redrive.
+pub const PROGRESS_WAIT: Duration = Duration::from_secs(10);

@@ -22,6 +22,10 @@ pub(crate) struct Problems {
     pub(crate) unpublished: Option<String>,
     /// Why the results may be wrong. Later records can end it.
     pub(crate) doubt: Option<String>,
+    /// The newest warning about lost records.
+    pub(crate) loss: Option<String>,
+    /// Changes when the user restarts the job.
+    pub(crate) run: u64,
 }
 
 impl Problems {
@@ -75,6 +79,20 @@ impl Problems {
         }
         self.last = Some(problem.clone());
         self.open.push((problem, lasts));
+    }
+
+    /// The stored form of the warning about lost records: the run, a space and the text. Also returns the text if only `stored` has it.
+    pub(crate) fn merge_loss<'a>(
+        &self,
+        stored: Option<&'a str>,
+    ) -> (Option<String>, Option<&'a str>) {
+        let run = format!("{} ", self.run);
+        let old = stored.and_then(|stored| stored.strip_prefix(&run));
+        let text = self.loss.as_deref().or(old);
+        (
+            text.map(|text| run + text),
+            old.filter(|_| self.loss.is_none()),
+        )
     }
 
     pub(crate) fn recover(&mut self) {

@@ -4,11 +4,11 @@
 //!
 //! ```text
 //! 1 7 0
-//! AAAAAAAAAAAAAAAAAAAAAQ orders 0 1200
+//! AAAAAAAAAAAAAAAAAAAAAQ orders 0 1200 3
 //! ```
 //!
 //! The first line has the version of the format, the number of the worker, and the number of skipped records. The others have a topic id, a
-//! topic, a partition, and the next offset to read.
+//! topic, a partition, the next offset to read, and the leader epoch of the last batch. Releases up to 0.3 ignore the epoch, and write none.
 //!
 //! A job with many partitions writes version 2. Its text is the same, but each further line is a record of its own, and so is each further
 //! line of the clock: see [`crate::lines`]. A reader of version 1 would miss those records and start over, so it must refuse.
@@ -16,10 +16,11 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
+use mainstem_client::Epochs;
 use mainstem_protocol::Str;
 
 use crate::limits::FEW_PARTITIONS;
-use crate::log::Topic;
+use crate::log::{Place, Topic};
 
 const WHOLE: u64 = 1;
 const SPLIT: u64 = 2;
@@ -44,6 +45,15 @@ impl Stored {
         Self(positions.iter().map(entry).collect())
     }
 
+    /// Lowers the positions that are after these ends.
+    pub(crate) fn cut(&mut self, topics: &BTreeMap<Str, Topic>, ends: &BTreeMap<Place, i64>) {
+        for ((topic, partition), end) in ends {
+            if let Some(next) = self.0.get_mut(&(topics[topic].id.clone(), *partition)) {
+                *next = (*next).min(*end);
+            }
+        }
+    }
+
     /// The next offset to read of a partition, if one is stored.
     pub(crate) fn next(&self, topic: &Topic, partition: i32) -> Option<i64> {
         self.0.get(&(topic.id.clone(), partition)).copied()
@@ -58,12 +68,28 @@ pub(crate) struct Progress {
     /// Records that were deleted before the job could read them.
     pub(crate) skipped: u64,
     pub(crate) positions: Vec<Position>,
+    pub(crate) epochs: Epochs,
 }
 
 impl Progress {
     /// True if each position is a record of its own.
     pub(crate) fn is_split(&self) -> bool {
         self.positions.len() > FEW_PARTITIONS
+    }
+
+    /// The epochs of these topics. Those of a deleted topic mean nothing in a new one.
+    pub(crate) fn epochs_of(&self, topics: &BTreeMap<Str, Topic>) -> Epochs {
+        let is_same = |old: &&Position| {
+            topics
+                .get(&old.topic)
+                .is_some_and(|it| it.id == old.topic_id)
+        };
+        let epochs = self.positions.iter().filter(is_same).filter_map(|old| {
+            let place = (old.topic.clone(), old.partition);
+            let epoch = *self.epochs.get(&place)?;
+            Some((place, epoch))
+        });
+        epochs.collect()
     }
 
     pub(crate) fn encode(&self) -> String {
@@ -77,7 +103,11 @@ impl Progress {
         } in &self.positions
         {
             // Writing to a string can't fail.
-            let _ = writeln!(text, "{topic_id} {topic} {partition} {next}");
+            let _ = write!(text, "{topic_id} {topic} {partition} {next}");
+            let _ = match self.epochs.get(&(topic.clone(), *partition)) {
+                Some(epoch) => writeln!(text, " {epoch}"),
+                None => writeln!(text),
+            };
         }
         text
     }
@@ -91,19 +121,29 @@ impl Progress {
             return None;
         }
         let (worker, skipped) = (number()?, number()?);
+        let mut epochs = Epochs::new();
         let position = |line: &str| {
             let mut parts = line.split(' ');
-            Some(Position {
+            let position = Position {
                 topic_id: Str::from(parts.next()?),
                 topic: Str::from(parts.next()?),
                 partition: parts.next()?.parse().ok()?,
                 next: parts.next()?.parse().ok()?,
-            })
+            };
+            if let Some(epoch) = parts.next() {
+                epochs.insert(
+                    (position.topic.clone(), position.partition),
+                    epoch.parse().ok()?,
+                );
+            }
+            Some(position)
         };
+        let positions = lines.map(position).collect::<Option<_>>()?;
         Some(Self {
             worker,
             skipped,
-            positions: lines.map(position).collect::<Option<_>>()?,
+            positions,
+            epochs,
         })
     }
 }
@@ -120,12 +160,17 @@ mod tests {
             partition: 0,
             next: 1200,
         };
-        let progress = Progress {
+        let mut progress = Progress {
             worker: 7,
             skipped: 3,
             positions: vec![orders],
+            epochs: Epochs::new(),
         };
         let text = "1 7 3\nAAAAAAAAAAAAAAAAAAAAAQ orders 0 1200\n";
+        assert_eq!(progress.encode(), text);
+        assert_eq!(Progress::decode(text.as_bytes()).as_ref(), Some(&progress));
+        progress.epochs.insert(("orders".into(), 0), 5);
+        let text = "1 7 3\nAAAAAAAAAAAAAAAAAAAAAQ orders 0 1200 5\n";
         assert_eq!(progress.encode(), text);
         assert_eq!(Progress::decode(text.as_bytes()), Some(progress));
         for text in ["", "3 7 3\n", "1 7\n", "1 7 3\nid orders 0\n", "\u{1}"] {

@@ -1,19 +1,23 @@
-//! Puts dead letters back into their topics, each one once.
+//! Puts dead letters back into their topics, each one once, or dismisses them.
 //!
 //! The progress moves in the transaction that writes the records. It is in a compacted topic, because a group's offsets expire after a week and
 //! dead letters don't.
 
 mod mailbox;
+mod stored;
+mod successors;
 
 use mainstem_client::{
-    ClientError, NewRecord, Outcome, ReadError, Record, TransactionError, TransactionalWriter,
-    WriterOptions,
+    ClientError, Deliveries, Delivery, NewRecord, Outcome, ReadError, TransactionError,
+    TransactionalWriter, WriterOptions,
 };
 use mainstem_protocol::Str;
+use serde::{Deserialize, Serialize};
 
 pub use crate::letters::{Envelope, Owner};
-use crate::log::Place;
 pub use mailbox::{Mailbox, Marks, Reading};
+pub use stored::{RedriveError, StoredProgress, settle, waiting};
+use successors::{Returning, remove_overtaken, remove_replaced};
 
 /// Stores how far the letters of one owner in one mailbox are put back.
 pub trait Progress {
@@ -31,11 +35,15 @@ pub trait Progress {
     fn entry(&self, partition: i32, next: i64) -> (String, String);
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Redriven {
     pub records: u64,
     /// Letters of other owners, and those without an [origin](Mailbox::origin).
     pub skipped: u64,
+    /// Letters whose rows have a newer record.
+    pub outdated: u64,
+    pub dismissed: u64,
 }
 
 /// Redrives the letters in a mailbox. A record that fails again gets a new letter, which waits for the next call.
@@ -62,6 +70,24 @@ pub async fn redrive<P: Progress>(
     done
 }
 
+/// Passes over the letters in a mailbox. They stay in their topic, but wait for nobody.
+pub async fn dismiss<P: Progress>(mailbox: &Mailbox, progress: &P) -> Result<Redriven, P::Error> {
+    let mut writer = TransactionalWriter::claim(
+        &mailbox.cluster,
+        progress.transactional_id(),
+        WriterOptions::default(),
+    )
+    .await?;
+    let (before, mut ends) = (progress.read().await?, mailbox.ends.clone());
+    let dismissed = mailbox.waiting(&before).await?;
+    ends.retain(|partition, end| before.get(partition).unwrap_or(&0) < end);
+    commit(ends, progress, &mut writer).await?;
+    Ok(Redriven {
+        dismissed,
+        ..Redriven::default()
+    })
+}
+
 async fn copy<P: Progress>(
     mailbox: &Mailbox,
     owner: Owner<'_>,
@@ -71,37 +97,46 @@ async fn copy<P: Progress>(
     let (mut reading, mut done) = (mailbox.read(&progress.read().await?), Redriven::default());
     if mailbox.paces_itself && !reading.has_ended() {
         // Only a response tells what is left of earlier throttle times. Without it, each new redrive would get a transaction for free.
-        commit(&reading, progress, writer).await?;
+        commit(reading.reached(), progress, writer).await?;
     }
+    let mut compacted = std::collections::BTreeMap::new();
     while let Some(letters) = reading.next().await? {
         if mailbox.paces_itself && !letters.is_empty() {
             // No transaction is open now. One that waited would time out.
             mailbox.cluster.wait_for_quota().await;
         }
+        let mut returning = Vec::new();
         for letter in letters {
             let envelope = Envelope::of(&letter);
-            let Some(place) = mailbox
+            match mailbox
                 .origin(&envelope)
                 .filter(|_| envelope.owner == Some(owner))
-            else {
-                done.skipped += 1;
-                continue;
-            };
-            put_back(writer, &letter, place).await?;
-            done.records += 1;
+            {
+                Some(place) => returning.push(Returning {
+                    is_keyed: letter.key.is_some()
+                        && mailbox.is_keyed(&place.0, &mut compacted).await,
+                    letter,
+                    place,
+                }),
+                None => done.skipped += 1,
+            }
         }
-        commit(&reading, progress, writer).await?;
+        let count = returning.len();
+        put_back::<P::Error>(mailbox, writer, &mut returning).await?;
+        commit(reading.reached(), progress, writer).await?;
+        done.records += returning.len() as u64;
+        done.outdated += (count - returning.len()) as u64;
     }
     Ok(done)
 }
 
 /// Adds the progress to the transaction, and commits it.
 async fn commit<P: Progress>(
-    reading: &Reading<'_>,
+    reached: Marks,
     progress: &P,
     writer: &mut TransactionalWriter,
 ) -> Result<(), P::Error> {
-    for (partition, next) in reading.reached() {
+    for (partition, next) in reached {
         let (key, value) = progress.entry(partition, next);
         drop(
             writer
@@ -120,11 +155,38 @@ async fn commit<P: Progress>(
     }
 }
 
-async fn put_back(
+/// Appends the letters that no record replaces. A record that arrives meanwhile would come before its letter, so then it starts again.
+async fn put_back<E: From<ReadError> + From<TransactionError>>(
+    mailbox: &Mailbox,
     writer: &mut TransactionalWriter,
-    letter: &Record,
-    (topic, partition): Place,
-) -> Result<(), TransactionError> {
+    letters: &mut Vec<Returning>,
+) -> Result<(), E> {
+    loop {
+        let reached = remove_replaced(&mailbox.reader, letters).await?;
+        let (count, mut deliveries) = (letters.len(), Deliveries::default());
+        for letter in &*letters {
+            deliveries.push(append(writer, letter).await?);
+        }
+        // The commit reports what isn't stored.
+        if reached.is_empty() || deliveries.settle().await.is_err() {
+            return Ok(());
+        }
+        remove_overtaken(&mailbox.reader, letters, &reached).await?;
+        if letters.len() == count {
+            return Ok(());
+        }
+        writer.abort().await?;
+    }
+}
+
+async fn append(
+    writer: &mut TransactionalWriter,
+    Returning {
+        letter,
+        place: (topic, partition),
+        ..
+    }: &Returning,
+) -> Result<Delivery, TransactionError> {
     let headers = letter
         .headers
         .iter()
@@ -134,13 +196,12 @@ async fn put_back(
         .collect();
     let (key, value) = (letter.key.as_deref(), letter.value.as_deref());
     let record = NewRecord {
-        topic: &topic,
-        partition: Some(partition),
+        topic,
+        partition: Some(*partition),
         timestamp: letter.timestamp,
         key,
         value,
         headers: &headers,
     };
-    drop(writer.append(record).await?); // the commit reports what isn't stored
-    Ok(())
+    writer.append(record).await
 }

@@ -116,7 +116,8 @@ impl<'a> Session<'a> {
                 position.next = position.next.max(least);
             }
         }
-        self.ledger.set_progress(self.inputs.skipped(), positions);
+        self.ledger
+            .set_progress(self.inputs.skipped(), positions, log.epochs());
         let now = log.now();
         let letters: Vec<Letter<'_>> = rejected.iter().map(Letter::new).collect();
         let topics = self.inputs.topics();

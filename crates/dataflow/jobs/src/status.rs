@@ -14,6 +14,7 @@ use crate::clock::EventTime;
 use crate::disk::StateSpace;
 use crate::job::JobError;
 use crate::problems::{Lasts, Problems};
+use crate::reconcile::Outcome;
 use crate::share::{Reserved, Share};
 
 /// The request to process all existing records and then to end.
@@ -57,6 +58,7 @@ pub struct Status {
     dead_letters: Mutex<BTreeMap<String, u64>>,
     event_time: Mutex<Option<EventTime>>,
     problems: Mutex<Problems>,
+    reconciled: Mutex<Option<Outcome>>,
     failure: OnceLock<String>,
     wanted: watch::Sender<Wanted>,
     /// The highest request that is done.
@@ -82,6 +84,7 @@ impl Default for Status {
             dead_letters: Mutex::default(),
             event_time: Mutex::default(),
             problems: Mutex::default(),
+            reconciled: Mutex::default(),
             failure: OnceLock::new(),
             wanted: watch::Sender::new(Wanted {
                 mode: Mode::Running,
@@ -176,6 +179,15 @@ impl Status {
     /// `None` if the job doesn't follow event time.
     pub fn event_time(&self) -> Option<EventTime> {
         lock(&self.event_time).clone()
+    }
+
+    /// The last scheduled comparison of the job's ends.
+    pub fn reconciled(&self) -> Option<Outcome> {
+        lock(&self.reconciled).clone()
+    }
+
+    pub(crate) fn set_reconciled(&self, outcome: Outcome) {
+        *lock(&self.reconciled) = Some(outcome);
     }
 
     /// The last problem that didn't end the job.
@@ -407,6 +419,30 @@ impl Status {
     /// Reports a problem that doesn't end the job.
     pub fn warn(&self, problem: String) {
         self.note(problem, Lasts::UntilRestart);
+    }
+
+    /// Warns of lost records. Unlike other warnings, this one is stored, and lasts until the user restarts the job.
+    pub fn warn_of_loss(&self, warning: String) {
+        lock(&self.problems).loss = Some(warning.clone());
+        self.warn(warning);
+    }
+
+    pub fn loss(&self) -> Option<String> {
+        lock(&self.problems).loss.clone()
+    }
+
+    /// Takes what the job has stored of such a warning, and returns what it must store now.
+    pub fn keep_loss(&self, stored: Option<&str>) -> Option<String> {
+        let (kept, repeated) = lock(&self.problems).merge_loss(stored);
+        if let Some(warning) = repeated {
+            self.warn_of_loss(warning.to_owned());
+        }
+        kept
+    }
+
+    /// Names the start that the user has asked for. Call it before the job runs.
+    pub fn set_run(&self, run: u64) {
+        lock(&self.problems).run = run;
     }
 
     /// Why the job's results may be wrong, although it can process the records. It is part of [`Self::open_problem`].

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use mainstem_protocol::Str;
 
 use crate::clock::Timing;
-use crate::inputs::Inputs;
+use crate::inputs::{Inputs, Left};
 use crate::intake::Intake;
 use crate::job::{Job, JobError};
 use crate::ledger::Ledger;
@@ -131,12 +131,21 @@ async fn start<'a, W: Work>(
     status: &'a Status,
 ) -> Result<(Session<'a>, Intake<'a>), JobError> {
     log.claim(&job.id()).await?;
-    let ledger = Ledger::read(log, job, W::HAS_STATE, status).await?;
+    let mut ledger = Ledger::read(log, job, W::HAS_STATE, status).await?;
     let intake = Intake::new(status);
     let topics = Inputs::find(log, job).await?;
-    let claimed = work.claim(&topics, &ledger).await?;
-    let skipped = ledger.progress.skipped;
-    let inputs = Inputs::open(log, job, topics, (&claimed.positions, skipped), status)?;
+    let mut claimed = work.claim(&topics, &ledger).await?;
+    let ends = log
+        .rejoin(&topics, &ledger.progress.epochs_of(&topics))
+        .await?;
+    claimed.least.cut(&topics, &ends);
+    let left = Left {
+        positions: &claimed.positions,
+        skipped: ledger.progress.skipped,
+        ends: &ends,
+    };
+    let inputs = Inputs::open(log, job, topics, &left, status)?;
+    ledger.keep_loss(status);
     let mut session = Session::new(job, status, ledger, inputs, claimed.least);
     session.start_clock(work.timing(), log.now());
     session.introduce(log).await?;

@@ -3,6 +3,7 @@
 use crate::Files;
 use crate::Pending;
 use crate::error::Problem;
+use crate::far_end::FarEnd;
 use crate::options::{Config, OptionDef};
 use crate::sink::Sink;
 use crate::source::{Source, SourceOffset};
@@ -26,6 +27,10 @@ pub struct Connector {
     pub guarantee: fn(&Config) -> Guarantee,
     /// Without it, a trial covers only the converters and transforms of a sink.
     pub trial: Option<Trial>,
+    /// Without it, `reconcile` can't tell whether a copy is right.
+    pub far_end: Option<FarEnd>,
+    /// True if a record replaces the earlier ones with its key. Then a redrive leaves out the dead letters that have a successor.
+    pub replaces_by_key: fn(&Config) -> bool,
     pub direction: Direction,
 }
 

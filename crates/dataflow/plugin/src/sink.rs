@@ -54,6 +54,11 @@ pub trait Sink {
         Box::pin(async { Ok(Vec::new()) })
     }
 
+    /// True if `claim` returns what `commit` has stored. If it then lacks a position that it had, its target is a new one.
+    fn keeps_positions(&self) -> bool {
+        false
+    }
+
     /// Buffers a record for the next commit, without I/O. After an error, the buffer is unchanged.
     fn put(&mut self, origin: Origin, record: Record) -> Result<(), BadRecord>;
 

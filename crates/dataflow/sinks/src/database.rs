@@ -8,6 +8,7 @@
 //! [`claims`] has the stored layout of a connector's positions, and [`job_claim`] that of a SQL sink.
 
 pub(crate) mod action;
+pub(crate) mod audit;
 pub(crate) mod cell;
 pub(crate) mod claims;
 pub(crate) mod commit;
@@ -19,6 +20,7 @@ pub(crate) mod mysql;
 mod mysql_kind;
 pub(crate) mod plan;
 pub(crate) mod postgres;
+mod scan;
 pub(crate) mod server;
 pub(crate) mod sqlite;
 mod stored;
@@ -31,6 +33,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 
 use crate::SinkError;
+use cell::Cell;
 use dialect::Dialect;
 use plan::{Row, Statement};
 use table::{Column, Table};
@@ -70,6 +73,20 @@ pub(crate) trait Driver: Send {
 
     /// Empty if the table doesn't exist.
     async fn columns(&mut self, table: &Table) -> Result<Vec<Column>, SinkError>;
+
+    /// Runs a query outside of any transaction. `columns` are its first results, and any others are texts.
+    async fn select(
+        &mut self,
+        sql: &str,
+        columns: &[Column],
+    ) -> Result<Vec<Vec<Cell<'static>>>, SinkError>;
+
+    /// One spelling for each value that these cells would have in a column. It changes nothing.
+    async fn spell(
+        &mut self,
+        column: &Column,
+        cells: &[&Cell<'_>],
+    ) -> Result<Vec<Option<String>>, SinkError>;
 }
 
 /// Commits the open transaction if its work succeeded, and rolls it back otherwise.

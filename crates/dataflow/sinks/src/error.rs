@@ -6,6 +6,7 @@ pub(crate) mod mysql_codes;
 pub(crate) use causes::is_busy;
 use causes::{describe, is_disk_full, is_missing_row, is_retryable, may_pass};
 
+use crate::limits::UNORDERED_ROWS_MAX;
 use crate::rows::Job;
 
 /// The format of the positions that this release reads and writes, in every kind of sink.
@@ -54,6 +55,13 @@ pub enum SinkError {
         "the positions in {place} can't be read: {cause}; restore them, or copy to a new table"
     )]
     UnreadablePositions { place: String, cause: String },
+    /// MySQL can read such a table only in one query.
+    #[error(
+        "table {table} has more than {UNORDERED_ROWS_MAX} rows and no primary key to read them by"
+    )]
+    Unordered { table: String },
+    #[error("table {table} has no key, so a repair can't name its rows")]
+    Keyless { table: String },
     /// A column has a type that the sink can't store.
     #[error("column \"{column}\" has type {data_type}, which this sink can't store")]
     Type { column: String, data_type: String },
@@ -61,6 +69,16 @@ pub enum SinkError {
     #[error("table {table} has other columns: {found}; expected {wanted}")]
     OtherColumns {
         table: String,
+        found: String,
+        wanted: String,
+    },
+    /// A refill would delete the rows, and then have the new ones refused.
+    #[error(
+        "column \"{column}\" of table {table} has type {found}, which doesn't take {wanted}, so the refill has deleted nothing; change the column's type or drop the table, then start the sink again"
+    )]
+    NoRefill {
+        table: String,
+        column: String,
         found: String,
         wanted: String,
     },
@@ -245,6 +263,16 @@ impl SinkError {
         match self {
             Self::Mysql(mysql_async::Error::Server(error)) => Some(error.code),
             _ => None,
+        }
+    }
+
+    /// True if a statement has waited too long for a lock.
+    pub(crate) fn is_lock_timeout(&self) -> bool {
+        match self {
+            Self::Postgres(error) => {
+                error.code() == Some(&tokio_postgres::error::SqlState::LOCK_NOT_AVAILABLE)
+            }
+            _ => self.mysql_code() == Some(mysql_codes::LOCK_TIMEOUT),
         }
     }
 

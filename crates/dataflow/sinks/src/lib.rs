@@ -11,10 +11,13 @@ mod iceberg;
 pub mod limits;
 mod objects;
 mod positions;
+mod printer;
 mod rows;
+mod topic_audit;
 mod topic_table;
 
 pub use database::action::Action;
+pub use database::audit::Audit;
 pub use database::cell::{Cell, Double, Either};
 pub use database::dialect::Dialect;
 pub use database::mysql::server::{MysqlServer, MysqlSslMode};
@@ -34,5 +37,7 @@ pub use iceberg::{LakeContents, LakeWriter, TableName};
 pub use objects::{
     Bucket, Listed, Objects, OptionNames, StoreError, Vendor, WORKER_CREDENTIALS, aws_endpoint,
 };
+pub use printer::Printer;
 pub use rows::{Changes, Job, Layout};
+pub use topic_audit::TopicAudit;
 pub use topic_table::{TableAt, TopicTable};

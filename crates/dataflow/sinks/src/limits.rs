@@ -80,3 +80,15 @@ pub const ROW_GROUP_BYTES_MAX: usize = 32 << 20;
 pub const SCAN_ROWS_MAX: usize = 8192;
 /// The size that such a batch aims at, if its rows are large.
 pub const SCAN_BYTES: usize = 16 << 20;
+
+/// How long `ALTER TABLE` waits for its lock, and how long the sink then leaves the table to its readers.
+pub const DEFINITION_PATIENCE: Duration = Duration::from_secs(1);
+pub const DEFINITION_PAUSE: Duration = Duration::from_secs(9);
+/// Rows of the first query of a scan. The number doubles while the rows are small.
+pub const RANGE_ROWS_FIRST: usize = 64;
+pub const RANGE_ROWS_MAX: usize = 16_384;
+pub const RANGE_BYTES: usize = 2 * 1024 * 1024;
+/// Pages of one query, if a table of PostgreSQL has no key.
+pub const RANGE_PAGES: u64 = 128;
+/// Rows that a table of MySQL may have without a key. One query must read them all.
+pub const UNORDERED_ROWS_MAX: usize = 100_000;

@@ -206,7 +206,10 @@ impl Writer {
     }
 }
 
-fn by_row<'a>(table: &Table, changes: &'a Changes) -> Result<Vec<Change<'a>>, SinkError> {
+pub(crate) fn by_row<'a>(
+    table: &Table,
+    changes: &'a Changes,
+) -> Result<Vec<Change<'a>>, SinkError> {
     let columns = changes.rows.columns();
     let change = |row| {
         Ok(Change {

@@ -60,6 +60,15 @@ pub(crate) enum RequestError {
     TooManyRedrives,
     #[error("{TRIALS_MAX} trials are running. Try again when one has ended")]
     TooManyTrials,
+    #[error(
+        "This worker runs {} comparisons already. Try again when one has ended.",
+        crate::limits::RECONCILES_MAX
+    )]
+    TooManyReconciles,
+    #[error(
+        "This worker has no such comparison. It has restarted, or another worker got the first request."
+    )]
+    NoReconcile,
     #[error("The trial ended without a result: {0}")]
     Trial(std::io::Error),
     #[error(
@@ -99,8 +108,11 @@ impl RequestError {
             | Self::NoPlugin(_)
             | Self::NoLogger(_)
             | Self::NoLevel(_) => StatusCode::NOT_FOUND,
+            Self::NoReconcile => StatusCode::GONE,
             Self::Exists(_) | Self::Foreign { .. } | Self::Conflict => StatusCode::CONFLICT,
-            Self::TooManyRedrives | Self::TooManyTrials => StatusCode::TOO_MANY_REQUESTS,
+            Self::TooManyRedrives | Self::TooManyTrials | Self::TooManyReconciles => {
+                StatusCode::TOO_MANY_REQUESTS
+            }
             Self::Invalid(_)
             | Self::OtherName { .. }
             | Self::OtherClass { .. }

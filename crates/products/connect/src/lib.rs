@@ -17,6 +17,7 @@ mod options;
 mod ownership;
 mod plan;
 mod readable;
+mod reconciles;
 mod redrives;
 mod rest;
 mod service;

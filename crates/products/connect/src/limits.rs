@@ -48,3 +48,7 @@ pub(crate) const TRIAL_RECORDS: usize = 20;
 pub(crate) const TRIAL_UNPACK_BYTES: usize = 32 << 20;
 /// A whole trial. It ends before the console stops waiting for it.
 pub(crate) const TRIAL_TIME: Duration = Duration::from_secs(8);
+/// Comparisons that callers may run at once on one worker.
+pub(crate) const RECONCILES_MAX: usize = 4;
+/// A comparison ends if its caller hasn't asked for it within this time.
+pub(crate) const RECONCILE_LEASE: Duration = Duration::from_secs(30);

@@ -23,6 +23,10 @@ use secrets::{Secrets, Variables};
 /// How the default name of a dead-letter topic starts.
 const LETTERS_PREFIX: &str = "connect-dlq.";
 
+/// The transforms of a source that `reconcile` follows.
+pub(crate) const ROUTER: &str = "org.apache.kafka.connect.transforms.RegexRouter";
+const UNWRAP: &str = "io.debezium.transforms.ExtractNewRecordState";
+
 /// What a worker offers to connectors.
 #[derive(Clone)]
 pub(crate) struct Environment {
@@ -164,6 +168,21 @@ impl Plan {
             names.join(", ")
         );
         is_same.then(|| Problem::new(last, message))
+    }
+
+    /// The first transform of a source whose effect on a row `reconcile` can't repeat.
+    pub(crate) fn opaque_transform(&self) -> Option<&'static str> {
+        let is_followed = |step: &&Step| match step.transform.plugin.class {
+            _ if step.predicate.is_some() => false,
+            ROUTER => true,
+            UNWRAP => {
+                step.transform.config.text("add.fields.prefix") == "__"
+                    && step.transform.config.text("route.by.field").is_empty()
+            }
+            _ => false,
+        };
+        let opaque = self.transforms.iter().find(|step| !is_followed(step))?;
+        Some(opaque.transform.plugin.class)
     }
 
     /// The consumer group of this sink.

@@ -6,6 +6,7 @@ mod body;
 mod connectors;
 mod offsets;
 mod plugins;
+mod reconcile;
 mod redrive;
 mod status;
 mod trial;
@@ -71,6 +72,8 @@ pub(crate) fn router(service: Arc<Service>) -> Router {
         .add(View, "/connectors/{name}/summary", get(status::summary))
         .add(View, "/connectors/{name}/redrive", get(redrive::progress))
         .add(Operate, "/connectors/{name}/redrive", post(redrive::run))
+        .add(Manage, "/connectors/{name}/reconciliations", post(reconcile::start))
+        .add(Manage, "/connectors/{name}/reconciliations/{id}", get(reconcile::poll))
         .finish()
 }
 

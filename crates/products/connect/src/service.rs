@@ -18,6 +18,7 @@ use crate::loggers::Loggers;
 use crate::metrics::TaskMetrics;
 use crate::options::ConnectOptions;
 use crate::plan::{Environment, check};
+use crate::reconciles::Runs;
 use crate::redrives::Redrives;
 use crate::topics::configs::Definition;
 use crate::topics::{Names, Topics};
@@ -31,6 +32,7 @@ pub(crate) struct Service {
     pub(crate) loggers: Mutex<Loggers>,
     pub(crate) metrics: Mutex<Vec<TaskMetrics>>,
     pub(crate) redrives: Redrives,
+    pub(crate) reconciles: Runs,
     /// Wakes the worker when a request has created the topics.
     pub(crate) created: Notify,
     /// Set once the worker runs.
@@ -72,6 +74,7 @@ impl Service {
             loggers: Mutex::new(Loggers::new(options.set_log_filter)),
             metrics: Mutex::default(),
             redrives: Redrives::default(),
+            reconciles: Runs::default(),
             created: Notify::new(),
             runtime: OnceLock::new(),
             cluster: OnceCell::new(),

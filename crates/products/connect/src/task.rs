@@ -7,6 +7,7 @@ pub(crate) mod alter;
 mod inputs;
 mod letters;
 mod outbox;
+pub(crate) mod reconcile;
 mod sink;
 mod source;
 mod stages;
@@ -99,6 +100,8 @@ pub(crate) struct Task {
     pub(crate) id: TaskId,
     /// The number of tasks of the connector.
     pub(crate) tasks: usize,
+    /// Changes when the user restarts or changes the connector.
+    pub(crate) run: i64,
     pub(crate) plan: Plan,
     /// The rights of the connector's owner. The cluster enforces them, but its refusals don't name the missing right.
     pub(crate) rights: Rights,

@@ -15,4 +15,5 @@ pub mod scanned;
 pub mod secret;
 pub mod sink;
 pub mod topics;
+pub mod view_ends;
 pub mod view_job;

@@ -2,6 +2,7 @@
 
 mod connected;
 mod direct;
+mod ends;
 mod lake_form;
 mod plan;
 mod records;
@@ -153,6 +154,8 @@ pub struct SinkJob {
     /// See `Definition::refills_from`.
     refills_from: Option<String>,
     pub dead_letters: String,
+    /// The pause between two scheduled comparisons.
+    pub reconcile: Option<Duration>,
 }
 
 impl SinkJob {
@@ -215,6 +218,7 @@ impl SinkJob {
         };
         let keeps_rows = options.choose("existing.rows", &[("refuse", false), ("keep", true)])?;
         let dead_letters = options.dead_letters(&name.text);
+        let reconcile = crate::view_ends::interval(&mut options)?;
         options.finish()?;
         let sink = Self {
             name: name.text.clone(),
@@ -228,6 +232,7 @@ impl SinkJob {
             refills: refills.unwrap_or(false),
             refills_from: None,
             dead_letters,
+            reconcile,
         };
         sink.checked().map_err(|error| error.at(name.place))
     }
@@ -347,8 +352,12 @@ impl SinkJob {
             refills: self.refills && self.refills_from.as_ref() == Some(&topic_id),
             topic_id,
         };
+        Ok(TopicTable::new(self.table_at(files)?, job, self.layout()))
+    }
+
+    fn table_at(&self, files: &Files) -> Result<TableAt, SinkError> {
         let permit = |path: &Path| files.permit_path(path).map_err(SinkError::Forbidden);
-        let at = match &self.target {
+        Ok(match &self.target {
             Target::Sqlite { path, table } => TableAt::Sqlite {
                 path: permit(path)?,
                 table: table.clone(),
@@ -363,8 +372,7 @@ impl SinkJob {
                 form: self.lake_form.clone(),
             },
             Target::Other(_) => unreachable!("a connector opens its target itself"),
-        };
-        Ok(TopicTable::new(at, job, self.layout()))
+        })
     }
 
     /// A database gets the declared columns. A history also gets the origin of each row.

@@ -25,7 +25,7 @@ use crate::limits::{DEDUPE_WITHIN, IDLE_TIME};
 use crate::pipeline::Pipeline;
 use crate::planned::{ColumnLineage, Explained, Plan};
 use crate::registry::{AvroIds, job_error};
-use crate::stage::{Failed, Place, StepError};
+use crate::stage::{Failed, Place, Stage, StepError};
 pub use tap::{Tap, Tapped};
 
 /// The key of the state's entry that has the layout of all others.
@@ -172,6 +172,14 @@ impl ViewBody {
 
     pub fn has_lookup(&self) -> bool {
         self.pipeline.has_lookup()
+    }
+
+    /// True if its rows depend only on its inputs' rows, so that its query gives the same ones.
+    pub fn is_timeless(&self) -> bool {
+        let depends = |stage: &Stage| {
+            stage.uses_time() || matches!(stage, Stage::Lookup(_) | Stage::Dedupe(_))
+        };
+        !self.pipeline.uses_wall_clock() && !self.pipeline.stages.iter().any(depends)
     }
 
     /// Sets the columns that become the record key, in place of those that identify a row. The key then decides the partition.

@@ -29,3 +29,5 @@ pub const PLAN_BYTES_MAX: usize = 128 << 10;
 pub const PROBLEM_BYTES_MAX: usize = 1 << 10;
 /// A document is stored in pieces of this size, because an offset must fit a record.
 pub const PIECE_BYTES: usize = 128 << 10;
+/// Rows of one query of `reconcile`.
+pub const SCAN_ROWS_MAX: usize = 8192;

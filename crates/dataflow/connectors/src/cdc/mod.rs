@@ -7,6 +7,7 @@ pub mod limits;
 pub mod nulls;
 pub mod options;
 pub mod pieces;
+pub mod prints;
 pub mod rules;
 pub mod shape;
 pub mod warnings;

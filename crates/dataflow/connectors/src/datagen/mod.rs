@@ -50,6 +50,8 @@ pub static CONNECTOR: Connector = Connector {
             })
         },
     }),
+    far_end: None,
+    replaces_by_key: |_| false,
     direction: Direction::Source(|context, offsets| {
         Box::pin(async move { start(&context, &offsets) })
     }),

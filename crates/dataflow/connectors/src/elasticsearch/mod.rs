@@ -49,6 +49,8 @@ pub static CONNECTOR: Connector = Connector {
             })
         },
     }),
+    far_end: None,
+    replaces_by_key: |config| !config.boolean("key.ignore"),
     direction: Direction::Sink(|context| Box::pin(async { start(context.config) })),
 };
 

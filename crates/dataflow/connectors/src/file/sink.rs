@@ -32,6 +32,8 @@ pub static SINK: Connector = Connector {
         scope: "The trial checks that the path is allowed. It doesn't open the file.",
         run: |context, _| Box::pin(async move { permitted(&context).map(|_| Tried::default()) }),
     }),
+    far_end: None,
+    replaces_by_key: |_| false,
     direction: Direction::Sink(|context| Box::pin(async move { start(context) })),
 };
 

@@ -49,6 +49,8 @@ pub static SOURCE: Connector = Connector {
             })
         },
     }),
+    far_end: None,
+    replaces_by_key: |_| false,
     direction: Direction::Source(|context, offsets| {
         Box::pin(async move { start(&context, &offsets) })
     }),

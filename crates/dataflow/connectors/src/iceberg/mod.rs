@@ -3,6 +3,7 @@
 mod catalog;
 mod change;
 mod config;
+mod copied;
 mod early;
 mod limits;
 mod net;
@@ -17,8 +18,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use mainstem_plugin::{
-    BadRecord, Commit, Connector, Context, Direction, Error, Files, Guarantee, Origin, Partition,
-    Pending, Position, Record, Sink, Trial, Tried,
+    BadRecord, Commit, Connector, Context, Direction, Error, FarEnd, Files, Guarantee, Origin,
+    Partition, Pending, Position, Record, Sink, Trial, Tried,
 };
 use mainstem_sinks::{Lake, NewTable, SinkError, Target, Upserts};
 
@@ -69,6 +70,8 @@ pub static CONNECTOR: Connector = Connector {
             })
         },
     }),
+    far_end: Some(FarEnd::Copied(|context| Box::pin(copied::open(context)))),
+    replaces_by_key: |config| config.boolean(config::UPSERT),
     direction: Direction::Sink(|context| Box::pin(start(context))),
 };
 
@@ -296,6 +299,10 @@ impl Sink for IcebergSink {
     fn claim<'a>(&'a mut self, partitions: &'a [Arc<Partition>]) -> Pending<'a, Vec<Position>> {
         self.inputs = partitions.to_vec();
         Box::pin(async { self.lake.claim(partitions).await.map_err(failure) })
+    }
+
+    fn keeps_positions(&self) -> bool {
+        true
     }
 
     fn put(&mut self, origin: Origin, record: Record) -> Result<(), BadRecord> {

@@ -15,7 +15,7 @@ const OLD_KEY: &str = "__debezium.oldkey";
 pub(super) struct Buffer {
     pub(super) changes: Vec<Change<'static>>,
     /// One for each change.
-    origins: Vec<Origin>,
+    pub(super) origins: Vec<Origin>,
     /// If the last changes delete a row: the index and the record of the first. A tombstone usually follows it.
     deleted: Option<(usize, Record)>,
 }

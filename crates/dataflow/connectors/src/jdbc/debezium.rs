@@ -18,6 +18,10 @@ pub(crate) static CONNECTOR: Connector = Connector {
         scope: trial::SCOPE,
         run: |context, sample| Box::pin(trial::run(Class::Debezium, context, sample)),
     }),
+    far_end: Some(mainstem_plugin::FarEnd::Copied(|context| {
+        Box::pin(super::copied::open(Class::Debezium, context))
+    })),
+    replaces_by_key: |config| super::replaces_by_key(Class::Debezium, config),
     direction: Direction::Sink(|context| Box::pin(start(Class::Debezium, context))),
     ..super::CONFLUENT
 };

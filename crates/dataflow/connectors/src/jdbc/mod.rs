@@ -4,6 +4,7 @@ mod buffer;
 mod cells;
 mod class;
 mod config;
+mod copied;
 pub(crate) mod debezium;
 mod limits;
 mod mapper;
@@ -14,15 +15,15 @@ mod url;
 use std::sync::Arc;
 
 use mainstem_plugin::{
-    BadRecord, Commit, Connector, Context, Direction, Error, Guarantee, Origin, Partition, Pending,
-    Position, Record, Sink, Trial,
+    BadRecord, Commit, Config, Connector, Context, Direction, Error, FarEnd, Guarantee, Origin,
+    Partition, Pending, Position, Record, Sink, Trial,
 };
-use mainstem_sinks::{Database, SinkError};
+use mainstem_sinks::{Action, Database, SinkError};
 
 use crate::failure::WithRemedy;
 use buffer::Buffer;
 use class::Class;
-use config::Settings;
+use config::{KeyMode, Settings};
 use mapper::Mapper;
 use url::Url;
 
@@ -50,8 +51,17 @@ const CONFLUENT: Connector = Connector {
         scope: trial::SCOPE,
         run: |context, sample| Box::pin(trial::run(Class::Confluent, context, sample)),
     }),
+    far_end: Some(FarEnd::Copied(|context| {
+        Box::pin(copied::open(Class::Confluent, context))
+    })),
+    replaces_by_key: |config| replaces_by_key(Class::Confluent, config),
     direction: Direction::Sink(|context| Box::pin(start(Class::Confluent, context))),
 };
+
+fn replaces_by_key(class: Class, config: &Config) -> bool {
+    Settings::read(class, config)
+        .is_ok_and(|it| it.key_mode == KeyMode::RecordKey && it.action != Action::Insert)
+}
 
 struct JdbcSink {
     database: Database,
@@ -59,6 +69,9 @@ struct JdbcSink {
     mapper: Mapper,
     buffer: Buffer,
     skipped: usize,
+    /// The partitions that had a position when the task started, and the first table that was created for one of them.
+    resumed: Vec<Arc<Partition>>,
+    late_table: Option<String>,
 }
 
 async fn start(class: Class, context: Context) -> Result<Box<dyn Sink>, Error> {
@@ -80,6 +93,8 @@ async fn start(class: Class, context: Context) -> Result<Box<dyn Sink>, Error> {
         mapper,
         buffer: Buffer::default(),
         skipped: 0,
+        resumed: Vec::new(),
+        late_table: None,
     }))
 }
 
@@ -103,6 +118,19 @@ impl JdbcSink {
         self.database
             .prepare(tables, changes, self.mapper.settings.permits)
             .await?;
+        // If records name their tables, a new one is normal.
+        if self.late_table.is_none() && !self.mapper.settings.table.contains(debezium::SOURCE) {
+            self.late_table =
+                changes
+                    .iter()
+                    .zip(&self.buffer.origins)
+                    .find_map(|(change, origin)| {
+                        let created = tables[change.table].created()?;
+                        self.resumed
+                            .contains(&origin.partition)
+                            .then(|| created.to_owned())
+                    });
+        }
         self.database.commit(tables, changes, positions).await
     }
 }
@@ -115,11 +143,16 @@ impl Sink for JdbcSink {
                     .iter()
                     .map(|partition| (partition.topic.to_string(), partition.index)),
             );
-            self.database
-                .claim(partitions)
-                .await
-                .map_err(|error| self.class.failure(error))
+            let claimed = self.database.claim(partitions).await;
+            let positions = claimed.map_err(|error| self.class.failure(error))?;
+            let resumed = positions.iter().filter(|it| it.next > 0);
+            self.resumed.extend(resumed.map(|it| it.partition.clone()));
+            Ok(positions)
         })
+    }
+
+    fn keeps_positions(&self) -> bool {
+        true
     }
 
     fn put(&mut self, origin: Origin, record: Record) -> Result<(), BadRecord> {
@@ -148,7 +181,12 @@ impl Sink for JdbcSink {
     }
 
     fn warning(&self) -> Option<String> {
-        self.mapper.warning().map(|text| self.class.reword(&text))
+        let late = self.late_table.iter().map(|table| format!(
+            "table {table} was created after earlier records were copied, so it lacks their rows; copy them with: mainstem reconcile NAME --repair"
+        ));
+        let others = self.mapper.warning().map(|text| self.class.reword(&text));
+        late.chain(others)
+            .reduce(|first, next| format!("{first}. Also, {next}"))
     }
 }
 

@@ -27,15 +27,20 @@ pub(super) async fn run(class: Class, context: Context, sample: Sample) -> Resul
     Ok(tried)
 }
 
-async fn survey(context: &Context, mapper: &mut Mapper) -> Result<Vec<SinkError>, Error> {
-    let Settings { class, permits, .. } = mapper.settings;
-    let (files, tables) = (&context.files, &mut mapper.tables);
+pub(super) async fn connect(class: Class, context: &Context) -> Result<Survey, Error> {
+    let files = &context.files;
     let survey = match Url::read(&class.translate(&context.config)?)? {
         Url::Sqlite(file) => Survey::sqlite(&files.permit(url::OPTION, &file)?),
         Url::Mysql(url) => Survey::mysql(&url.permit(files)?).await,
         Url::Postgres(url) => Survey::postgres(&url.permit(files)?).await,
     };
-    let (mut survey, mut errors) = (survey.map_err(|it| class.failure(it))?, Vec::new());
+    survey.map_err(|error| class.failure(error))
+}
+
+async fn survey(context: &Context, mapper: &mut Mapper) -> Result<Vec<SinkError>, Error> {
+    let Settings { class, permits, .. } = mapper.settings;
+    let tables = &mut mapper.tables;
+    let (mut survey, mut errors) = (connect(class, context).await?, Vec::new());
     for table in &mut *tables {
         errors.extend(survey.check(table, permits).await.err());
     }

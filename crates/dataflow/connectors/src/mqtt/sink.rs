@@ -36,6 +36,8 @@ pub static SINK: Connector = Connector {
             })
         },
     }),
+    far_end: None,
+    replaces_by_key: |_| false,
     direction: Direction::Sink(|context| Box::pin(start(context))),
 };
 

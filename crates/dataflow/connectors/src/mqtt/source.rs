@@ -34,6 +34,8 @@ pub static SOURCE: Connector = Connector {
         scope: "The trial covers the login and the filters, in a session of its own. It transforms the messages that arrive at once.",
         run: |context, _| Box::pin(trial(context)),
     }),
+    far_end: None,
+    replaces_by_key: |_| false,
     direction: Direction::Source(|context, offsets| Box::pin(start(context, offsets))),
 };
 

@@ -6,6 +6,7 @@
 //! An event passes `binlog`, `transactions`, `changes` and `table`, which are pure. `stream` and `snapshot` drive them, in the turns that `source` gives.
 
 mod binlog;
+mod captured;
 mod changes;
 mod chunks;
 mod config;
@@ -31,8 +32,8 @@ mod transactions;
 mod values;
 
 use mainstem_plugin::{
-    Config, Connector, Context, Direction, Error, Finding, Guarantee, Source, SourceOffset, Trial,
-    Tried,
+    Config, Connector, Context, Direction, Error, FarEnd, Finding, Guarantee, Source, SourceOffset,
+    Trial, Tried,
 };
 
 use settings::Settings;
@@ -53,6 +54,10 @@ pub static MYSQL: Connector = Connector {
         scope: "The trial covers the login, the settings of the binlog, the right to replicate, and the definitions of the tables. It takes no lock.",
         run: |context, _| Box::pin(trial(context)),
     }),
+    far_end: Some(FarEnd::Captured(|context| {
+        Box::pin(captured::open(context, "mysql"))
+    })),
+    replaces_by_key: |_| false,
     direction: Direction::Source(|context, offsets| Box::pin(start(context, "mysql", offsets))),
 };
 
@@ -63,6 +68,9 @@ pub static MARIADB: Connector = Connector {
              The page of the [MySQL source](mysql-source.md) covers both.\n",
     check: |config| Settings::new(config, "mariadb").map(drop),
     guarantee,
+    far_end: Some(FarEnd::Captured(|context| {
+        Box::pin(captured::open(context, "mariadb"))
+    })),
     direction: Direction::Source(|context, offsets| Box::pin(start(context, "mariadb", offsets))),
     ..MYSQL
 };

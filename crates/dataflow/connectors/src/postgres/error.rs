@@ -93,7 +93,7 @@ pub enum CaptureError {
     #[error("message.key.columns matches the table {0}, but none of its columns")]
     NoKeyColumn(String),
     #[error(
-        "the replication slot {slot} is in use by process {process}. If this lasts, give each connector its own slot.name"
+        "the replication slot {slot} is in use by process {process}. After the loss of a worker, the server ends that process within its wal_sender_timeout. If this lasts longer, give each connector its own slot.name"
     )]
     SlotInUse { slot: String, process: i32 },
     #[error(

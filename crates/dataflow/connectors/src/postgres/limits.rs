@@ -31,3 +31,5 @@ pub const SILENCE_MAX: Duration = Duration::from_secs(120);
 pub const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 /// How often the slot and the list of tables are checked.
 pub const MONITOR_INTERVAL: Duration = Duration::from_secs(10);
+/// How long the server may take to flush an asynchronous commit: three times the default `wal_writer_delay`.
+pub const COMMIT_DELAY_MAX: Duration = Duration::from_millis(600);

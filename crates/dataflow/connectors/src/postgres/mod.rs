@@ -4,6 +4,7 @@
 //!
 //! `pgoutput`, `values`, `table`, `provenance`, `events`, `identity`, `ledger` and `position` are pure. `startup`, `snapshot`, `stream`, `chunks` and `monitor` drive them over a `session`.
 
+mod captured;
 mod catalog;
 mod chunks;
 mod config;
@@ -30,7 +31,7 @@ mod table;
 mod tests;
 mod values;
 
-use mainstem_plugin::{Connector, Direction, Finding, Guarantee, Source, Trial, Tried};
+use mainstem_plugin::{Connector, Direction, FarEnd, Finding, Guarantee, Source, Trial, Tried};
 
 pub static CONNECTOR: Connector = Connector {
     class: "io.debezium.connector.postgresql.PostgresConnector",
@@ -63,6 +64,10 @@ pub static CONNECTOR: Connector = Connector {
             })
         },
     }),
+    far_end: Some(FarEnd::Captured(|context| {
+        Box::pin(captured::open(context))
+    })),
+    replaces_by_key: |_| false,
     direction: Direction::Source(|context, offsets| {
         Box::pin(async move {
             let capture = source::Capture::start(&context, &offsets).await?;

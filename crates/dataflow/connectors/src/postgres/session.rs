@@ -49,6 +49,10 @@ const PARAMETERS: &[(&str, &str)] = &[
     ("statement_timeout", "0"),
     ("idle_in_transaction_session_timeout", "0"),
     ("wal_sender_timeout", "60s"),
+    // Without these, the session of a dead machine keeps its locks and its slot for up to two hours.
+    ("tcp_keepalives_idle", "5"),
+    ("tcp_keepalives_interval", "2"),
+    ("tcp_keepalives_count", "5"),
     // The stream needs the warning about a missing publication.
     ("client_min_messages", "warning"),
     // Compiling a query of the catalog takes longer than running it.

@@ -41,7 +41,7 @@ pub struct Snapshot {
 }
 
 pub struct Scan {
-    entry: TableEntry,
+    pub(super) entry: TableEntry,
     pub table: Table,
     /// The columns of the record key, if it is unique.
     pub order: Vec<ColumnEntry>,

@@ -38,6 +38,8 @@ pub static CONNECTOR: Connector = Connector {
             })
         },
     }),
+    far_end: None,
+    replaces_by_key: |_| true,
     direction: Direction::Sink(|context| Box::pin(start(context.config))),
 };
 

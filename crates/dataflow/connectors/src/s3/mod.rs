@@ -41,6 +41,8 @@ pub static CONNECTOR: Connector = Connector {
             })
         },
     }),
+    far_end: None,
+    replaces_by_key: |_| false,
     direction: Direction::Sink(|context| Box::pin(start(context.config))),
 };
 

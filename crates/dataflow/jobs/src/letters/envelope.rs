@@ -15,6 +15,17 @@ pub enum Owner<'a> {
     Contract(&'a str),
 }
 
+impl<'a> Owner<'a> {
+    /// A noun, and the name. Stored progress has both.
+    pub fn parts(self) -> (&'static str, &'a str) {
+        match self {
+            Self::Job(name) => ("job", name),
+            Self::Connector(name) => ("connector", name),
+            Self::Contract(name) => ("topic", name),
+        }
+    }
+}
+
 /// The origin and the cause of a dead letter, as far as its headers tell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Envelope<'a> {

@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use mainstem_client::{
-    ClientError, Cluster, ClusterOptions, Consumer, ConsumerOptions, Isolation, NewRecord,
-    NewTopic, OffsetSpec, Outcome, ProducerOptions, Record, SharedConnections, TopicDetail,
-    TransactionalWriter, WriterOptions,
+    ClientError, Cluster, ClusterOptions, Consumer, ConsumerOptions, EpochEnd, Epochs, Isolation,
+    NewRecord, NewTopic, OffsetSpec, Outcome, ProducerOptions, Record, SharedConnections,
+    TopicDetail, TransactionalWriter, WriterOptions,
 };
 use mainstem_protocol::{ErrorCode, Str};
 use tokio::sync::watch;
@@ -33,6 +33,8 @@ struct Claimed {
     written: BTreeMap<Str, Str>,
     /// `None` if the next commit of offsets must have all of them.
     published: Option<Published>,
+    /// What [`Log::rejoin`] has found.
+    joined: BTreeMap<Place, EpochEnd>,
 }
 
 /// The offsets that a group has.
@@ -40,6 +42,7 @@ struct Claimed {
 struct Published {
     group: Str,
     positions: BTreeMap<Place, i64>,
+    epochs: Epochs,
     /// When all of them were committed.
     whole_at: Instant,
 }
@@ -171,6 +174,7 @@ impl ClusterLog {
         let options = ConsumerOptions {
             isolation: Isolation::ReadCommitted,
             idle_wait: Some(IDLE_FETCH),
+            checks_epochs: true,
             ..ConsumerOptions::default()
         };
         self.claimed = Some(Claimed {
@@ -179,6 +183,7 @@ impl ClusterLog {
             writer,
             written: BTreeMap::new(),
             published: None,
+            joined: BTreeMap::new(),
         });
         Ok(())
     }
@@ -280,12 +285,46 @@ impl Log for ClusterLog {
         Ok(grow_topic(cluster, &found, partitions).await?)
     }
 
+    async fn rejoin(
+        &mut self,
+        topics: &BTreeMap<Str, Topic>,
+        stored: &Epochs,
+    ) -> Result<BTreeMap<Place, i64>, LogError> {
+        let places = topics.values().flat_map(Topic::places);
+        let asked = places.map(|place| (stored.get(&place).copied(), place));
+        let asked = BTreeMap::from_iter(asked.map(|(epoch, place)| (place, epoch)));
+        let claimed = self.claimed();
+        claimed.joined = claimed.cluster.epoch_ends(&asked).await?;
+        let known = claimed.joined.iter();
+        let known = known.filter(|(place, _)| stored.contains_key(place));
+        Ok(known.map(|(place, it)| (place.clone(), it.end)).collect())
+    }
+
+    fn epochs(&self) -> Epochs {
+        let Some(claimed) = &self.claimed else {
+            return Epochs::new();
+        };
+        // A stream that waits for the tables isn't assigned yet.
+        let waiting = claimed.joined.iter();
+        let waiting =
+            waiting.filter(|(place, _)| !claimed.consumer.positions().contains_key(place));
+        let mut epochs = claimed.consumer.epochs().clone();
+        epochs.extend(waiting.map(|(place, it)| (place.clone(), it.epoch)));
+        epochs
+    }
+
+    async fn committed_epochs(&mut self, group: &Str) -> Result<Epochs, LogError> {
+        Ok(self.claimed().cluster.committed_epochs(group).await?)
+    }
+
     fn assign(&mut self, topics: &BTreeMap<Str, Topic>, positions: &BTreeMap<Place, i64>) {
         let ids = topics.iter();
         self.ids = ids
             .map(|(name, topic)| (name.clone(), topic.id.clone()))
             .collect();
-        let consumer = &mut self.claimed().consumer;
+        let Claimed {
+            consumer, joined, ..
+        } = self.claimed();
         let old: Vec<Place> = consumer.positions().keys().cloned().collect();
         for place in old.iter().filter(|place| !positions.contains_key(place)) {
             consumer.unassign(&place.0, place.1);
@@ -293,7 +332,8 @@ impl Log for ClusterLog {
         for (place, offset) in positions {
             // A seek drops what was fetched already.
             if consumer.positions().get(place) != Some(offset) {
-                consumer.seek(&place.0, place.1, *offset);
+                let found = joined.remove(place).filter(|it| *offset <= it.end);
+                consumer.seek_after(place.clone(), *offset, found.map(|it| it.epoch));
             }
         }
     }
@@ -370,19 +410,26 @@ impl Log for ClusterLog {
         group: &Str,
         positions: &BTreeMap<Place, i64>,
     ) -> Result<(), LogError> {
+        let epochs = self.epochs();
         let claimed = self.claimed();
         let old = claimed.published.take();
         let old = old.filter(|old| old.group == *group && old.whole_at.elapsed() < ALL_OFFSETS_AGE);
         let mut changed = positions.clone();
         if let Some(old) = &old {
-            changed.retain(|place, next| old.positions.get(place) != Some(next));
+            changed.retain(|place, next| {
+                old.positions.get(place) != Some(next) || old.epochs.get(place) != epochs.get(place)
+            });
         }
         if !changed.is_empty() {
-            claimed.cluster.set_committed(group, &changed).await?;
+            claimed
+                .cluster
+                .set_committed_after(group, &changed, &epochs)
+                .await?;
         }
         claimed.published = (positions.len() > FEW_PARTITIONS).then(|| Published {
             group: group.clone(),
             positions: positions.clone(),
+            epochs,
             whole_at: old.map_or_else(Instant::now, |old| old.whole_at),
         });
         Ok(())

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use mainstem_client::{NewRecord, NewTopic, Record};
+use mainstem_client::{Epochs, NewRecord, NewTopic, Record};
 use mainstem_protocol::Str;
 
 use crate::limits::LOOK;
@@ -28,6 +28,12 @@ pub struct Topic {
 }
 
 impl Topic {
+    pub fn places(&self) -> impl Iterator<Item = Place> {
+        self.partitions
+            .keys()
+            .map(|index| (self.name.clone(), *index))
+    }
+
     /// True if both lists have the same topics with the same partitions, whatever their offsets are.
     pub fn are_same(left: &BTreeMap<Str, Self>, right: &BTreeMap<Str, Self>) -> bool {
         let is_same = |(left, right): (&Self, &Self)| {
@@ -73,6 +79,27 @@ pub trait Log {
         partitions: usize,
     ) -> impl Future<Output = Result<(), LogError>>;
 
+    /// Finds where the stored leader epochs of these topics end now. A position after that end follows records that the log has lost.
+    ///
+    /// Call it before `assign`. From then on, `poll` fails if the log loses records that were read.
+    fn rejoin(
+        &mut self,
+        _topics: &BTreeMap<Str, Topic>,
+        _stored: &Epochs,
+    ) -> impl Future<Output = Result<BTreeMap<Place, i64>, LogError>> {
+        async { Ok(BTreeMap::new()) }
+    }
+
+    /// The leader epochs that belong to [`Self::positions`]. No record that was read has a later one.
+    fn epochs(&self) -> Epochs {
+        Epochs::new()
+    }
+
+    /// The leader epochs that [`Self::publish`] has stored with the offsets of a group.
+    fn committed_epochs(&mut self, _group: &Str) -> impl Future<Output = Result<Epochs, LogError>> {
+        async { Ok(Epochs::new()) }
+    }
+
     /// Reads these topics at these positions, and nothing else. `topics` contains every topic of `positions`.
     fn assign(&mut self, topics: &BTreeMap<Str, Topic>, positions: &BTreeMap<Place, i64>);
 
@@ -108,7 +135,7 @@ pub trait Log {
         group: &Str,
     ) -> impl Future<Output = Result<BTreeMap<Place, i64>, LogError>>;
 
-    /// Publishes positions as the offsets of a consumer group, for tools that show lag.
+    /// Publishes positions as the offsets of a consumer group, together with [`Self::epochs`].
     fn publish(
         &mut self,
         group: &Str,

@@ -1,6 +1,6 @@
 //! Reads a fixed part of a topic of dead letters.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_client::{
     ClientError, Cluster, Consumer, ConsumerOptions, Isolation, OffsetSpec, ReadError, Record,
@@ -8,9 +8,10 @@ use mainstem_client::{
 };
 use mainstem_protocol::Str;
 
-use super::Envelope;
-use crate::limits::LETTERS_POLL;
+use super::{Envelope, Owner};
+use crate::limits::{EXCUSED_MAX, LETTERS_POLL};
 use crate::log::Place;
+use crate::reconcile::{Excused, cleanup_policy};
 
 /// An offset for each partition of a topic.
 pub type Marks = BTreeMap<i32, i64>;
@@ -22,6 +23,9 @@ pub struct Mailbox {
     pub starts: Marks,
     pub ends: Marks,
     pub(super) cluster: Cluster,
+    /// The client that opened it. It reads the keys of the origins, which a caller may not.
+    pub(super) reader: Cluster,
+    keyed: BTreeSet<String>,
     /// True if the node reports throttle times, but doesn't enforce them.
     pub(super) paces_itself: bool,
     topic: Str,
@@ -46,6 +50,8 @@ impl Mailbox {
             starts: marks(&cluster.offsets(&places, OffsetSpec::Earliest).await?),
             ends: marks(&cluster.offsets(&places, OffsetSpec::LastStable).await?),
             cluster: cluster.clone(),
+            reader: cluster.clone(),
+            keyed: BTreeSet::new(),
             paces_itself: false,
             topic: topic.into(),
             existing,
@@ -68,6 +74,59 @@ impl Mailbox {
     pub fn limit_origins(&mut self, keeps: impl Fn(&str) -> bool) -> impl Iterator<Item = &str> {
         self.existing.retain(|topic, _| keeps(topic));
         self.existing.keys().map(String::as_str)
+    }
+
+    /// Names the origins in which a record replaces the earlier ones with its key. Compacted topics count anyway.
+    pub fn mark_keyed(&mut self, is_keyed: impl Fn(&str) -> bool) {
+        self.keyed.extend(
+            self.existing
+                .keys()
+                .filter(|topic| is_keyed(topic))
+                .cloned(),
+        );
+    }
+
+    /// `compacted` caches the settings of topics.
+    pub(super) async fn is_keyed(&self, topic: &Str, compacted: &mut BTreeMap<Str, bool>) -> bool {
+        if !compacted.contains_key(topic) {
+            let policy = cleanup_policy(&self.reader, topic).await;
+            compacted.insert(
+                topic.clone(),
+                policy.is_some_and(|it| it.contains("compact")),
+            );
+        }
+        compacted[topic] || self.keyed.contains(topic.as_str())
+    }
+
+    /// Counts the letters after these offsets, of whatever owner.
+    pub async fn waiting(&self, from: &Marks) -> Result<u64, ClientError> {
+        let mut letters = 0;
+        for (partition, start) in &self.starts {
+            let start = *from.get(partition).map_or(start, |from| from.max(start));
+            let end = self.ends.get(partition).copied().unwrap_or(start);
+            letters += self
+                .reader
+                .unread(&self.topic, *partition, start..end)
+                .await?
+                .records;
+        }
+        Ok(letters)
+    }
+
+    /// The records of an owner's letters before these offsets.
+    pub async fn excused(&mut self, owner: Owner<'_>, until: &Marks) -> Result<Excused, ReadError> {
+        self.end_at(until);
+        let (mut reading, mut excused) = (self.read(&Marks::new()), Excused::new());
+        while excused.len() < EXCUSED_MAX
+            && let Some(letters) = reading.next().await?
+        {
+            let own = letters
+                .iter()
+                .map(Envelope::of)
+                .filter(|it| it.owner == Some(owner));
+            excused.extend(own.filter_map(|it| Some((self.origin(&it)?, it.offset?))));
+        }
+        Ok(excused)
     }
 
     /// Where a letter goes back to. `None` if it names no partition, or its topic was deleted.

@@ -1,11 +1,14 @@
 //! The loop of every sink: read, add, commit.
 //!
 //! Invariant: the dead letter of a record is durable before the sink's position passes it, and the positions in the [`Book`] move last.
+//!
+//! The book also has the leader epoch of each position, so that no sink needs to store one. It gets a new epoch before the sink gets records of
+//! that epoch. So a position after the end of the book's epoch follows records that the log has lost.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use mainstem_client::Record;
+use mainstem_client::{Epochs, Record};
 
 use super::extent::{Extent, bring_forward};
 use super::{Sink, failure, report_if_slow};
@@ -60,6 +63,16 @@ pub trait Book {
         must_prove: bool,
     ) -> impl Future<Output = Result<(), Self::Error>>;
 
+    /// Stores [`Log::epochs`]. The sink is still at these positions.
+    fn write_epochs(
+        &mut self,
+        log: &mut impl Log,
+        stored: &BTreeMap<Place, i64>,
+    ) -> impl Future<Output = Result<(), Self::Error>>;
+
+    /// Called when the sink has committed rows or positions, before [`Self::store`].
+    fn note_committed(&mut self) {}
+
     /// Called when the sink has stored everything before these positions.
     fn store(
         &mut self,
@@ -100,6 +113,8 @@ pub struct Copying<'a, S, B> {
     committed_at: i64,
     /// When the job last proved that nobody has fenced it.
     proved_at: Option<i64>,
+    /// What the book has.
+    epochs: Epochs,
 }
 
 impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
@@ -115,6 +130,7 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
             held: 0,
             committed_at: 0,
             proved_at: None,
+            epochs: Epochs::new(),
         }
     }
 
@@ -125,6 +141,11 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
         // The warning of the previous start stays until this one has seen records.
         if self.sink.warning().is_some() {
             self.note_warning();
+        }
+        self.epochs = log.epochs();
+        // With a later epoch in the book, the old position would look sound.
+        if self.book.inputs().has_fallen {
+            self.commit(log, &[]).await?;
         }
         self.repeat_commit(log).await?;
         loop {
@@ -302,13 +323,20 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
                 self.proved_at = Some(log.now());
             }
             self.book.write_letters(log, must_prove).await?;
-            if !self.has_rows() {
+            if !self.has_rows() && !self.book.inputs().has_fallen {
                 break;
+            }
+            let epochs = log.epochs();
+            if epochs != self.epochs {
+                self.book.write_epochs(log, &self.stored).await?;
+                self.epochs = epochs;
             }
             let committed = self.sink.commit(&positions);
             let committed = report_if_slow(log, self.name, self.status, committed).await;
             let refused = committed.map_err(|error| failure::<S, _>(self.name, error))?;
             if refused.is_empty() {
+                self.book.inputs().has_fallen = false;
+                self.book.note_committed();
                 break;
             }
             self.pending.rejected += refused.len();

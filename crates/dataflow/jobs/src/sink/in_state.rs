@@ -183,6 +183,14 @@ impl Book for InState<'_, '_> {
         Ok(())
     }
 
+    async fn write_epochs(
+        &mut self,
+        log: &mut impl Log,
+        _: &BTreeMap<Place, i64>,
+    ) -> Result<(), JobError> {
+        self.session.commit(log, &Output::default(), &[]).await
+    }
+
     async fn store(
         &mut self,
         log: &mut impl Log,

@@ -69,6 +69,11 @@ impl Outlet {
         Ok(())
     }
 
+    /// See [`plugin::Sink::keeps_positions`].
+    pub fn keeps_positions(&self) -> bool {
+        self.sink.keeps_positions()
+    }
+
     /// True if the sink must commit, whatever the time is.
     pub fn is_full(&self) -> bool {
         self.bytes >= PENDING_BYTES

@@ -145,6 +145,11 @@ impl<'a> Cell<'a> {
         }
     }
 
+    /// `None` for a null.
+    pub(super) fn text(&self) -> Option<String> {
+        (!matches!(self, Self::Null | Self::Unchanged)).then(|| self.to_string())
+    }
+
     pub fn into_owned(self) -> Cell<'static> {
         match self {
             Self::Null => Cell::Null,

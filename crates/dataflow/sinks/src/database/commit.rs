@@ -81,6 +81,14 @@ impl Commit<'_> {
         by_name.into_values()
     }
 
+    /// Writes in the open transaction, and leaves out the rows that the database refuses.
+    pub(super) async fn write_what_fits(&self, driver: &mut dyn Driver) -> Result<(), SinkError> {
+        match self.write_history(driver).await {
+            Err(SinkError::Refused { .. }) => Ok(()),
+            done => done,
+        }
+    }
+
     /// One refused row fails a whole statement, so a failed part is halved until the row is alone.
     async fn write_history(&self, driver: &mut dyn Driver) -> Result<(), SinkError> {
         if driver.dialect() == Dialect::Postgres {
@@ -125,15 +133,18 @@ impl Commit<'_> {
 
     /// True if the values of some row are the problem.
     fn is_refusal(&self, error: &SinkError) -> bool {
-        let is_about_row = match error {
-            SinkError::Value { .. } | SinkError::Changed { .. } | SinkError::NoRow { .. } => true,
-            SinkError::Postgres(error) => postgres::is_refusal(error),
-            SinkError::Collision { .. } | SinkError::LargeRow { .. } => true,
-            SinkError::Mysql(error) => mysql_codes::is_refusal(error),
-            SinkError::Sqlite(error) => sqlite::is_refusal(error),
-            _ => false,
-        };
-        is_about_row && !(self.awaits_references && error.is_retriable())
+        is_about_row(error) && !(self.awaits_references && error.is_retriable())
+    }
+}
+
+pub(super) fn is_about_row(error: &SinkError) -> bool {
+    match error {
+        SinkError::Value { .. } | SinkError::Changed { .. } | SinkError::NoRow { .. } => true,
+        SinkError::Postgres(error) => postgres::is_refusal(error),
+        SinkError::Collision { .. } | SinkError::LargeRow { .. } => true,
+        SinkError::Mysql(error) => mysql_codes::is_refusal(error),
+        SinkError::Sqlite(error) => sqlite::is_refusal(error),
+        _ => false,
     }
 }
 

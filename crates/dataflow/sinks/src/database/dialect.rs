@@ -103,6 +103,15 @@ impl Dialect {
             Self::Mysql => postgres_loses(data_type, &Kind::of(found).counterpart()),
         }
     }
+
+    /// True if a column of the type `found` is known to read such values. SQLite stores any value in any column.
+    pub(super) fn reads(self, data_type: &DataType, found: &str) -> bool {
+        match self {
+            Self::Postgres => postgres_reads(data_type, found),
+            Self::Sqlite => true,
+            Self::Mysql => postgres_reads(data_type, &Kind::of(found).counterpart()),
+        }
+    }
 }
 
 /// SQLite converts values by the "affinity" of a column, which it derives from parts of the type's name.
@@ -163,6 +172,24 @@ fn sqlite_loses(data_type: &DataType, found: Affinity) -> bool {
         DataType::Decimal128(precision, _) => *precision > 15 && found != Affinity::Text,
         DataType::Int64 => found == Affinity::Real,
         _ => false,
+    }
+}
+
+fn postgres_reads(data_type: &DataType, found: &str) -> bool {
+    let name = PostgresType::of(found).name;
+    match name.split(' ').next().unwrap_or_default() {
+        "text" | "character" => true,
+        "smallint" | "integer" | "bigint" => {
+            data_type.is_integer()
+                || matches!(data_type, DataType::Decimal128(_, 0) | DataType::Boolean)
+        }
+        "numeric" | "real" | "double" | "money" => data_type.is_numeric(),
+        "boolean" => *data_type == DataType::Boolean,
+        "bytea" => *data_type == DataType::Binary,
+        "date" | "timestamp" => matches!(data_type, DataType::Date32 | DataType::Timestamp(..)),
+        "time" => matches!(data_type, DataType::Time64(_)),
+        // SQL has only text for JSON, UUIDs, enums and the like.
+        _ => *data_type == DataType::Utf8,
     }
 }
 

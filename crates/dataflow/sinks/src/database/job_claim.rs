@@ -66,6 +66,8 @@ pub(super) struct JobClaim {
     positions: Table,
     /// Raised by every claim. A worker with an older epoch can't commit.
     epoch: i64,
+    /// Why the table must not be emptied for a refill.
+    pub(super) misfit: Option<SinkError>,
 }
 
 impl JobClaim {
@@ -83,6 +85,7 @@ impl JobClaim {
             ),
             job,
             epoch: 0,
+            misfit: None,
         })
     }
 
@@ -153,7 +156,7 @@ impl JobClaim {
         positions.ok_or_else(|| stored.unreadable("an offset is null"))
     }
 
-    async fn raise_epoch(&self, driver: &mut dyn Driver) -> Result<i64, SinkError> {
+    async fn raise_epoch(&mut self, driver: &mut dyn Driver) -> Result<i64, SinkError> {
         let parameters = [&*self.id, &self.job.topic, &self.job.topic_id];
         let raise = match driver.dialect() {
             Dialect::Postgres | Dialect::Sqlite => RAISE_EPOCH,
@@ -167,6 +170,7 @@ impl JobClaim {
             [Some(epoch), _] if is_new => self.start_over(driver).await.map(|()| epoch),
             [Some(epoch), Some(_)] => Ok(epoch),
             [Some(epoch), None] if self.job.refills => {
+                self.misfit.take().map_or(Ok(()), Err)?;
                 driver
                     .script(&format!("DELETE FROM {}", self.table.quoted))
                     .await?;

@@ -4,9 +4,10 @@
 //!
 //! Invariant: the driver writes only to tables whose engine has transactions.
 
-mod literal;
+pub(super) mod literal;
 mod request;
 pub(crate) mod server;
+mod spelling;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::AssertUnwindSafe;
@@ -18,12 +19,15 @@ use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
 use super::action::Action;
+use super::cell::Cell;
 use super::dialect::Dialect;
+use super::mysql_kind::Kind;
 use super::plan::{Row, Statement};
 use super::table::{Column, Table};
 use super::{Driver, within};
 use crate::SinkError;
 use crate::error::mysql_codes;
+use crate::limits::DEFINITION_PATIENCE;
 use request::{Request, Requests};
 use server::MysqlServer;
 
@@ -169,15 +173,25 @@ impl Driver for Mysql {
         let lock = format!("SELECT GET_LOCK('mainstem', {})", after.as_secs());
         self.is_defining = self.query(&lock, &[]).await?.concat() == [Some(1)];
         match self.is_defining {
-            true => Ok(()),
+            // Every reader of a table queues behind an ALTER TABLE that waits.
+            true => {
+                self.script(&format!(
+                    "SET lock_wait_timeout = {}",
+                    DEFINITION_PATIENCE.as_secs()
+                ))
+                .await
+            }
             false => Err(SinkError::NoResponse { system, after }),
         }
     }
 
     async fn end_with(&mut self, word: &str) -> Result<(), SinkError> {
         let unlock = match std::mem::take(&mut self.is_defining) {
-            true => "; DO RELEASE_LOCK('mainstem')",
-            false => "",
+            true => format!(
+                ", lock_wait_timeout = {}; DO RELEASE_LOCK('mainstem')",
+                self.patience.as_secs()
+            ),
+            false => String::new(),
         };
         self.script(&format!("{word}; {IDLE}{unlock}")).await
     }
@@ -242,6 +256,30 @@ impl Driver for Mysql {
         };
         self.check_engine(table).await?;
         Ok(rows.iter().map(column).collect())
+    }
+
+    async fn select(
+        &mut self,
+        sql: &str,
+        columns: &[Column],
+    ) -> Result<Vec<Vec<Cell<'static>>>, SinkError> {
+        let kinds = Vec::from_iter(columns.iter().map(|it| Kind::of(&it.data_type)));
+        let cells = |Texts(row): Texts| {
+            let values = mysql_async::Row::unwrap(row).into_iter().enumerate();
+            Vec::from_iter(values.map(|(at, value)| match value {
+                mysql_async::Value::Bytes(bytes) => spelling::cell(kinds.get(at).copied(), bytes),
+                _ => Cell::Null,
+            }))
+        };
+        Ok(self.rows(sql).await?.into_iter().map(cells).collect())
+    }
+
+    async fn spell(
+        &mut self,
+        column: &Column,
+        cells: &[&Cell<'_>],
+    ) -> Result<Vec<Option<String>>, SinkError> {
+        Ok(spelling::all(column, cells))
     }
 }
 

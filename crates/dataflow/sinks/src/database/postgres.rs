@@ -19,9 +19,9 @@ use super::fit::Fit;
 use super::plan::{Row, Statement};
 use super::server::{PostgresServer, SYSTEM};
 use super::table::{Column, Table};
-use super::{Driver, literal, within};
+use super::{Driver, end, literal, within};
 use crate::SinkError;
-use crate::limits::CONNECT_PATIENCE;
+use crate::limits::{CONNECT_PATIENCE, DEFINITION_PATIENCE};
 
 /// Follows each domain to its base type, because a cast to a domain applies its limits without an error.
 /// An array of a domain keeps its own type for the cast, which reads each item like a literal.
@@ -41,6 +41,9 @@ const COLUMNS: &str = "WITH RECURSIVE levels (place, name, is_required, depth, t
         (SELECT collname::text FROM pg_attribute JOIN pg_collation rules ON rules.oid = attcollation
             WHERE attrelid = to_regclass($1) AND attnum = place AND to_jsonb(rules) ->> 'collisdeterministic' = 'false')
     FROM levels ORDER BY place, depth DESC";
+
+/// Floats keep all their digits, and a policy that would hide rows causes an error.
+const READING: &str = "SET LOCAL extra_float_digits = 3; SET LOCAL row_security = off";
 
 /// Runs a statement, and returns its rows as text. NULL is empty.
 pub async fn query_postgres(
@@ -65,6 +68,7 @@ pub(super) struct Postgres {
     limit: Duration,
     /// The statements that begin a transaction.
     begin: String,
+    is_writing: bool,
 }
 
 impl Postgres {
@@ -83,7 +87,12 @@ impl Postgres {
             client,
             limit,
             begin,
+            is_writing: false,
         })
+    }
+
+    async fn begin_reading(&mut self) -> Result<(), SinkError> {
+        self.script(&format!("{}; {READING}", self.begin)).await
     }
 }
 
@@ -94,13 +103,23 @@ impl Driver for Postgres {
     }
 
     async fn begin(&mut self) -> Result<(), SinkError> {
+        self.is_writing = true;
         within(SYSTEM, self.limit, self.client.batch_execute(&self.begin)).await
+    }
+
+    async fn end_with(&mut self, word: &str) -> Result<(), SinkError> {
+        self.is_writing = false;
+        self.script(word).await
     }
 
     async fn begin_definition(&mut self) -> Result<(), SinkError> {
         self.begin().await?;
-        self.script("SELECT pg_advisory_xact_lock(hashtext('mainstem'))")
-            .await
+        // Every reader of a table queues behind an ALTER TABLE that waits.
+        let millis = DEFINITION_PATIENCE.as_millis();
+        self.script(&format!(
+            "SELECT pg_advisory_xact_lock(hashtext('mainstem')); SET LOCAL lock_timeout = {millis}"
+        ))
+        .await
     }
 
     async fn script(&mut self, sql: &str) -> Result<(), SinkError> {
@@ -162,6 +181,85 @@ impl Driver for Postgres {
             })
         });
         columns.collect()
+    }
+
+    async fn select(
+        &mut self,
+        sql: &str,
+        _: &[Column],
+    ) -> Result<Vec<Vec<Cell<'static>>>, SinkError> {
+        self.begin_reading().await?;
+        let messages = within(SYSTEM, self.limit, self.client.simple_query(sql)).await;
+        let rows = end(self, messages)
+            .await?
+            .into_iter()
+            .filter_map(|message| {
+                let SimpleQueryMessage::Row(row) = message else {
+                    return None;
+                };
+                let cell = |at| {
+                    row.get(at)
+                        .map_or(Cell::Null, |text| Cell::Text(text.to_owned().into()))
+                };
+                Some((0..row.len()).map(cell).collect())
+            });
+        Ok(rows.collect())
+    }
+
+    /// Only the server knows how each type reads and prints a value.
+    async fn spell(
+        &mut self,
+        column: &Column,
+        cells: &[&Cell<'_>],
+    ) -> Result<Vec<Option<String>>, SinkError> {
+        let data_type = column.data_type.as_str();
+        let is_plain = |cell: &&Cell| match cell {
+            Cell::Null | Cell::Unchanged => true,
+            Cell::Int(_) => ["smallint", "integer", "bigint", "numeric"].contains(&data_type),
+            Cell::Text(_) => column.cast == "text" || column.cast == "character varying",
+            Cell::Boolean(_) => data_type == "boolean",
+            _ => false,
+        };
+        if cells.iter().all(is_plain) {
+            return Ok(cells.iter().map(|cell| cell.text()).collect());
+        }
+        let rows = Vec::from_iter(cells.iter().map(|cell| Row {
+            change: 0,
+            cells: match cell {
+                Cell::Unchanged => vec![Cell::Null].into(),
+                _ => std::slice::from_ref(*cell).into(),
+            },
+        }));
+        let mut buffer = String::new();
+        let array = [texts(&rows, 0, data_type, &mut buffer)?];
+        // `money(2)` is our own name.
+        let limited = if data_type.starts_with("money") {
+            "text"
+        } else {
+            data_type
+        };
+        let sql = format!(
+            "SELECT cell::{}::{limited}::text FROM unnest($1::text[]) WITH ORDINALITY AS cells (cell, place) ORDER BY place",
+            column.cast
+        );
+        // A repair spells later records while its own transaction is open.
+        let (begin, end) = match self.is_writing {
+            true => (
+                "SAVEPOINT spell".to_owned(),
+                "ROLLBACK TO spell; RELEASE spell",
+            ),
+            false => (self.begin.clone(), "ROLLBACK"),
+        };
+        self.script(&format!("{begin}; {READING}")).await?;
+        let parameters = typed(&array, &Type::TEXT_ARRAY);
+        let rows = within(
+            SYSTEM,
+            self.limit,
+            self.client.query_typed(&sql, &parameters),
+        )
+        .await;
+        self.script(end).await?;
+        rows?.iter().map(|row| Ok(row.try_get(0)?)).collect()
     }
 }
 

@@ -10,7 +10,7 @@ use rusqlite::{Connection, params_from_iter};
 
 use super::Driver;
 use super::cell::{Cell, Double};
-use super::dialect::Dialect;
+use super::dialect::{Affinity, Dialect};
 use super::fit::Fit;
 use super::plan::{Row, Statement};
 use super::table::{Column, Table};
@@ -139,6 +139,62 @@ impl Driver for Sqlite {
         })?;
         Ok(found.collect::<Result<_, _>>()?)
     }
+
+    async fn select(
+        &mut self,
+        sql: &str,
+        _: &[Column],
+    ) -> Result<Vec<Vec<Cell<'static>>>, SinkError> {
+        select(&self.connection, sql)
+    }
+
+    /// A table in memory converts the values as the column does.
+    async fn spell(
+        &mut self,
+        column: &Column,
+        cells: &[&Cell<'_>],
+    ) -> Result<Vec<Option<String>>, SinkError> {
+        let affinity = Affinity::of(&column.data_type);
+        let is_plain = |cell: &&Cell| match cell {
+            Cell::Null | Cell::Unchanged | Cell::Bytes(_) => true,
+            Cell::Int(_) => affinity != Affinity::Real,
+            Cell::Text(_) => affinity == Affinity::Text,
+            _ => false,
+        };
+        if cells.iter().all(is_plain) {
+            return Ok(cells.iter().map(|cell| cell.text()).collect());
+        }
+        let (memory, data_type) = (
+            Connection::open_in_memory()?,
+            match &*column.data_type.to_uppercase() {
+                "" | "ANY" => String::new(),
+                name => Dialect::Sqlite.quote(name),
+            },
+        );
+        memory.execute_batch(&format!("BEGIN; CREATE TABLE cells (cell {data_type})"))?;
+        let mut insert = memory.prepare("INSERT INTO cells VALUES (?1)")?;
+        for cell in cells {
+            insert.execute([*cell])?;
+        }
+        let rows = select(&memory, "SELECT cell FROM cells ORDER BY rowid")?;
+        Ok(rows.iter().map(|row| row[0].text()).collect())
+    }
+}
+
+fn select(connection: &Connection, sql: &str) -> Result<Vec<Vec<Cell<'static>>>, SinkError> {
+    let mut query = connection.prepare(sql)?;
+    let width = query.column_count();
+    let cell = |value: ValueRef<'_>| match value {
+        ValueRef::Null => Cell::Null,
+        ValueRef::Integer(number) => Cell::Int(number),
+        ValueRef::Real(number) => Cell::Double(Double(number)),
+        ValueRef::Text(text) => Cell::Text(String::from_utf8_lossy(text).into_owned().into()),
+        ValueRef::Blob(bytes) => Cell::Bytes(bytes.to_vec().into()),
+    };
+    let rows = query.query_map([], |row| {
+        (0..width).map(|at| row.get_ref(at).map(cell)).collect()
+    })?;
+    Ok(rows.collect::<Result<_, _>>()?)
 }
 
 /// True if the values of the row are the problem.

@@ -15,7 +15,7 @@ use super::tables::Permits;
 use crate::SinkError;
 
 /// A connection that only reads. A SQLite file that doesn't exist yet has none.
-pub struct Survey(Option<Box<dyn Driver>>);
+pub struct Survey(pub(super) Option<Box<dyn Driver>>);
 
 impl Survey {
     pub fn postgres(server: &PostgresServer) -> BoxFuture<'_, Result<Self, SinkError>> {

@@ -45,6 +45,8 @@ pub struct Table {
     pub(super) key: Vec<usize>,
     /// The columns that the database has. Empty if the table doesn't exist.
     pub(super) found: Arc<[Column]>,
+    /// True if this value has created the table.
+    pub(super) is_created: bool,
 }
 
 impl Table {
@@ -83,7 +85,13 @@ impl Table {
             columns,
             key,
             found: Arc::default(),
+            is_created: false,
         })
+    }
+
+    /// Its name, if this value has created it.
+    pub fn created(&self) -> Option<&str> {
+        self.is_created.then_some(&self.name)
     }
 
     pub(crate) fn of_layout(
@@ -130,6 +138,7 @@ impl Table {
             columns: columns.collect(),
             key: (0..key.len()).collect(),
             found: found.collect(),
+            is_created: false,
         }
     }
 
@@ -227,6 +236,22 @@ impl Table {
             }),
             None => Ok(()),
         }
+    }
+
+    /// The error for the first column that may refuse every row of the layout.
+    pub(super) fn misfit(&self, layout: &Layout) -> Option<SinkError> {
+        let mut columns = self.columns.iter().zip(layout.schema.fields());
+        columns.find_map(|(column, field)| {
+            let found = self.find(column)?;
+            (!self.dialect.reads(field.data_type(), &found.data_type)).then(|| {
+                SinkError::NoRefill {
+                    table: self.name.clone(),
+                    column: column.name.clone(),
+                    found: found.data_type.clone(),
+                    wanted: column.data_type.clone().unwrap_or_default(),
+                }
+            })
+        })
     }
 
     /// Checks that the table, once it is widened, keeps every possible row of the layout.
@@ -360,7 +385,7 @@ impl Table {
         )
     }
 
-    fn find(&self, column: &RowColumn) -> Option<&Column> {
+    pub(super) fn find(&self, column: &RowColumn) -> Option<&Column> {
         self.found.iter().find(|found| match self.dialect {
             Dialect::Postgres => found.name == column.name,
             Dialect::Mysql if !column.name.is_ascii() => {

@@ -19,7 +19,7 @@ use super::sqlite::Sqlite;
 use super::table::{Column, Table};
 use super::{Driver, end};
 use crate::error::mysql_codes;
-use crate::limits::TABLES_MAX;
+use crate::limits::{DEFINITION_PAUSE, TABLES_MAX};
 use crate::{Job, Layout, RefusedRow, SinkError};
 
 /// How a sink may change the definitions of tables.
@@ -158,6 +158,9 @@ impl Database {
             return Ok(());
         }
         table.check_layout(layout)?;
+        if let Claim::Job(claim) = &mut self.claim {
+            claim.misfit = table.misfit(layout);
+        }
         // This fails if the table has no unique index for the primary key.
         let write = Statement::new(table, table.write_action());
         driver.begin().await?;
@@ -254,7 +257,10 @@ impl Database {
             match table.found.is_empty() {
                 true if has_existed => return Err(SinkError::Dropped { table: name }),
                 true if !permits.may_create => return Err(SinkError::NoTable { table: name }),
-                true if is_written => driver.script(&table.create()).await?,
+                true if is_written => {
+                    driver.script(&table.create()).await?;
+                    table.is_created = true;
+                }
                 false if permits.may_add_columns && table.can_widen() => {
                     driver.script(&table.widen()).await?;
                 }
@@ -263,7 +269,11 @@ impl Database {
             driver.columns(table).await
         };
         let defined = define.await;
-        table.found = end(driver, defined).await?.into();
+        let defined = end(driver, defined).await;
+        if defined.as_ref().is_err_and(SinkError::is_lock_timeout) {
+            tokio::time::sleep(DEFINITION_PAUSE).await;
+        }
+        table.found = defined?.into();
         self.known.insert(table.name.clone(), table.found.clone());
         Ok(())
     }

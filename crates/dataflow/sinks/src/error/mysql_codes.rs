@@ -4,6 +4,7 @@ use mysql_async::{DriverError, Error, IoError};
 
 pub(crate) const ACCESS_DENIED_TO_TABLE: u16 = 1142;
 pub(crate) const NO_SUCH_TABLE: u16 = 1146;
+pub(crate) const LOCK_TIMEOUT: u16 = 1205;
 pub(crate) const DEADLOCK: u16 = 1213;
 pub(crate) const OUT_OF_RANGE: u16 = 1690;
 

@@ -68,3 +68,15 @@ pub async fn read_lake(options: &IcebergOptions) -> Result<Vec<RecordBatch>, Sin
     let table = LakeTable::open(options, &Files::Anywhere).await?;
     table.batches().await?.try_collect().await
 }
+
+impl super::Target {
+    /// All rows, in the columns of [`Self::schema`].
+    pub fn batches(
+        &self,
+    ) -> BoxFuture<'_, Result<BoxStream<'static, Result<RecordBatch, SinkError>>, SinkError>> {
+        Box::pin(async move {
+            let batches = self.0.scan().select_all().build()?.to_arrow().await?;
+            Ok(batches.map_err(SinkError::from).boxed())
+        })
+    }
+}

@@ -12,6 +12,8 @@ pub(crate) const KEPT_AT: &str = "mainstem.kept.at";
 /// In a kept connector, this option has the text of a topic's property. Its author may be no admin, so it's never resolved.
 pub const KEPT_PARTITION_BY: &str = "iceberg.tables.default-partition-by";
 
+pub(crate) const RECONCILE_INTERVAL: &str = "reconcile.interval.ms";
+
 /// For all connectors.
 pub(crate) const COMMON: &[OptionDef] = &[
     OptionDef::required(
@@ -59,6 +61,11 @@ pub(crate) const COMMON: &[OptionDef] = &[
         List,
         "",
         "Names for the predicates. The options of each start with `predicates.NAME.`.",
+    ),
+    OptionDef::optional(
+        RECONCILE_INTERVAL,
+        Int(1000, i64::MAX),
+        "Compares the connector's two ends on a schedule, with this many milliseconds between two runs.",
     ),
 ];
 

@@ -1,11 +1,9 @@
-//! `/connectors/{name}/redrive` puts the dead letters of a sink back. Its progress is in the topic of offsets.
+//! `/connectors/{name}/redrive` puts the dead letters of a sink back, or dismisses those of any connector.
 
 use axum::body::Bytes;
 use mainstem_access::{Grant, Operation, Resource};
-use mainstem_client::{Cluster, OffsetSpec};
-use mainstem_jobs::redrive::{Mailbox, Marks, Owner, Progress, Redriven, redrive};
-use mainstem_plugin::SourceOffset;
-use mainstem_protocol::Str;
+use mainstem_client::Cluster;
+use mainstem_jobs::redrive::{Mailbox, Marks, Owner, Progress, Redriven, dismiss, redrive};
 use mainstem_web::{Json, Path};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -13,46 +11,63 @@ use serde_json::{Value, json};
 use super::{Call, Reply, find, kind, plan};
 use crate::error::RequestError;
 use crate::plan::Plan;
-use crate::redrives::Ticket;
-use crate::topics::Follower;
-use crate::topics::offsets::{Object, Offsets};
+use crate::redrives::{Stored, Ticket};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Bounds {
     until: Option<Marks>,
+    #[serde(default)]
+    dismiss: bool,
 }
 
 pub(super) async fn progress(call: Call, Path(name): Path<String>) -> Reply<Json<Value>> {
-    let next = match open(&call, &name).await? {
-        Some((_, stored, _)) => stored.read().await?,
-        None => Marks::new(),
-    };
-    Ok(Json(json!({ "next": next })))
+    let (mut next, mut waiting) = (Marks::new(), 0);
+    if let Some((mailbox, stored, _)) = open(&call, &name).await? {
+        next = stored.read().await?;
+        waiting = mailbox.waiting(&next).await?;
+    }
+    Ok(Json(json!({ "next": next, "waiting": waiting })))
 }
 
 pub(super) async fn run(call: Call, Path(name): Path<String>, body: Bytes) -> Reply<Json<Value>> {
     let bounds: Bounds = serde_json::from_slice(if body.is_empty() { b"{}" } else { &body })
         .map_err(|_| RequestError::Body(r#"The body must be empty, or like {"until":{"0":9}}"#))?;
+    let (_, definition) = find(&call, &name).await?;
+    if !bounds.dismiss && kind(&call.service, &definition.properties) != "sink" {
+        return Err(RequestError::NoLetters(name));
+    }
     let mut done = Redriven::default();
     if let Some((mut mailbox, stored, plan)) = open(&call, &name).await? {
-        permit(&call, &plan, &mut mailbox)?;
-        let ticket = charge_caller(&call, &stored, &mut mailbox).await?;
-        call.audit("connector.redrive", &name);
         if let Some(until) = &bounds.until {
             mailbox.end_at(until);
         }
         let interrupted = RequestError::Interrupted(stored.topic.to_string());
-        // The task goes on if the client disconnects.
-        let task = tokio::spawn(async move {
-            let _ticket = ticket;
-            redrive(&mailbox, Owner::Connector(&name), &stored).await
-        });
-        done = task.await.unwrap_or(Err(interrupted))?;
+        // The tasks go on if the client disconnects.
+        if bounds.dismiss {
+            call.audit("connector.dismiss", &name);
+            let task = tokio::spawn(async move { dismiss(&mailbox, &stored).await });
+            done = task.await.unwrap_or(Err(interrupted))?;
+        } else {
+            permit(&call, &plan, &mut mailbox)?;
+            let ticket = charge_caller(&call, &stored, &mut mailbox).await?;
+            call.audit("connector.redrive", &name);
+            let is_keyed = (plan.connector.replaces_by_key)(&plan.config);
+            mailbox.mark_keyed(|_| is_keyed);
+            let task = tokio::spawn(async move {
+                let _ticket = ticket;
+                redrive(&mailbox, Owner::Connector(&name), &stored).await
+            });
+            done = task.await.unwrap_or(Err(interrupted))?;
+        }
     }
-    Ok(Json(
-        json!({ "records": done.records, "skipped": done.skipped }),
-    ))
+    let mut reply = json!({ "records": done.records, "skipped": done.skipped });
+    for (field, count) in [("outdated", done.outdated), ("dismissed", done.dismissed)] {
+        if count > 0 {
+            reply[field] = count.into();
+        }
+    }
+    Ok(Json(reply))
 }
 
 /// Connects as the caller, whose ACLs and quotas then apply. The node lends it the rights to store the progress.
@@ -100,78 +115,9 @@ fn permit(call: &Call, plan: &Plan, mailbox: &mut Mailbox) -> Reply<()> {
 /// `None` before the first dead letter.
 async fn open(call: &Call, connector: &str) -> Reply<Option<(Mailbox, Stored, Plan)>> {
     let (topics, definition) = find(call, connector).await?;
-    let is_sink = kind(&call.service, &definition.properties) == "sink";
     let plan = plan(&call.service, &definition.properties)?;
-    let letters = plan.dead_letters().filter(|_| is_sink);
-    let letters = letters.ok_or_else(|| RequestError::NoLetters(connector.to_owned()))?;
-    let Some(mailbox) = Mailbox::open(&topics.cluster, &letters).await? else {
-        return Ok(None);
-    };
-    // Not the connector's own name: a reset of its offsets must not bring old letters back.
-    let name = format!("{}-{connector}-redrive", topics.names.group);
-    let topic = topics.names.offsets.clone();
-    let stored = Stored {
-        offsets: Follower::open(&topics.cluster, &topic, Offsets::new(&name)).await?,
-        letters_id: mailbox.topic_id.clone(),
-        name,
-        topic,
-    };
-    Ok(Some((mailbox, stored, plan)))
-}
-
-struct Stored {
-    name: String,
-    topic: Str,
-    letters_id: String,
-    offsets: Follower<Offsets>,
-}
-
-impl Stored {
-    fn key(&self, partition: i32) -> Object {
-        Object::from_iter([
-            ("topic_id".to_owned(), self.letters_id.as_str().into()),
-            ("partition".to_owned(), partition.into()),
-        ])
-    }
-}
-
-impl Progress for Stored {
-    type Error = RequestError;
-
-    fn transactional_id(&self) -> &str {
-        &self.name
-    }
-
-    fn topic(&self) -> &Str {
-        &self.topic
-    }
-
-    async fn read(&self) -> Reply<Marks> {
-        self.offsets.reach(OffsetSpec::Latest).await?;
-        self.offsets.read(Offsets::check_readable)?;
-        let mark = |stored: &SourceOffset| {
-            let partition = stored
-                .partition
-                .get("partition")?
-                .as_i64()?
-                .try_into()
-                .ok()?;
-            (stored.partition == self.key(partition))
-                .then_some((partition, stored.offset.get("next")?.as_i64()?))
-        };
-        Ok(self
-            .offsets
-            .read(Offsets::all)
-            .iter()
-            .filter_map(mark)
-            .collect())
-    }
-
-    fn entry(&self, partition: i32, next: i64) -> (String, String) {
-        let offset = Object::from_iter([("next".to_owned(), next.into())]);
-        let entry = self
-            .offsets
-            .read(|stored| stored.entry(&self.key(partition), Some(offset)));
-        (entry.key, entry.value.unwrap_or_default())
-    }
+    plan.dead_letters()
+        .ok_or_else(|| RequestError::NoLetters(connector.to_owned()))?;
+    let opened = Stored::open(&topics, connector, &plan).await?;
+    Ok(opened.map(|(mailbox, stored)| (mailbox, stored, plan)))
 }

@@ -137,7 +137,7 @@ pub(super) async fn reset_topics(call: Call, Path(name): Path<String>) -> Reply<
 pub(super) async fn summary(call: Call, Path(name): Path<String>) -> Reply {
     let (topics, definition) = find(&call, &name).await?;
     let mut summary = describe(&call, &topics, &name, &definition);
-    mark_warnings(&mut summary, &topics, &name, &definition);
+    mark_warnings(&mut summary, &call, &topics, &name, &definition);
     add_counters(&mut summary, &call.service, &name, definition.tasks());
     let checked = check(&call.service.environment, &definition.properties);
     if let Some(owner) = definition.runs_as.as_deref().and_then(Caller::parse) {
@@ -163,8 +163,14 @@ pub(super) async fn summary(call: Call, Path(name): Path<String>) -> Reply {
     Ok(Json(summary))
 }
 
-/// Tells warnings from retries. The standard status can't, because strict clients refuse unknown fields.
-fn mark_warnings(summary: &mut Value, topics: &Topics, name: &str, definition: &Definition) {
+/// Tells warnings from retries, and adds the last comparison. The standard status can't, because strict clients refuse unknown fields.
+fn mark_warnings(
+    summary: &mut Value,
+    call: &Call,
+    topics: &Topics,
+    name: &str,
+    definition: &Definition,
+) {
     for index in 0..definition.tasks() {
         let task = TaskId::new(name, index);
         let report = topics
@@ -172,6 +178,14 @@ fn mark_warnings(summary: &mut Value, topics: &Topics, name: &str, definition: &
             .read(|statuses| statuses.current(&task, definition));
         if report.is_warning {
             summary["tasks"][index]["is_warning"] = true.into();
+        }
+        if let Some(outcome) = report.reconciled {
+            let audience = Audience::of(topics, name, definition);
+            summary["reconciled"] = json!(outcome.hiding(&|text| call.show_trace(
+                &audience,
+                definition,
+                text.to_owned()
+            )));
         }
     }
 }

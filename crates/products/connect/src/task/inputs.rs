@@ -1,15 +1,14 @@
 //! The partitions that a task of a sink reads, and where it continues in each.
 //!
 //! A position in the sink wins over the offset of the consumer group. A group knows only the names of topics, so each partition also has a
-//! [`Mark`] in the topic of offsets.
+//! [`Mark`] in the topic of offsets. The group's commits have the leader epochs.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 
 use mainstem_access::{Operation, Resource};
 use mainstem_client::Record;
 use mainstem_jobs::limits::OFFSETS_AGE;
-use mainstem_jobs::{Book, Extent, Inputs, Log, Moment, Place, Position, Topic};
+use mainstem_jobs::{Book, Extent, Inputs, Jump, Log, Moment, Place, Position, Topic};
 use mainstem_protocol::Str;
 use mainstem_protocol::hash::murmur2;
 use serde_json::Value as Json;
@@ -28,6 +27,10 @@ struct Mark {
     /// Offsets after the committed position that have a dead letter. After a crash, they get no second one.
     letters: BTreeSet<i64>,
     extent: Option<Extent>,
+    /// True once the sink has stored a position itself. From then on, the group's offset says nothing about a target without one.
+    is_kept: bool,
+    /// The last warning about lost records, after the [`Task::run`] that it belongs to and a space.
+    loss: Option<String>,
     is_changed: bool,
 }
 
@@ -41,6 +44,8 @@ impl Mark {
             topic_id: text("topic_id").to_owned(),
             letters: letters.collect(),
             extent: Extent::parse(text("extent")),
+            is_kept: stored.contains_key("in_target"),
+            loss: Some(text("loss").to_owned()).filter(|it| !it.is_empty()),
             is_changed: false,
         }
     }
@@ -54,8 +59,27 @@ impl Mark {
         fields
             .into_iter()
             .chain(self.extent.map(|it| ("extent", it.to_string())))
+            .chain(self.is_kept.then(|| ("in_target", "true".to_owned())))
+            .chain(self.loss.clone().map(|it| ("loss", it)))
             .map(|(name, value)| (name.to_owned(), value.into()))
             .collect()
+    }
+
+    /// Moves `next` if its records are gone, and warns of that until the user restarts the task. Returns true if it has gone back.
+    fn resume(&mut self, task: &Task, next: &mut i64, jump: Option<Jump>) -> bool {
+        let (run, before) = (format!("{} ", task.run), *next);
+        if let Some(jump) = jump {
+            let warning = task.describe(&jump.warning);
+            tracing::warn!(task = %task.id, "{warning}");
+            (*next, self.is_changed) = (jump.next, true);
+            // Those offsets belong to other records now.
+            (self.letters, self.extent) = (BTreeSet::new(), None);
+            self.loss = Some(format!("{run}{warning}"));
+        }
+        if let Some(warning) = self.loss.as_ref().and_then(|it| it.strip_prefix(&run)) {
+            lock(&task.notes).warning = Some(warning.to_owned());
+        }
+        *next < before
     }
 
     /// False if the offset has a dead letter already.
@@ -127,75 +151,86 @@ pub(super) struct Marks<'a> {
     marks: BTreeMap<Place, Mark>,
     letters: Outbox,
     published_at: i64,
+    keeps_positions: bool,
 }
 
 impl<'a> Marks<'a> {
-    /// Decides where each partition continues, and starts to read there. `kept` are the sink's own positions.
+    /// Decides where each partition continues, and starts to read there. `kept` are the sink's own positions, if it keeps any.
     pub(super) async fn open(
         task: &'a Task,
         log: &mut impl Log,
         topics: BTreeMap<Str, Topic>,
-        kept: &[Position],
+        kept: Option<&[Position]>,
         offsets: &'a Offsets,
     ) -> Result<Self, TaskError> {
-        let (group, stored) = (log.committed(&task.plan.group()).await?, offsets.all());
-        let (mut marks, mut positions) = (BTreeMap::new(), BTreeMap::new());
+        let (group, stored) = (task.plan.group(), offsets.all());
+        let (shared, mut epochs) = (
+            log.committed(&group).await?,
+            log.committed_epochs(&group).await?,
+        );
+        let (mut marks, mut wanted) = (BTreeMap::new(), BTreeMap::new());
+        let transport = &task.plan.transport;
+        let starts_late = transport.text("consumer.override.auto.offset.reset") == "latest";
         for topic in topics.values() {
             for (&index, range) in &topic.partitions {
                 let place = (topic.name.clone(), index);
                 let key = partition_key(&place);
                 let mark = stored.iter().find(|mark| mark.partition == key);
                 let mark = mark.map(|mark| Mark::parse(&mark.offset));
+                let mut own = kept.unwrap_or_default().iter();
+                let own = own.find(|it| it.topic == topic.name && it.partition == index);
                 let is_replaced = mark.as_ref().is_some_and(|it| *it.topic_id != *topic.id);
-                let new_mark = Mark {
+                let is_new_target =
+                    kept.is_some() && own.is_none() && mark.as_ref().is_some_and(|it| it.is_kept);
+                let is_void = is_replaced || is_new_target;
+                let mut mark = mark.filter(|_| !is_void).unwrap_or(Mark {
                     topic_id: topic.id.to_string(),
                     is_changed: true,
                     ..Mark::default()
-                };
-                let mut own = kept.iter();
-                let own = own.find(|it| it.topic == topic.name && it.partition == index);
-                let shared = match is_replaced {
+                });
+                mark.is_changed |=
+                    std::mem::replace(&mut mark.is_kept, own.is_some()) != own.is_some();
+                if is_void {
+                    epochs.remove(&place);
+                }
+                if is_new_target {
+                    tracing::warn!(task = %task.id, "the target has no position for {}-{index}, so it gets the partition from its start", topic.name);
+                }
+                let shared = match is_void {
                     true => Some(range.start),
-                    false => group.get(&place).copied(),
+                    false => shared.get(&place).copied(),
                 };
                 let mut known = [own.map(|own| own.next), shared].into_iter().flatten();
-                let next = first_offset(task, &place, range, known.find(|next| *next >= 0));
-                positions.insert(place.clone(), next);
-                marks.insert(place, mark.filter(|_| !is_replaced).unwrap_or(new_mark));
+                let first = if starts_late { range.end } else { range.start };
+                wanted.insert(
+                    place.clone(),
+                    known.find(|next| *next >= 0).unwrap_or(first),
+                );
+                marks.insert(place, mark);
             }
+        }
+        let ends = log.rejoin(&topics, &epochs).await?;
+        let mut has_fallen = false;
+        for ((place, next), mark) in wanted.iter_mut().zip(marks.values_mut()) {
+            let range = &topics[&place.0].partitions[&place.1];
+            let jump = Jump::of(place, range, *next, ends.get(place).copied());
+            has_fallen |= mark.resume(task, next, jump);
         }
         let mut book = Self {
             task,
             offsets,
-            inputs: Inputs::at(log, topics, positions.clone()),
+            inputs: Inputs::at(log, topics, wanted.clone()),
             marks,
             letters: Outbox::default(),
             published_at: 0,
+            keeps_positions: kept.is_some(),
         };
+        book.inputs.has_fallen = has_fallen;
         // In this order: a new mark vouches for the group's offset.
-        book.store(log, &positions).await?;
+        book.store(log, &wanted).await?;
         book.write_letters(log, false).await?;
         Ok(book)
     }
-}
-
-/// Where a partition with these offsets continues. Warns if that isn't its stored position.
-fn first_offset(task: &Task, place: &Place, range: &Range<i64>, stored: Option<i64>) -> i64 {
-    let (&Range { start, end }, transport) = (range, &task.plan.transport);
-    let starts_late = transport.text("consumer.override.auto.offset.reset") == "latest";
-    let wanted = stored.unwrap_or(if starts_late { end } else { start });
-    let next = wanted.clamp(start, end.max(start));
-    if next != wanted {
-        let (topic, index) = place;
-        let warning = format!(
-            "{topic}-{index} has offsets {start} to {end}, and the sink needs {wanted}: it continues at {next}"
-        );
-        // The status loses it at the next restart, and skipped records must leave a trace.
-        let warning = task.describe(&warning);
-        tracing::warn!(task = %task.id, "{warning}");
-        lock(&task.notes).warning = Some(warning);
-    }
-    next
 }
 
 impl Book for Marks<'_> {
@@ -259,6 +294,20 @@ impl Book for Marks<'_> {
         self.letters.commit(self.task, log, &entries).await
     }
 
+    async fn write_epochs(
+        &mut self,
+        log: &mut impl Log,
+        stored: &BTreeMap<Place, i64>,
+    ) -> Result<(), TaskError> {
+        self.store(log, stored).await
+    }
+
+    fn note_committed(&mut self) {
+        for mark in self.marks.values_mut().filter(|_| self.keeps_positions) {
+            mark.is_changed |= !std::mem::replace(&mut mark.is_kept, true);
+        }
+    }
+
     async fn store(
         &mut self,
         log: &mut impl Log,
@@ -266,6 +315,13 @@ impl Book for Marks<'_> {
     ) -> Result<(), TaskError> {
         for (mark, next) in self.marks.values_mut().zip(stored.values()) {
             mark.letters = mark.letters.split_off(next);
+        }
+        // A target may be replaced at any time, so the mark must know of its position before the group has it.
+        if self.keeps_positions
+            && self.published_at > 0
+            && self.marks.values().any(|it| it.is_changed)
+        {
+            self.write_letters(log, false).await?;
         }
         if !stored.is_empty() {
             log.publish(&self.task.plan.group(), stored).await?;

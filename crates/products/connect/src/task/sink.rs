@@ -47,7 +47,8 @@ pub(super) async fn run(
     if !Topic::are_same(&claimed, &topics) {
         return Ok(());
     }
-    let marks = Marks::open(task, log, topics, &kept, offsets).await?;
+    let kept = sink.outlet.keeps_positions().then_some(&kept[..]);
+    let marks = Marks::open(task, log, topics, kept, offsets).await?;
     task.status.note_started();
     let copying = Copying::new(&name, &task.status, &mut sink, marks);
     copying.run(log).await

@@ -10,7 +10,7 @@ use mainstem_plugin::{
 
 use super::letters::Rejection;
 use super::outbox::{Encoded, Outbox};
-use crate::plan::{Chosen, Plan, Step};
+use crate::plan::{Chosen, Plan, ROUTER, Step};
 
 /// Why a record didn't pass.
 pub(super) enum Failure {
@@ -178,6 +178,40 @@ impl Stages {
             }
         }
         Ok(Some(record))
+    }
+
+    /// The topic that the routers of a source choose for a topic.
+    pub(super) fn route(&mut self, mut topic: Arc<str>) -> Arc<str> {
+        for Conditional { transform, .. } in &mut self.transforms {
+            let record = Record {
+                topic: topic.clone(),
+                ..Record::default()
+            };
+            if transform.class == ROUTER
+                && let Ok(Some(routed)) = transform.plugin.apply(record)
+            {
+                topic = routed.topic;
+            }
+        }
+        topic
+    }
+
+    /// The key and the value of a record that is transformed already.
+    pub(super) async fn encode(
+        &mut self,
+        record: &Record,
+    ) -> Result<[Option<Vec<u8>>; 2], Failure> {
+        let (mut key, mut value) = (Vec::new(), Vec::new());
+        Ok([
+            self.key
+                .encode(&record.topic, &record.key, &mut key)
+                .await?
+                .map(|_| key),
+            self.value
+                .encode(&record.topic, &record.value, &mut value)
+                .await?
+                .map(|_| value),
+        ])
     }
 
     /// Prepares a record for a sink. `None` if a transform drops it.

@@ -113,6 +113,8 @@ const fn connector(class: &'static str, direction: Direction) -> Connector {
         local_path: |_| None,
         guarantee: |_| Guarantee::ExactlyOnce,
         trial: None,
+        far_end: None,
+        replaces_by_key: |_| false,
         direction,
     }
 }
@@ -157,6 +159,7 @@ fn task(class: &str, options: &[(&str, &str)]) -> Task {
     };
     let plan = check(&environment, &properties.collect()).plan.unwrap();
     Task {
+        run: 0,
         id: TaskId::new("c", 0),
         tasks: 1,
         plan,

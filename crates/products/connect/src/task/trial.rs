@@ -206,7 +206,7 @@ async fn first_records(
     Ok(records)
 }
 
-fn origin(stored: &Record) -> Origin {
+pub(super) fn origin(stored: &Record) -> Origin {
     let partition = Partition {
         topic: stored.topic.as_str().into(),
         topic_id: "".into(),

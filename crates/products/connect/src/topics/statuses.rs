@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_client::Record;
+use mainstem_jobs::reconcile::Outcome;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -40,6 +41,9 @@ pub(crate) struct Report {
     /// The trace is only a warning: the task works. Kafka Connect doesn't have this field, and ignores it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_warning: bool,
+    /// The last scheduled comparison. Kafka Connect ignores this field too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) reconciled: Option<Outcome>,
     pub(crate) worker_id: String,
     /// The [`Definition::position`] that the worker has acted on.
     pub(crate) generation: i64,

@@ -74,6 +74,7 @@ fn connector_news(configs: &Configs, stored: &Statuses, address: &str) -> Vec<En
             state: definition.target.into(),
             trace: None,
             is_warning: false,
+            reconciled: None,
             worker_id: address.to_owned(),
             generation: definition.generation,
         };

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use mainstem_client::OffsetSpec;
+use mainstem_jobs::reconcile::{self, Request};
 use mainstem_jobs::worker::{Activity, Slot};
 use mainstem_jobs::{ClusterLog, Descriptors, Needs, RunningJob, Status};
 use mainstem_protocol::Str;
@@ -13,7 +15,9 @@ use crate::error::lines;
 use crate::metrics::TaskMetrics;
 use crate::ownership::{Audience, grants, rights_of};
 use crate::plan::check;
+use crate::plan::options::RECONCILE_INTERVAL;
 use crate::service::Service;
+use crate::task::reconcile::Comparison;
 use crate::task::{Notes, Task, TaskError};
 use crate::topics::configs::{Definition, Target};
 use crate::topics::statuses::{Report, State};
@@ -40,7 +44,14 @@ pub(super) fn start(
 ) -> Slot<Run> {
     let (topics, generation, position) =
         (topics.clone(), definition.generation, definition.position());
+    let comparison = Comparison {
+        service: service.clone(),
+        topics: topics.clone(),
+        name: task.connector.clone(),
+        definition: definition.clone(),
+    };
     let work = async move |task: &Task, log: &mut ClusterLog| {
+        schedule(task, comparison);
         let is_current = async || {
             topics.configs.reach(OffsetSpec::LastStable).await?;
             Ok(topics.configs.read(|configs| {
@@ -82,6 +93,23 @@ pub(super) fn start(
     }
 }
 
+/// The first task compares the ends for all of them.
+fn schedule(task: &Task, comparison: Comparison) {
+    let millis: u64 = task.plan.common.number(RECONCILE_INTERVAL);
+    if millis > 0 && task.id.index == 0 {
+        let compare = move || {
+            let comparison = comparison.clone();
+            Box::pin(async move { comparison.run(None, &Request::default()).await }) as _
+        };
+        reconcile::schedule(
+            &task.id.connector,
+            Duration::from_millis(millis),
+            &task.status,
+            Box::new(compare),
+        );
+    }
+}
+
 /// Returns false if the configuration has changed, or the user has asked for a restart.
 pub(super) fn update(task: &TaskId, slot: &mut Slot<Run>, now: &Definition) -> bool {
     let has_failed = state(slot).0 == State::Failed;
@@ -116,6 +144,7 @@ pub(super) fn report(slot: &Slot<Run>, address: &str) -> Report {
         state,
         is_warning: warning.is_some(),
         trace: problem.or(warning),
+        reconciled: slot.status().and_then(Status::reconciled),
         worker_id: address.to_owned(),
         generation: slot.task.position,
     }
@@ -168,6 +197,7 @@ pub(crate) fn spawn(
         let task = Task {
             id,
             tasks,
+            run: definition.position(),
             plan,
             rights,
             names: service.names.clone(),

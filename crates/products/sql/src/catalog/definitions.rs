@@ -254,6 +254,18 @@ impl Catalog {
         used.try_for_each(|used| self.check_readable(used))
     }
 
+    /// The topics that a job reads as tables.
+    pub(crate) fn tables_of(&self, job: &Definition) -> Vec<String> {
+        let inputs = job
+            .reads
+            .iter()
+            .filter_map(|name| self.get(name)?.schema.as_ref());
+        inputs
+            .filter(|it| it.is_table())
+            .map(|it| it.topic.clone())
+            .collect()
+    }
+
     /// The topic of a source, table or view.
     pub(crate) fn topic_of(&self, name: &str) -> Option<&str> {
         Some(&self.get(name)?.schema.as_ref()?.topic)

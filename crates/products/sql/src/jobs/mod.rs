@@ -3,8 +3,10 @@
 pub(crate) mod abilities;
 pub(crate) mod flink;
 pub(crate) mod owners;
+pub(crate) mod reconcile;
 pub(crate) mod report;
 pub(crate) mod stored_sink;
+pub(crate) mod subject;
 pub(crate) mod view;
 pub(crate) mod watch;
 pub(crate) mod worker;

@@ -8,6 +8,7 @@ use mainstem_client::{
     ClientError, Cluster, Deliveries, LogTable, NewRecord, Producer, ProducerOptions,
 };
 use mainstem_exec::topics::create_topic;
+use mainstem_jobs::reconcile::Outcome;
 use mainstem_jobs::{EventTime, Status};
 use mainstem_protocol::Str;
 use mainstem_syntax::error::SqlError;
@@ -86,6 +87,12 @@ pub struct Report {
     /// The part of the problem that says why its rows may be wrong.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub doubt: Option<String>,
+    /// The part of the problem that says which records it has missed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub loss: Option<String>,
+    /// The last scheduled comparison of its ends.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reconciled: Option<Outcome>,
 }
 
 /// Where a job is in event time.
@@ -176,6 +183,8 @@ impl Report {
             event_time: status.event_time().map(TimeReport::new),
             problem: failure.or_else(|| status.open_problem()),
             doubt: status.doubt(),
+            loss: status.loss(),
+            reconciled: status.reconciled(),
         }
     }
 }

@@ -52,6 +52,8 @@ pub(crate) struct View {
     pub(crate) edition: Edition,
     /// Set if it runs on Flink.
     pub(crate) flink: Option<engine::OnFlink>,
+    /// The pause between two scheduled comparisons.
+    pub(crate) reconcile: Option<Duration>,
 }
 
 impl View {
@@ -88,6 +90,7 @@ impl View {
         let dedupe_within = options.span("dedupe.within")?.unwrap_or(DEDUPE_WITHIN);
         let ttl = state_ttl(&mut options)?;
         let idle = idle_time(&mut options)?;
+        let reconcile = mainstem_exec::view_ends::interval(&mut options)?;
         options.finish()?;
         Ok(Self {
             name: name.to_owned(),
@@ -102,6 +105,7 @@ impl View {
             topics,
             into: None,
             flink: None,
+            reconcile,
             edition: Edition::PostgreSql,
         })
     }

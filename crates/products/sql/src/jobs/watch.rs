@@ -22,6 +22,8 @@ pub struct WatchedJob {
     pub sql: String,
     /// The topics that it reads.
     pub inputs: Vec<String>,
+    /// Those of them that are tables.
+    pub tables: Vec<String>,
     /// `None` if this version can't read the definition.
     pub destination: Option<Destination>,
     pub dead_letters: String,
@@ -87,6 +89,7 @@ impl JobWatch {
                         .iter()
                         .filter_map(|name| topic(name))
                         .collect(),
+                    tables: catalog.tables_of(definition),
                     destination: match definition.kind {
                         Kind::Sink => stored_sink(definition, &catalog)
                             .ok()

@@ -12,6 +12,7 @@ mod lakes;
 mod lookup;
 mod output;
 mod propose;
+mod reconcile;
 mod replace;
 mod retention;
 mod sample;
@@ -48,6 +49,7 @@ use mainstem_exec::changes;
 use mainstem_exec::result::Rows;
 use mainstem_exec::secret::hide_passwords;
 use mainstem_exec::topics::places;
+use mainstem_jobs::redrive::{Owner, waiting};
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::planner_error::explain;
 use mainstem_syntax::statement::{Emit, Kind, Name, Parsed, Statement, normal};
@@ -359,7 +361,7 @@ impl Session {
         Ok(warnings)
     }
 
-    /// Warnings about jobs that don't work, so their results are old, and about those that doubt their input.
+    /// Warnings about jobs that don't work, so their results are old, and about those that lack rows or doubt their input.
     async fn stale(
         &mut self,
         catalog: &Catalog,
@@ -369,7 +371,32 @@ impl Session {
         if !names.iter().any(|name| is_job(&name)) {
             return Ok(Vec::new());
         }
-        let reports = self.reports().await?;
+        let (reports, cluster) = (
+            self.reports().await?,
+            self.connected().await?.cluster.clone(),
+        );
+        let mut gaps = BTreeMap::new();
+        for (name, job) in names
+            .iter()
+            .filter_map(|name| Some((name, catalog.get(name)?)))
+        {
+            let has_letters = reports
+                .get(name)
+                .is_some_and(|it| it.dead_letters.values().any(|count| *count > 0));
+            // If the count can't be had, the letters may still wait.
+            if has_letters
+                && !matches!(
+                    waiting(&cluster, Owner::Job(name), &job.dead_letters).await,
+                    Ok(0)
+                )
+            {
+                let topic = &job.dead_letters;
+                let general = format!(
+                    "{name} lacks the rows of its dead letters in topic {topic}; fix their cause, then: mainstem redrive {name}"
+                );
+                gaps.insert(name, undeclared::left_out(name, catalog).unwrap_or(general));
+            }
+        }
         let warning = |name: &String| {
             if let Some(cause) = catalog.get(name)?.hold() {
                 return Some(format!("{name} may lack rows, because {cause}"));
@@ -383,9 +410,11 @@ impl Session {
                 (JobState::Retrying, _) => {
                     Some(format!("{name} is retrying, so its rows may be old"))
                 }
-                _ => undeclared::left_out(name, catalog)
-                    .filter(|_| report.dead_letters.values().any(|count| *count > 0))
+                _ => gaps
+                    .get(name)
+                    .cloned()
                     .into_iter()
+                    .chain(report.loss.clone())
                     .chain(report.doubt.clone())
                     .reduce(|all, next| format!("{all}; {next}"))
                     .filter(|_| catalog.get(name).map(Definition::run) == Some(report.run)),

@@ -28,15 +28,15 @@ const OUT_OF_RANGE: &str = "it is out of range";
 type Checked<T = ()> = Result<T, &'static str>;
 
 /// Writes the literals of one column.
-pub(super) struct Literals<'a> {
+pub(in crate::database) struct Literals<'a> {
     data_type: &'a str,
-    kind: Kind,
+    pub(super) kind: Kind,
     counterpart: String,
     fit: Fit,
 }
 
 impl<'a> Literals<'a> {
-    pub(super) fn new(data_type: &'a str) -> Self {
+    pub(in crate::database) fn new(data_type: &'a str) -> Self {
         let kind = Kind::of(data_type);
         let counterpart = kind.counterpart();
         let fit = match kind {
@@ -52,7 +52,11 @@ impl<'a> Literals<'a> {
         }
     }
 
-    pub(super) fn write(&self, cell: &Cell<'_>, out: &mut String) -> Result<(), SinkError> {
+    pub(in crate::database) fn write(
+        &self,
+        cell: &Cell<'_>,
+        out: &mut String,
+    ) -> Result<(), SinkError> {
         let cell = cell.in_column(&self.counterpart);
         self.fit.check(cell, self.data_type)?;
         self.convert(cell, out)
@@ -188,7 +192,7 @@ fn hex(bytes: &[u8], length: Option<usize>, out: &mut String) -> Checked {
 }
 
 /// Example: `1.5e3` becomes `1500`. With an exponent, the literal would be a double.
-fn plain_number(text: &str) -> Checked<String> {
+pub(super) fn plain_number(text: &str) -> Checked<String> {
     let places = Digits::of(text).ok_or(NO_NUMBER)?.places;
     let mantissa = text.split(['e', 'E']).next().unwrap_or_default();
     let digits: String = mantissa.chars().filter(char::is_ascii_digit).collect();
@@ -212,7 +216,9 @@ fn plain_number(text: &str) -> Checked<String> {
 fn float(cell: &Cell<'_>, is_single: bool, places: Option<usize>) -> Checked<f64> {
     let is_finer =
         |places| Digits::of(&cell.to_string()).is_some_and(|it| it.places > places as i64);
-    if places.is_some_and(is_finer) {
+    // The 19.99 of a FLOAT(7,2) arrives as 19.989999771118164.
+    let is_stored = |places| matches!(cell, Cell::Double(Double(it)) if as_stored(*it, is_single, places).to_bits() == it.to_bits());
+    if places.is_some_and(|places| is_finer(places) && !is_stored(places)) {
         return Err(ROUNDED);
     }
     let number = match cell {
@@ -221,6 +227,17 @@ fn float(cell: &Cell<'_>, is_single: bool, places: Option<usize>) -> Checked<f64
         _ => cell.to_string().trim().parse(),
     };
     number.ok().filter(|it| it.is_finite()).ok_or(NO_NUMBER)
+}
+
+/// What a column with decimal places holds for a number. The server rounds the fraction by itself.
+pub(super) fn as_stored(number: f64, is_single: bool, places: usize) -> f64 {
+    let (whole, scale) = (number.floor(), 10_f64.powi(places as i32));
+    let rounded = whole + ((number - whole) * scale).round_ties_even() / scale;
+    if is_single {
+        f64::from(rounded as f32)
+    } else {
+        rounded
+    }
 }
 
 /// Days since 1970 and microseconds since midnight, in UTC.

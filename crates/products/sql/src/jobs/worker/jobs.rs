@@ -12,8 +12,7 @@ use mainstem_jobs::worker::{Activity, Slot, Slots};
 use mainstem_jobs::{Host, JobError, Needs, RunningJob, Status};
 use mainstem_registry::Registry;
 use mainstem_security::Site;
-use mainstem_syntax::error::SqlError;
-use mainstem_syntax::statement::{Kind, Statement};
+use mainstem_syntax::statement::Kind;
 
 use super::excess::{Held, excess};
 use super::launch::Launch;
@@ -21,9 +20,9 @@ use super::states::States;
 use super::{WorkerOptions, homes};
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::jobs::flink::{NOT_CONNECTED, Supervisor};
+use crate::jobs::reconcile::Comparison;
 use crate::jobs::report::{JobState, Report};
-use crate::jobs::stored_sink::stored_sink;
-use crate::jobs::view::View;
+use crate::jobs::subject::Subject;
 
 /// What the jobs of one worker share.
 pub(super) struct Context {
@@ -250,22 +249,6 @@ fn principal(definition: &Definition) -> Option<Principal> {
     Some(Caller::parse(definition.owner.as_deref()?)?.principal)
 }
 
-/// The statement of a job, with the plain views that it reads.
-fn expanded(
-    (name, definition): (&str, &Definition),
-    catalog: &Catalog,
-) -> Result<Option<Statement>, SqlError> {
-    catalog.check_runnable(name)?;
-    let parsed = mainstem_dialect::computed::parse(&definition.statement)?;
-    let mut statement = parsed.into_iter().next().map(|parsed| parsed.statement);
-    if let Some(Statement::CreateView { query, .. } | Statement::Insert { query, .. }) =
-        &mut statement
-    {
-        catalog.expand(query)?;
-    }
-    Ok(statement)
-}
-
 /// Starts the supervisor of a view on Flink. It starts despite an objection, because only it can stop Flink's job.
 fn supervise(
     context: &Context,
@@ -276,19 +259,11 @@ fn supervise(
     let Some(flink) = context.options.flink.clone() else {
         return Activity::Away(NOT_CONNECTED.to_owned());
     };
-    let view = expanded(job, catalog).and_then(|statement| match statement {
-        Some(Statement::CreateView {
-            name,
-            query,
-            options,
-        }) => View::new(&name, query, options, catalog.topics()),
-        _ => Err(SqlError::new("this isn't a view")),
-    });
-    let mut view = match view {
-        Ok(view) => view,
+    let view = match Subject::of(job, catalog) {
+        Ok(Subject::View(view)) => *view,
+        Ok(Subject::Sink(_)) => return Activity::Failed("this isn't a view".to_owned()),
         Err(error) => return Activity::Failed(error.message),
     };
-    view.edition = definition.edition;
     let supervisor = Supervisor {
         view,
         number: definition.number,
@@ -323,8 +298,14 @@ fn spawn(
     setback: Arc<OnceLock<(Setback, Instant)>>,
 ) -> Result<RunningJob, String> {
     let (host, registry, files) = (&context.host, &context.registry, &context.options.files);
-    let explain = |error: SqlError| error.message;
-    let statement = expanded((name, definition), catalog).map_err(explain)?;
+    let subject = Subject::of((name, definition), catalog).map_err(|error| error.message)?;
+    let comparison = Comparison {
+        name: name.to_owned(),
+        subject: subject.clone(),
+        cluster: context.options.cluster.clone(),
+        rights: owner.clone(),
+        files: files.clone(),
+    };
     let (shared, is_owned) = ((host.clone(), registry.clone()), owner.caller().is_some());
     let noted = move |ended: Result<(), JobError>| {
         let cause = match &ended {
@@ -344,34 +325,13 @@ fn spawn(
             status.set_space(space);
         }
     };
-    let started = match statement {
-        Some(Statement::CreateView {
-            name: view,
-            query,
-            options,
-        }) => {
-            let mut view = View::new(&view, query, options, catalog.topics()).map_err(explain)?;
-            view.edition = definition.edition;
-            launch.start(name, move |status| async move {
-                limit(&status);
-                noted(view.run(shared, owner, status).await)
-            })
-        }
-        Some(Statement::Insert {
-            into,
-            query,
-            options,
-        }) => {
-            let view = View::insert(name, &into, query, options, catalog.topics());
-            let mut view = view.map_err(explain)?;
-            view.edition = definition.edition;
-            launch.start(name, move |status| async move {
-                limit(&status);
-                noted(view.run(shared, owner, status).await)
-            })
-        }
-        Some(Statement::CreateSink { .. }) => {
-            let sink = stored_sink(definition, catalog).map_err(explain)?;
+    let started = match subject {
+        Subject::View(view) => launch.start(name, move |status| async move {
+            limit(&status);
+            comparison.schedule(&status);
+            noted(view.run(shared, owner, status).await)
+        }),
+        Subject::Sink(sink) => {
             if let Some(path) = sink.file() {
                 files.permit_path(&path)?;
             }
@@ -379,10 +339,10 @@ fn spawn(
             secrets.try_for_each(|secret| check_secret(files, &secret))?;
             let files = files.clone();
             launch.start(name, move |status| async move {
+                comparison.schedule(&status);
                 noted(sink.run(shared, files, owner, status).await)
             })
         }
-        _ => return Err("this isn't a view or a sink".to_owned()),
     };
     started.map_err(|error| error.to_string())
 }

@@ -8,7 +8,7 @@ use mainstem_jobs::{Host, RunningJob, Status};
 use super::jobs::Context;
 use crate::catalog::definitions::Definition;
 
-pub(super) struct Launch<'a>(&'a Host, Suspect);
+pub(super) struct Launch<'a>(&'a Host, Suspect, u64);
 
 impl<'a> Launch<'a> {
     pub(super) fn new(
@@ -19,7 +19,7 @@ impl<'a> Launch<'a> {
         // RESTART begins another run, which has no strikes.
         let run = format!("{name} {:?}", definition.run());
         match context.options.suspects.admit(run) {
-            Ok(suspect) => Ok(Self(&context.host, suspect)),
+            Ok(suspect) => Ok(Self(&context.host, suspect, definition.restarts)),
             Err(CrashLoop { crashes }) => Err(format!(
                 "the process for jobs on {} has ended {crashes} times while this job was computing; \
                  nothing is lost: find the cause in the node's log, then RESTART the job",
@@ -34,7 +34,10 @@ impl<'a> Launch<'a> {
         name: &str,
         work: impl FnOnce(Arc<Status>) -> F + Send + 'static,
     ) -> std::io::Result<RunningJob> {
-        let Self(host, suspect) = self;
-        host.start(name, move |status| suspect.watch(Box::pin(work(status))))
+        let Self(host, suspect, restarts) = self;
+        host.start(name, move |status| {
+            status.set_run(restarts);
+            suspect.watch(Box::pin(work(status)))
+        })
     }
 }

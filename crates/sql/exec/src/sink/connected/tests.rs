@@ -78,6 +78,8 @@ static CACHE: Connector = Connector {
     local_path: |_| None,
     guarantee: |_| Guarantee::EffectivelyOnce,
     trial: None,
+    far_end: None,
+    replaces_by_key: |_| false,
     direction: Direction::Sink(|_| Box::pin(async { Ok(Box::<Cache>::default() as _) })),
 };
 

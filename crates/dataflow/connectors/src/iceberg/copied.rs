@@ -1,0 +1,240 @@
+//! The sink's tables for `reconcile`. It converts records to their table's columns as a task does.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use arrow_array::RecordBatch;
+use arrow_schema::SchemaRef;
+use futures::TryStreamExt;
+use futures::stream::BoxStream;
+use mainstem_plugin::{
+    Context, Copied, Datum, Error, Origin, Pending, Print, Prints, Record, Unchecked,
+};
+use mainstem_sinks::{Defaults, Lake, Printer, SinkError};
+
+use super::change::{Action, Change};
+use super::config::Settings;
+use super::record_columns::RecordColumns;
+use crate::columns::{self, Patch, Placeholder, Typed, Types};
+use crate::failure::failure;
+
+struct Tables {
+    lake: Lake,
+    settings: Settings,
+    record_columns: RecordColumns,
+    /// `None` for a table that doesn't exist.
+    tables: BTreeMap<String, Option<Table>>,
+    scanned: BTreeSet<String>,
+    scan: Option<(String, BoxStream<'static, Result<RecordBatch, SinkError>>)>,
+}
+
+/// A table, as it was when its first record was read.
+struct Table {
+    schema: SchemaRef,
+    defaults: Defaults,
+    /// Empty unless the sink upserts.
+    ids: Vec<String>,
+    printer: Printer,
+}
+
+/// A row to convert, with its change and the index of its record.
+type Row<'a> = (usize, &'a Change, &'a Datum);
+
+pub(super) async fn open(context: Context) -> Result<Box<dyn Copied>, Error> {
+    let settings = Settings::read(&context.config)?;
+    Ok(Box::new(Tables {
+        lake: settings.catalog.open(&context).await?,
+        settings,
+        record_columns: RecordColumns::default(),
+        tables: BTreeMap::new(),
+        scanned: BTreeSet::new(),
+        scan: None,
+    }))
+}
+
+impl Tables {
+    async fn load(
+        &self,
+        name: &str,
+        changes: &[(usize, &Change)],
+    ) -> Result<Option<Table>, SinkError> {
+        let Some(target) = self.lake.load(name).await? else {
+            return Ok(None);
+        };
+        let implied = changes.iter().find_map(|(_, change)| change.key_columns());
+        let choices = [
+            self.settings.id_columns(name).to_vec(),
+            target.id_columns(),
+            implied.unwrap_or_default(),
+        ];
+        let ids = choices
+            .into_iter()
+            .find(|ids| self.settings.is_upsert && !ids.is_empty());
+        let (schema, ids) = (target.schema()?, ids.unwrap_or_default());
+        let columns = schema.fields().iter().map(|it| it.name().clone());
+        Ok(Some(Table {
+            printer: Printer::new(name, columns.collect(), &ids),
+            defaults: target.defaults()?,
+            schema,
+            ids,
+        }))
+    }
+
+    async fn next_rows(&mut self) -> Result<Option<Vec<Print>>, SinkError> {
+        loop {
+            if let Some((name, batches)) = &mut self.scan
+                && let Some(Some(table)) = self.tables.get(name)
+                && let Some(rows) = batches.try_next().await?
+            {
+                return Ok(Some(table.printer.prints(&rows, &|_| false)?));
+            }
+            let mut left = self
+                .tables
+                .iter()
+                .filter(|(name, table)| table.is_some() && !self.scanned.contains(*name));
+            let Some(table) = left.next().map(|(name, _)| name.clone()) else {
+                return Ok(None);
+            };
+            self.scanned.insert(table.clone());
+            // The snapshot must be newer than the sink's positions.
+            match self.lake.load(&table).await? {
+                Some(target) => self.scan = Some((table, target.batches().await?)),
+                None => return Err(SinkError::Dropped { table }),
+            }
+        }
+    }
+}
+
+impl Table {
+    fn expect(
+        &self,
+        changes: &[(usize, &Change)],
+        settings: &Settings,
+        prints: &mut Prints,
+    ) -> Result<(), SinkError> {
+        let (mut deletes, mut puts): (Vec<Row>, Vec<Row>) = Default::default();
+        for &(at, change) in changes {
+            let ids = settings.is_upsert.then(|| change.check_ids(&self.ids));
+            match (change.action, ids) {
+                (_, Some(Err(cause))) => prints.push((at, Err(cause))),
+                (Action::Put, ids) => {
+                    deletes.extend(
+                        ids.and(change.moved_from(&self.ids))
+                            .map(|old| (at, change, old)),
+                    );
+                    puts.push((at, change, &change.row));
+                }
+                (_, None) => {}
+                (Action::Truncate, _) => prints.push((at, Ok(self.printer.truncate()))),
+                (Action::Delete | Action::Tombstone, _) => deletes.push((at, change, &change.row)),
+            }
+        }
+        let ids = self.ids.iter().map(|name| self.schema.index_of(name));
+        let keys = Arc::new(self.schema.project(&ids.collect::<Result<Vec<_>, _>>()?)?);
+        self.print(deletes, (&keys, true), None, prints)?;
+        let placeholder = settings.placeholder.as_ref().filter(|_| settings.is_upsert);
+        self.print(puts, (&self.schema, false), placeholder, prints)
+    }
+
+    fn print(
+        &self,
+        mut rows: Vec<Row>,
+        (schema, is_deleted): (&SchemaRef, bool),
+        placeholder: Option<&Placeholder>,
+        prints: &mut Prints,
+    ) -> Result<(), SinkError> {
+        let is_unchanged = |field: Typed<'_>| placeholder.is_some_and(|it| it.matches(field.value));
+        while !rows.is_empty() {
+            let data = Vec::from_iter(rows.iter().map(|row| row.2));
+            let filled = columns::patched_batch(
+                schema,
+                Types::Table(&self.defaults),
+                &data,
+                |row, column, found| {
+                    let name = schema.field(column).name();
+                    match found {
+                        Some(field) if is_unchanged(field) => Patch::Gap,
+                        Some(field) if !field.value.is_null() => Patch::Value(found),
+                        _ if self.ids.contains(name) => {
+                            Patch::Value(rows[row].1.id(name, &self.ids))
+                        }
+                        _ => Patch::Value(found),
+                    }
+                },
+            );
+            let converted = match filled {
+                Ok(filled) => self.printer.prints(&filled.rows, &|_| is_deleted)?,
+                Err(misfits) => {
+                    let (misfits, mut index) = (BTreeMap::from_iter(misfits), 0..);
+                    prints.extend(
+                        misfits
+                            .iter()
+                            .map(|(row, cause)| (rows[*row].0, Err(cause.clone()))),
+                    );
+                    rows.retain(|_| index.next().is_some_and(|row| !misfits.contains_key(&row)));
+                    continue;
+                }
+            };
+            for (mut print, (at, _, row)) in converted.into_iter().zip(std::mem::take(&mut rows)) {
+                for (name, _) in Typed::of(row)
+                    .fields()
+                    .filter(|(_, field)| is_unchanged(*field))
+                {
+                    if let Some(column) = print.heading.columns.iter().position(|it| it == name) {
+                        print.cells[column] = Print::UNCHANGED;
+                    }
+                }
+                prints.push((at, Ok(print)));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Copied for Tables {
+    fn expect(&mut self, records: Vec<(Origin, Record)>) -> Pending<'_, Prints> {
+        Box::pin(async move {
+            let (mut prints, mut changes, mut owners, mut unrouted) =
+                (Prints::new(), Vec::new(), Vec::new(), Vec::new());
+            for (at, (_, record)) in records.into_iter().enumerate() {
+                match Change::of(record, &self.settings, &mut self.record_columns) {
+                    Ok(change) => changes.push(change),
+                    Err(cause) => prints.push((at, Err(cause))),
+                }
+                owners.resize(changes.len(), at);
+            }
+            for (name, indexes) in self.settings.routes.split(&changes, &mut unrouted) {
+                let routed =
+                    Vec::from_iter(indexes.into_iter().map(|at| (owners[at], &changes[at])));
+                if !self.tables.contains_key(&name) {
+                    let table = self.load(&name, &routed).await.map_err(failure)?;
+                    self.tables.insert(name.clone(), table);
+                }
+                if let Some(table) = &self.tables[&name] {
+                    table
+                        .expect(&routed, &self.settings, &mut prints)
+                        .map_err(failure)?;
+                }
+            }
+            prints.extend(
+                unrouted
+                    .into_iter()
+                    .map(|(at, cause)| (owners[at], Err(cause))),
+            );
+            // The sort is stable, so a moved row is deleted first.
+            prints.sort_by_key(|(at, _)| *at);
+            Ok(prints)
+        })
+    }
+
+    fn scan(&mut self) -> Pending<'_, Option<Vec<Print>>> {
+        Box::pin(async { self.next_rows().await.map_err(failure) })
+    }
+
+    fn unchecked(&self) -> Unchecked {
+        let missing = self.tables.iter().filter(|(_, table)| table.is_none());
+        missing
+            .map(|(name, _)| (name.clone(), "the table doesn't exist".to_owned()))
+            .collect()
+    }
+}

@@ -1,0 +1,180 @@
+//! The captured tables for `reconcile`. It reads them in the chunks of an incremental snapshot, with the connector's own login.
+
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use mainstem_plugin::{
+    BadRecord, Captured, Context, Error, Pending, Print, Record, SourceOffset, Unchecked,
+};
+
+use super::changes::{Changes, Tables};
+use super::chunks::{ChunkState, Chunks};
+use super::ddl::TableId;
+use super::history::History;
+use super::position::{Point, Position};
+use super::server::Server;
+use super::session::{Login, Session};
+use super::settings::Settings;
+use crate::cdc::incremental::{Cursor, Database, Setback, TableCopy};
+use crate::cdc::limits::{CHUNK_ROWS_FIRST, SCAN_ROWS_MAX};
+use crate::cdc::prints::Printing;
+
+struct Reading {
+    settings: Settings,
+    login: Login,
+    server: Server,
+    session: Session,
+    history: History,
+    converters: Tables,
+    chunks: ChunkState,
+    printing: Printing,
+    /// With their topics.
+    tables: Vec<(TableId, Arc<str>)>,
+    unchecked: Unchecked,
+    /// The index of the table that is being read, its rest, and the size of its next chunk.
+    current: usize,
+    cursor: Option<Cursor>,
+    rows: usize,
+    /// The end of the binlog after the last scan.
+    end: Point,
+}
+
+pub(super) async fn open(
+    context: Context,
+    connector: &'static str,
+) -> Result<Box<dyn Captured>, Error> {
+    let settings = Settings::new(&context.config, connector)?;
+    let login = settings.login(&context.files)?;
+    let mut session = Session::open(&login).await?;
+    let server = Server::inspect(&mut session, &settings).await?;
+    let now = server.describe(&mut session, &settings).await?;
+    let (mut history, mut converters) = (History::new(now.catalog), Tables::default());
+    let (mut tables, mut unchecked) = (Vec::new(), Unchecked::new());
+    for id in now
+        .captured
+        .into_keys()
+        .filter(|id| !settings.rules.is_signal_table(&id.to_string()))
+    {
+        history.follow(&id);
+        let topic = converters
+            .get(&settings, &history.catalog, &id)?
+            .shape
+            .topic
+            .clone();
+        match history
+            .catalog
+            .tables
+            .get(&id)
+            .is_some_and(|it| !it.key().is_empty())
+        {
+            true => tables.push((id, topic)),
+            false => {
+                drop(
+                    unchecked.insert(topic.to_string(), "the table has no primary key".to_owned()),
+                );
+            }
+        }
+    }
+    Ok(Box::new(Reading {
+        printing: Printing::new(&context.config, settings.rules.has_tombstones),
+        end: server.point(&mut session).await?,
+        settings,
+        login,
+        server,
+        session,
+        history,
+        converters,
+        chunks: ChunkState::default(),
+        tables,
+        unchecked,
+        current: 0,
+        cursor: None,
+        rows: CHUNK_ROWS_FIRST,
+    }))
+}
+
+impl Reading {
+    async fn next_rows(&mut self) -> Result<Option<Vec<Record>>, Error> {
+        let Some((id, topic)) = self.tables.get(self.current) else {
+            (self.current, self.end) = (0, self.server.point(&mut self.session).await?);
+            return Ok(None);
+        };
+        let copy = TableCopy {
+            table: id.to_string(),
+            filter: None,
+            cursor: self.cursor.take(),
+        };
+        let now = Timestamp::now().as_microsecond();
+        let mut chunks = Chunks {
+            state: &mut self.chunks,
+            login: &self.login,
+            point: &self.end,
+            changes: Changes::new(
+                &self.settings,
+                &self.server,
+                &mut self.history,
+                &mut self.converters,
+                now,
+            ),
+        };
+        let read = match chunks.read(&copy, self.rows).await {
+            Ok(chunk) if chunk.rest.is_some() && chunk.rest == copy.cursor => Err(Setback::Stuck),
+            read => read,
+        };
+        let chunk = read.or_else(|setback| match setback {
+            Setback::Lost(error) => Err(error),
+            _ => {
+                self.unchecked
+                    .insert(topic.to_string(), setback.to_string());
+                Ok(Default::default())
+            }
+        })?;
+        (self.current, self.rows) = match chunk.rest {
+            Some(_) => (self.current, SCAN_ROWS_MAX.min(2 * chunk.records.len())),
+            None => (self.current + 1, CHUNK_ROWS_FIRST),
+        };
+        self.cursor = chunk.rest;
+        Ok(Some(chunk.records))
+    }
+}
+
+impl Captured for Reading {
+    fn topics(&self) -> Vec<(Arc<str>, bool)> {
+        let topic = |(id, topic): &(TableId, Arc<str>)| (topic.clone(), self.settings.copies(id));
+        self.tables.iter().map(topic).collect()
+    }
+
+    fn scan(&mut self) -> Pending<'_, Option<Vec<Record>>> {
+        Box::pin(self.next_rows())
+    }
+
+    fn is_sent<'a>(&'a mut self, offsets: &'a [SourceOffset]) -> Pending<'a, bool> {
+        Box::pin(async move {
+            let stored = offsets
+                .iter()
+                .find(|it| it.partition.len() == 1 && it.partition.contains_key("server"));
+            let position = stored
+                .map(|it| Position::from_offset(&it.offset))
+                .transpose()?;
+            let mut history = History::new(self.server.blank.clone());
+            history.load(&self.settings.rules.prefix, offsets)?;
+            let is_copied = self.tables.iter().all(|(id, _)| history.follows(id));
+            Ok(is_copied
+                && position
+                    .flatten()
+                    .is_some_and(|it| it.point.has_reached(&self.end)))
+        })
+    }
+
+    fn print(&mut self, record: &Record) -> Result<Print, BadRecord> {
+        self.printing.print(record)
+    }
+
+    fn deletion(&self, last: Record) -> Vec<Record> {
+        self.printing.deletion(last)
+    }
+
+    fn unchecked(&self) -> Unchecked {
+        self.unchecked.clone()
+    }
+}

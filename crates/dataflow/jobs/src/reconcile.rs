@@ -1,0 +1,322 @@
+//! Compares topics with their far end: the target of a sink, the tables of a source, or the query of a view. See `docs/adr/0053-reconcile.md`.
+//!
+//! Data flows meanwhile. So a comparison first notes the *settled* offsets: the far end has every record before them. It reads those records,
+//! then the far end, and then the later records, until the topics have everything that the far end can have shown. A key with a later record is
+//! in flight, and every other key must be equal.
+//!
+//! [`tally`] and [`judge`] are pure, apart from a temporary file. This file drives them over some [`Ends`].
+
+mod judge;
+mod outcome;
+mod reading;
+mod repair;
+mod schedule;
+mod tally;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use mainstem_client::when::now_ms;
+use mainstem_client::{Cluster, Isolation, OffsetSpec, Record};
+use mainstem_plugin::{Error, Keys, Pending, Print, Prints, Unchecked};
+use mainstem_protocol::Str;
+use mainstem_stdx::lock;
+use serde::{Deserialize, Serialize};
+
+use crate::limits::{
+    ARRIVAL_PATIENCE, DIFFERENCES_LISTED, IDLE_WAIT, PRINT_CHUNK, RECONCILE_RATE, SINK_PATIENCE,
+};
+use crate::log::Place;
+use judge::Rules;
+pub use outcome::{Difference, Kind, Outcome, Verdict};
+pub(crate) use reading::{Reading, cleanup_policy};
+pub use reading::{has_lost_records, has_reached, offsets};
+pub use repair::REPAIR_HEADER;
+pub use schedule::schedule;
+use tally::{Side, Tally};
+
+/// A next offset for each partition.
+pub type Offsets = BTreeMap<Place, i64>;
+
+/// Which end is the copy.
+pub enum Flow {
+    /// The far end, which a sink with this consumer group writes.
+    Out(Str),
+    /// The topics.
+    In,
+}
+
+/// The two ends of a copy.
+pub trait Ends {
+    fn topics(&self) -> Vec<Str>;
+
+    fn flow(&self) -> Flow;
+
+    /// What these records do to the copy.
+    fn read<'a>(&'a mut self, records: &'a [Record]) -> Pending<'a, Prints>;
+
+    /// The next rows of the far end. `None` after the last one. With [`Flow::In`], it then starts again.
+    fn scan(&mut self) -> Pending<'_, Option<Vec<Print>>>;
+
+    /// True once the topics have every change that the last scan has seen.
+    fn has_arrived(&mut self) -> Pending<'_, bool> {
+        Box::pin(async { Ok(true) })
+    }
+
+    fn unchecked(&self) -> Unchecked;
+
+    /// True if the topics aren't meant to have the oldest rows of the far end.
+    fn starts_late(&self) -> bool {
+        false
+    }
+
+    /// Begins a transaction that corrects these keys of the copy. `history` has the records that decide their rows.
+    fn rewrite<'a>(&'a mut self, history: Vec<Record>, keys: &'a Keys) -> Pending<'a, ()>;
+
+    /// Ends the transaction of [`Self::rewrite`].
+    fn conclude(&mut self, _commits: bool) -> Pending<'_, ()> {
+        Box::pin(async { Ok(()) })
+    }
+}
+
+/// What to do.
+#[derive(Clone)]
+pub struct Request {
+    /// Rows of the far end per second.
+    pub rate: u64,
+    pub repairs: bool,
+    pub progress: Arc<Mutex<Progress>>,
+}
+
+impl Default for Request {
+    fn default() -> Self {
+        Self {
+            rate: RECONCILE_RATE,
+            repairs: false,
+            progress: Arc::default(),
+        }
+    }
+}
+
+/// How far a comparison is.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct Progress {
+    /// The offsets of the topics, and those that are read.
+    pub offsets: u64,
+    pub offsets_read: u64,
+    /// Rows of the far end.
+    pub rows_read: u64,
+}
+
+/// Records whose dead letters were redriven or dismissed. The copy may lack them.
+pub type Excused = BTreeSet<(Place, i64)>;
+
+/// Compares the ends, and repairs the copy if that is requested. A failure is part of the outcome.
+pub fn run<'a>(
+    cluster: &'a Cluster,
+    ends: &'a mut dyn Ends,
+    excused: &'a Excused,
+    request: &'a Request,
+) -> std::pin::Pin<Box<dyn Future<Output = Outcome> + 'a>> {
+    Box::pin(async move {
+        let mut run = Run {
+            cluster,
+            topics: ends.topics(),
+            ends,
+            excused,
+            request,
+        };
+        let mut outcome = run.all().await.unwrap_or_else(Outcome::unknown);
+        outcome.listed.truncate(DIFFERENCES_LISTED);
+        outcome
+    })
+}
+
+struct Run<'a> {
+    cluster: &'a Cluster,
+    topics: Vec<Str>,
+    ends: &'a mut dyn Ends,
+    excused: &'a Excused,
+    request: &'a Request,
+}
+
+/// What one round has read of the topics.
+#[derive(Default)]
+struct Round {
+    tally: Tally,
+    settled: Offsets,
+    /// The first record that can't be read as a row, and their number.
+    unreadable: Option<(String, u64)>,
+    /// The lowest timestamp after the settled offsets.
+    oldest_in_flight: Option<i64>,
+}
+
+impl Run<'_> {
+    async fn all(&mut self) -> Result<Outcome, Error> {
+        let (mut outcome, mut settled) = self.compare().await?;
+        // A database shows a commit a moment after it has sent it, and a view skips results that last for less than a step.
+        if outcome.differences > 0 && matches!(self.ends.flow(), Flow::In) {
+            let first = outcome;
+            (outcome, settled) = self.compare().await?;
+            outcome.confirm(&first);
+        }
+        if self.request.repairs && outcome.differences > 0 {
+            match self.repair(&outcome.listed, &settled).await {
+                Ok(keys) => outcome.repaired = keys as u64,
+                Err(error) => outcome
+                    .unchecked
+                    .push(format!("nothing was repaired: {error}")),
+            }
+        }
+        Ok(outcome)
+    }
+
+    /// One round. Also returns its settled offsets.
+    async fn compare(&mut self) -> Result<(Outcome, Offsets), Error> {
+        let (cluster, began) = (self.cluster, now_ms());
+        let mut round = Round {
+            settled: offsets(cluster, &self.topics, OffsetSpec::LastStable).await?,
+            ..Round::default()
+        };
+        let (flow, mut is_current) = (self.ends.flow(), true);
+        if let Flow::Out(group) = &flow {
+            is_current = patiently(SINK_PATIENCE, async || {
+                has_reached(cluster, group, &round.settled).await
+            })
+            .await?;
+            round.settled = cluster.committed(group).await.map_err(Error::retry)?;
+        }
+        let starts = offsets(cluster, &self.topics, OffsetSpec::Earliest).await?;
+        let mut reading = Reading::new(cluster, &starts, Isolation::ReadCommitted);
+        *lock(&self.request.progress) = Progress::default();
+        self.read(&mut reading, OffsetSpec::LastStable, &mut round)
+            .await?;
+        self.scan(&mut round.tally).await?;
+        let has_arrived =
+            patiently(ARRIVAL_PATIENCE, async || self.ends.has_arrived().await).await?;
+        let end = match flow {
+            Flow::Out(_) => OffsetSpec::LastStable,
+            // The markers of the last transaction may still be missing.
+            Flow::In => OffsetSpec::Latest,
+        };
+        self.read(&mut reading, end, &mut round).await?;
+        let rules = Rules {
+            is_log_copy: matches!(flow, Flow::In),
+            is_log_partial: self.ends.starts_late()
+                || has_lost_records(cluster, &self.topics).await?,
+            unchecked: self.ends.unchecked(),
+        };
+        let mut outcome = judge::all(round.tally, rules).await?;
+        if !has_arrived && outcome.differences > 0 {
+            let (count, seconds) = (outcome.differences, ARRIVAL_PATIENCE.as_secs());
+            return Err(Error::retry(format!(
+                "{count} keys differ, but the job hasn't caught up within {seconds} s; look at its status"
+            )));
+        }
+        outcome.unchecked.extend(round.unreadable.map(|(first, count)| {
+            format!("{count} records can't be read as rows, and wait for a redrive or have no dead letter; the first is {first}")
+        }));
+        let behind = round.oldest_in_flight.filter(|_| !is_current);
+        outcome.as_of_ms = behind.map_or(began, |oldest| oldest.min(began));
+        outcome.decide();
+        Ok((outcome, round.settled))
+    }
+
+    /// Reads the topics up to their present ends.
+    async fn read(
+        &mut self,
+        reading: &mut Reading,
+        end: OffsetSpec,
+        round: &mut Round,
+    ) -> Result<(), Error> {
+        reading.aim(offsets(self.cluster, &self.topics, end).await?);
+        while let Some(records) = reading.next().await? {
+            for records in records.chunks(PRINT_CHUNK) {
+                let prints = self.ends.read(records).await?;
+                round.add(records, prints, self.excused)?;
+                // The job may have to stop, or a progress bar to move.
+                tokio::task::yield_now().await;
+            }
+            let mut progress = lock(&self.request.progress);
+            (progress.offsets_read, progress.offsets) = reading.progress();
+        }
+        Ok(())
+    }
+
+    async fn scan(&mut self, tally: &mut Tally) -> Result<(), Error> {
+        let (began, mut rows) = (tokio::time::Instant::now(), 0);
+        while let Some(prints) = self.ends.scan().await? {
+            rows += prints.len() as u64;
+            prints
+                .iter()
+                .try_for_each(|print| tally.add(print, Side::Far, 0))?;
+            lock(&self.request.progress).rows_read = rows;
+            let due = Duration::from_millis(rows * 1000 / self.request.rate.max(1));
+            tokio::task::yield_now().await;
+            tokio::time::sleep_until(began + due).await;
+        }
+        Ok(())
+    }
+}
+
+impl Round {
+    fn add(&mut self, records: &[Record], prints: Prints, excused: &Excused) -> Result<(), Error> {
+        let mut last: Option<(Place, u32, i64)> = None;
+        for (at, print) in prints {
+            let record = &records[at];
+            last.take_if(|(place, ..)| place.1 != record.partition || place.0 != record.topic);
+            let (place, number, settled) = last.get_or_insert_with(|| {
+                let place = (record.topic.clone(), record.partition);
+                let settled = self.settled.get(&place).copied().unwrap_or(0);
+                (place.clone(), self.tally.number(place), settled)
+            });
+            let side = if record.offset >= *settled {
+                self.oldest_in_flight = self
+                    .oldest_in_flight
+                    .into_iter()
+                    .chain([record.timestamp])
+                    .min();
+                Side::InFlight
+            } else if !excused.is_empty() && excused.contains(&(place.clone(), record.offset)) {
+                Side::Excused
+            } else {
+                Side::Settled
+            };
+            match print {
+                Ok(print) => self.tally.add(&print, side, *number)?,
+                Err(cause) if side == Side::Settled => {
+                    let first = || {
+                        (
+                            format!(
+                                "{}-{} at offset {}: {cause}",
+                                place.0, place.1, record.offset
+                            ),
+                            0,
+                        )
+                    };
+                    self.unreadable.get_or_insert_with(first).1 += 1;
+                }
+                Err(_) => {}
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Asks until the result is true, or the time is over.
+async fn patiently(
+    patience: Duration,
+    mut ask: impl AsyncFnMut() -> Result<bool, Error>,
+) -> Result<bool, Error> {
+    let began = Instant::now();
+    while !ask().await? {
+        if began.elapsed() > patience {
+            return Ok(false);
+        }
+        tokio::time::sleep(IDLE_WAIT).await;
+    }
+    Ok(true)
+}

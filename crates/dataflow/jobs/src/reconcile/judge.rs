@@ -1,0 +1,229 @@
+//! Decides for each key whether the two ends agree.
+
+use std::collections::HashMap;
+
+use mainstem_plugin::{Effect, Error, Print, Unchecked};
+
+use super::outcome::{Difference, Kind, Outcome};
+use super::tally::{Entry, Side, Table, Tally};
+use crate::limits::{BUCKET_KEYS_MAX, PRINT_BUCKETS, REPAIRS_MAX};
+
+/// What the prints don't show.
+#[derive(Default)]
+pub(super) struct Rules {
+    /// True if the topics are the copy, and the far end is the original.
+    pub(super) is_log_copy: bool,
+    /// True if the topics lack their oldest records. Then a row without any record may be right.
+    pub(super) is_log_partial: bool,
+    pub(super) unchecked: Unchecked,
+}
+
+type Cells = Vec<(u32, u32)>;
+
+struct Row {
+    cells: Cells,
+    /// True if all other columns are null. Otherwise they may have any value.
+    is_whole: bool,
+}
+
+/// All that is known of one key.
+#[derive(Default)]
+struct Key {
+    /// The last row in each partition, or `None` after a delete. Partitions have no common order, so any of them may be the newest.
+    versions: Vec<(u32, Option<Row>)>,
+    /// In a table without a key: how often the topics have the row, and how many more they may have.
+    added: u64,
+    possible: u64,
+    is_keyless: bool,
+    is_in_flight: bool,
+    /// True if its last settled record is excused.
+    is_excused: bool,
+    found: Option<Cells>,
+    times_found: u64,
+}
+
+enum Finding {
+    Equal(u64),
+    InFlight,
+    /// Neither end has a row.
+    Gone,
+    /// Only the far end has it, and the topics have no record of it.
+    Unrecorded(u64),
+    OnlyInLog,
+    OnlyFar,
+    Changed(Vec<u32>),
+    Repeated,
+}
+
+pub(super) async fn all(tally: Tally, mut rules: Rules) -> Result<Outcome, Error> {
+    for table in tally
+        .tables
+        .iter()
+        .filter(|it| it.truncates > 0 && it.has_partitions)
+    {
+        let why = "it was truncated, and its partitions have no common order";
+        rules.unchecked.insert(table.name.clone(), why.to_owned());
+    }
+    let is_checked = Vec::from_iter(
+        tally
+            .tables
+            .iter()
+            .map(|it| !rules.unchecked.contains_key(&it.name)),
+    );
+    let (mut outcome, mut unrecorded) = (Outcome::default(), 0);
+    let mut keys: HashMap<(usize, Box<[u8]>), Key> = HashMap::new();
+    for bucket in 0..PRINT_BUCKETS {
+        tally.visit(bucket, &mut |entry| {
+            let is_truncated =
+                entry.side != Side::Far && entry.truncates < tally.tables[entry.table].truncates;
+            if is_checked[entry.table] && !is_truncated {
+                keys.entry((entry.table, entry.key.into()))
+                    .or_default()
+                    .add(entry);
+            }
+            match keys.len() > BUCKET_KEYS_MAX {
+                true => Err(Error::fatal(format!(
+                    "there are more than {} keys",
+                    BUCKET_KEYS_MAX * PRINT_BUCKETS
+                ))),
+                false => Ok(()),
+            }
+        })?;
+        for ((table, name), key) in keys.drain() {
+            let table = &tally.tables[table];
+            // After a truncate, the topics know every row again.
+            let is_partial = rules.is_log_partial && table.truncates == 0;
+            match key.judge(table.is_in_flight) {
+                Finding::Unrecorded(rows) if is_partial => unrecorded += rows,
+                finding => note(&mut outcome, (table, &name), finding, rules.is_log_copy),
+            }
+        }
+        tokio::task::yield_now().await;
+    }
+    outcome.listed.sort();
+    let reasons = rules.unchecked.iter();
+    outcome
+        .unchecked
+        .extend(reasons.map(|(table, why)| format!("{table}: {why}")));
+    outcome.unchecked.extend((unrecorded > 0).then(|| {
+        format!("{unrecorded} rows are older than the first record of their topic; a compacted topic keeps every row")
+    }));
+    Ok(outcome)
+}
+
+fn note(outcome: &mut Outcome, (table, key): (&Table, &[u8]), finding: Finding, is_log_copy: bool) {
+    let (kind, columns) = match finding {
+        Finding::Equal(rows) => return outcome.equal += rows,
+        Finding::InFlight => return outcome.in_flight += 1,
+        Finding::Gone => return,
+        Finding::OnlyInLog if is_log_copy => (Kind::Extra, Vec::new()),
+        Finding::OnlyInLog => (Kind::Missing, Vec::new()),
+        Finding::OnlyFar | Finding::Unrecorded(_) if is_log_copy => (Kind::Missing, Vec::new()),
+        Finding::OnlyFar | Finding::Unrecorded(_) => (Kind::Extra, Vec::new()),
+        Finding::Changed(columns) => (Kind::Changed, columns),
+        Finding::Repeated => (Kind::Repeated, Vec::new()),
+    };
+    outcome.differences += 1;
+    if outcome.listed.len() < REPAIRS_MAX {
+        outcome.listed.push(Difference {
+            table: table.name.clone(),
+            key: String::from_utf8_lossy(key).into_owned(),
+            kind,
+            columns: Vec::from_iter(columns.iter().map(|at| table.columns[*at as usize].clone())),
+        });
+    }
+}
+
+impl Key {
+    fn add(&mut self, entry: Entry<'_>) {
+        self.is_keyless |= entry.effect == Effect::Add;
+        match entry.side {
+            Side::Far => (self.found, self.times_found) = (Some(entry.cells), self.times_found + 1),
+            Side::InFlight => (self.is_in_flight, self.possible) = (true, self.possible + 1),
+            Side::Excused => (self.is_excused, self.possible) = (true, self.possible + 1),
+            Side::Settled if self.is_keyless => self.added += 1,
+            Side::Settled => {
+                let known = self.versions.iter().position(|it| it.0 == entry.partition);
+                let old = known.and_then(|at| self.versions.swap_remove(at).1);
+                // What the record leaves unchanged may be from the excused one.
+                let was_excused = std::mem::take(&mut self.is_excused);
+                let old = old.filter(|_| !was_excused);
+                self.versions
+                    .push((entry.partition, apply(old, entry.effect, entry.cells)));
+            }
+        }
+    }
+
+    fn judge(&self, is_truncating: bool) -> Finding {
+        let found = self.times_found;
+        if is_truncating {
+            return Finding::InFlight;
+        }
+        if self.is_keyless {
+            return match found {
+                _ if found < self.added => Finding::OnlyInLog,
+                _ if found > self.added + self.possible => {
+                    Finding::Unrecorded(found - self.added - self.possible)
+                }
+                _ if self.is_in_flight && self.added == 0 => Finding::InFlight,
+                _ => Finding::Equal(found),
+            };
+        }
+        match (&self.found, &self.versions[..]) {
+            _ if self.is_in_flight => Finding::InFlight,
+            _ if self.is_excused => Finding::Gone,
+            _ if found > 1 => Finding::Repeated,
+            (Some(_), []) => Finding::Unrecorded(1),
+            (None, all) if all.iter().any(|it| it.1.is_none()) => Finding::Gone,
+            (None, _) => Finding::OnlyInLog,
+            (Some(found), all) => {
+                let rows = all.iter().filter_map(|it| it.1.as_ref());
+                match rows.map(|row| row.differences(found)).min_by_key(Vec::len) {
+                    None => Finding::OnlyFar,
+                    Some(columns) if columns.is_empty() => Finding::Equal(1),
+                    Some(columns) => Finding::Changed(columns),
+                }
+            }
+        }
+    }
+}
+
+/// The row after a record.
+fn apply(old: Option<Row>, effect: Effect, mut cells: Cells) -> Option<Row> {
+    let is_whole = effect == Effect::Put;
+    match (effect, old) {
+        (Effect::Delete, _) => return None,
+        (Effect::Insert, Some(old)) => return Some(old),
+        (_, None) => {}
+        (_, Some(old)) => {
+            for (column, cell) in cells.iter_mut().filter(|it| it.1 == Print::UNCHANGED) {
+                *cell = cell_of(&old.cells, *column).unwrap_or(*cell);
+            }
+            let kept = old
+                .cells
+                .into_iter()
+                .filter(|it| !is_whole && cell_of(&cells, it.0).is_none());
+            let kept = Vec::from_iter(kept);
+            cells.extend(kept);
+            cells.sort_unstable();
+        }
+    }
+    Some(Row { cells, is_whole })
+}
+
+impl Row {
+    fn differences(&self, found: &Cells) -> Vec<u32> {
+        let known = self.cells.iter().filter(|it| it.1 != Print::UNCHANGED);
+        let changed = known.filter(|it| it.1 != cell_of(found, it.0).unwrap_or(Print::NULL));
+        let others = found
+            .iter()
+            .filter(|it| self.is_whole && cell_of(&self.cells, it.0).is_none());
+        let all = changed.chain(others.filter(|it| it.1 != Print::NULL));
+        all.map(|it| it.0).collect()
+    }
+}
+
+fn cell_of(cells: &[(u32, u32)], column: u32) -> Option<u32> {
+    let at = cells.binary_search_by_key(&column, |it| it.0).ok()?;
+    Some(cells[at].1)
+}

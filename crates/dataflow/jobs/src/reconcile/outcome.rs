@@ -1,0 +1,99 @@
+//! The result of a comparison. Reports, the REST API and `--json` have it in this form.
+
+use std::collections::BTreeSet;
+
+use mainstem_client::when::now_ms;
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Verdict {
+    Equal,
+    Different,
+    /// No difference was found, but not everything was compared.
+    #[default]
+    Unknown,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Outcome {
+    pub verdict: Verdict,
+    /// The moment that it is about, in milliseconds since 1970.
+    pub as_of_ms: i64,
+    pub equal: u64,
+    /// Keys that changed during the comparison, or that the sink hasn't reached.
+    pub in_flight: u64,
+    pub differences: u64,
+    /// The first of them.
+    pub listed: Vec<Difference>,
+    pub repaired: u64,
+    /// What wasn't compared, and why.
+    pub unchecked: Vec<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Difference {
+    pub table: String,
+    pub key: String,
+    pub kind: Kind,
+    /// The columns of a changed row that differ.
+    pub columns: Vec<String>,
+}
+
+/// What is wrong with a row of the copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Kind {
+    Missing,
+    Extra,
+    Changed,
+    /// Several rows have the key.
+    Repeated,
+}
+
+impl Outcome {
+    /// Nothing was compared.
+    pub fn unknown(cause: impl ToString) -> Self {
+        Self {
+            as_of_ms: now_ms(),
+            unchecked: vec![cause.to_string()],
+            ..Self::default()
+        }
+    }
+
+    /// Passes the texts that may quote a configuration through `hide`.
+    #[must_use]
+    pub fn hiding(mut self, hide: &dyn Fn(&str) -> String) -> Self {
+        self.unchecked
+            .iter_mut()
+            .for_each(|text| *text = hide(text));
+        self
+    }
+
+    pub(super) fn decide(&mut self) {
+        if self.equal + self.differences == 0 && self.in_flight > 0 && self.unchecked.is_empty() {
+            self.unchecked
+                .push("every row is still in flight".to_owned());
+        }
+        self.verdict = match (self.differences, &self.unchecked[..]) {
+            (1.., _) => Verdict::Different,
+            (0, []) => Verdict::Equal,
+            (0, _) => Verdict::Unknown,
+        };
+    }
+
+    /// Keeps the differences that an earlier round has found too. The others count as in flight.
+    pub(super) fn confirm(&mut self, earlier: &Self) {
+        let is_whole = |it: &Self| it.listed.len() as u64 == it.differences;
+        if !is_whole(self) || !is_whole(earlier) {
+            return;
+        }
+        let known = BTreeSet::from_iter(earlier.listed.iter().map(|it| (&it.table, &it.key)));
+        self.listed
+            .retain(|it| known.contains(&(&it.table, &it.key)));
+        self.in_flight += self.differences - self.listed.len() as u64;
+        self.differences = self.listed.len() as u64;
+        self.decide();
+    }
+}

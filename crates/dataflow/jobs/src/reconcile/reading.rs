@@ -1,0 +1,126 @@
+//! Reads topics up to given offsets, and tells how far others have read them.
+
+use std::time::Instant;
+
+use mainstem_client::{Cluster, Consumer, ConsumerOptions, Isolation, OffsetSpec, Record, Start};
+use mainstem_plugin::Error;
+use mainstem_protocol::Str;
+
+use super::Offsets;
+use crate::limits::{ARRIVAL_PATIENCE, IDLE_WAIT};
+
+pub(crate) struct Reading {
+    consumer: Consumer,
+    ends: Offsets,
+    /// The sum of the offsets that it began at.
+    start: i64,
+}
+
+impl Reading {
+    pub(crate) fn new(cluster: &Cluster, starts: &Offsets, isolation: Isolation) -> Self {
+        let options = ConsumerOptions {
+            isolation,
+            reset: Some(Start::Earliest),
+            ..ConsumerOptions::default()
+        };
+        let mut consumer = Consumer::new(cluster, options);
+        for ((topic, partition), start) in starts {
+            consumer.seek(topic, *partition, *start);
+        }
+        Self {
+            consumer,
+            ends: Offsets::new(),
+            start: starts.values().sum(),
+        }
+    }
+
+    /// A partition that is new to it is read from its start.
+    pub(crate) fn aim(&mut self, ends: Offsets) {
+        for (topic, partition) in ends.keys() {
+            if !self
+                .consumer
+                .positions()
+                .contains_key(&(topic.clone(), *partition))
+            {
+                self.consumer.seek(topic, *partition, 0);
+            }
+        }
+        self.ends = ends;
+    }
+
+    /// The next records, or `None` at the ends. Some may be after them.
+    pub(crate) async fn next(&mut self) -> Result<Option<Vec<Record>>, Error> {
+        let (began, before) = (Instant::now(), self.progress());
+        loop {
+            let is_behind =
+                |(place, end): &(_, &i64)| self.consumer.positions().get(*place) < Some(end);
+            let Some(((topic, partition), _)) = self.ends.iter().find(is_behind) else {
+                return Ok(None);
+            };
+            if began.elapsed() > ARRIVAL_PATIENCE {
+                let why = "it is offline, or has an open transaction";
+                return Err(Error::retry(format!(
+                    "{topic}-{partition} can't be read to its end: {why}"
+                )));
+            }
+            let records = self.consumer.poll(IDLE_WAIT).await.map_err(Error::retry)?;
+            if !records.is_empty() || self.progress() != before {
+                return Ok(Some(records));
+            }
+        }
+    }
+
+    pub(crate) fn positions(&self) -> &Offsets {
+        self.consumer.positions()
+    }
+
+    /// The offsets that are read, and all.
+    pub(super) fn progress(&self) -> (u64, u64) {
+        let sum = |offsets: &Offsets| offsets.values().sum::<i64>().abs_diff(self.start);
+        (sum(self.positions()), sum(&self.ends))
+    }
+}
+
+/// An offset of each partition. A topic that doesn't exist has none.
+pub async fn offsets(
+    cluster: &Cluster,
+    topics: &[Str],
+    spec: OffsetSpec,
+) -> Result<Offsets, Error> {
+    let mut places = Vec::new();
+    for topic in topics {
+        let found = cluster.find_topic(topic).await.map_err(Error::retry)?;
+        let partitions = found.into_iter().flat_map(|found| found.partitions);
+        places.extend(partitions.map(|it| (topic.clone(), it.index)));
+    }
+    cluster.offsets(&places, spec).await.map_err(Error::retry)
+}
+
+/// True if a group has committed these offsets.
+pub async fn has_reached(cluster: &Cluster, group: &str, ends: &Offsets) -> Result<bool, Error> {
+    let committed = cluster.committed(group).await.map_err(Error::retry)?;
+    Ok(ends
+        .iter()
+        .all(|(place, end)| committed.get(place).unwrap_or(&0) >= end))
+}
+
+/// True if retention or a user has deleted records. Compaction alone keeps every row.
+pub async fn has_lost_records(cluster: &Cluster, topics: &[Str]) -> Result<bool, Error> {
+    let mut starts = offsets(cluster, topics, OffsetSpec::Earliest).await?;
+    starts.retain(|_, start| *start > 0);
+    let mut moved = Vec::from_iter(starts.keys().map(|place| &place.0));
+    moved.dedup();
+    for topic in moved {
+        if cleanup_policy(cluster, topic).await.as_deref() != Some("compact") {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// `None` if the topic's settings can't be read.
+pub(crate) async fn cleanup_policy(cluster: &Cluster, topic: &str) -> Option<String> {
+    let configs = cluster.topic_config(topic).await.ok()?.into_iter();
+    let mut policies = configs.filter(|(name, ..)| name == "cleanup.policy");
+    policies.next().map(|(_, policy, _)| policy)
+}

@@ -1,0 +1,129 @@
+//! How far the dead letters of jobs and contracts are redriven or dismissed. Connect stores that itself for connectors.
+
+use std::pin::Pin;
+
+use mainstem_access::own_names::REDRIVES_TOPIC;
+use mainstem_client::{
+    ClientError, Cluster, LogTable, OffsetSpec, ReadError, TableError, TransactionError,
+};
+use mainstem_protocol::Str;
+use tokio::time::error::Elapsed;
+
+use super::{Mailbox, Marks, Owner, Progress, Redriven, dismiss, redrive};
+use crate::limits::PROGRESS_WAIT;
+
+#[derive(Debug, thiserror::Error)]
+pub enum RedriveError {
+    #[error(transparent)]
+    Request(#[from] ClientError),
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    #[error(transparent)]
+    Write(#[from] TransactionError),
+    #[error(transparent)]
+    Table(#[from] TableError),
+    #[error("another redrive has an open transaction")]
+    Busy(#[from] Elapsed),
+    /// Starting at the first letter instead would repeat records.
+    #[error("this release can't read the entry \"{key}\" of topic {REDRIVES_TOPIC}")]
+    Unreadable { key: String },
+}
+
+/// A key is the owner, the id of its topic of dead letters and a partition. Its value is the next offset: format version 1 is a bare number.
+pub struct StoredProgress<'a> {
+    cluster: Cluster,
+    mailbox: &'a Mailbox,
+    id: String,
+    topic: Str,
+}
+
+impl<'a> StoredProgress<'a> {
+    pub fn new(cluster: Cluster, owner: Owner<'_>, mailbox: &'a Mailbox) -> Self {
+        let (noun, name) = owner.parts();
+        Self {
+            cluster,
+            mailbox,
+            id: format!("mainstem-redrive-{noun}-{name}"),
+            topic: REDRIVES_TOPIC.into(),
+        }
+    }
+
+    fn key(&self, partition: i32) -> String {
+        format!("{} {} {partition}", self.id, self.mailbox.topic_id)
+    }
+}
+
+/// Counts the dead letters in a job's or contract's topic that are neither redriven nor dismissed.
+pub fn waiting<'a>(
+    cluster: &'a Cluster,
+    owner: Owner<'a>,
+    topic: &'a str,
+) -> Pin<Box<dyn Future<Output = Result<u64, RedriveError>> + Send + 'a>> {
+    Box::pin(async move {
+        let Some(mailbox) = Mailbox::open(cluster, topic).await? else {
+            return Ok(0);
+        };
+        let next = StoredProgress::new(cluster.clone(), owner, &mailbox)
+            .read()
+            .await?;
+        Ok(mailbox.waiting(&next).await?)
+    })
+}
+
+/// Redrives or dismisses the dead letters of a job or contract.
+pub fn settle<'a>(
+    mailbox: &'a Mailbox,
+    owner: Owner<'a>,
+    dismisses: bool,
+) -> Pin<Box<dyn Future<Output = Result<Redriven, RedriveError>> + Send + 'a>> {
+    Box::pin(async move {
+        let progress = StoredProgress::new(mailbox.cluster.clone(), owner, mailbox);
+        LogTable::create(&progress.cluster, REDRIVES_TOPIC, &[]).await?;
+        match dismisses {
+            true => dismiss(mailbox, &progress).await,
+            false => redrive(mailbox, owner, &progress).await,
+        }
+    })
+}
+
+impl Progress for StoredProgress<'_> {
+    type Error = RedriveError;
+
+    fn transactional_id(&self) -> &str {
+        &self.id
+    }
+
+    fn topic(&self) -> &Str {
+        &self.topic
+    }
+
+    async fn read(&self) -> Result<Marks, RedriveError> {
+        if self.cluster.find_topic(REDRIVES_TOPIC).await?.is_none() {
+            return Ok(Marks::new());
+        }
+        let table = LogTable::open(&self.cluster, REDRIVES_TOPIC).await?;
+        if let Some((end @ 1.., _)) = self
+            .cluster
+            .offset(REDRIVES_TOPIC, 0, OffsetSpec::Latest)
+            .await?
+        {
+            tokio::time::timeout(PROGRESS_WAIT, table.changed(end - 1)).await??;
+        }
+        let mark = |&partition: &i32| {
+            let key = self.key(partition);
+            let stored = table.get(key.as_bytes())?;
+            let next = str::from_utf8(&stored)
+                .ok()
+                .and_then(|it| it.trim().parse().ok());
+            Some(
+                next.map(|next| (partition, next))
+                    .ok_or(RedriveError::Unreadable { key }),
+            )
+        };
+        self.mailbox.ends.keys().filter_map(mark).collect()
+    }
+
+    fn entry(&self, partition: i32, next: i64) -> (String, String) {
+        (self.key(partition), next.to_string())
+    }
+}

@@ -1,0 +1,121 @@
+//! Finds the dead letters whose rows have a newer record. If such a letter went back, it would overwrite that record.
+
+use std::collections::{BTreeMap, HashMap};
+
+use bytes::Bytes;
+use mainstem_client::{
+    Cluster, Consumer, ConsumerOptions, Isolation, OffsetSpec, ReadError, Record, Start,
+};
+
+use super::Envelope;
+use crate::limits::LETTERS_POLL;
+use crate::log::Place;
+
+/// A dead letter, and where it goes back to.
+pub(super) struct Returning {
+    pub(super) letter: Record,
+    pub(super) place: Place,
+    /// True if a later record with its key replaces it.
+    pub(super) is_keyed: bool,
+}
+
+/// Removes those letters. It reads each partition from its oldest letter on, and returns the offsets that it has reached.
+pub(super) async fn remove_replaced(
+    cluster: &Cluster,
+    letters: &mut Vec<Returning>,
+) -> Result<BTreeMap<Place, i64>, ReadError> {
+    let mut starts: BTreeMap<Place, i64> = BTreeMap::new();
+    for Returning { letter, place, .. } in letters.iter().filter(|it| it.is_keyed) {
+        let start = offset_of(letter).map_or(0, |offset| offset + 1);
+        let known = starts.entry(place.clone()).or_insert(start);
+        *known = start.min(*known);
+    }
+    // The record of a contract's letter was never in the topic, so its time decides.
+    let is_newer = |record: &Record, letter: &Record| {
+        offset_of(letter).map_or(record.timestamp > letter.timestamp, |offset| {
+            record.offset > offset
+        })
+    };
+    remove(
+        cluster,
+        letters,
+        (&starts, Isolation::ReadCommitted),
+        is_newer,
+    )
+    .await
+}
+
+/// The same for the records that have arrived since, even in open transactions. The letters themselves are among them.
+pub(super) async fn remove_overtaken(
+    cluster: &Cluster,
+    letters: &mut Vec<Returning>,
+    reached: &BTreeMap<Place, i64>,
+) -> Result<(), ReadError> {
+    let is_other = |record: &Record, letter: &Record| record.value != letter.value;
+    remove(
+        cluster,
+        letters,
+        (reached, Isolation::ReadUncommitted),
+        is_other,
+    )
+    .await
+    .map(drop)
+}
+
+async fn remove(
+    cluster: &Cluster,
+    letters: &mut Vec<Returning>,
+    (starts, isolation): (&BTreeMap<Place, i64>, Isolation),
+    replaces: fn(&Record, &Record) -> bool,
+) -> Result<BTreeMap<Place, i64>, ReadError> {
+    if starts.is_empty() {
+        return Ok(BTreeMap::new());
+    }
+    let mut by_key: HashMap<(Place, Option<Bytes>), Vec<usize>> = HashMap::new();
+    for (at, it) in letters.iter().enumerate().filter(|(_, it)| it.is_keyed) {
+        by_key
+            .entry((it.place.clone(), it.letter.key.clone()))
+            .or_default()
+            .push(at);
+    }
+    let end = match isolation {
+        Isolation::ReadCommitted => OffsetSpec::LastStable,
+        Isolation::ReadUncommitted => OffsetSpec::Latest,
+    };
+    let ends = cluster
+        .offsets(&Vec::from_iter(starts.keys().cloned()), end)
+        .await?;
+    let options = ConsumerOptions {
+        isolation,
+        reset: Some(Start::Earliest),
+        ..ConsumerOptions::default()
+    };
+    let (mut consumer, mut is_kept) = (Consumer::new(cluster, options), vec![true; letters.len()]);
+    for (place, end) in &ends {
+        consumer.seek(&place.0, place.1, starts[place].min(*end));
+    }
+    while consumer
+        .positions()
+        .iter()
+        .any(|(place, next)| Some(next) < ends.get(place))
+    {
+        for record in consumer.poll(LETTERS_POLL).await? {
+            let key = ((record.topic.clone(), record.partition), record.key.clone());
+            let same_key = by_key.get(&key).map_or(&[][..], Vec::as_slice);
+            let is_own = isolation == Isolation::ReadUncommitted
+                && same_key
+                    .iter()
+                    .any(|at| !replaces(&record, &letters[*at].letter));
+            for at in same_key.iter().filter(|_| !is_own) {
+                is_kept[*at] &= !replaces(&record, &letters[*at].letter);
+            }
+        }
+    }
+    let mut is_kept = is_kept.into_iter();
+    letters.retain(|_| is_kept.next() == Some(true));
+    Ok(consumer.positions().clone())
+}
+
+fn offset_of(letter: &Record) -> Option<i64> {
+    Envelope::of(letter).offset.filter(|offset| *offset >= 0)
+}

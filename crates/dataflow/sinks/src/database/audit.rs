@@ -1,0 +1,397 @@
+//! The prints of a database's rows, and of the changes that a sink makes to them.
+//!
+//! The driver spells each change as its column would store it. So `12.5` equals the `12.50` of a `numeric(10,2)`.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use mainstem_plugin::{Effect, Heading, Keys, Print, Unchecked};
+
+use super::action::Action;
+use super::cell::Cell;
+use super::commit::{Commit, Seal, is_about_row};
+use super::dialect::Dialect;
+use super::plan::Change;
+use super::scan::Scan;
+use super::survey::Survey;
+use super::table::{Column, RowColumn, Table};
+use super::{Driver, end};
+use crate::SinkError;
+
+/// A connection that compares tables with changes. Only [`Self::rewrite`] writes.
+pub struct Audit {
+    driver: Box<dyn Driver>,
+    tables: BTreeMap<String, Audited>,
+    /// The tables that are left to scan, and the scan of the first. `None` before the first scan.
+    scanning: Option<(VecDeque<String>, Option<Scan>)>,
+    unchecked: Unchecked,
+}
+
+/// What the changes so far have shown of a table.
+struct Audited {
+    /// Its columns when it was first seen. Empty if it didn't exist.
+    found: Arc<[Column]>,
+    /// Sorted.
+    key: Vec<String>,
+    written: BTreeSet<String>,
+}
+
+/// Some columns of one table in the order of their names, each with its index in a row.
+struct Form {
+    heading: Arc<Heading>,
+    key: Vec<(String, usize)>,
+    cells: Vec<usize>,
+}
+
+impl Form {
+    /// Without a key, the whole row is one.
+    fn new(table: &str, names: &[&str], key: &[String]) -> Self {
+        let mut all = Vec::from_iter(names.iter().map(|it| (*it).to_owned()).zip(0..));
+        all.sort();
+        let (key, others): (Vec<_>, Vec<_>) = all
+            .into_iter()
+            .partition(|(name, _)| key.is_empty() || key.contains(name));
+        let (columns, cells) = others.into_iter().unzip();
+        let table = table.to_owned();
+        Self {
+            heading: Arc::new(Heading { table, columns }),
+            key,
+            cells,
+        }
+    }
+
+    /// `texts` has a list for each column.
+    fn print(&self, effect: Effect, texts: &[Vec<Option<String>>], row: usize) -> Print {
+        let mut print = Print::new(&self.heading, effect);
+        for (name, at) in &self.key {
+            print.add_key(name, texts[*at][row].as_deref());
+        }
+        for at in self.cells.iter().filter(|_| effect != Effect::Delete) {
+            print.add_cell(texts[*at][row].as_deref());
+        }
+        print
+    }
+}
+
+impl Audit {
+    /// `None` if the database doesn't exist.
+    pub fn of(survey: Survey) -> Option<Self> {
+        Some(Self {
+            driver: survey.0?,
+            tables: BTreeMap::new(),
+            scanning: None,
+            unchecked: Unchecked::new(),
+        })
+    }
+
+    pub fn unchecked(&self) -> Unchecked {
+        self.unchecked.clone()
+    }
+
+    /// Makes a table part of the scan, even if it gets no change.
+    pub(crate) async fn include(&mut self, table: &mut Table) -> Result<(), SinkError> {
+        self.form(table).await.map(drop)
+    }
+
+    /// One print for each change, except for a move: a delete follows that.
+    pub fn expect<'a>(
+        &'a mut self,
+        tables: &'a mut [Table],
+        changes: &'a [Change<'a>],
+    ) -> BoxFuture<'a, Result<Vec<Option<Print>>, SinkError>> {
+        Box::pin(async move {
+            let mut by_table: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
+            for (at, change) in changes
+                .iter()
+                .enumerate()
+                .filter(|(_, it)| it.action != Action::Move)
+            {
+                by_table.entry(change.table).or_default().push(at);
+            }
+            let mut prints = vec![None; changes.len()];
+            for (table, indexes) in by_table {
+                let (form, mut texts) = (self.form(&mut tables[table]).await?, Vec::new());
+                let table = &tables[table];
+                for (at, column) in table.columns.iter().enumerate() {
+                    let data_type = table.found_type(at);
+                    let cells = Vec::from_iter(
+                        indexes
+                            .iter()
+                            .map(|row| changes[*row].cells[at].in_column(data_type)),
+                    );
+                    texts.push(self.spell(table.find(column), &cells).await?);
+                }
+                for (row, at) in indexes.into_iter().enumerate() {
+                    let mut print = form.print(self.effect(table, changes[at].action), &texts, row);
+                    for (cell, column) in print.cells.iter_mut().zip(&form.cells) {
+                        if changes[at].cells[*column] == Cell::Unchanged {
+                            *cell = Print::UNCHANGED;
+                        }
+                    }
+                    prints[at] = Some(print);
+                }
+            }
+            Ok(prints)
+        })
+    }
+
+    fn effect(&mut self, table: &Table, action: Action) -> Effect {
+        match action {
+            Action::Delete => Effect::Delete,
+            Action::Truncate => Effect::Truncate,
+            _ if table.key.is_empty() => Effect::Add,
+            Action::Insert => Effect::Insert,
+            Action::Update => {
+                self.give_up(
+                    &table.name,
+                    "the sink only updates rows, so the topics don't show which ones exist",
+                );
+                Effect::Merge
+            }
+            _ => Effect::Merge,
+        }
+    }
+
+    fn give_up(&mut self, table: &str, why: &str) {
+        self.unchecked
+            .entry(table.to_owned())
+            .or_insert_with(|| why.to_owned());
+    }
+
+    async fn form(&mut self, table: &mut Table) -> Result<Form, SinkError> {
+        if !self.tables.contains_key(&table.name) {
+            let audited = Audited {
+                found: self.driver.columns(table).await?.into(),
+                key: Vec::new(),
+                written: BTreeSet::new(),
+            };
+            self.tables.insert(table.name.clone(), audited);
+        }
+        let audited = self
+            .tables
+            .get_mut(&table.name)
+            .expect("it was just inserted");
+        table.found = audited.found.clone();
+        let names = table.columns.iter().map(|it| {
+            table
+                .find(it)
+                .map_or(&it.name, |found| &found.name)
+                .as_str()
+        });
+        let names = Vec::from_iter(names);
+        let mut key = Vec::from_iter(table.key.iter().map(|at| names[*at].to_owned()));
+        key.sort();
+        if audited.written.is_empty() {
+            audited.key.clone_from(&key);
+        }
+        let is_other_key = !names.is_empty() && audited.key != key;
+        let before = audited.written.len();
+        audited
+            .written
+            .extend(names.iter().map(|it| (*it).to_owned()));
+        let is_widened = (self.scanning.is_some() && audited.written.len() > before)
+            || table.check_columns().is_err();
+        if is_other_key {
+            self.give_up(&table.name, "its records have different keys");
+        } else if is_widened && key.is_empty() && !table.found.is_empty() {
+            self.give_up(
+                &table.name,
+                "it has no key, and its records have new columns",
+            );
+        }
+        Ok(Form::new(&table.name, &names, &key))
+    }
+
+    /// One value that the column refuses fails a whole call, so a failed part is halved. That value keeps its own text.
+    async fn spell(
+        &mut self,
+        column: Option<&Column>,
+        cells: &[&Cell<'_>],
+    ) -> Result<Vec<Option<String>>, SinkError> {
+        let Some(column) = column else {
+            return Ok(cells.iter().map(|cell| cell.text()).collect());
+        };
+        let (mut parts, mut texts) = (vec![cells], Vec::with_capacity(cells.len()));
+        while let Some(part) = parts.pop() {
+            match (self.driver.spell(column, part).await, part) {
+                (Err(error), [cell]) if is_about_row(&error) => texts.push(cell.text()),
+                (Err(error), _) if is_about_row(&error) => {
+                    let (first, second) = part.split_at(part.len() / 2);
+                    parts.extend([second, first]);
+                }
+                (spelled, _) => texts.extend(spelled?),
+            }
+        }
+        Ok(texts)
+    }
+
+    /// The next rows of the tables that have had changes.
+    pub fn scan(&mut self) -> BoxFuture<'_, Result<Option<Vec<Print>>, SinkError>> {
+        Box::pin(async move {
+            Ok(self
+                .next_rows()
+                .await?
+                .map(|rows| rows.into_iter().map(|row| row.0).collect()))
+        })
+    }
+
+    /// Each print comes with the cells of its key.
+    async fn next_rows(&mut self) -> Result<Option<Vec<(Print, Vec<Cell<'static>>)>>, SinkError> {
+        loop {
+            let (names, scan) = self
+                .scanning
+                .get_or_insert_with(|| (self.tables.keys().cloned().collect(), None));
+            let Some(name) = names.front().cloned() else {
+                return Ok(None);
+            };
+            let audited = &self.tables[&name];
+            let columns = audited
+                .found
+                .iter()
+                .filter(|it| audited.written.contains(&it.name));
+            let columns = Vec::from_iter(columns.cloned());
+            if scan.is_none() && !columns.is_empty() {
+                let table = audited.key_table(self.driver.dialect(), &name)?;
+                *scan = Some(Scan::new(&mut *self.driver, &table, columns.clone()).await?);
+            }
+            let rows = match scan {
+                Some(scan) => scan.next(&mut *self.driver).await?,
+                None => None,
+            };
+            let Some(mut rows) = rows else {
+                (*scan, _) = (None, names.pop_front());
+                continue;
+            };
+            let form = Form::new(
+                &name,
+                &Vec::from_iter(columns.iter().map(|it| &*it.name)),
+                &audited.key,
+            );
+            let effect = if audited.key.is_empty() {
+                Effect::Add
+            } else {
+                Effect::Put
+            };
+            let mut texts = Vec::new();
+            for (at, column) in columns.iter().enumerate() {
+                let cells = Vec::from_iter(rows.iter().map(|row| &row[at]));
+                texts.push(match self.driver.dialect() {
+                    Dialect::Mysql => self.driver.spell(column, &cells).await?,
+                    Dialect::Postgres | Dialect::Sqlite => {
+                        cells.iter().map(|cell| cell.text()).collect()
+                    }
+                });
+            }
+            let rows = rows.iter_mut().enumerate().map(|(at, row)| {
+                let key = form
+                    .key
+                    .iter()
+                    .map(|(_, column)| std::mem::replace(&mut row[*column], Cell::Null));
+                (form.print(effect, &texts, at), key.collect())
+            });
+            return Ok(Some(rows.collect()));
+        }
+    }
+
+    /// Begins a transaction that makes the changes of these keys again, and deletes the keys without a change.
+    pub fn rewrite<'a>(
+        &'a mut self,
+        tables: &'a mut [Table],
+        changes: &'a [Change<'a>],
+        keys: &'a Keys,
+    ) -> BoxFuture<'a, Result<(), SinkError>> {
+        Box::pin(async move {
+            for name in BTreeSet::from_iter(keys.iter().map(|(table, _)| table)) {
+                let (audited, table) = (&self.tables[name], name.clone());
+                match (&audited.found[..], &audited.key[..]) {
+                    ([], _) => return Err(SinkError::NoTable { table }),
+                    (_, []) => return Err(SinkError::Keyless { table }),
+                    _ => {}
+                }
+            }
+            let (mut others, mut repeated) = (keys.clone(), Vec::new());
+            for (print, change) in self.expect(tables, changes).await?.into_iter().zip(changes) {
+                if let Some(place) = print.map(|it| it.place()).filter(|it| keys.contains(it)) {
+                    others.remove(&place);
+                    let action = if change.action == Action::Insert {
+                        Action::Upsert
+                    } else {
+                        change.action
+                    };
+                    repeated.push(Change {
+                        action,
+                        ..change.clone()
+                    });
+                }
+            }
+            let (key_tables, deletes) = self.deletes(&others).await?;
+            self.driver.begin().await?;
+            for (tables, changes) in [(&key_tables[..], &deletes[..]), (&*tables, &repeated[..])] {
+                let commit = Commit {
+                    tables,
+                    changes,
+                    seal: Seal {
+                        job: "",
+                        steps: Vec::new(),
+                    },
+                    awaits_references: false,
+                };
+                if let Err(error) = commit.write_what_fits(&mut *self.driver).await {
+                    return end(&mut *self.driver, Err(error)).await;
+                }
+            }
+            Ok(())
+        })
+    }
+
+    /// A print has only the text of a key, so another scan finds its cells.
+    async fn deletes(
+        &mut self,
+        keys: &Keys,
+    ) -> Result<(Vec<Table>, Vec<Change<'static>>), SinkError> {
+        let names = Vec::from_iter(BTreeSet::from_iter(
+            keys.iter().map(|(table, _)| table.clone()),
+        ));
+        let tables = names
+            .iter()
+            .map(|name| self.tables[name].key_table(self.driver.dialect(), name));
+        let (tables, mut deletes) = (tables.collect::<Result<_, _>>()?, Vec::new());
+        self.scanning = Some((names.clone().into(), None));
+        while let Some(rows) = self.next_rows().await? {
+            let rows = rows
+                .into_iter()
+                .filter(|(print, _)| keys.contains(&print.place()));
+            deletes.extend(rows.map(|(print, cells)| Change {
+                table: names.partition_point(|name| *name < print.heading.table),
+                action: Action::Delete,
+                cells,
+            }));
+        }
+        Ok((tables, deletes))
+    }
+
+    /// Ends the transaction of [`Self::rewrite`].
+    pub fn conclude(&mut self, commits: bool) -> BoxFuture<'_, Result<(), SinkError>> {
+        self.driver
+            .end_with(if commits { "COMMIT" } else { "ROLLBACK" })
+    }
+}
+
+impl Audited {
+    /// The table, for rows that have only its key.
+    fn key_table(&self, dialect: Dialect, name: &str) -> Result<Table, SinkError> {
+        let columns = self.key.iter().map(|name| RowColumn {
+            name: name.clone(),
+            data_type: None,
+        });
+        let mut table = Table::new(
+            dialect,
+            name,
+            columns.collect(),
+            (0..self.key.len()).collect(),
+        )?;
+        table.found = self.found.clone();
+        Ok(table)
+    }
+}

@@ -1,0 +1,227 @@
+//! Reads a table in ranges of its key. Each query is short, takes no lock, and is a transaction of its own.
+
+use super::Driver;
+use super::cell::Cell;
+use super::dialect::Dialect;
+use super::mysql::literal::Literals;
+use super::mysql_kind::Kind;
+use super::table::{Column, Table};
+use crate::SinkError;
+use crate::limits::{
+    RANGE_BYTES, RANGE_PAGES, RANGE_ROWS_FIRST, RANGE_ROWS_MAX, UNORDERED_ROWS_MAX,
+};
+
+/// The columns of the primary key, or of another unique index without nulls. `$1` is the table.
+const POSTGRES_KEY: &str = "SELECT attname::text FROM (
+        SELECT indrelid, (indkey::int2[])[0:indnkeyatts - 1] AS numbers FROM pg_index
+        WHERE indrelid = to_regclass($1) AND indisunique AND indisvalid AND indpred IS NULL AND indexprs IS NULL AND NOT EXISTS (
+            SELECT FROM pg_attribute WHERE attrelid = indrelid AND attnum = ANY ((indkey::int2[])[0:indnkeyatts - 1]) AND NOT attnotnull)
+        ORDER BY indisprimary DESC, indexrelid LIMIT 1) chosen,
+    unnest(numbers) WITH ORDINALITY AS parts (number, place), pg_attribute
+    WHERE attrelid = indrelid AND attnum = number ORDER BY place";
+const POSTGRES_PAGES: &str = "SELECT (max(pg_relation_size(part)) / current_setting('block_size')::int)::text
+    FROM (SELECT to_regclass($1) UNION SELECT relid FROM pg_partition_tree(to_regclass($1))) parts (part)";
+/// Only a table without row ids has a result.
+const SQLITE_KEY: &str = "SELECT name FROM pragma_table_info($1) WHERE pk > 0 AND (SELECT wr FROM pragma_table_list($1)) ORDER BY pk";
+
+/// What is left to read.
+enum Rest {
+    /// The rows after these literals of the key, or all.
+    Keys(Option<Vec<String>>),
+    /// A table of PostgreSQL without a key has its rows on these pages.
+    Pages(std::ops::Range<u64>),
+    /// One query for the whole table.
+    All,
+    Nothing,
+}
+
+pub(super) struct Scan {
+    dialect: Dialect,
+    from: String,
+    /// The wanted columns, then those of the order.
+    columns: Vec<Column>,
+    wanted: usize,
+    rest: Rest,
+    rows: usize,
+}
+
+impl Scan {
+    /// The table exists, and has these columns.
+    pub(super) async fn new(
+        driver: &mut dyn Driver,
+        table: &Table,
+        mut columns: Vec<Column>,
+    ) -> Result<Self, SinkError> {
+        let (dialect, wanted) = (driver.dialect(), columns.len());
+        let with_table = |sql: &str, name: &str| sql.replace("$1", &text_literal(dialect, name));
+        let (sql, at) = match dialect {
+            Dialect::Postgres => (with_table(POSTGRES_KEY, &table.quoted), 0),
+            Dialect::Sqlite => (with_table(SQLITE_KEY, &table.name), 0),
+            Dialect::Mysql => (
+                format!(
+                    "SHOW INDEX FROM {} WHERE Key_name = 'PRIMARY'",
+                    table.quoted
+                ),
+                4,
+            ),
+        };
+        let names = driver.select(&sql, &[]).await?;
+        let named = |row: &Vec<Cell>| {
+            table
+                .found
+                .iter()
+                .find(|it| Some(&it.name) == row[at].text().as_ref())
+        };
+        let key: Option<Vec<&Column>> = names.iter().map(named).collect();
+        // MySQL sorts the members of an enum by their numbers, and compares them as texts.
+        let is_sortable =
+            |it: &&Column| dialect != Dialect::Mysql || Kind::of(&it.data_type) != Kind::Choice;
+        let key = key.filter(|key| !key.is_empty() && key.iter().all(is_sortable));
+        let rest = match (key, dialect) {
+            (Some(key), _) => {
+                columns.extend(key.into_iter().cloned());
+                Rest::Keys(None)
+            }
+            (None, Dialect::Sqlite) => {
+                columns.push(Column {
+                    name: "_rowid_".to_owned(),
+                    ..table.found[0].clone()
+                });
+                Rest::Keys(None)
+            }
+            (None, Dialect::Postgres) => {
+                let pages = driver
+                    .select(&with_table(POSTGRES_PAGES, &table.quoted), &[])
+                    .await?;
+                Rest::Pages(
+                    0..pages
+                        .concat()
+                        .first()
+                        .and_then(|it| it.text()?.parse().ok())
+                        .unwrap_or(0),
+                )
+            }
+            (None, Dialect::Mysql) => Rest::All,
+        };
+        Ok(Self {
+            dialect,
+            from: table.quoted.clone(),
+            columns,
+            wanted,
+            rest,
+            rows: RANGE_ROWS_FIRST,
+        })
+    }
+
+    /// The next rows, or `None` after the last one. Each starts with the wanted columns.
+    pub(super) async fn next(
+        &mut self,
+        driver: &mut dyn Driver,
+    ) -> Result<Option<Vec<Vec<Cell<'static>>>>, SinkError> {
+        let order = Vec::from_iter(self.columns[self.wanted..].iter().map(|it| self.name(it)));
+        let clauses = match &mut self.rest {
+            Rest::Nothing => return Ok(None),
+            Rest::Pages(pages) if pages.is_empty() => return Ok(None),
+            Rest::Pages(pages) => {
+                pages.start += RANGE_PAGES;
+                format!(
+                    "WHERE ctid >= '({},0)' AND ctid < '({},0)'",
+                    pages.start - RANGE_PAGES,
+                    pages.start
+                )
+            }
+            Rest::All => format!("LIMIT {}", UNORDERED_ROWS_MAX + 1),
+            Rest::Keys(last) => {
+                let range = last.as_ref().map(|last| after(self.dialect, &order, last));
+                format!(
+                    "{} ORDER BY {} LIMIT {}",
+                    range.unwrap_or_default(),
+                    order.join(", "),
+                    self.rows
+                )
+            }
+        };
+        let results = Vec::from_iter(self.columns.iter().map(|it| self.result(it)));
+        let sql = format!(
+            "SELECT {} FROM {} AS scanned {clauses}",
+            results.join(", "),
+            self.from
+        );
+        let rows = driver.select(&sql, &self.columns).await?;
+        match (&self.rest, rows.last()) {
+            (Rest::Pages(_), _) => {}
+            (Rest::All, _) if rows.len() > UNORDERED_ROWS_MAX => {
+                return Err(SinkError::Unordered {
+                    table: self.from.clone(),
+                });
+            }
+            (Rest::Keys(_), Some(last)) if rows.len() == self.rows => {
+                let key = self.columns.iter().zip(last).skip(self.wanted);
+                let key = key.map(|(column, cell)| literal(self.dialect, column, cell));
+                self.rest = Rest::Keys(Some(key.collect::<Result<_, _>>()?));
+                let bytes: usize = rows.iter().flatten().map(size).sum();
+                self.rows = (self.rows * RANGE_BYTES / bytes.max(1))
+                    .clamp(1, RANGE_ROWS_MAX.min(2 * self.rows));
+            }
+            _ => self.rest = Rest::Nothing,
+        }
+        Ok(Some(rows))
+    }
+
+    fn name(&self, column: &Column) -> String {
+        format!("scanned.{}", self.dialect.quote(&column.name))
+    }
+
+    fn result(&self, column: &Column) -> String {
+        self.name(column)
+            + match (self.dialect, Kind::of(&column.data_type)) {
+                (Dialect::Postgres, _) => "::text",
+                // The server prints only six digits of a FLOAT.
+                (Dialect::Mysql, Kind::Float { .. }) => " + 0e0",
+                (Dialect::Mysql, Kind::Bits) => " + 0",
+                _ => "",
+            }
+    }
+}
+
+/// The condition for the rows after a key.
+fn after(dialect: Dialect, order: &[String], last: &[String]) -> String {
+    if dialect != Dialect::Mysql {
+        return format!("WHERE ({}) > ({})", order.join(", "), last.join(", "));
+    }
+    // MariaDB uses no index to compare rows.
+    let parts = order.iter().zip(last).rev();
+    let condition = parts.fold("FALSE".to_owned(), |rest, (name, value)| {
+        format!("({name} > {value} OR ({name} = {value} AND {rest}))")
+    });
+    format!("WHERE {condition}")
+}
+
+fn literal(dialect: Dialect, column: &Column, cell: &Cell<'_>) -> Result<String, SinkError> {
+    let mut literal = String::new();
+    match (dialect, cell) {
+        (Dialect::Mysql, _) => Literals::new(&column.data_type).write(cell, &mut literal)?,
+        (_, Cell::Text(text)) => literal = text_literal(dialect, text),
+        (_, Cell::Bytes(_)) => literal = format!("X'{}'", &cell.to_string()[2..]),
+        _ => literal = cell.to_string(),
+    }
+    Ok(literal)
+}
+
+fn text_literal(dialect: Dialect, text: &str) -> String {
+    let text = text.replace('\'', "''");
+    match dialect {
+        // This form doesn't depend on `standard_conforming_strings`.
+        Dialect::Postgres => format!("E'{}'", text.replace('\\', "\\\\")),
+        _ => format!("'{text}'"),
+    }
+}
+
+fn size(cell: &Cell<'_>) -> usize {
+    size_of::<Cell>()
+        + match cell {
+            Cell::Text(text) => text.len(),
+            Cell::Bytes(bytes) => bytes.len(),
+            _ => 0,
+        }
+}

@@ -1,0 +1,103 @@
+//! `/connectors/{name}/reconciliations` compares a connector's two ends. That may take minutes, so the caller starts it and then polls.
+
+use std::hash::{BuildHasher, RandomState};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Instant;
+
+use mainstem_jobs::background;
+use mainstem_jobs::limits::{LOOK, RECONCILE_RATE};
+use mainstem_jobs::reconcile::{Outcome, Request};
+use mainstem_stdx::lock;
+use mainstem_web::{Json, Path};
+use serde::Deserialize;
+use serde_json::json;
+use tokio::runtime::Handle;
+
+use super::{Call, Reply, find};
+use crate::error::RequestError;
+use crate::limits::RECONCILES_MAX;
+use crate::reconciles::Run;
+use crate::task::reconcile::Comparison;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Wanted {
+    rate: Option<u64>,
+    #[serde(default)]
+    repair: bool,
+}
+
+pub(super) async fn start(
+    call: Call,
+    Path(name): Path<String>,
+    Json(wanted): Json<Wanted>,
+) -> Reply {
+    let (topics, definition) = find(&call, &name).await?;
+    let run = Arc::new(Run {
+        request: Request {
+            rate: wanted.rate.unwrap_or(RECONCILE_RATE),
+            repairs: wanted.repair,
+            ..Request::default()
+        },
+        outcome: OnceLock::new(),
+        asked_at: Mutex::new(Instant::now()),
+    });
+    let id = format!("{:016x}", RandomState::new().hash_one(&name));
+    {
+        let mut runs = lock(&call.service.reconciles);
+        runs.retain(|_, run| !run.is_abandoned());
+        if runs.len() >= RECONCILES_MAX {
+            return Err(RequestError::TooManyReconciles);
+        }
+        runs.insert((name.clone(), id.clone()), run.clone());
+    }
+    call.audit(
+        if wanted.repair {
+            "connector.repair"
+        } else {
+            "connector.reconcile"
+        },
+        &name,
+    );
+    let (service, runtime) = (call.service.clone(), Handle::current());
+    let comparison = Comparison {
+        service,
+        topics,
+        name,
+        definition,
+    };
+    // Plugins may block, and their futures aren't `Send`.
+    let work = move || {
+        let abandoned = async {
+            // A repair isn't cut off: its open transaction would hold back the readers of a topic.
+            while run.request.repairs || !run.is_abandoned() {
+                tokio::time::sleep(LOOK).await;
+            }
+        };
+        let compare = std::panic::AssertUnwindSafe(|| {
+            runtime.block_on(async {
+                tokio::select! {
+                    outcome = comparison.run(Some(&call.rights), &run.request) => outcome,
+                    () = abandoned => Outcome::unknown("nobody waited for it"),
+                }
+            })
+        });
+        let outcome = std::panic::catch_unwind(compare);
+        run.outcome.get_or_init(|| {
+            outcome.unwrap_or_else(|_| Outcome::unknown("the comparison panicked"))
+        });
+    };
+    background::spawn_low("reconcile", work).map_err(RequestError::Trial)?;
+    Ok(Json(json!({ "id": id })))
+}
+
+/// The outcome is returned once.
+pub(super) async fn poll(call: Call, Path(key): Path<(String, String)>) -> Reply {
+    let mut runs = lock(&call.service.reconciles);
+    let run = runs.get(&key).cloned().ok_or(RequestError::NoReconcile)?;
+    *lock(&run.asked_at) = Instant::now();
+    let outcome = run.outcome.get().inspect(|_| drop(runs.remove(&key)));
+    Ok(Json(
+        json!({ "progress": *lock(&run.request.progress), "outcome": outcome }),
+    ))
+}

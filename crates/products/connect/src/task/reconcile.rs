@@ -1,0 +1,138 @@
+//! Compares the two ends of a connector. It runs beside the tasks, with converters and transforms of its own.
+
+mod sink;
+mod source;
+
+use std::sync::Arc;
+
+use mainstem_access::{Grant, Operation, Resource, Rights};
+use mainstem_client::Cluster;
+use mainstem_jobs::reconcile::{self, Ends, Excused, Outcome, Request};
+use mainstem_jobs::redrive::{Owner, Progress};
+use mainstem_plugin::{BadRecord, Context, Error, FarEnd};
+use mainstem_protocol::Str;
+
+use super::stages::{Failure, Stages};
+use crate::error::{RequestError, lines};
+use crate::ownership::rights_of;
+use crate::plan::{Plan, check};
+use crate::redrives::Stored;
+use crate::service::Service;
+use crate::topics::Topics;
+use crate::topics::configs::Definition;
+
+/// A connector, as it is stored.
+#[derive(Clone)]
+pub(crate) struct Comparison {
+    pub(crate) service: Arc<Service>,
+    pub(crate) topics: Arc<Topics>,
+    pub(crate) name: String,
+    pub(crate) definition: Definition,
+}
+
+impl Comparison {
+    /// It reads and repairs topics with the rights of `caller`, or else with those of the connector's owner.
+    pub(crate) async fn run(&self, caller: Option<&Rights>, request: &Request) -> Outcome {
+        let owner = match rights_of(&self.service.options, &self.definition) {
+            Ok(owner) => owner,
+            Err(error) => return Outcome::unknown(error),
+        };
+        let plan = match check(
+            &self.service.environment_for(&owner),
+            &self.definition.properties,
+        )
+        .plan
+        {
+            Ok(plan) => plan,
+            Err(problems) => return Outcome::unknown(lines(&problems)),
+        };
+        let outcome = self.compare(&plan, caller.unwrap_or(&owner), request).await;
+        outcome
+            .unwrap_or_else(Outcome::unknown)
+            .hiding(&|text| plan.secrets.hide(text))
+    }
+
+    async fn compare(
+        &self,
+        plan: &Plan,
+        rights: &Rights,
+        request: &Request,
+    ) -> Result<Outcome, Error> {
+        let Some(far_end) = plan.connector.far_end else {
+            return Err(Error::fatal(format!(
+                "the rows of a {} can't be read back",
+                plan.connector.alias
+            )));
+        };
+        if let Some(home) = self.service.away(&self.definition) {
+            return Err(Error::fatal(format!(
+                "its files are in {home}; send the request there"
+            )));
+        }
+        let id = format!("{}-{}-repair", self.topics.names.group, self.name);
+        let grants = vec![Grant::new(Operation::All, Resource::transactional_id(&id))];
+        let options = self.service.options.cluster.working_for(rights, grants);
+        let (cluster, stages) = (
+            Cluster::connect(options).await.map_err(Error::retry)?,
+            Stages::new(plan)?,
+        );
+        let context = Context {
+            files: self.service.environment.files.clone(),
+            ..Context::single(&self.name, plan.config.clone())
+        };
+        let mut ends: Box<dyn Ends> = match far_end {
+            FarEnd::Copied(open) => Box::new(sink::SinkEnds {
+                topics: self.inputs(plan).await.map_err(Error::retry)?,
+                group: plan.group(),
+                tables: open(context).await?,
+                stages,
+            }),
+            FarEnd::Captured(open) => {
+                if let Some(class) = plan.opaque_transform() {
+                    return Err(Error::fatal(format!(
+                        "it can't follow the transform {class}"
+                    )));
+                }
+                Box::new(
+                    source::SourceEnds::new(
+                        self,
+                        open(context).await?,
+                        stages,
+                        (cluster.clone(), id),
+                    )
+                    .await?,
+                )
+            }
+        };
+        let excused = self.excused(plan).await.map_err(Error::retry)?;
+        Ok(reconcile::run(&cluster, &mut *ends, &excused, request).await)
+    }
+
+    async fn inputs(&self, plan: &Plan) -> Result<Vec<Str>, RequestError> {
+        let mut all = self.topics.cluster.topics().await?;
+        all.retain(|it| {
+            !it.is_internal && !self.topics.names.contains(&it.name) && plan.reads(&it.name)
+        });
+        Ok(all.into_iter().map(|topic| topic.name.into()).collect())
+    }
+
+    async fn excused(&self, plan: &Plan) -> Result<Excused, RequestError> {
+        let Some((mut mailbox, stored)) = Stored::open(&self.topics, &self.name, plan).await?
+        else {
+            return Ok(Excused::new());
+        };
+        let until = stored.read().await?;
+        Ok(mailbox
+            .excused(Owner::Connector(&self.name), &until)
+            .await?)
+    }
+}
+
+/// Tells a bad record from a failure of the registry.
+fn verdict<T>(converted: Result<T, Failure>) -> Result<Result<T, BadRecord>, Error> {
+    match converted {
+        Ok(done) => Ok(Ok(done)),
+        Err(Failure::Rejected(rejection)) => Ok(Err(BadRecord(rejection.explain()))),
+        Err(Failure::Interrupted(error)) => Err(error),
+    }
+}

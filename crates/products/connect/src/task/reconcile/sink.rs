@@ -1,0 +1,96 @@
+//! The ends of a sink. Its transforms depend only on the record, so all of them can be repeated.
+
+use std::sync::Arc;
+
+use mainstem_client::Record;
+use mainstem_jobs::reconcile::{Ends, Flow};
+use mainstem_plugin::{
+    self as plugin, Copied, Error, Keys, Origin, Partition, Pending, Print, Prints, Unchecked,
+};
+use mainstem_protocol::Str;
+
+use super::verdict;
+use crate::task::stages::Stages;
+use crate::task::trial::origin;
+
+pub(super) struct SinkEnds {
+    pub(super) topics: Vec<Str>,
+    pub(super) group: Str,
+    pub(super) tables: Box<dyn Copied>,
+    pub(super) stages: Stages,
+}
+
+/// The records that reach the sink.
+#[derive(Default)]
+struct Converted {
+    records: Vec<(Origin, plugin::Record)>,
+    /// The index of each among all records.
+    indexes: Vec<usize>,
+    refused: Prints,
+}
+
+impl SinkEnds {
+    async fn convert(&mut self, records: &[Record]) -> Result<Converted, Error> {
+        let (mut converted, mut last) = (Converted::default(), None::<Arc<Partition>>);
+        for (at, record) in records.iter().enumerate() {
+            last.take_if(|last| last.index != record.partition || record.topic != *last.topic);
+            let partition = last.get_or_insert_with(|| origin(record).partition).clone();
+            match verdict(self.stages.read(&partition.topic, record).await)? {
+                Ok(read) => converted.records.extend(read.map(|read| {
+                    (
+                        Origin {
+                            partition,
+                            offset: record.offset,
+                        },
+                        read,
+                    )
+                })),
+                Err(cause) => converted.refused.push((at, Err(cause))),
+            }
+            converted.indexes.resize(converted.records.len(), at);
+        }
+        Ok(converted)
+    }
+}
+
+impl Ends for SinkEnds {
+    fn topics(&self) -> Vec<Str> {
+        self.topics.clone()
+    }
+
+    fn flow(&self) -> Flow {
+        Flow::Out(self.group.clone())
+    }
+
+    fn read<'a>(&'a mut self, records: &'a [Record]) -> Pending<'a, Prints> {
+        Box::pin(async move {
+            let Converted {
+                records,
+                indexes,
+                mut refused,
+            } = self.convert(records).await?;
+            let prints = self.tables.expect(records).await?.into_iter();
+            refused.extend(prints.map(|(at, print)| (indexes[at], print)));
+            Ok(refused)
+        })
+    }
+
+    fn scan(&mut self) -> Pending<'_, Option<Vec<Print>>> {
+        self.tables.scan()
+    }
+
+    fn unchecked(&self) -> Unchecked {
+        self.tables.unchecked()
+    }
+
+    fn rewrite<'a>(&'a mut self, history: Vec<Record>, keys: &'a Keys) -> Pending<'a, ()> {
+        Box::pin(async move {
+            let records = self.convert(&history).await?.records;
+            self.tables.rewrite(records, keys).await
+        })
+    }
+
+    fn conclude(&mut self, commits: bool) -> Pending<'_, ()> {
+        self.tables.conclude(commits)
+    }
+}

@@ -1,0 +1,244 @@
+//! The ends of a source. A repair appends the rows that differ to their topics, as a snapshot would, so that every reader gets them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use mainstem_client::when::now_ms;
+use mainstem_client::{
+    Cluster, Deliveries, NewRecord, OffsetSpec, Outcome, Record, TransactionalWriter, WriterOptions,
+};
+use mainstem_jobs::reconcile::{Ends, Flow, REPAIR_HEADER};
+use mainstem_plugin::{
+    self as plugin, BadRecord, Captured, Error, Keys, Part, Pending, Print, Prints, Unchecked,
+};
+use mainstem_protocol::Str;
+
+use super::{Comparison, verdict};
+use crate::task::stages::{Failure, Stages};
+use crate::topics::Follower;
+use crate::topics::offsets::Offsets;
+
+pub(super) struct SourceEnds {
+    tables: Box<dyn Captured>,
+    stages: Stages,
+    /// The topic of each table after the transforms, by its topic before them.
+    routes: BTreeMap<Arc<str>, Arc<str>>,
+    starts_late: bool,
+    offsets: Follower<Offsets>,
+    /// The client and the transactional id of a repair.
+    repairer: (Cluster, String),
+    writer: Option<TransactionalWriter>,
+}
+
+impl SourceEnds {
+    pub(super) async fn new(
+        of: &Comparison,
+        tables: Box<dyn Captured>,
+        mut stages: Stages,
+        repairer: (Cluster, String),
+    ) -> Result<Self, Error> {
+        let all = tables.topics();
+        let routes = all
+            .iter()
+            .map(|(topic, _)| (topic.clone(), stages.route(topic.clone())));
+        let offsets = Follower::open(
+            &of.topics.cluster,
+            &of.topics.names.offsets,
+            Offsets::new(&of.name),
+        )
+        .await;
+        if all.is_empty() && tables.unchecked().is_empty() {
+            return Err(Error::fatal("it captures no table"));
+        }
+        Ok(Self {
+            routes: routes.collect(),
+            starts_late: all.iter().any(|(_, has_old_rows)| !has_old_rows),
+            offsets: offsets.map_err(Error::retry)?,
+            tables,
+            stages,
+            repairer,
+            writer: None,
+        })
+    }
+
+    async fn decode(&mut self, stored: &Record) -> Result<plugin::Record, Failure> {
+        let topic = self.routes.values().find(|topic| stored.topic == ***topic);
+        Ok(plugin::Record {
+            topic: topic.cloned().unwrap_or_default(),
+            key: self.stages.decode(Part::Key, stored).await?,
+            value: self.stages.decode(Part::Value, stored).await?,
+            ..plugin::Record::default()
+        })
+    }
+
+    /// The next rows of the tables, as the task would write them.
+    async fn next_rows(&mut self) -> Result<Option<Vec<(Print, plugin::Record)>>, Error> {
+        let Some(records) = self.tables.scan().await? else {
+            return Ok(None);
+        };
+        let mut rows = Vec::with_capacity(records.len());
+        for record in records {
+            let transformed = self
+                .stages
+                .transform(record)
+                .map_err(|it| Error::fatal(it.explain()))?;
+            if let Some(record) = transformed {
+                rows.push((self.tables.print(&record).map_err(Error::fatal)?, record));
+            }
+        }
+        Ok(Some(rows))
+    }
+
+    /// The present rows of these keys, and deletes for those that have none.
+    async fn corrections(
+        &mut self,
+        history: &[Record],
+        keys: &Keys,
+    ) -> Result<Vec<plugin::Record>, Error> {
+        let mut corrections = BTreeMap::new();
+        for stored in history {
+            let record = verdict(self.decode(stored).await)?.map_err(Error::fatal)?;
+            let place = self.tables.print(&record).map_err(Error::fatal)?.place();
+            corrections.insert(place, self.tables.deletion(record));
+        }
+        while let Some(rows) = self.next_rows().await? {
+            let rows = rows
+                .into_iter()
+                .map(|(print, record)| (print.place(), vec![record]));
+            corrections.extend(rows.filter(|(place, _)| keys.contains(place)));
+        }
+        // A table that wasn't read to its end would lose its rows.
+        let unchecked = self.unchecked();
+        match keys.iter().find_map(|(table, _)| unchecked.get(table)) {
+            Some(why) => Err(Error::retry(why.clone())),
+            None => Ok(corrections.into_values().flatten().collect()),
+        }
+    }
+
+    async fn append(&mut self, records: Vec<plugin::Record>) -> Result<(), Error> {
+        let mut encoded = Vec::new();
+        for record in &records {
+            let parts = verdict(self.stages.encode(record).await)?.map_err(Error::fatal)?;
+            encoded.push((Str::from(&*record.topic), parts));
+        }
+        let claimed = TransactionalWriter::claim(
+            &self.repairer.0,
+            &self.repairer.1,
+            WriterOptions::default(),
+        )
+        .await;
+        let (writer, mut deliveries) = (
+            self.writer.insert(claimed.map_err(Error::retry)?),
+            Deliveries::default(),
+        );
+        for (topic, [key, value]) in &encoded {
+            let record = NewRecord {
+                headers: &[(REPAIR_HEADER.as_bytes(), None)],
+                timestamp: now_ms(),
+                ..NewRecord::new(topic, key.as_deref(), value.as_deref())
+            };
+            deliveries.push(writer.append(record).await.map_err(Error::retry)?);
+        }
+        // Only now is it certain which records come before these.
+        deliveries.settle().await.map_err(Error::retry)
+    }
+}
+
+impl Ends for SourceEnds {
+    fn topics(&self) -> Vec<Str> {
+        let mut topics = Vec::from_iter(self.routes.values().map(|topic| Str::from(&**topic)));
+        topics.sort();
+        topics.dedup();
+        topics
+    }
+
+    fn flow(&self) -> Flow {
+        Flow::In
+    }
+
+    fn read<'a>(&'a mut self, records: &'a [Record]) -> Pending<'a, Prints> {
+        Box::pin(async move {
+            let mut prints = Prints::with_capacity(records.len());
+            for (at, stored) in records.iter().enumerate() {
+                let record: Result<_, BadRecord> = verdict(self.decode(stored).await)?;
+                prints.push((at, record.and_then(|record| self.tables.print(&record))));
+            }
+            // Without their keys, all rows would look missing.
+            match prints.iter().find_map(|(_, print)| print.as_ref().err()) {
+                Some(cause) => Err(Error::fatal(format!(
+                    "a record of its topics can't be read as a row: {cause}"
+                ))),
+                None => Ok(prints),
+            }
+        })
+    }
+
+    fn scan(&mut self) -> Pending<'_, Option<Vec<Print>>> {
+        Box::pin(async {
+            Ok(self
+                .next_rows()
+                .await?
+                .map(|rows| rows.into_iter().map(|row| row.0).collect()))
+        })
+    }
+
+    fn has_arrived(&mut self) -> Pending<'_, bool> {
+        Box::pin(async {
+            self.offsets
+                .reach(OffsetSpec::LastStable)
+                .await
+                .map_err(Error::retry)?;
+            self.tables.is_sent(&self.offsets.read(Offsets::all)).await
+        })
+    }
+
+    fn unchecked(&self) -> Unchecked {
+        let routed = |topic: String| self.routes.get(&*topic).map_or(topic, ToString::to_string);
+        let mut unchecked = Unchecked::from_iter(
+            self.tables
+                .unchecked()
+                .into_iter()
+                .map(|(topic, why)| (routed(topic), why)),
+        );
+        let mut topics = Vec::from_iter(self.routes.values());
+        topics.sort();
+        let shared = topics.windows(2).filter(|pair| pair[0] == pair[1]);
+        unchecked.extend(shared.map(|pair| {
+            (
+                pair[0].to_string(),
+                "several tables share the topic".to_owned(),
+            )
+        }));
+        unchecked
+    }
+
+    fn starts_late(&self) -> bool {
+        self.starts_late
+    }
+
+    fn rewrite<'a>(&'a mut self, history: Vec<Record>, keys: &'a Keys) -> Pending<'a, ()> {
+        Box::pin(async move {
+            let corrections = self.corrections(&history, keys).await?;
+            let appended = self.append(corrections).await;
+            if appended.is_err() {
+                // An open transaction would hold back all readers.
+                let _ = self.conclude(false).await;
+            }
+            appended
+        })
+    }
+
+    fn conclude(&mut self, commits: bool) -> Pending<'_, ()> {
+        Box::pin(async move {
+            match self.writer.take() {
+                Some(mut writer) if commits => match writer.commit().await {
+                    Outcome::Committed => Ok(()),
+                    Outcome::Aborted(error) => Err(Error::retry(error)),
+                    Outcome::Unknown(error) => Err(Error::retry(error)),
+                },
+                Some(mut writer) => writer.abort().await.map_err(Error::retry),
+                None => Ok(()),
+            }
+        })
+    }
+}

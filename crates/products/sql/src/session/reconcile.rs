@@ -1,0 +1,34 @@
+//! Compares a job's ends on request.
+
+use futures::future::LocalBoxFuture;
+use mainstem_jobs::reconcile::{Outcome, Request};
+use mainstem_security::Files;
+use mainstem_syntax::error::SqlError;
+
+use super::Session;
+use crate::jobs::reconcile::Comparison;
+use crate::jobs::subject::Subject;
+
+impl Session {
+    /// Compares the ends of a view or a sink in this process. So that needs the sink's files and secrets.
+    pub fn reconcile<'a>(
+        &'a mut self,
+        name: &'a str,
+        request: &'a Request,
+    ) -> LocalBoxFuture<'a, Result<Outcome, SqlError>> {
+        Box::pin(async move {
+            let catalog = self.catalog().await?;
+            let job = catalog.get(name).filter(|it| it.is_job());
+            let job =
+                job.ok_or_else(|| SqlError::new(format!("there is no view or sink \"{name}\"")))?;
+            let comparison = Comparison {
+                name: name.to_owned(),
+                subject: Subject::of((name, job), &catalog)?,
+                cluster: self.options.with_rights(&self.rights),
+                rights: self.rights.clone(),
+                files: Files::Anywhere,
+            };
+            Ok(comparison.run(request).await)
+        })
+    }
+}
