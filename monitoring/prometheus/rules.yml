@@ -92,6 +92,41 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Job {{ $labels.exported_job }} writes dead letters."
+      - alert: ContractLettersWaiting
+        expr: max by (topic) (mainstem_contract_letters_waiting) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Topic {{ $labels.topic }} lacks records: {{ $value }} of its dead letters wait."
+      - alert: JobLettersWaiting
+        expr: max by (exported_job) (mainstem_job_letters_waiting) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Job {{ $labels.exported_job }} lacks records: {{ $value }} of its dead letters wait."
+      - alert: JobProblem
+        expr: max by (exported_job) (mainstem_job_problem) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Job {{ $labels.exported_job }} runs, but reports a problem."
+      - alert: JobDiffers
+        expr: max by (exported_job) (mainstem_job_differences) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "Job {{ $labels.exported_job }} differs from its source in {{ $value }} of its keys."
+      - alert: ConnectorLettersWaiting
+        expr: max by (connector) (mainstem_connector_letters_waiting) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Connector {{ $labels.connector }} lacks records: {{ $value }} of its dead letters wait."
+      - alert: ConnectorProblem
+        expr: max by (connector) (mainstem_connector_problem) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Connector {{ $labels.connector }} runs, but reports a problem."
+      - alert: ConnectorDiffers
+        expr: max by (connector) (mainstem_connector_differences) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "Connector {{ $labels.connector }} differs from its source in {{ $value }} of its keys."
       - alert: QueueFailures
         expr: sum by (instance, group) (rate(mainstem_share_dead_letters_total[2m]) + rate(mainstem_share_records_discarded_total[2m])) > 0
         labels: { severity: warning }

@@ -20,6 +20,8 @@ mod meanings;
 mod origins;
 #[cfg(feature = "products")]
 pub(crate) mod pipeline;
+#[cfg(feature = "products")]
+pub(crate) mod reconcile;
 mod records;
 #[cfg(all(test, feature = "products"))]
 mod reference;
@@ -246,6 +248,12 @@ pub(crate) enum Command {
     #[cfg(feature = "products")]
     /// Find the causes of problems: measure trends, and check addresses, settings and transactions.
     Doctor(DoctorOptions),
+    #[cfg(feature = "products")]
+    /// Prove that a copy equals its source, or list the keys that differ and repair them.
+    Reconcile(reconcile::ReconcileOptions),
+    #[cfg(feature = "products")]
+    /// Put dead letters back into their topics, or dismiss them.
+    Redrive(reconcile::RedriveOptions),
     #[cfg(feature = "products")]
     /// Show alerts and their rules, and check rules files.
     Alert(AlertOptions),

@@ -9,7 +9,23 @@ use mainstem_sql::{JobState, Report, TimeReport};
 use crate::limits::MONITOR_SERIES_MAX;
 
 /// The figures that only the monitor knows, with their names in `/metrics`.
-const MONITOR_FAMILIES: [(&str, Metric); 4] = [
+const MONITOR_FAMILIES: [(&str, Metric); 11] = [
+    (
+        "mainstem_contract_letters_waiting",
+        Metric::ContractLettersWaiting,
+    ),
+    ("mainstem_job_letters_waiting", Metric::JobLettersWaiting),
+    ("mainstem_job_problem", Metric::JobProblem),
+    ("mainstem_job_differences", Metric::JobDifferences),
+    (
+        "mainstem_connector_letters_waiting",
+        Metric::ConnectorLettersWaiting,
+    ),
+    ("mainstem_connector_problem", Metric::ConnectorProblem),
+    (
+        "mainstem_connector_differences",
+        Metric::ConnectorDifferences,
+    ),
     ("mainstem_group_lost_in_seconds", Metric::LostInSeconds),
     ("mainstem_group_catch_up_seconds", Metric::CatchUpSeconds),
     ("mainstem_topic_idle_seconds", Metric::IdleSeconds),

@@ -35,9 +35,8 @@ fn used(path: &str) -> &'static [&'static str] {
         "storage" | "storage info" | "storage format" => &["json", "quiet"],
         "storage recover-quorum" => &["json", "quiet", "yes"],
         "cluster remove" | "topic" | "topic delete" | "group" | "group delete" | "group reset"
-        | "txn" | "txn abort" | "user" | "user delete" | "acl" | "acl delete" | "config where" => {
-            &["bootstrap", "timeout", "json", "quiet", "yes"]
-        }
+        | "txn" | "txn abort" | "user" | "user delete" | "acl" | "acl delete" | "config where"
+        | "reconcile" | "redrive" => &["bootstrap", "timeout", "json", "quiet", "yes"],
         "connector" | "connector delete" | "connector offsets" | "connector redrive" => {
             &["timeout", "json", "quiet", "yes"]
         }

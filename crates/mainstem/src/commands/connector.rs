@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use crate::cli::{ConnectorCommand, ConnectorConfig, ConnectorOptions, Global, Named};
 use crate::confirm::confirm;
 use crate::failure::Failure;
-use crate::output::{Column, counted, print, rows, say, thousands, warn};
+use crate::output::{Column, print, rows, say, thousands, warn};
 use crate::profile::http::Service;
 
 /// How often a command looks at the status while it waits.
@@ -418,17 +418,7 @@ async fn redrive(global: &Global, api: &ConnectClient, name: &str) -> Result<(),
     if global.json {
         return print(&format!("{done}\n"));
     }
-    let count = |field: &str| done[field].as_i64().unwrap_or(0);
-    say(
-        global,
-        &format!("put back {}", counted(count("records"), "record")),
-    );
-    if count("skipped") > 0 {
-        warn(&format!(
-            "skipped {}: from other connectors, without headers, or for a deleted topic",
-            counted(count("skipped"), "dead letter")
-        ));
-    }
+    super::redrive::report(global, &serde_json::from_value(done).unwrap_or_default());
     Ok(())
 }
 

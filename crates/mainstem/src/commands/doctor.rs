@@ -14,7 +14,7 @@ use super::findings::{Finding, verdict};
 use super::{connect, txn};
 use crate::cli::{DoctorOptions, Global, HangingOptions};
 use crate::failure::Failure;
-use crate::output::{print, say};
+use crate::output::print;
 
 /// How long an advertised address may take to respond.
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(5);
@@ -45,10 +45,10 @@ pub(crate) async fn run(global: &Global, options: &DoctorOptions) -> Result<(), 
                 .extend(result.unwrap_or_else(|failure| vec![Finding::unchecked(check, failure)]));
         }
     } else {
-        say(
-            global,
-            "skipped the other checks, because they need every node",
-        );
+        findings.push(Finding::skipped(
+            "alert rules, settings and transactions",
+            Failure::no("that needs every node"),
+        ));
     }
     findings.sort_by_key(|finding| Reverse(finding.severity));
     let findings: Vec<_> = findings

@@ -35,6 +35,14 @@ impl Finding {
         }
     }
 
+    /// A check that wasn't expected to work. It is no problem, but the verdict names it.
+    pub(super) fn skipped(what: &str, failure: Failure) -> Self {
+        Self {
+            severity: Severity::Info,
+            ..Self::unchecked(what, failure)
+        }
+    }
+
     pub(super) fn is_problem(&self) -> bool {
         self.severity > Severity::Info
     }

@@ -30,6 +30,10 @@ mod produce;
 mod products;
 mod quota;
 #[cfg(feature = "products")]
+mod reconcile;
+#[cfg(feature = "products")]
+mod redrive;
+#[cfg(feature = "products")]
 mod schema;
 pub(crate) mod server;
 #[cfg(feature = "products")]
@@ -39,6 +43,8 @@ pub(crate) mod sql_process;
 #[cfg(feature = "products")]
 mod status;
 mod storage;
+#[cfg(feature = "products")]
+mod subjects;
 mod topic;
 mod txn;
 mod user;
@@ -89,6 +95,10 @@ pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Failure
         Command::Doctor(options) => doctor::run(global, &options).await,
         #[cfg(feature = "products")]
         Command::Alert(options) => alert::run(global, options).await,
+        #[cfg(feature = "products")]
+        Command::Reconcile(options) => reconcile::run(global, &options).await,
+        #[cfg(feature = "products")]
+        Command::Redrive(options) => redrive::run(global, &options).await,
         Command::Storage(command) => storage::run(global, command).await,
         Command::Log(command) => log::run(global, command),
         Command::Man { dir } => man::run(global, &dir),

@@ -9,7 +9,7 @@ use std::cmp::Reverse;
 
 use mainstem_client::Cluster;
 use mainstem_monitor::alerts::{Alert, AlertState, Observation, RuleSet, Severity};
-use mainstem_monitor::model::{JobState, Part};
+use mainstem_monitor::model::Part;
 use mainstem_monitor::{Collector, Metric, MonitorOptions, Snapshot, Unit};
 use mainstem_pipeline::deploy::{Health, PIPELINES, Status};
 use mainstem_sql::{Session, Unavailable};
@@ -67,7 +67,7 @@ pub(crate) async fn run(global: &Global, options: &StatusOptions) -> Result<(), 
     let mut parts = parts::of(&snapshot, &pipelines, &alerts);
     parts.extend(services.parts);
     report.add_gaps(&snapshot);
-    report.add(alerts, &snapshot, &pipelines);
+    report.add(alerts, &pipelines);
 
     let findings = report.findings.into_iter();
     let mut findings: Vec<_> = findings.map(|one| one.for_user(global)).collect();
@@ -97,7 +97,7 @@ fn is_spike(alert: &Alert) -> bool {
     alert.state == AlertState::Pending && alert.metric.unit() == Unit::PerSecond
 }
 
-/// Adds whatever is down, lacks replicas or refuses writes. The console's snapshot may be older, or lack the connectors.
+/// Adds whatever is down, lacks replicas or records, or refuses writes. The console's snapshot may be older, or lack the connectors.
 fn with_outages(mut alerts: Vec<Alert>, snapshot: &Snapshot) -> Vec<Alert> {
     let mut outages = by_default_rules(snapshot);
     outages.retain(|outage| {
@@ -106,6 +106,13 @@ fn with_outages(mut alerts: Vec<Alert>, snapshot: &Snapshot) -> Vec<Alert> {
             outage.metric,
             Metric::JobUp
                 | Metric::ConnectorUp
+                | Metric::ContractLettersWaiting
+                | Metric::JobLettersWaiting
+                | Metric::JobProblem
+                | Metric::JobDifferences
+                | Metric::ConnectorLettersWaiting
+                | Metric::ConnectorProblem
+                | Metric::ConnectorDifferences
                 | Metric::DiskFreeBytes
                 | Metric::NodeUp
                 | Metric::NodeSick
@@ -126,11 +133,10 @@ fn by_default_rules(snapshot: &Snapshot) -> Vec<Alert> {
 impl Report {
     /// Notes what can't be seen. It counts as a problem unless it `is_expected`.
     fn unseen(&mut self, what: &str, failure: Failure, is_expected: bool) {
-        let mut finding = Finding::unchecked(what, failure);
-        if is_expected {
-            finding.severity = Severity::Info;
-        }
-        self.findings.push(finding);
+        self.findings.push(match is_expected {
+            true => Finding::skipped(what, failure),
+            false => Finding::unchecked(what, failure),
+        });
     }
 
     /// Stands in for the console. Without the stored rules, the default ones still apply.
@@ -184,23 +190,8 @@ impl Report {
         }
     }
 
-    fn add(&mut self, alerts: Vec<Alert>, snapshot: &Snapshot, pipelines: &[Status]) {
+    fn add(&mut self, alerts: Vec<Alert>, pipelines: &[Status]) {
         self.findings.extend(alerts.into_iter().map(Finding::from));
-        // No rule covers a warning, such as one about lost records.
-        for job in &snapshot.jobs {
-            if job.state == JobState::Running && job.problem.is_some() {
-                self.findings.push(Finding {
-                    severity: Severity::Warning,
-                    check: "job-problem".to_owned(),
-                    subject: job.name.clone(),
-                    summary: format!("Job {} runs, but reports a problem.", job.name),
-                    remedy: format!(
-                        "Read it: `mainstem sql -e 'SHOW JOBS'`. A warning stays until you clear it: `mainstem sql -e {}`",
-                        quoted(&format!("RESTART \"{}\"", job.name))
-                    ),
-                });
-            }
-        }
         for status in pipelines {
             let severity = match status.health {
                 Health::Healthy => continue,

@@ -6,6 +6,7 @@
 
 mod ailments;
 mod groups;
+mod letters;
 mod timestamps;
 mod topics;
 
@@ -27,6 +28,7 @@ use crate::scrape::Scraper;
 use crate::slope::Slope;
 use ailments::AilmentCollector;
 use groups::GroupCollector;
+use letters::LetterCollector;
 use topics::TopicCollector;
 
 /// The cause for the parts that are skipped while the cluster is stalled.
@@ -39,6 +41,7 @@ pub struct Collector {
     ailments: AilmentCollector,
     topics: TopicCollector,
     groups: GroupCollector,
+    letters: LetterCollector,
     /// With the id of the topic of definitions that it follows.
     jobs: Option<(String, JobCollector)>,
     /// The table of applied pipelines, with the id of its topic.
@@ -85,6 +88,7 @@ impl Collector {
             ailments: AilmentCollector::default(),
             topics: TopicCollector::default(),
             groups: GroupCollector::default(),
+            letters: LetterCollector::default(),
             jobs: None,
             applied: None,
             connectors: options.connect_url.as_deref().map(connectors),
@@ -151,7 +155,7 @@ impl Collector {
         Ok(snapshot)
     }
 
-    /// Adds the groups, jobs and connectors.
+    /// Adds the groups, jobs, connectors and their dead letters.
     async fn add_workloads(&mut self, snapshot: &mut Snapshot, failures: &mut Failures) {
         let at_ms = snapshot.at_ms;
         snapshot.groups = self.groups.collect(&self.cluster, snapshot, failures).await;
@@ -180,6 +184,13 @@ impl Collector {
                 .await
                 .unwrap_or_default();
         }
+        let connect = self.connectors.as_ref().and_then(|it| it.as_ref().ok());
+        failures
+            .attempt(
+                Part::Letters,
+                self.letters.add(&self.cluster, connect, snapshot),
+            )
+            .await;
     }
 
     /// Starts anew after a failure, and if the topic was replaced. The tables in memory would stay stale otherwise.

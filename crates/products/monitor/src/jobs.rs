@@ -105,6 +105,7 @@ fn describe(job: WatchedJob, rates: [Option<f64>; 4], at_ms: i64) -> Job {
     let report = job.report.as_ref();
     let committed = report.and_then(|report| report.committed_at_ms);
     let input = |topic| JobInput {
+        is_table: job.tables.contains(&topic),
         topic,
         rate: None,
         lag: None,
@@ -156,8 +157,12 @@ fn describe(job: WatchedJob, rates: [Option<f64>; 4], at_ms: i64) -> Job {
             topic: job.dead_letters,
             by_cause: job.causes,
             rate: letter_rate,
+            waiting: None,
         },
         problem: report.and_then(|report| report.problem.clone()),
+        reconciled: report
+            .and_then(|report| report.reconciled.clone())
+            .map(Into::into),
         sql: job.sql,
     }
 }

@@ -32,3 +32,5 @@ pub(crate) const SCRAPE_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) const SCRAPE_WINDOW_SECONDS: f64 = 10.0;
 /// After a cluster has refused to tell its nodes' health, it is asked again after this time. It may have been upgraded.
 pub(crate) const UNSUPPORTED_PAUSE_MS: i64 = 300_000;
+/// How long a count of waiting dead letters is used.
+pub(crate) const LETTERS_PAUSE_MS: i64 = 3_000;

@@ -103,6 +103,7 @@ metrics! {
     IdleSeconds "idle_seconds" Topic Seconds "The time since the last record arrived.";
     NewRecords "new_records" Topic Count "Records since the topic was last quiet for 5 minutes. Known only if a rule has it as its topic.";
     Violations "violations" Topic PerSecond "Violations of the topic's contract.";
+    ContractLettersWaiting "contract_letters_waiting" Topic Count "Dead letters of the topic's contract that are neither redriven nor dismissed.";
     OfflinePartitions "offline_partitions" Topic Count "Partitions without a leader.";
     UnderReplicated "under_replicated" Topic Count "Partitions with a replica outside the ISR.";
     UnderMinIsr "under_min_isr" Topic Count "Partitions with a leader, but fewer replicas in sync than min.insync.replicas.";
@@ -113,12 +114,18 @@ metrics! {
     LostInSeconds "lost_in_seconds" Group Seconds "The time until retention deletes unread records.";
     JobUp "job_up" Job Count "0 if the job should run and doesn't, else 1.";
     JobDeadLetters "job_dead_letters" Job PerSecond "New dead letters of a job.";
+    JobLettersWaiting "job_letters_waiting" Job Count "Dead letters of a job that are neither redriven nor dismissed.";
+    JobProblem "job_problem" Job Count "1 if the job runs, but warns of something, else 0.";
+    JobDifferences "job_differences" Job Count "Keys that differed in the job's last scheduled comparison. It has no value if that couldn't tell.";
     JobLateRecords "job_late_records" Job PerSecond "New late records of a job.";
     JobWatermarkAge "job_watermark_age" Job Seconds "How far a job's watermark is behind the wall clock.";
     ConnectorUp "connector_up" Connector Count "0 if the connector should run and doesn't, else 1.";
     ConnectorIn "connector_in" Connector PerSecond "Records that a connector reads.";
     ConnectorOut "connector_out" Connector PerSecond "Records that a connector writes.";
     ConnectorDeadLetters "connector_dead_letters" Connector PerSecond "New dead letters of a connector.";
+    ConnectorLettersWaiting "connector_letters_waiting" Connector Count "Dead letters of a connector that are neither redriven nor dismissed.";
+    ConnectorProblem "connector_problem" Connector Count "1 if the connector runs, but warns of something, else 0.";
+    ConnectorDifferences "connector_differences" Connector Count "Keys that differed in the connector's last scheduled comparison. It has no value if that couldn't tell.";
     QueueInFlight "queue_in_flight" Group Count "Records of a queue that are acquired and not yet acknowledged.";
     QueueRedeliveries "queue_redeliveries" Group PerSecond "Deliveries of a queue's records after their first one.";
     QueueFailures "queue_failures" Group PerSecond "Records that a queue gives up: dead letters, and discarded ones.";

@@ -2,6 +2,7 @@
 
 mod applied;
 mod connector;
+mod flaw;
 mod group;
 mod health;
 mod int64;
@@ -12,6 +13,7 @@ mod topic;
 
 pub use applied::{AppliedPipeline, Claim};
 pub use connector::{Connector, ConnectorKind, ConnectorState, ConnectorTask};
+pub use flaw::{Flaws, Reconciled};
 pub use group::{Group, GroupMember, GroupPartition, GroupTopic, Lag, QueueFigures};
 pub use health::{
     ApiLoad, ClientReport, ClientTraffic, ErrorCount, Latency, NodeHealth, Throughput, TopicTraffic,

@@ -6,17 +6,21 @@ mod fanout;
 use std::time::{Duration, Instant};
 
 use mainstem_client::Cluster;
+use mainstem_jobs::limits::RECONCILE_RATE;
 use mainstem_pipeline::deploy::{Consent, Target};
 use mainstem_pipeline::{Pipeline, Template, Vars};
 use mainstem_sql::Session;
 
 use super::reconcile::{Line, failed, verdict};
 use super::{DRAIN_MAX, cluster_options};
+use crate::cli::reconcile::{ReconcileOptions, SubjectOptions};
 use crate::cli::{DemoOptions, Global};
 use crate::commands::own_nodes::Nodes;
 use crate::commands::own_process::{Scratch, free_address};
+use crate::commands::reconcile;
 use crate::failure::Failure;
 use crate::output::narrate;
+use crate::profile::Profile;
 
 pub(super) use cdc::run as cdc_to_warehouse;
 pub(super) use fanout::run as microservice_fanout;
@@ -141,6 +145,24 @@ impl Deployment {
             true => Err(Failure::no("the pipeline didn't finish in time")),
             false => Ok(()),
         }
+    }
+
+    /// Ends with the command that users have for this. It knows nothing of the ledger.
+    async fn reconcile(&self, global: &Global, name: &str) -> Result<(), Failure> {
+        narrate(&format!("\nmainstem reconcile {name}"));
+        let endpoints = self.nodes.endpoints();
+        let mut global = global.clone();
+        (global.bootstrap, global.profile) = (endpoints.bootstrap, Profile::default());
+        let subject = SubjectOptions {
+            name: name.to_owned(),
+            connect_url: endpoints.connect,
+        };
+        let options = ReconcileOptions {
+            subject,
+            repair: false,
+            rate: RECONCILE_RATE,
+        };
+        reconcile::run(&global, &options).await
     }
 
     async fn drain(&mut self, scenario: &impl Scenario) -> Result<(), Failure> {

@@ -9,7 +9,6 @@ use super::failed;
 use crate::cli::{DoctorOptions, Global};
 use crate::commands::findings::{Finding, alerts};
 use crate::failure::Failure;
-use crate::output::say;
 use crate::profile::http::Service;
 
 pub(super) async fn check(
@@ -18,7 +17,7 @@ pub(super) async fn check(
     cluster: &Cluster,
     rules: RuleSet,
 ) -> Result<Vec<Finding>, Failure> {
-    let snapshot = watch(global, options).await?;
+    let (snapshot, skipped) = watch(global, options).await?;
     let alerts = alerts(cluster, rules, &snapshot).await.map_err(failed)?;
     let failures = snapshot
         .failures
@@ -28,11 +27,15 @@ pub(super) async fn check(
         .into_iter()
         .map(Finding::from)
         .chain(failures)
+        .chain(skipped)
         .collect())
 }
 
-/// Rates and trends need two snapshots.
-async fn watch(global: &Global, options: &DoctorOptions) -> Result<Snapshot, Failure> {
+/// Rates and trends need two snapshots. Also returns the parts whose address is unknown.
+async fn watch(
+    global: &Global,
+    options: &DoctorOptions,
+) -> Result<(Snapshot, Vec<Finding>), Failure> {
     // A node at the default address probably has its other services at theirs.
     let is_default = global.bootstrap == ClusterOptions::default().bootstrap;
     let is_default = is_default && global.profile.security.is_plaintext();
@@ -56,6 +59,7 @@ async fn watch(global: &Global, options: &DoctorOptions) -> Result<Snapshot, Fai
     collector.collect().await?;
     tokio::time::sleep(options.watch).await;
     let mut snapshot = collector.collect().await?;
+    let mut skipped = Vec::new();
     for (part, url, flag) in [
         (Part::Connectors, connect_url, "--connect-url"),
         (Part::Health, metrics_url, "--metrics-url"),
@@ -63,11 +67,12 @@ async fn watch(global: &Global, options: &DoctorOptions) -> Result<Snapshot, Fai
         // A wrong guess isn't a problem of the cluster.
         if url.is_none() && (!is_default || snapshot.failure(part).is_some()) {
             snapshot.failures.retain(|(failed, _)| *failed != part);
-            say(
-                global,
-                &format!("skipped the {}; add {flag} to check them", part.name()),
+            let failure = Failure::with_hint(
+                "their address is unknown",
+                format!("Add {flag} to check them."),
             );
+            skipped.push(Finding::skipped(part.name(), failure));
         }
     }
-    Ok(snapshot)
+    Ok((snapshot, skipped))
 }

@@ -4,9 +4,9 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use indicatif::HumanBytes;
-use mainstem_client::when::span;
+use mainstem_client::when::{rfc3339, span};
 use mainstem_monitor::alerts::Alert;
-use mainstem_monitor::model::{Connector, Group, Job, JobKind, Node, Quorum, Topic};
+use mainstem_monitor::model::{Connector, Group, Job, JobKind, Node, Quorum, Reconciled, Topic};
 use mainstem_monitor::{Snapshot, SubjectKind};
 use mainstem_pipeline::deploy::{Health, Status};
 use mainstem_terminal::streams::{printable, stdout_is_terminal};
@@ -175,7 +175,10 @@ fn job(job: &Job, snapshot: &Snapshot) -> Row {
             .group(&job.group)
             .and_then(|group| group.lag.behind_seconds),
         dead_letters: Some(job.dead_letters.by_cause.values().sum()),
-        detail: job.problem.clone(),
+        detail: job
+            .problem
+            .clone()
+            .or_else(|| job.reconciled.as_ref().map(compared)),
         has_problem: job.problem.is_some(),
         ..Row::new(kind, &job.name, &word(job.state))
     }
@@ -184,12 +187,25 @@ fn job(job: &Job, snapshot: &Snapshot) -> Row {
 fn connector(connector: &Connector, snapshot: &Snapshot) -> Row {
     let group = connector.group.as_ref();
     let group = group.and_then(|group| snapshot.group(group));
+    let detail = connector
+        .error
+        .clone()
+        .or_else(|| connector.reconciled.as_ref().map(compared));
     Row {
         lag: connector.lag.or(group.and_then(|group| group.lag.records)),
         behind_seconds: group.and_then(|group| group.lag.behind_seconds),
         dead_letters: connector.dead_letters,
-        detail: Some(connector.error.as_ref().unwrap_or(&connector.class).clone()),
+        detail: Some(detail.unwrap_or_else(|| connector.class.clone())),
         ..Row::new(Kind::Connector, &connector.name, &word(connector.state))
+    }
+}
+
+fn compared(last: &Reconciled) -> String {
+    let time = rfc3339(last.as_of_ms);
+    match last.differences {
+        Some(0) => format!("equal as of {time}"),
+        Some(keys) => format!("{} as of {time}", count(keys, "difference")),
+        None => format!("reconcile can't tell: {}", last.unchecked.join("; ")),
     }
 }
 

@@ -1,12 +1,12 @@
 //! Dead letters of jobs, connectors and contracts: their causes, and redrive.
 
 mod causes;
-mod progress;
 mod redrive;
 
 use std::sync::Arc;
 
 use mainstem_access::Operation;
+use mainstem_access::own_names::REDRIVES_TOPIC;
 use mainstem_client::Record;
 use mainstem_jobs::redrive::{Mailbox, Owner, Reading};
 use mainstem_sql::require_topic;
@@ -28,7 +28,7 @@ pub(super) fn routes(routes: Routes) -> Routes {
         )
         .post(
             "/api/dead-letters/{kind}/{name}/redrive",
-            Need::Write(progress::REDRIVES),
+            Need::Write(REDRIVES_TOPIC),
             "Previews a redrive, or applies a preview.",
             redrive::run,
         )
@@ -61,14 +61,6 @@ impl OwnerPath {
         }
     }
 
-    fn noun(&self) -> &'static str {
-        match self.kind {
-            OwnerKind::Job => "job",
-            OwnerKind::Connector => "connector",
-            OwnerKind::Topic => "topic",
-        }
-    }
-
     /// The topic of the owner's dead letters, if it exists.
     async fn open(&self, console: &UserConsole) -> Result<Option<(String, Mailbox)>, ApiError> {
         let (snapshot, cluster, name) = (
@@ -76,7 +68,8 @@ impl OwnerPath {
             console.cluster().await?,
             &self.name,
         );
-        let unknown = || ApiError::not_found(format!("There is no {} {name}.", self.noun()));
+        let unknown =
+            || ApiError::not_found(format!("There is no {} {name}.", self.owner().parts().0));
         let topic = match self.kind {
             OwnerKind::Job => {
                 let job = snapshot.jobs.iter().find(|job| job.name == *name);

@@ -127,6 +127,13 @@ rules:
     summary: "Producers violate the contract of {subject} at {value}."
     remedy: "Fix the producer, or register its new schema."
 
+  - name: contract-letters-waiting
+    metric: contract_letters_waiting
+    above: 0
+    severity: warning
+    summary: "Topic {subject} lacks records: {value} of its dead letters wait."
+    remedy: "Fix their cause, then run `mainstem redrive {subject}`. Or give them up with --dismiss."
+
   - name: job-down
     metric: job_up
     below: 1
@@ -142,6 +149,27 @@ rules:
     summary: "Job {subject} writes dead letters at {value}."
     remedy: "Fix their cause. By default, you find them with `mainstem consume dlq.{subject} --last 10`"
 
+  - name: job-letters-waiting
+    metric: job_letters_waiting
+    above: 0
+    severity: warning
+    summary: "Job {subject} lacks records: {value} of its dead letters wait."
+    remedy: "Fix their cause, then run `mainstem redrive {subject}`. Or give them up with --dismiss."
+
+  - name: job-problem
+    metric: job_problem
+    above: 0
+    severity: warning
+    summary: "Job {subject} runs, but reports a problem."
+    remedy: "Read it: `mainstem sql -e 'SHOW JOBS'`. A warning stays until you RESTART the job."
+
+  - name: job-differs
+    metric: job_differences
+    above: 0
+    severity: critical
+    summary: "Job {subject} differs from its source in {value} of its keys."
+    remedy: "See which: `mainstem reconcile {subject}`"
+
   - name: connector-down
     metric: connector_up
     below: 1
@@ -156,6 +184,27 @@ rules:
     severity: warning
     summary: "Connector {subject} writes dead letters at {value}."
     remedy: "Fix their cause, then run `mainstem connector redrive {subject}`"
+
+  - name: connector-letters-waiting
+    metric: connector_letters_waiting
+    above: 0
+    severity: warning
+    summary: "Connector {subject} lacks records: {value} of its dead letters wait."
+    remedy: "Fix their cause, then run `mainstem redrive {subject}`. Or give them up with --dismiss."
+
+  - name: connector-problem
+    metric: connector_problem
+    above: 0
+    severity: warning
+    summary: "Connector {subject} runs, but reports a problem."
+    remedy: "Read it: `mainstem connector status {subject}`"
+
+  - name: connector-differs
+    metric: connector_differences
+    above: 0
+    severity: critical
+    summary: "Connector {subject} differs from its source in {value} of its keys."
+    remedy: "See which: `mainstem reconcile {subject}`"
 
   - name: queue-failures
     metric: queue_failures

@@ -85,6 +85,13 @@ impl ConnectorCollector {
         )
     }
 
+    /// The dead letters that are neither redriven nor dismissed. Apache Kafka Connect can't tell.
+    pub(crate) async fn letters_waiting(&self, name: &str) -> Result<Option<u64>, ConnectError> {
+        let path = ["connectors", name, "redrive"];
+        let found = self.client.send(Method::GET, &path, "", None).await?;
+        Ok(found.and_then(|found| found["waiting"].as_u64()))
+    }
+
     /// Apache Kafka Connect has no summary, and may refuse to track topics.
     async fn optional(&self, name: &str, resource: &str) -> Option<Value> {
         self.client

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use mainstem_jobs::reconcile::Outcome;
 use mainstem_stdx::HIDDEN;
 use serde::Deserialize;
 use serde_json::Value;
@@ -70,6 +71,9 @@ pub(super) fn describe(
         dead_letters: status["bad_records"].as_u64(),
         dead_letter_topic: field("dead_letter_topic")
             .or_else(|| option("errors.deadletterqueue.topic.name")),
+        reconciled: Outcome::deserialize(&status["reconciled"])
+            .ok()
+            .map(Into::into),
         warnings: items(&status["warnings"])
             .map(|warning| config.hide(text(warning)))
             .chain(missing)
@@ -137,7 +141,10 @@ mod tests {
             let found = describe("a", &config, &status, &Value::Null);
             assert_eq!((found.state, found.lag), (state, None));
             assert_eq!(found.error.as_deref(), Some("bad [hidden]"));
-            assert_eq!(Vec::from_iter(found.samples().map(|sample| sample.2)), [up]);
+            assert_eq!(
+                Vec::from_iter(found.samples().map(|sample| sample.2)),
+                [up, 0.0]
+            );
         }
     }
 
@@ -154,5 +161,6 @@ mod tests {
         );
         assert_eq!(found.state, ConnectorState::Running);
         assert_eq!(found.error.as_deref(), Some("a table is missing"));
+        assert_eq!(found.flaws().worst(), Some("reports a problem"));
     }
 }

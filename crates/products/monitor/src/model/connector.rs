@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::{Flaws, Reconciled};
 use crate::Metric;
 
 /// Figures are null where Connect doesn't report them. Apache Kafka Connect reports none.
@@ -36,6 +37,10 @@ pub struct Connector {
     /// Bad records per second.
     pub dead_letter_rate: Option<f64>,
     pub dead_letter_topic: Option<String>,
+    /// Dead letters that are neither redriven nor dismissed.
+    pub letters_waiting: Option<u64>,
+    /// Null unless `reconcile.interval.ms` has led to a comparison.
+    pub reconciled: Option<Reconciled>,
     pub warnings: Vec<String>,
 }
 
@@ -79,11 +84,23 @@ impl ConnectorState {
 }
 
 impl Connector {
+    pub fn flaws(&self) -> Flaws {
+        Flaws {
+            differences: self.reconciled.as_ref().and_then(|it| it.differences),
+            has_warning: self.state == ConnectorState::Running && self.error.is_some(),
+            letters_waiting: self.letters_waiting,
+        }
+    }
+
     /// The figures for time series and alerts. A paused connector counts as up.
     pub fn samples(&self) -> impl Iterator<Item = (Metric, &str, f64)> {
         let up = f64::from(self.state.is_up().unwrap_or(true));
+        let [differences, problem, letters] = self.flaws().figures();
         [
             (Metric::ConnectorUp, Some(up)),
+            (Metric::ConnectorDifferences, differences),
+            (Metric::ConnectorProblem, problem),
+            (Metric::ConnectorLettersWaiting, letters),
             (Metric::ConnectorIn, self.in_rate),
             (Metric::ConnectorOut, self.out_rate),
             (Metric::ConnectorDeadLetters, self.dead_letter_rate),

@@ -6,6 +6,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use super::{Flaws, Reconciled};
 use crate::Metric;
 
 /// A view, an `INSERT` or a sink that a worker keeps running.
@@ -39,6 +40,8 @@ pub struct Job {
     pub event_time: Option<JobEventTime>,
     /// Why it failed, or the last problem that needs attention.
     pub problem: Option<String>,
+    /// Null unless `reconcile.interval` has led to a comparison.
+    pub reconciled: Option<Reconciled>,
     /// Its statement, without passwords.
     pub sql: String,
 }
@@ -71,6 +74,8 @@ pub enum JobState {
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct JobInput {
     pub topic: String,
+    /// True if a record replaces the earlier ones with its key.
+    pub is_table: bool,
     /// Records read per second.
     pub rate: Option<f64>,
     /// Records that the job hasn't processed yet.
@@ -109,6 +114,8 @@ pub struct JobDeadLetters {
     pub by_cause: BTreeMap<String, u64>,
     /// New dead letters per second.
     pub rate: Option<f64>,
+    /// Those that are neither redriven nor dismissed.
+    pub waiting: Option<u64>,
 }
 
 /// Where a job is in event time.
@@ -127,14 +134,32 @@ pub struct JobEventTime {
 }
 
 impl Job {
+    pub fn reads_table(&self, topic: &str) -> bool {
+        self.inputs
+            .iter()
+            .any(|it| it.is_table && it.topic == topic)
+    }
+
+    pub fn flaws(&self) -> Flaws {
+        Flaws {
+            differences: self.reconciled.as_ref().and_then(|it| it.differences),
+            has_warning: self.state == JobState::Running && self.problem.is_some(),
+            letters_waiting: self.dead_letters.waiting,
+        }
+    }
+
     /// The figures for time series and alerts. A starting or retrying job counts as down. Its target may never respond.
     pub fn samples(&self, at_ms: i64) -> impl Iterator<Item = (Metric, &str, f64)> {
         let is_up = matches!(self.state, JobState::Running | JobState::Paused);
         let time = self.event_time.as_ref();
         let watermark = time.and_then(|time| time.watermark_ms);
         let age = watermark.map(|time| Duration::from_millis(at_ms.abs_diff(time.min(at_ms))));
+        let [differences, problem, letters] = self.flaws().figures();
         [
             (Metric::JobUp, Some(f64::from(is_up))),
+            (Metric::JobDifferences, differences),
+            (Metric::JobProblem, problem),
+            (Metric::JobLettersWaiting, letters),
             (Metric::JobDeadLetters, self.dead_letters.rate),
             (Metric::JobLateRecords, time.and_then(|time| time.late_rate)),
             (Metric::JobWatermarkAge, age.map(|age| age.as_secs_f64())),

@@ -43,10 +43,11 @@ pub enum Part {
     Connectors,
     Health,
     Ailments,
+    Letters,
 }
 
 impl Part {
-    pub(crate) const ALL: [Self; 8] = [
+    pub(crate) const ALL: [Self; 9] = [
         Self::Offsets,
         Self::Disks,
         Self::Configs,
@@ -55,6 +56,7 @@ impl Part {
         Self::Connectors,
         Self::Health,
         Self::Ailments,
+        Self::Letters,
     ];
 
     /// Whether the metric may lack values while this part can't be read.
@@ -70,6 +72,9 @@ impl Part {
                 M::QueueInFlight | M::QueueRedeliveries | M::QueueFailures | M::QueueLettersWaiting,
                 _,
             ) => &[Self::Groups, Self::Health],
+            (M::JobLettersWaiting, _) => &[Self::Jobs, Self::Letters],
+            (M::ConnectorLettersWaiting, _) => &[Self::Connectors, Self::Letters],
+            (M::ContractLettersWaiting, _) => &[Self::Letters],
             (M::TotalDeadLetters, _) => &[Self::Jobs, Self::Connectors],
             (M::MaxBehindSeconds, _) | (_, SubjectKind::Group) => &[Self::Groups, Self::Offsets],
             (M::MaxDiskUsed | M::TopicBytes, _) | (_, SubjectKind::Node) => &[Self::Disks],
@@ -94,6 +99,7 @@ impl Part {
             Self::Connectors => "connectors",
             Self::Health => "node's metrics",
             Self::Ailments => "nodes' ailments",
+            Self::Letters => "dead letters",
         }
     }
 }

@@ -25,6 +25,8 @@ pub struct Topic {
     pub out_rate: Option<f64>,
     /// The time since the topic last grew, or since the monitor first saw it.
     pub idle_seconds: Option<f64>,
+    /// Dead letters of its contract that are neither redriven nor dismissed. Null if it has no topic for them.
+    pub letters_waiting: Option<u64>,
     pub config: Option<TopicSettings>,
     /// The groups that have offsets or members on it.
     pub readers: Vec<String>,
@@ -122,6 +124,10 @@ impl Topic {
                         !self.is_internal
                             && !matches!(self.name.split_once('.'), Some(("dlq" | "late", _)))
                     }),
+                ),
+                (
+                    Metric::ContractLettersWaiting,
+                    self.letters_waiting.map(|it| it as f64),
                 ),
                 (Metric::OfflinePartitions, Some(self.offline() as f64)),
                 (

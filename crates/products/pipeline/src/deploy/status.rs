@@ -154,12 +154,17 @@ impl PartStatus {
 }
 
 fn topic(name: &str, snapshot: &Snapshot) -> PartStatus {
+    let has_letters = snapshot
+        .topic(name)
+        .is_some_and(|it| it.letters_waiting > Some(0));
     let state = match snapshot.topic(name) {
         None => MISSING,
         Some(topic) if topic.offline() > 0 => ("offline", Health::Broken),
+        Some(_) if has_letters => ("online", Health::Degraded),
         Some(_) => ("online", Health::Healthy),
     };
     PartStatus {
+        problem: has_letters.then(|| "it has dead letters that wait".to_owned()),
         dead_letters: snapshot
             .diverted(name)
             .and_then(|diverted| diverted.records),
@@ -172,8 +177,9 @@ fn job(definition: &Defined, snapshot: &Snapshot) -> PartStatus {
     let Some(job) = snapshot.jobs.iter().find(|job| job.name == definition.name) else {
         return part(MISSING);
     };
+    let flaw = job.flaws().worst();
     let state = match job.state {
-        JobState::Running if job.problem.is_some() => ("running", Health::Degraded),
+        JobState::Running if flaw.is_some() => ("running", Health::Degraded),
         JobState::Running => ("running", Health::Healthy),
         JobState::Retrying => ("retrying", Health::Degraded),
         JobState::Starting => ("starting", Health::Degraded),
@@ -185,7 +191,7 @@ fn job(definition: &Defined, snapshot: &Snapshot) -> PartStatus {
         lag: job.lag,
         late: job.event_time.as_ref().map(|time| time.late),
         dead_letters: Some(job.dead_letters.by_cause.values().sum()),
-        problem: job.problem.clone(),
+        problem: job.problem.clone().or(flaw.map(|it| format!("it {it}"))),
         ..part(state)
     }
 }
@@ -195,7 +201,9 @@ fn connector(name: &str, snapshot: &Snapshot) -> PartStatus {
     let Some(found) = snapshot.connectors.iter().find(|found| found.name == name) else {
         return part(MISSING);
     };
+    let flaw = found.flaws().worst();
     let state = match found.state {
+        ConnectorState::Running if flaw.is_some() => ("running", Health::Degraded),
         ConnectorState::Running => ("running", Health::Healthy),
         ConnectorState::Retrying => ("retrying", Health::Degraded),
         ConnectorState::Restarting => ("restarting", Health::Degraded),
@@ -207,7 +215,7 @@ fn connector(name: &str, snapshot: &Snapshot) -> PartStatus {
     PartStatus {
         lag: found.lag,
         dead_letters: found.dead_letters,
-        problem: found.error.clone(),
+        problem: found.error.clone().or(flaw.map(|it| format!("it {it}"))),
         ..part(state)
     }
 }

@@ -66,12 +66,12 @@ struct Cdc<'a, D> {
 pub(crate) async fn run(global: &Global, options: &DemoOptions) -> Result<(), Failure> {
     let dir = scratch(global, options)?;
     match &options.postgres {
-        Some(url) => play(Postgres::create(url).await?, &dir, options).await,
+        Some(url) => play(Postgres::create(url).await?, &dir, (global, options)).await,
         None if options.mariadb => {
             play(
                 Mariadb::start(&dir.path.join("mariadb")).await?,
                 &dir,
-                options,
+                (global, options),
             )
             .await
         }
@@ -79,7 +79,7 @@ pub(crate) async fn run(global: &Global, options: &DemoOptions) -> Result<(), Fa
             play(
                 Postgres::start(&dir.path.join("postgres")).await?,
                 &dir,
-                options,
+                (global, options),
             )
             .await
         }
@@ -90,7 +90,7 @@ pub(crate) async fn run(global: &Global, options: &DemoOptions) -> Result<(), Fa
 async fn play<D: Database>(
     mut database: D,
     dir: &Scratch,
-    options: &DemoOptions,
+    (global, options): (&Global, &DemoOptions),
 ) -> Result<(), Failure> {
     let mut workload = Workload::new(options.seed);
     database.execute(D::TABLES).await?;
@@ -117,7 +117,10 @@ async fn play<D: Database>(
         captured,
         dir: dir.path.clone(),
     };
-    deployment.play(&mut cdc, options).await
+    deployment.play(&mut cdc, options).await?;
+    deployment
+        .reconcile(global, Template::CDC_TO_WAREHOUSE.name)
+        .await
 }
 
 impl<D: Database> Scenario for Cdc<'_, D> {

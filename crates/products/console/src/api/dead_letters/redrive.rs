@@ -5,14 +5,15 @@ use std::collections::BTreeMap;
 use axum::Extension;
 use axum::http::Method;
 use mainstem_access::Operation;
-use mainstem_jobs::redrive::{Envelope, Mailbox, Marks, Progress, redrive};
+use mainstem_jobs::redrive::{
+    Envelope, Mailbox, Marks, Owner, Progress, RedriveError, Redriven, StoredProgress, settle,
+};
 use mainstem_monitor::flow::{FlowKind, FlowNode};
 use mainstem_sql::require_topic;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::progress::StoredProgress;
 use super::{OwnerKind, OwnerPath, Scans, scan};
 use crate::console::UserConsole;
 use crate::http::{ApiError, Json, Path};
@@ -25,6 +26,9 @@ pub(super) struct RedriveRequest {
     dry_run: bool,
     /// Applies a dry run.
     token: Option<String>,
+    /// Give the letters up instead. They stay in their topic, but wait for nobody. It counts in the dry run.
+    #[serde(default)]
+    dismiss: bool,
 }
 
 #[derive(Debug, Default, Serialize, JsonSchema)]
@@ -33,6 +37,10 @@ pub(super) struct RedriveReport {
     records: u64,
     /// Letters that stay: those of others, computed rows, and records of deleted topics.
     skipped: u64,
+    /// Letters that stayed, because their keys have newer records.
+    outdated: u64,
+    /// Letters that were given up.
+    dismissed: u64,
     /// Where the records go. Only a dry run lists that.
     targets: Vec<RedriveTarget>,
     /// True if more letters wait than one dry run reads.
@@ -53,6 +61,19 @@ struct Plan {
     owner: OwnerPath,
     topic_id: String,
     until: Marks,
+    dismisses: bool,
+}
+
+impl From<RedriveError> for ApiError {
+    fn from(error: RedriveError) -> Self {
+        let remedy = match error {
+            RedriveError::Unreadable { .. } => "Use the release that wrote it.",
+            _ => "Request a new preview. It leaves out what was put back already.",
+        };
+        Self::unavailable("The redrive didn't finish.")
+            .why(error)
+            .remedy(remedy)
+    }
 }
 
 pub(super) async fn run(
@@ -63,7 +84,7 @@ pub(super) async fn run(
 ) -> Result<Json<RedriveReport>, ApiError> {
     let _turn = scans.0.acquire().await;
     match (request.dry_run, request.token) {
-        (true, None) => preview(&console, path).await.map(Json),
+        (true, None) => preview(&console, path, request.dismiss).await.map(Json),
         (false, Some(token)) => {
             let plan = console.tokens().redeem(&token)?;
             // The gateway completes a write even if the browser disconnects.
@@ -76,7 +97,11 @@ pub(super) async fn run(
     }
 }
 
-async fn preview(console: &UserConsole, path: OwnerPath) -> Result<RedriveReport, ApiError> {
+async fn preview(
+    console: &UserConsole,
+    path: OwnerPath,
+    dismisses: bool,
+) -> Result<RedriveReport, ApiError> {
     let Some((_, mailbox)) = path.open(console).await? else {
         return Ok(RedriveReport::default());
     };
@@ -112,13 +137,16 @@ async fn preview(console: &UserConsole, path: OwnerPath) -> Result<RedriveReport
         owner: path.clone(),
         topic_id: mailbox.topic_id.clone(),
         until: reading.reached(),
+        dismisses,
     };
     Ok(RedriveReport {
         records,
         skipped,
         targets: targets.collect(),
         has_more,
-        token: (records > 0 || has_more).then(|| console.tokens().issue(plan)),
+        token: (records > 0 || has_more || (dismisses && skipped > 0))
+            .then(|| console.tokens().issue(plan)),
+        ..RedriveReport::default()
     })
 }
 
@@ -137,9 +165,11 @@ async fn progress(
     mailbox: &Mailbox,
 ) -> Result<Marks, ApiError> {
     if path.kind != OwnerKind::Connector {
-        return Ok(StoredProgress::new(console.cluster().await?, path, mailbox)
-            .read()
-            .await?);
+        return Ok(
+            StoredProgress::new(console.cluster().await?, path.owner(), mailbox)
+                .read()
+                .await?,
+        );
     }
     let stored = console
         .connect()?
@@ -175,8 +205,11 @@ async fn apply(
                 .remedy("Request a new preview."),
         );
     };
-    let [records, skipped] = if path.kind == OwnerKind::Connector {
-        let bounds = json!({ "until": plan.until });
+    let done = if path.kind == OwnerKind::Connector {
+        let mut bounds = json!({ "until": plan.until });
+        if plan.dismisses {
+            bounds["dismiss"] = true.into();
+        }
         let done = console
             .connect()?
             .call(
@@ -186,18 +219,32 @@ async fn apply(
                 Some(&bounds),
             )
             .await?;
-        ["records", "skipped"].map(|count| done[count].as_u64().unwrap_or(0))
+        Redriven::deserialize(done).unwrap_or_default()
     } else {
         mailbox.end_at(&plan.until);
-        let progress = StoredProgress::new(console.cluster().await?, path, &mailbox);
-        progress.create().await?;
-        let done = redrive(&mailbox, path.owner(), &progress).await?;
-        [done.records, done.skipped]
+        let snapshot = console.snapshot().await?;
+        let jobs = snapshot
+            .jobs
+            .iter()
+            .filter(|it| Owner::Job(&it.name) == path.owner());
+        mailbox.mark_keyed(|topic| jobs.clone().any(|job| job.reads_table(topic)));
+        settle(&mailbox, path.owner(), plan.dismisses).await?
     };
-    console.audit("redrive", &path.name, Some(format!("{records} records")));
+    let Redriven {
+        records,
+        skipped,
+        outdated,
+        dismissed,
+    } = done;
+    match plan.dismisses {
+        true => console.audit("dismiss", &path.name, Some(format!("{dismissed} letters"))),
+        false => console.audit("redrive", &path.name, Some(format!("{records} records"))),
+    }
     Ok(RedriveReport {
         records,
         skipped,
+        outdated,
+        dismissed,
         ..RedriveReport::default()
     })
 }

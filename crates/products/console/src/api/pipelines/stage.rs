@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use mainstem_monitor::alerts::{Alert, Severity};
 use mainstem_monitor::flow::{FlowKind, FlowNode, Pipeline};
-use mainstem_monitor::model::{Connector, ConnectorState, Job, JobState, Topic};
+use mainstem_monitor::model::{Connector, ConnectorState, Flaws, Job, JobState, Topic};
 use mainstem_monitor::{Snapshot, SubjectKind};
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -116,6 +116,7 @@ impl Stage {
             JobState::Starting => self.report(FlowHealth::Attention, "is starting"),
             JobState::Running => {}
         }
+        self.add_flaws(job.flaws());
         self.dead_letters = Some(
             job.dead_letters
                 .by_cause
@@ -137,6 +138,7 @@ impl Stage {
             ConnectorState::Stopped => self.report(FlowHealth::Paused, "is stopped"),
             ConnectorState::Running => {}
         }
+        self.add_flaws(connector.flaws());
         if let Some(group) = &connector.group {
             self.add_lag(group, alerts);
         }
@@ -145,11 +147,20 @@ impl Stage {
         self.connector = Some(connector.clone());
     }
 
+    fn add_flaws(&mut self, flaws: Flaws) {
+        if let Some(flaw) = flaws.worst() {
+            self.report(FlowHealth::Attention, flaw);
+        }
+    }
+
     fn add_topic(&mut self, topic: &Topic, snapshot: &Snapshot) {
         self.in_rate = topic.in_rate;
         self.partitions = Some(topic.partitions.len());
         if topic.offline() > 0 {
             self.report(FlowHealth::Failing, "has offline partitions");
+        }
+        if topic.letters_waiting > Some(0) {
+            self.report(FlowHealth::Attention, "has dead letters that wait");
         }
         if let Some(letters) = snapshot.diverted(&topic.name) {
             self.dead_letters = letters.records;

@@ -23,6 +23,7 @@ import {
   type Lane,
   type PageProps,
 } from "../../kit";
+import { comparedOf } from "../pipeline/stage";
 import { Actions, Delete } from "./actions";
 import { Form } from "./form";
 import { Diagnosis, StateWord, shortClass, trouble } from "./state";
@@ -160,6 +161,7 @@ function Context({ connector }: Props) {
             ["Class", shortClass(connector.class)],
             ["System", connector.target ?? "–"],
             ["Guarantee", known(connector.guarantee, safe)],
+            ["Copy", connector.reconciled ? comparedOf(connector.reconciled) : "not compared"],
             ["Last commit", known(connector.committed_at_ms, format.dateTime)],
             [
               "Lag",

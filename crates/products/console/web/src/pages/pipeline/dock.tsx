@@ -150,6 +150,8 @@ function workFacts(stage: Stage): Fact[] {
     ],
     ["Last commit", commitAge(stage)],
   );
+  const reconciled = (job ?? connector)?.reconciled;
+  if (reconciled) facts.push(["Copy", comparedOf(reconciled)]);
   if (job?.delay_seconds) facts.push(["Delay", `${format.duration(job.delay_seconds)} from a record to its result`]);
   if (job?.event_time) {
     const { watermark_ms, waits_for, late, late_topic } = job.event_time;

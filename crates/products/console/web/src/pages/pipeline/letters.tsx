@@ -22,13 +22,12 @@ import {
 } from "../../kit";
 import { PayloadBlock, plain } from "../topic/payload";
 import { Redrive } from "./redrive";
-import { lettersUrl, type Stage } from "./stage";
+import { DAY_MS, lettersUrl, type Stage } from "./stage";
 
 type Cause = Api["LetterCause"];
 
 /** Each request reads the letters again, so it is too costly for every tick. */
 const REFRESH_MS = 5000;
-const DAY_MS = 86_400_000;
 
 const when = (ms: number) => (now.value - ms < DAY_MS ? format.time(ms) : format.day(ms));
 
@@ -109,12 +108,21 @@ function Causes({
         <Button blocked={lacksRole("operator")} primary shortcut="e" onClick={() => setParams({ redrive: "1" })}>
           Redrive
         </Button>
-        <span class="soft">Puts the records back into their topics, each one once. A preview comes first.</span>
+        <Button blocked={lacksRole("operator")} onClick={() => setParams({ redrive: "dismiss" })}>
+          Dismiss
+        </Button>
+        <span class="soft">A redrive puts each record back once. A preview comes first.</span>
         <a class="push clip" href={path`/topics/${topic}`}>
           Stored in {safe(topic)}
         </a>
       </div>
-      {param("redrive") && <Redrive stage={stage} onClose={() => setParams({ redrive: null })} />}
+      {param("redrive") && (
+        <Redrive
+          stage={stage}
+          dismisses={param("redrive") === "dismiss"}
+          onClose={() => setParams({ redrive: null })}
+        />
+      )}
     </>
   );
 }

@@ -7,17 +7,20 @@ import { NOUNS, lettersUrl, nameOf, type Stage } from "./stage";
 type Report = Api["RedriveReport"];
 
 const READERS_MAX = 20;
-const DRY_RUN = { dry_run: true };
 
-export function Redrive({ stage, onClose }: { stage: Stage; onClose: () => void }) {
+export function Redrive({ stage, dismisses, onClose }: { stage: Stage; dismisses: boolean; onClose: () => void }) {
+  const dryRun = dismisses ? { dry_run: true, dismiss: true } : { dry_run: true };
+  const verb = dismisses ? "Dismiss" : "Redrive";
   const url = `${lettersUrl(stage)}/redrive`;
   const [plan, setPlan] = useState<Report>();
-  const preview = useAction(async () => setPlan(await send<Report>("POST", url, DRY_RUN)));
+  const preview = useAction(async () => setPlan(await send<Report>("POST", url, dryRun)));
   useEffect(() => void preview.run(), [url]);
   const apply = async () => {
     try {
       const done = await send<Report>("POST", url, { token: plan?.token });
-      toast(`Put back ${format.plural(done.records, "record")}.`);
+      const outdated = done.outdated ? ` ${format.count(done.outdated)} had newer records.` : "";
+      if (dismisses) toast(`Dismissed ${format.plural(done.dismissed, "letter")}.`);
+      else toast(`Put back ${format.plural(done.records, "record")}.${outdated}`);
     } catch (error) {
       // The token is used up.
       setPlan(undefined);
@@ -27,14 +30,22 @@ export function Redrive({ stage, onClose }: { stage: Stage; onClose: () => void 
   };
   return (
     <Confirm
-      title={`Redrive the dead letters of ${nameOf(stage)}`}
-      action={plan?.records ? `Redrive ${format.plural(plan.records, "record")}` : "Redrive"}
-      blocked={!plan ? "There is no preview yet." : plan.token ? undefined : "Nothing is left to put back."}
-      command={curl(url, "POST", DRY_RUN)}
+      title={`${verb} the dead letters of ${nameOf(stage)}`}
+      action={plan?.records ? `${verb} ${format.plural(plan.records, "record")}` : verb}
+      blocked={!plan ? "There is no preview yet." : plan.token ? undefined : "No letter waits."}
+      command={curl(url, "POST", dryRun)}
       onConfirm={apply}
       onClose={onClose}
     >
-      {plan ? <Preview plan={plan} stage={stage} /> : preview.error ? <ErrorNote error={preview.error} /> : <Loading />}
+      {plan && dismisses ? (
+        <p>Their records stay missing, and no longer count as a problem. The letters stay in their topic.</p>
+      ) : plan ? (
+        <Preview plan={plan} stage={stage} />
+      ) : preview.error ? (
+        <ErrorNote error={preview.error} />
+      ) : (
+        <Loading />
+      )}
     </Confirm>
   );
 }
@@ -53,7 +64,7 @@ function Preview({ plan, stage }: { plan: Report; stage: Stage }) {
       {plan.has_more && <p>More letters wait. Redrive again afterwards.</p>}
       <p class="soft">
         No letter goes back twice. A record keeps its key, value and timestamp, so it fails again unless you have fixed
-        the cause. It arrives after newer records, and can replace one with the same key.
+        the cause. In a table or a compacted topic, it stays out if a newer record has its key.
       </p>
       {stage.kind === "topic" && (
         <Note level="warn">

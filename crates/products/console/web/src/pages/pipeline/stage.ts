@@ -55,9 +55,18 @@ export function targetOf({ job, connector }: Stage): string[] {
   return connector?.target ? [connector.target] : [];
 }
 
+export const DAY_MS = 86_400_000;
+
 export function guaranteeOf({ job, connector }: Stage) {
   if (job) return job.guarantee.is_exactly_once ? "exactly once" : "at least once";
   return connector?.guarantee ?? "not known here";
+}
+
+/** The result of the last scheduled comparison. */
+export function comparedOf({ as_of_ms, differences, unchecked }: Api["Reconciled"]) {
+  if (differences === null) return `can't tell: ${safe(unchecked.join("; "))}`;
+  const time = Date.now() - as_of_ms < DAY_MS ? format.time(as_of_ms) : format.dateTime(as_of_ms);
+  return `${differences ? format.plural(differences, "difference") : "equal"} as of ${time}`;
 }
 
 /** The line under a stage's name. */

@@ -1,0 +1,246 @@
+//! `mainstem reconcile`: compares each copy that a name stands for with its source. A connector's worker compares it, and this process compares jobs.
+
+use std::time::Duration;
+
+use indicatif::{HumanCount, ProgressBar, ProgressStyle};
+use mainstem_client::when::rfc3339;
+use mainstem_jobs::reconcile::{Outcome, Progress, Request, Verdict};
+use mainstem_monitor::model::{JobKind, Part};
+use mainstem_sql::Session;
+use mainstem_stdx::lock;
+use mainstem_terminal::streams::{printable, stderr_is_terminal};
+use reqwest::Method;
+use serde::Deserialize;
+use serde_json::json;
+
+use super::subjects::Subjects;
+use crate::cli::Global;
+use crate::cli::reconcile::ReconcileOptions;
+use crate::confirm::confirm;
+use crate::failure::Failure;
+use crate::output::{Column, counted, print, rows, say};
+
+const LOOK: Duration = Duration::from_millis(100);
+const CONNECTOR: &str = "connector";
+const COLUMNS: &[Column] = &[
+    Column("COPY", "name", false),
+    Column("TABLE", "table", false),
+    Column("KEY", "key", false),
+    Column("ROW IS", "kind", false),
+    Column("IN COLUMNS", "columns", false),
+];
+
+/// A noun and a name.
+type Copy<'a> = (&'static str, &'a str);
+
+struct Comparer<'a> {
+    global: &'a Global,
+    subjects: &'a Subjects,
+    session: Session,
+    rate: u64,
+}
+
+pub(crate) async fn run(global: &Global, options: &ReconcileOptions) -> Result<(), Failure> {
+    let subjects = &Subjects::find(global, &options.subject).await?;
+    let (copies, mut unknown) = copies(subjects, &options.subject.name)?;
+    let mut comparer = Comparer {
+        session: Session::new(global.cluster_options()?, std::env::current_dir()?),
+        rate: options.rate,
+        global,
+        subjects,
+    };
+    let mut differs = false;
+    for copy @ (noun, name) in copies {
+        let mut outcome = comparer.compare(copy, false).await?;
+        show(global, copy, &outcome)?;
+        if options.repair && outcome.differences > 0 {
+            let keys = counted(outcome.differences.cast_signed(), "key");
+            confirm(
+                global,
+                &format!(
+                    "overwrite or delete the rows of {keys} in the copy that {noun} {name} writes"
+                ),
+            )
+            .await?;
+            let repair = comparer.compare(copy, true).await?;
+            outcome = match repair.repaired {
+                0 => repair,
+                repaired => Outcome {
+                    repaired,
+                    ..comparer.compare(copy, false).await?
+                },
+            };
+            show(global, copy, &outcome)?;
+        }
+        differs |= outcome.verdict == Verdict::Different;
+        unknown.extend((outcome.verdict == Verdict::Unknown).then(|| format!("{noun} {name}")));
+    }
+    match (differs, &unknown[..]) {
+        (true, _) => Err(Failure::Different),
+        (false, []) => Ok(()),
+        (false, _) => Err(Failure::Unreachable {
+            message: format!(
+                "no difference was found, but it can't tell for {}",
+                unknown.join(", ")
+            ),
+            hint: "read what can be compared: docs/reconcile.md".to_owned(),
+        }),
+    }
+}
+
+/// The copies in the order of the flow, and the members of a pipeline that don't run or can't be seen.
+fn copies<'a>(subjects: &'a Subjects, name: &str) -> Result<(Vec<Copy<'a>>, Vec<String>), Failure> {
+    let jobs = subjects.jobs().map(|job| {
+        (
+            if job.kind == JobKind::Sink {
+                "sink"
+            } else {
+                "view"
+            },
+            job.name.as_str(),
+        )
+    });
+    let mut copies = Vec::from_iter(
+        subjects
+            .connectors()
+            .map(|it| (CONNECTOR, it.name.as_str()))
+            .chain(jobs),
+    );
+    copies.sort_by_key(|(noun, _)| *noun == "sink");
+    let claimed = subjects.claims().filter(|it| it.kind == CONNECTOR);
+    let missing = claimed.filter(|it| !copies.contains(&(CONNECTOR, &it.name)));
+    let mut unknown =
+        Vec::from_iter(missing.map(|it| format!("connector {}, which wasn't found", it.name)));
+    let hidden = subjects
+        .claims()
+        .next()
+        .and(subjects.snapshot.failure(Part::Jobs));
+    unknown.extend(hidden.map(|cause| format!("its views and sinks: {cause}")));
+    if copies.is_empty() && unknown.is_empty() {
+        let hint = subjects.unseen.first().map_or(
+            "name a connector, sink or view; list them: mainstem status",
+            String::as_str,
+        );
+        return Err(Failure::usage(
+            format!("{name} has no table, view or sink to compare"),
+            hint,
+        ));
+    }
+    Ok((copies, unknown))
+}
+
+impl Comparer<'_> {
+    async fn compare(&mut self, (noun, name): Copy<'_>, repairs: bool) -> Result<Outcome, Failure> {
+        let request = Request {
+            rate: self.rate,
+            repairs,
+            ..Request::default()
+        };
+        let bar = match stderr_is_terminal() && !self.global.quiet && !self.global.json {
+            true => ProgressBar::new(0),
+            false => ProgressBar::hidden(),
+        };
+        let style = ProgressStyle::with_template("{bar:30} {percent:>3} % · {wide_msg}");
+        bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
+        let draw = async {
+            loop {
+                tokio::time::sleep(LOOK).await;
+                let Progress {
+                    offsets,
+                    offsets_read,
+                    rows_read,
+                } = *lock(&request.progress);
+                // The rows are counted only as they come. There are rarely more than records.
+                bar.set_length(offsets + offsets.max(rows_read));
+                bar.set_position(offsets_read + rows_read);
+                bar.set_message(printable(&format!(
+                    "{noun} {name}: {} offsets, {} rows",
+                    HumanCount(offsets_read),
+                    HumanCount(rows_read)
+                )));
+            }
+        };
+        let work = async {
+            match noun {
+                CONNECTOR => self.ask_worker(name, &request).await,
+                _ => self
+                    .session
+                    .reconcile(name, &request)
+                    .await
+                    .map_err(|error| super::sql::failure(&error, "")),
+            }
+        };
+        let outcome = tokio::select! {
+            outcome = work => outcome,
+            never = draw => never,
+        };
+        bar.finish_and_clear();
+        outcome
+    }
+
+    async fn ask_worker(&self, name: &str, request: &Request) -> Result<Outcome, Failure> {
+        let (api, path) = (
+            &self.subjects.connect,
+            ["connectors", name, "reconciliations"],
+        );
+        let wanted = json!({ "rate": request.rate, "repair": request.repairs });
+        let Some(started) = api.send(Method::POST, &path, "", Some(&wanted)).await? else {
+            return Ok(Outcome::unknown(
+                "its worker is Apache's, or an older Mainstem",
+            ));
+        };
+        let path = [&path[..], &[started["id"].as_str().unwrap_or_default()]].concat();
+        loop {
+            tokio::time::sleep(LOOK).await;
+            let Some(state) = api.send(Method::GET, &path, "", None).await? else {
+                return Ok(Outcome::unknown("its worker has restarted; try again"));
+            };
+            *lock(&request.progress) =
+                Progress::deserialize(&state["progress"]).unwrap_or_default();
+            if state["outcome"].is_object() {
+                return Ok(Outcome::deserialize(&state["outcome"]).unwrap_or_else(Outcome::unknown));
+            }
+        }
+    }
+}
+
+fn show(global: &Global, (noun, name): Copy<'_>, outcome: &Outcome) -> Result<(), Failure> {
+    if global.json {
+        let mut line = json!(outcome);
+        (line["kind"], line["name"]) = (noun.into(), name.into());
+        return print(&format!("{line}\n"));
+    }
+    let listed = outcome.listed.iter().map(|it| {
+        let [name, table, key, columns] =
+            [name, &it.table, &it.key, &it.columns.join(",")].map(|text| json!(printable(text)));
+        vec![name, table, key, json!(it.kind), columns]
+    });
+    rows(global, COLUMNS, &Vec::from_iter(listed))?;
+    let verdict = match outcome.verdict {
+        Verdict::Equal => format!("equal as of {}", rfc3339(outcome.as_of_ms)),
+        Verdict::Different => counted(outcome.differences.cast_signed(), "difference"),
+        Verdict::Unknown => "can't tell".to_owned(),
+    };
+    let counts = [
+        (
+            outcome
+                .differences
+                .saturating_sub(outcome.listed.len() as u64),
+            "not listed",
+        ),
+        (outcome.repaired, "repaired"),
+        (outcome.equal, "equal"),
+        (outcome.in_flight, "in flight"),
+    ];
+    let counts = counts.iter().filter(|(count, _)| *count > 0);
+    let counts = counts.map(|(count, what)| format!("   ·   {} {what}", HumanCount(*count)));
+    say(
+        global,
+        &format!("{noun} {name}: {verdict}{}", String::from_iter(counts)),
+    );
+    outcome
+        .unchecked
+        .iter()
+        .for_each(|cause| say(global, &format!("  {cause}")));
+    Ok(())
+}

@@ -1,0 +1,136 @@
+//! `mainstem redrive`: puts the dead letters of jobs, connectors and contracts back, or dismisses them.
+
+use mainstem_jobs::redrive::{Mailbox, Owner, Redriven, settle};
+use mainstem_monitor::model::Part;
+use reqwest::Method;
+use serde::Deserialize;
+use serde_json::json;
+
+use super::subjects::Subjects;
+use crate::cli::Global;
+use crate::cli::reconcile::RedriveOptions;
+use crate::confirm::confirm;
+use crate::failure::Failure;
+use crate::output::{counted, print, say, warn};
+
+pub(crate) async fn run(global: &Global, options: &RedriveOptions) -> Result<(), Failure> {
+    let subjects = Subjects::find(global, &options.subject).await?;
+    let snapshot = &subjects.snapshot;
+    if let Some(cause) = snapshot.failure(Part::Letters) {
+        return Err(Failure::no(format!(
+            "the dead letters can't be counted: {cause}"
+        )));
+    }
+    subjects.unseen.iter().for_each(|cause| warn(cause));
+    let jobs = subjects.jobs().map(|it| {
+        (
+            Owner::Job(&it.name),
+            it.dead_letters.waiting,
+            Some(&it.dead_letters.topic),
+        )
+    });
+    let connectors = subjects.connectors().map(|it| {
+        (
+            Owner::Connector(&it.name),
+            it.letters_waiting,
+            it.dead_letter_topic.as_ref(),
+        )
+    });
+    let contracts = subjects.topics().map(|it| {
+        (
+            Owner::Contract(&it.name),
+            it.letters_waiting,
+            snapshot.diverted(&it.name).map(|it| &it.name),
+        )
+    });
+    let all = jobs.chain(connectors).chain(contracts);
+    let all = Vec::from_iter(all.filter_map(|(owner, letters, topic)| {
+        Some((owner, letters.filter(|it| *it > 0)?, topic?))
+    }));
+    if all.is_empty() {
+        say(
+            global,
+            &format!("no dead letter of {} waits", options.subject.name),
+        );
+    }
+    for (owner, letters, topic) in all {
+        let ((noun, name), letters) =
+            (owner.parts(), counted(letters.cast_signed(), "dead letter"));
+        let step = match options.dismiss {
+            true => {
+                format!("give up {letters} of {noun} {name}, so that their records stay missing")
+            }
+            false => format!(
+                "append {letters} of {noun} {name} to their topics, where all consumers get them again"
+            ),
+        };
+        confirm(global, &step).await?;
+        let done = apply(global, &subjects, (owner, topic), options.dismiss).await?;
+        if global.json {
+            let mut line = json!(done);
+            (line["kind"], line["name"]) = (noun.into(), name.into());
+            print(&format!("{line}\n"))?;
+        } else {
+            report(global, &done);
+        }
+    }
+    Ok(())
+}
+
+async fn apply(
+    global: &Global,
+    subjects: &Subjects,
+    (owner, topic): (Owner<'_>, &str),
+    dismisses: bool,
+) -> Result<Redriven, Failure> {
+    if let Owner::Connector(name) = owner {
+        let (path, body) = (
+            ["connectors", name, "redrive"],
+            json!({ "dismiss": dismisses }),
+        );
+        let done = subjects
+            .connect
+            .call(Method::POST, &path, "", Some(&body))
+            .await?;
+        return Ok(Redriven::deserialize(done).unwrap_or_default());
+    }
+    let Some(mut mailbox) = Mailbox::open(&super::connect(global).await?, topic).await? else {
+        return Ok(Redriven::default());
+    };
+    let is_table = |topic: &str| {
+        subjects
+            .jobs()
+            .any(|job| Owner::Job(&job.name) == owner && job.reads_table(topic))
+    };
+    mailbox.mark_keyed(is_table);
+    let done = settle(&mailbox, owner, dismisses).await;
+    done.map_err(|error| {
+        Failure::with_hint(error.to_string(), "run it again; no letter goes back twice")
+    })
+}
+
+pub(super) fn report(global: &Global, done: &Redriven) {
+    let letters = |count: u64| counted(count.cast_signed(), "dead letter");
+    match done.dismissed {
+        0 => say(
+            global,
+            &format!("put back {}", counted(done.records.cast_signed(), "record")),
+        ),
+        count => say(global, &format!("dismissed {}", letters(count))),
+    }
+    if done.outdated > 0 {
+        say(
+            global,
+            &format!(
+                "left out {}, because newer records have their keys",
+                letters(done.outdated)
+            ),
+        );
+    }
+    if done.skipped > 0 {
+        warn(&format!(
+            "skipped {}: from other connectors or jobs, without headers, or for a deleted topic",
+            letters(done.skipped)
+        ));
+    }
+}
