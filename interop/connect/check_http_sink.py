@@ -6,7 +6,7 @@ import os
 import threading
 import time
 from email.utils import formatdate
-from urllib.parse import unquote
+from urllib.parse import unquote, unquote_plus
 
 from faults import FAULTS, Proxy
 from harness import KILLS, RANDOM, Cluster, Worker, check, wait
@@ -162,10 +162,39 @@ def keys_and_logins() -> None:
     check("a key is one segment, over mutual TLS with a renewed token", found, [("PUT", "users", key), ("DELETE", "users", key)])
 
 
+def oauth(name: str, decodes: bool, life: int | str | None, status: int) -> None:
+    """A token works for two seconds. After that, the service responds with `status`."""
+    secret, issued = "a+b/c= %:é", list[float]()
+
+    def respond(request: Request) -> Response:
+        kind, login = request.headers["Authorization"].split()
+        if kind == "Bearer":
+            return OK if time.monotonic() < issued[int(login)] + 2 else (status, {}, b"")
+        parts = base64.b64decode(login).decode().split(":", 1)
+        if [unquote_plus(part) if decodes else part for part in parts] != ["my app", secret]:
+            return 401, {}, b"{}"
+        issued.append(time.monotonic())
+        return 200, {}, json.dumps({"access_token": str(len(issued) - 1), "expires_in": life}).encode()
+
+    service = Service(respond)
+    login = {"auth.type": "OAUTH2", "oauth2.token.url": service.url + "/token", "oauth2.client.id": "my app", "oauth2.client.secret": secret}
+    cluster.produce(name, [("a", "1")])
+    worker.put(name, AS_BYTES | login | {"connector.class": "http-sink", "topics": name, "http.api.url": service.url})
+    wait("the first request", service.stored, seconds=30)
+    wait("the token's end", lambda: time.monotonic() > issued[-1] + 2)
+    cluster.produce(name, [("a", "2")])
+    wait("the second request", lambda: service.stored()[1:], seconds=30)
+    check(f"OAuth, {name}: records arrive before and after the token's end", [it.body for it in service.stored()], [b"1", b"2"])
+    worker.delete(name)
+
+
 guard()
 pauses()
 refusals()
 keys_and_logins()
+oauth("standard", decodes=True, life=2, status=400)
+oauth("quoted", decodes=False, life="2", status=400)
+oauth("silent", decodes=False, life=None, status=403)
 faults("single", 1)
 faults("batches", 50)
 faults("from_sql", 50, is_sql=True)

@@ -19,7 +19,7 @@ use super::limits::{OFFSET_RANGES_MAX, URL_BYTES_MAX};
 use crate::template::Template;
 use crate::{http, text};
 
-const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
+pub const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'.')
     .remove(b'_')

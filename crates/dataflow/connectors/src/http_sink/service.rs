@@ -8,16 +8,17 @@ use std::time::Duration;
 
 use mainstem_plugin::{BadRecord, Config, Context, Error};
 use mainstem_stdx::{Backoff, HIDDEN};
+use percent_encoding::utf8_percent_encode;
 use reqwest::dns::Resolve;
 use reqwest::header::{HeaderMap, RETRY_AFTER};
 use reqwest::{Client, Url};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use super::batches::Request;
+use super::batches::{RESERVED, Request};
 use super::config::{self, TOKEN_URL};
 use super::guard::{Guard, GuardError};
-use super::limits::{BACKOFF_MAX, EXCERPT_CHARS};
+use super::limits::{BACKOFF_MAX, EXCERPT_CHARS, TOKEN_MARGIN};
 use super::verdict::{Rules, Verdict, retry_after};
 use crate::http::{self, Response};
 
@@ -36,14 +37,21 @@ enum ServiceError {
     Unresolved { host: String, cause: String },
 }
 
+#[derive(Default)]
+struct Token {
+    /// Empty before the first login with OAuth.
+    text: String,
+    /// `None` if the server hasn't said when it expires.
+    renew_at: Option<Instant>,
+}
+
 pub struct Service {
     client: Client,
     origin: String,
     headers: HeaderMap,
     rules: Rules,
     config: Config,
-    /// Empty before the first login with OAuth.
-    token: Mutex<String>,
+    token: Mutex<Token>,
     /// `Retry-After` holds back all partitions.
     paused_until: Cell<Instant>,
 }
@@ -113,7 +121,8 @@ impl Service {
         self.pause().await;
         let mut token = self.token_after("").await?;
         let mut response = self.send(request, token.as_deref()).await?;
-        if let (401, Some(stale)) = (response.status, &token) {
+        // Some services respond to an expired token with 403.
+        if let (401 | 403, Some(stale)) = (response.status, &token) {
             token = self.token_after(stale).await?;
             response = self.send(request, token.as_deref()).await?;
         }
@@ -186,18 +195,41 @@ impl Service {
             return Ok(None);
         }
         let mut token = self.token.lock().await;
-        if *token == stale {
+        if token.text == stale || token.renew_at.is_some_and(|at| at <= Instant::now()) {
             *token = self.log_in().await?;
         }
-        Ok(Some(token.clone()))
+        Ok(Some(token.text.clone()))
     }
 
-    async fn log_in(&self) -> Result<String, Error> {
+    async fn log_in(&self) -> Result<Token, Error> {
+        let (config, asked_at) = (&self.config, Instant::now());
+        let plain = ["oauth2.client.id", "oauth2.client.secret"].map(|name| config.text(name));
+        let is_basic = config.text("oauth2.client.auth.mode") != "url";
+        // RFC 6749, section 2.3.1, encodes both for Basic. Some servers don't decode them.
+        let encoded = plain.map(|text| utf8_percent_encode(text, RESERVED).to_string());
+        let encoded = encoded.each_ref().map(String::as_str);
+        let first = if is_basic { encoded } else { plain };
+        let mut response = self.ask_for_token(first, is_basic).await?;
+        if first != plain
+            && !http::is_transient(response.status)
+            && self.token_in(&response, asked_at).is_none()
+        {
+            response = self.ask_for_token(plain, is_basic).await?;
+        }
+        let failure = ServiceError::NoToken(response.status);
+        match self.token_in(&response, asked_at) {
+            Some(token) => Ok(token),
+            None if http::is_transient(response.status) => Err(Error::retry(failure)),
+            None => Err(Error::fatal(failure)),
+        }
+    }
+
+    async fn ask_for_token(
+        &self,
+        [id, secret]: [&str; 2],
+        is_basic: bool,
+    ) -> Result<Response, Error> {
         let config = &self.config;
-        let (id, secret) = (
-            config.text("oauth2.client.id"),
-            config.text("oauth2.client.secret"),
-        );
         let mut request = self.client.post(config.text(TOKEN_URL));
         let mut form = vec![("grant_type", "client_credentials")];
         form.extend(
@@ -205,19 +237,25 @@ impl Service {
                 .get("oauth2.client.scope")
                 .map(|scope| ("scope", scope)),
         );
-        match config.text("oauth2.client.auth.mode") {
-            "url" => form.extend([("client_id", id), ("client_secret", secret)]),
-            _ => request = request.basic_auth(id, Some(secret)),
+        match is_basic {
+            true => request = request.basic_auth(id, Some(secret)),
+            false => form.extend([("client_id", id), ("client_secret", secret)]),
         }
-        let Response { status, body, .. } = http::send(request.form(&form))
-            .await
-            .map_err(Error::retry)?;
-        let body: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
-        match body[config.text("oauth2.token.property")].as_str() {
-            Some(token) if !token.is_empty() => Ok(token.to_owned()),
-            _ if http::is_transient(status) => Err(Error::retry(ServiceError::NoToken(status))),
-            _ => Err(Error::fatal(ServiceError::NoToken(status))),
-        }
+        http::send(request.form(&form)).await.map_err(Error::retry)
+    }
+
+    fn token_in(&self, response: &Response, asked_at: Instant) -> Option<Token> {
+        let body: serde_json::Value = serde_json::from_slice(&response.body).ok()?;
+        let text = body[self.config.text("oauth2.token.property")].as_str()?;
+        // Some servers put the number in quotes.
+        let seconds = &body["expires_in"];
+        let seconds = seconds.as_f64().or_else(|| seconds.as_str()?.parse().ok());
+        let life = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+        let life = life.filter(|life| !life.is_zero());
+        (!text.is_empty()).then(|| Token {
+            text: text.to_owned(),
+            renew_at: life.and_then(|life| asked_at.checked_add(life - TOKEN_MARGIN.min(life / 2))),
+        })
     }
 }
 
