@@ -41,6 +41,8 @@ pub enum MqttError {
     Forbidden { topic: String },
     #[error("can't take a message to {topic} now (reason {code:#x}); check its quotas and its log")]
     Busy { topic: String, code: u8 },
+    #[error("refuses a message with the reason {0:#x}")]
+    Unexplained(u8),
     #[error("doesn't support this value of {0}; change it")]
     Unsupported(&'static str),
 }
@@ -50,6 +52,26 @@ pub enum MqttError {
 struct Located(String, MqttError);
 
 impl MqttError {
+    /// True if a message may have caused it. A server for MQTT 3.1.1 can only close the connection.
+    pub fn may_be_refusal(&self) -> bool {
+        use DisconnectReasonCode as Reason;
+        matches!(
+            self,
+            Self::Io(_)
+                | Self::Closed
+                | Self::Unexplained(_)
+                | Self::Disconnected(
+                    Reason::UnspecifiedError
+                        | Reason::MalformedPacket
+                        | Reason::ProtocolError
+                        | Reason::ImplementationSpecificError
+                        | Reason::TopicNameInvalid
+                        | Reason::PacketTooLarge
+                        | Reason::PayloadFormatInvalid
+                )
+        )
+    }
+
     pub fn at(self, address: &str) -> Error {
         let is_fatal = matches!(
             self,
@@ -57,6 +79,7 @@ impl MqttError {
                 | Self::Login
                 | Self::Subscription { .. }
                 | Self::Forbidden { .. }
+                | Self::Disconnected(DisconnectReasonCode::NotAuthorized)
                 | Self::Unsupported(_)
         );
         let error = Located(address.to_owned(), self);

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use bytes::Bytes;
 use mainstem_plugin::{BadRecord, Config, Datum, Origin, Problem, Record};
 use percent_encoding::percent_encode_byte;
 use rumqttc::PacketType;
@@ -11,17 +10,28 @@ use rumqttc::v5::mqttbytes::v5::{Packet, PubRel, Publish};
 
 use super::config;
 use super::error::MqttError;
-use super::limits::{COMMIT_ROUND_TRIPS, IN_FLIGHT_V3, PACKET_BYTES_MAX, TEXT_BYTES_MAX};
+use super::limits::{
+    COMMIT_ROUND_TRIPS, IN_FLIGHT_MAX, IN_FLIGHT_V3, PACKET_BYTES_MAX, STRIKES_MAX, TEXT_BYTES_MAX,
+};
 use super::wire::Ack;
 use crate::template::{KEY, Template};
 use crate::text;
 
 // Reason codes of MQTT 5, section 2.4.
 const FIRST_FAILURE: u8 = 0x80;
+const UNSPECIFIED: u8 = 0x80;
+const IMPLEMENTATION_SPECIFIC: u8 = 0x83;
 const NOT_AUTHORIZED: u8 = 0x87;
 const TOPIC_INVALID: u8 = 0x90;
 const TOO_LARGE: u8 = 0x95;
 const PAYLOAD_INVALID: u8 = 0x99;
+
+struct Message {
+    origin: Origin,
+    publish: Publish,
+    /// The connections that have failed while it was in flight. After the first, it travels alone.
+    strikes: u8,
+}
 
 pub struct Outgoing {
     template: Template,
@@ -30,9 +40,9 @@ pub struct Outgoing {
     pub retains: bool,
     pub packet_bytes_max: usize,
     pub in_flight_max: u16,
-    queued: VecDeque<(Origin, Publish)>,
-    /// By packet id, with the topic and the packet that is due next.
-    in_flight: BTreeMap<u16, (Origin, Bytes, PacketType)>,
+    queued: VecDeque<Message>,
+    /// By packet id, with the packet that is due next.
+    in_flight: BTreeMap<u16, (Message, PacketType)>,
     last_id: u16,
     pub refused: Vec<(Origin, BadRecord)>,
 }
@@ -75,7 +85,11 @@ impl Outgoing {
                 "the message is too large: it has {bytes} bytes, and the limit for this MQTT server is {limit}"
             )));
         }
-        self.queued.push_back((origin, message));
+        self.queued.push_back(Message {
+            origin,
+            publish: message,
+            strikes: 0,
+        });
         Ok(())
     }
 
@@ -105,24 +119,55 @@ impl Outgoing {
     /// The next message, if the server has room for it.
     pub fn take(&mut self) -> Option<Packet> {
         let id = self.last_id.checked_add(1).unwrap_or(1);
-        if self.in_flight.len() >= usize::from(self.in_flight_max)
+        let (due, room) = match self.qos {
+            // A server limits only the messages that it acknowledges.
+            QoS::AtMostOnce => (PacketType::PingResp, IN_FLIGHT_MAX),
+            QoS::AtLeastOnce => (PacketType::PubAck, self.in_flight_max),
+            QoS::ExactlyOnce => (PacketType::PubRec, self.in_flight_max),
+        };
+        // Suspects are at the front of the queue, so one in flight is the only message there.
+        let mut sent = self.in_flight.values();
+        if sent.next().is_some_and(|(message, _)| message.strikes > 0)
+            || self.in_flight.len() >= usize::from(room)
             || self.in_flight.contains_key(&id)
         {
             return None;
         }
-        let (origin, message) = self.queued.pop_front()?;
-        let due = match self.qos {
-            QoS::AtMostOnce => return Some(Packet::Publish(message)),
-            QoS::AtLeastOnce => PacketType::PubAck,
-            QoS::ExactlyOnce => PacketType::PubRec,
+        let message = self.queued.pop_front()?;
+        let publish = Publish {
+            pkid: id,
+            ..message.publish.clone()
         };
         self.last_id = id;
-        self.in_flight
-            .insert(id, (origin, message.topic.clone(), due));
-        Some(Packet::Publish(Publish {
-            pkid: id,
-            ..message
-        }))
+        self.in_flight.insert(id, (message, due));
+        Some(Packet::Publish(publish))
+    }
+
+    /// QoS 0 has no acknowledgements, but a pong shows that the server has read everything before the ping.
+    pub fn confirm_all(&mut self) {
+        self.in_flight.clear();
+    }
+
+    /// Queues the messages in flight again, after a failure that one of them may have caused. Refuses one that has caused it too often.
+    pub fn interrupt(&mut self, cause: &MqttError) {
+        let mut sent = Vec::from_iter(std::mem::take(&mut self.in_flight));
+        // The newest first. Ids wrap around.
+        sent.sort_by_key(|(id, _)| self.last_id.wrapping_sub(*id));
+        for (_, (mut message, _)) in sent {
+            message.strikes += 1;
+            if message.strikes < STRIKES_MAX {
+                self.queued.push_front(message);
+                continue;
+            }
+            let symptom = match cause {
+                MqttError::Io(_) | MqttError::Closed => "has closed the connection".to_owned(),
+                cause => cause.to_string(),
+            };
+            let cause = format!(
+                "the MQTT server {symptom}, each of the {STRIKES_MAX} times that it got this message; check its log, its limits for topics and sizes, and the user's rights"
+            );
+            self.refused.push((message.origin, BadRecord(cause)));
+        }
     }
 
     pub fn is_congested(&self) -> bool {
@@ -139,16 +184,21 @@ impl Outgoing {
             .in_flight
             .remove(&ack.id)
             .filter(|(.., due)| *due == ack.kind);
-        let (origin, topic, _) = found.ok_or(MqttError::Unexpected)?;
-        let name = || String::from_utf8_lossy(&topic).into_owned();
+        let (message, due) = found.ok_or(MqttError::Unexpected)?;
+        let name = || String::from_utf8_lossy(&message.publish.topic).into_owned();
         let cause = match ack.reason {
             ..FIRST_FAILURE if ack.kind == PacketType::PubRec => {
                 self.in_flight
-                    .insert(ack.id, (origin, topic, PacketType::PubComp));
+                    .insert(ack.id, (message, PacketType::PubComp));
                 return Ok(Some(Packet::PubRel(PubRel::new(ack.id, None))));
             }
             ..FIRST_FAILURE => return Ok(None),
             NOT_AUTHORIZED => return Err(MqttError::Forbidden { topic: name() }),
+            // Only another attempt shows whether this lasts.
+            UNSPECIFIED | IMPLEMENTATION_SPECIFIC => {
+                self.in_flight.insert(ack.id, (message, due));
+                return Err(MqttError::Unexplained(ack.reason));
+            }
             TOPIC_INVALID => "its topic is invalid",
             TOO_LARGE => "it is too large",
             PAYLOAD_INVALID => "its payload is invalid",
@@ -160,7 +210,7 @@ impl Outgoing {
             }
         };
         self.refused.push((
-            origin,
+            message.origin,
             BadRecord(format!("the MQTT server refuses the message: {cause}")),
         ));
         Ok(None)

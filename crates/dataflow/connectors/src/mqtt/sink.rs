@@ -10,7 +10,7 @@ use rumqttc::v5::mqttbytes::QoS;
 
 use super::config;
 use super::error::MqttError;
-use super::limits::{IN_FLIGHT_MAX, PACKET_BYTES_MAX};
+use super::limits::{IN_FLIGHT_MAX, PACKET_BYTES_MAX, RECONNECT_PAUSE};
 use super::link::{Link, Session};
 use super::outgoing::Outgoing;
 use super::wire::{Incoming, Version};
@@ -105,9 +105,15 @@ impl Sink for Publisher {
             if self.link.is_idle() {
                 self.link = connect(&self.context, &self.session, &mut self.outgoing).await?;
             }
-            self.publish()
-                .await
-                .map_err(|cause| cause.at(&self.link.address))?;
+            // A new start of the task would repeat the acknowledged messages, and then meet the same refusal.
+            while let Err(cause) = self.publish().await {
+                if !cause.may_be_refusal() {
+                    return Err(cause.at(&self.link.address));
+                }
+                self.outgoing.interrupt(&cause);
+                tokio::time::sleep(RECONNECT_PAUSE).await;
+                self.link = connect(&self.context, &self.session, &mut self.outgoing).await?;
+            }
             Ok(match std::mem::take(&mut self.outgoing.refused) {
                 refused if refused.is_empty() => Commit::Stored,
                 refused => Commit::Refused(refused),
@@ -127,13 +133,12 @@ impl Publisher {
             while let Some(message) = self.outgoing.take() {
                 self.link.queue(message);
             }
-            // QoS 0 has no acknowledgements, but a pong shows that the server has read everything before the ping.
             let is_pinging = self.outgoing.qos == QoS::AtMostOnce;
             if is_pinging {
                 self.link.queue_ping();
             }
             match self.link.response().await? {
-                Incoming::Pong if is_pinging => {}
+                Incoming::Pong if is_pinging => self.outgoing.confirm_all(),
                 Incoming::Ack(ack) => {
                     if let Some(release) = self.outgoing.acknowledge(ack)? {
                         self.link.queue(release);

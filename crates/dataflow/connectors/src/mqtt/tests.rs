@@ -5,6 +5,7 @@ use mainstem_stdx::Dice;
 use rumqttc::PacketType::{PubAck, PubComp, PubRec};
 use rumqttc::v5::mqttbytes::v5::Packet;
 
+use super::error::MqttError;
 use super::outgoing::Outgoing;
 use super::wire::{Ack, Version};
 use super::{SINK, SOURCE};
@@ -79,6 +80,37 @@ fn a_message_is_in_flight_until_its_last_ack() {
             Ok(()) => "in flight",
         };
         assert_eq!(found, expected, "{acks:?}");
+    }
+}
+
+#[test]
+fn only_the_message_that_ends_each_connection_is_refused() {
+    // The second start lets the packet ids wrap around among the three messages.
+    for start in [0, 65_534] {
+        let (mut outgoing, mut flights) = (outgoing("mqtt.qos=0 mqtt.topic=${key}"), Vec::new());
+        for _ in 0..start {
+            outgoing.put(origin(0), record("0", "1")).unwrap();
+            outgoing.take().unwrap();
+            outgoing.confirm_all();
+        }
+        for number in 1..=3 {
+            let record = record(&number.to_string(), "1");
+            outgoing.put(origin(number), record).unwrap();
+        }
+        while !outgoing.is_empty() {
+            let mut flight = String::new();
+            while let Some(Packet::Publish(message)) = outgoing.take() {
+                flight.push_str(str::from_utf8(&message.topic).unwrap());
+            }
+            match flight.contains('2') {
+                true => outgoing.interrupt(&MqttError::Closed),
+                false => outgoing.confirm_all(),
+            }
+            flights.push(flight);
+        }
+        assert_eq!(flights, ["123", "1", "2", "2", "3"]);
+        let refused = outgoing.refused.iter().map(|(origin, _)| origin.offset);
+        assert_eq!(Vec::from_iter(refused), [2]);
     }
 }
 
