@@ -19,6 +19,9 @@ pub struct Connector {
     pub options: &'static [OptionDef],
     /// Checks what the table can't express, without I/O. It is called only if each option is valid by itself.
     pub check: fn(&Config) -> Result<(), Problem>,
+    /// Ends what a source holds in the other system, such as a session. The runtime calls it when no task runs: before it deletes the connector,
+    /// and before it removes offsets.
+    pub release: Option<Release>,
     /// How many tasks are of use. `tasks.max` may lower this.
     pub tasks_max: fn(&Config) -> usize,
     /// The file or directory that it reads or writes on its worker's machine. In a cluster, its tasks stay on that machine.
@@ -36,6 +39,9 @@ pub struct Trial {
     pub scope: &'static str,
     pub run: fn(Context, Sample) -> Pending<'static, Tried>,
 }
+
+/// Gets the offsets that are about to be removed. An error becomes a warning, so it should say what is left.
+pub type Release = fn(Context, Vec<SourceOffset>) -> Pending<'static, ()>;
 
 /// How to start a task.
 pub enum Direction {

@@ -12,7 +12,7 @@ mod source;
 mod stages;
 mod trial;
 
-pub use connector::{Connector, Context, Direction, Guarantee, Trial};
+pub use connector::{Connector, Context, Direction, Guarantee, Release, Trial};
 pub use data::{Datum, Field, Kind, Schema, Value, logical};
 pub use error::{BadRecord, Error, Problem};
 pub use mainstem_security::Files;

@@ -87,7 +87,7 @@ pub(crate) enum ConnectorCommand {
     },
     /// Put the dead letters of a sink back into their topics.
     Redrive(Named),
-    /// Delete a connector. Its offsets and its data stay.
+    /// Delete a connector. Its offsets and its data stay, but an MQTT source ends its session.
     Delete(Named),
 }
 

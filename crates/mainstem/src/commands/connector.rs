@@ -400,8 +400,10 @@ async fn alter_offsets(
     } else {
         (Method::PATCH, Some(json!({"offsets": new})))
     };
-    api.call(method, &["connectors", name, "offsets"], "", body.as_ref())
+    let done = api
+        .call(method, &["connectors", name, "offsets"], "", body.as_ref())
         .await?;
+    done["warning"].as_str().into_iter().for_each(warn);
     Ok(())
 }
 
@@ -435,9 +437,16 @@ async fn redrive(global: &Global, api: &ConnectClient, name: &str) -> Result<(),
 async fn delete(global: &Global, api: &ConnectClient, name: &str) -> Result<(), Failure> {
     let config = api.ask(Method::GET, name, "config").await?;
     confirm(global, &format!("delete connector {name}")).await?;
-    api.call(Method::DELETE, &["connectors", name], "", None)
+    let done = api
+        .call(
+            Method::DELETE,
+            &["connectors", name],
+            "expand=warning",
+            None,
+        )
         .await?;
     say(global, &format!("deleted connector {name}"));
+    done["warning"].as_str().into_iter().for_each(warn);
     if text(&config["connector.class"])
         .to_lowercase()
         .contains("postgres")

@@ -31,6 +31,7 @@ pub static CONNECTOR: Connector = Connector {
     readme: include_str!("README.md"),
     options: config::OPTIONS,
     check: config::check,
+    release: None,
     tasks_max: |_| TASKS_MAX,
     local_path: |config| {
         config

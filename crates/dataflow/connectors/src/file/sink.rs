@@ -25,6 +25,7 @@ pub static SINK: Connector = Connector {
         "The file to append to. Its directory must exist.",
     )],
     check: |_| Ok(()),
+    release: None,
     tasks_max: |_| usize::MAX,
     local_path: |config| Some(config.text("file").to_owned()),
     guarantee: |_| Guarantee::AtLeastOnce,

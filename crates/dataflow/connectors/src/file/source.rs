@@ -33,6 +33,7 @@ pub static SOURCE: Connector = Connector {
         ),
     ],
     check: |_| Ok(()),
+    release: None,
     tasks_max: |_| 1,
     local_path: |config| Some(config.text("file").to_owned()),
     guarantee: |_| Guarantee::ExactlyOnce,

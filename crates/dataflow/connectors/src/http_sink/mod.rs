@@ -32,6 +32,7 @@ pub static CONNECTOR: Connector = Connector {
         verdict::Rules::new(config)?;
         Encoder::new("", config).map(drop)
     },
+    release: None,
     tasks_max: |_| usize::MAX,
     local_path: |_| None,
     guarantee: |_| Guarantee::AtLeastOnce,

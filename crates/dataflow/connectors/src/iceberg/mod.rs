@@ -40,6 +40,7 @@ pub static CONNECTOR: Connector = Connector {
     options: config::OPTIONS,
     check: |config| Settings::read(config).map(drop),
     // Each task would need the keys of the whole table.
+    release: None,
     tasks_max: |config| {
         if config.boolean(config::UPSERT) {
             1

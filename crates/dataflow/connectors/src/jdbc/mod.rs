@@ -35,6 +35,7 @@ const CONFLUENT: Connector = Connector {
     options: config::OPTIONS,
     check: |config| Settings::read(Class::Confluent, config).map(drop),
     // SQLite has one writer at a time.
+    release: None,
     tasks_max: |config| match Url::read(config) {
         Ok(Url::Sqlite(_)) => 1,
         // Only a task that has all partitions can tell whether a truncate is in order.

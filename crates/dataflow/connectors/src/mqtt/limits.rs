@@ -16,6 +16,8 @@ pub const COMMIT_ROUND_TRIPS: usize = 500;
 pub const BATCH_RECORDS_MAX: usize = 1000;
 pub const BATCH_BYTES: usize = 1 << 20;
 pub const POLL_WAIT: Duration = Duration::from_millis(400);
+/// The wait for the server when a session is ended. A request to delete the connector waits as long.
+pub const RELEASE_TIME: Duration = Duration::from_secs(5);
 /// A message is to blame if this many connections fail while it is in flight. On all but the first, it is alone.
 pub const STRIKES_MAX: u8 = 3;
 pub const RECONNECT_PAUSE: Duration = Duration::from_millis(100);

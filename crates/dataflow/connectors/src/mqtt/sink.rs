@@ -21,6 +21,7 @@ pub static SINK: Connector = Connector {
     readme: include_str!("sink.md"),
     options: config::SINK_OPTIONS,
     check: |config| Outgoing::new(config).and(config::check_connection(config)),
+    release: None,
     tasks_max: |_| usize::MAX,
     local_path: |_| None,
     guarantee: |_| Guarantee::AtLeastOnce,

@@ -32,7 +32,7 @@ pub enum Incoming {
     Pong,
 }
 
-/// PUBACK, PUBREC or PUBCOMP.
+/// PUBACK, PUBREC, PUBREL or PUBCOMP.
 #[derive(Clone, Copy, Debug)]
 pub struct Ack {
     pub kind: PacketType,
@@ -58,7 +58,10 @@ impl Version {
             &frame[1 + length_bytes..],
         ) {
             (
-                kind @ (PacketType::PubAck | PacketType::PubRec | PacketType::PubComp),
+                kind @ (PacketType::PubAck
+                | PacketType::PubRec
+                | PacketType::PubRel
+                | PacketType::PubComp),
                 [high, low, rest @ ..],
             ) => {
                 let (id, reason) = (
@@ -181,6 +184,8 @@ fn to_v3(packet: Packet) -> v3::Packet {
             topics: request.filters,
         }),
         Packet::PubAck(ack) => v3::Packet::PubAck(v3::PubAck::new(ack.pkid)),
+        Packet::PubRec(ack) => v3::Packet::PubRec(v3::PubRec::new(ack.pkid)),
+        Packet::PubComp(ack) => v3::Packet::PubComp(v3::PubComp::new(ack.pkid)),
         Packet::PubRel(release) => v3::Packet::PubRel(v3::PubRel::new(release.pkid)),
         Packet::PingReq(_) => v3::Packet::PingReq,
         _ => unreachable!("the connectors send no other packet"),

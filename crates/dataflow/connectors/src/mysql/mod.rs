@@ -43,6 +43,7 @@ pub static MYSQL: Connector = Connector {
     readme: include_str!("README.md"),
     options: config::OPTIONS,
     check: |config| Settings::new(config, "mysql").map(drop),
+    release: None,
     tasks_max: |_| 1,
     local_path: |_| None,
     guarantee: |config| match config.text("snapshot.locking.mode") {

@@ -38,6 +38,7 @@ pub static CONNECTOR: Connector = Connector {
     readme: include_str!("README.md"),
     options: config::OPTIONS,
     check: |config| settings::Settings::new(config).map(drop),
+    release: None,
     tasks_max: |_| 1,
     local_path: |_| None,
     guarantee: |config| match config.text("snapshot.mode") {

@@ -27,6 +27,7 @@ pub static CONNECTOR: Connector = Connector {
     readme: include_str!("README.md"),
     options: config::OPTIONS,
     check: config::check,
+    release: None,
     tasks_max: |_| usize::MAX,
     local_path: |_| None,
     guarantee: config::guarantee,

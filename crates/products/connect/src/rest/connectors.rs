@@ -13,8 +13,10 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::body::Given;
-use super::{Call, Reply, existing, find, find_or, kind, plan, status};
+use super::{Call, Reply, existing, find, find_or, kind, offsets, plan, status};
 use crate::error::RequestError;
+use crate::plan::classes;
+use crate::task::alter::Alteration;
 use crate::topics::configs::{self, Configs, Definition, Target};
 use crate::update::Update;
 
@@ -163,13 +165,33 @@ pub(super) async fn patch(call: Call, Path(name): Path<String>, Json(given): Jso
     get(call, Path(name)).await
 }
 
-pub(super) async fn delete(call: Call, Path(name): Path<String>) -> Reply<StatusCode> {
+/// Tools expect status 204, so only a caller that adds `?expand=warning` learns what is left in the other system.
+pub(super) async fn delete(call: Call, Path(name): Path<String>, query: Query) -> Reply<Response> {
     let (topics, before) = find(&call, &name).await?;
+    let class = before.properties.get("connector.class");
+    let class = class.and_then(|it| classes::connector(call.service.environment.connectors, it));
+    let mut warning = None;
+    if class.is_some_and(|class| class.release.is_some()) {
+        // It is released before the deletion, so that a new connector with its name isn't hit.
+        set_target(&call, &name, Target::Stopped).await?;
+        warning = match offsets::alter(&call, name.clone(), Alteration::Release).await {
+            Ok(warning) => warning,
+            Err(RequestError::Offsets { cause, .. }) => Some(cause),
+            Err(error) => Some(error.to_string()),
+        };
+    }
     topics
         .change(|configs| existing(configs, &name).map(|found| configs::deletion(&name, found)))
         .await?;
     call.audit_config("connector.delete", &name, Some(&before.properties), None);
-    Ok(StatusCode::NO_CONTENT)
+    if let Some(cause) = warning {
+        let warning = format!("what it holds in the other system isn't released: {cause}");
+        tracing::warn!(connector = name, "it is deleted, but {warning}");
+        if query.get("expand") == Some("warning") {
+            return Ok(Json(json!({"warning": warning})).into_response());
+        }
+    }
+    Ok(StatusCode::NO_CONTENT.into_response())
 }
 
 pub(super) async fn pause(call: Call, Path(name): Path<String>) -> Reply<StatusCode> {

@@ -1,9 +1,10 @@
 //! `/connectors/{name}/offsets` (KIP-875).
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use mainstem_access::{Operation, Resource};
 use mainstem_jobs::{ClusterLog, Place};
+use mainstem_stdx::lock;
 use mainstem_web::{Json, Path};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -13,8 +14,8 @@ use crate::error::RequestError;
 use crate::limits::REQUEST_TIME;
 use crate::ownership::Audience;
 use crate::plan::{GROUP, group};
-use crate::task::Task;
 use crate::task::alter::{self, Alteration, partition_key};
+use crate::task::{Notes, Task};
 use crate::topics::configs::Target;
 use crate::topics::offsets::{Object, Offsets};
 use crate::topics::{Follower, TaskId};
@@ -125,20 +126,30 @@ pub(super) async fn patch(
         "sink" => Alteration::Sink(changes.map(Change::of_sink).collect::<Reply<_>>()?),
         _ => Alteration::Source(changes.map(Change::of_source).collect::<Reply<_>>()?),
     };
-    alter(&call, name, alteration).await?;
-    Ok(Json(
-        json!({"message": "The offsets for this connector have been altered successfully"}),
-    ))
+    Ok(success("altered", alter(&call, name, alteration).await?))
 }
 
 pub(super) async fn reset(call: Call, Path(name): Path<String>) -> Reply {
-    alter(&call, name, Alteration::Reset).await?;
-    Ok(Json(
-        json!({"message": "The offsets for this connector have been reset successfully"}),
+    Ok(success(
+        "reset",
+        alter(&call, name, Alteration::Reset).await?,
     ))
 }
 
-async fn alter(call: &Call, connector: String, alteration: Alteration) -> Reply<()> {
+fn success(how: &str, warning: Option<String>) -> Json<Value> {
+    let message = format!("The offsets for this connector have been {how} successfully");
+    Json(match warning {
+        Some(warning) => json!({"message": message, "warning": warning}),
+        None => json!({"message": message}),
+    })
+}
+
+/// Returns a warning if something is left in the other system.
+pub(super) async fn alter(
+    call: &Call,
+    connector: String,
+    alteration: Alteration,
+) -> Reply<Option<String>> {
     let (topics, definition) = find(call, &connector).await?;
     if definition.target != Target::Stopped {
         return Err(RequestError::NotStopped(connector));
@@ -155,11 +166,12 @@ async fn alter(call: &Call, connector: String, alteration: Alteration) -> Reply<
             .await
             .map_err(RequestError::from)?
     };
+    let notes = Arc::<Mutex<Notes>>::default();
     let job = crate::worker::spawn(
         &call.service,
         (TaskId::new(&connector, 0), 1),
         definition,
-        Arc::default(),
+        notes.clone(),
         work,
     );
     // The job goes on if the client disconnects. Dropping it would block this thread.
@@ -169,5 +181,6 @@ async fn alter(call: &Call, connector: String, alteration: Alteration) -> Reply<
         job.status().failure().map_or(Ok(()), Err)
     });
     let ended = ended.await.unwrap_or_else(|error| Err(error.to_string()));
-    ended.map_err(|cause| RequestError::Offsets { connector, cause })
+    ended.map_err(|cause| RequestError::Offsets { connector, cause })?;
+    Ok(lock(&notes).warning.take())
 }

@@ -1,14 +1,16 @@
 //! Changes the offsets of a stopped connector. A sink that keeps positions gets the new ones, too: they win over the group's.
+//!
+//! A source releases what the removed offsets stand for.
 
 use std::collections::BTreeMap;
 
 use mainstem_jobs::{Log, Outlet, Place, Position};
-use mainstem_plugin::Direction;
+use mainstem_plugin::{Direction, SourceOffset};
 
 use super::inputs::find_inputs;
 pub(crate) use super::inputs::partition_key;
 use super::outbox::Outbox;
-use super::{Task, TaskError};
+use super::{Task, TaskError, lock};
 use crate::topics::offsets::Object;
 
 /// The offset of a partition that has none.
@@ -18,6 +20,8 @@ const UNSET: i64 = -1;
 pub(crate) enum Alteration {
     /// Removes all of them.
     Reset,
+    /// Like `Reset`, but they stay if the source can't release what they stand for. A new connector with the same name can then continue.
+    Release,
     Source(Vec<(Object, Option<Object>)>),
     Sink(BTreeMap<Place, Option<i64>>),
 }
@@ -29,8 +33,8 @@ pub(crate) async fn run(
     alteration: Alteration,
 ) -> Result<(), TaskError> {
     let offsets = task.claim(log).await?;
-    let changes = match &alteration {
-        Alteration::Reset => offsets
+    let changes: Vec<_> = match &alteration {
+        Alteration::Reset | Alteration::Release => offsets
             .all()
             .into_iter()
             .map(|stored| (stored.partition, None))
@@ -42,6 +46,20 @@ pub(crate) async fn run(
             .map(|place| (partition_key(place), None))
             .collect(),
     };
+    if let Some(release) = task.plan.connector.release {
+        let mut removed = offsets.all();
+        removed
+            .retain(|SourceOffset { partition, .. }| changes.contains(&(partition.clone(), None)));
+        match release(task.context(), removed).await {
+            Ok(()) => {}
+            Err(error) if matches!(alteration, Alteration::Release) => return Err(error.into()),
+            Err(error) => {
+                let warning = task.describe(&error);
+                tracing::warn!(task = %task.id, "{warning}");
+                lock(&task.notes).warning = Some(warning);
+            }
+        }
+    }
     move_sink(task, log, alteration).await?;
     let entries: Vec<_> = changes
         .into_iter()

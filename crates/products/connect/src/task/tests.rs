@@ -109,6 +109,7 @@ const fn connector(class: &'static str, direction: Direction) -> Connector {
         readme: "",
         options: &[],
         check: |_| Ok(()),
+        release: None,
         tasks_max: |_| 1,
         local_path: |_| None,
         guarantee: |_| Guarantee::ExactlyOnce,

@@ -74,6 +74,7 @@ static CACHE: Connector = Connector {
     readme: "",
     options: &[],
     check: |_| Ok(()),
+    release: None,
     tasks_max: |_| 1,
     local_path: |_| None,
     guarantee: |_| Guarantee::EffectivelyOnce,
