@@ -16,6 +16,10 @@ pub(crate) const CAUSE_CHARS_MAX: usize = 4000;
 pub(crate) const TOPICS_MAX: usize = 10_000;
 /// A source ends its step after this much memory for records.
 pub(crate) const STEP_BYTES: usize = 4 * 1024 * 1024;
+/// A batch of several records, in the search for those that a topic refuses.
+pub(crate) const PROBE_BYTES: usize = 512 * 1024;
+/// After a crash, the transaction of such a batch holds back readers for this long.
+pub(crate) const PROBE_TIME: Duration = Duration::from_secs(15);
 /// Offsets of dead letters that a sink remembers for each partition. After a crash, letters beyond these may be written again.
 pub(crate) const LETTERS_REMEMBERED: usize = 10_000;
 /// The first pause before an internal topic is read or written again.

@@ -38,10 +38,11 @@ pub(crate) fn rights_of(
 
 /// A task commits its records and its offsets in one transaction.
 pub(crate) fn grants(names: &Names, task: &TaskId) -> Vec<Grant> {
-    let id = names.transactional_id(task);
+    let (id, probe) = (names.transactional_id(task), names.probe_id(task));
     let own = [
         Resource::topic(&names.offsets),
         Resource::transactional_id(&id),
+        Resource::transactional_id(&probe),
     ];
     own.map(|resource| Grant::new(Operation::All, resource))
         .into()

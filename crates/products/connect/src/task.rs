@@ -7,6 +7,7 @@ pub(crate) mod alter;
 mod inputs;
 mod letters;
 mod outbox;
+mod probe;
 mod sink;
 mod source;
 mod stages;
@@ -91,6 +92,8 @@ pub(crate) struct Notes {
     pub(crate) topics: BTreeMap<Str, i64>,
     pub(crate) warning: Option<String>,
     pub(crate) bad_records: u64,
+    /// Dead letters that their topic has refused, so that they are cut or left out.
+    pub(crate) refused_letters: u64,
     pub(crate) dropped: u64,
 }
 
@@ -102,6 +105,8 @@ pub(crate) struct Task {
     pub(crate) plan: Plan,
     /// The rights of the connector's owner. The cluster enforces them, but its refusals don't name the missing right.
     pub(crate) rights: Rights,
+    /// The login of its log.
+    pub(crate) cluster: mainstem_client::ClusterOptions,
     pub(crate) names: Names,
     pub(crate) files: Files,
     pub(crate) status: Arc<Status>,

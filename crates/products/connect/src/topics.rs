@@ -133,6 +133,11 @@ impl Names {
     pub(crate) fn transactional_id(&self, task: &TaskId) -> Str {
         format!("{}-{task}", self.group).into()
     }
+
+    /// The id of a task ends with its number, so none has this one.
+    pub(crate) fn probe_id(&self, task: &TaskId) -> Str {
+        format!("{}-probe", self.transactional_id(task)).into()
+    }
 }
 
 /// The open topics.

@@ -2,6 +2,7 @@
 
 use mainstem_client::Record;
 use mainstem_plugin::BadRecord;
+use mainstem_protocol::dead_letter::queue::NOT_COPIED;
 use mainstem_protocol::dead_letter::{
     CLASS, EXCEPTION, JOB, MESSAGE, OFFSET, PARTITION, STAGE, TASK, TOPIC,
 };
@@ -99,6 +100,45 @@ impl Rejection {
         ]);
         context
     }
+}
+
+/// Replaces a letter that its topic refuses with one that has only the origin and the causes. Returns false if it is cut already, and so left out.
+pub(super) fn cut(task: &Task, letter: &Record, cause: &str, outbox: &mut Outbox) -> bool {
+    let cause = task.describe(&cause);
+    if letter
+        .headers
+        .last()
+        .is_some_and(|(name, _)| name == NOT_COPIED)
+    {
+        tracing::warn!(task = %task.id, "a dead letter is left out, because topic {} refuses it even without its record: {cause}", letter.topic);
+        return false;
+    }
+    let last = |wanted: &str| {
+        let mut headers = letter.headers.iter();
+        headers.rfind(|(name, _)| name == wanted)?.1.as_deref()
+    };
+    // A redrive skips a letter without that header. It would put this one back as a tombstone.
+    let partition = last(PARTITION).map(String::from_utf8_lossy);
+    let place = partition.map(|index| format!("; the record is in partition {index}"));
+    let note = format!(
+        "the topic refuses the whole letter: {cause}{}",
+        place.unwrap_or_default()
+    );
+    let kept = [TOPIC, OFFSET, JOB, TASK, STAGE, CLASS, MESSAGE].into_iter();
+    let headers = kept
+        .filter_map(|name| Some((name, last(name)?)))
+        .chain([(NOT_COPIED, note.as_bytes())])
+        .map(|(name, value)| (outbox.store(name.as_bytes()), Some(outbox.store(value))))
+        .collect();
+    let short = Encoded {
+        partition: None,
+        timestamp: None,
+        key: None,
+        value: None,
+        headers,
+    };
+    outbox.push(&letter.topic, short);
+    true
 }
 
 fn describe(topic: &str, place: Option<(i32, i64)>) -> String {

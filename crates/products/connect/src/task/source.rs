@@ -105,7 +105,8 @@ impl Running<'_> {
             .topics
             .extend(self.outbox.topics().map(|topic| (topic.clone(), began)));
         self.outbox.commit(task, log, &step.offsets).await?;
-        task.status.note_committed(step.written, began, log.now());
+        let written = step.written.saturating_sub(self.outbox.take_refused());
+        task.status.note_committed(written, began, log.now());
         self.source.committed().await?;
         lock(&task.notes).warning = self.source.warning().map(|warning| task.describe(&warning));
         Ok(())

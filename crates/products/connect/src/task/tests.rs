@@ -162,6 +162,7 @@ fn task(class: &str, options: &[(&str, &str)]) -> Task {
         tasks: 1,
         plan,
         rights: Rights::UNRESTRICTED,
+        cluster: Default::default(),
         names: Names::new("connect"),
         files: Files::Anywhere,
         status: Arc::default(),

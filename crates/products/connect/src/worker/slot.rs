@@ -108,8 +108,10 @@ pub(super) fn report(slot: &Slot<Run>, address: &str) -> Report {
     let (state, problem) = state(slot);
     let works = state == State::Running && problem.is_none();
     let noted = lock(&slot.task.notes).warning.clone();
+    let refused = lock(&slot.task.notes).refused_letters;
+    let of_letters = (refused > 0).then(|| format!("dead letters that are cut or left out, because their topic refuses them: {refused}; raise its max.message.bytes, or remove its contract"));
     let of_sink = slot.status().and_then(Status::doubt);
-    let warnings = noted.into_iter().chain(of_sink);
+    let warnings = noted.into_iter().chain(of_sink).chain(of_letters);
     let warning = warnings.reduce(|all, next| format!("{all}; {next}"));
     let warning = warning.filter(|_| works);
     Report {
@@ -164,12 +166,14 @@ pub(crate) fn spawn(
             tracing::warn!(task = %id, "{warning}");
         }
         let grants = grants(&service.names, &id);
+        let cluster = service.options.cluster.working_for(&rights, grants.clone());
         let mut log = service.host.log(|all| all.working_for(&rights, grants));
         let task = Task {
             id,
             tasks,
             plan,
             rights,
+            cluster,
             names: service.names.clone(),
             files: service.environment.files.clone(),
             status,
