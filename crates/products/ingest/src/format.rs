@@ -57,11 +57,13 @@ impl Format {
     }
 
     pub(crate) fn respond(self, topic: &str, report: &Report, schemas: SchemaIds) -> Response {
-        let mut response = match (self, report.failure()) {
-            (Self::Proxy(_), _) => proxy::respond(report, schemas),
-            (_, Some(refusal)) => self.fail(refusal, &report.stored()),
-            (Self::Json, None) => json::respond(topic, report),
-            (Self::Logs(encoding), None) => otlp::respond(encoding),
+        let mut response = match (self, report.failure(), report.rejections.first()) {
+            (Self::Proxy(_), ..) => proxy::respond(report, schemas),
+            (_, Some(refusal), _) => self.fail(refusal, &report.stored()),
+            (_, None, Some(refusal)) if report.runs.is_empty() => self.refuse(refusal),
+            (Self::Json, None, Some(refusal)) => json::respond_partly(refusal, report),
+            (Self::Json, None, None) => json::respond(topic, report),
+            (Self::Logs(encoding), None, _) => otlp::respond(encoding, &report.rejections),
         };
         if report.is_duplicate {
             response

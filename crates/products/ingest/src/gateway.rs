@@ -7,28 +7,35 @@
 use std::sync::Arc;
 
 use axum::Router;
+use axum::body::{Body, HttpBody};
 use axum::extract::{Request, State};
 use axum::http::header::{
     ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS,
     ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE,
-    ACCESS_CONTROL_REQUEST_HEADERS, AUTHORIZATION, ORIGIN, VARY,
+    ACCESS_CONTROL_REQUEST_HEADERS, AUTHORIZATION, ORIGIN, USER_AGENT, VARY,
 };
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
+use futures::StreamExt;
 use mainstem_access::{Rights, Surface};
 use mainstem_web::Door;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tower_service::Service;
 
 use crate::Origin;
 use crate::call::{Call, Route};
 use crate::format::Format;
-use crate::limits::{BODY_BYTES_MAX, REQUESTS_AHEAD};
+use crate::limits::{
+    BODY_BYTES_MAX, FLUENT_BIT_RESPONSE_BYTES, LARGE_BODIES_MAX, REQUESTS_AHEAD, SMALL_BODY_BYTES,
+};
 use crate::refusal::Refusal;
 
 const DOOR: Door = Door::private(Surface::Ingest, BODY_BYTES_MAX);
 
 type Exchange = (Call, oneshot::Sender<Result<Response, Refusal>>);
+
+/// The right to hold a large body. It is empty until the body has grown that far.
+type Seat = Arc<OnceCell<OwnedSemaphorePermit>>;
 
 /// The service's end of a gateway.
 pub struct Requests(pub(crate) mpsc::Receiver<Exchange>);
@@ -37,6 +44,7 @@ struct Gateway {
     service: mpsc::Sender<Exchange>,
     origins: Vec<Origin>,
     others: Router,
+    large_bodies: Arc<Semaphore>,
 }
 
 /// Returns a router that takes the requests with records, and leaves the rest to `others`.
@@ -46,6 +54,7 @@ pub fn gateway(others: Router, origins: Vec<Origin>) -> (Router, Requests) {
         service,
         origins,
         others,
+        large_bodies: Arc::new(Semaphore::new(LARGE_BODIES_MAX)),
     });
     (
         Router::new().fallback(enter).with_state(gateway),
@@ -66,12 +75,21 @@ async fn enter(State(gateway): State<Arc<Gateway>>, request: Request) -> Respons
     {
         return format.refuse(&Refusal::Origin);
     }
+    let agent = request.headers().get(USER_AGENT);
+    let is_fluent_bit = agent.is_some_and(|agent| agent.as_bytes().starts_with(b"Fluent-Bit"));
     let mut response = if request.method() == Method::OPTIONS {
         preflight(request.headers())
     } else {
         let response = gateway.forward(request, route, format).await;
         response.unwrap_or_else(|refusal| format.refuse(&refusal))
     };
+    if is_fluent_bit && format == Format::Json {
+        // It only logs the body.
+        let whole = axum::body::to_bytes(std::mem::take(response.body_mut()), usize::MAX).await;
+        let mut start = whole.expect("a response is in memory");
+        start.truncate(FLUENT_BIT_RESPONSE_BYTES);
+        *response.body_mut() = start.into();
+    }
     if let Some(origin) = origin {
         response.headers_mut().extend([
             (ACCESS_CONTROL_ALLOW_ORIGIN, origin),
@@ -101,6 +119,32 @@ fn preflight(headers: &HeaderMap) -> Response {
 }
 
 impl Gateway {
+    /// Makes a large body wait for a seat. That happens while it is read, so a peer without a login gets none.
+    fn meter(&self, body: &mut Body) -> Option<Seat> {
+        if body
+            .size_hint()
+            .upper()
+            .is_some_and(|bytes| bytes <= SMALL_BODY_BYTES as u64)
+        {
+            return None;
+        }
+        let (seat, seats, mut bytes) = (Seat::default(), self.large_bodies.clone(), 0_usize);
+        let held = seat.clone();
+        let chunks = std::mem::take(body).into_data_stream().then(move |chunk| {
+            bytes = bytes.saturating_add(chunk.as_ref().map_or(0, |chunk| chunk.len()));
+            let (seat, seats, is_large) = (seat.clone(), seats.clone(), bytes > SMALL_BODY_BYTES);
+            async move {
+                if is_large {
+                    let taken = seat.get_or_try_init(|| seats.acquire_owned()).await;
+                    taken.expect("the semaphore is never closed");
+                }
+                chunk
+            }
+        });
+        *body = Body::from_stream(chunks);
+        Some(held)
+    }
+
     async fn forward(
         &self,
         mut request: Request,
@@ -112,6 +156,7 @@ impl Gateway {
         if is_page {
             request.headers_mut().remove("sec-fetch-site");
         }
+        let _seat = self.meter(request.body_mut());
         let admitted = mainstem_web::admit(request, DOOR).await;
         let (mut head, body) = admitted.map_err(Refusal::Http)?.into_parts();
         let rights: Rights = head

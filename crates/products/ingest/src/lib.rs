@@ -5,7 +5,8 @@
 //!
 //! Invariants:
 //! - Records are produced in the caller's name, so the broker applies ACLs, quotas and contracts.
-//! - Nothing is produced before the whole body has been read without an error.
+//! - Nothing is produced before the whole body has been read.
+//! - A bad record costs only itself, unless its request has an idempotency key.
 
 mod call;
 mod clients;

@@ -2,17 +2,27 @@
 
 use std::time::Duration;
 
-/// A body as it is sent.
-pub(crate) const BODY_BYTES_MAX: usize = 4 << 20;
+/// A body as it is sent. Vector's default batch has 10 MB.
+pub(crate) const BODY_BYTES_MAX: usize = 16 << 20;
+/// Every connection may have this much of a body in memory.
+pub(crate) const SMALL_BODY_BYTES: usize = 4 << 20;
+/// Larger bodies at a time. The node stops reading more of them.
+pub(crate) const LARGE_BODIES_MAX: usize = 8;
 /// A body after decompression.
-pub(crate) const UNPACKED_BYTES_MAX: usize = 16 << 20;
-/// Keys and values of one request. They can exceed the body: each log repeats its resource, for example.
-pub(crate) const RECORDS_BYTES_MAX: usize = 32 << 20;
-pub(crate) const RECORDS_MAX: usize = 100_000;
+pub(crate) const UNPACKED_BYTES_MAX: usize = 32 << 20;
+/// Keys and values of one request in memory. They can exceed the body: each log gets the names of all fields, for example.
+pub(crate) const RECORDS_BYTES_MAX: usize = 64 << 20;
+/// The same as they are stored, where each log repeats its resource. The Collector's default batch has 8,192 logs.
+pub(crate) const STORED_BYTES_MAX: usize = 256 << 20;
+pub(crate) const RECORDS_MAX: usize = 250_000;
+/// Rejected records of one request whose causes the response names.
+pub(crate) const REASONS_MAX: usize = 20;
 /// Fields of an OTLP request, at all levels. Two bytes of input can take 200 in memory.
 pub(crate) const OTLP_PARTS_MAX: usize = 1_000_000;
 /// The Protobuf decoder refuses deeper messages.
 pub(crate) const OTLP_DEPTH_MAX: usize = 100;
+/// Fluent Bit reads 4 KiB of a response, with its head. If there is more, it sends the records again.
+pub(crate) const FLUENT_BIT_RESPONSE_BYTES: usize = 2 << 10;
 
 /// Memory for the records of all requests in flight.
 pub(crate) const MEMORY_BYTES: usize = 256 << 20;

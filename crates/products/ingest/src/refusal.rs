@@ -39,6 +39,8 @@ pub(crate) enum Refusal {
         column: usize,
         expected: &'static str,
     },
+    #[error("Record {index} can't be read: {cause}.")]
+    Broken { index: usize, cause: String },
     #[error("The body isn't a produce request of the REST Proxy: {cause}.")]
     Envelope { cause: String },
     #[error("The request has more than {limit} {unit}.")]
@@ -121,6 +123,13 @@ impl Refusal {
         }
     }
 
+    pub(crate) fn rejected(index: usize, reason: &str) -> Self {
+        Self::Rejected {
+            index,
+            reason: reason.to_owned(),
+        }
+    }
+
     pub(crate) fn unless_within(
         found: usize,
         limit: usize,
@@ -138,6 +147,7 @@ impl Refusal {
             Self::Parameters
             | Self::Malformed { .. }
             | Self::Syntax { .. }
+            | Self::Broken { .. }
             | Self::TopicName(_)
             | Self::IdempotencyKey => StatusCode::BAD_REQUEST,
             Self::Origin

@@ -20,7 +20,7 @@ use crate::call::{Call, unpack};
 use crate::clients::{Clients, IngestOptions};
 use crate::limits::{CALLERS_MAX, MEMORY_BYTES, PATIENCE, REQUEST_BYTES_MIN};
 use crate::refusal::Refusal;
-use crate::store::{Ledger, Load, Receipt};
+use crate::store::{Ledger, Load, Receipt, Report};
 
 /// Quotas can name it.
 const CLIENT_ID: &str = "mainstem-http";
@@ -75,22 +75,37 @@ impl Service {
         if let Some(partition) = call.route.partition {
             records.default_to(partition);
         }
+        // A request without a sound record creates no topic.
+        if let Some(refusal) = records.rejections.first()
+            && records.rejections.count == records.count()
+        {
+            return Err(refusal.clone());
+        }
         let topic = match clients.known_topic(name) {
             Some(topic) => topic,
             None => Box::pin(clients.describe(name, self.node().await?)).await?,
         };
-        let runs = records.cut(&topic, now_ms())?;
+        let runs = records.cut(&topic, now_ms());
+        let rejections = std::mem::take(&mut records.rejections);
+        // A receipt stands for the whole request, so that a corrected one can use the same key.
+        if let Some(refusal) = rejections.first()
+            && (runs.is_empty() || call.idempotency_key.is_some())
+        {
+            return Err(refusal.clone());
+        }
         let load = Rc::new(Load { topic, records });
         let report = match &call.idempotency_key {
-            None => clients.batcher.store(&load, runs).await,
+            None => clients.batcher.store(&load, runs, rejections).await,
             Some(key) => {
                 let receipt = Receipt::new(&call.rights, key, &load);
                 let node = self.node().await?;
-                Box::pin(
-                    self.ledger
-                        .store(node, &clients.cluster, receipt, &load, runs),
-                )
-                .await?
+                let stored = self
+                    .ledger
+                    .store(node, &clients.cluster, receipt, &load, runs);
+                Report {
+                    rejections,
+                    ..Box::pin(stored).await?
+                }
             }
         };
         Ok(call.format.respond(name, &report, schemas))

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use mainstem_client::ProducerOptions;
 
 use crate::limits::PATIENCE;
-use crate::records::{Records, Run, Topic};
+use crate::records::{Records, Rejections, Run, Topic};
 use crate::refusal::Refusal;
 
 pub(crate) use batcher::Batcher;
@@ -27,13 +27,16 @@ pub(crate) type Fate = Result<Option<i64>, Refusal>;
 /// What became of a request's records.
 pub(crate) struct Report {
     pub(crate) runs: Vec<(Run, Fate)>,
+    /// These records are in no run.
+    pub(crate) rejections: Rejections,
     /// True if an earlier request with the same idempotency key has stored them.
     pub(crate) is_duplicate: bool,
 }
 
 impl Report {
     pub(crate) fn count(&self) -> usize {
-        self.runs.iter().map(|(run, _)| run.indexes.len()).sum()
+        let in_runs = self.runs.iter().map(|(run, _)| run.indexes.len());
+        in_runs.sum::<usize>() + self.rejections.count
     }
 
     /// The indexes of the stored records.

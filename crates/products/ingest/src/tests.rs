@@ -24,16 +24,47 @@ fn damaged_json_gets_the_verdict_of_serde() {
             serde_json::Deserializer::from_slice(&body)
                 .into_iter()
                 .collect();
-        let found = json::read(body.clone(), &Keys::None).map(|records| {
-            let parse = |index| serde_json::from_slice(records.value(index).unwrap()).unwrap();
+        let found = json::read(body.clone(), &Keys::None).ok();
+        let found = found.filter(|it| it.rejections.count == 0).map(|records| {
+            let parse = |index| serde_json::from_slice(&records.value(index).unwrap()).unwrap();
             (0..records.count())
                 .map(parse)
                 .collect::<Vec<Map<String, Value>>>()
         });
-        accepted += usize::from(found.is_ok());
-        assert_eq!(found.ok(), judged.ok(), "{}", body.escape_ascii());
+        accepted += usize::from(found.is_some());
+        assert_eq!(found, judged.ok(), "{}", body.escape_ascii());
     }
     assert!(accepted > 1000);
+}
+
+#[test]
+fn a_broken_record_costs_only_itself_if_its_end_is_clear() {
+    let deep = format!(r#"{{"a":{}{}}}"#, "[".repeat(200), "]".repeat(200));
+    for (bad, is_clear) in [
+        (&b"{\"a\":\"caf\xe9 }\\\"\"}"[..], true),
+        (br#"{"a":"\ud83d"}"#, true),
+        (br#"{"a":NaN}"#, true),
+        (b"7", true),
+        (b"[{}]", true),
+        (deep.as_bytes(), true),
+        (b"{\"a\":\"cut\n", false),
+        (br#"{"a":{"b":{"#, false),
+        (b"", false),
+    ] {
+        let body = [br#"[{"n":0},"#, bad, b",", bad, br#",{"n":3}]"#].concat();
+        let found = json::read(body, &Keys::None).ok().map(|records| {
+            let sound = (0..records.count()).filter_map(|index| records.value(index));
+            let rejected = records.rejections.reasons.keys().copied();
+            (Vec::from_iter(sound).concat(), Vec::from_iter(rejected))
+        });
+        let expected = (br#"{"n":0}{"n":3}"#.to_vec(), vec![1, 2]);
+        assert_eq!(
+            found,
+            is_clear.then_some(expected),
+            "{}",
+            bad.escape_ascii()
+        );
+    }
 }
 
 #[test]
@@ -53,9 +84,10 @@ fn logs_that_would_take_too_much_memory_or_stack_are_refused() {
             "bytes of keys and values",
         ),
     ] {
-        let refusal = otlp::read(&wrap(of_resource, &1), otlp::Encoding::Protobuf)
-            .err()
-            .unwrap();
+        let refusal = match otlp::read(&wrap(of_resource, &1), otlp::Encoding::Protobuf) {
+            Ok(records) => records.rejections.first().unwrap().clone(),
+            Err(refusal) => refusal,
+        };
         assert!(refusal.to_string().contains(words), "{refusal}");
     }
 }

@@ -1,22 +1,27 @@
 //! OpenTelemetry's logs (OTLP over HTTP). Each log becomes one JSON object with its resource and its scope, so SQL can read it as a row.
 
+mod repair;
+
 use axum::response::Response;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use jiff::Timestamp;
-use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
+use opentelemetry_proto::tonic::collector::logs::v1::{
+    ExportLogsPartialSuccess, ExportLogsServiceRequest, ExportLogsServiceResponse,
+};
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
 use opentelemetry_proto::tonic::logs::v1::LogRecord;
 use prost::Message;
 use prost::encoding::{DecodeContext, WireType, decode_key, skip_field};
-use serde::{Serialize, Serializer};
+use serde::{Deserialize, Serialize, Serializer};
 use serde_json::json;
 
 use super::json::JSON;
 use super::{json_line, response, write_json};
 use crate::limits::{OTLP_DEPTH_MAX, OTLP_PARTS_MAX};
-use crate::records::{Entry, Records};
+use crate::records::{Entry, Records, Rejections};
 use crate::refusal::Refusal;
+use repair::Repair;
 
 const PROTOBUF: &str = "application/x-protobuf";
 
@@ -38,10 +43,9 @@ struct Row<'a> {
     trace_id: Option<String>,
     span_id: Option<String>,
     flags: u32,
-    #[serde(flatten)]
-    source: &'a Source<'a>,
 }
 
+/// The fields after those of a [`Row`]. The logs of a scope share them in memory.
 #[derive(Serialize)]
 struct Source<'a> {
     service: Plain<'a>,
@@ -52,11 +56,19 @@ struct Source<'a> {
 }
 
 pub(crate) fn read(body: &[u8], encoding: Encoding) -> Result<Records, Refusal> {
-    let mut records = Records::default();
-    for of_resource in decode(body, encoding)?.resource_logs {
+    let (mut records, mut repair) = (Records::default(), Repair::default());
+    let request = match encoding {
+        Encoding::Protobuf => decode_protobuf(body, &mut repair)?,
+        Encoding::Json => decode_json(body, &mut repair)?,
+    };
+    records.rejections.has_changed_text = repair.has_changed_text;
+    for of_resource in request.resource_logs {
         let resource = of_resource.resource.unwrap_or_default().attributes;
         let service = resource.iter().find(|it| it.key == "service.name");
         for of_scope in of_resource.scope_logs {
+            if of_scope.log_records.is_empty() {
+                continue;
+            }
             let scope = of_scope.scope.unwrap_or_default();
             let source = Source {
                 service: Plain(service.and_then(|it| it.value.as_ref())),
@@ -65,14 +77,23 @@ pub(crate) fn read(body: &[u8], encoding: Encoding) -> Result<Records, Refusal> 
                 scope_version: text(&scope.version),
                 scope_attributes: Attributes(&scope.attributes),
             };
+            // `{"flags":0}` and `{"service":null}` become `{"flags":0` and `,"service":null}`.
+            let start = records.values.len();
+            write_json(&source, &mut records.values);
+            records.values[start] = b',';
+            let tail = start..records.values.len();
             for log in &of_scope.log_records {
+                if let Some(cause) = repair.broken.remove(&records.count()) {
+                    records.reject(|index| Refusal::Broken { index, cause })?;
+                    continue;
+                }
                 let start = records.values.len();
-                write_json(&row(log, &source), &mut records.values);
-                let value = Some(start..records.values.len());
+                write_json(&row(log), &mut records.values);
+                records.values.pop();
                 records.push(Entry {
-                    key: None,
-                    value,
-                    partition: None,
+                    value: Some(start..records.values.len()),
+                    tail: tail.clone(),
+                    ..Entry::default()
                 })?;
             }
         }
@@ -80,29 +101,41 @@ pub(crate) fn read(body: &[u8], encoding: Encoding) -> Result<Records, Refusal> 
     Ok(records)
 }
 
-fn decode(body: &[u8], encoding: Encoding) -> Result<ExportLogsServiceRequest, Refusal> {
+fn decode_protobuf(body: &[u8], repair: &mut Repair) -> Result<ExportLogsServiceRequest, Refusal> {
     let broken = || Refusal::malformed("OTLP", "a message is broken or too deep");
-    let parts = match encoding {
-        Encoding::Protobuf => Nest::Request
-            .count(body, OTLP_DEPTH_MAX)
-            .ok_or_else(broken)?,
-        Encoding::Json => body
-            .iter()
-            .filter(|byte| matches!(byte, b'{' | b'[' | b','))
-            .count(),
+    let decode = |body: &[u8]| -> Result<ExportLogsServiceRequest, Refusal> {
+        let parts = Nest::Request.count(body, OTLP_DEPTH_MAX);
+        Refusal::unless_within(parts.ok_or_else(broken)?, OTLP_PARTS_MAX, "fields")?;
+        Message::decode(body).map_err(|error| Refusal::malformed("OTLP", error))
     };
-    Refusal::unless_within(parts, OTLP_PARTS_MAX, "fields")?;
-    if encoding == Encoding::Protobuf {
-        return Message::decode(body).map_err(|error| Refusal::malformed("OTLP", error));
+    match decode(body) {
+        Err(Refusal::Malformed { .. }) => {
+            let repaired = repair.protobuf(Nest::Request, body, OTLP_DEPTH_MAX);
+            decode(&repaired.ok_or_else(broken)?)
+        }
+        decoded => decoded,
     }
+}
+
+fn decode_json(body: &[u8], repair: &mut Repair) -> Result<ExportLogsServiceRequest, Refusal> {
+    let parts = body
+        .iter()
+        .filter(|byte| matches!(byte, b'{' | b'[' | b','));
+    Refusal::unless_within(parts.count(), OTLP_PARTS_MAX, "fields")?;
     let malformed = |error| Refusal::malformed("OTLP in JSON", error);
-    let mut json: serde_json::Value = serde_json::from_slice(body).map_err(malformed)?;
+    let mut json = serde_json::from_slice::<serde_json::Value>(body)
+        .or_else(|_| serde_json::from_slice(&repair.json_text(body)))
+        .map_err(malformed)?;
     fill_defaults(&mut json);
     // Unknown fields are ignored, so any other JSON would pass as a request without logs.
     if json.get("resourceLogs").is_none() && json != json!({}) {
         return Err(Refusal::malformed("OTLP", "it has no resourceLogs"));
     }
-    serde_json::from_value(json).map_err(malformed)
+    if let Ok(request) = ExportLogsServiceRequest::deserialize(&json) {
+        return Ok(request);
+    }
+    repair.json_logs(&mut json);
+    ExportLogsServiceRequest::deserialize(&json).map_err(malformed)
 }
 
 /// Rewrites what Protobuf's JSON allows and `opentelemetry-proto` refuses: nulls, omitted defaults, and doubles in quotes.
@@ -182,7 +215,7 @@ impl Nest {
     }
 }
 
-fn row<'a>(log: &'a LogRecord, source: &'a Source<'a>) -> Row<'a> {
+fn row(log: &LogRecord) -> Row<'_> {
     let observed_time = time(log.observed_time_unix_nano);
     Row {
         time: time(log.time_unix_nano).or_else(|| observed_time.clone()),
@@ -195,7 +228,6 @@ fn row<'a>(log: &'a LogRecord, source: &'a Source<'a>) -> Row<'a> {
         trace_id: hex(&log.trace_id),
         span_id: hex(&log.span_id),
         flags: log.flags,
-        source,
     }
 }
 
@@ -247,11 +279,32 @@ impl Serialize for Plain<'_> {
     }
 }
 
-/// An empty `ExportLogsServiceResponse`.
-pub(super) fn respond(encoding: Encoding) -> Response {
-    match encoding {
-        Encoding::Protobuf => response(PROTOBUF, Vec::new()),
-        Encoding::Json => response(JSON, json_line(&json!({}))),
+/// A partial success without rejected logs is OTLP's form of a warning.
+pub(super) fn respond(encoding: Encoding, rejections: &Rejections) -> Response {
+    let changed = "Text that isn't valid Unicode is stored with U+FFFD.";
+    let changed = rejections.has_changed_text.then(|| changed.to_owned());
+    let sentences = rejections
+        .first()
+        .map(Refusal::to_string)
+        .into_iter()
+        .chain(changed);
+    let message = sentences.reduce(|all, next| format!("{all} {next}"));
+    let partial_success = message.map(|error_message| ExportLogsPartialSuccess {
+        rejected_log_records: rejections.count as i64,
+        error_message,
+    });
+    match (encoding, partial_success) {
+        (Encoding::Protobuf, partial_success) => response(
+            PROTOBUF,
+            ExportLogsServiceResponse { partial_success }.encode_to_vec(),
+        ),
+        (Encoding::Json, None) => response(JSON, json_line(&json!({}))),
+        (Encoding::Json, Some(partial)) => {
+            let count = partial.rejected_log_records.to_string();
+            let partial =
+                json!({ "rejectedLogRecords": count, "errorMessage": partial.error_message });
+            response(JSON, json_line(&json!({ "partialSuccess": partial })))
+        }
     }
 }
 

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use serde_json::value::RawValue;
 
+use super::json::extent;
 use super::{json_line, response, write_json};
 use crate::clients::Clients;
 use crate::records::{Entry, Records};
@@ -20,6 +21,9 @@ use crate::refusal::Refusal;
 use crate::store::Report;
 
 const V2: &str = "application/vnd.kafka.v2+json";
+// The codes for a record.
+const NOT_RETRIABLE: i32 = 50002;
+const RETRIABLE: i32 = 50003;
 
 /// How keys and values are written in the request.
 #[derive(Clone, Copy, PartialEq)]
@@ -87,13 +91,20 @@ pub(super) async fn read(
 ) -> Result<(Records, SchemaIds), Refusal> {
     let expected = "application/vnd.kafka.FORMAT.v2+json, with json, binary, avro, jsonschema or protobuf as FORMAT";
     let embedded = embedded.ok_or(Refusal::ContentType { expected })?;
+    let masked = mask(body);
     let envelope: Envelope<'_> =
-        serde_json::from_slice(body).map_err(|error| match error.is_data() {
+        serde_json::from_slice(&masked).map_err(|error| match error.is_data() {
             true => Refusal::Envelope {
                 cause: error.to_string(),
             },
             false => Refusal::malformed("JSON", error),
         })?;
+    let list = envelope.records.get();
+    let start = list.as_ptr().addr() - masked.as_ptr().addr();
+    let end = start + list.len();
+    for outside in [&body[..start], &body[end..]] {
+        str::from_utf8(outside).map_err(|error| Refusal::malformed("JSON", error))?;
+    }
     let [mut keys, mut values] = ["key", "value"].map(|part| Converter {
         part,
         embedded,
@@ -110,26 +121,7 @@ pub(super) async fn read(
         )
         .await?;
 
-    let mut records = Records::default();
-    let mut json = Scanner::new(envelope.records.get().as_bytes());
-    let unexpected = |Expected(what)| Refusal::Envelope {
-        cause: format!("expected {what} in \"records\""),
-    };
-    json.require(b'[', "an array").map_err(unexpected)?;
-    while records.count() == 0 || json.accept(b",") {
-        let index = records.count();
-        let record = serde_json::from_slice::<Record<'_>>(json.skip().map_err(unexpected)?);
-        let record = record.map_err(|error| Refusal::Envelope {
-            cause: format!("record {index}: {error}"),
-        })?;
-        let key = keys.append(index, record.key, &mut records.keys)?;
-        let value = values.append(index, record.value, &mut records.values)?;
-        records.push(Entry {
-            key,
-            value,
-            partition: record.partition,
-        })?;
-    }
+    let records = read_records(&body[start..end], &keys, &values)?;
     let [key_schema_id, value_schema_id] = [keys, values].map(|it| it.schema.map(|(id, _)| id));
     Ok((
         records,
@@ -138,6 +130,58 @@ pub(super) async fn read(
             value_schema_id,
         },
     ))
+}
+
+/// Hides bytes that aren't UTF-8 from the parser of the envelope, so that they cost only their record. Every other byte keeps its place.
+fn mask(body: &[u8]) -> Cow<'_, [u8]> {
+    if str::from_utf8(body).is_ok() {
+        return body.into();
+    }
+    let mut masked = Vec::with_capacity(body.len());
+    for chunk in body.utf8_chunks() {
+        masked.extend_from_slice(chunk.valid().as_bytes());
+        masked.resize(masked.len() + chunk.invalid().len(), b'?');
+    }
+    masked.into()
+}
+
+fn read_records(list: &[u8], keys: &Converter, values: &Converter) -> Result<Records, Refusal> {
+    let (mut records, mut json) = (Records::default(), Scanner::new(list));
+    let unexpected = |Expected(what)| Refusal::Envelope {
+        cause: format!("expected {what} in \"records\""),
+    };
+    json.require(b'[', "an array").map_err(unexpected)?;
+    while records.count() == 0 || json.accept(b",") {
+        json.peek();
+        let (index, rest) = (records.count(), json.rest());
+        let text = json.skip().map_err(unexpected);
+        if let Err(refusal) = &text {
+            json = Scanner::new(&rest[extent(rest).ok_or_else(|| refusal.clone())?..]);
+        }
+        let (key_bytes, value_bytes) = (records.keys.len(), records.values.len());
+        let entry = text.and_then(|text| {
+            let record = serde_json::from_slice::<Record<'_>>(text);
+            let record = record.map_err(|error| Refusal::Envelope {
+                cause: format!("record {index}: {error}"),
+            })?;
+            Ok(Entry {
+                key: keys.append(index, record.key, &mut records.keys)?,
+                value: values.append(index, record.value, &mut records.values)?,
+                partition: record.partition,
+                ..Entry::default()
+            })
+        });
+        match entry {
+            Ok(entry) => records.push(entry)?,
+            Err(refusal @ Refusal::NoSchema { .. }) => return Err(refusal),
+            Err(refusal) => {
+                records.keys.truncate(key_bytes);
+                records.values.truncate(value_bytes);
+                records.reject(|_| refusal)?;
+            }
+        }
+    }
+    Ok(records)
 }
 
 impl Converter {
@@ -237,17 +281,28 @@ struct Offset<'a> {
     error: Option<&'a str>,
 }
 
-/// The status is 200 even if the broker rejects records: each has its own error.
+/// The status is 200 even if records are rejected: each has its own error.
 pub(super) fn respond(report: &Report, schemas: SchemaIds) -> Response {
     let reasons = report
         .runs
         .iter()
         .map(|(_, fate)| fate.as_ref().err().map(Refusal::to_string));
     let reasons: Vec<Option<String>> = reasons.collect();
-    let mut offsets = vec![Offset::default(); report.count()];
+    let rejected = report.rejections.reasons.iter();
+    let rejected = Vec::from_iter(rejected.map(|(index, reason)| (*index, reason.to_string())));
+    let rejection = |error| Offset {
+        error_code: Some(NOT_RETRIABLE),
+        error: Some(error),
+        ..Offset::default()
+    };
+    let mut offsets = vec![rejection("The record is rejected."); report.count()];
+    for (index, reason) in &rejected {
+        offsets[*index] = rejection(reason.as_str());
+    }
     for ((run, fate), reason) in report.runs.iter().zip(&reasons) {
         for (delta, &index) in (0..).zip(&run.indexes) {
             let entry = &mut offsets[index];
+            *entry = Offset::default();
             match fate {
                 Ok(base) => {
                     entry.partition = Some(if report.is_duplicate {
@@ -258,13 +313,9 @@ pub(super) fn respond(report: &Report, schemas: SchemaIds) -> Response {
                     entry.offset = Some(base.map_or(-1, |base| base + delta));
                 }
                 Err(refusal) => {
-                    entry.error_code = Some(refusal.retry_after().map_or(50002, |_| 50003));
-                    entry.error = match refusal {
-                        Refusal::Rejected { index: bad, .. } if *bad != index => {
-                            Some("Another record for this partition is rejected.")
-                        }
-                        _ => reason.as_deref(),
-                    };
+                    entry.error_code =
+                        Some(refusal.retry_after().map_or(NOT_RETRIABLE, |_| RETRIABLE));
+                    entry.error = reason.as_deref();
                 }
             }
         }

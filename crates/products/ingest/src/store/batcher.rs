@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! - A request never fails for the records of another. If the broker rejects a shared batch, each run is sent again by itself.
-//! - In each partition, the stored records of a request are its first ones.
+//! - If the broker blames records, their run is sent again without them. Of the others, the stored ones are the first in each partition.
 
 use std::cell::RefCell;
 use std::collections::{HashMap, VecDeque};
@@ -19,10 +19,12 @@ use tokio::task::spawn_local;
 
 use super::{Fate, Load, Report, producer_options};
 use crate::limits::PATIENCE;
-use crate::records::Run;
+use crate::records::{Rejections, Run};
 use crate::refusal::Refusal;
 
 type Place = (Str, i32);
+/// `None` if the run has waited too long to be sent.
+type Sent = (Run, Option<Result<Option<i64>, SendError>>);
 
 pub(crate) struct Batcher {
     producer: Producer,
@@ -34,13 +36,12 @@ struct Waiting {
     load: Rc<Load>,
     run: Run,
     since: Instant,
-    reply: oneshot::Sender<(Run, Fate)>,
+    reply: oneshot::Sender<Sent>,
 }
 
 impl Waiting {
     fn settle(self, result: Result<Option<i64>, SendError>) {
-        let fate = result.map_err(|error| self.run.explain(error));
-        drop(self.reply.send((self.run, fate)));
+        drop(self.reply.send((self.run, Some(result))));
     }
 }
 
@@ -56,35 +57,71 @@ impl Batcher {
         self: &Rc<Self>,
         load: &Rc<Load>,
         partitions: Vec<Vec<Run>>,
+        rejections: Rejections,
     ) -> Report {
+        let rejections = RefCell::new(rejections);
         let stored = join_all(
             partitions
                 .into_iter()
-                .map(|runs| self.store_in_order(load, runs)),
+                .map(|runs| self.store_in_order(load, runs, &rejections)),
         )
         .await;
         Report {
             runs: stored.into_iter().flatten().collect(),
+            rejections: rejections.into_inner(),
             is_duplicate: false,
         }
     }
 
-    async fn store_in_order(self: &Rc<Self>, load: &Rc<Load>, runs: Vec<Run>) -> Vec<(Run, Fate)> {
+    async fn store_in_order(
+        self: &Rc<Self>,
+        load: &Rc<Load>,
+        runs: Vec<Run>,
+        rejections: &RefCell<Rejections>,
+    ) -> Vec<(Run, Fate)> {
         let mut settled: Vec<(Run, Fate)> = Vec::with_capacity(runs.len());
         for run in runs {
             let next = match settled.last() {
-                Some((_, Err(refusal))) => (run, Err(refusal.clone())),
-                _ => self
-                    .enqueue(load.clone(), run)
-                    .await
-                    .expect("`drain` settles every run"),
+                Some((_, Err(refusal))) => Some((run, Err(refusal.clone()))),
+                _ => self.store_sound(load, run, rejections).await,
             };
-            settled.push(next);
+            settled.extend(next);
         }
         settled
     }
 
-    fn enqueue(self: &Rc<Self>, load: Rc<Load>, run: Run) -> oneshot::Receiver<(Run, Fate)> {
+    /// `None` if the broker blames every record.
+    async fn store_sound(
+        self: &Rc<Self>,
+        load: &Rc<Load>,
+        mut run: Run,
+        rejections: &RefCell<Rejections>,
+    ) -> Option<(Run, Fate)> {
+        while !run.indexes.is_empty() {
+            let sent;
+            (run, sent) = self
+                .enqueue(load.clone(), run)
+                .await
+                .expect("`drain` settles every run");
+            let error = match sent {
+                None => return Some((run, Err(Refusal::Busy))),
+                Some(Ok(offset)) => return Some((run, Ok(offset))),
+                Some(Err(error)) => error,
+            };
+            let blamed = run.blamed(&error);
+            if blamed.is_empty() {
+                return Some((run, Err(error.into())));
+            }
+            run.indexes.retain(|index| !blamed.contains_key(index));
+            let mut rejections = rejections.borrow_mut();
+            for (index, reason) in blamed {
+                rejections.add(index, || Refusal::rejected(index, reason));
+            }
+        }
+        None
+    }
+
+    fn enqueue(self: &Rc<Self>, load: Rc<Load>, run: Run) -> oneshot::Receiver<Sent> {
         let mut queues = self.queues.borrow_mut();
         let queue = queues
             .entry((load.topic.name.clone(), run.partition))
@@ -124,7 +161,7 @@ impl Batcher {
         let mut queues = self.queues.borrow_mut();
         let queue = queues.get_mut(place)?;
         while let Some(late) = queue.pop_front_if(|it| it.since.elapsed() > PATIENCE) {
-            drop(late.reply.send((late.run, Err(Refusal::Busy))));
+            drop(late.reply.send((late.run, None)));
         }
         let (room, mut bytes) = (queue.front()?.load.topic.batch_room(), 0);
         let fitting = queue.iter().take_while(|it| {

@@ -23,7 +23,7 @@ use tokio::time::timeout;
 use super::receipts::{Receipt, Recent};
 use super::{Load, Report, producer_options};
 use crate::limits::{PATIENCE, RECEIPT_IDLE_WAIT, RECEIPT_LIFETIME_MS, RECEIPT_PARTITIONS};
-use crate::records::Run;
+use crate::records::{Rejections, Run};
 use crate::refusal::Refusal;
 
 const TOPIC: &str = own_names::RECEIPTS_TOPIC;
@@ -100,6 +100,7 @@ impl Ledger {
             Ok(false) => commit(&mut writer, load, runs.collect()).await,
             Ok(true) => Ok(Report {
                 runs: runs.map(|run| (run, Ok(None))).collect(),
+                rejections: Rejections::default(),
                 is_duplicate: true,
             }),
             Err(refusal) => Err(refusal),
@@ -227,6 +228,7 @@ async fn commit(
     match writer.commit().await {
         Outcome::Committed => Ok(Report {
             runs: stored,
+            rejections: Rejections::default(),
             is_duplicate: false,
         }),
         Outcome::Aborted(error) => Err(error.into()),

@@ -28,7 +28,7 @@ impl Receipt {
         for index in 0..records.count() {
             content.update(&records.partition(index).unwrap_or(-1).to_be_bytes());
             add(&mut content, records.key(index));
-            add(&mut content, records.value(index));
+            add(&mut content, records.value(index).as_deref());
         }
         let finish = |context: Context| -> Digest {
             *context
