@@ -25,7 +25,7 @@ use super::alert;
 use crate::cli::Global;
 use crate::failure::Failure;
 use crate::limits::{DISCOVERY_GRACE, DISCOVERY_TIME};
-use crate::output::say;
+use crate::output::{say, warn};
 use crate::profile::http::Service;
 
 const CONSOLE_PORT: u16 = 8080;
@@ -47,6 +47,11 @@ pub(super) async fn using(
     }
     let global = learn(global, &[need]).await;
     let is_unknown = global.profile.learned.is_some() && !is_chosen(&global, need);
+    let host = global.bootstrap.split(',').next().and_then(|it| it.rsplit_once(':'));
+    if is_unknown && host.is_some_and(|(host, _)| !is_loopback(host)) {
+        let (option, url) = (need.0.option(), need.0.default_url());
+        warn(&format!("the cluster names no {option} now, so this uses {url}, which may belong to another one"));
+    }
     command(&global).await.map_err(|failure| match failure {
         Failure::Unreachable { message, .. } if is_unknown => Failure::Unreachable {
             message,

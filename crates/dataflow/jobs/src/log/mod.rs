@@ -123,7 +123,7 @@ pub trait Log {
 
     /// Writes records in one transaction. Fails if a topic that is read was replaced by another with the same name.
     ///
-    /// After an error, the records may be committed or not.
+    /// After an error, the records may be committed or not. After a topic has refused one, a commit without records aborts them all.
     fn commit<'a>(
         &mut self,
         records: impl Iterator<Item = NewRecord<'a>>,

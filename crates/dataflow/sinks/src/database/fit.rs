@@ -175,12 +175,18 @@ impl Fit {
                 (Digits::of(text)?.places > places?.into()).then_some(ROUNDED)
             }
             Self::IntegerOrDouble if text.parse::<i64>().is_ok() => None,
+            Self::Real if is_widened_real(text.trim()) => None,
             Self::Real => parse_exact::<f32>(text.trim()).is_none().then_some(ROUNDED),
             Self::Double | Self::IntegerOrDouble => {
                 parse_exact::<f64>(text.trim()).is_none().then_some(ROUNDED)
             }
         }
     }
+}
+
+/// True for a real that was printed as a double. Printers differ in its last digit, if that is a tie.
+fn is_widened_real(text: &str) -> bool {
+    parse_exact::<f64>(text).is_some_and(|it| f64::from(it as f32).to_bits() == it.to_bits())
 }
 
 /// The items of an array's literal, without NULLs. No number or time has an escaped quote.
@@ -293,7 +299,7 @@ mod tests {
         (Postgres, "numeric(3,-2)", &["1200", "0"], &["1250"]),
         (Postgres, "numeric(6,1)[]", &[r#"{"1.5",NULL}"#], &[r#"{"1.5","1.55"}"#]),
         (Postgres, "bigint", &["7", "-7", "0"], &["01067", "+4930"]),
-        (Postgres, "real", &["0.1", "0.10000000149011612", "inf"], &["16777217", "3.141592653589793"]),
+        (Postgres, "real", &["0.1", "0.10000000149011612", "0.9568862915039063", "inf"], &["16777217", "3.141592653589793"]),
         (Postgres, "double precision", &["0.10000000000000001"], &["9007199254740993", "1e-999"]),
         (Postgres, "date", &["2026-01-31", "2026-01-31T00:00:00Z"], &["2026-01-31T10:00:00Z", "2026-01-31 00:00+02"]),
         (Postgres, "time without time zone", &["24:00:00", "12:00:00+00"], &["12:00:00+02:00", "123456"]),

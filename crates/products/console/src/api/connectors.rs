@@ -42,7 +42,7 @@ fn connector_routes(routes: Routes) -> Routes {
         .delete(
             "/api/connectors/{name}",
             Need::Delegated,
-            "Delete a connector. Its offsets and its data stay.",
+            "Delete a connector. Its offsets and its data stay, but an MQTT source ends its session.",
             delete,
         )
         .get(
