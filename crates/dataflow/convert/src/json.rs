@@ -8,6 +8,7 @@ pub(crate) mod scanner;
 mod schema;
 pub(crate) mod write;
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
@@ -85,7 +86,7 @@ struct JsonConverter {
     is_key: bool,
     has_envelope: bool,
     fixed_schema: Option<Arc<Schema>>,
-    reader: Reader,
+    has_replaced_null: Cell<bool>,
     writer: Writer,
     printed: SchemaCache<Vec<u8>>,
     /// Schemas by their text.
@@ -111,7 +112,7 @@ fn new(config: &Config, part: Part) -> Result<Box<dyn Converter>, Problem> {
         is_key: matches!(part, Part::Key),
         has_envelope,
         fixed_schema,
-        reader: Reader { replaces_null },
+        has_replaced_null: Cell::default(),
         writer: Writer {
             decimals,
             replaces_null,
@@ -132,7 +133,7 @@ impl Converter for JsonConverter {
                 Scanner::whole(bytes, |json| self.read_envelope(json))
             }
             Some(bytes) => Scanner::whole(bytes, |json| {
-                self.reader.datum(self.fixed_schema.clone(), json)
+                self.reader().datum(self.fixed_schema.clone(), json)
             }),
         };
         let is_word = || {
@@ -160,9 +161,20 @@ impl Converter for JsonConverter {
         written.map_err(BadRecord::new)?;
         Ok(true)
     }
+
+    fn has_replaced_null(&self) -> bool {
+        self.has_replaced_null.get()
+    }
 }
 
 impl JsonConverter {
+    fn reader(&self) -> Reader<'_> {
+        Reader {
+            replaces_null: self.writer.replaces_null,
+            has_replaced_null: &self.has_replaced_null,
+        }
+    }
+
     fn write_envelope(&mut self, datum: &Datum, out: &mut Vec<u8>) -> Result<(), JsonError> {
         out.extend_from_slice(b"{\"schema\":");
         out.extend_from_slice(match &datum.schema {
@@ -196,7 +208,7 @@ impl JsonConverter {
             };
             match (&*name, schema.take()) {
                 ("schema", _) => schema = Some(self.read_schema(json)?),
-                ("payload", Some(schema)) => datum = Some(self.reader.datum(schema, json)?),
+                ("payload", Some(schema)) => datum = Some(self.reader().datum(schema, json)?),
                 ("payload", None) => early_payload = Some(json.skip()?),
                 _ => return Err(JsonError::NoEnvelope),
             }
@@ -205,7 +217,7 @@ impl JsonConverter {
         match (schema, early_payload, datum) {
             (None, None, Some(datum)) => Ok(datum),
             (Some(schema), Some(payload), None) => {
-                json.revisit(payload, |json| self.reader.datum(schema, json))
+                json.revisit(payload, |json| self.reader().datum(schema, json))
             }
             _ => Err(JsonError::NoEnvelope),
         }

@@ -8,6 +8,7 @@ mod tests;
 mod to_connect;
 mod values;
 
+use std::cell::Cell;
 use std::sync::Arc;
 
 use mainstem_plugin::OptionType::{Boolean, Choice};
@@ -96,6 +97,7 @@ struct JsonSchema {
     leaves_objects_open: bool,
     follows_required: bool,
     validates: bool,
+    has_replaced_null: Cell<bool>,
 }
 
 struct Schemas {
@@ -117,6 +119,7 @@ impl JsonSchema {
             leaves_objects_open: config.boolean("object.additional.properties"),
             follows_required: config.boolean("use.optional.for.nonrequired"),
             validates: config.boolean("json.fail.invalid.schema"),
+            has_replaced_null: Cell::default(),
         }
     }
 }
@@ -167,6 +170,10 @@ impl Format for JsonSchema {
             schemas.connect.clone(),
             value.map_err(BadRecord::new)?,
         ))
+    }
+
+    fn has_replaced_null(&self) -> bool {
+        self.has_replaced_null.get()
     }
 }
 

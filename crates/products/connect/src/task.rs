@@ -6,6 +6,7 @@
 pub(crate) mod alter;
 mod inputs;
 mod letters;
+mod nulls;
 mod outbox;
 mod sink;
 mod source;

@@ -2,6 +2,7 @@
 //!
 //! A value that doesn't fit its schema is an error. Apache's converter turns it into 0, false or null.
 
+use std::cell::Cell;
 use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -15,11 +16,13 @@ use crate::{decimal, number};
 type Result<T = Value> = std::result::Result<T, JsonError>;
 
 #[derive(Clone, Copy)]
-pub struct Reader {
+pub struct Reader<'a> {
     pub replaces_null: bool,
+    /// Set when a null in the text becomes the default of an optional field. A missing field doesn't count.
+    pub has_replaced_null: &'a Cell<bool>,
 }
 
-impl Reader {
+impl Reader<'_> {
     pub fn datum(self, schema: Option<Arc<Schema>>, json: &mut Scanner) -> Result<Datum> {
         let value = match &schema {
             Some(schema) => self.value(schema, json)?,
@@ -30,7 +33,11 @@ impl Reader {
 
     pub fn value(self, schema: &Schema, json: &mut Scanner) -> Result {
         if json.accept(b"null") {
-            return self.null(schema, json);
+            let value = self.null(schema, json)?;
+            if schema.is_optional && !value.is_null() {
+                self.has_replaced_null.set(true);
+            }
+            return Ok(value);
         }
         match &schema.kind {
             Kind::Boolean => json.boolean().map(Value::Boolean),

@@ -147,7 +147,10 @@ impl Sink<Rejection> for Converting<'_> {
     }
 
     fn warning(&self) -> Option<String> {
-        Some(self.task.describe(&self.outlet.warning()?))
+        let all = [self.outlet.warning(), self.stages.warning()];
+        let all = all.into_iter().flatten();
+        let text = all.reduce(|first, next| format!("{first}\n{next}"))?;
+        Some(self.task.describe(&text))
     }
 
     fn is_retriable(error: &Error) -> bool {

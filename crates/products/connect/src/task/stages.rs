@@ -9,6 +9,7 @@ use mainstem_plugin::{
 };
 
 use super::letters::Rejection;
+use super::nulls::{self, Nulls};
 use super::outbox::{Encoded, Outbox};
 use crate::plan::{Chosen, Plan, Step};
 
@@ -30,6 +31,8 @@ struct Stage<T: ?Sized> {
     plugin: Box<T>,
     name: &'static str,
     class: &'static str,
+    /// See [`Chosen::keeps_null`].
+    keeps_null: Option<String>,
 }
 
 impl<T: ?Sized> Stage<T> {
@@ -38,6 +41,7 @@ impl<T: ?Sized> Stage<T> {
             plugin: chosen.build()?,
             name,
             class: chosen.plugin.class,
+            keeps_null: chosen.keeps_null.clone(),
         })
     }
 
@@ -109,6 +113,7 @@ struct Conditional {
     transform: Stage<dyn Transform>,
     predicate: Option<Box<dyn Predicate>>,
     is_negated: bool,
+    has_replaced_null: bool,
 }
 
 /// The converters and transforms of a task.
@@ -127,6 +132,7 @@ impl Stages {
                 transform: Stage::new("TRANSFORMATION", &step.transform)?,
                 predicate,
                 is_negated: step.is_negated,
+                has_replaced_null: false,
             })
         };
         Ok(Self {
@@ -161,12 +167,15 @@ impl Stages {
             transform,
             predicate,
             is_negated,
+            has_replaced_null,
         } in &mut self.transforms
         {
             if predicate
                 .as_ref()
                 .is_none_or(|predicate| predicate.test(&record) != *is_negated)
             {
+                let is_watched = transform.keeps_null.is_some() && !*has_replaced_null;
+                let nulls = is_watched.then(|| Nulls::of(&record));
                 match transform
                     .plugin
                     .apply(record)
@@ -175,9 +184,21 @@ impl Stages {
                     Some(changed) => record = changed,
                     None => return Ok(None),
                 }
+                *has_replaced_null |= nulls.is_some_and(|nulls| nulls.are_replaced(&record));
             }
         }
         Ok(Some(record))
+    }
+
+    /// Names the options that have turned a NULL into a default, unless the user has set them.
+    pub(super) fn warning(&self) -> Option<String> {
+        let converters = [&self.key, &self.value].into_iter();
+        let converters = converters.filter(|it| it.plugin.has_replaced_null());
+        let transforms = self.transforms.iter().filter(|it| it.has_replaced_null);
+        let options = converters
+            .map(|it| &it.keeps_null)
+            .chain(transforms.map(|it| &it.transform.keeps_null));
+        nulls::warning(&Vec::from_iter(options.filter_map(Option::as_deref)))
     }
 
     /// Prepares a record for a sink. `None` if a transform drops it.
