@@ -32,6 +32,8 @@ pub const MYSQL_DELETES_MAX: usize = 200;
 pub const SNAPSHOTS_KEPT: usize = 100;
 /// How many snapshots stay in a table that somebody else has created. Of the older ones, only ours expire.
 pub const GUEST_SNAPSHOTS_KEPT: usize = 1000;
+/// With more old snapshots that can't expire in such a table, the status warns.
+pub const HELD_SNAPSHOTS_MAX: usize = 1000;
 /// Snapshots that expire in one commit.
 pub const EXPIRED_MAX: usize = 1000;
 /// How many files or manifests of similar size are merged. A row is rewritten once each time its file grows by this factor.

@@ -23,7 +23,8 @@ use super::inventory::Inventory;
 use super::{Loaded, names};
 use crate::SinkError;
 use crate::limits::{
-    MERGE_FACTOR, MERGE_ROUNDS_MAX, MERGED_FILES_MAX, SWEEP_INTERVAL_MS, UPKEEP_PAUSE_MAX,
+    HELD_SNAPSHOTS_MAX, MERGE_FACTOR, MERGE_ROUNDS_MAX, MERGED_FILES_MAX, SWEEP_INTERVAL_MS,
+    UPKEEP_PAUSE_MAX,
 };
 pub(super) use garbage::discard;
 pub(super) use merge::Merge;
@@ -45,12 +46,14 @@ pub(super) struct Janitor {
     failure: Option<(String, u32)>,
     /// Commits until the next run.
     pause: u32,
+    /// See [`retention::held_back`].
+    held_back: usize,
 }
 
 impl Janitor {
     pub(super) async fn tidy(&mut self, home: &mut Home, table: &Table) {
         if !retention::allows_upkeep(table.metadata()) {
-            self.failure = None;
+            (self.failure, self.held_back) = (None, 0);
         } else if self.pause > 0 {
             self.pause -= 1;
         } else if let Some(_turn) = Turn::take(table.metadata().uuid()) {
@@ -63,7 +66,12 @@ impl Janitor {
     }
 
     pub(super) fn warning(&self, table: &TableIdent) -> Option<String> {
-        let (cause, _) = self.failure.as_ref()?;
+        let Some((cause, _)) = &self.failure else {
+            let (count, kept) = (self.held_back, retention::KEPT);
+            return (count > HELD_SNAPSHOTS_MAX).then(|| format!(
+                "table {table} keeps {count} old snapshots of the sinks, because their expiry would cut off the older history of another program; expire snapshots with that program, or set the table's property {kept}"
+            ));
+        };
         Some(format!(
             "the upkeep of table {table} failed: {cause}; rows still arrive, and a later commit tries again; if another program tidies the table, set its property mainstem.upkeep=false"
         ))
@@ -75,6 +83,7 @@ impl Janitor {
         let files = self.merge_files(home, &mut now).await;
         let manifests = self.merge_manifests(home, &mut now).await;
         let expired = self.expire(home, &mut now).await;
+        self.held_back = retention::held_back(&now, names::now_ms());
         let swept = self.sweep(home, &now.table).await;
         let steps = [files, manifests, expired, swept].into_iter();
         // After a conflict, the next run plans again.

@@ -1,10 +1,11 @@
 //! Decides which snapshots and metadata files of a table may go.
 //!
-//! Invariant: a snapshot of another writer goes only if the table has [`KEPT`]. The sinks set it only on the tables that they create.
+//! Invariant: a snapshot of another writer goes only if the table has [`KEPT`]. The sinks set it only on the tables that they create. In any other
+//! table, expiry stops at the first such snapshot, because Iceberg clears the log of snapshots up to the last one that expires.
 
 use std::collections::{BTreeSet, HashMap};
 
-use iceberg::spec::{MAIN_BRANCH, TableMetadata};
+use iceberg::spec::{MAIN_BRANCH, SnapshotRef, TableMetadata};
 
 use crate::iceberg::mark::JOB_PREFIX;
 use crate::iceberg::snapshot::{ancestry, is_ours};
@@ -47,8 +48,34 @@ pub(super) fn deletes_metadata(metadata: &TableMetadata) -> bool {
     flag(metadata, DELETES_METADATA) == Some(true)
 }
 
-/// The old snapshots of the main branch that no ref, retention setting or statistics file needs. They expire in bulk, so most calls return none.
+/// The snapshots to expire. They go in bulk, so most calls return none.
 pub(crate) fn expired(now: &Loaded, now_ms: i64) -> Vec<i64> {
+    let ((due, bulk), end) = (due(now, now_ms), barrier_ms(now.table.metadata()));
+    let free = due.iter().filter(|snapshot| snapshot.timestamp_ms() < end);
+    let free = Vec::from_iter(free.map(|it| it.snapshot_id()).take(EXPIRED_MAX));
+    Some(free).filter(|it| it.len() > bulk).unwrap_or_default()
+}
+
+/// How many of our snapshots stay only because another program has an older one.
+pub(super) fn held_back(now: &Loaded, now_ms: i64) -> usize {
+    let ((due, _), end) = (due(now, now_ms), barrier_ms(now.table.metadata()));
+    due.iter().filter(|it| it.timestamp_ms() >= end).count()
+}
+
+/// The time of the oldest snapshot of another program that the owner of the table can travel to.
+fn barrier_ms(metadata: &TableMetadata) -> i64 {
+    if metadata.properties().contains_key(KEPT) {
+        return i64::MAX;
+    }
+    let logged = metadata.history().iter();
+    let logged = logged.filter_map(|entry| metadata.snapshot_by_id(entry.snapshot_id));
+    let all = ancestry(metadata, metadata.current_snapshot_id()).chain(logged);
+    let times = all.filter(|it| !is_ours(it)).map(|it| it.timestamp_ms());
+    times.min().unwrap_or(i64::MAX)
+}
+
+/// The old snapshots of the main branch that no ref, retention setting or statistics file needs, and how many may wait.
+fn due(now: &Loaded, now_ms: i64) -> (Vec<&SnapshotRef>, usize) {
     let metadata = now.table.metadata();
     // A setting that can't be read keeps everything.
     let setting = |name: &str| {
@@ -64,7 +91,7 @@ pub(crate) fn expired(now: &Loaded, now_ms: i64) -> Vec<i64> {
     let kept = setting(KEPT).unwrap_or(GUEST_SNAPSHOTS_KEPT).max(1);
     let bulk = kept.min(SNAPSHOTS_KEPT);
     if !allows_upkeep(metadata) || metadata.snapshots().len() <= kept.saturating_add(bulk) {
-        return Vec::new();
+        return (Vec::new(), bulk);
     }
     // As in Iceberg, a setting of the branch wins over the table's.
     let retention = |name: &str| {
@@ -90,11 +117,8 @@ pub(crate) fn expired(now: &Loaded, now_ms: i64) -> Vec<i64> {
         .rev()
         .filter(|snapshot| !is_guest || is_ours(snapshot))
         .filter(|snapshot| cutoff.is_none_or(|cutoff| snapshot.timestamp_ms() < cutoff))
-        .map(|snapshot| snapshot.snapshot_id())
-        .filter(|id| !needed.contains(id));
-    Some(Vec::from_iter(old.take(EXPIRED_MAX)))
-        .filter(|old| old.len() > bulk)
-        .unwrap_or_default()
+        .filter(|snapshot| !needed.contains(&snapshot.snapshot_id()));
+    (old.collect(), bulk)
 }
 
 /// The metadata files that have left the log of earlier versions, if they may be deleted.

@@ -347,31 +347,34 @@ async fn a_sweep_deletes_only_our_old_orphans() {
 }
 
 #[tokio::test]
-async fn a_guest_expires_only_its_own_snapshots() {
+async fn a_guest_expires_only_what_precedes_the_history_of_others() {
     let table = Shop::new(&[]).await.target().await.0;
     let mut json = serde_json::to_value(table.metadata()).unwrap();
-    let snapshot = |id: i64| {
-        let mark = if id % 2 == 0 {
-            "mainstem.commit-id"
-        } else {
-            "spark.app.id"
-        };
-        serde_json::json!({
-            "snapshot-id": id, "parent-snapshot-id": id - 1, "sequence-number": 0, "timestamp-ms": id, "manifest-list": "list",
-            "summary": {"operation": "append", mark: "x"},
-        })
-    };
-    json["snapshots"] = (1..=1300).map(snapshot).collect();
     json["current-snapshot-id"] = 1300.into();
     json["refs"]["main"] = serde_json::json!({"type": "branch", "snapshot-id": 1300});
-    for (property, last, step) in [
-        (("owner", "me"), 300, 2),
-        (("history.expire.max-snapshot-age-ms", "1049"), 250, 2),
-        (("history.expire.max-snapshot-age-ms", "long"), 0, 1),
-        ((KEPT, "1100"), 200, 1),
-        ((KEPT, "all"), 0, 1),
-        (OFF, 0, 1),
+    let age = "history.expire.max-snapshot-age-ms";
+    // A property, another program's snapshot, the last snapshot that expires, and how many are held back.
+    for (property, theirs, last, held) in [
+        (("owner", "me"), 1200, 300, 0),
+        (("owner", "me"), 201, 200, 99),
+        (("owner", "me"), 1, 0, 299),
+        ((age, "1049"), 1200, 250, 0),
+        ((age, "long"), 1, 0, 0),
+        ((KEPT, "1100"), 1, 200, 0),
+        ((KEPT, "all"), 1, 0, 0),
+        (OFF, 1200, 0, 0),
     ] {
+        let snapshot = |id: i64| {
+            let mark = match id == theirs {
+                true => "spark.app.id",
+                false => "mainstem.commit-id",
+            };
+            serde_json::json!({
+                "snapshot-id": id, "parent-snapshot-id": id - 1, "sequence-number": 0, "timestamp-ms": id, "manifest-list": "list",
+                "summary": {"operation": "append", mark: "x"},
+            })
+        };
+        json["snapshots"] = (1..=1300).map(snapshot).collect();
         json["properties"] = serde_json::json!({property.0: property.1});
         let builder = Table::builder()
             .identifier(table.identifier().clone())
@@ -383,7 +386,8 @@ async fn a_guest_expires_only_its_own_snapshots() {
             table: builder.build().unwrap(),
             refs: json["refs"].clone(),
         };
-        let expected = Vec::from_iter((1..=last).filter(|id| id % step == 0));
+        let expected = Vec::from_iter(1..=last);
         assert_eq!(retention::expired(&now, 1300), expected, "{property:?}");
+        assert_eq!(retention::held_back(&now, 1300), held, "{property:?}");
     }
 }
