@@ -2,6 +2,7 @@
 
 mod browse;
 mod catalog;
+mod column_names;
 mod copy;
 mod defaults;
 mod deletes;
@@ -34,6 +35,7 @@ use mainstem_security::Files;
 
 use crate::{Objects, SinkError};
 pub use browse::{LakeContents, LakeWriter, TableName};
+pub use column_names::{ColumnNames, Misnamed};
 pub(crate) use copy::LakeCopy;
 pub use copy::{LakeForm, LakeMode};
 pub use defaults::Defaults;

@@ -26,6 +26,7 @@ pub use database::table::{RowColumn, Table};
 pub use database::tables::{Database, Permits};
 pub use error::{POSITIONS_VERSION, RefusedRow, SinkError, check_version};
 pub use iceberg::{Append, Lake, LakeOptions, NewTable, PartitionField, RemoteCatalog, Target};
+pub use iceberg::{ColumnNames, Misnamed};
 pub use iceberg::{Defaults, Loaded, Update, read_metadata};
 pub use iceberg::{INFERRED, LakeForm, LakeMode, is_promotion};
 pub use iceberg::{IcebergOptions, LakeTable, read_lake};

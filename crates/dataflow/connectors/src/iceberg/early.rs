@@ -30,8 +30,8 @@ impl Early {
     pub(super) fn add(&mut self, changes: &[Change], may_evolve: bool) -> Option<Doubts> {
         let (schema, defaults) = (self.target.schema().ok()?, self.target.defaults().ok()?);
         let cells = self.cells + schema.flattened_fields().len() * changes.len();
-        let wanted = || wanted::columns(&Vec::from_iter(changes), &[]).ok();
-        if cells > CELLS_MAX || (may_evolve && !self.target.holds(&wanted()?).ok()?) {
+        let wanted = || wanted::columns(&Vec::from_iter(changes), &[]);
+        if cells > CELLS_MAX || (may_evolve && !self.target.holds(&wanted()).ok()?) {
             return None;
         }
         let rows = Vec::from_iter(changes.iter().map(|change| &change.row));

@@ -12,7 +12,7 @@ pub(super) const EARLY_ROWS: usize = 1024;
 pub(super) const TABLES_MAX: usize = 10_000;
 /// The name of a table with its namespace. It becomes a path.
 pub(super) const NAME_BYTES_MAX: usize = 255;
-/// Columns that the records of one commit may need, at all levels.
+/// Columns that one commit may add, at all levels. JSON objects that use ids as keys would need ever more.
 pub(super) const COLUMNS_MAX: usize = 10_000;
 /// Converted cells that wait in memory. Nulls count, so small records in a wide table have many.
 pub(super) const CELLS_MAX: usize = 8_000_000;

@@ -16,11 +16,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use arrow_schema::Schema;
 use mainstem_plugin::{
     BadRecord, Commit, Connector, Context, Direction, Error, Files, Guarantee, Origin, Partition,
     Pending, Position, Record, Sink, Trial, Tried,
 };
-use mainstem_sinks::{Lake, NewTable, SinkError, Target, Upserts};
+use mainstem_sinks::{ColumnNames, Lake, NewTable, SinkError, Target, Upserts};
 
 use crate::columns;
 use crate::failure::{WithRemedy, failure};
@@ -187,7 +188,19 @@ impl IcebergSink {
                 return Ok(());
             }
         }
-        let staged = match self.target(routed, found, &ids).await? {
+        let wanted = match &found {
+            Some(found) if self.settings.may_evolve => {
+                wanted::admitted(&*found.schema().map_err(failure)?, &routed.changes, &ids)
+            }
+            None if self.settings.may_create => {
+                wanted::admitted(&Schema::empty(), &routed.changes, &ids)
+            }
+            _ => Ok(Schema::empty()),
+        };
+        let Ok(wanted) = wanted.map_err(|refused| staging.refuse(routed, refused)) else {
+            return Ok(());
+        };
+        let staged = match self.target(routed, found, &wanted, &ids).await? {
             Ok(target) if self.settings.is_upsert => {
                 let placeholder = self.settings.placeholder.as_ref();
                 staging
@@ -245,10 +258,10 @@ impl IcebergSink {
         &mut self,
         routed: &Routed<'_>,
         found: Option<Target>,
+        wanted: &Schema,
         id_columns: &[String],
     ) -> Result<Result<Target, BadRecord>, Error> {
         let (settings, name, table) = (&self.settings, routed.name, routed.name.to_owned());
-        let wanted = || wanted::columns(&routed.changes, id_columns);
         let mut target = match found {
             Some(target) => target,
             None if self.seen.contains_key(name) => {
@@ -256,7 +269,7 @@ impl IcebergSink {
             }
             None if settings.may_create => {
                 let partition_by = settings.partition_by(name);
-                let schema = &wanted::with_times(&wanted()?, partition_by);
+                let schema = &wanted::with_times(wanted, partition_by);
                 if schema.fields().is_empty() {
                     return Ok(Err(BadRecord::new(columns::NO_TYPES)));
                 }
@@ -266,7 +279,14 @@ impl IcebergSink {
                     id_columns,
                     properties: &settings.properties,
                 };
-                self.lake.create(name, table).await.map_err(with_options)?
+                let created = self.lake.create(name, table).await.map_err(with_options)?;
+                // Another task may have created it first, with similar names.
+                let names = ColumnNames::of(&*created.schema().map_err(failure)?);
+                if names.check(wanted).is_err() {
+                    let table = name.to_owned();
+                    return Err(failure(SinkError::Altered { table }));
+                }
+                created
             }
             None => {
                 let remedy = "create it, or set iceberg.tables.auto-create-enabled=true";
@@ -283,7 +303,7 @@ impl IcebergSink {
             }
         }
         if settings.may_evolve {
-            target = self.lake.widen(target, &wanted()?).await.map_err(failure)?;
+            target = self.lake.widen(target, wanted).await.map_err(failure)?;
         }
         if self.seen.len() < TABLES_MAX {
             self.seen.insert(table, id_columns.to_vec());

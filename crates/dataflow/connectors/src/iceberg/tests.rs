@@ -19,6 +19,12 @@ const CASES: &[(&str, &str, &str, &str)] = &[
     ("~s=n.a,n.b", "{'x':1} {'x':'one'} {'x':3}", "{x: 1} {x: 3}", "1: table n.a: field \"x\""),
     ("~s=n.a", "{'x':10115} | {'x':'01067'} {'x':'80331'}", "{x: 10115} {x: 80331}", "0: table n.a: field \"x\""),
     ("~s=n.a ~s.evolve-schema-enabled=true", "{'x':1} | {'y':true}", "{x: , y: true} {x: 1, y: }", ""),
+    ("~s=n.a ~s.evolve-schema-enabled=true", "{'x':1} | {'a.b/c':2}", "{x: , a.b/c: 2} {x: 1, a.b/c: }", ""),
+    ("~s=n.a ~s.evolve-schema-enabled=true", "{'x':{'a':1}} | {'x.a':2} {'x':{'a':3}}", "{x: {a: 1}} {x: {a: 3}}", "0: table n.a: readers can't tell \"x.a\""),
+    ("~s=n.a ~s.evolve-schema-enabled=true", "{'x':[{'a':1}]} | {'x':[{'A':2}]}", "{x: [{a: 1}]}", "0: table n.a: readers can't tell \"x.element.A\""),
+    ("~s=n.a", "{'id':1} {'ID':2} {'id':3}", "{id: 1} {id: 3}", "1: table n.a: readers can't tell \"ID\""),
+    ("~s=n.a", "{'x.a':1,'x':{'a':2}} {'y':3}", "{y: 3}", "0: table n.a: readers can't tell"),
+    ("~s=n.a", "{'':1} {'y':3}", "{y: 3}", "0: table n.a: readers refuse"),
     ("~s=n.a,n.b ~s.route-field=x.y ~.n.a.route-regex=1 ~.n.b.route-regex=.*", "{'x':{'y':1}} {'x':{'y':11}} {}", "{x: {y: 1}}", ""),
     ("~s.dynamic-enabled=true ~s.route-field=x", "{'x':'N.A'} {'x':'n.b'} {'x':'n./etc'}", "{x: N.A}", "2: \"n./etc\" isn't a table"),
     ("~s=n.a ~.n.a.partition-by=day(x),bucket(y,4)", "{'x':0,'y':1} {'x':9000000000000000}", "{x: 1970-01-01T00:00:00Z, y: 1}", "1: table n.a: field \"x\": the value"),
@@ -41,6 +47,20 @@ async fn records_become_rows() {
         assert!(refused.starts_with(refusal), "{refused}");
         assert_eq!(rows(&dir).await, *expected, "{values}");
     }
+}
+
+#[tokio::test]
+async fn a_record_with_too_many_fields_costs_only_itself() {
+    let object = |value: &str| {
+        let fields = Vec::from_iter((0..101).map(|at| format!("'f{at}':{value}")));
+        format!("{{{}}}", fields.join(","))
+    };
+    let dir = TempDir::new().unwrap();
+    let (mut sink, _) = open(&dir, "~s=n.a").await;
+    let values = format!("{} {{'x':1}}", object(&object("1")));
+    let refused = store(&mut *sink, &values).await.unwrap();
+    assert!(refused.starts_with("0: table n.a: one commit"), "{refused}");
+    assert_eq!(rows(&dir).await, "{x: 1}");
 }
 
 #[tokio::test]

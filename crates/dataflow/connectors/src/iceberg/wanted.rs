@@ -1,27 +1,18 @@
 //! The columns that the changes of a commit need.
 
 use arrow_schema::{DataType, Field, Schema, TimeUnit};
-use mainstem_plugin::{Problem, Value};
-use mainstem_sinks::{INFERRED, PartitionField};
+use mainstem_plugin::{BadRecord, Value};
+use mainstem_sinks::{ColumnNames, INFERRED, Misnamed, PartitionField};
 
 use super::change::{Action, Change};
 use super::limits::COLUMNS_MAX;
-use super::routes;
 use crate::columns;
 
 /// The fields of the rows, then the id columns that only the records' keys have.
-pub(super) fn columns(changes: &[&Change], id_columns: &[String]) -> Result<Schema, Problem> {
+pub(super) fn columns(changes: &[&Change], id_columns: &[String]) -> Schema {
     let puts = changes.iter().filter(|change| change.action == Action::Put);
     let rows = Vec::from_iter(puts.map(|change| &change.row));
     let schema = columns::schema(&rows);
-    // JSON objects that use ids as keys would need ever more.
-    if schema.flattened_fields().len() > COLUMNS_MAX {
-        let remedy =
-            "drop some with the transform ReplaceField, or create the table and turn evolution off";
-        let message =
-            format!("the records have more than {COLUMNS_MAX} different fields; {remedy}");
-        return Err(Problem::new(routes::TABLES, message));
-    }
     let is_declared = rows.iter().all(|row| matches!(row.value, Value::Struct(_)));
     let own = schema
         .fields()
@@ -40,7 +31,34 @@ pub(super) fn columns(changes: &[&Change], id_columns: &[String]) -> Result<Sche
             id.schema.is_some(),
         ))
     });
-    Ok(Schema::new(Vec::from_iter(own.chain(of_keys))))
+    Schema::new(Vec::from_iter(own.chain(of_keys)))
+}
+
+/// Like [`columns`], or the indexes of the changes whose new columns the table can't get. Of two similar names, the first one wins.
+pub(super) fn admitted(
+    table: &Schema,
+    changes: &[&Change],
+    id_columns: &[String],
+) -> Result<Schema, Vec<(usize, BadRecord)>> {
+    let (all, mut names) = (columns(changes, id_columns), ColumnNames::of(table));
+    let Err(cause) = names.add(&all, &mut 0, COLUMNS_MAX) else {
+        return Ok(all);
+    };
+    let refusal = |cause: &Misnamed| {
+        BadRecord(format!(
+            "{cause}; rename or drop the field with the transform ReplaceField"
+        ))
+    };
+    let (mut added, mut refused) = (0, Vec::new());
+    for (at, change) in changes.iter().enumerate() {
+        let own = names.add(&columns(&[change], id_columns), &mut added, COLUMNS_MAX);
+        refused.extend(own.err().map(|cause| (at, refusal(&cause))));
+    }
+    // Without a refusal, the commit would store the positions and no rows.
+    if refused.is_empty() {
+        refused.extend((0..changes.len()).map(|at| (at, refusal(&cause))));
+    }
+    Err(refused)
 }
 
 fn marked(field: Field, is_declared: bool) -> Field {

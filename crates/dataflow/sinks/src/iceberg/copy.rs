@@ -12,8 +12,8 @@ use mainstem_plugin::Position;
 
 use super::widen::is_promotion;
 use super::{
-    DELETED, IcebergOptions, Keyed, Lake, NewTable, PartitionField, RowKey, Stale, Target, Upserts,
-    partition, upsert,
+    ColumnNames, DELETED, IcebergOptions, Keyed, Lake, NewTable, PartitionField, RowKey, Stale,
+    Target, Upserts, partition, upsert,
 };
 use crate::{Changes, Layout, SinkError};
 
@@ -100,10 +100,15 @@ impl LakeCopy {
         };
         self.check(&target)?;
         let is_used = |field: &PartitionField| field.is_in(target.0.metadata());
-        self.warning = (!self.partition_by.iter().all(is_used)).then(|| {
+        let unused = (!self.partition_by.iter().all(is_used)).then(|| {
             format!("table {} keeps its own partitions, because partition.by applies only to a new table", self.table)
         });
-        lake.widen(target, &self.schema).await.map(drop)
+        let schema = lake.widen(target, &self.schema).await?.schema()?;
+        let misnamed = ColumnNames::default().check(&schema).err();
+        let misnamed = misnamed.map(|why| format!("table {}: {why}; rename it", self.table));
+        let all = unused.into_iter().chain(misnamed);
+        self.warning = all.reduce(|first, next| format!("{first}. Also, {next}"));
+        Ok(())
     }
 
     /// The table as it is now, after [`Self::prepare`].

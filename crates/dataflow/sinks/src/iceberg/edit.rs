@@ -5,6 +5,7 @@
 use std::collections::HashMap;
 
 use arrow_schema::Schema;
+use iceberg::arrow::schema_to_arrow_schema;
 use iceberg::spec::{
     MAIN_BRANCH, Operation, Snapshot, SnapshotReference, SnapshotRetention, TableMetadataBuilder,
 };
@@ -16,7 +17,7 @@ use serde_json::Value;
 use super::inventory::Inventory;
 use super::snapshot::Draft;
 use super::upkeep::{Merge, retention};
-use super::{Append, names, widen};
+use super::{Append, ColumnNames, names, widen};
 use crate::SinkError;
 use crate::limits::ORPHAN_AGE_MS;
 
@@ -76,7 +77,10 @@ impl Edit<'_> {
             Kind::Merge(merge) => {
                 Staged::snapshot(now, merge.snapshot(table, self.inventory).await?)
             }
-            Kind::Widen(wanted) => Staged::of(widen(table, wanted)?),
+            Kind::Widen(wanted) => {
+                check_names(self.base, table, wanted)?;
+                Staged::of(widen(table, wanted)?)
+            }
             Kind::Expire(ids) => Staged::of(expire(now, ids)?),
         };
         staged
@@ -174,6 +178,19 @@ pub(super) fn check_fresh(table: &Table, file: &str) -> Result<(), SinkError> {
             table: table.identifier().to_string(),
         }),
         _ => Ok(()),
+    }
+}
+
+/// Another task may have added a column with a similar name since the caller has checked `wanted`.
+fn check_names(base: &Table, now: &Table, wanted: &Schema) -> Result<(), SinkError> {
+    let fits = |table: &Table| {
+        let found = schema_to_arrow_schema(table.metadata().current_schema())?;
+        Ok::<_, SinkError>(ColumnNames::of(&found).check(wanted).is_ok())
+    };
+    let table = now.identifier().to_string();
+    match fits(base)? && !fits(now)? {
+        true => Err(SinkError::Altered { table }),
+        false => Ok(()),
     }
 }
 

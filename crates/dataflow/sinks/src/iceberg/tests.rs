@@ -175,6 +175,15 @@ async fn a_table_gains_the_columns_of_its_source() {
 }
 
 #[tokio::test]
+async fn columns_that_differ_only_in_case_give_a_warning() {
+    let (dir, sink) = table_with(json!({})).await;
+    assert_eq!(sink.warning(), None);
+    let mut sink = open_with(&dir, &fields(&[("ID", DataType::Int64)]));
+    sink.claim(&partitions()).await.expect("claims");
+    assert!(sink.warning().is_some_and(|text| text.contains("\"ID\"")));
+}
+
+#[tokio::test]
 async fn a_column_with_another_type_is_refused() {
     let dir = tempfile::tempdir().expect("a directory");
     open(&dir)

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use arrow_schema::{DataType, Field};
+use iceberg::Result;
 use iceberg::arrow::{arrow_schema_to_schema_auto_assign_ids, type_to_arrow_type};
 use iceberg::spec::{
     ListType, Literal, MapType, NestedField, NestedFieldRef, PrimitiveLiteral, PrimitiveType,
     Schema, StructType, Type,
 };
 use iceberg::table::Table;
-use iceberg::{Error, ErrorKind, Result};
 
 use super::Target;
 
@@ -80,13 +80,6 @@ impl Widener {
         for (at, ours) in wanted.fields().iter().enumerate() {
             match fields.iter_mut().find(|theirs| theirs.name == ours.name) {
                 Some(theirs) => *theirs = self.field(theirs, ours, may_promote(at))?,
-                None if ours.name.contains('.') => {
-                    let message = format!(
-                        "can't add the column \"{}\", because a dot leads into a struct",
-                        ours.name
-                    );
-                    return Err(Error::new(ErrorKind::DataInvalid, message));
-                }
                 // Earlier rows have no value for it.
                 None => fields.push(self.added(&NestedField {
                     required: false,
