@@ -191,6 +191,15 @@ pub enum SinkError {
     /// Snapshots or files that a commit depends on may have been deleted meanwhile.
     #[error("a commit to table {table} took too long")]
     Stale { table: String },
+    /// The next claim restores the catalogue.
+    #[error("the lake's catalogue was lost, or replaced with an older one")]
+    StaleCatalog,
+    /// The catalogue is stale, and can't be restored.
+    #[error("the lake's catalogue is older than its backup {file}, which can't be read: {why}")]
+    Backup { file: String, why: String },
+    /// The next claim reads them again.
+    #[error("another task has changed the positions of {job}")]
+    Moved { job: String },
     /// An Iceberg table uses a feature that the sink lacks.
     #[error("table {table} can't be written: {why}")]
     Unwritable { table: String, why: String },
@@ -228,6 +237,7 @@ impl SinkError {
             Self::Unclaimed | Self::NoResponse { .. } | Self::Deleted { .. } => true,
             Self::Altered { .. } | Self::Unreachable { .. } => true,
             Self::Repartitioned { .. } | Self::Conflict { .. } | Self::Stale { .. } => true,
+            Self::StaleCatalog | Self::Moved { .. } => true,
             // A handshake also fails if the server stops during it.
             Self::Tls(_) => true,
             Self::Postgres(error) => may_pass(error),

@@ -1,5 +1,6 @@
 //! Iceberg tables. [`Lake`] is the writer, and commits through a catalogue on local disk or on another machine.
 
+mod backup;
 mod browse;
 mod catalog;
 mod column_names;
@@ -19,9 +20,11 @@ mod names;
 mod partition;
 mod read;
 mod remote;
+mod restore;
 mod scan;
 mod snapshot;
 mod split;
+mod targets;
 mod upkeep;
 mod upsert;
 mod widen;

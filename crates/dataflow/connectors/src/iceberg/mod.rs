@@ -99,8 +99,11 @@ struct IcebergSink {
 
 async fn start(context: Context) -> Result<Box<dyn Sink>, Error> {
     let settings = Settings::read(&context.config)?;
+    let mut lake = settings.catalog.open(&context).await?;
+    lake.name_tables(&settings.routes.named())
+        .map_err(failure)?;
     Ok(Box::new(IcebergSink {
-        lake: settings.catalog.open(&context).await?,
+        lake,
         upserts: Upserts::new(settings.keys_max),
         record_columns: RecordColumns::default(),
         inputs: Vec::new(),

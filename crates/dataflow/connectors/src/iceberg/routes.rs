@@ -70,6 +70,14 @@ impl Routes {
         }
     }
 
+    /// The tables that the options name.
+    pub(super) fn named(&self) -> Vec<&str> {
+        match self {
+            Self::Matching { tables, .. } => tables.iter().map(|(it, _)| it.as_str()).collect(),
+            _ => self.of_all().iter().map(String::as_str).collect(),
+        }
+    }
+
     pub(super) fn is_dynamic(&self) -> bool {
         matches!(self, Self::Dynamic { .. })
     }

@@ -1,5 +1,6 @@
 //! Records, and the rows that they leave in a lake. `interop/connect` reads such tables with other programs.
 
+mod catalog;
 mod upserts;
 
 use mainstem_plugin::{Error, Sink};

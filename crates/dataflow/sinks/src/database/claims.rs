@@ -17,7 +17,7 @@ use super::{Driver, create_own, end};
 use crate::SinkError;
 
 /// `next_offset` is null until the first commit.
-const CREATE: &str = "CREATE TABLE IF NOT EXISTS mainstem_connector_positions (
+pub(crate) const CREATE: &str = "CREATE TABLE IF NOT EXISTS mainstem_connector_positions (
     connector TEXT NOT NULL, topic TEXT NOT NULL, topic_id TEXT NOT NULL, partition INTEGER NOT NULL,
     epoch BIGINT NOT NULL, next_offset BIGINT, PRIMARY KEY (connector, topic_id, partition)
 )";

@@ -2,10 +2,11 @@
 //!
 //! Invariant: a table changes only inside a transaction of the caller, which also checks the caller's claim.
 
+use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use iceberg::io::FileIO;
-use iceberg::spec::TableMetadataBuilder;
+use iceberg::spec::{TableMetadata, TableMetadataBuilder};
 use iceberg::table::Table;
 use iceberg::{
     Error, ErrorKind, MetadataLocation, NamespaceIdent, Result, Runtime, TableCreation, TableIdent,
@@ -21,6 +22,9 @@ use crate::Objects;
 use crate::database::sqlite::Sqlite;
 use crate::error::{SinkError, is_busy};
 
+/// A property that says why a table may differ from its topics. The sinks show it until the user removes it.
+pub(super) const WARNING: &str = "mainstem.warning";
+
 const TABLES: &str = "
 CREATE TABLE IF NOT EXISTS iceberg_tables (
     catalog_name VARCHAR(255) NOT NULL, table_namespace VARCHAR(255) NOT NULL, table_name VARCHAR(255) NOT NULL,
@@ -34,15 +38,17 @@ CREATE TABLE IF NOT EXISTS iceberg_namespace_properties (
 
 #[derive(Debug)]
 pub(super) struct SqliteCatalog {
-    name: String,
+    pub(super) name: String,
     database: Mutex<Sqlite>,
     pub(super) objects: Objects,
-    files: FileIO,
+    pub(super) files: FileIO,
     /// The metadata that was last read or written.
     latest: Mutex<Option<Document>>,
-    warehouse: String,
+    pub(super) warehouse: String,
     /// Files to delete once the open transaction is committed.
     unused: Mutex<Vec<String>>,
+    /// The [`WARNING`] of each table, as it was last read or written.
+    warnings: Mutex<BTreeMap<TableIdent, String>>,
 }
 
 fn failed(error: rusqlite::Error) -> Error {
@@ -56,6 +62,14 @@ fn not_synced(error: std::io::Error) -> Error {
     Error::new(ErrorKind::Unexpected, "the disk failed").with_source(error)
 }
 
+/// `None` after an error that no retry would fix.
+pub(super) fn unless_lasting<T>(outcome: Result<T>) -> std::result::Result<Option<T>, SinkError> {
+    match outcome.map_err(SinkError::from) {
+        Err(error) if error.is_retriable() => Err(error),
+        other => Ok(other.ok()),
+    }
+}
+
 impl SqliteCatalog {
     pub(super) fn open(options: &LakeOptions) -> std::result::Result<Self, SinkError> {
         let (warehouse, objects) = (options.prepare()?, options.objects());
@@ -65,6 +79,7 @@ impl SqliteCatalog {
             name: options.name.clone(),
             database: Mutex::new(database),
             unused: Mutex::default(),
+            warnings: Mutex::default(),
             latest: Mutex::default(),
             files: objects.file_io(),
             objects,
@@ -95,8 +110,29 @@ impl SqliteCatalog {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn database(&self) -> MutexGuard<'_, Sqlite> {
+    pub(super) fn database(&self) -> MutexGuard<'_, Sqlite> {
         lock(&self.database)
+    }
+
+    pub(super) fn warning(&self) -> Option<String> {
+        let warnings = lock(&self.warnings);
+        let (table, text) = warnings.first_key_value()?;
+        Some(format!(
+            "table {table}: {text}; once the table is right, remove its property {WARNING}"
+        ))
+    }
+
+    fn note_warning(&self, table: &TableIdent, metadata: &TableMetadata) {
+        let mut warnings = lock(&self.warnings);
+        match metadata.properties().get(WARNING) {
+            Some(text) => warnings.insert(table.clone(), text.clone()),
+            None => warnings.remove(table),
+        };
+    }
+
+    /// Drops the warnings of tables that only a restore has touched.
+    pub(super) fn clear_warnings(&self) {
+        lock(&self.warnings).clear();
     }
 
     fn location(&self, table: &TableIdent) -> Result<Option<String>> {
@@ -130,6 +166,7 @@ impl SqliteCatalog {
             .runtime(Runtime::current())
             .disable_cache()
             .build()?;
+        self.note_warning(name, &document.metadata);
         let refs = document.json["refs"].clone();
         *lock(&self.latest) = Some(document);
         Ok(Some(Loaded { table, refs }))
@@ -152,6 +189,7 @@ impl SqliteCatalog {
         let swapped = self.swap(name, &old_location, new.location());
         self.resolve(name, new.location(), swapped)?;
         lock(&self.unused).extend(retention::unused_metadata(&old_metadata, &new.metadata));
+        self.note_warning(name, &new.metadata);
         *lock(&self.latest) = Some(new);
         Ok(())
     }

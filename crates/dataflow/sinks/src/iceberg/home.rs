@@ -26,7 +26,7 @@ impl Home {
     pub(super) async fn load(&self, name: &TableIdent) -> Result<Option<Loaded>, SinkError> {
         match self {
             Self::Local(local) => {
-                let found = local.catalog.load(name).await?;
+                let found = local.load(name).await?;
                 found
                     .iter()
                     .try_for_each(|now| metadata::check_writable(&now.table))?;

@@ -98,6 +98,15 @@ impl Lake {
         ))))
     }
 
+    /// Names a connector's tables, before the claim. The stored positions hold only for the tables that they were stored with.
+    pub fn name_tables(&mut self, names: &[&str]) -> Result<(), SinkError> {
+        if let Home::Local(local) = &mut self.home {
+            let names = names.iter().map(|name| parse(name));
+            local.name_tables(names.collect::<Result<_, _>>()?);
+        }
+        Ok(())
+    }
+
     /// Takes partitions over from any other task, and returns the positions that are stored for them.
     pub fn claim<'a>(
         &'a mut self,
@@ -219,11 +228,17 @@ impl Lake {
         })
     }
 
-    /// Why the upkeep of a table fails. Its rows still arrive.
+    /// Why a table may differ from its topics, and why the upkeep of one fails. Rows still arrive.
     pub fn warning(&self) -> Option<String> {
-        lock(&self.janitors)
+        let doubt = match &self.home {
+            Home::Local(local) => local.catalog.warning(),
+            Home::Remote(_) => None,
+        };
+        let upkeep = lock(&self.janitors)
             .iter()
-            .find_map(|(table, janitor)| janitor.warning(table))
+            .find_map(|(table, janitor)| janitor.warning(table));
+        let all = doubt.into_iter().chain(upkeep);
+        all.reduce(|first, next| format!("{first}. Also, {next}"))
     }
 }
 

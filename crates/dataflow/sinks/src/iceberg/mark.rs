@@ -13,7 +13,8 @@ use super::catalog::SqliteCatalog;
 use crate::database::Driver;
 use crate::{Job, SinkError, positions};
 
-const JOBS: &str =
+pub(super) const EPOCHS: &str = "mainstem_jobs";
+pub(super) const JOBS: &str =
     "CREATE TABLE IF NOT EXISTS mainstem_jobs (job TEXT PRIMARY KEY, epoch INTEGER NOT NULL)";
 const RAISE_EPOCH: &str = "INSERT INTO mainstem_jobs VALUES ($1, 1)
     ON CONFLICT (job) DO UPDATE SET epoch = epoch + 1 RETURNING epoch";
@@ -23,6 +24,12 @@ const EPOCH: &str = "SELECT epoch FROM mainstem_jobs WHERE job = $1";
 const VERSION: &str = "mainstem.positions-version";
 /// The name of a SQL sink follows.
 pub(super) const JOB_PREFIX: &str = "mainstem.job.";
+/// The name of a connector follows, then a topic id, a partition, and what the property holds.
+const CONNECTOR_PREFIX: &str = "mainstem.connector.";
+pub(super) const NEXT_OFFSET: &str = "next-offset";
+
+/// The next offsets of a connector, by topic id and partition.
+pub(super) type Offsets = BTreeMap<(String, i32), i64>;
 
 /// The right of a SQL sink to commit. Its epoch is in the catalogue, and its positions are in its table: `<topic id> 0:123 1:44`.
 pub(super) struct JobMark {
@@ -93,6 +100,37 @@ pub(super) fn check_version(table: &Table) -> Result<(), SinkError> {
         Some(version) => crate::check_version(&place(table, VERSION), version),
         None => Ok(()),
     }
+}
+
+pub(super) fn connector_key(connector: &str, input: &Partition, what: &str) -> String {
+    let (topic_id, index) = (&input.topic_id, input.index);
+    format!("{CONNECTOR_PREFIX}{connector}.{topic_id}.{index}.{what}")
+}
+
+/// The positions of a connector's last commit to a table.
+pub(super) fn connector_offsets(table: &Table, connector: &str) -> Result<Offsets, SinkError> {
+    check_version(table)?;
+    let (prefix, mut offsets) = (format!("{CONNECTOR_PREFIX}{connector}."), Offsets::new());
+    for (key, next) in table.metadata().properties() {
+        let rest = key.strip_prefix(&prefix).unwrap_or_default();
+        // With more parts, the key is that of a connector whose name starts like ours.
+        if let [topic_id, index, NEXT_OFFSET] = Vec::from_iter(rest.split('.'))[..] {
+            let (Ok(index), Ok(next)) = (index.parse(), next.parse()) else {
+                return Err(SinkError::unreadable(
+                    &place(table, key),
+                    "expected a number",
+                ));
+            };
+            offsets.insert((topic_id.to_owned(), index), next);
+        }
+    }
+    Ok(offsets)
+}
+
+/// True if any sink has stored positions in the table.
+pub(super) fn has_positions(table: &Table) -> bool {
+    let mut names = table.metadata().properties().keys();
+    names.any(|name| name.starts_with(JOB_PREFIX) || name.starts_with(CONNECTOR_PREFIX))
 }
 
 /// Names a property in an error.

@@ -19,13 +19,13 @@ use uuid::Uuid;
 
 use super::edit::{Edit, Kind};
 use super::inventory::Inventory;
+use super::mark::NEXT_OFFSET;
 use super::upkeep::{self, retention};
 use super::{Append, Loaded, Update, mark, metadata, snapshot};
 use crate::limits::{COMMIT_ATTEMPTS, LAKE_RETRY_PAUSE_MAX};
 use crate::{Objects, SinkError};
 
 const COMMIT_ID: &str = "commit-id";
-const NEXT_OFFSET: &str = "next-offset";
 
 type Outcome<T> = std::result::Result<T, SinkError>;
 
@@ -210,10 +210,7 @@ impl Remote {
     }
 
     fn key(&self, input: &Partition, what: &str) -> String {
-        format!(
-            "mainstem.connector.{}.{}.{}.{what}",
-            self.connector, input.topic_id, input.index
-        )
+        mark::connector_key(&self.connector, input, what)
     }
 
     fn owns(&self, table: &Table) -> bool {

@@ -103,6 +103,11 @@ async fn a_commit_without_rows_stores_its_positions() {
         .await
         .expect("commits");
     assert_eq!(sink.claim(&partitions()).await.expect("claims"), at(&[2]));
+    sink.commit(&changes(&[]), &at(&[1]))
+        .await
+        .expect("commits a lower one");
+    std::fs::remove_file(dir.path().join("lake/catalog.db")).expect("deletes");
+    assert_eq!(sink.claim(&partitions()).await.expect("claims"), at(&[1]));
 }
 
 #[tokio::test]
