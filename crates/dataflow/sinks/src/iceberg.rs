@@ -1,7 +1,9 @@
 //! Iceberg tables. [`Lake`] is the writer, and commits through a catalogue on local disk or on another machine.
 
+mod backup;
 mod browse;
 mod catalog;
+mod column_names;
 mod copy;
 mod defaults;
 mod deletes;
@@ -18,9 +20,11 @@ mod names;
 mod partition;
 mod read;
 mod remote;
+mod restore;
 mod scan;
 mod snapshot;
 mod split;
+mod targets;
 mod upkeep;
 mod upsert;
 mod widen;
@@ -34,6 +38,7 @@ use mainstem_security::Files;
 
 use crate::{Objects, SinkError};
 pub use browse::{LakeContents, LakeWriter, TableName};
+pub use column_names::{ColumnNames, Misnamed};
 pub(crate) use copy::LakeCopy;
 pub use copy::{LakeForm, LakeMode};
 pub use defaults::Defaults;

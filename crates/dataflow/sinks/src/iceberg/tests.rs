@@ -103,6 +103,11 @@ async fn a_commit_without_rows_stores_its_positions() {
         .await
         .expect("commits");
     assert_eq!(sink.claim(&partitions()).await.expect("claims"), at(&[2]));
+    sink.commit(&changes(&[]), &at(&[1]))
+        .await
+        .expect("commits a lower one");
+    std::fs::remove_file(dir.path().join("lake/catalog.db")).expect("deletes");
+    assert_eq!(sink.claim(&partitions()).await.expect("claims"), at(&[1]));
 }
 
 #[tokio::test]
@@ -172,6 +177,15 @@ async fn a_table_gains_the_columns_of_its_source() {
     }
     found.sort();
     assert_eq!(found, [(1, None), (2, Some("new".to_owned())), (3, None)]);
+}
+
+#[tokio::test]
+async fn columns_that_differ_only_in_case_give_a_warning() {
+    let (dir, sink) = table_with(json!({})).await;
+    assert_eq!(sink.warning(), None);
+    let mut sink = open_with(&dir, &fields(&[("ID", DataType::Int64)]));
+    sink.claim(&partitions()).await.expect("claims");
+    assert!(sink.warning().is_some_and(|text| text.contains("\"ID\"")));
 }
 
 #[tokio::test]
