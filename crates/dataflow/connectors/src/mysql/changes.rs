@@ -6,7 +6,7 @@ use std::sync::Arc;
 use mainstem_plugin::{Datum, Record, Value};
 
 use super::binlog::{Operation, Rows, Statement};
-use super::ddl::{self, Catalog, ChangeKind, SchemaChange, TableId};
+use super::ddl::{self, CASCADES, Catalog, ChangeKind, SchemaChange, TableId};
 use super::error::{CaptureError, Result};
 use super::history::{ANY_TABLE, History};
 use super::provenance::Provenance;
@@ -146,6 +146,9 @@ impl<'a> Changes<'a> {
                 "its engine has no transactions, and snapshot.locking.mode wasn't extended",
             );
         }
+        if self.history.catalog.has_cascade(create) {
+            self.history.drift(id, CASCADES);
+        }
         if !had_rows {
             return Ok(());
         }
@@ -242,6 +245,7 @@ impl<'a> Changes<'a> {
                 .has_explicit_timestamps
                 .unwrap_or(self.server.has_explicit_timestamps),
             time_zone: statement.time_zone.as_deref(),
+            is_printed: false,
         };
         if let Some(charset) = self.server.charsets.get(&statement.server_collation) {
             self.history.catalog.server.charset.clone_from(charset);

@@ -84,6 +84,9 @@ pub struct Declared<'a> {
     /// From `PRIMARY KEY` or `UNIQUE`.
     pub index: Option<Index>,
     pub is_versioned: bool,
+    pub is_generated: bool,
+    /// True for an expression, too.
+    pub has_default: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -106,7 +109,8 @@ impl<'a> Declared<'a> {
             declared.column.type_name = "BIGINT UNSIGNED".to_owned();
             declared.make_serial();
         }
-        while !tokens.is_empty() {
+        // The last clause of `ALTER TABLE` has no comma before the partitions, whose `KEY` is no attribute.
+        while !tokens.is_empty() && !tokens.starts_with(&["PARTITION BY"]) {
             declared.attribute(&mut tokens, session)?;
         }
         Ok(declared)
@@ -119,7 +123,10 @@ impl<'a> Declared<'a> {
         } else if tokens.eat("NULL") {
             column.is_required = false;
         } else if tokens.eat("DEFAULT") {
+            self.has_default = !tokens.starts_with(&["NULL"]);
             column.set_default(literal(tokens), session);
+        } else if tokens.eat("AS") {
+            self.is_generated = true;
         } else if tokens.eat("AUTO_INCREMENT") {
             (column.is_automatic, column.is_required) = (true, true);
         } else if tokens.eat("ON UPDATE") {
@@ -160,6 +167,7 @@ impl<'a> Declared<'a> {
                 name: name.to_owned(),
                 columns: vec![self.column.name.clone()],
                 is_unique: true,
+                is_partial: self.column.family == Family::Text,
             });
         }
     }

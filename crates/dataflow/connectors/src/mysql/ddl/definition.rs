@@ -30,6 +30,9 @@ pub struct Index {
     pub columns: Vec<String>,
     /// True if no two rows have the same values in `columns`.
     pub is_unique: bool,
+    /// True if a unique index has only a prefix or a hash of the values. The server prefers another one as the key.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_partial: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

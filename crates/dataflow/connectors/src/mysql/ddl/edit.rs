@@ -5,6 +5,7 @@
 
 use super::column::{Declared, Place, literal, qualified_name};
 use super::definition::{ColumnDef, Family, Index, Literal, PRIMARY, TableDef, is_same};
+use super::drift::Traces;
 use super::tokens::Cursor;
 use super::{Flavor, Problem, Session};
 use crate::mysql::limits::{COLUMNS_MAX, INDEXES_MAX};
@@ -180,6 +181,7 @@ impl<'a> Edit<'a> {
         if !tokens.starts_with(&["(", "USING"]) {
             name = tokens.name()?;
         }
+        let mut is_partial = self.flavor == Flavor::Mariadb && tokens.contains("USING HASH");
         while !tokens.is_empty() && !tokens.starts_with(&["("]) {
             tokens.skip();
         }
@@ -190,7 +192,11 @@ impl<'a> Edit<'a> {
             .items()
         {
             match part.name() {
-                Ok(column) if !part.eat("WITHOUT OVERLAPS") => columns.push(column.to_owned()),
+                Ok(column) if !part.eat("WITHOUT OVERLAPS") => {
+                    let prefix = part.group().and_then(|mut it| it.name().ok()?.parse().ok());
+                    is_partial |= self.is_cut(column, prefix);
+                    columns.push(column.to_owned());
+                }
                 // With an expression or a period, the columns alone may repeat.
                 _ => is_unique = false,
             }
@@ -201,10 +207,21 @@ impl<'a> Edit<'a> {
                 name,
                 columns,
                 is_unique,
+                is_partial: is_partial && is_unique && !is_primary,
             },
             may_exist,
         );
         Ok(())
+    }
+
+    /// True if an index can't hold the whole values of this column.
+    fn is_cut(&self, name: &str, prefix: Option<u32>) -> bool {
+        let declared = self.declared_position(name);
+        let column = declared
+            .map(|at| &self.declared[at].column)
+            .or_else(|| Some(&self.old.columns[self.old.position(name)?]));
+        column.is_some_and(|column| column.family == Family::Text)
+            || (prefix.is_some() && prefix != column.and_then(|column| column.length))
     }
 
     /// A condition refers to the old table, even if the same statement drops the index. That of a column also covers its `UNIQUE`.
@@ -286,6 +303,25 @@ impl<'a> Edit<'a> {
         }
     }
 
+    pub fn traces(&self) -> Traces {
+        let is_kept = |old: &ColumnDef, fate: &Fate| match *fate {
+            Fate::Named(name) => name == old.name,
+            Fate::Changed(at) => self.declared[at].column.name == old.name,
+            Fate::Dropped => false,
+        };
+        let fates = self.old.columns.iter().zip(&self.fates);
+        let removed = fates.filter(|(old, fate)| !is_kept(old, fate));
+        let names = |is_wanted: fn(&Declared) -> bool| {
+            let wanted = self.declared.iter().filter(|it| is_wanted(it));
+            wanted.map(|it| it.column.name.clone()).collect()
+        };
+        Traces {
+            removed: removed.map(|(old, _)| old.name.clone()).collect(),
+            generated: names(|it| it.is_generated),
+            defaulted: names(|it| it.has_default),
+        }
+    }
+
     /// The table after all clauses.
     pub fn finish(self, database_charset: &str) -> Result<TableDef, Problem> {
         let resolve = |name: &String| {
@@ -328,6 +364,9 @@ impl<'a> Edit<'a> {
                         .unwrap_or(&table.charset),
                 ));
             }
+        }
+        if !self.session.is_printed {
+            sort_indexes(&mut table);
         }
         Ok(table)
     }
@@ -414,4 +453,19 @@ impl<'a> Edit<'a> {
         }
         Ok(())
     }
+}
+
+/// The server's order, which decides the key of a table without a primary one. It lasts, even if a column gets `NOT NULL` later.
+fn sort_indexes(table: &mut TableDef) {
+    let mut indexes = std::mem::take(&mut table.indexes);
+    indexes.sort_by_cached_key(|index| {
+        let is_required = |name: &String| {
+            let at = table.position(name);
+            at.is_some_and(|at| table.columns[at].is_required)
+        };
+        let has_nulls = !index.columns.iter().all(is_required);
+        let rank = (has_nulls, index.name != PRIMARY, index.is_partial);
+        (!index.is_unique, index.is_unique.then_some(rank))
+    });
+    table.indexes = indexes;
 }

@@ -19,6 +19,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 pub use self::definition::{ColumnDef, Family, Literal, PRIMARY, TableDef, TableId, quote};
+pub use self::drift::CASCADES;
 use self::statement::Statement;
 use self::tokens::{Cursor, Lexer};
 use super::limits::{COLUMNS_MAX, INDEXES_MAX};
@@ -56,6 +57,8 @@ pub struct Session<'a> {
     /// `explicit_defaults_for_timestamp`.
     pub has_explicit_timestamps: bool,
     pub time_zone: Option<&'a str>,
+    /// True if the server wrote the statement, so that the indexes are in its order.
+    pub is_printed: bool,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -110,6 +113,7 @@ impl<'a> Session<'a> {
             sql_mode: 0,
             has_explicit_timestamps: true,
             time_zone: None,
+            is_printed: true,
         }
     }
 }
@@ -154,6 +158,12 @@ impl Catalog {
         };
         statement.apply(Cursor(&Vec::from_iter(lexer)))?;
         Ok(statement.changes)
+    }
+
+    /// True if a foreign key in this text of `SHOW CREATE TABLE` changes the rows of its table.
+    pub fn has_cascade(&self, create: &str) -> bool {
+        let tokens = Vec::from_iter(Lexer::new(create, &self.server, 0));
+        drift::cascades(Cursor(&tokens))
     }
 
     fn fold(&self, name: &str) -> String {

@@ -1,5 +1,6 @@
 //! Applies one statement to the catalog. Views, routines, users and temporary tables have no rows in the binlog, so they change nothing.
 
+use super::drift::Traces;
 use super::edit::Edit;
 use super::tokens::Cursor;
 use super::{
@@ -27,6 +28,9 @@ const LISTS: &[&str] = &[
     "REPAIR",
 ];
 
+/// `None` if the table is unknown.
+type Edited = Result<Option<(TableDef, Traces)>, Problem>;
+
 pub struct Statement<'a> {
     pub catalog: &'a mut Catalog,
     pub session: &'a Session<'a>,
@@ -51,9 +55,11 @@ impl Statement<'_> {
             };
             self.define_database(self.catalog.fold(name), tokens)?;
         } else if tokens.eat("ALTER") {
-            while tokens.eat_any(&["ONLINE", "IGNORE"]) {}
+            tokens.eat("ONLINE");
+            let ignores_errors = tokens.eat("IGNORE");
+            tokens.eat("ONLINE");
             if tokens.eat("TABLE") {
-                self.alter_table(tokens)?;
+                self.alter_table(tokens, ignores_errors)?;
             }
         } else if tokens.eat("DROP") {
             self.drop(tokens)?;
@@ -89,14 +95,16 @@ impl Statement<'_> {
             if !may_exist || !self.catalog.tables.contains_key(&id) {
                 self.store(&id, self.new_table(&id, tokens))?;
                 self.report(id, ChangeKind::Create);
+                self.warn(drift::cascades(tokens).then(|| drift::CASCADES.to_owned()));
             }
         } else if tokens.starts_with(&["INDEX", "UNIQUE", "FULLTEXT", "SPATIAL INDEX"]) {
             let index = tokens;
             tokens.seek("ON");
             let id = self.table(&mut tokens)?;
             let edited = self.edited(&id, |edit| edit.element(index, false));
-            self.store(&id, edited)?;
+            let warning = self.alter(&id, edited)?;
             self.report(id, ChangeKind::Alter);
+            self.warn(warning);
         }
         Ok(())
     }
@@ -118,7 +126,7 @@ impl Statement<'_> {
         edit.finish(charset).map(Some)
     }
 
-    fn alter_table(&mut self, mut tokens: Cursor) -> Result<(), DdlError> {
+    fn alter_table(&mut self, mut tokens: Cursor, ignores_errors: bool) -> Result<(), DdlError> {
         let id = self.table(&mut tokens)?;
         let (mut clauses, mut new_id) = (Vec::new(), None);
         for mut clause in tokens
@@ -138,19 +146,37 @@ impl Statement<'_> {
         let edited = self.edited(&id, |edit| {
             clauses.iter().try_for_each(|clause| edit.clause(*clause))
         });
-        let warning = match (self.catalog.tables.get(&id), &edited) {
-            (Some(old), Ok(Some(new))) => drift::cause(old, new, &clauses),
-            _ => None,
-        };
-        self.store(&id, edited)?;
+        let ignored = "ALTER IGNORE TABLE may have deleted or changed rows";
+        let warning = self
+            .alter(&id, edited)?
+            .or_else(|| ignores_errors.then(|| ignored.to_owned()))
+            .or_else(|| drift::doubt(tokens))
+            .or_else(|| drift::cascades(tokens).then(|| drift::CASCADES.to_owned()));
         match new_id {
             Some(new_id) => self.rename(id, new_id),
             None => self.report(id, ChangeKind::Alter),
         }
+        self.warn(warning);
+        Ok(())
+    }
+
+    /// Stores an edited table. Returns why its rows may have changed.
+    fn alter(&mut self, id: &TableId, edited: Edited) -> Result<Option<String>, DdlError> {
+        let cause = match (self.catalog.tables.get(id), &edited) {
+            (Some(old), Ok(Some((new, traces)))) => {
+                drift::cause(old, new, traces, self.session.sql_mode)
+            }
+            _ => None,
+        };
+        self.store(id, edited.map(|known| known.map(|(table, _)| table)))?;
+        Ok(cause)
+    }
+
+    /// Sets the warning of the last change.
+    fn warn(&mut self, warning: Option<String>) {
         if let Some(change) = self.changes.last_mut() {
             change.warning = warning;
         }
-        Ok(())
     }
 
     /// Follows a clause of [`UNLOGGED`]. Some involve a second table.
@@ -192,8 +218,9 @@ impl Statement<'_> {
                 edit.rename_index(name, None);
                 Ok(())
             });
-            self.store(&id, edited)?;
+            let warning = self.alter(&id, edited)?;
             self.report(id, ChangeKind::Alter);
+            self.warn(warning);
         }
         Ok(())
     }
@@ -238,18 +265,19 @@ impl Statement<'_> {
         self.report(new, ChangeKind::Rename(old));
     }
 
-    /// `None` if the table is unknown.
     fn edited<'e>(
         &'e self,
         id: &TableId,
         read: impl FnOnce(&mut Edit<'e>) -> Result<(), Problem>,
-    ) -> Result<Option<TableDef>, Problem> {
+    ) -> Edited {
         let Some(old) = self.catalog.tables.get(id) else {
             return Ok(None);
         };
         let mut edit = Edit::new(old, self.catalog.server.flavor, self.session);
         read(&mut edit)?;
-        edit.finish(self.catalog.charset(&id.database)).map(Some)
+        let traces = edit.traces();
+        let table = edit.finish(self.catalog.charset(&id.database))?;
+        Ok(Some((table, traces)))
     }
 
     fn store(

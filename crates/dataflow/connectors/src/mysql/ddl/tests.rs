@@ -20,6 +20,7 @@ pub fn catalog(flavor: Flavor, sql_mode: u64, script: &str) -> Result<Catalog, D
             sql,
             &Session {
                 sql_mode,
+                is_printed: false,
                 ..Session::new("d")
             },
             &|id| id.name == "t",
@@ -109,34 +110,55 @@ fn rows_without_events_warn() {
 }
 
 #[test]
-fn changed_values_without_events_warn() {
-    const FILLED: &str = "its new column n has values in older rows";
-    let table = "CREATE TABLE t (id int PRIMARY KEY, v int, d decimal(6,2))";
-    for (clause, warning) in [
-        ("ADD n int DEFAULT NULL, ADD INDEX (v)", None),
-        ("MODIFY v bigint FIRST, MODIFY d decimal(9,2)", None),
-        ("ADD n int NOT NULL", Some(FILLED)),
-        ("ADD n int DEFAULT 5", Some(FILLED)),
-        ("ADD n int DEFAULT (v + 1)", Some(FILLED)),
-        ("ADD n int AS (v + 1)", Some(FILLED)),
-        (
-            "CHANGE v w int",
-            Some("its column v was renamed or dropped"),
-        ),
-        ("MODIFY v text", Some("its column v has another type")),
-        (
-            "MODIFY d decimal(8,4)",
-            Some("its column d has another type"),
-        ),
-        ("DROP PRIMARY KEY", Some("it has another key")),
+fn only_changes_that_keep_all_values_pass_without_a_warning() {
+    const STRICT: u64 = 1 << 21;
+    let lines = include_str!("drifts.txt").lines();
+    for line in lines.filter(|line| !line.starts_with('#')) {
+        let [columns, statement, expected] = Vec::from_iter(line.split(" | "))[..] else {
+            panic!("{line}");
+        };
+        let table = format!("CREATE TABLE t (id int PRIMARY KEY, {columns})");
+        let sql = match statement.contains(" t") {
+            true => statement.to_owned(),
+            false => format!("ALTER TABLE t {statement}"),
+        };
+        for sql_mode in [0, STRICT] {
+            let session = Session {
+                sql_mode,
+                is_printed: false,
+                ..Session::new("d")
+            };
+            let mut catalog = catalog(Flavor::Mariadb, 0, &table).unwrap();
+            let changes = catalog.apply(&sql, &session, &|_| true).unwrap();
+            let expected = match expected.strip_prefix("lax: ") {
+                Some(_) if sql_mode == STRICT => "safe",
+                words => words.unwrap_or(expected),
+            };
+            let found = changes[0].warning.as_deref().unwrap_or("safe");
+            assert!(found.contains(expected), "{line}, {sql_mode}: {found}");
+        }
+    }
+}
+
+#[test]
+fn a_definition_is_compared_with_the_servers() {
+    let ours = "a BOOL NOT NULL, b NCHAR(2) NOT NULL, c ENUM('x'), UNIQUE (a)";
+    let printed =
+        "a tinyint(1) NOT NULL, b char(2) CHARSET utf8mb3 NOT NULL, c enum('x'), UNIQUE (a)";
+    let definition = |columns: &str| {
+        let catalog = catalog(Flavor::Mysql, 0, &format!("CREATE TABLE t ({columns})"));
+        catalog.unwrap().tables.pop_first().unwrap().1
+    };
+    for (from, to, expected) in [
+        ("", "", None),
+        ("(a)", "(b)", Some("another key")),
+        ("utf8mb3", "greek", Some("another column b")),
+        ("'x'", "'X'", Some("another column c")),
+        ("c enum", "d enum", Some("another column d")),
+        ("c enum('x'),", "", Some("other columns")),
     ] {
-        let mut catalog = catalog(Flavor::Mysql, 0, table).unwrap();
-        let changes = catalog.apply(
-            &format!("ALTER TABLE t {clause}"),
-            &Session::new("d"),
-            &|_| true,
-        );
-        assert_eq!(changes.unwrap()[0].warning.as_deref(), warning, "{clause}");
+        let found = definition(ours).difference(&definition(&printed.replace(from, to)));
+        assert_eq!(found.as_deref(), expected, "{to}");
     }
 }
 

@@ -189,6 +189,11 @@ impl<'a> Cursor<'a> {
         false
     }
 
+    /// True if the phrase is anywhere, also in parentheses.
+    pub fn contains(self, phrase: &str) -> bool {
+        (0..self.0.len()).any(|at| Self(&self.0[at..]).eat(phrase))
+    }
+
     /// Takes one token, or a pair of parentheses with their content.
     pub fn skip(&mut self) {
         if self.group().is_none() {
