@@ -90,7 +90,7 @@ pub const OPTIONS: &[OptionDef] = &[
         "snapshot.lock.timeout.ms",
         Int(1, i32::MAX as i64),
         "10000",
-        "How long a snapshot waits for a lock. Then the task tries again.",
+        "How long a snapshot tries to get a lock. Then the status names the cause, and the task tries again.",
     ),
     shared::SIGNAL_TABLE,
     shared::CHUNK_SIZE,

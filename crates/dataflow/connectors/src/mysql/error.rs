@@ -20,6 +20,7 @@ pub mod code {
     pub const READ_ONLY: [u16; 3] = [1290, 1792, 1836];
     pub const TIMED_OUT: [u16; 2] = [1969, 3024];
     pub const BINLOG_UNREADABLE: u16 = 1236;
+    pub const INTERRUPTED: u16 = 1317;
     pub const TABLE_CHANGED: u16 = 1412;
     pub const SAME_SERVER_ID: u16 = 4052;
 }
@@ -56,6 +57,10 @@ pub enum CaptureError {
         "a consistent snapshot of MySQL needs the privilege LOCK TABLES or RELOAD. Grant one, or set snapshot.locking.mode=none"
     )]
     CannotLock,
+    #[error(
+        "the snapshot can't lock its tables, because an open transaction or a long statement uses one of them. End it, or set snapshot.locking.mode=none"
+    )]
+    TablesInUse,
     #[error("the user may not read the binlog. Grant it REPLICATION SLAVE")]
     CannotReplicate,
     #[error(
@@ -104,6 +109,11 @@ pub enum Loss {
         "the server lacks transactions that the connector has read, so it lags, or was reset or restored"
     )]
     Behind,
+    /// With what the server has of the servers whose transactions it lacks.
+    #[error(
+        "the server lacks transactions that the connector has read from another one, and doesn't apply them. If it still will, restart the task then"
+    )]
+    Lagging(String),
 }
 
 impl CaptureError {
@@ -129,10 +139,12 @@ impl From<mysql_async::Error> for CaptureError {
 
 impl From<CaptureError> for Error {
     fn from(error: CaptureError) -> Self {
-        use CaptureError::{Closed, Garbled, Server, Silent, Uncommitted, Unsettled};
+        use CaptureError::{Closed, Garbled, Server, Silent, TablesInUse, Uncommitted, Unsettled};
         match &error {
             Server(cause) if cause.is_retriable() => Self::retry(error),
-            Silent(_) | Closed | Garbled(_) | Unsettled | Uncommitted => Self::retry(error),
+            Silent(_) | Closed | Garbled(_) | Unsettled | Uncommitted | TablesInUse => {
+                Self::retry(error)
+            }
             _ => Self::fatal(error),
         }
     }

@@ -5,6 +5,8 @@ use std::fmt;
 
 use uuid::Uuid;
 
+use super::error::Loss;
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Gtid {
     Mysql {
@@ -104,6 +106,30 @@ impl GtidSet {
                 let ours = self.domains.get(domain);
                 ours.is_some_and(|ours| ours.0 == theirs.0 && ours.1 >= theirs.1)
             })
+    }
+
+    /// What a server lacks of these transactions. It has `known`, and `identity` is its id or UUID.
+    ///
+    /// A replica may still get those of other servers. If it lacks its own, it was reset, and new ones would only repeat their numbers.
+    pub fn loss(&self, known: &[Self], identity: &str) -> Option<Loss> {
+        let source = |item: &str| {
+            let parts = item.split_once(':').or(item.rsplit_once('-'));
+            parts.map(|(source, _)| source.to_owned())
+        };
+        let is_known = |item: &String| {
+            Self::parse(item).is_some_and(|needed| known.iter().any(|set| set.covers(&needed)))
+        };
+        let lacking = self.items().filter(|item| !is_known(item));
+        let sources = Vec::from_iter(lacking.filter_map(|item| source(&item)));
+        let is_own = |name: &String| {
+            name == identity || name.split_once('-').is_some_and(|(_, id)| id == identity)
+        };
+        if sources.iter().any(is_own) {
+            return Some(Loss::Behind);
+        }
+        let all = known.iter().flat_map(Self::items);
+        let progress = all.filter(|item| source(item).is_some_and(|it| sources.contains(&it)));
+        (!sources.is_empty()).then(|| Loss::Lagging(Vec::from_iter(progress).join(",")))
     }
 
     /// One text for each origin or domain.

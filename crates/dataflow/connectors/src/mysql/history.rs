@@ -12,6 +12,7 @@ use serde_json::{Map, Value as Json};
 use super::ddl::{Catalog, ChangeKind, SchemaChange, TableDef, TableId};
 use super::error::{RECOPY, Result};
 use super::limits::{HISTORY_PARTS, REMEMBERED_MAX};
+use super::server::Server;
 use super::settings::Settings;
 use crate::cdc::pieces::{self, Unreadable};
 use crate::cdc::warnings::list;
@@ -24,6 +25,8 @@ pub struct History {
     pub catalog: Catalog,
     /// The captured tables that need no more copying.
     followed: BTreeSet<TableId>,
+    /// Tables whose definitions the audit has yet to compare with the server's. This isn't stored: each start checks all.
+    pub unverified: BTreeSet<TableId>,
     pub progress: Option<Progress>,
     stored_progress: Option<Option<Progress>>,
     head: Head,
@@ -48,6 +51,9 @@ struct Head {
     abandoned: VecDeque<TableId>,
     /// Why a copy may differ, by the name of its table.
     drifts: BTreeMap<String, String>,
+    /// A server that doesn't log what it replicates, and how far it had replicated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    unlogged: Option<(String, String)>,
 }
 
 impl History {
@@ -55,6 +61,7 @@ impl History {
         Self {
             catalog,
             followed: BTreeSet::new(),
+            unverified: BTreeSet::new(),
             progress: None,
             stored_progress: None,
             head: Head::default(),
@@ -217,9 +224,44 @@ impl History {
             }
             _ => {}
         }
-        if let Some(cause) = change.warning.as_ref().filter(|_| self.streams(id)) {
-            self.drift(id, cause);
+        if self.streams(id) {
+            self.unverified.insert(id.clone());
+            if let Some(cause) = &change.warning {
+                self.drift(id, cause);
+            }
         }
+    }
+
+    /// True if the server didn't log what it replicates when it was last asked.
+    pub fn awaits_unlogged(&self) -> bool {
+        self.head.unlogged.is_some()
+    }
+
+    /// A new snapshot has all that was replicated.
+    pub fn clear_unlogged(&mut self) {
+        self.is_head_changed |= self.head.unlogged.take().is_some();
+    }
+
+    /// Notes how far the server has replicated. If it has moved on without logging that, any table may have changed.
+    pub fn note_replicated(&mut self, server: &Server, applied: String) {
+        let has_moved = self
+            .head
+            .unlogged
+            .as_ref()
+            .is_some_and(|(identity, before)| {
+                *identity == server.identity && *before != applied && !applied.is_empty()
+            });
+        if has_moved {
+            for id in Vec::from_iter(self.streamed().cloned()) {
+                self.drift(
+                    id,
+                    "the server applied replicated changes without log_slave_updates=ON",
+                );
+            }
+        }
+        let now = (!server.logs_replicated_changes).then(|| (server.identity.clone(), applied));
+        self.is_head_changed |= self.head.unlogged != now;
+        self.head.unlogged = now;
     }
 
     /// Notes that the copies of a table may differ from it. The first cause stays.

@@ -17,8 +17,25 @@ pub const COMPARED_KEYS_MAX: usize = 128;
 
 /// How long a batch waits for more events after its first record.
 pub const LINGER: Duration = Duration::from_millis(2);
-/// Schema changes within this time share one look at the server's foreign keys.
-pub const AUDIT_DELAY: Duration = Duration::from_secs(10);
+/// How often the connector looks on the server for what the binlog can't show.
+pub const AUDIT_PERIOD: Duration = Duration::from_secs(10);
+/// How long one such turn reads definitions.
+pub const AUDIT_TIME: Duration = Duration::from_secs(1);
+/// One attempt to lock tables takes this long, and a little more to open each table.
+pub const LOCK_WAIT: Duration = Duration::from_millis(500);
+pub const LOCK_WAIT_PER_TABLE: Duration = Duration::from_millis(1);
+/// The pause after an attempt that failed.
+pub const LOCK_PAUSE: Duration = Duration::from_secs(10);
+/// The server ends a session with a transaction or a lock after this much silence, because the worker's machine may be dead.
+pub const ABANDONED_AFTER: Duration = Duration::from_secs(60);
+/// The same for the lock at the start of a snapshot, which is needed for three queries.
+pub const BRIEF_LOCK_MAX: Duration = Duration::from_secs(5);
+/// How often an idle session with a transaction or a lock sends a query.
+pub const PING_PERIOD: Duration = Duration::from_secs(10);
+/// How often the connector asks a replica that lags behind its position.
+pub const LAG_PAUSE: Duration = Duration::from_millis(500);
+/// A replica that applies none of the missing transactions for this long has lost them.
+pub const LAG_STALL_MAX: Duration = Duration::from_secs(60);
 /// How often an idle server sends a heartbeat.
 pub const HEARTBEAT_PERIOD: Duration = Duration::from_secs(5);
 /// A stream that is silent for this long is dead.

@@ -5,6 +5,7 @@
 //!
 //! An event passes `binlog`, `transactions`, `changes` and `table`, which are pure. `stream` and `snapshot` drive them, in the turns that `source` gives.
 
+mod audit;
 mod binlog;
 mod changes;
 mod chunks;
@@ -15,8 +16,10 @@ mod error;
 mod gtid;
 mod history;
 mod limits;
+mod lock;
 mod position;
 mod provenance;
+mod savepoints;
 mod scan;
 mod server;
 mod session;

@@ -8,7 +8,6 @@ use super::gtid::GtidSet;
 use super::position::{Point, Position};
 use super::session::{Session, literal};
 use super::settings::Settings;
-use crate::cdc::warnings::list;
 
 const REQUIRED: [(&str, &str); 4] = [
     ("log_bin", "ON"),
@@ -27,8 +26,15 @@ pub struct Server {
     pub has_explicit_timestamps: bool,
     /// A catalog without tables.
     pub blank: Catalog,
-    logs_replicated_changes: bool,
+    pub logs_replicated_changes: bool,
     status_query: &'static str,
+}
+
+/// What a server gets from others.
+pub struct Replication {
+    pub is_replica: bool,
+    /// Changes when the server applies a transaction of another. Empty if it has none.
+    pub applied: String,
 }
 
 /// The tables as the server has them now.
@@ -130,6 +136,45 @@ impl Server {
         })
     }
 
+    /// The end of the binlog. MariaDB would read a whole file for [`Self::point`].
+    pub async fn end(&self, session: &mut Session) -> Result<Point> {
+        if !self.is_mariadb {
+            return self.point(session).await;
+        }
+        let [file, pos] = session.row(self.status_query).await?;
+        let [gtids] = session.row("SELECT @@gtid_binlog_pos").await?;
+        Ok(Point {
+            file: file.into(),
+            pos: pos.parse().map_err(|_| BAD_POSITION)?,
+            gtids: Some(GtidSet::parse(&gtids).ok_or(BAD_POSITION)?),
+        })
+    }
+
+    /// Needs no right beyond `REPLICATION CLIENT`. MariaDB would want another for `SHOW REPLICA STATUS`.
+    pub async fn replication(&self, session: &mut Session) -> Result<Replication> {
+        if self.is_mariadb {
+            let [_, running] = session
+                .row("SHOW GLOBAL STATUS LIKE 'Slaves_running'")
+                .await?;
+            let [applied] = session.row("SELECT @@gtid_slave_pos").await?;
+            return Ok(Replication {
+                is_replica: running != "0",
+                applied,
+            });
+        }
+        let query = match self.blank.server.version < 80022 {
+            true => "SHOW SLAVE STATUS",
+            false => "SHOW REPLICA STATUS",
+        };
+        let sources = session.rows::<22>(query).await?;
+        // `Relay_Source_Log_File` and `Exec_Source_Log_Pos`.
+        let places = sources.iter().map(|row| format!("{}:{}", row[9], row[21]));
+        Ok(Replication {
+            is_replica: !sources.is_empty(),
+            applied: Vec::from_iter(places).join(","),
+        })
+    }
+
     /// Makes a stored position one of this server. The server itself refuses a position that it has purged.
     pub async fn claim(&self, session: &mut Session, position: &mut Position) -> Result<()> {
         for point in position.prepared.iter_mut().chain([&mut position.point]) {
@@ -143,19 +188,22 @@ impl Server {
             position.point.gtids.as_ref().ok_or(Loss::OtherServer)?;
             position.file_created = None;
         }
-        let is_known = match &position.point.gtids {
+        let loss = match &position.point.gtids {
             // MariaDB would ignore a domain that it doesn't have.
             Some(gtids) if self.is_mariadb => {
                 let [state] = session
                     .row("SELECT CONCAT(@@gtid_binlog_state, ',', @@gtid_slave_pos)")
                     .await?;
                 let known = Vec::from_iter(state.split(',').filter_map(GtidSet::parse));
-                let mut needed = gtids.items().filter_map(|item| GtidSet::parse(&item));
-                needed.all(|gtid| known.iter().any(|last| last.covers(&gtid)))
+                gtids.loss(&known, &self.identity)
             }
-            _ => self.point(session).await?.has_reached(&position.point),
+            Some(gtids) => gtids.loss(self.point(session).await?.gtids.as_slice(), &self.identity),
+            None => {
+                let end = self.point(session).await?;
+                (!end.has_reached(&position.point)).then_some(Loss::Behind)
+            }
         };
-        is_known.then_some(()).ok_or(Loss::Behind.into())
+        loss.map_or(Ok(()), |loss| Err(loss.into()))
     }
 
     /// The tables of the captured databases. An uncaptured one may be renamed to a captured one.
@@ -201,8 +249,8 @@ impl Server {
         Ok(Description { catalog, captured })
     }
 
-    /// Looks for changes that the binlog would lack. Returns warnings, or fails if it would lack all changes of a table.
-    pub async fn audit(&self, session: &mut Session, settings: &Settings) -> Result<Vec<String>> {
+    /// Fails if the binlog would lack all changes of a captured table.
+    pub async fn audit(&self, session: &mut Session, settings: &Settings) -> Result<()> {
         let mut tables = self.tables(session, settings).await?;
         tables.retain(|id| settings.captures(id));
         let [_, _, only, ignored] = session.row(self.status_query).await?;
@@ -216,30 +264,6 @@ impl Server {
         }) {
             return Err(CaptureError::Unlogged(id.database.clone()));
         }
-        let mut warnings = Vec::new();
-        // Not every user may ask.
-        if !self.logs_replicated_changes
-            && session
-                .rows::<1>("SHOW REPLICA STATUS")
-                .await
-                .is_ok_and(|sources| !sources.is_empty())
-        {
-            warnings.push("the server is a replica, but its binlog lacks the replicated changes. Set log_slave_updates=ON".to_owned());
-        }
-        let cascades = "SELECT DISTINCT constraint_schema, table_name FROM information_schema.referential_constraints \
-                        WHERE delete_rule IN ('CASCADE', 'SET NULL') OR update_rule IN ('CASCADE', 'SET NULL')";
-        let children = session
-            .rows(cascades)
-            .await?
-            .into_iter()
-            .map(|[database, name]| self.blank.id(&database, &name));
-        let names = children
-            .filter(|id| tables.contains(id))
-            .map(|id| id.to_string());
-        let names = Vec::from_iter(names.filter(|name| settings.drift_tables.allows(name)));
-        if !names.is_empty() {
-            warnings.push(format!("copies may differ: {} (the binlog may lack the changes that a foreign key cascades). To accept that, use drift.ignore.list", list(&names)));
-        }
-        Ok(warnings)
+        Ok(())
     }
 }

@@ -39,10 +39,25 @@ impl Session {
         session.execute(&format!(
             "SET time_zone = '+00:00', sql_mode = '', autocommit = 1, sql_quote_show_create = 1, sql_select_limit = {}, \
              net_write_timeout = 3600, wait_timeout = 604800, lock_wait_timeout = {} \
-             /*!50708 , max_execution_time = 0 */ /*M! , max_statement_time = 0 */",
+             /*!50708 , max_execution_time = 0 */ /*M! , max_statement_time = 0 */ \
+             /*!80030 , show_gipk_in_create_table_and_information_schema = ON */",
             u64::MAX, login.lock_seconds
         )).await?;
         Ok(session)
+    }
+
+    /// Call this before a transaction or a lock. A dead machine closes no connection, so the server would keep them for hours.
+    pub async fn expire_after(&mut self, silence: Duration) -> Result<()> {
+        let seconds = silence.as_secs();
+        self.execute(&format!(
+            "SET wait_timeout = {seconds}, net_write_timeout = {seconds}"
+        ))
+        .await
+    }
+
+    /// Keeps the session from expiring. Success proves that its transaction and its locks have lasted.
+    pub async fn ping(&mut self) -> Result<()> {
+        self.execute("DO 0").await
     }
 
     pub async fn execute(&mut self, sql: &str) -> Result<()> {

@@ -2,15 +2,19 @@
 //!
 //! Invariant: the first row is copied only when the connector's position is that point.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
+use std::pin::pin;
 
 use jiff::Timestamp;
+use tokio::time::{Instant, timeout};
 
 use super::changes::Changes;
 use super::cursor::Cursor;
 use super::ddl::{Catalog, TableId};
 use super::error::{CaptureError, Result, code};
 use super::history::{History, Progress};
+use super::limits::{ABANDONED_AFTER, BRIEF_LOCK_MAX, PING_PERIOD};
+use super::lock::lock;
 use super::position::Point;
 use super::provenance::Provenance;
 use super::scan::Scan;
@@ -28,7 +32,8 @@ pub struct Snapshot {
     session: Option<Session>,
     scan: Option<Scan>,
     /// Holds the lock of `snapshot.locking.mode=extended`.
-    _lock: Option<Session>,
+    lock: Option<Session>,
+    last_ping: Instant,
     /// Debezium's word for the place of the next row, unless that is the last of its table.
     place: &'static str,
 }
@@ -53,33 +58,15 @@ impl Snapshot {
         let mut wanted = before.captured.clone();
         wanted.retain(|id, _| settings.snapshot == SnapshotMode::Always || !history.follows(id));
         let copied = Vec::from_iter(wanted.keys().filter(|id| settings.copies(id)));
-        let (point, lock) = begin(&mut session, server, settings, &copied).await?;
-        let mut plans = Vec::new();
-        for (id, create) in wanted {
-            // From this query on, `ALTER TABLE` waits for the snapshot.
-            let any_row = format!("SELECT 1 FROM {} LIMIT 1", id.quoted());
-            let has_rows = settings.copies(&id)
-                && !session
-                    .rows::<1>(&any_row)
-                    .await
-                    .map_err(if_dropped)?
-                    .is_empty();
-            let cursor =
-                match settings.copies(&id) && !settings.rules.has_custom_key(&id.to_string()) {
-                    true => Cursor::of(&mut session, &id).await?,
-                    false => None,
-                };
-            plans.push(Plan {
-                id,
-                create,
-                has_rows,
-                cursor,
-            });
-        }
+        let (point, mut lock) = begin(&mut session, server, settings, &copied).await?;
+        let planning = plan(&mut session, settings, wanted);
+        let mut plans = while_pinging([lock.as_mut(), None], planning).await?;
         // Definitions aren't part of a snapshot. One that is the same before and after is the one at `point`.
-        let after = server
-            .describe(&mut Session::open(login).await?, settings)
-            .await?;
+        let describing = async {
+            let mut other = Session::open(login).await?;
+            server.describe(&mut other, settings).await
+        };
+        let after = while_pinging([lock.as_mut(), Some(&mut session)], describing).await?;
         let mut catalog = after.catalog;
         catalog
             .tables
@@ -102,7 +89,8 @@ impl Snapshot {
             plans: plans.into(),
             session: Some(session),
             scan: None,
-            _lock: lock,
+            lock,
+            last_ping: Instant::now(),
             place: if interrupted.is_some() {
                 "true"
             } else {
@@ -113,6 +101,17 @@ impl Snapshot {
 
     pub fn is_done(&self) -> bool {
         self.plans.is_empty()
+    }
+
+    /// Call this before each batch. It fails if the server has ended the transaction or the lock.
+    pub async fn keep_alive(&mut self) -> Result<()> {
+        if self.last_ping.elapsed() >= PING_PERIOD {
+            for session in self.session.iter_mut().chain(&mut self.lock) {
+                session.ping().await?;
+            }
+            self.last_ping = Instant::now();
+        }
+        Ok(())
     }
 
     /// While the stream catches up: drops the changes of rows that the interrupted copy hasn't reached.
@@ -250,6 +249,51 @@ impl Snapshot {
     }
 }
 
+async fn plan(
+    session: &mut Session,
+    settings: &Settings,
+    tables: BTreeMap<TableId, String>,
+) -> Result<Vec<Plan>> {
+    let mut plans = Vec::new();
+    for (id, create) in tables {
+        // From this query on, `ALTER TABLE` waits for the snapshot.
+        let any_row = format!("SELECT 1 FROM {} LIMIT 1", id.quoted());
+        let has_rows = settings.copies(&id)
+            && !session
+                .rows::<1>(&any_row)
+                .await
+                .map_err(if_dropped)?
+                .is_empty();
+        let cursor = match settings.copies(&id) && !settings.rules.has_custom_key(&id.to_string()) {
+            true => Cursor::of(session, &id).await?,
+            false => None,
+        };
+        plans.push(Plan {
+            id,
+            create,
+            has_rows,
+            cursor,
+        });
+    }
+    Ok(plans)
+}
+
+/// With many tables, the work may take longer than the server keeps an idle session.
+async fn while_pinging<T>(
+    mut idle: [Option<&mut Session>; 2],
+    work: impl Future<Output = Result<T>>,
+) -> Result<T> {
+    let mut work = pin!(work);
+    loop {
+        if let Ok(outcome) = timeout(PING_PERIOD, &mut work).await {
+            return outcome;
+        }
+        for session in idle.iter_mut().flatten() {
+            session.ping().await?;
+        }
+    }
+}
+
 /// Starts the transaction. Returns its point, and the session of a lock that must last.
 ///
 /// MariaDB reports the point of a snapshot. MySQL doesn't, so the tables must stand still between reading the point and starting.
@@ -264,13 +308,18 @@ async fn begin(
         .execute("SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ")
         .await?;
     let mode = settings.rules.config.text("snapshot.locking.mode");
+    let idle_max = match mode {
+        "extended" => ABANDONED_AFTER,
+        _ => BRIEF_LOCK_MAX,
+    };
     let mut held = match mode {
         _ if tables.is_empty() || (server.is_mariadb && mode != "extended") => None,
         // A transaction is in the file before it is visible, but in the set of GTIDs only afterwards.
         "none" if server.has_gtids => None,
         "none" => return Err(CaptureError::NeedsLock),
-        _ => Some(lock(&session.login, tables).await?),
+        _ => Some(lock(session, tables, idle_max).await.map_err(if_dropped)?),
     };
+    session.expire_after(ABANDONED_AFTER).await?;
     if server.is_mariadb {
         session.execute(START).await?;
     }
@@ -283,22 +332,6 @@ async fn begin(
         held.execute("UNLOCK TABLES").await?;
     }
     Ok((point, held))
-}
-
-/// Stops the writers of these tables or, if the user may only do that, of all tables.
-async fn lock(login: &Login, tables: &[&TableId]) -> Result<Session> {
-    let mut session = Session::open(login).await?;
-    let each = Vec::from_iter(tables.iter().map(|id| format!("{} READ", id.quoted())));
-    for sql in [
-        &format!("LOCK TABLES {}", each.join(", ")),
-        "FLUSH TABLES WITH READ LOCK",
-    ] {
-        match session.execute(sql).await {
-            Err(error) if error.has_code(&code::DENIED) => {}
-            outcome => return outcome.map(|()| session).map_err(if_dropped),
-        }
-    }
-    Err(CaptureError::CannotLock)
 }
 
 fn if_dropped(error: CaptureError) -> CaptureError {

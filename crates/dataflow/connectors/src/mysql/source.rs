@@ -7,11 +7,12 @@ use mainstem_plugin::{Batch, Context, Error, Pending, Record, Source, SourceOffs
 use serde_json::{Map, Value as Json};
 use tokio::time::Instant;
 
+use super::audit::Audit;
 use super::changes::{Changes, Tables};
 use super::chunks::{ChunkState, Chunks};
-use super::error::{CaptureError, Result};
+use super::error::{CaptureError, Loss, Result};
 use super::history::History;
-use super::limits::AUDIT_DELAY;
+use super::limits::{LAG_PAUSE, LAG_STALL_MAX};
 use super::position::Position;
 use super::server::Server;
 use super::session::{Login, Session};
@@ -38,9 +39,9 @@ pub struct Capture {
     incremental: Option<Incremental>,
     chunks: ChunkState,
     warnings: Warnings,
-    /// The warnings of the last audit. A schema change makes another one due.
-    findings: Vec<String>,
-    audit_due: Option<Instant>,
+    audit: Audit,
+    /// While a replica lags behind the position: how far it is, and since when.
+    lag: Option<(String, Instant)>,
     /// The history's warning.
     drift: Option<String>,
     last_heartbeat: Instant,
@@ -56,7 +57,7 @@ impl Capture {
         let login = settings.login(&context.files)?;
         let mut queries = Session::open(&login).await?;
         let server = Server::inspect(&mut queries, &settings).await?;
-        let findings = server.audit(&mut queries, &settings).await?;
+        server.audit(&mut queries, &settings).await?;
         let mut capture = Self {
             incremental: Incremental::new(&settings.rules, offsets)?,
             chunks: ChunkState::default(),
@@ -71,8 +72,8 @@ impl Capture {
             snapshot: None,
             stream: None,
             warnings: Warnings::default(),
-            findings,
-            audit_due: None,
+            audit: Audit::default(),
+            lag: None,
             drift: None,
             last_heartbeat: Instant::now(),
         };
@@ -112,7 +113,33 @@ impl Capture {
             self.warnings.extend(["the definitions of the tables were read from the server. Changes from before a later ALTER TABLE may have wrong columns".to_owned()]);
         }
         history.abandon_if(|id| !settings.captures(id));
-        server.claim(queries, &mut self.position).await?;
+        history.unverified = history.streamed().cloned().collect();
+        self.attach().await
+    }
+
+    /// Continues at the position, unless the server has yet to reach it. Then `lag` is set, and the next poll asks again.
+    async fn attach(&mut self) -> Result<()> {
+        let Self {
+            settings,
+            server,
+            queries,
+            history,
+            ..
+        } = self;
+        let (mut position, lag) = (self.position.clone(), self.lag.take());
+        match server.claim(queries, &mut position).await {
+            Err(CaptureError::Lost(Loss::Lagging(progress))) => {
+                let stall = lag.filter(|(before, _)| *before == progress);
+                let since = stall.map_or_else(Instant::now, |(_, since)| since);
+                if since.elapsed() > LAG_STALL_MAX {
+                    return Err(Loss::Lagging(progress).into());
+                }
+                self.lag = Some((progress, since));
+                return Ok(());
+            }
+            outcome => outcome?,
+        }
+        self.position = position;
         let tables = server.tables(queries, settings).await?;
         if settings.snapshot == SnapshotMode::Always
             || tables
@@ -132,6 +159,8 @@ impl Capture {
     /// Moves to the end of the binlog, and copies every table.
     async fn start_over(&mut self) -> Result<()> {
         (self.stream, self.snapshot) = (None, None);
+        self.audit = Audit::default();
+        self.history.clear_unlogged();
         self.history.abandon_if(|_| true);
         self.history.catalog = self.server.blank.clone();
         let snapshot =
@@ -164,6 +193,13 @@ impl Capture {
             }
         };
         batch.records.extend(self.heartbeat().await?);
+        if self.lag.is_none() && self.settings.snapshot != SnapshotMode::InitialOnly {
+            let reached = self.snapshot.is_none().then_some(&self.position.point);
+            let (queries, history) = (&mut self.queries, &mut self.history);
+            self.audit
+                .run((&self.settings, &self.server), queries, history, reached)
+                .await?;
+        }
         batch.offsets = self.history.take_offsets(&self.settings.rules.prefix);
         if !batch.offsets.is_empty() {
             let drift = self.history.warning(&self.settings);
@@ -171,15 +207,6 @@ impl Capture {
                 tracing::warn!("{text}");
             }
             self.drift = drift;
-            self.audit_due
-                .get_or_insert_with(|| Instant::now() + AUDIT_DELAY);
-        }
-        if self
-            .audit_due
-            .take_if(|due| self.snapshot.is_none() && *due <= Instant::now())
-            .is_some()
-        {
-            self.findings = self.server.audit(&mut self.queries, &self.settings).await?;
         }
         if self.reported.as_ref() != Some(&self.position) {
             batch.offsets.push(SourceOffset {
@@ -192,6 +219,13 @@ impl Capture {
     }
 
     async fn read(&mut self) -> Result<Batch> {
+        if self.lag.is_some() {
+            tokio::time::sleep(LAG_PAUSE).await;
+            return self.attach().await.map(|()| Batch::default());
+        }
+        if let Some(snapshot) = &mut self.snapshot {
+            snapshot.keep_alive().await?;
+        }
         let mut changes = Changes::new(
             &self.settings,
             &self.server,
@@ -303,6 +337,11 @@ impl Source for Capture {
     }
 
     fn warning(&self) -> Option<String> {
+        if self.lag.is_some() {
+            let text = "the server lacks transactions that the connector has read from another one. The connector waits for it to catch up".to_owned();
+            return self.warnings.after(self.drift.iter().chain([&text]));
+        }
+        let findings = self.audit.warnings(&self.settings);
         let is_idle = self.snapshot.is_none()
             && self
                 .history
@@ -320,7 +359,7 @@ impl Source for Capture {
         self.warnings.after(
             self.drift
                 .iter()
-                .chain(&self.findings)
+                .chain(&findings)
                 .chain(&idle)
                 .chain(&signals),
         )

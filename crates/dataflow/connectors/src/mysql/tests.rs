@@ -7,6 +7,7 @@ use serde_json::json;
 
 use super::binlog::{Begin, Event, Operation, Place, Rows, Statement};
 use super::ddl::{Catalog, Flavor, Server, Session};
+use super::error::Loss;
 use super::gtid::{Gtid, GtidSet};
 use super::history::History;
 use super::limits::HELD_BYTES_MAX;
@@ -53,6 +54,28 @@ fn a_gtid_set_covers_earlier_ones() {
             expected,
             "{ours} and {theirs}"
         );
+    }
+}
+
+#[test]
+fn only_transactions_of_other_servers_may_still_arrive() {
+    for (needed, known, identity, expected) in [
+        ("U:1-5", "U:1-6", UUID, "none"),
+        ("U:1-5", "U:1-3", UUID, "lost"),
+        ("U:1-5", "U:1-3", "other", "U:1-3"),
+        ("U:1-5", "", "other", ""),
+        ("0-1-9", "0-2-12 0-1-9", "2", "none"),
+        ("0-1-9", "0-1-7", "1", "lost"),
+        ("0-1-9", "0-2-12 0-1-7", "2", "0-1-7"),
+        ("0-1-9,1-2-3", "0-1-7", "2", "lost"),
+    ] {
+        let known = Vec::from_iter(known.split(' ').filter_map(gtids));
+        let found = match gtids(needed).unwrap().loss(&known, identity) {
+            None => "none".to_owned(),
+            Some(Loss::Lagging(progress)) => progress.replace(UUID, "U"),
+            Some(_) => "lost".to_owned(),
+        };
+        assert_eq!(found, expected, "{needed} on {identity}");
     }
 }
 
@@ -204,6 +227,26 @@ fn committed_changes_come_once_from_any_position() {
         (
             "1, BEGIN, SAVEPOINT s, *a, +b, ROLLBACK TO s, +c, COMMIT",
             "a!c",
+        ),
+        (
+            "1, BEGIN, +a, SAVEPOINT `é`, +b, ROLLBACK TO `É`, +c, COMMIT",
+            "ac",
+        ),
+        (
+            "1, BEGIN, +a, SAVEPOINT s, +b, ROLLBACK TO \"S\", +c, COMMIT",
+            "ac",
+        ),
+        (
+            "1, BEGIN, +a, SAVEPOINT `é`, +b, ROLLBACK TO `E`, +c, COMMIT",
+            "a!c",
+        ),
+        (
+            "1, BEGIN, +a, SAVEPOINT e, +b, SAVEPOINT é, +c, ROLLBACK TO e, COMMIT",
+            "a!",
+        ),
+        (
+            "1, BEGIN, +a, SAVEPOINT s, +b, ROLLBACK TO early, +c, COMMIT",
+            "c",
         ),
         ("1, XA COMMIT x, 2, XA ROLLBACK y", "!"),
         ("1, XA START x, *a, XA END x, prepare, 2, XA ROLLBACK x", ""),

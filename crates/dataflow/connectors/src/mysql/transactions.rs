@@ -12,6 +12,7 @@ use super::binlog::{Begin, Event, Place, Rows, Statement};
 use super::error::{CaptureError, Loss, Result};
 use super::limits::{HELD_BYTES_MAX, PREPARED_BYTES_MAX};
 use super::position::{Partial, Point, Position};
+use super::savepoints::Savepoints;
 
 #[derive(Debug)]
 pub enum Work {
@@ -44,8 +45,7 @@ struct Open {
     held_bytes: usize,
     /// How many steps left before the end, because the transaction is large.
     released: usize,
-    /// Names, each with the number of steps before it.
-    savepoints: Vec<(Vec<u8>, usize)>,
+    savepoints: Savepoints,
     xid: Option<Vec<u8>>,
 }
 
@@ -245,16 +245,14 @@ impl Transactions {
             open.roll_back(0, place);
             self.commit(place);
         } else if let Some(name) = after("SAVEPOINT ") {
-            open.savepoints
-                .push((name.to_vec(), open.released + open.held.len()));
+            open.savepoints.add(name, open.released + open.held.len());
             open.held_bytes += size_of::<Step>();
         } else if let Some(name) = after("ROLLBACK TO ") {
-            let found = open
-                .savepoints
-                .iter()
-                .rfind(|(other, _)| other.eq_ignore_ascii_case(name));
-            // A savepoint before the first change isn't logged.
-            open.roll_back(found.map_or(0, |(_, steps)| *steps), place);
+            let found = open.savepoints.find(name);
+            open.roll_back(found.steps, place);
+            if !found.is_certain {
+                self.hold(Work::Gap(UNCLEAR_SAVEPOINT), place);
+            }
         } else if let Some(xid) = after("XA START ").or(after("XA END ")) {
             (open.begin.is_single, open.begin.is_xa) = (false, true);
             open.xid = Some(xid.to_vec());
@@ -338,6 +336,8 @@ impl Transactions {
     }
 }
 
+const UNCLEAR_SAVEPOINT: &str =
+    "a rollback named a savepoint that the connector can't tell from another";
 const ROLLED_BACK: &str = "the server logged a large transaction and then rolled back rows of it";
 
 impl Open {
