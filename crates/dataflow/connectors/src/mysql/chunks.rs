@@ -8,11 +8,13 @@ use std::collections::BTreeSet;
 use mainstem_plugin::Error;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Value, from_value_opt};
+use tokio::time::Instant;
 
 use super::changes::Changes;
 use super::cursor::Cursor;
 use super::ddl::{Catalog, TableDef, TableId, quote};
 use super::error::{CaptureError, Result, code};
+use super::limits::ABANDONED_AFTER;
 use super::position::Point;
 use super::provenance::Provenance;
 use super::scan::row_bytes;
@@ -25,6 +27,7 @@ use crate::cdc::limits::{CHUNK_BYTES_MAX, CHUNK_TIMEOUT};
 pub struct ChunkState {
     /// It has shorter timeouts than the other sessions.
     session: Option<Session>,
+    last_use: Option<Instant>,
     /// The table of the last chunk.
     table: Option<(TableId, TableDef)>,
 }
@@ -51,8 +54,6 @@ impl Database for Chunks<'_> {
     }
 
     async fn tables(&mut self) -> Result<BTreeSet<String>, Setback> {
-        // The session may have been idle for days.
-        self.state.session = None;
         let [_, ordered] = self
             .session()
             .await?
@@ -73,7 +74,10 @@ impl Database for Chunks<'_> {
     }
 
     async fn write(&mut self, sql: &str) -> Result<(), Setback> {
-        Ok(self.session().await?.execute(sql).await?)
+        match self.session().await?.execute(sql).await {
+            Err(error) if error.has_code(&code::READ_ONLY) => Err(Setback::ReadOnly),
+            outcome => Ok(outcome?),
+        }
     }
 
     async fn read(&mut self, copy: &TableCopy, rows_max: usize) -> Result<Chunk, Setback> {
@@ -92,6 +96,11 @@ impl Database for Chunks<'_> {
 
 impl Chunks<'_> {
     async fn session(&mut self) -> Result<&mut Session> {
+        // The server may have ended it during a pause.
+        let last_use = self.state.last_use.replace(Instant::now());
+        if last_use.is_some_and(|at| at.elapsed() > ABANDONED_AFTER / 2) {
+            self.state.session = None;
+        }
         match &mut self.state.session {
             Some(session) => Ok(session),
             closed => {
@@ -106,6 +115,7 @@ impl Chunks<'_> {
                     "SET innodb_lock_wait_timeout = 1 /*!50708 , max_execution_time = {seconds}000 */ /*M! , max_statement_time = {seconds} */"
                 );
                 session.execute(&limits).await?;
+                session.expire_after(ABANDONED_AFTER).await?;
                 session
                     .execute("SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ")
                     .await?;
@@ -229,7 +239,7 @@ impl From<CaptureError> for Setback {
             CaptureError::Unsettled => Self::Busy,
             _ if error.has_code(&code::LOCKED) => Self::Busy,
             _ if error.has_code(&code::TIMED_OUT) => Self::Slow,
-            // A sink waits for such a server, but a source may read a replica for good.
+            // A filter has tried to write.
             _ if error.has_code(&code::READ_ONLY) => Self::Refused(error.into()),
             _ => match Error::from(error) {
                 lost @ Error::Retry(_) => Self::Lost(lost),

@@ -52,11 +52,13 @@ pub trait Database {
     async fn read(&mut self, copy: &TableCopy, rows_max: usize) -> Result<Chunk, Setback>;
 }
 
-/// Why a chunk wasn't read. After `Busy` it is tried again, and `Lost` ends the task. The others skip the table.
+/// Why a chunk wasn't read. After `Busy` and `ReadOnly` it is tried again, and `Lost` ends the task. The others skip the table.
 #[derive(Debug, thiserror::Error)]
 pub enum Setback {
     #[error("the table is locked or changing")]
     Busy,
+    #[error("the server is read-only, so the connector can't write its watermarks")]
+    ReadOnly,
     #[error(transparent)]
     Lost(Error),
     #[error("the table isn't captured any more")]
@@ -87,6 +89,8 @@ pub struct Incremental {
     /// The size of the next chunk.
     rows: usize,
     due: Instant,
+    /// True if the last chunk met a read-only server.
+    is_read_only: bool,
 }
 
 impl Incremental {
@@ -113,6 +117,7 @@ impl Incremental {
             rows: CHUNK_ROWS_FIRST,
             // If a chunk ends the task again and again, the stream must still reach a signal that stops it.
             due: Instant::now() + CHUNK_RETRY_PAUSE,
+            is_read_only: false,
         }))
     }
 
@@ -124,10 +129,12 @@ impl Incremental {
         {
             return Ok(());
         }
-        match self.open_window(rules, database).await {
+        let outcome = self.open_window(rules, database).await;
+        self.is_read_only = matches!(outcome, Err(Setback::ReadOnly));
+        match outcome {
             Ok(()) => {}
             Err(Setback::Lost(error)) => return Err(error),
-            Err(Setback::Busy) => self.due = Instant::now() + CHUNK_RETRY_PAUSE,
+            Err(Setback::Busy | Setback::ReadOnly) => self.due = Instant::now() + CHUNK_RETRY_PAUSE,
             Err(cause) if self.merger.plan.current.is_none() => {
                 return Err(Error::retry(cause.to_string()));
             }
@@ -163,12 +170,13 @@ impl Incremental {
 
     pub fn warnings(&self) -> Vec<String> {
         let (plan, since) = &self.reported;
-        let mut warnings = Vec::from_iter(
-            plan.problems
-                .iter()
-                .map(|problem| format!("{problem}. A resume-snapshot signal clears this warning")),
-        );
-        if plan.is_running() && since.elapsed() > STALL_MAX {
+        let mut warnings = Vec::from_iter(plan.warnings());
+        if plan.is_running() && self.is_read_only {
+            warnings.push(format!(
+                "the incremental snapshot waits: {}",
+                Setback::ReadOnly
+            ));
+        } else if plan.is_running() && since.elapsed() > STALL_MAX {
             warnings.push(
                 "the incremental snapshot makes no progress. Look for a locked table, a lagging stream, or a signal table whose rows don't reach the stream".to_owned(),
             );

@@ -14,6 +14,8 @@ use super::signal::{BadSignal, Condition, Selector, Signal, matcher};
 use crate::cdc::limits::{LISTED_MAX, PLAN_BYTES_MAX, PROBLEM_BYTES_MAX};
 
 const VERSION: u64 = 1;
+/// Marks the stored problems that leave a copy incomplete.
+const FAILED: &str = "its incremental snapshot failed";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
@@ -133,10 +135,7 @@ impl Plan {
     /// Gives up the current table.
     pub fn skip(&mut self, cause: impl Display) {
         if let Some(copy) = self.current.take() {
-            self.report(
-                &copy.table,
-                format!("its incremental snapshot failed: {cause}"),
-            );
+            self.report(&copy.table, format!("{FAILED}: {cause}"));
         }
     }
 
@@ -149,6 +148,17 @@ impl Plan {
             self.problems.pop_front();
         }
         self.problems.push_back(text);
+    }
+
+    /// The problems, each with its remedy.
+    pub fn warnings(&self) -> impl Iterator<Item = String> {
+        self.problems.iter().map(|problem| {
+            let remedy = match problem.contains(FAILED) {
+                true => "The copy is incomplete. Remove the cause, and send execute-snapshot again",
+                false => "Correct the signal, and send it again",
+            };
+            format!("{problem}. {remedy}. A resume-snapshot signal clears this warning, but copies nothing")
+        })
     }
 
     /// `state` and `table` are for people and scripts that watch the progress.

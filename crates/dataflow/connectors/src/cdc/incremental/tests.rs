@@ -100,6 +100,17 @@ fn signals_decide_what_is_copied() {
 }
 
 #[test]
+fn a_copy_that_was_given_up_asks_for_a_new_signal_until_it_is_repeated() {
+    let mut plan = run(&["execute {T:['s.a']}", "execute {T:['s.a']}"]).0.plan;
+    plan.skip("cause");
+    let warning = String::from_iter(plan.warnings());
+    assert!(warning.contains("send execute-snapshot again"), "{warning}");
+    plan.choose(&BTreeSet::from(["s.a".to_owned()]));
+    plan.advance(None);
+    assert_eq!(plan.warnings().count(), 0);
+}
+
+#[test]
 fn signals_have_limits() {
     let large = SIGNAL_BYTES_MAX - 100;
     for (filter, count, problem) in [
