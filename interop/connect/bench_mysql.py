@@ -37,7 +37,7 @@ def capture(worker: Worker | ApacheConnect, name: str) -> None:
     insert(name, 1)
     cluster.run("topic", "create", topic, "--quiet")
     with measure("MySQL snapshot", worker):
-        worker.put(name, mysql.source(name, OPTIONS | history))
+        worker.put(name, mysql.source(name, OPTIONS | history | ({"database.user": mysql.USER} if worker is theirs else {})))
         observer.finish(worker, name, lambda: observer.has_id(topic, ROWS))
     with measure("MySQL changes", worker):
         insert(name, ROWS + 1)

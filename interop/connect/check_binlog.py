@@ -132,10 +132,11 @@ def trial(server: BinlogServer) -> None:
 
 def modes(server: BinlogServer) -> None:
     server.sql("CREATE USER reader IDENTIFIED BY 'pass-word'; GRANT SELECT, RELOAD, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO reader")
+    reader = {"database.user": "reader", "database.password": "pass-word"}
     for name, options, operations in (
-        ("few_rights", {"database.user": "reader", "database.password": "pass-word"}, "rrd"),
+        ("few_rights", reader, "rrd"),
         ("no_data", {"snapshot.mode": "no_data"}, "d"),
-        ("always", {"snapshot.mode": "always", "snapshot.locking.mode": "extended"}, "rrdtr"),
+        ("always", {"snapshot.mode": "always", "snapshot.locking.mode": "extended", **reader}, "rrdtr"),
         ("recovery", {"snapshot.mode": "recovery", "snapshot.locking.mode": "none"}, "rrd"),
     ):
         with capture(server, name, options) as replay:
@@ -157,14 +158,7 @@ def modes(server: BinlogServer) -> None:
 def failover(server: BinlogServer) -> None:
     """Ends the server."""
     replica = type(server)("log-slave-updates")
-    login = f"X_HOST = '127.0.0.1', X_PORT = {server.port}, X_USER = '{server.USER}', X_PASSWORD = '{server.PASSWORD}'"
-    if isinstance(server, MariaDb):
-        [[start]] = server.sql("SELECT @@gtid_binlog_pos")
-        follow = f"SET GLOBAL gtid_slave_pos = '{start}'; CHANGE MASTER TO {login.replace('X_', 'MASTER_')}, MASTER_USE_GTID = slave_pos"
-    else:
-        [[start]] = server.sql("SELECT @@gtid_executed")
-        follow = f"SET GLOBAL gtid_purged = '{start}'; CHANGE REPLICATION SOURCE TO {login.replace('X_', 'SOURCE_')}, SOURCE_AUTO_POSITION = 1, SOURCE_SSL = 1"
-    replica.sql(f"{follow}; START REPLICA")
+    replica.follow(server)
     with capture(server, "failover") as replay:
         replay.stop()
         server.sql("UPDATE t SET note = 'old server'; CREATE TABLE replicated (id int)")

@@ -131,7 +131,7 @@ def compare(server: BinlogServer) -> None:
     server.sql(SETUP)
     connectors = {f"{side}_{server.NAME}_{mode}": (api, options) for mode, options in MODES.items() for side, api in (("ours", worker), ("theirs", apache))}
     for name, (api, options) in connectors.items():
-        api.put(name, server.source(name, USUAL | options))
+        api.put(name, server.source(name, USUAL | options | ({"database.user": server.USER} if api is apache else {})))
 
     def reach(table: str) -> None:
         wait(table, lambda: all(api.wait_for(name) and cluster.read(f"{name}.shop.{table}") for name, (api, _) in connectors.items()), seconds=600, pause=2)

@@ -90,6 +90,8 @@ class Capture:
             CREATE TABLE shop.t_heap (id int)""")
         if self.is_postgres:
             self.sql("ALTER TABLE shop.t_busy ALTER large SET STORAGE EXTERNAL; ALTER TABLE shop.t_heap REPLICA IDENTITY FULL")
+        else:
+            self.sql(f"GRANT INSERT, DELETE ON shop.signals TO {BinlogServer.CAPTURE_USER}")
         self.sql("INSERT INTO shop.t_busy VALUES " + ",".join(f"({row}, 0, repeat('{row:05}', {1 + row % 2 * 500}))" for row in range(ROWS)))
         self.sql("INSERT INTO shop.t_small SELECT id, 0 FROM shop.t_busy WHERE id < 35")
         for index, (declared, values) in enumerate(self.keys.items()):

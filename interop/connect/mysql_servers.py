@@ -16,9 +16,14 @@ MYSQL_VERSION = "9.6.0"
 
 
 class BinlogServer(Server):
-    """A server with the empty database `DATABASE`. `USER` has every right. `settings` are options without their dashes."""
+    """A server with the empty database `DATABASE`. `settings` are options without their dashes.
+
+    `USER` has every right. The source runs as `CAPTURE_USER`, who has only those that docs/connectors/mysql-source.md asks for.
+    """
 
     USER, PASSWORD, DATABASE = "tester", "open-sesame", "shop"
+    CAPTURE_USER = "capture"
+    RIGHTS: str
     NAME: str
     CLASS: str
     SETTINGS: tuple[str, ...]
@@ -29,6 +34,8 @@ class BinlogServer(Server):
         script.write_text(f"""SET sql_log_bin = 0;
 CREATE USER IF NOT EXISTS {self.USER}@'%' IDENTIFIED BY '{self.PASSWORD}';
 GRANT ALL ON *.* TO {self.USER}@'%' WITH GRANT OPTION;
+CREATE USER IF NOT EXISTS {self.CAPTURE_USER}@'%' IDENTIFIED BY '{self.PASSWORD}';
+GRANT {self.RIGHTS} ON *.* TO {self.CAPTURE_USER}@'%';
 CREATE DATABASE IF NOT EXISTS {self.DATABASE} CHARACTER SET utf8mb4;
 """)
         # A starting server deletes the temporary tables that it finds, so each has its own folder.
@@ -65,13 +72,24 @@ CREATE DATABASE IF NOT EXISTS {self.DATABASE} CHARACTER SET utf8mb4;
     def url(self, database: str = DATABASE) -> str:
         return f"{self.NAME}://{self.USER}:{self.PASSWORD}@127.0.0.1:{self.port}/{database}"
 
+    def follow(self, primary: "BinlogServer") -> None:
+        """Becomes a replica that gets the later transactions of `primary`."""
+        login = f"X_HOST = '127.0.0.1', X_PORT = {primary.port}, X_USER = '{primary.USER}', X_PASSWORD = '{primary.PASSWORD}'"
+        if isinstance(self, MariaDb):
+            [[start]] = primary.sql("SELECT @@gtid_binlog_pos")
+            follow = f"SET GLOBAL gtid_slave_pos = '{start}'; CHANGE MASTER TO {login.replace('X_', 'MASTER_')}, MASTER_USE_GTID = slave_pos"
+        else:
+            [[start]] = primary.sql("SELECT @@gtid_executed")
+            follow = f"SET GLOBAL gtid_purged = '{start}'; CHANGE REPLICATION SOURCE TO {login.replace('X_', 'SOURCE_')}, SOURCE_AUTO_POSITION = 1, SOURCE_SSL = 1"
+        self.sql(f"{follow}; START REPLICA")
+
     def source(self, prefix: str, options: dict[str, Any] | None = None) -> dict[str, Any]:
         """The configuration of a connector that captures `DATABASE`."""
         return {
             "connector.class": self.CLASS,
             "database.hostname": "127.0.0.1",
             "database.port": self.port,
-            "database.user": self.USER,
+            "database.user": self.CAPTURE_USER,
             "database.password": self.PASSWORD,
             "database.server.id": free_port(),
             "database.include.list": self.DATABASE,
@@ -82,6 +100,7 @@ CREATE DATABASE IF NOT EXISTS {self.DATABASE} CHARACTER SET utf8mb4;
 
 class MariaDb(BinlogServer):
     NAME, CLASS = "mariadb", "io.debezium.connector.mariadb.MariaDbConnector"
+    RIGHTS = "SELECT, REPLICATION SLAVE, REPLICATION CLIENT"
     SETTINGS = ("binlog-format=ROW", "innodb-log-file-size=32M")
 
     def initialize(self, options: list[str]) -> str:
@@ -94,6 +113,7 @@ class MySql(BinlogServer):
     """Debian has no MySQL, so it comes from conda-forge, unless `MYSQLD` names the program."""
 
     NAME, CLASS = "mysql", "io.debezium.connector.mysql.MySqlConnector"
+    RIGHTS = f"{MariaDb.RIGHTS}, LOCK TABLES"
     SETTINGS = ("gtid-mode=ON", "enforce-gtid-consistency=ON", "loose-mysqlx=OFF", "performance-schema=OFF", "secure-file-priv=NULL")
 
     def initialize(self, options: list[str]) -> str:
