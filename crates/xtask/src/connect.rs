@@ -35,6 +35,8 @@ const MAINSTEM_ONLY: &[&str] = &[
     "queries",
     "reconcile",
     "leftovers",
+    "lake_faults",
+    "binlog_drift",
     "shippers",
     "schedules",
     "shared_lake",

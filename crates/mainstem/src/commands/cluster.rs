@@ -156,8 +156,12 @@ async fn replication(client: &Cluster, survey: &Survey) -> Replication {
 /// Empty for release 0.3 and Apache Kafka, which know no ailments.
 async fn ailing(client: &Cluster) -> BTreeMap<i32, String> {
     let stored = client.private_configs(RESOURCE_TYPE, &[AILMENTS]).await;
-    if let Err(error) = &stored && error.code() != Some(ErrorCode::InvalidRequest) {
-        warn(&format!("a node may be sick, because the ailments can't be read: {error}"));
+    if let Err(error) = &stored
+        && error.code() != Some(ErrorCode::InvalidRequest)
+    {
+        warn(&format!(
+            "a node may be sick, because the ailments can't be read: {error}"
+        ));
     }
     let entries = stored.into_iter().flatten().flatten();
     (entries.filter_map(|it| Some((it.name.parse().ok()?, it.value?)))).collect()

@@ -47,10 +47,16 @@ pub(super) async fn using(
     }
     let global = learn(global, &[need]).await;
     let is_unknown = global.profile.learned.is_some() && !is_chosen(&global, need);
-    let host = global.bootstrap.split(',').next().and_then(|it| it.rsplit_once(':'));
+    let host = global
+        .bootstrap
+        .split(',')
+        .next()
+        .and_then(|it| it.rsplit_once(':'));
     if is_unknown && host.is_some_and(|(host, _)| !is_loopback(host)) {
         let (option, url) = (need.0.option(), need.0.default_url());
-        warn(&format!("the cluster names no {option} now, so this uses {url}, which may belong to another one"));
+        warn(&format!(
+            "the cluster names no {option} now, so this uses {url}, which may belong to another one"
+        ));
     }
     command(&global).await.map_err(|failure| match failure {
         Failure::Unreachable { message, .. } if is_unknown => Failure::Unreachable {

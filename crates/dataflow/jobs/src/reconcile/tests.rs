@@ -53,70 +53,42 @@ async fn judged(tally: Tally, is_log_partial: bool) -> Outcome {
     outcome
 }
 
+/// Prints, whether the log has lost its oldest records, and the finding.
+#[rustfmt::skip]
+const CASES: &[(&str, bool, &str)] = &[
+    ("s put 1 a=1; s put 1 a=2; f put 1 a=2", false, "equal"),
+    ("s put 1 a=1 b=1; f put 1 b=1 a=2", false, "Changed k=1 a"),
+    ("s put 1 a=1; f put 1 a=1 b=-", false, "equal"),
+    ("s put 1 a=1; f put 1 a=1 b=2", false, "Changed k=1 b"),
+    ("s merge 1 a=1; f put 1 a=1 b=2", false, "equal"),
+    ("s merge 1 a=1; s merge 1 b=2; f put 1 a=3 b=2", false, "Changed k=1 a"),
+    ("s put 1 a=1 b=1; s put 1 a=? b=2; f put 1 a=1 b=2", false, "equal"),
+    ("s put 1 a=1 b=1; s put 1 a=? b=2; f put 1 a=5 b=2", false, "Changed k=1 a"),
+    ("s put 1 a=? b=2; f put 1 a=5 b=2", false, "equal"),
+    ("s insert 1 a=1; s insert 1 a=2; f put 1 a=1", false, "equal"),
+    ("s put 1 a=1", false, "Missing k=1"),
+    ("s put 1 a=1; s delete 1; f put 1 a=1", true, "Extra k=1"),
+    ("f put 1 a=1", false, "Extra k=1"),
+    ("f put 1 a=1", true, "unknown"),
+    ("s put 1 a=1; f put 1 a=1; f put 1 a=1", false, "Repeated k=1"),
+    ("s put 1 a=1; s put 2 a=1; f put 1 a=7; f put 2 a=1; m put 1 a=2", false, "equal"),
+    ("m put 1 a=2", false, "unknown"),
+    ("s put 1 a=1; s2 put 1 a=2; f put 1 a=1", false, "equal"),
+    ("s put 1 a=1; x put 1 a=2; f put 1 a=1", false, "equal"),
+    ("x put 1 a=2; s put 1 a=3; f put 1 a=1", false, "Changed k=1 a"),
+    ("s put 1 a=1; s truncate; s put 2 a=1; f put 2 a=1", false, "equal"),
+    ("s put 1 a=1; s truncate; f put 1 a=1", true, "Extra k=1"),
+    ("s2 put 1 a=1; s truncate", false, "unknown"),
+    ("s put 1 a=1; m truncate", false, "unknown"),
+    ("s add 1; s add 1; f add 1", false, "Missing k=1"),
+    ("s add 1; f add 1; f add 1", false, "Extra k=1"),
+    ("s add 1; f add 1; f add 1; m add 1", false, "equal"),
+    ("x add 1; s add 1; f add 1", false, "equal"),
+];
+
 #[tokio::test]
 async fn only_settled_keys_can_differ() {
-    for (lines, is_partial, wanted) in [
-        ("s put 1 a=1; s put 1 a=2; f put 1 a=2", false, "equal"),
-        ("s put 1 a=1 b=1; f put 1 b=1 a=2", false, "Changed k=1 a"),
-        ("s put 1 a=1; f put 1 a=1 b=-", false, "equal"),
-        ("s put 1 a=1; f put 1 a=1 b=2", false, "Changed k=1 b"),
-        ("s merge 1 a=1; f put 1 a=1 b=2", false, "equal"),
-        (
-            "s merge 1 a=1; s merge 1 b=2; f put 1 a=3 b=2",
-            false,
-            "Changed k=1 a",
-        ),
-        (
-            "s put 1 a=1 b=1; s put 1 a=? b=2; f put 1 a=1 b=2",
-            false,
-            "equal",
-        ),
-        (
-            "s put 1 a=1 b=1; s put 1 a=? b=2; f put 1 a=5 b=2",
-            false,
-            "Changed k=1 a",
-        ),
-        ("s put 1 a=? b=2; f put 1 a=5 b=2", false, "equal"),
-        (
-            "s insert 1 a=1; s insert 1 a=2; f put 1 a=1",
-            false,
-            "equal",
-        ),
-        ("s put 1 a=1", false, "Missing k=1"),
-        ("s put 1 a=1; s delete 1; f put 1 a=1", true, "Extra k=1"),
-        ("f put 1 a=1", false, "Extra k=1"),
-        ("f put 1 a=1", true, "unknown"),
-        (
-            "s put 1 a=1; f put 1 a=1; f put 1 a=1",
-            false,
-            "Repeated k=1",
-        ),
-        (
-            "s put 1 a=1; s put 2 a=1; f put 1 a=7; f put 2 a=1; m put 1 a=2",
-            false,
-            "equal",
-        ),
-        ("m put 1 a=2", false, "unknown"),
-        ("s put 1 a=1; s2 put 1 a=2; f put 1 a=1", false, "equal"),
-        ("s put 1 a=1; x put 1 a=2; f put 1 a=1", false, "equal"),
-        (
-            "x put 1 a=2; s put 1 a=3; f put 1 a=1",
-            false,
-            "Changed k=1 a",
-        ),
-        (
-            "s put 1 a=1; s truncate; s put 2 a=1; f put 2 a=1",
-            false,
-            "equal",
-        ),
-        ("s put 1 a=1; s truncate; f put 1 a=1", true, "Extra k=1"),
-        ("s2 put 1 a=1; s truncate", false, "unknown"),
-        ("s put 1 a=1; m truncate", false, "unknown"),
-        ("s add 1; s add 1; f add 1", false, "Missing k=1"),
-        ("s add 1; f add 1; f add 1", false, "Extra k=1"),
-        ("s add 1; f add 1; f add 1; m add 1", false, "equal"),
-        ("x add 1; s add 1; f add 1", false, "equal"),
-    ] {
+    for &(lines, is_partial, wanted) in CASES {
         let mut tally = Tally::default();
         lines.split("; ").for_each(|line| add(&mut tally, line));
         let outcome = judged(tally, is_partial).await;
