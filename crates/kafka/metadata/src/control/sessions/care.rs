@@ -42,6 +42,9 @@ impl Sessions {
     pub(super) fn grave_ailment(&self, image: &MetadataImage, broker: i32) -> Option<Ailment> {
         let ailment = self.diagnosis.disk(broker).filter(|it| it.is_grave())?;
         let others = image.brokers().filter(|it| it.is_active());
+        // A new controller hasn't heard the others yet. Until then, it neither fences nor unfences.
+        let is_fenced = image.broker(broker).is_some_and(|it| it.fenced);
+        let others = others.filter(|it| is_fenced || self.is_connected(it.id));
         let others = others.filter(|it| self.diagnosis.disk(it.id).is_none());
         (others.count() >= NODES_MIN - 1).then_some(ailment)
     }

@@ -194,6 +194,16 @@ fn if_all_disks_are_sick_the_last_copies_stay() {
 }
 
 #[test]
+fn a_new_controller_takes_no_disk_for_sound_before_its_report() {
+    check(&format!(
+        "
+        topic 123; {WELL}; report 1 slow-disk; report 2 slow-disk; report 3 slow-disk; tick 200 -> 1@0 isr=123
+        report 1 hanging-disk; failover; tick 2                                                 -> 1@0 isr=123
+        report 2 well; report 3 well; failover; tick 2                                          -> 2@1 isr=23"
+    ));
+}
+
+#[test]
 fn wrong_clocks_and_closed_ports_need_a_majority_of_witnesses() {
     check(&format!(
         "
