@@ -404,7 +404,9 @@ def schedules():
         def is_truthful():
             if rows_of(copies, "copy") == rows_of(source, "orders"):  # noqa: B023
                 return "equal"
-            return {it for it in node.findings() if it[1].startswith(name)}  # noqa: B023
+            # A connector is down for a moment after each kill. That says nothing about its copy.
+            found = {it for it in node.findings() if it[1].startswith(name)}  # noqa: B023
+            return {it for it in found if it[0] != "connector-down" or any(task["state"] == "FAILED" for task in node.tasks(it[1]))}
 
         print(f"CHECK {name} ends with {wait(f'equal copies or a finding after {chosen}', is_truthful, seconds=90, pause=1)}", flush=True)
         node.delete(name)

@@ -31,6 +31,7 @@ mod problems;
 mod progress;
 mod query;
 mod reactor;
+pub mod recheck;
 pub mod reconcile;
 pub mod redrive;
 mod retry;

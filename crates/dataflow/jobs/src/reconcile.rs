@@ -10,7 +10,6 @@ mod judge;
 mod outcome;
 mod reading;
 mod repair;
-mod schedule;
 mod tally;
 #[cfg(test)]
 mod tests;
@@ -35,7 +34,6 @@ pub use outcome::{Difference, Kind, Outcome, Verdict};
 pub(crate) use reading::{Reading, cleanup_policy};
 pub use reading::{has_lost_records, has_reached, offsets};
 pub use repair::REPAIR_HEADER;
-pub use schedule::schedule;
 use tally::{Side, Tally};
 
 /// A next offset for each partition.

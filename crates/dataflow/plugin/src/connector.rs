@@ -1,7 +1,7 @@
 //! The description of a connector. Validation, the REST API and the docs are generated from it.
 
-use crate::Files;
 use crate::Pending;
+use crate::context::Context;
 use crate::error::Problem;
 use crate::far_end::FarEnd;
 use crate::options::{Config, OptionDef};
@@ -70,33 +70,6 @@ impl Guarantee {
             Self::ExactlyOnce => "exactly once",
             Self::EffectivelyOnce => "effectively once",
             Self::AtLeastOnce => "at least once",
-        }
-    }
-}
-
-/// What a task starts with.
-#[derive(Clone)]
-pub struct Context {
-    /// The name that the user gave the connector.
-    pub connector: String,
-    /// Counts from 0.
-    pub task: usize,
-    pub tasks: usize,
-    /// Valid, and with secrets filled in.
-    pub config: Config,
-    /// Every local path must pass [`Files::permit`].
-    pub files: Files,
-}
-
-impl Context {
-    /// The only task of a connector that may use any file. Tests start here.
-    pub fn single(connector: &str, config: Config) -> Self {
-        Self {
-            connector: connector.to_owned(),
-            task: 0,
-            tasks: 1,
-            config,
-            files: Files::Anywhere,
         }
     }
 }

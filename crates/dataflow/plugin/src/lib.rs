@@ -3,6 +3,7 @@
 //! Invariant: nothing here depends on the log. A plugin gets records and returns records; the runtime reads, writes, commits and retries.
 
 mod connector;
+mod context;
 mod data;
 mod error;
 mod far_end;
@@ -14,7 +15,8 @@ mod source;
 mod stages;
 mod trial;
 
-pub use connector::{Connector, Context, Direction, Guarantee, Release, Trial};
+pub use connector::{Connector, Direction, Guarantee, Release, Trial};
+pub use context::Context;
 pub use data::{Datum, Field, Kind, Schema, Value, logical};
 pub use error::{BadRecord, Error, Problem};
 pub use far_end::{Captured, Copied, FarEnd, NO_REPAIR, Unchecked};

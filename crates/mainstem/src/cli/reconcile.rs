@@ -20,7 +20,7 @@ pub(crate) struct ReconcileOptions {
     #[arg(long)]
     pub(crate) repair: bool,
     /// The most rows per second that it reads from a database, lake or query.
-    #[arg(long, value_name = "ROWS", default_value_t = RECONCILE_RATE, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, value_name = "N", default_value_t = RECONCILE_RATE, value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) rate: u64,
 }
 

@@ -36,8 +36,12 @@ fn deleted_records_are_counted() {
     assert!(problem.contains("records are lost"), "{problem}");
     assert!(status.skipped() > 0);
     assert_eq!(status.skipped() + status.read(), 30);
-    // It is reported once, and the count stays.
-    let later = finish(&log);
+    // Only the user's restart ends the warning, and the count stays.
+    assert_eq!(finish(&log).problem(), Some(problem));
+    let (job, later) = (Job::new("totals", &["numbers"]), Status::default());
+    later.set_run(1);
+    later.finish();
+    block_on(run(&mut log.client(Faults::None), &job, || Totals, &later)).unwrap();
     assert_eq!(later.problem(), None);
     assert_eq!(later.skipped(), status.skipped());
 }

@@ -155,12 +155,12 @@ pub(super) struct Marks<'a> {
 }
 
 impl<'a> Marks<'a> {
-    /// Decides where each partition continues, and starts to read there. `kept` are the sink's own positions, if it keeps any.
+    /// Decides where each partition continues, and starts to read there. `kept` are the sink's own positions.
     pub(super) async fn open(
         task: &'a Task,
         log: &mut impl Log,
         topics: BTreeMap<Str, Topic>,
-        kept: Option<&[Position]>,
+        (kept, keeps_positions): (&[Position], bool),
         offsets: &'a Offsets,
     ) -> Result<Self, TaskError> {
         let (group, stored) = (task.plan.group(), offsets.all());
@@ -177,11 +177,11 @@ impl<'a> Marks<'a> {
                 let key = partition_key(&place);
                 let mark = stored.iter().find(|mark| mark.partition == key);
                 let mark = mark.map(|mark| Mark::parse(&mark.offset));
-                let mut own = kept.unwrap_or_default().iter();
+                let mut own = kept.iter();
                 let own = own.find(|it| it.topic == topic.name && it.partition == index);
                 let is_replaced = mark.as_ref().is_some_and(|it| *it.topic_id != *topic.id);
                 let is_new_target =
-                    kept.is_some() && own.is_none() && mark.as_ref().is_some_and(|it| it.is_kept);
+                    keeps_positions && own.is_none() && mark.as_ref().is_some_and(|it| it.is_kept);
                 let is_void = is_replaced || is_new_target;
                 let mut mark = mark.filter(|_| !is_void).unwrap_or(Mark {
                     topic_id: topic.id.to_string(),
@@ -223,7 +223,7 @@ impl<'a> Marks<'a> {
             marks,
             letters: Outbox::default(),
             published_at: 0,
-            keeps_positions: kept.is_some(),
+            keeps_positions,
         };
         book.inputs.has_fallen = has_fallen;
         // In this order: a new mark vouches for the group's offset.

@@ -47,7 +47,7 @@ pub(super) async fn run(
     if !Topic::are_same(&claimed, &topics) {
         return Ok(());
     }
-    let kept = sink.outlet.keeps_positions().then_some(&kept[..]);
+    let kept = (&kept[..], sink.outlet.keeps_positions());
     let marks = Marks::open(task, log, topics, kept, offsets).await?;
     task.status.note_started();
     let copying = Copying::new(&name, &task.status, &mut sink, marks);

@@ -5,7 +5,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use mainstem_client::OffsetSpec;
-use mainstem_jobs::reconcile::{self, Request};
+use mainstem_jobs::recheck;
+use mainstem_jobs::reconcile::Request;
 use mainstem_jobs::worker::{Activity, Slot};
 use mainstem_jobs::{ClusterLog, Descriptors, Needs, RunningJob, Status};
 use mainstem_protocol::Str;
@@ -101,7 +102,7 @@ fn schedule(task: &Task, comparison: Comparison) {
             let comparison = comparison.clone();
             Box::pin(async move { comparison.run(None, &Request::default()).await }) as _
         };
-        reconcile::schedule(
+        recheck::schedule(
             &task.id.connector,
             Duration::from_millis(millis),
             &task.status,

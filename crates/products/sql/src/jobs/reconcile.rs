@@ -42,7 +42,7 @@ impl Comparison {
             Box::pin(async move { comparison.run(&Request::default()).await }) as _
         };
         if let Some(pause) = pause {
-            reconcile::schedule(&name, pause, status, Box::new(compare));
+            mainstem_jobs::recheck::schedule(&name, pause, status, Box::new(compare));
         }
     }
 

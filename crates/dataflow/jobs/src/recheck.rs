@@ -1,0 +1,49 @@
+//! Compares a job's ends again and again, on a thread of its own. The job's status has the last outcome.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::background;
+use crate::limits::FIRST_RECONCILE;
+use crate::reconcile::{Outcome, Verdict};
+use crate::status::Status;
+
+/// One comparison.
+type Compare = Box<dyn Fn() -> Pin<Box<dyn Future<Output = Outcome>>> + Send>;
+
+/// Runs `compare` after each `pause`, until the job ends. Call it within the job's runtime.
+pub fn schedule(name: &str, pause: Duration, status: &Arc<Status>, compare: Compare) {
+    let (job, watched) = (name.to_owned(), status.clone());
+    let runtime = tokio::runtime::Handle::current();
+    let started = background::spawn_low("reconcile", move || {
+        let repeat = async {
+            tokio::time::sleep(pause.min(FIRST_RECONCILE)).await;
+            loop {
+                watched.resumed().await;
+                let mut outcome = compare().await;
+                if outcome.verdict == Verdict::Different {
+                    tracing::warn!(
+                        job,
+                        keys = outcome.differences,
+                        "the copy differs from its source"
+                    );
+                }
+                // Keys are the user's data, and more people may see a status.
+                outcome.listed.clear();
+                watched.set_reconciled(outcome);
+                tokio::time::sleep(pause).await;
+            }
+        };
+        runtime.block_on(async {
+            tokio::select! {
+                () = watched.stopped() => {}
+                () = watched.end() => {}
+                () = repeat => {}
+            }
+        });
+    });
+    if let Err(error) = started {
+        status.set_reconciled(Outcome::unknown(format!("it got no thread: {error}")));
+    }
+}

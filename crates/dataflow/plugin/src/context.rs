@@ -1,0 +1,30 @@
+//! What every part of a connector starts with.
+
+use crate::Files;
+use crate::options::Config;
+
+#[derive(Clone)]
+pub struct Context {
+    /// The name that the user gave the connector.
+    pub connector: String,
+    /// Counts from 0.
+    pub task: usize,
+    pub tasks: usize,
+    /// Valid, and with secrets filled in.
+    pub config: Config,
+    /// Every local path must pass [`Files::permit`].
+    pub files: Files,
+}
+
+impl Context {
+    /// The only task of a connector that may use any file. Tests start here.
+    pub fn single(connector: &str, config: Config) -> Self {
+        Self {
+            connector: connector.to_owned(),
+            task: 0,
+            tasks: 1,
+            config,
+            files: Files::Anywhere,
+        }
+    }
+}
