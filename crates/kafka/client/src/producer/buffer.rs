@@ -364,7 +364,9 @@ impl Buffer {
                 batch.in_doubt |= cause.is_in_doubt();
                 batch.missed(cause)
             }
-            Attempt::Rejected(error) => lane.rejected(&mut batch, error, self.is_transactional),
+            Attempt::Rejected(error) => {
+                lane.rejected(&mut batch, (error, now), self.is_transactional)
+            }
             Attempt::Unwritable(cause) => Some(SendError::Unwritable {
                 topic: place.0.clone(),
                 partition: place.1,

@@ -325,6 +325,10 @@ async fn append(
         if error.lacks() == Some(Lack::Room) {
             space.note_full(bytes);
         }
+        // A newer leader may have the missing batches, and this one too. The producer would send it again in a new epoch, as a duplicate.
+        if error.code() == ErrorCode::OutOfOrderSequenceNumber && !cx.node.vitals.is_sure() {
+            return ProduceError::NotHosted(ErrorCode::NotLeaderOrFollower);
+        }
         ProduceError::of_partition(&partition, error)
     })?;
     if !appended.duplicate && appended.first >= 0 {

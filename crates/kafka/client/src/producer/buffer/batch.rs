@@ -28,6 +28,8 @@ pub(in crate::producer) struct Batch {
     pub(super) cause: Option<ClientError>,
     /// True if an attempt may have been successful.
     pub(super) in_doubt: bool,
+    /// When a broker first refused its sequence.
+    pub(super) out_of_step_at: Option<Instant>,
     pub(super) backoff: Pauses,
 }
 
@@ -46,6 +48,7 @@ impl Batch {
             bytes: None,
             cause: None,
             in_doubt: false,
+            out_of_step_at: None,
             backoff,
         }
     }

@@ -9,6 +9,7 @@ use mainstem_protocol::batch::add_sequence;
 use super::batch::Batch;
 use super::{Identity, Place};
 use crate::ClientError;
+use crate::limits::DEPOSED_LEADER_TIME;
 use crate::producer::delivery::Stored;
 use crate::producer::{ProducerOptions, SendError};
 
@@ -101,7 +102,7 @@ impl Lane {
     pub(super) fn rejected(
         &mut self,
         batch: &mut Batch,
-        error: SendError,
+        (error, now): (SendError, Instant),
         is_transactional: bool,
     ) -> Option<SendError> {
         let code = error.code().unwrap_or(ErrorCode::UnknownServerError);
@@ -117,6 +118,12 @@ impl Lane {
         batch.in_doubt |= cause.is_in_doubt();
         batch.cause = Some(cause);
         if is_out_of_step && batch.sequence.is_some() && !is_transactional {
+            // A deposed leader says so too, and its successor may have the batch.
+            if batch.in_doubt
+                && now - *batch.out_of_step_at.get_or_insert(now) < DEPOSED_LEADER_TIME
+            {
+                return None;
+            }
             // The broker has lost the partition's last sequence: continue in a new epoch, as Apache Kafka's producer does.
             self.restart();
             batch.sequence = None;

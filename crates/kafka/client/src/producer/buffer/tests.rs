@@ -254,3 +254,22 @@ fn nothing_is_sent_after_a_failure_that_stops_the_producer() {
     let failure = test.buffer.failure();
     assert!(matches!(failure, Some(SendError::Discarded)), "{failure:?}");
 }
+
+#[test]
+fn a_deposed_leader_does_not_make_a_batch_go_twice() {
+    let mut test = Test::new(ProducerOptions {
+        linger: Duration::ZERO,
+        ..ProducerOptions::default()
+    });
+    let _first = test.append();
+    let batch = test.next().unwrap();
+    test.settle(batch, lost());
+    let mut epochs = Vec::new();
+    for _ in 0..4 {
+        test.now += crate::limits::DEPOSED_LEADER_TIME / 2;
+        let batch = test.next().unwrap();
+        epochs.push(batch.sequence.unwrap().0.epoch);
+        test.settle(batch, rejected(ErrorCode::OutOfOrderSequenceNumber));
+    }
+    assert_eq!(epochs, [0, 0, 0, 1]);
+}
