@@ -317,7 +317,62 @@ def letters():
     equal("picky", 3)
     check("no newer row is overwritten", copies("SELECT * FROM copy ORDER BY id"), [(1, 5), (2, 600), (3, 7)])
     wait("the end of the findings", lambda: not waiting & node.findings())
+    equal("all_stock", 1)
     node.sql("DROP SINK picky; DROP MATERIALIZED VIEW all_stock")
+
+
+def rows_without_record_keys():
+    copies = database("keyless")
+    copies("CREATE TABLE copy (id bigint PRIMARY KEY, total bigint CONSTRAINT small CHECK (total < 100)); CREATE TABLE by_sql (LIKE copy INCLUDING ALL)")
+    schema = {"type": "struct", "fields": [{"field": name, "type": "int64"} for name in ("id", "total")]}
+    rows = [{"id": 1, "total": 500}, {"id": 2, "total": 600}, {"id": 1, "total": 5}]
+    by_value = {"pk.mode": "record_value", "pk.fields": "id", "delete.enabled": "false", "errors.tolerance": "all"}
+    url = f"postgres://narrow:{SECRET}@127.0.0.1:{postgres.port}/keyless"
+    for at, row in enumerate(rows):
+        node.produce("bare", [(None, json.dumps(row))])
+        node.produce("wrapped", [(None, json.dumps({"schema": schema, "payload": row}))])
+        if at == 1:
+            node.put("by-value", to_postgres("wrapped", "keyless") | by_value)
+            node.sql(f"CREATE TABLE bare (id BIGINT PRIMARY KEY, total BIGINT); CREATE SINK by_sql FROM bare WITH (connector = 'postgres', url = '{url}')")
+            wait("the letters", lambda: len(node.read("connect-dlq.by-value")) == 2)
+    for name, table in [("by-value", "copy"), ("by_sql", "by_sql")]:
+        copies(f"ALTER TABLE {table} DROP CONSTRAINT small")
+        check(f"{name}: the fields name the row", node.cli("redrive", name, "--yes")[1][0]["outdated"], 1)
+        equal(name, 2)
+        check(f"{name}: its newer value stays", copies(f"SELECT * FROM {table} ORDER BY id"), [(1, 5), (2, 600)])
+
+    copies("INSERT INTO copy VALUES (3, 3)")
+    preview = outcome("by-value")
+    copies("INSERT INTO copy VALUES (4, 4)")
+    path = "/connectors/by-value/reconciliations"
+    started = node.call("POST", path, {"repair": True, "preview": preview})
+    wait("the repair", lambda: node.call("GET", f"{path}/{started['id']}")["outcome"])
+    check("a repair keeps to its preview", copies("SELECT id FROM copy WHERE id > 2"), [(4,)])
+    node.put("neighbour", to_postgres("other", "keyless"))
+    check("the rows of a shared table may be another sink's", outcome("by-value", "--repair", "--yes")["verdict"], "unknown")
+
+    node.run("sql", "-e", "PAUSE by_sql")
+    node.produce("bare", [(None, json.dumps({"id": 2, "total": 7}))])
+    check("a paused sink that lacks a change isn't equal", outcome("by_sql")["verdict"], "unknown")
+    node.delete("by-value")
+    node.delete("neighbour")
+    node.run("sql", "-e", "DROP SINK by_sql")
+
+
+def doubts():
+    put_rows("shares", ({"id": n, "part": n % 3, "name": f"n{n}"} for n in range(30, 0, -1)))
+    node.sql("""CREATE TABLE shares (id BIGINT PRIMARY KEY, part BIGINT, name TEXT);
+        CREATE MATERIALIZED VIEW ties AS SELECT id, part FROM shares ORDER BY part LIMIT 4;
+        CREATE MATERIALIZED VIEW names AS SELECT part, string_agg(name, ',') AS names FROM shares GROUP BY part;
+        CREATE MATERIALIZED VIEW quotients WITH (reconcile.interval = '1 second') AS SELECT id, 10 / (id - 1) AS share FROM shares""")
+    for name in ["ties", "names"]:
+        check(f"{name}: another order is no difference", outcome(name)["differences"], 0)
+    waiting = ("job-letters-waiting", "quotients")
+    wait("the findings", lambda: {waiting, ("job-unchecked", "quotients")} <= node.findings())
+    check("a computed row can't go back", node.cli("redrive", "quotients", "--yes")[1][0]["skipped"], 1)
+    check("so its letter still waits", node.cli("redrive", "quotients", "--dismiss", "--yes")[1][0]["dismissed"], 1)
+    check("until it is dismissed", node.cli("redrive", "quotients", "--yes")[1], [])
+    node.sql("; ".join(f"DROP MATERIALIZED VIEW {name}" for name in ["ties", "names", "quotients"]))
 
 
 def refill():
@@ -419,6 +474,6 @@ def rows_of(execute, table):
         return execute(f"SELECT jsonb_strip_nulls(to_jsonb(it)) FROM {table} it ORDER BY id")
 
 
-for case in [connectors, binlogs, sinks_and_views, letters, refill, restored_snapshot, schedules]:
+for case in [connectors, binlogs, sinks_and_views, letters, rows_without_record_keys, doubts, refill, restored_snapshot, schedules]:
     if case.__name__ in sys.argv[1:] or not sys.argv[1:]:
         case()

@@ -107,6 +107,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Job {{ $labels.exported_job }} runs, but reports a problem."
+      - alert: JobUnchecked
+        expr: max by (exported_job) (mainstem_job_unchecked) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Job {{ $labels.exported_job }} can't be compared with its source, so it may differ."
       - alert: JobDiffers
         expr: max by (exported_job) (mainstem_job_differences) > 0
         labels: { severity: critical }
@@ -122,6 +127,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Connector {{ $labels.connector }} runs, but reports a problem."
+      - alert: ConnectorUnchecked
+        expr: max by (connector) (mainstem_connector_unchecked) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Connector {{ $labels.connector }} can't be compared with its source, so it may differ."
       - alert: ConnectorDiffers
         expr: max by (connector) (mainstem_connector_differences) > 0
         labels: { severity: critical }

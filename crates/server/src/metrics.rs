@@ -1,26 +1,29 @@
 //! What jobs, connectors and the monitor add to `/metrics`.
 
+use mainstem_access::{Operation, Resource};
 use mainstem_broker::MetricsText;
 use mainstem_child::Child;
 use mainstem_connect::TaskMetrics;
-use mainstem_monitor::{Metric, Monitor};
+use mainstem_monitor::{Metric, Monitor, SubjectKind};
 use mainstem_sql::{JobState, Report, TimeReport};
 
 use crate::limits::MONITOR_SERIES_MAX;
 
 /// The figures that only the monitor knows, with their names in `/metrics`.
-const MONITOR_FAMILIES: [(&str, Metric); 11] = [
+const MONITOR_FAMILIES: [(&str, Metric); 13] = [
     (
         "mainstem_contract_letters_waiting",
         Metric::ContractLettersWaiting,
     ),
     ("mainstem_job_letters_waiting", Metric::JobLettersWaiting),
+    ("mainstem_job_unchecked", Metric::JobUnchecked),
     ("mainstem_job_problem", Metric::JobProblem),
     ("mainstem_job_differences", Metric::JobDifferences),
     (
         "mainstem_connector_letters_waiting",
         Metric::ConnectorLettersWaiting,
     ),
+    ("mainstem_connector_unchecked", Metric::ConnectorUnchecked),
     ("mainstem_connector_problem", Metric::ConnectorProblem),
     (
         "mainstem_connector_differences",
@@ -39,6 +42,14 @@ pub(crate) fn write_monitor(text: &mut MetricsText, monitor: &Monitor) {
     let snapshot = monitor.latest().unwrap_or_default();
     for (name, metric) in MONITOR_FAMILIES {
         text.family(name, "gauge", metric.description());
+        // The page filters topics and jobs by itself, but doesn't know who may see a connector.
+        if metric.kind() == SubjectKind::Connector
+            && !text
+                .reader()
+                .allows(Operation::Describe, Resource::topic("*"))
+        {
+            continue;
+        }
         for (_, subject, value) in snapshot
             .samples()
             .filter(|sample| sample.0 == metric)

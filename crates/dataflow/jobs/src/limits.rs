@@ -146,6 +146,8 @@ pub const SINK_PATIENCE: Duration = Duration::from_secs(10);
 pub const ARRIVAL_PATIENCE: Duration = Duration::from_secs(60);
 /// The longest time from a job's start to its first comparison.
 pub const FIRST_RECONCILE: Duration = Duration::from_secs(60);
+/// Unless a comparison was equal, the next one follows after this multiple of its duration.
+pub const RECHECK_REST: u32 = 20;
 /// Dead letters that `reconcile` excuses, because they were redriven or dismissed.
 pub const EXCUSED_MAX: usize = 1_000_000;
 /// How long a reader of a redrive's progress waits for the open transaction of another redrive.

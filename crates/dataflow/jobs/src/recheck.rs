@@ -2,10 +2,10 @@
 
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::background;
-use crate::limits::FIRST_RECONCILE;
+use crate::limits::{FIRST_RECONCILE, RECHECK_REST};
 use crate::reconcile::{Outcome, Verdict};
 use crate::status::Status;
 
@@ -21,7 +21,7 @@ pub fn schedule(name: &str, pause: Duration, status: &Arc<Status>, compare: Comp
             tokio::time::sleep(pause.min(FIRST_RECONCILE)).await;
             loop {
                 watched.resumed().await;
-                let mut outcome = compare().await;
+                let (began, mut outcome) = (Instant::now(), compare().await);
                 if outcome.verdict == Verdict::Different {
                     tracing::warn!(
                         job,
@@ -31,8 +31,15 @@ pub fn schedule(name: &str, pause: Duration, status: &Arc<Status>, compare: Comp
                 }
                 // Keys are the user's data, and more people may see a status.
                 outcome.listed.clear();
+                // Somebody may repair it, and the alert should end soon after that.
+                let soon = pause.min(FIRST_RECONCILE.max(began.elapsed() * RECHECK_REST));
+                let rest = if outcome.verdict == Verdict::Equal {
+                    pause
+                } else {
+                    soon
+                };
                 watched.set_reconciled(outcome);
-                tokio::time::sleep(pause).await;
+                tokio::time::sleep(rest).await;
             }
         };
         runtime.block_on(async {

@@ -86,6 +86,8 @@ pub struct Request {
     /// Rows of the far end per second.
     pub rate: u64,
     pub repairs: bool,
+    /// What the user has agreed to repair. Without it, every difference counts.
+    pub preview: Option<Outcome>,
     pub progress: Arc<Mutex<Progress>>,
 }
 
@@ -94,6 +96,7 @@ impl Default for Request {
         Self {
             rate: RECONCILE_RATE,
             repairs: false,
+            preview: None,
             progress: Arc::default(),
         }
     }
@@ -112,11 +115,19 @@ pub struct Progress {
 /// Records whose dead letters were redriven or dismissed. The copy may lack them.
 pub type Excused = BTreeSet<(Place, i64)>;
 
+/// What the ends themselves don't show.
+#[derive(Default)]
+pub struct Context {
+    pub excused: Excused,
+    /// Another sink that may write to the same table.
+    pub sharer: Option<String>,
+}
+
 /// Compares the ends, and repairs the copy if that is requested. A failure is part of the outcome.
 pub fn run<'a>(
     cluster: &'a Cluster,
     ends: &'a mut dyn Ends,
-    excused: &'a Excused,
+    context: &'a Context,
     request: &'a Request,
 ) -> std::pin::Pin<Box<dyn Future<Output = Outcome> + 'a>> {
     Box::pin(async move {
@@ -124,7 +135,7 @@ pub fn run<'a>(
             cluster,
             topics: ends.topics(),
             ends,
-            excused,
+            context,
             request,
         };
         let mut outcome = run.all().await.unwrap_or_else(Outcome::unknown);
@@ -137,7 +148,7 @@ struct Run<'a> {
     cluster: &'a Cluster,
     topics: Vec<Str>,
     ends: &'a mut dyn Ends,
-    excused: &'a Excused,
+    context: &'a Context,
     request: &'a Request,
 }
 
@@ -162,7 +173,11 @@ impl Run<'_> {
             outcome.confirm(&first);
         }
         if self.request.repairs && outcome.differences > 0 {
-            match self.repair(&outcome.listed, &settled).await {
+            let repaired = match outcome.agreed(self.request.preview.as_ref()) {
+                Some(agreed) => self.repair(&agreed, &settled).await,
+                None => Err(Error::retry("more keys differ than in the preview")),
+            };
+            match repaired {
                 Ok(keys) => outcome.repaired = keys as u64,
                 Err(error) => outcome
                     .unchecked
@@ -203,24 +218,37 @@ impl Run<'_> {
         self.read(&mut reading, end, &mut round).await?;
         let rules = Rules {
             is_log_copy: matches!(flow, Flow::In),
-            is_log_partial: self.ends.starts_late()
-                || has_lost_records(cluster, &self.topics).await?,
+            strangers: self.strangers().await?,
             unchecked: self.ends.unchecked(),
         };
         let mut outcome = judge::all(round.tally, rules).await?;
         if !has_arrived && outcome.differences > 0 {
             let (count, seconds) = (outcome.differences, ARRIVAL_PATIENCE.as_secs());
             return Err(Error::retry(format!(
-                "{count} keys differ, but the job hasn't caught up within {seconds} s; look at its status"
+                "the job hasn't caught up within {seconds} s; look at its status. Keys that differ so far: {count}"
             )));
         }
         outcome.unchecked.extend(round.unreadable.map(|(first, count)| {
-            format!("{count} records can't be read as rows, and wait for a redrive or have no dead letter; the first is {first}")
+            format!("records that can't be read as rows, and wait for a redrive or have no dead letter: {count}; the first is {first}")
         }));
         let behind = round.oldest_in_flight.filter(|_| !is_current);
         outcome.as_of_ms = behind.map_or(began, |oldest| oldest.min(began));
         outcome.decide();
         Ok((outcome, round.settled))
+    }
+
+    /// Why the far end may have rows without any record.
+    async fn strangers(&self) -> Result<Option<String>, Error> {
+        let is_partial =
+            self.ends.starts_late() || has_lost_records(self.cluster, &self.topics).await?;
+        let shared = self
+            .context
+            .sharer
+            .as_ref()
+            .map(|other| format!("{other} may have written them"));
+        Ok(shared.or(is_partial.then(|| {
+            "they may be older than its first record; a compacted topic keeps every row".to_owned()
+        })))
     }
 
     /// Reads the topics up to their present ends.
@@ -234,7 +262,7 @@ impl Run<'_> {
         while let Some(records) = reading.next().await? {
             for records in records.chunks(PRINT_CHUNK) {
                 let prints = self.ends.read(records).await?;
-                round.add(records, prints, self.excused)?;
+                round.add(records, prints, &self.context.excused)?;
                 // The job may have to stop, or a progress bar to move.
                 tokio::task::yield_now().await;
             }

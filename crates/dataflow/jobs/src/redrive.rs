@@ -3,6 +3,7 @@
 //! The progress moves in the transaction that writes the records. It is in a compacted topic, because a group's offsets expire after a week and
 //! dead letters don't.
 
+mod identity;
 mod mailbox;
 mod stored;
 mod successors;
@@ -15,7 +16,7 @@ use mainstem_protocol::Str;
 use serde::{Deserialize, Serialize};
 
 pub use crate::letters::{Envelope, Owner};
-pub use mailbox::{Mailbox, Marks, Reading};
+pub use mailbox::{Mailbox, Marks, Reading, STRANDED};
 pub use stored::{RedriveError, StoredProgress, settle, waiting};
 use successors::{Returning, remove_overtaken, remove_replaced};
 
@@ -39,7 +40,7 @@ pub trait Progress {
 #[serde(default)]
 pub struct Redriven {
     pub records: u64,
-    /// Letters of other owners, and those without an [origin](Mailbox::origin).
+    /// Letters of other owners, and those without an [origin](Mailbox::origin). The latter wait until they are dismissed.
     pub skipped: u64,
     /// Letters whose rows have a newer record.
     pub outdated: u64,
@@ -81,6 +82,7 @@ pub async fn dismiss<P: Progress>(mailbox: &Mailbox, progress: &P) -> Result<Red
     let (before, mut ends) = (progress.read().await?, mailbox.ends.clone());
     let dismissed = mailbox.waiting(&before).await?;
     ends.retain(|partition, end| before.get(partition).unwrap_or(&0) < end);
+    ends.extend(before.get(&STRANDED).map(|_| (STRANDED, 0)));
     commit(ends, progress, &mut writer).await?;
     Ok(Redriven {
         dismissed,
@@ -94,7 +96,9 @@ async fn copy<P: Progress>(
     progress: &P,
     writer: &mut TransactionalWriter,
 ) -> Result<Redriven, P::Error> {
-    let (mut reading, mut done) = (mailbox.read(&progress.read().await?), Redriven::default());
+    let before = progress.read().await?;
+    let (mut reading, mut done) = (mailbox.read(&before), Redriven::default());
+    let mut stranded = before.get(&STRANDED).copied().unwrap_or(0);
     if mailbox.paces_itself && !reading.has_ended() {
         // Only a response tells what is left of earlier throttle times. Without it, each new redrive would get a transaction for free.
         commit(reading.reached(), progress, writer).await?;
@@ -113,17 +117,21 @@ async fn copy<P: Progress>(
                 .filter(|_| envelope.owner == Some(owner))
             {
                 Some(place) => returning.push(Returning {
-                    is_keyed: letter.key.is_some()
-                        && mailbox.is_keyed(&place.0, &mut compacted).await,
+                    row_key: mailbox.row_key(&place.0, &mut compacted).await,
                     letter,
                     place,
                 }),
-                None => done.skipped += 1,
+                None => {
+                    done.skipped += 1;
+                    stranded += i64::from(envelope.owner.is_none_or(|it| it == owner));
+                }
             }
         }
         let count = returning.len();
         put_back::<P::Error>(mailbox, writer, &mut returning).await?;
-        commit(reading.reached(), progress, writer).await?;
+        let mut reached = reading.reached();
+        reached.extend((stranded > 0).then_some((STRANDED, stranded)));
+        commit(reached, progress, writer).await?;
         done.records += returning.len() as u64;
         done.outdated += (count - returning.len()) as u64;
     }

@@ -32,8 +32,9 @@ pub struct Connector {
     pub trial: Option<Trial>,
     /// Without it, `reconcile` can't tell whether a copy is right.
     pub far_end: Option<FarEnd>,
-    /// True if a record replaces the earlier ones with its key. Then a redrive leaves out the dead letters that have a successor.
-    pub replaces_by_key: fn(&Config) -> bool,
+    /// If a record replaces earlier ones: the fields of its value that name its row, or none for the record key. A redrive then leaves out the
+    /// dead letters that have a successor.
+    pub row_key: fn(&Config) -> Option<Vec<String>>,
     pub direction: Direction,
 }
 

@@ -14,7 +14,7 @@ use super::findings::{Finding, verdict};
 use super::{connect, txn};
 use crate::cli::{DoctorOptions, Global, HangingOptions};
 use crate::failure::Failure;
-use crate::output::print;
+use crate::output::{print, say};
 
 /// How long an advertised address may take to respond.
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(5);
@@ -57,6 +57,11 @@ pub(crate) async fn run(global: &Global, options: &DoctorOptions) -> Result<(), 
         .collect();
     for finding in &findings {
         match global.json {
+            // Programs take every line of the output for something that was found.
+            _ if finding.is_skipped() => say(
+                global,
+                format!("{} {}", finding.summary, finding.remedy).trim_end(),
+            ),
             true => print(&format!("{}\n", json!(finding)))?,
             false => print(&finding.text())?,
         }

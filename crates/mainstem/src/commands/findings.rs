@@ -43,6 +43,10 @@ impl Finding {
         }
     }
 
+    pub(super) fn is_skipped(&self) -> bool {
+        self.check == "unchecked" && !self.is_problem()
+    }
+
     pub(super) fn is_problem(&self) -> bool {
         self.severity > Severity::Info
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use indicatif::{HumanCount, ProgressBar, ProgressStyle};
 use mainstem_client::when::rfc3339;
 use mainstem_jobs::reconcile::{Outcome, Progress, Request, Verdict};
-use mainstem_monitor::model::{JobKind, Part};
+use mainstem_monitor::model::{ConnectorState, JobKind, JobState, Part};
 use mainstem_sql::Session;
 use mainstem_stdx::lock;
 use mainstem_terminal::streams::{printable, stderr_is_terminal};
@@ -51,25 +51,14 @@ pub(crate) async fn run(global: &Global, options: &ReconcileOptions) -> Result<(
     };
     let mut differs = false;
     for copy @ (noun, name) in copies {
-        let mut outcome = comparer.compare(copy, false).await?;
+        let mut outcome = comparer.compare(copy, None).await;
         show(global, copy, &outcome)?;
         if options.repair && outcome.differences > 0 {
-            let keys = counted(outcome.differences.cast_signed(), "key");
-            confirm(
-                global,
-                &format!(
-                    "overwrite or delete the rows of {keys} in the copy that {noun} {name} writes"
-                ),
-            )
-            .await?;
-            let repair = comparer.compare(copy, true).await?;
-            outcome = match repair.repaired {
-                0 => repair,
-                repaired => Outcome {
-                    repaired,
-                    ..comparer.compare(copy, false).await?
-                },
-            };
+            if noun != "view" {
+                let keys = counted(outcome.differences.cast_signed(), "key");
+                confirm(global, &format!("overwrite or delete the rows of {keys} in the copy that {noun} {name} writes")).await?;
+            }
+            outcome = comparer.repair(copy, outcome).await;
             show(global, copy, &outcome)?;
         }
         differs |= outcome.verdict == Verdict::Different;
@@ -130,10 +119,33 @@ fn copies<'a>(subjects: &'a Subjects, name: &str) -> Result<(Vec<Copy<'a>>, Vec<
 }
 
 impl Comparer<'_> {
-    async fn compare(&mut self, (noun, name): Copy<'_>, repairs: bool) -> Result<Outcome, Failure> {
+    /// Returns what a comparison finds afterwards.
+    async fn repair(&mut self, copy: Copy<'_>, preview: Outcome) -> Outcome {
+        let repair = self.compare(copy, Some(preview)).await;
+        if repair.repaired == 0 {
+            return repair;
+        }
+        let mut after = self.compare(copy, None).await;
+        after.repaired = repair
+            .repaired
+            .min(repair.differences.saturating_sub(after.differences));
+        if after.repaired < repair.repaired {
+            let why = "some rows were written again, but still differ; look for a constraint, a missing column, a trigger, or a converter that replaces NULL";
+            after.unchecked.push(why.to_owned());
+        }
+        after
+    }
+
+    /// With a preview, it repairs those keys.
+    async fn compare(
+        &mut self,
+        copy @ (noun, name): Copy<'_>,
+        preview: Option<Outcome>,
+    ) -> Outcome {
         let request = Request {
             rate: self.rate,
-            repairs,
+            repairs: preview.is_some(),
+            preview,
             ..Request::default()
         };
         let bar = match stderr_is_terminal() && !self.global.quiet && !self.global.json {
@@ -175,7 +187,38 @@ impl Comparer<'_> {
             never = draw => never,
         };
         bar.finish_and_clear();
+        // Exit code 1 must mean a difference.
+        let mut outcome = outcome
+            .unwrap_or_else(|failure| Outcome::unknown(failure.parts().0.unwrap_or_default()));
+        if outcome.verdict == Verdict::Equal && self.is_stuck(copy, &outcome) {
+            outcome.verdict = Verdict::Unknown;
+            outcome
+                .unchecked
+                .push("it doesn't run, and records wait for it; see: mainstem status".to_owned());
+        }
         outcome
+    }
+
+    /// Rows on their way to a job that stands still may never arrive.
+    fn is_stuck(&self, (noun, name): Copy<'_>, outcome: &Outcome) -> bool {
+        let (runs, group) = match noun {
+            CONNECTOR => {
+                let found = self.subjects.connectors().find(|it| it.name == name);
+                (
+                    found.is_some_and(|it| it.state == ConnectorState::Running),
+                    found.and_then(|it| it.group.as_ref()),
+                )
+            }
+            _ => {
+                let found = self.subjects.jobs().find(|it| it.name == name);
+                (
+                    found.is_some_and(|it| it.state == JobState::Running),
+                    found.map(|it| &it.group),
+                )
+            }
+        };
+        let group = group.and_then(|name| self.subjects.snapshot.group(name));
+        !runs && (outcome.in_flight > 0 || group.is_some_and(|it| it.lag.records > Some(0)))
     }
 
     async fn ask_worker(&self, name: &str, request: &Request) -> Result<Outcome, Failure> {
@@ -183,7 +226,8 @@ impl Comparer<'_> {
             &self.subjects.connect,
             ["connectors", name, "reconciliations"],
         );
-        let wanted = json!({ "rate": request.rate, "repair": request.repairs });
+        let wanted =
+            json!({ "rate": request.rate, "repair": request.repairs, "preview": request.preview });
         let Some(started) = api.send(Method::POST, &path, "", Some(&wanted)).await? else {
             return Ok(Outcome::unknown(
                 "its worker is Apache's, or an older Mainstem",
@@ -231,6 +275,7 @@ fn show(global: &Global, (noun, name): Copy<'_>, outcome: &Outcome) -> Result<()
         (outcome.repaired, "repaired"),
         (outcome.equal, "equal"),
         (outcome.in_flight, "in flight"),
+        (outcome.dismissed, "given up with their dead letters"),
     ];
     let counts = counts.iter().filter(|(count, _)| *count > 0);
     let counts = counts.map(|(count, what)| format!("   ·   {} {what}", HumanCount(*count)));

@@ -1,6 +1,7 @@
 //! `mainstem redrive`: puts the dead letters of jobs, connectors and contracts back, or dismisses them.
 
 use mainstem_jobs::redrive::{Mailbox, Owner, Redriven, settle};
+use mainstem_monitor::flow::{self, FlowKind, FlowNode};
 use mainstem_monitor::model::Part;
 use reqwest::Method;
 use serde::Deserialize;
@@ -61,7 +62,8 @@ pub(crate) async fn run(global: &Global, options: &RedriveOptions) -> Result<(),
                 format!("give up {letters} of {noun} {name}, so that their records stay missing")
             }
             false => format!(
-                "append {letters} of {noun} {name} to their topics, where all consumers get them again"
+                "append {letters} of {noun} {name} to their topics{}",
+                others(&subjects, owner)
             ),
         };
         confirm(global, &step).await?;
@@ -75,6 +77,26 @@ pub(crate) async fn run(global: &Global, options: &RedriveOptions) -> Result<(),
         }
     }
     Ok(())
+}
+
+/// A reader that replaces rows may get an old record after a newer one. Only the owner is safe from that.
+fn others(subjects: &Subjects, owner: Owner<'_>) -> String {
+    let (name, edges) = (owner.parts().1, flow::edges(&subjects.snapshot));
+    let is_input = |node: &FlowNode| match owner {
+        Owner::Contract(topic) => node.name == topic,
+        _ => edges
+            .iter()
+            .any(|it| it.from == *node && it.to.name == name),
+    };
+    let reads = edges
+        .iter()
+        .filter(|it| it.from.kind == FlowKind::Topic && it.to.name != name && is_input(&it.from));
+    match Vec::from_iter(reads.map(|it| it.to.name.as_str())).join(", ") {
+        names if names.is_empty() => ", where all consumers get them again".to_owned(),
+        names => {
+            format!(". Other readers get them too, and may overwrite newer rows with them: {names}")
+        }
+    }
 }
 
 async fn apply(
@@ -97,12 +119,8 @@ async fn apply(
     let Some(mut mailbox) = Mailbox::open(&super::connect(global).await?, topic).await? else {
         return Ok(Redriven::default());
     };
-    let is_table = |topic: &str| {
-        subjects
-            .jobs()
-            .any(|job| Owner::Job(&job.name) == owner && job.reads_table(topic))
-    };
-    mailbox.mark_keyed(is_table);
+    let job = subjects.jobs().find(|job| Owner::Job(&job.name) == owner);
+    mailbox.mark_keyed(|topic| job?.row_key(topic));
     let done = settle(&mailbox, owner, dismisses).await;
     done.map_err(|error| {
         Failure::with_hint(error.to_string(), "run it again; no letter goes back twice")
@@ -129,7 +147,7 @@ pub(super) fn report(global: &Global, done: &Redriven) {
     }
     if done.skipped > 0 {
         warn(&format!(
-            "skipped {}: from other connectors or jobs, without headers, or for a deleted topic",
+            "skipped {}: from others, computed, cut, without headers, or for a deleted topic. Its own still wait; give them up with: mainstem redrive NAME --dismiss",
             letters(done.skipped)
         ));
     }

@@ -83,7 +83,7 @@ pub(crate) async fn run(global: &Global, options: &StatusOptions) -> Result<(), 
 }
 
 /// Only admins may read the definitions of SQL.
-async fn is_restricted(global: &Global) -> Result<bool, Failure> {
+pub(super) async fn is_restricted(global: &Global) -> Result<bool, Failure> {
     let options = global.cluster_options()?;
     if options.security.is_plaintext() {
         return Ok(false);
@@ -109,9 +109,11 @@ fn with_outages(mut alerts: Vec<Alert>, snapshot: &Snapshot) -> Vec<Alert> {
                 | Metric::ContractLettersWaiting
                 | Metric::JobLettersWaiting
                 | Metric::JobProblem
+                | Metric::JobUnchecked
                 | Metric::JobDifferences
                 | Metric::ConnectorLettersWaiting
                 | Metric::ConnectorProblem
+                | Metric::ConnectorUnchecked
                 | Metric::ConnectorDifferences
                 | Metric::DiskFreeBytes
                 | Metric::NodeUp

@@ -55,9 +55,13 @@ impl Subjects {
                     snapshot.failure(part).or(unknown)?
                 ))
             });
+        let mut unseen = Vec::from_iter(unseen);
+        if super::status::is_restricted(global).await? {
+            unseen.push("only admins see views, sinks and pipelines here; operators redrive them in the console".to_owned());
+        }
         let found = Self {
             name: options.name.clone(),
-            unseen: unseen.collect(),
+            unseen,
             snapshot,
             connect,
         };

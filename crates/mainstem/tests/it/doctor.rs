@@ -13,7 +13,12 @@ fn doctor_reports_the_rules_that_hold() {
     let file = files.path().join("alerts.yaml");
     // The default rules would depend on this machine's disk.
     for (rules, command, code, expected) in [
-        ("", "doctor --watch 0s --alerts", 0, "found no problems"),
+        (
+            "",
+            "doctor --watch 0s --alerts",
+            0,
+            "not checked: node's metrics",
+        ),
         (
             "{name: cluster-unreachable, enabled: true, above: 0}",
             "doctor --watch 0s --json --alerts",

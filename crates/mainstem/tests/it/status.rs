@@ -120,7 +120,11 @@ fn status_says_how_to_clear_a_warning() {
     let command = with_console(&node);
     let status = || node.run(&command);
     until("the warning", || status().out.contains("[job-problem]"));
-    shows(&status(), 1, &["created again", "-e 'RESTART \"copied\"'"]);
+    shows(
+        &status(),
+        1,
+        &["created again", "-e 'RESTART \"'copied'\"'"],
+    );
     until("the new record", || {
         node.run("consume copied -e").out.contains("\"b\"")
     });

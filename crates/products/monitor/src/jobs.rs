@@ -105,7 +105,7 @@ fn describe(job: WatchedJob, rates: [Option<f64>; 4], at_ms: i64) -> Job {
     let report = job.report.as_ref();
     let committed = report.and_then(|report| report.committed_at_ms);
     let input = |topic| JobInput {
-        is_table: job.tables.contains(&topic),
+        primary_key: job.tables.get(&topic).cloned(),
         topic,
         rate: None,
         lag: None,

@@ -115,6 +115,7 @@ metrics! {
     JobUp "job_up" Job Count "0 if the job should run and doesn't, else 1.";
     JobDeadLetters "job_dead_letters" Job PerSecond "New dead letters of a job.";
     JobLettersWaiting "job_letters_waiting" Job Count "Dead letters of a job that are neither redriven nor dismissed.";
+    JobUnchecked "job_unchecked" Job Count "1 if the job's last scheduled comparison couldn't tell, else 0.";
     JobProblem "job_problem" Job Count "1 if the job runs, but warns of something, else 0.";
     JobDifferences "job_differences" Job Count "Keys that differed in the job's last scheduled comparison. It has no value if that couldn't tell.";
     JobLateRecords "job_late_records" Job PerSecond "New late records of a job.";
@@ -124,6 +125,7 @@ metrics! {
     ConnectorOut "connector_out" Connector PerSecond "Records that a connector writes.";
     ConnectorDeadLetters "connector_dead_letters" Connector PerSecond "New dead letters of a connector.";
     ConnectorLettersWaiting "connector_letters_waiting" Connector Count "Dead letters of a connector that are neither redriven nor dismissed.";
+    ConnectorUnchecked "connector_unchecked" Connector Count "1 if the connector's last scheduled comparison couldn't tell, else 0.";
     ConnectorProblem "connector_problem" Connector Count "1 if the connector runs, but warns of something, else 0.";
     ConnectorDifferences "connector_differences" Connector Count "Keys that differed in the connector's last scheduled comparison. It has no value if that couldn't tell.";
     QueueInFlight "queue_in_flight" Group Count "Records of a queue that are acquired and not yet acknowledged.";

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use datafusion::arrow::array::{ArrayRef, RecordBatch};
+use bytes::Bytes;
+use datafusion::arrow::array::{ArrayRef, RecordBatch, new_null_array};
 use datafusion::arrow::compute::cast;
 use datafusion::arrow::datatypes::{DataType, SchemaRef};
 use datafusion::arrow::error::ArrowError;
@@ -89,14 +90,25 @@ pub struct ViewEnds<'a> {
     rows: Option<Rows>,
     /// The ends of the inputs after the last query.
     read: Offsets,
+    /// True if it has sums of doubles. Those depend on their order, so only seven digits count.
+    rounds: bool,
+    /// Set if its key is hidden. Then only a single row can be compared.
+    single: Option<Single>,
+}
+
+/// Notices a second row.
+#[derive(Default)]
+struct Single {
+    first_key: Option<Option<Bytes>>,
+    rows: usize,
+    has_more: bool,
 }
 
 impl<'a> ViewEnds<'a> {
-    /// The result has no hidden key.
     pub fn new(
         (cluster, registry): (Cluster, Registry),
         job: Job,
-        result: TopicSchema,
+        (result, rounds): (TopicSchema, bool),
         query: Query<'a>,
     ) -> Self {
         let (all, names) = (
@@ -108,6 +120,8 @@ impl<'a> ViewEnds<'a> {
             columns: Arc::new(datafusion::arrow::datatypes::Schema::new(
                 all.fields()[..names.len()].to_vec(),
             )),
+            single: result.has_hidden_key.then(Single::default),
+            rounds,
             printer: Printer::new(&job.name, names, &key),
             topic: Str::from(&result.topic),
             decoding: Decoding {
@@ -122,13 +136,22 @@ impl<'a> ViewEnds<'a> {
         }
     }
 
-    /// Gives the first columns of some rows the view's names and types. A sum of doubles depends on its order, so only seven digits count.
+    /// Gives the first columns of some rows the view's names and types. A hidden key is the same for all.
     fn aligned(&self, rows: &RecordBatch) -> Result<RecordBatch, ArrowError> {
         let mut columns: Vec<(&String, ArrayRef)> = Vec::new();
-        for (field, column) in self.columns.fields().iter().zip(rows.columns()) {
+        let fields = self.columns.fields();
+        let (shown, hidden) = fields.split_at(fields.len() - usize::from(self.single.is_some()));
+        columns.extend(
+            hidden
+                .iter()
+                .map(|it| (it.name(), new_null_array(&DataType::Utf8, rows.num_rows()))),
+        );
+        for (field, column) in shown.iter().zip(rows.columns()) {
             let column = cast(column, field.data_type())?;
             columns.push(match field.data_type() {
-                DataType::Float64 => (field.name(), cast(&column, &DataType::Float32)?),
+                DataType::Float64 if self.rounds => {
+                    (field.name(), cast(&column, &DataType::Float32)?)
+                }
                 _ => (field.name(), column),
             });
         }
@@ -147,6 +170,12 @@ impl Ends for ViewEnds<'_> {
 
     fn read<'a>(&'a mut self, records: &'a [Record]) -> Pending<'a, Prints> {
         Box::pin(async move {
+            if let Some(single) = &mut self.single {
+                for record in records {
+                    single.has_more |=
+                        *single.first_key.get_or_insert_with(|| record.key.clone()) != record.key;
+                }
+            }
             let (changes, decoded) = self.decoding.decode(records).await?;
             let rows = self.aligned(&changes.rows).map_err(Error::fatal)?;
             let prints = self
@@ -171,8 +200,13 @@ impl Ends for ViewEnds<'_> {
                     None,
                     offsets(&self.cluster, &inputs, OffsetSpec::LastStable).await?,
                 );
+                self.single.iter_mut().for_each(|it| it.rows = 0);
                 return Ok(None);
             };
+            if let Some(single) = &mut self.single {
+                single.rows += batch.num_rows();
+                single.has_more |= single.rows > 1;
+            }
             let prints = self
                 .aligned(&batch)
                 .and_then(|rows| self.printer.prints(&rows, &|_| false));
@@ -185,7 +219,10 @@ impl Ends for ViewEnds<'_> {
     }
 
     fn unchecked(&self) -> Unchecked {
-        Unchecked::new()
+        let why = "it has several rows, and its key isn't among its columns";
+        let many = self.single.iter().filter(|it| it.has_more);
+        many.map(|_| (self.job.name.to_string(), why.to_owned()))
+            .collect()
     }
 
     fn rewrite<'a>(&'a mut self, _: Vec<Record>, _: &'a Keys) -> Pending<'a, ()> {

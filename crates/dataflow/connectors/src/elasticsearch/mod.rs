@@ -51,7 +51,7 @@ pub static CONNECTOR: Connector = Connector {
         },
     }),
     far_end: None,
-    replaces_by_key: |config| !config.boolean("key.ignore"),
+    row_key: |config| (!config.boolean("key.ignore")).then(Vec::new),
     direction: Direction::Sink(|context| Box::pin(async { start(context.config) })),
 };
 

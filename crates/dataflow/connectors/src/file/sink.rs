@@ -34,7 +34,7 @@ pub static SINK: Connector = Connector {
         run: |context, _| Box::pin(async move { permitted(&context).map(|_| Tried::default()) }),
     }),
     far_end: None,
-    replaces_by_key: |_| false,
+    row_key: |_| None,
     direction: Direction::Sink(|context| Box::pin(async move { start(context) })),
 };
 

@@ -51,7 +51,7 @@ pub static SOURCE: Connector = Connector {
         },
     }),
     far_end: None,
-    replaces_by_key: |_| false,
+    row_key: |_| None,
     direction: Direction::Source(|context, offsets| {
         Box::pin(async move { start(&context, &offsets) })
     }),

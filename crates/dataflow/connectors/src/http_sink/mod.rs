@@ -48,7 +48,7 @@ pub static CONNECTOR: Connector = Connector {
         },
     }),
     far_end: None,
-    replaces_by_key: |_| false,
+    row_key: |_| None,
     direction: Direction::Sink(|context| Box::pin(start(context))),
 };
 

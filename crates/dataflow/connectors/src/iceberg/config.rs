@@ -13,7 +13,7 @@ use crate::columns::Placeholder;
 
 const PARTITION_BY: &str = "iceberg.tables.default-partition-by";
 pub(super) const UPSERT: &str = "iceberg.tables.upsert-mode-enabled";
-const ID_COLUMNS: &str = "iceberg.tables.default-id-columns";
+pub(super) const ID_COLUMNS: &str = "iceberg.tables.default-id-columns";
 const KEYS_MAX: &str = "iceberg.tables.upsert-keys-max";
 const RECORD_COLUMNS: &str = "iceberg.tables.record-columns-enabled";
 const PLACEHOLDER: &str = "unavailable.value.placeholder";

@@ -73,7 +73,13 @@ pub static CONNECTOR: Connector = Connector {
         },
     }),
     far_end: Some(FarEnd::Copied(|context| Box::pin(copied::open(context)))),
-    replaces_by_key: |config| config.boolean(config::UPSERT),
+    row_key: |config| {
+        let ids = config
+            .list(config::ID_COLUMNS)
+            .into_iter()
+            .map(str::to_owned);
+        config.boolean(config::UPSERT).then(|| ids.collect())
+    },
     direction: Direction::Sink(|context| Box::pin(start(context))),
 };
 

@@ -21,7 +21,7 @@ pub(crate) static CONNECTOR: Connector = Connector {
     far_end: Some(mainstem_plugin::FarEnd::Copied(|context| {
         Box::pin(super::copied::open(Class::Debezium, context))
     })),
-    replaces_by_key: |config| super::replaces_by_key(Class::Debezium, config),
+    row_key: |config| super::row_key(Class::Debezium, config),
     direction: Direction::Sink(|context| Box::pin(start(Class::Debezium, context))),
     ..super::CONFLUENT
 };

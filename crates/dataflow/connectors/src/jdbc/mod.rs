@@ -55,13 +55,17 @@ const CONFLUENT: Connector = Connector {
     far_end: Some(FarEnd::Copied(|context| {
         Box::pin(copied::open(Class::Confluent, context))
     })),
-    replaces_by_key: |config| replaces_by_key(Class::Confluent, config),
+    row_key: |config| row_key(Class::Confluent, config),
     direction: Direction::Sink(|context| Box::pin(start(Class::Confluent, context))),
 };
 
-fn replaces_by_key(class: Class, config: &Config) -> bool {
-    Settings::read(class, config)
-        .is_ok_and(|it| it.key_mode == KeyMode::RecordKey && it.action != Action::Insert)
+fn row_key(class: Class, config: &Config) -> Option<Vec<String>> {
+    let settings = Settings::read(class, config).ok()?;
+    match (settings.action, settings.key_mode) {
+        (Action::Insert, _) | (_, KeyMode::None | KeyMode::Kafka) => None,
+        (_, KeyMode::RecordKey) => Some(Vec::new()),
+        (_, KeyMode::RecordValue) => Some(settings.key_fields).filter(|it| !it.is_empty()),
+    }
 }
 
 struct JdbcSink {

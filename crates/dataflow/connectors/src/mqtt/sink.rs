@@ -38,7 +38,7 @@ pub static SINK: Connector = Connector {
         },
     }),
     far_end: None,
-    replaces_by_key: |_| false,
+    row_key: |_| None,
     direction: Direction::Sink(|context| Box::pin(start(context))),
 };
 

@@ -13,8 +13,8 @@ use crate::limits::{BUCKET_KEYS_MAX, PRINT_BUCKETS, REPAIRS_MAX};
 pub(super) struct Rules {
     /// True if the topics are the copy, and the far end is the original.
     pub(super) is_log_copy: bool,
-    /// True if the topics lack their oldest records. Then a row without any record may be right.
-    pub(super) is_log_partial: bool,
+    /// Set if a row without any record may be right, with the reason.
+    pub(super) strangers: Option<String>,
     pub(super) unchecked: Unchecked,
 }
 
@@ -47,6 +47,8 @@ enum Finding {
     InFlight,
     /// Neither end has a row.
     Gone,
+    /// The user has given up its last record.
+    Dismissed,
     /// Only the far end has it, and the topics have no record of it.
     Unrecorded(u64),
     OnlyInLog,
@@ -91,10 +93,8 @@ pub(super) async fn all(tally: Tally, mut rules: Rules) -> Result<Outcome, Error
         })?;
         for ((table, name), key) in keys.drain() {
             let table = &tally.tables[table];
-            // After a truncate, the topics know every row again.
-            let is_partial = rules.is_log_partial && table.truncates == 0;
             match key.judge(table.is_in_flight) {
-                Finding::Unrecorded(rows) if is_partial => unrecorded += rows,
+                Finding::Unrecorded(rows) if rules.strangers.is_some() => unrecorded += rows,
                 finding => note(&mut outcome, (table, &name), finding, rules.is_log_copy),
             }
         }
@@ -105,9 +105,10 @@ pub(super) async fn all(tally: Tally, mut rules: Rules) -> Result<Outcome, Error
     outcome
         .unchecked
         .extend(reasons.map(|(table, why)| format!("{table}: {why}")));
-    outcome.unchecked.extend((unrecorded > 0).then(|| {
-        format!("{unrecorded} rows are older than the first record of their topic; a compacted topic keeps every row")
-    }));
+    let why = rules.strangers.filter(|_| unrecorded > 0);
+    outcome.unchecked.extend(
+        why.map(|why| format!("rows without a record in their topic: {unrecorded}; {why}")),
+    );
     Ok(outcome)
 }
 
@@ -116,6 +117,7 @@ fn note(outcome: &mut Outcome, (table, key): (&Table, &[u8]), finding: Finding, 
         Finding::Equal(rows) => return outcome.equal += rows,
         Finding::InFlight => return outcome.in_flight += 1,
         Finding::Gone => return,
+        Finding::Dismissed => return outcome.dismissed += 1,
         Finding::OnlyInLog if is_log_copy => (Kind::Extra, Vec::new()),
         Finding::OnlyInLog => (Kind::Missing, Vec::new()),
         Finding::OnlyFar | Finding::Unrecorded(_) if is_log_copy => (Kind::Missing, Vec::new()),
@@ -171,7 +173,7 @@ impl Key {
         }
         match (&self.found, &self.versions[..]) {
             _ if self.is_in_flight => Finding::InFlight,
-            _ if self.is_excused => Finding::Gone,
+            _ if self.is_excused => Finding::Dismissed,
             _ if found > 1 => Finding::Repeated,
             (Some(_), []) => Finding::Unrecorded(1),
             (None, all) if all.iter().any(|it| it.1.is_none()) => Finding::Gone,

@@ -24,6 +24,8 @@ pub struct Outcome {
     pub equal: u64,
     /// Keys that changed during the comparison, or that the sink hasn't reached.
     pub in_flight: u64,
+    /// Keys whose last record is a dead letter that was given up.
+    pub dismissed: u64,
     pub differences: u64,
     /// The first of them.
     pub listed: Vec<Difference>,
@@ -69,6 +71,32 @@ impl Outcome {
             .iter_mut()
             .for_each(|text| *text = hide(text));
         self
+    }
+
+    /// Turns the differences into a doubt, if each of them may be right.
+    #[must_use]
+    pub fn doubting(mut self, why: &str, may_be_right: impl Fn(&Difference) -> bool) -> Self {
+        if self.differences > 0 && self.listed.iter().all(may_be_right) {
+            let count = std::mem::take(&mut self.differences);
+            self.unchecked.push(format!(
+                "keys that differ, but may be right: {count}; {why}"
+            ));
+            self.decide();
+        }
+        self
+    }
+
+    /// The differences that the preview has shown too. `None` if it had too many to list, and now there are more.
+    pub(super) fn agreed(&self, preview: Option<&Self>) -> Option<Vec<Difference>> {
+        let mut agreed = self.listed.clone();
+        match preview {
+            Some(shown) if shown.listed.len() as u64 == shown.differences => {
+                agreed.retain(|it| shown.listed.contains(it));
+            }
+            Some(shown) if shown.differences < self.differences => return None,
+            _ => {}
+        }
+        Some(agreed)
     }
 
     pub(super) fn decide(&mut self) {

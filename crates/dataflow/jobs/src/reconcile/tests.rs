@@ -45,7 +45,7 @@ fn add(tally: &mut Tally, line: &str) {
 
 async fn judged(tally: Tally, is_log_partial: bool) -> Outcome {
     let rules = Rules {
-        is_log_partial,
+        strangers: is_log_partial.then(String::new),
         ..Rules::default()
     };
     let mut outcome = judge::all(tally, rules).await.unwrap();
@@ -77,7 +77,7 @@ const CASES: &[(&str, bool, &str)] = &[
     ("s put 1 a=1; x put 1 a=2; f put 1 a=1", false, "equal"),
     ("x put 1 a=2; s put 1 a=3; f put 1 a=1", false, "Changed k=1 a"),
     ("s put 1 a=1; s truncate; s put 2 a=1; f put 2 a=1", false, "equal"),
-    ("s put 1 a=1; s truncate; f put 1 a=1", true, "Extra k=1"),
+    ("s put 1 a=1; s truncate; f put 1 a=1", false, "Extra k=1"),
     ("s2 put 1 a=1; s truncate", false, "unknown"),
     ("s put 1 a=1; m truncate", false, "unknown"),
     ("s add 1; s add 1; f add 1", false, "Missing k=1"),

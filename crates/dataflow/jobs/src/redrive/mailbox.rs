@@ -1,6 +1,6 @@
 //! Reads a fixed part of a topic of dead letters.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use mainstem_client::{
     ClientError, Cluster, Consumer, ConsumerOptions, Isolation, OffsetSpec, ReadError, Record,
@@ -16,6 +16,9 @@ use crate::reconcile::{Excused, cleanup_policy};
 /// An offset for each partition of a topic.
 pub type Marks = BTreeMap<i32, i64>;
 
+/// In stored progress, this stands for a partition. Its value counts the letters that a redrive has passed because they can't go back.
+pub const STRANDED: i32 = -1;
+
 /// A topic of dead letters, as it was when it was opened.
 #[derive(Debug)]
 pub struct Mailbox {
@@ -25,7 +28,7 @@ pub struct Mailbox {
     pub(super) cluster: Cluster,
     /// The client that opened it. It reads the keys of the origins, which a caller may not.
     pub(super) reader: Cluster,
-    keyed: BTreeSet<String>,
+    row_keys: BTreeMap<String, Vec<String>>,
     /// True if the node reports throttle times, but doesn't enforce them.
     pub(super) paces_itself: bool,
     topic: Str,
@@ -51,7 +54,7 @@ impl Mailbox {
             ends: marks(&cluster.offsets(&places, OffsetSpec::LastStable).await?),
             cluster: cluster.clone(),
             reader: cluster.clone(),
-            keyed: BTreeSet::new(),
+            row_keys: BTreeMap::new(),
             paces_itself: false,
             topic: topic.into(),
             existing,
@@ -76,18 +79,19 @@ impl Mailbox {
         self.existing.keys().map(String::as_str)
     }
 
-    /// Names the origins in which a record replaces the earlier ones with its key. Compacted topics count anyway.
-    pub fn mark_keyed(&mut self, is_keyed: impl Fn(&str) -> bool) {
-        self.keyed.extend(
-            self.existing
-                .keys()
-                .filter(|topic| is_keyed(topic))
-                .cloned(),
-        );
+    /// Names the origins in which a record replaces the earlier ones of its row, with the fields that name a row. Compacted topics count anyway.
+    pub fn mark_keyed(&mut self, row_key: impl Fn(&str) -> Option<Vec<String>>) {
+        let topics = self.existing.keys();
+        self.row_keys
+            .extend(topics.filter_map(|topic| Some((topic.clone(), row_key(topic)?))));
     }
 
     /// `compacted` caches the settings of topics.
-    pub(super) async fn is_keyed(&self, topic: &Str, compacted: &mut BTreeMap<Str, bool>) -> bool {
+    pub(super) async fn row_key(
+        &self,
+        topic: &Str,
+        compacted: &mut BTreeMap<Str, bool>,
+    ) -> Option<Vec<String>> {
         if !compacted.contains_key(topic) {
             let policy = cleanup_policy(&self.reader, topic).await;
             compacted.insert(
@@ -95,12 +99,16 @@ impl Mailbox {
                 policy.is_some_and(|it| it.contains("compact")),
             );
         }
-        compacted[topic] || self.keyed.contains(topic.as_str())
+        // Compaction would delete the newer record, whatever its fields are.
+        match compacted[topic] {
+            true => Some(Vec::new()),
+            false => self.row_keys.get(topic.as_str()).cloned(),
+        }
     }
 
-    /// Counts the letters after these offsets, of whatever owner.
+    /// Counts the stranded letters, and those of any owner after these offsets.
     pub async fn waiting(&self, from: &Marks) -> Result<u64, ClientError> {
-        let mut letters = 0;
+        let mut letters = from.get(&STRANDED).map_or(0, |count| count.unsigned_abs());
         for (partition, start) in &self.starts {
             let start = *from.get(partition).map_or(start, |from| from.max(start));
             let end = self.ends.get(partition).copied().unwrap_or(start);

@@ -9,7 +9,7 @@ use mainstem_client::{
 use mainstem_protocol::Str;
 use tokio::time::error::Elapsed;
 
-use super::{Mailbox, Marks, Owner, Progress, Redriven, dismiss, redrive};
+use super::{Mailbox, Marks, Owner, Progress, Redriven, STRANDED, dismiss, redrive};
 use crate::limits::PROGRESS_WAIT;
 
 #[derive(Debug, thiserror::Error)]
@@ -120,7 +120,12 @@ impl Progress for StoredProgress<'_> {
                     .ok_or(RedriveError::Unreadable { key }),
             )
         };
-        self.mailbox.ends.keys().filter_map(mark).collect()
+        self.mailbox
+            .ends
+            .keys()
+            .chain([&STRANDED])
+            .filter_map(mark)
+            .collect()
     }
 
     fn entry(&self, partition: i32, next: i64) -> (String, String) {

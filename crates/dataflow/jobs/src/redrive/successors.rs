@@ -8,6 +8,7 @@ use mainstem_client::{
 };
 
 use super::Envelope;
+use super::identity::Identity;
 use crate::limits::LETTERS_POLL;
 use crate::log::Place;
 
@@ -15,8 +16,8 @@ use crate::log::Place;
 pub(super) struct Returning {
     pub(super) letter: Record,
     pub(super) place: Place,
-    /// True if a later record with its key replaces it.
-    pub(super) is_keyed: bool,
+    /// Set if a later record of its row replaces it. See [`Identity::of`].
+    pub(super) row_key: Option<Vec<String>>,
 }
 
 /// Removes those letters. It reads each partition from its oldest letter on, and returns the offsets that it has reached.
@@ -25,7 +26,7 @@ pub(super) async fn remove_replaced(
     letters: &mut Vec<Returning>,
 ) -> Result<BTreeMap<Place, i64>, ReadError> {
     let mut starts: BTreeMap<Place, i64> = BTreeMap::new();
-    for Returning { letter, place, .. } in letters.iter().filter(|it| it.is_keyed) {
+    for Returning { letter, place, .. } in letters.iter().filter(|it| it.row_key.is_some()) {
         let start = offset_of(letter).map_or(0, |offset| offset + 1);
         let known = starts.entry(place.clone()).or_insert(start);
         *known = start.min(*known);
@@ -71,12 +72,21 @@ async fn remove(
     if starts.is_empty() {
         return Ok(BTreeMap::new());
     }
-    let mut by_key: HashMap<(Place, Option<Bytes>), Vec<usize>> = HashMap::new();
-    for (at, it) in letters.iter().enumerate().filter(|(_, it)| it.is_keyed) {
-        by_key
-            .entry((it.place.clone(), it.letter.key.clone()))
-            .or_default()
-            .push(at);
+    let mut by_row: HashMap<(Place, Bytes), Vec<usize>> = HashMap::new();
+    let (mut identities, mut row_keys) = (BTreeMap::new(), BTreeMap::new());
+    for (at, it) in letters.iter().enumerate() {
+        let Some(fields) = &it.row_key else { continue };
+        row_keys.insert(&it.place.0, fields);
+        for part in identities
+            .entry(at)
+            .or_insert(Identity::of(&it.letter, fields))
+            .parts()
+        {
+            by_row
+                .entry((it.place.clone(), part.clone()))
+                .or_default()
+                .push(at);
+        }
     }
     let end = match isolation {
         Isolation::ReadCommitted => OffsetSpec::LastStable,
@@ -100,8 +110,18 @@ async fn remove(
         .any(|(place, next)| Some(next) < ends.get(place))
     {
         for record in consumer.poll(LETTERS_POLL).await? {
-            let key = ((record.topic.clone(), record.partition), record.key.clone());
-            let same_key = by_key.get(&key).map_or(&[][..], Vec::as_slice);
+            let (identity, place) = (
+                Identity::of(&record, row_keys[&record.topic]),
+                (record.topic.clone(), record.partition),
+            );
+            let near = identity
+                .parts()
+                .filter_map(|part| by_row.get(&(place.clone(), part.clone())));
+            let same_key = Vec::from_iter(
+                near.flatten()
+                    .copied()
+                    .filter(|at| identities[at].is_same(&identity)),
+            );
             let is_own = isolation == Isolation::ReadUncommitted
                 && same_key
                     .iter()

@@ -25,6 +25,7 @@ pub(super) struct Wanted {
     rate: Option<u64>,
     #[serde(default)]
     repair: bool,
+    preview: Option<Outcome>,
 }
 
 pub(super) async fn start(
@@ -37,6 +38,7 @@ pub(super) async fn start(
         request: Request {
             rate: wanted.rate.unwrap_or(RECONCILE_RATE),
             repairs: wanted.repair,
+            preview: wanted.preview,
             ..Request::default()
         },
         outcome: OnceLock::new(),

@@ -3,7 +3,9 @@
 use axum::body::Bytes;
 use mainstem_access::{Grant, Operation, Resource};
 use mainstem_client::Cluster;
-use mainstem_jobs::redrive::{Mailbox, Marks, Owner, Progress, Redriven, dismiss, redrive};
+use mainstem_jobs::redrive::{
+    Mailbox, Marks, Owner, Progress, Redriven, STRANDED, dismiss, redrive,
+};
 use mainstem_web::{Json, Path};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -26,6 +28,7 @@ pub(super) async fn progress(call: Call, Path(name): Path<String>) -> Reply<Json
     if let Some((mailbox, stored, _)) = open(&call, &name).await? {
         next = stored.read().await?;
         waiting = mailbox.waiting(&next).await?;
+        next.remove(&STRANDED);
     }
     Ok(Json(json!({ "next": next, "waiting": waiting })))
 }
@@ -52,8 +55,8 @@ pub(super) async fn run(call: Call, Path(name): Path<String>, body: Bytes) -> Re
             permit(&call, &plan, &mut mailbox)?;
             let ticket = charge_caller(&call, &stored, &mut mailbox).await?;
             call.audit("connector.redrive", &name);
-            let is_keyed = (plan.connector.replaces_by_key)(&plan.config);
-            mailbox.mark_keyed(|_| is_keyed);
+            let row_key = (plan.connector.row_key)(&plan.config);
+            mailbox.mark_keyed(|_| row_key.clone());
             let task = tokio::spawn(async move {
                 let _ticket = ticket;
                 redrive(&mailbox, Owner::Connector(&name), &stored).await

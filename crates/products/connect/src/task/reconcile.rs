@@ -21,6 +21,14 @@ use crate::service::Service;
 use crate::topics::Topics;
 use crate::topics::configs::Definition;
 
+/// The options of sinks that name a table, and its database or catalogue.
+const TABLES: [&str; 3] = [
+    "table.name.format",
+    "collection.name.format",
+    "iceberg.tables",
+];
+const PLACES: [&str; 2] = ["connection.url", "iceberg.catalog.uri"];
+
 /// A connector, as it is stored.
 #[derive(Clone)]
 pub(crate) struct Comparison {
@@ -86,8 +94,19 @@ impl Comparison {
                 group: plan.group(),
                 tables: open(context).await?,
                 stages,
+                has_records: false,
             }),
             FarEnd::Captured(open) => {
+                if let Some((option, _)) = self
+                    .definition
+                    .properties
+                    .iter()
+                    .find(|(name, value)| omits_changes(name, value))
+                {
+                    return Err(Error::fatal(format!(
+                        "{option} leaves changes out on purpose"
+                    )));
+                }
                 if let Some(class) = plan.opaque_transform() {
                     return Err(Error::fatal(format!(
                         "it can't follow the transform {class}"
@@ -104,8 +123,30 @@ impl Comparison {
                 )
             }
         };
-        let excused = self.excused(plan).await.map_err(Error::retry)?;
-        Ok(reconcile::run(&cluster, &mut *ends, &excused, request).await)
+        let context = reconcile::Context {
+            excused: self.excused(plan).await.map_err(Error::retry)?,
+            sharer: self.sharer(),
+        };
+        Ok(reconcile::run(&cluster, &mut *ends, &context, request).await)
+    }
+
+    /// Another sink with the same database and the same fixed table.
+    fn sharer(&self) -> Option<String> {
+        let target = |of: &Definition| {
+            let table = TABLES.iter().find_map(|name| of.properties.get(*name));
+            let place = PLACES.iter().find_map(|name| of.properties.get(*name));
+            Some((
+                table.filter(|it| !it.contains("${"))?.clone(),
+                place?.clone(),
+            ))
+        };
+        let own = Some(target(&self.definition)?);
+        self.topics.configs.read(|configs| {
+            let mut others = configs
+                .all()
+                .filter(|(name, other)| **name != self.name && target(other) == own);
+            others.next().map(|(name, _)| format!("connector {name}"))
+        })
     }
 
     async fn inputs(&self, plan: &Plan) -> Result<Vec<Str>, RequestError> {
@@ -125,6 +166,16 @@ impl Comparison {
         Ok(mailbox
             .excused(Owner::Connector(&self.name), &until)
             .await?)
+    }
+}
+
+/// Truncates are skipped by default, and few users know that. So they count as differences.
+fn omits_changes(option: &str, value: &str) -> bool {
+    match option {
+        "skipped.operations" => value
+            .split(',')
+            .any(|it| matches!(it.trim(), "c" | "u" | "d")),
+        _ => option.ends_with(".delete.tombstone.handling.mode") && value.trim() == "drop",
     }
 }
 

@@ -115,7 +115,7 @@ const fn connector(class: &'static str, direction: Direction) -> Connector {
         guarantee: |_| Guarantee::ExactlyOnce,
         trial: None,
         far_end: None,
-        replaces_by_key: |_| false,
+        row_key: |_| None,
         direction,
     }
 }

@@ -161,7 +161,14 @@ rules:
     above: 0
     severity: warning
     summary: "Job {subject} runs, but reports a problem."
-    remedy: "Read it: `mainstem sql -e 'SHOW JOBS'`. A warning stays until you RESTART the job."
+    remedy: "Read it: `mainstem sql -e 'SHOW JOBS'`. A warning stays until you clear it: `mainstem sql -e 'RESTART \"'{subject}'\"'`"
+
+  - name: job-unchecked
+    metric: job_unchecked
+    above: 0
+    severity: warning
+    summary: "Job {subject} can't be compared with its source, so it may differ."
+    remedy: "See why: `mainstem reconcile {subject}`"
 
   - name: job-differs
     metric: job_differences
@@ -198,6 +205,13 @@ rules:
     severity: warning
     summary: "Connector {subject} runs, but reports a problem."
     remedy: "Read it: `mainstem connector status {subject}`"
+
+  - name: connector-unchecked
+    metric: connector_unchecked
+    above: 0
+    severity: warning
+    summary: "Connector {subject} can't be compared with its source, so it may differ."
+    remedy: "See why: `mainstem reconcile {subject}`"
 
   - name: connector-differs
     metric: connector_differences

@@ -39,19 +39,10 @@ impl LetterCollector {
                 .and_then(|topic| snapshot.topic(topic));
             (Owner::Connector(&it.name), topic)
         });
-        let contracts = snapshot.topics.iter().map(|it| {
-            // A view has the name of its topic, so both have the same topic of dead letters by default.
-            let is_shared = |letters: &&Topic| {
-                snapshot
-                    .jobs
-                    .iter()
-                    .any(|job| job.dead_letters.topic == letters.name)
-            };
-            (
-                Owner::Contract(&it.name),
-                snapshot.diverted(&it.name).filter(|it| !is_shared(it)),
-            )
-        });
+        let contracts = snapshot
+            .topics
+            .iter()
+            .map(|it| (Owner::Contract(&it.name), snapshot.diverted(&it.name)));
         let owners = Vec::from_iter(jobs.chain(connectors).chain(contracts));
         let (mut counts, mut failure) = (Vec::new(), None);
         for (owner, topic) in &owners {

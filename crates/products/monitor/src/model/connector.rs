@@ -86,7 +86,7 @@ impl ConnectorState {
 impl Connector {
     pub fn flaws(&self) -> Flaws {
         Flaws {
-            differences: self.reconciled.as_ref().and_then(|it| it.differences),
+            differences: self.reconciled.as_ref().map(|it| it.differences),
             has_warning: self.state == ConnectorState::Running && self.error.is_some(),
             letters_waiting: self.letters_waiting,
         }
@@ -95,10 +95,11 @@ impl Connector {
     /// The figures for time series and alerts. A paused connector counts as up.
     pub fn samples(&self) -> impl Iterator<Item = (Metric, &str, f64)> {
         let up = f64::from(self.state.is_up().unwrap_or(true));
-        let [differences, problem, letters] = self.flaws().figures();
+        let [differences, unchecked, problem, letters] = self.flaws().figures();
         [
             (Metric::ConnectorUp, Some(up)),
             (Metric::ConnectorDifferences, differences),
+            (Metric::ConnectorUnchecked, unchecked),
             (Metric::ConnectorProblem, problem),
             (Metric::ConnectorLettersWaiting, letters),
             (Metric::ConnectorIn, self.in_rate),

@@ -28,7 +28,8 @@ impl From<Outcome> for Reconciled {
 /// A figure is `None` if it isn't known.
 #[derive(Clone, Copy, Debug)]
 pub struct Flaws {
-    pub(super) differences: Option<u64>,
+    /// `None` without a scheduled comparison.
+    pub(super) differences: Option<Option<u64>>,
     pub(super) has_warning: bool,
     pub(super) letters_waiting: Option<u64>,
 }
@@ -37,18 +38,26 @@ impl Flaws {
     /// Continues the name of the job or connector to a sentence.
     pub fn worst(self) -> Option<&'static str> {
         let all = [
-            (self.differences > Some(0), "differs from its source"),
+            (
+                self.differences.flatten() > Some(0),
+                "differs from its source",
+            ),
             (self.has_warning, "reports a problem"),
             (self.letters_waiting > Some(0), "has dead letters that wait"),
+            (
+                self.differences == Some(None),
+                "can't be compared with its source",
+            ),
         ];
         all.into_iter()
             .find_map(|(applies, words)| applies.then_some(words))
     }
 
-    /// The differences, the warning and the letters, for time series.
-    pub(super) fn figures(self) -> [Option<f64>; 3] {
+    /// For time series: the differences, whether they are unknown, the warning and the letters.
+    pub(super) fn figures(self) -> [Option<f64>; 4] {
         [
-            self.differences,
+            self.differences.flatten(),
+            self.differences.map(|known| known.is_none().into()),
             Some(self.has_warning.into()),
             self.letters_waiting,
         ]

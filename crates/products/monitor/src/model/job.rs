@@ -74,8 +74,8 @@ pub enum JobState {
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 pub struct JobInput {
     pub topic: String,
-    /// True if a record replaces the earlier ones with its key.
-    pub is_table: bool,
+    /// Null unless the job reads it as a table.
+    pub primary_key: Option<Vec<String>>,
     /// Records read per second.
     pub rate: Option<f64>,
     /// Records that the job hasn't processed yet.
@@ -134,15 +134,15 @@ pub struct JobEventTime {
 }
 
 impl Job {
-    pub fn reads_table(&self, topic: &str) -> bool {
-        self.inputs
-            .iter()
-            .any(|it| it.is_table && it.topic == topic)
+    /// The primary key of a table that it reads.
+    pub fn row_key(&self, topic: &str) -> Option<Vec<String>> {
+        let mut inputs = self.inputs.iter().filter(|it| it.topic == topic);
+        inputs.find_map(|it| it.primary_key.clone())
     }
 
     pub fn flaws(&self) -> Flaws {
         Flaws {
-            differences: self.reconciled.as_ref().and_then(|it| it.differences),
+            differences: self.reconciled.as_ref().map(|it| it.differences),
             has_warning: self.state == JobState::Running && self.problem.is_some(),
             letters_waiting: self.dead_letters.waiting,
         }
@@ -154,10 +154,11 @@ impl Job {
         let time = self.event_time.as_ref();
         let watermark = time.and_then(|time| time.watermark_ms);
         let age = watermark.map(|time| Duration::from_millis(at_ms.abs_diff(time.min(at_ms))));
-        let [differences, problem, letters] = self.flaws().figures();
+        let [differences, unchecked, problem, letters] = self.flaws().figures();
         [
             (Metric::JobUp, Some(f64::from(is_up))),
             (Metric::JobDifferences, differences),
+            (Metric::JobUnchecked, unchecked),
             (Metric::JobProblem, problem),
             (Metric::JobLettersWaiting, letters),
             (Metric::JobDeadLetters, self.dead_letters.rate),

@@ -254,15 +254,18 @@ impl Catalog {
         used.try_for_each(|used| self.check_readable(used))
     }
 
-    /// The topics that a job reads as tables.
-    pub(crate) fn tables_of(&self, job: &Definition) -> Vec<String> {
+    /// The topics that a job reads as tables, with their primary keys.
+    pub(crate) fn tables_of(&self, job: &Definition) -> BTreeMap<String, Vec<String>> {
         let inputs = job
             .reads
             .iter()
             .filter_map(|name| self.get(name)?.schema.as_ref());
         inputs
             .filter(|it| it.is_table())
-            .map(|it| it.topic.clone())
+            .map(|it| {
+                let key = it.primary_key.iter().map(|at| it.columns[*at].name.clone());
+                (it.topic.clone(), key.collect())
+            })
             .collect()
     }
 

@@ -3,19 +3,24 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use datafusion::arrow::datatypes::{DataType, Field};
 use mainstem_access::Rights;
 use mainstem_client::{Cluster, ClusterOptions};
 use mainstem_exec::secret::hide_passwords;
+use mainstem_exec::sink::Destination;
 use mainstem_exec::view_ends::ViewEnds;
 use mainstem_jobs::Status;
-use mainstem_jobs::reconcile::{self, Ends, Excused, Outcome, Request, has_lost_records};
+use mainstem_jobs::reconcile::{self, Context, Excused, Outcome, Request, has_lost_records};
 use mainstem_jobs::redrive::{Mailbox, Owner, Progress, RedriveError, StoredProgress};
 use mainstem_plugin::Error;
 use mainstem_registry::Registry;
 use mainstem_security::Files;
+use mainstem_syntax::statement::Kind;
 
+use super::stored_sink::stored_sink;
 use super::subject::Subject;
 use super::view::View;
+use crate::catalog::definitions::{Catalog, Definition};
 use crate::query;
 
 #[derive(Clone)]
@@ -27,6 +32,8 @@ pub(crate) struct Comparison {
     /// Limits what it reads of the topics.
     pub(crate) rights: Rights,
     pub(crate) files: Files,
+    /// See [`Context::sharer`].
+    pub(crate) sharer: Option<String>,
 }
 
 impl Comparison {
@@ -58,19 +65,19 @@ impl Comparison {
             .await
             .map_err(Error::retry)?;
         let registry = Registry::new(self.cluster.clone()).with_rights(&self.rights);
-        let (mut ends, excused) = match &self.subject {
-            Subject::View(view) => (
-                self.of_view(view, &cluster, registry).await?,
-                Excused::new(),
-            ),
-            Subject::Sink(sink) => (
-                sink.ends(registry, &self.files).await?,
-                self.excused(&cluster, &sink.dead_letters)
-                    .await
-                    .map_err(Error::retry)?,
-            ),
+        let sink = match &self.subject {
+            Subject::View(view) => return self.of_view(view, (&cluster, registry), request).await,
+            Subject::Sink(sink) => sink,
         };
-        Ok(reconcile::run(&cluster, &mut *ends, &excused, request).await)
+        let mut ends = sink.ends(registry, &self.files).await?;
+        let context = Context {
+            excused: self
+                .excused(&cluster, &sink.dead_letters)
+                .await
+                .map_err(Error::retry)?,
+            sharer: self.sharer.clone(),
+        };
+        Ok(reconcile::run(&cluster, &mut *ends, &context, request).await)
     }
 
     async fn excused(&self, cluster: &Cluster, letters: &str) -> Result<Excused, RedriveError> {
@@ -84,12 +91,12 @@ impl Comparison {
         Ok(mailbox.excused(owner, &until).await?)
     }
 
-    async fn of_view<'a>(
-        &'a self,
-        view: &'a View,
-        cluster: &Cluster,
-        registry: Registry,
-    ) -> Result<Box<dyn Ends + 'a>, Error> {
+    async fn of_view(
+        &self,
+        view: &View,
+        (cluster, registry): (&Cluster, Registry),
+        request: &Request,
+    ) -> Result<Outcome, Error> {
         let (body, result) = view.plan().map_err(|error| Error::fatal(error.message))?;
         let job = view.job(&body);
         let obstacles = [
@@ -99,7 +106,6 @@ impl Comparison {
                 view.ttl.is_some() || !body.is_timeless(),
                 "its rows depend on time, or on the order in which records arrive, so no query repeats them",
             ),
-            (result.has_hidden_key, "its key isn't among its columns"),
             (
                 has_lost_records(cluster, &[&job.tables[..], &job.streams].concat()).await?,
                 "its inputs have lost records that it has used",
@@ -119,11 +125,40 @@ impl Comparison {
             );
             Box::pin(async { rows.await.map_err(Error::fatal) }) as _
         };
-        Ok(Box::new(ViewEnds::new(
+        // An aggregate of these types may depend on the order of its rows, as `string_agg` and a sum of doubles do.
+        let (all, has_aggregate) = (result.arrow(), body.has_aggregate());
+        let is_loose = |name: &String| {
+            let data_type = all.field_with_name(name).map(Field::data_type);
+            data_type.is_ok_and(|it| {
+                has_aggregate && (it.is_floating() || it.is_nested() || *it == DataType::Utf8)
+            })
+        };
+        let mut ends = ViewEnds::new(
             (cluster.clone(), registry),
             job,
-            result,
+            (result, has_aggregate),
             Box::new(start),
-        )))
+        );
+        let outcome = reconcile::run(cluster, &mut ends, &Context::default(), request).await;
+        Ok(match body.has_ranking() {
+            true => outcome.doubting("the query may choose other rows among ties", |_| true),
+            false => outcome.doubting("their aggregates may depend on the order of rows", |it| {
+                !it.columns.is_empty() && it.columns.iter().all(is_loose)
+            }),
+        })
     }
+}
+
+/// Another sink that writes to a table of the same name in the same kind of system.
+pub(crate) fn sharer(name: &str, catalog: &Catalog) -> Option<String> {
+    let table = |sink: &Definition| match stored_sink(sink, catalog).ok()?.destination() {
+        Destination::Table { system, table, .. } => Some((system, table)),
+        Destination::Topic(_) => None,
+    };
+    let is_sink = |job: &&Definition| job.kind == Kind::Sink;
+    let own = Some(table(catalog.get(name).filter(is_sink)?)?);
+    let mut jobs = catalog.jobs().into_iter();
+    let (other, _) =
+        jobs.find(|(other, job)| *other != name && is_sink(job) && table(job) == own)?;
+    Some(format!("sink {other}"))
 }

@@ -22,8 +22,8 @@ pub struct WatchedJob {
     pub sql: String,
     /// The topics that it reads.
     pub inputs: Vec<String>,
-    /// Those of them that are tables.
-    pub tables: Vec<String>,
+    /// Those of them that are tables, with their primary keys.
+    pub tables: BTreeMap<String, Vec<String>>,
     /// `None` if this version can't read the definition.
     pub destination: Option<Destination>,
     pub dead_letters: String,

@@ -6,7 +6,7 @@ use mainstem_security::Files;
 use mainstem_syntax::error::SqlError;
 
 use super::Session;
-use crate::jobs::reconcile::Comparison;
+use crate::jobs::reconcile::{Comparison, sharer};
 use crate::jobs::subject::Subject;
 
 impl Session {
@@ -27,6 +27,7 @@ impl Session {
                 cluster: self.options.with_rights(&self.rights),
                 rights: self.rights.clone(),
                 files: Files::Anywhere,
+                sharer: sharer(name, &catalog),
             };
             Ok(comparison.run(request).await)
         })

@@ -18,6 +18,7 @@ pub(super) struct SinkEnds {
     pub(super) group: Str,
     pub(super) tables: Box<dyn Copied>,
     pub(super) stages: Stages,
+    pub(super) has_records: bool,
 }
 
 /// The records that reach the sink.
@@ -69,6 +70,7 @@ impl Ends for SinkEnds {
                 indexes,
                 mut refused,
             } = self.convert(records).await?;
+            self.has_records |= !records.is_empty();
             let prints = self.tables.expect(records).await?.into_iter();
             refused.extend(prints.map(|(at, print)| (indexes[at], print)));
             Ok(refused)
@@ -80,7 +82,11 @@ impl Ends for SinkEnds {
     }
 
     fn unchecked(&self) -> Unchecked {
-        self.tables.unchecked()
+        let why = "they have no record, and only records name the tables";
+        match self.has_records {
+            true => self.tables.unchecked(),
+            false => Unchecked::from([("its topics".to_owned(), why.to_owned())]),
+        }
     }
 
     fn rewrite<'a>(&'a mut self, history: Vec<Record>, keys: &'a Keys) -> Pending<'a, ()> {

@@ -144,8 +144,7 @@ async fn preview(
         skipped,
         targets: targets.collect(),
         has_more,
-        token: (records > 0 || has_more || (dismisses && skipped > 0))
-            .then(|| console.tokens().issue(plan)),
+        token: (records > 0 || has_more || dismisses).then(|| console.tokens().issue(plan)),
         ..RedriveReport::default()
     })
 }
@@ -227,7 +226,7 @@ async fn apply(
             .jobs
             .iter()
             .filter(|it| Owner::Job(&it.name) == path.owner());
-        mailbox.mark_keyed(|topic| jobs.clone().any(|job| job.reads_table(topic)));
+        mailbox.mark_keyed(|topic| jobs.clone().find_map(|job| job.row_key(topic)));
         settle(&mailbox, path.owner(), plan.dismisses).await?
     };
     let Redriven {

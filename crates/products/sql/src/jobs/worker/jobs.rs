@@ -20,7 +20,7 @@ use super::states::States;
 use super::{WorkerOptions, homes};
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::jobs::flink::{NOT_CONNECTED, Supervisor};
-use crate::jobs::reconcile::Comparison;
+use crate::jobs::reconcile::{Comparison, sharer};
 use crate::jobs::report::{JobState, Report};
 use crate::jobs::subject::Subject;
 
@@ -305,6 +305,7 @@ fn spawn(
         cluster: context.options.cluster.clone(),
         rights: owner.clone(),
         files: files.clone(),
+        sharer: sharer(name, catalog),
     };
     let (shared, is_owned) = ((host.clone(), registry.clone()), owner.caller().is_some());
     let noted = move |ended: Result<(), JobError>| {

@@ -80,7 +80,7 @@ static CACHE: Connector = Connector {
     guarantee: |_| Guarantee::EffectivelyOnce,
     trial: None,
     far_end: None,
-    replaces_by_key: |_| false,
+    row_key: |_| None,
     direction: Direction::Sink(|_| Box::pin(async { Ok(Box::<Cache>::default() as _) })),
 };
 

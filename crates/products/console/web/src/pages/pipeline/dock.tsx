@@ -33,6 +33,7 @@ import {
   nameOf,
   noteOf,
   subjectOf,
+  comparedOf,
   targetOf,
   type Flow,
   type Stage,
