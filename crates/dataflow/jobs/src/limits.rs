@@ -122,7 +122,7 @@ pub const SLOW_SEEK: Duration = Duration::from_micros(100);
 pub const GAPS_MAX: usize = 1024;
 
 /// Rows that `reconcile` reads of another system in a second, unless the user chooses.
-pub const RECONCILE_RATE: u64 = 250_000;
+pub const RECONCILE_RATE: u64 = 500_000;
 /// Prints are sorted into this many buckets, and each is compared by itself.
 pub const PRINT_BUCKETS: usize = 256;
 /// A bucket moves to a temporary file at this size.

@@ -182,21 +182,6 @@ impl ViewBody {
         !self.pipeline.uses_wall_clock() && !self.pipeline.stages.iter().any(depends)
     }
 
-    pub fn has_aggregate(&self) -> bool {
-        self.pipeline
-            .stages
-            .iter()
-            .any(|stage| matches!(stage, Stage::Aggregate(_)))
-    }
-
-    /// True if it keeps the first rows of an order, so ties may be decided either way.
-    pub fn has_ranking(&self) -> bool {
-        self.pipeline
-            .stages
-            .iter()
-            .any(|stage| matches!(stage, Stage::Top(_)))
-    }
-
     /// Sets the columns that become the record key, in place of those that identify a row. The key then decides the partition.
     pub fn set_key(&mut self, columns: Vec<usize>) {
         self.key = columns;

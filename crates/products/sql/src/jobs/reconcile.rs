@@ -23,6 +23,27 @@ use super::view::View;
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::query;
 
+/// Parts of a query whose results may depend on the order of its rows.
+const SUMS: &[&str] = &[
+    "sum(",
+    "avg(",
+    "stddev",
+    "variance(",
+    "var_",
+    "corr(",
+    "regr_",
+];
+const SEQUENCES: &[&str] = &["agg(", "collect("];
+const RANKINGS: &[&str] = &[
+    " limit ",
+    " fetch ",
+    "row_number(",
+    "distinct on",
+    "first_value(",
+    "last_value(",
+    "any_value(",
+];
+
 #[derive(Clone)]
 pub(crate) struct Comparison {
     pub(crate) name: String,
@@ -125,22 +146,21 @@ impl Comparison {
             );
             Box::pin(async { rows.await.map_err(Error::fatal) }) as _
         };
-        // An aggregate of these types may depend on the order of its rows, as `string_agg` and a sum of doubles do.
-        let (all, has_aggregate) = (result.arrow(), body.has_aggregate());
-        let is_loose = |name: &String| {
-            let data_type = all.field_with_name(name).map(Field::data_type);
-            data_type.is_ok_and(|it| {
-                has_aggregate && (it.is_floating() || it.is_nested() || *it == DataType::Utf8)
-            })
+        let (all, text) = (result.arrow(), view.query.to_string().to_lowercase());
+        let has = |parts: &[&str]| parts.iter().any(|part| text.contains(part));
+        let is_loose = |name: &String| match all.field_with_name(name).map(Field::data_type) {
+            Ok(it) if it.is_floating() => has(SUMS) || has(SEQUENCES),
+            Ok(it) => has(SEQUENCES) && (it.is_nested() || *it == DataType::Utf8),
+            Err(_) => false,
         };
         let mut ends = ViewEnds::new(
             (cluster.clone(), registry),
             job,
-            (result, has_aggregate),
+            (result, has(SUMS)),
             Box::new(start),
         );
         let outcome = reconcile::run(cluster, &mut ends, &Context::default(), request).await;
-        Ok(match body.has_ranking() {
+        Ok(match has(RANKINGS) {
             true => outcome.doubting("the query may choose other rows among ties", |_| true),
             false => outcome.doubting("their aggregates may depend on the order of rows", |it| {
                 !it.columns.is_empty() && it.columns.iter().all(is_loose)
