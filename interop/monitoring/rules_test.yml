@@ -33,6 +33,24 @@ tests:
       - { series: 'mainstem_connector_up{instance="well"}', values: 1+0x30 }
       - { series: 'mainstem_connector_bad_records_total{instance="sick"}', values: 0+600x30 }
       - { series: 'mainstem_connector_bad_records_total{instance="well"}', values: 7+0x30 }
+      - { series: 'mainstem_contract_letters_waiting{instance="sick"}', values: 1+0x30 }
+      - { series: 'mainstem_contract_letters_waiting{instance="well"}', values: 0+0x30 }
+      - { series: 'mainstem_job_letters_waiting{instance="sick"}', values: 1+0x30 }
+      - { series: 'mainstem_job_letters_waiting{instance="well"}', values: 0+0x30 }
+      - { series: 'mainstem_job_problem{instance="sick"}', values: 1+0x30 }
+      - { series: 'mainstem_job_problem{instance="well"}', values: 0+0x30 }
+      - { series: 'mainstem_job_unchecked{instance="sick"}', values: 1+0x30 }
+      - { series: 'mainstem_job_unchecked{instance="well"}', values: 0+0x30 }
+      - { series: 'mainstem_job_differences{instance="sick"}', values: 1+0x30 }
+      - { series: 'mainstem_job_differences{instance="well"}', values: 0+0x30 }
+      - { series: 'mainstem_connector_letters_waiting{instance="sick"}', values: 1+0x30 }
+      - { series: 'mainstem_connector_letters_waiting{instance="well"}', values: 0+0x30 }
+      - { series: 'mainstem_connector_problem{instance="sick"}', values: 1+0x30 }
+      - { series: 'mainstem_connector_problem{instance="well"}', values: 0+0x30 }
+      - { series: 'mainstem_connector_unchecked{instance="sick"}', values: 1+0x30 }
+      - { series: 'mainstem_connector_unchecked{instance="well"}', values: 0+0x30 }
+      - { series: 'mainstem_connector_differences{instance="sick"}', values: 1+0x30 }
+      - { series: 'mainstem_connector_differences{instance="well"}', values: 0+0x30 }
       - { series: 'mainstem_group_lost_in_seconds{instance="sick"}', values: 7200-60x30 }
       - { series: 'mainstem_group_lost_in_seconds{instance="well"}', values: 86400-60x30 }
       - { series: 'mainstem_topic_under_replicated_partitions{instance="sick"}', values: 1+0x30 }
@@ -62,6 +80,15 @@ tests:
           - { labels: '{alertname="JobDeadLetters",instance="sick"}', value: 1 }
           - { labels: '{alertname="ConnectorDown",instance="sick"}', value: 1 }
           - { labels: '{alertname="ConnectorDeadLetters",instance="sick"}', value: 1 }
+          - { labels: '{alertname="ContractLettersWaiting",instance="sick"}', value: 1 }
+          - { labels: '{alertname="JobLettersWaiting",instance="sick"}', value: 1 }
+          - { labels: '{alertname="JobProblem",instance="sick"}', value: 1 }
+          - { labels: '{alertname="JobUnchecked",instance="sick"}', value: 1 }
+          - { labels: '{alertname="JobDiffers",instance="sick"}', value: 1 }
+          - { labels: '{alertname="ConnectorLettersWaiting",instance="sick"}', value: 1 }
+          - { labels: '{alertname="ConnectorProblem",instance="sick"}', value: 1 }
+          - { labels: '{alertname="ConnectorUnchecked",instance="sick"}', value: 1 }
+          - { labels: '{alertname="ConnectorDiffers",instance="sick"}', value: 1 }
           - { labels: '{alertname="RetentionDanger",instance="sick"}', value: 1 }
           - { labels: '{alertname="TopicStale",instance="sick"}', value: 1 }
           - { labels: '{alertname="PartitionsUnderReplicated",instance="sick"}', value: 1 }

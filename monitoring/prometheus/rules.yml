@@ -93,47 +93,47 @@ groups:
         annotations:
           summary: "Job {{ $labels.exported_job }} writes dead letters."
       - alert: ContractLettersWaiting
-        expr: max by (topic) (mainstem_contract_letters_waiting) > 0
+        expr: mainstem_contract_letters_waiting > 0
         labels: { severity: warning }
         annotations:
           summary: "Topic {{ $labels.topic }} lacks records: {{ $value }} of its dead letters wait."
       - alert: JobLettersWaiting
-        expr: max by (exported_job) (mainstem_job_letters_waiting) > 0
+        expr: mainstem_job_letters_waiting > 0
         labels: { severity: warning }
         annotations:
           summary: "Job {{ $labels.exported_job }} lacks records: {{ $value }} of its dead letters wait."
       - alert: JobProblem
-        expr: max by (exported_job) (mainstem_job_problem) > 0
+        expr: mainstem_job_problem > 0
         labels: { severity: warning }
         annotations:
           summary: "Job {{ $labels.exported_job }} runs, but reports a problem."
       - alert: JobUnchecked
-        expr: max by (exported_job) (mainstem_job_unchecked) > 0
+        expr: mainstem_job_unchecked > 0
         labels: { severity: warning }
         annotations:
           summary: "Job {{ $labels.exported_job }} can't be compared with its source, so it may differ."
       - alert: JobDiffers
-        expr: max by (exported_job) (mainstem_job_differences) > 0
+        expr: mainstem_job_differences > 0
         labels: { severity: critical }
         annotations:
           summary: "Job {{ $labels.exported_job }} differs from its source in {{ $value }} of its keys."
       - alert: ConnectorLettersWaiting
-        expr: max by (connector) (mainstem_connector_letters_waiting) > 0
+        expr: mainstem_connector_letters_waiting > 0
         labels: { severity: warning }
         annotations:
           summary: "Connector {{ $labels.connector }} lacks records: {{ $value }} of its dead letters wait."
       - alert: ConnectorProblem
-        expr: max by (connector) (mainstem_connector_problem) > 0
+        expr: mainstem_connector_problem > 0
         labels: { severity: warning }
         annotations:
           summary: "Connector {{ $labels.connector }} runs, but reports a problem."
       - alert: ConnectorUnchecked
-        expr: max by (connector) (mainstem_connector_unchecked) > 0
+        expr: mainstem_connector_unchecked > 0
         labels: { severity: warning }
         annotations:
           summary: "Connector {{ $labels.connector }} can't be compared with its source, so it may differ."
       - alert: ConnectorDiffers
-        expr: max by (connector) (mainstem_connector_differences) > 0
+        expr: mainstem_connector_differences > 0
         labels: { severity: critical }
         annotations:
           summary: "Connector {{ $labels.connector }} differs from its source in {{ $value }} of its keys."
