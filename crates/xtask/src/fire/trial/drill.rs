@@ -131,6 +131,13 @@ impl Trial<'_> {
                 let unready = wait("/readyz answers 503", ALONE_MAX, is_unready);
                 self.blame(fault, unready);
             }
+            // Until then, the fault must not take the room that the start frees for itself.
+            Action::FullStart => {
+                let login = &self.cluster.login;
+                let is_ready = || Ok(login.get(host, "/readyz").is_ok_and(|it| it.0 == 200));
+                let started = wait("the node has started", PATIENCE, is_ready);
+                self.blame(fault, started);
+            }
             Action::Absence => self.finish_samples()?,
             Action::Narrow => {
                 self.finish_samples()?;
