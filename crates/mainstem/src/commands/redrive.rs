@@ -3,6 +3,7 @@
 use mainstem_jobs::redrive::{Mailbox, Owner, Redriven, settle};
 use mainstem_monitor::flow::{self, FlowKind, FlowNode};
 use mainstem_monitor::model::Part;
+use mainstem_terminal::words::quoted;
 use reqwest::Method;
 use serde::Deserialize;
 use serde_json::json;
@@ -45,6 +46,19 @@ pub(crate) async fn run(global: &Global, options: &RedriveOptions) -> Result<(),
         )
     });
     let all = jobs.chain(connectors).chain(contracts);
+    if let Some(uncounted) = subjects
+        .connectors()
+        .find(|it| it.letters_waiting.is_none())
+    {
+        let name = &uncounted.name;
+        return Err(Failure::with_hint(
+            format!("the worker of connector {name} can't count its dead letters"),
+            format!(
+                "it is Apache's, or an older Mainstem; for the latter: mainstem connector redrive {}",
+                quoted(name)
+            ),
+        ));
+    }
     let all = Vec::from_iter(all.filter_map(|(owner, letters, topic)| {
         Some((owner, letters.filter(|it| *it > 0)?, topic?))
     }));
