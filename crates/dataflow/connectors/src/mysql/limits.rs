@@ -32,7 +32,7 @@ pub const ABANDONED_AFTER: Duration = Duration::from_secs(60);
 pub const BRIEF_LOCK_MAX: Duration = Duration::from_secs(5);
 /// How often an idle session with a transaction or a lock sends a query.
 pub const PING_PERIOD: Duration = Duration::from_secs(10);
-/// How often the connector asks a replica that lags behind its position.
+/// How often the connector asks a replica that hasn't reached the connector's position.
 pub const LAG_PAUSE: Duration = Duration::from_millis(500);
 /// A replica that applies none of the missing transactions for this long has lost them.
 pub const LAG_STALL_MAX: Duration = Duration::from_secs(60);

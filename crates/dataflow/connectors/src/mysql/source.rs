@@ -40,7 +40,7 @@ pub struct Capture {
     chunks: ChunkState,
     warnings: Warnings,
     audit: Audit,
-    /// While a replica lags behind the position: how far it is, and since when.
+    /// Set while a replica hasn't reached the position. It has the replica's progress, and the time when that last changed.
     lag: Option<(String, Instant)>,
     /// The history's warning.
     drift: Option<String>,

@@ -1,6 +1,6 @@
 //! Collects the prints of both ends. All prints of a key are in one bucket, in the order of their arrival.
 //!
-//! Full buckets move to one temporary file, which has no name. So memory doesn't grow with the rows, and nothing is left behind.
+//! Full buckets move to one temporary file, which has no name. So memory doesn't grow with the rows, and a crash leaves no file.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs::File;

@@ -173,7 +173,7 @@ impl Driver for Mysql {
         let lock = format!("SELECT GET_LOCK('mainstem', {})", after.as_secs());
         self.is_defining = self.query(&lock, &[]).await?.concat() == [Some(1)];
         match self.is_defining {
-            // Every reader of a table queues behind an ALTER TABLE that waits.
+            // An ALTER TABLE that waits for its lock blocks every later reader of the table.
             true => {
                 self.script(&format!(
                     "SET lock_wait_timeout = {}",

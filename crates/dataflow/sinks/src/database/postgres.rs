@@ -114,7 +114,7 @@ impl Driver for Postgres {
 
     async fn begin_definition(&mut self) -> Result<(), SinkError> {
         self.begin().await?;
-        // Every reader of a table queues behind an ALTER TABLE that waits.
+        // An ALTER TABLE that waits for its lock blocks every later reader of the table.
         let millis = DEFINITION_PATIENCE.as_millis();
         self.script(&format!(
             "SELECT pg_advisory_xact_lock(hashtext('mainstem')); SET LOCAL lock_timeout = {millis}"
