@@ -24,6 +24,7 @@ pub(crate) async fn run(global: &Global, options: &RedriveOptions) -> Result<(),
         )));
     }
     subjects.unseen.iter().for_each(|cause| warn(cause));
+    check_counted(&subjects)?;
     let jobs = subjects.jobs().map(|it| {
         (
             Owner::Job(&it.name),
@@ -46,19 +47,6 @@ pub(crate) async fn run(global: &Global, options: &RedriveOptions) -> Result<(),
         )
     });
     let all = jobs.chain(connectors).chain(contracts);
-    if let Some(uncounted) = subjects
-        .connectors()
-        .find(|it| it.letters_waiting.is_none())
-    {
-        let name = &uncounted.name;
-        return Err(Failure::with_hint(
-            format!("the worker of connector {name} can't count its dead letters"),
-            format!(
-                "it is Apache's, or an older Mainstem; for the latter: mainstem connector redrive {}",
-                quoted(name)
-            ),
-        ));
-    }
     let all = Vec::from_iter(all.filter_map(|(owner, letters, topic)| {
         Some((owner, letters.filter(|it| *it > 0)?, topic?))
     }));
@@ -91,6 +79,22 @@ pub(crate) async fn run(global: &Global, options: &RedriveOptions) -> Result<(),
         }
     }
     Ok(())
+}
+
+/// Fails if a connector's count is unknown, because that isn't the same as none.
+fn check_counted(subjects: &Subjects) -> Result<(), Failure> {
+    let mut connectors = subjects.connectors();
+    let Some(uncounted) = connectors.find(|it| it.letters_waiting.is_none()) else {
+        return Ok(());
+    };
+    let name = &uncounted.name;
+    Err(Failure::with_hint(
+        format!("the worker of connector {name} can't count its dead letters"),
+        format!(
+            "it is Apache's, or an older Mainstem; for the latter: mainstem connector redrive {}",
+            quoted(name)
+        ),
+    ))
 }
 
 /// A reader that replaces rows may get an old record after a newer one. Only the owner is safe from that.
