@@ -1,6 +1,6 @@
 //! Copies the partitions that one broker leads. A round fetches, appends the whole response, and waits once until all of it is safe.
 //!
-//! A partition that fails pauses alone, and leaves the session meanwhile. A new partition doesn't wait for a parked Fetch: the fetcher drops
+//! A partition that fails or is repaired pauses alone, and leaves the session meanwhile. A new partition doesn't wait for a parked Fetch: the fetcher drops
 //! that connection and asks again.
 //!
 //! A fetcher lends its busy partitions to a twin, see [`super::loans`]. When one returns, both may have asked for it. The log then takes only the
@@ -14,12 +14,14 @@ use mainstem_protocol::ErrorCode;
 use mainstem_protocol::messages::fetch_request::ReplicaState;
 use mainstem_protocol::messages::{FetchRequest, FetchResponse};
 use mainstem_replication::Appetite;
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 use tokio::task::JoinError;
 use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, timeout};
 
-use super::limits::{CALL, FETCH_VERSION, FETCH_WAIT, READERS_WAIT, RETRY_MAX, RETRY_MIN};
+use super::limits::{
+    CALL, FETCH_VERSION, FETCH_WAIT, READERS_WAIT, REPAIR_LOOK, RETRY_MAX, RETRY_MIN,
+};
 use super::loans::Loans;
 use super::responses::{CopyError, Received, add_ranges, carry_out};
 use super::session::{Positions, Session, sessionless};
@@ -64,6 +66,8 @@ struct Member {
     /// The last pause. Zero after a success.
     pause: Duration,
     resumes: Instant,
+    /// The result of a repair that is running. A cut needs many syncs, so it takes half a minute on a slow disk.
+    repair: Option<oneshot::Receiver<Result<(), CopyError>>>,
 }
 
 /// Why a round failed for all partitions.
@@ -129,6 +133,18 @@ impl Member {
             );
             tokio::spawn(async move { peers.ask(leader, &ask).await });
         }
+    }
+
+    /// Takes the result of its repair, once that has ended.
+    fn is_in_repair(&mut self, warnings: &Warnings) -> bool {
+        match self.repair.as_mut().map(oneshot::Receiver::try_recv) {
+            Some(Err(oneshot::error::TryRecvError::Empty)) => return true,
+            Some(Ok(Err(error))) => self.fail(&error, warnings),
+            Some(Ok(Ok(()))) => self.pause = Duration::ZERO,
+            Some(Err(oneshot::error::TryRecvError::Closed)) | None => {}
+        }
+        self.repair = None;
+        false
     }
 
     fn fail(&mut self, error: &CopyError, warnings: &Warnings) {
@@ -253,6 +269,7 @@ impl Fetcher {
                 is_behind: true,
                 pause: Duration::ZERO,
                 resumes: Instant::now(),
+                repair: None,
             });
         }
     }
@@ -261,7 +278,15 @@ impl Fetcher {
         let Some(express) = &self.express else {
             return;
         };
-        let offsets = |id: &_| self.members.get(id)?.partition.offsets().ok();
+        // A repair holds the partition's lock.
+        let offsets = |id: &_| {
+            self.members
+                .get(id)
+                .filter(|it| it.repair.is_none())?
+                .partition
+                .offsets()
+                .ok()
+        };
         self.loans.review(offsets, Instant::now());
         let lent = self
             .loans
@@ -300,6 +325,10 @@ impl Fetcher {
             }
             // The twin shares this task.
             consume_budget().await;
+            if member.is_in_repair(&self.warnings) {
+                wait = wait.min(REPAIR_LOOK);
+                continue;
+            }
             if member.resumes <= now {
                 match member.prepare(&mut self.must_checkpoint).await {
                     Ok(position) => {
@@ -322,7 +351,7 @@ impl Fetcher {
             wait = wait.min(member.resumes - now);
         }
         if self.must_checkpoint {
-            for (id, member) in &mut self.members {
+            for (id, member) in self.members.iter_mut().filter(|it| it.1.repair.is_none()) {
                 if let Err(error) = member.partition.start_storable().await {
                     wanted.remove(id);
                     member.fail(&error.into(), &self.warnings);
@@ -387,7 +416,28 @@ impl Fetcher {
         received
     }
 
-    async fn store(&mut self, received: Vec<Received>) -> Result<(), RoundError> {
+    /// Starts repairs, one after the other. The other partitions don't wait for them.
+    fn repair(&mut self, repairs: Vec<Received>) {
+        let (node, mut waiting) = (self.node.clone(), Vec::new());
+        for repair in repairs {
+            let (sender, result) = oneshot::channel();
+            if let Some(member) = self.members.get_mut(&repair.id()) {
+                member.repair = Some(result);
+                waiting.push((repair, sender));
+            }
+        }
+        drop(spawn_blocking(move || {
+            for (repair, sender) in waiting {
+                // The partition may have another leader by now.
+                drop(sender.send(repair.carry_out(&node)));
+            }
+        }));
+    }
+
+    async fn store(&mut self, mut received: Vec<Received>) -> Result<(), RoundError> {
+        if received.iter().any(Received::is_repair) {
+            self.repair(received.extract_if(.., |it| it.is_repair()).collect());
+        }
         if received.is_empty() {
             return Ok(());
         }

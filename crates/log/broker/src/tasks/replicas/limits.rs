@@ -43,3 +43,5 @@ pub(super) const SCRUB_RATE_MAX: u64 = 64 << 20;
 /// How often the folders of damaged logs are looked at. Old cuts are removed every so many times.
 pub(super) const TIDY: Duration = Duration::from_secs(5);
 pub(super) const TIDIES_PER_EXPIRY: u64 = 120;
+/// How often a fetcher looks whether a repair has ended.
+pub(super) const REPAIR_LOOK: Duration = Duration::from_millis(20);

@@ -72,7 +72,16 @@ impl Received {
         matches!(self.content, Content::Refusal(ErrorCode::OffsetOutOfRange))
     }
 
-    fn carry_out(self, node: &Node) -> Result<(), CopyError> {
+    pub(super) fn id(&self) -> PartitionId {
+        self.partition.id()
+    }
+
+    pub(super) fn is_repair(&self) -> bool {
+        matches!(self.content, Content::Mismatch(_))
+    }
+
+    /// Blocks on the disk.
+    pub(super) fn carry_out(self, node: &Node) -> Result<(), CopyError> {
         let (partition, sent) = (&self.partition, &self.sent);
         match self.content {
             Content::Refusal(code) => Err(CopyError::Refused(code)),
@@ -98,7 +107,7 @@ pub(super) fn carry_out(
     node: &Node,
     received: Vec<Received>,
 ) -> Vec<(PartitionId, Result<(), CopyError>)> {
-    let each = |received: Received| (received.partition.id(), received.carry_out(node));
+    let each = |received: Received| (received.id(), received.carry_out(node));
     received.into_iter().map(each).collect()
 }
 

@@ -1,6 +1,7 @@
 //! Tests that one bad disk doesn't stop a cluster.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use mainstem_broker::disk::{Disk, MemDisk};
 use mainstem_protocol::ErrorCode;
@@ -9,6 +10,7 @@ use mainstem_protocol::messages::MetadataRequest;
 use super::faults::{Fault, restart_on, start_faulty};
 use super::replication::{TOPIC, await_equal_logs, await_isr, commit, produce_with};
 use super::{Nodes, until};
+use crate::hooked_disk::HookedDisk;
 use crate::wire::batch;
 
 /// The disk of the active controller hangs, but its heartbeats go on.
@@ -97,4 +99,39 @@ fn the_quorum_elects_leaders_on_disks_that_clients_have_filled() {
     });
     nodes.kill(1);
     assert_ne!(await_isr(&nodes, 2), 1);
+}
+
+#[test]
+fn a_slow_cut_holds_up_no_other_partition() {
+    let (mut nodes, faults) = start_faulty();
+    for topic in [TOPIC, "other"] {
+        nodes.create(topic, &[&[1, 2, 3]]);
+    }
+    commit(&nodes, &batch(b"shared"));
+    let full = [1, 2].map(|at| faults[at].inject("orders-0", Fault::Full));
+    let alone = produce_with(&mut nodes.wire(1), TOPIC, 1, b"on one node");
+    assert_eq!(alone, ErrorCode::None);
+    nodes.kill(1);
+    drop(full);
+    commit(&nodes, &batch(b"on the other two"));
+    // One fetcher must copy both partitions.
+    let leader = nodes.leader(TOPIC, 0);
+    until("one leader for both", || {
+        (nodes.leader("other", 0) == leader).then_some(())
+    });
+    let hanging = faults[0].inject("orders-0", Fault::CutsHang);
+    let disk: Arc<dyn Disk> = Arc::new(HookedDisk(faults[0].clone()));
+    restart_on(&mut nodes, [(1, disk)]);
+    until("a cut", || {
+        faults[0].is_hanging.load(Ordering::Acquire).then_some(())
+    });
+    let sent = produce_with(&mut nodes.wire(leader), "other", 1, b"meanwhile");
+    assert_eq!(sent, ErrorCode::None);
+    let copy = nodes.dir(1).join("other-0/00000000000000000000.log");
+    until("a copy of the other partition", || {
+        let bytes = std::fs::read(&copy).ok()?;
+        bytes.windows(9).any(|it| it == b"meanwhile").then_some(())
+    });
+    drop(hanging);
+    assert_eq!(await_equal_logs(&nodes).len(), 2);
 }

@@ -21,6 +21,8 @@ pub(super) enum Fault {
     SyncsFail,
     /// Each takes 0.7 s.
     SyncsCrawl,
+    /// Only the files that keep what a replica cuts.
+    CutsHang,
 }
 
 #[derive(Debug, Default)]
@@ -55,12 +57,15 @@ impl Hooks for Faults {
                 .iter()
                 .find(|it| path.iter().any(|part| part == it.0));
             match (found.map(|it| it.1), access) {
+                (Some(Fault::CutsHang), _) if path.extension().is_none_or(|it| it != "cut") => {
+                    return Ok(());
+                }
                 (Some(Fault::Full), Access::Write) => return Err(disk_full()),
                 (Some(Fault::SyncsFail), Access::Sync) => {
                     return Err(io::Error::other("a bad sector"));
                 }
                 (Some(Fault::WritesHang), Access::Write)
-                | (Some(Fault::SyncsHang), Access::Sync) => {
+                | (Some(Fault::SyncsHang | Fault::CutsHang), Access::Sync) => {
                     self.is_hanging.store(true, Ordering::Release);
                     active = self.healed.wait(active).unwrap();
                 }
