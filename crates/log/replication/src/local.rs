@@ -10,7 +10,7 @@ use std::ops::Range;
 use mainstem_metadata::control::{Doubt, LogEnd};
 use mainstem_metadata::limits::REPORTED_EPOCHS_MAX;
 use mainstem_protocol::ErrorCode;
-use mainstem_storage::{AppendError, Ending, Log, LogError, ReadError, ValidBatch};
+use mainstem_storage::{AppendError, Ending, Log, LogError, ReadError, SyncTicket, ValidBatch};
 
 use crate::{
     Assignment, Brokers, Change, Ends, EpochEnd, Fetch, Proposal, Repair, Replica, Safety, Served,
@@ -278,15 +278,33 @@ impl LocalReplica {
 
     /// Cuts the log, and waits for the disk. After [`Repair::RestartAt`], the driver writes the checkpoints again.
     pub fn finish_repair(&mut self, sent: &Fetch, now_ms: i64) -> Result<(), FollowError> {
+        match self.cut(sent, now_ms)? {
+            Some(ticket) => self.on_cut_synced(&ticket, ticket.sync()),
+            None => Ok(()),
+        }
+    }
+
+    /// The same in two steps. With a ticket, the repair goes on until [`Self::on_cut_synced`].
+    pub fn cut(&mut self, sent: &Fetch, now_ms: i64) -> Result<Option<SyncTicket>, FollowError> {
         let (repair, ceiling) = self.repair.take().expect("a repair has begun");
         self.checkpointed = self.checkpointed.min(ceiling);
         self.check_awaited(sent)?;
-        match repair {
-            Repair::TruncateTo(offset) => self.log.truncate_to(offset, now_ms)?,
-            Repair::RestartAt(offset) => self.log.restart_at(offset, now_ms)?,
-        }
+        let ticket = match repair {
+            Repair::TruncateTo(offset) => self.log.begin_truncation(offset, now_ms)?,
+            Repair::RestartAt(offset) => self.log.restart_at(offset, now_ms).map(|()| None)?,
+        };
         self.replica.on_repaired(&self.ends());
-        Ok(())
+        self.repair = ticket.as_ref().map(|_| (repair, ceiling));
+        Ok(ticket)
+    }
+
+    pub fn on_cut_synced(
+        &mut self,
+        ticket: &SyncTicket,
+        synced: std::io::Result<()>,
+    ) -> Result<(), FollowError> {
+        self.repair = None;
+        Ok(self.log.end_barrier(ticket, synced)?)
     }
 
     /// The offsets for a checkpoint that is about to be written.

@@ -37,6 +37,10 @@ impl SyncTicket {
         self.covers.offset
     }
 
+    pub(crate) fn lacks_epochs(&self) -> bool {
+        self.lacks_epochs.load(Ordering::Relaxed)
+    }
+
     /// Syncs the files first, then the directories.
     ///
     /// A full disk may delay the leader epochs. Until they are written, recovery finds them in the batches.
@@ -151,7 +155,7 @@ impl Log {
 
     /// Records that a ticket was synced, and returns the durable end.
     pub fn on_synced(&mut self, ticket: &SyncTicket) -> i64 {
-        if ticket.lacks_epochs.load(Ordering::Relaxed) {
+        if ticket.lacks_epochs() {
             self.epochs.note_unsaved();
         }
         if self.is_current(ticket) && self.failure() < Some(Failure::Sync) {

@@ -1,7 +1,7 @@
 //! Removes the end of a log, or all of it.
 //!
 //! Both are barriers, and wait for the disk. The caller first lets a running sync end, lowers the stored recovery point and log
-//! start, and holds off retention and compaction.
+//! start, and holds off retention and compaction. A caller that locks the log can do the flushes of a truncation without its lock.
 //!
 //! Invariants:
 //! - The cut is durable before anything is appended. Otherwise a power cut could bring an old batch back after a new one.
@@ -13,6 +13,7 @@ use std::io;
 use std::ops::Range;
 use std::sync::atomic::Ordering;
 
+use crate::SyncTicket;
 use crate::journal::Link;
 use crate::log::{Failure, Log, LogError};
 use crate::producers::{Landmarks, Producers};
@@ -35,14 +36,33 @@ impl Log {
     ///
     /// The stored recovery point must be at most [`Self::end_before`].
     pub fn truncate_to(&mut self, offset: i64, now_ms: i64) -> Result<(), LogError> {
+        match self.begin_truncation(offset, now_ms)? {
+            Some(ticket) => self.end_barrier(&ticket, ticket.sync()),
+            None => Ok(()),
+        }
+    }
+
+    /// The same, up to the last flush. Nothing may be appended until the ticket is synced, and given to [`Self::end_barrier`].
+    pub fn begin_truncation(
+        &mut self,
+        offset: i64,
+        now_ms: i64,
+    ) -> Result<Option<SyncTicket>, LogError> {
         self.check_online()?;
         if offset >= self.log_end() {
-            return Ok(());
+            return Ok(None);
         }
         if offset < self.log_start {
-            return self.restart_at(offset, now_ms);
+            return self.restart_at(offset, now_ms).map(|()| None);
         }
-        self.barrier(|log| log.cut(offset))
+        self.begin_barrier(|log| log.cut(offset)).map(Some)
+    }
+
+    /// A ticket that does the work of all earlier ones. After it, the first flush of a barrier has nothing to do.
+    pub fn last_ticket(&mut self) -> Result<SyncTicket, LogError> {
+        self.check_online()?;
+        self.void_tickets();
+        Ok(self.sync_ticket())
     }
 
     /// Empties the log, which then starts and ends at `offset`.
@@ -64,20 +84,42 @@ impl Log {
         offsets: Range<i64>,
         now_ms: i64,
     ) -> Result<(), LogError> {
-        self.barrier(|log| log.clear(offsets, now_ms))
+        let ticket = self.begin_barrier(|log| log.clear(offsets, now_ms))?;
+        self.end_barrier(&ticket, ticket.sync())
     }
 
-    fn barrier(
-        &mut self,
-        change: impl FnOnce(&mut Self) -> io::Result<()>,
-    ) -> Result<(), LogError> {
+    fn void_tickets(&mut self) {
         self.truncations.fetch_add(1, Ordering::Release);
         for taken in self.taken.drain(..).filter_map(|taken| taken.upgrade()) {
             self.segments.take_back(&taken);
             self.epochs.note_unsaved();
         }
+    }
+
+    fn begin_barrier(
+        &mut self,
+        change: impl FnOnce(&mut Self) -> io::Result<()>,
+    ) -> Result<SyncTicket, LogError> {
+        self.void_tickets();
         self.void_journal()?;
-        let done = change(self).and_then(|()| self.sync_now());
+        change(self).map_err(|error| self.fail(Failure::Sync, &error))?;
+        Ok(self.sync_ticket())
+    }
+
+    /// Takes the result of a barrier's last flush.
+    pub fn end_barrier(
+        &mut self,
+        ticket: &SyncTicket,
+        synced: io::Result<()>,
+    ) -> Result<(), LogError> {
+        let done = synced.and_then(|()| {
+            self.on_synced(ticket);
+            // Recovery would take the stored epochs for those of the next batches.
+            match ticket.lacks_epochs() {
+                true => Err(io::ErrorKind::StorageFull.into()),
+                false => Ok(()),
+            }
+        });
         done.map_err(|error| self.fail(Failure::Sync, &error))
     }
 
@@ -117,14 +159,5 @@ impl Log {
         self.landmarks = Landmarks::default();
         self.transactions = Transactions::default();
         Ok(())
-    }
-
-    fn sync_now(&mut self) -> io::Result<()> {
-        self.flush()?;
-        // Recovery would take the stored epochs for those of the next batches.
-        match self.epochs.is_unsaved() {
-            true => Err(io::ErrorKind::StorageFull.into()),
-            false => Ok(()),
-        }
     }
 }

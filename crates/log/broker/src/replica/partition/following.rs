@@ -109,12 +109,7 @@ impl Partition {
         let kept = plan
             .ending
             .map(|it| it.and_then(|it| Ending::keep(it, now_ms())));
-        let (before, new_end) = self.with(|state| {
-            let before = super::offsets_of(state);
-            let cut = state.local.finish_repair(sent, now_ms());
-            self.count_undurable(state);
-            Ok(cut.map(|()| (before, state.local.log.log_end()))?)
-        })?;
+        let (before, new_end) = self.cut(sent)?;
         if let Some(kept) = kept {
             self.warn_of_cut(new_end..before.log_end, before.high_watermark, kept);
         }
@@ -123,6 +118,32 @@ impl Partition {
             Repair::RestartAt(_) => checkpoint().map_err(PartitionError::Checkpoint),
             Repair::TruncateTo(_) => Ok(()),
         }
+    }
+
+    /// Returns the offsets before the cut, and the new end. It flushes without the lock, for which the node's other tasks would wait.
+    fn cut(&self, sent: &Fetch) -> Result<(super::Offsets, i64), PartitionError> {
+        // Otherwise the log is offline, and the next step says so.
+        if let Ok(ticket) = self.with(|state| Ok(state.local.log.last_ticket()?)) {
+            match ticket.sync() {
+                Ok(()) => _ = self.lock().local.log.on_synced(&ticket),
+                Err(error) => self.fail_sync(&error),
+            }
+        }
+        let (before, new_end, ticket) = self.with(|state| {
+            let before = super::offsets_of(state);
+            let cut = state.local.cut(sent, now_ms());
+            self.count_undurable(state);
+            Ok((before, state.local.log.log_end(), cut?))
+        })?;
+        if let Some(ticket) = ticket {
+            let synced = ticket.sync();
+            self.with(|state| {
+                let ended = state.local.on_cut_synced(&ticket, synced);
+                self.count_undurable(state);
+                Ok(ended?)
+            })?;
+        }
+        Ok((before, new_end))
     }
 
     fn warn_of_cut(&self, cut: std::ops::Range<i64>, high_watermark: i64, kept: io::Result<Kept>) {

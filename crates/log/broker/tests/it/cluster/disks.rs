@@ -11,6 +11,7 @@ use super::faults::{Fault, restart_on, start_faulty};
 use super::replication::{TOPIC, await_equal_logs, await_isr, commit, produce_with};
 use super::{Nodes, until};
 use crate::hooked_disk::HookedDisk;
+use crate::metrics::get;
 use crate::wire::batch;
 
 /// The disk of the active controller hangs, but its heartbeats go on.
@@ -119,19 +120,28 @@ fn a_slow_cut_holds_up_no_other_partition() {
     until("one leader for both", || {
         (nodes.leader("other", 0) == leader).then_some(())
     });
-    let hanging = faults[0].inject("orders-0", Fault::CutsHang);
+    let keeping = faults[0].inject("orders-0", Fault::SyncsHangOf("cut"));
     let disk: Arc<dyn Disk> = Arc::new(HookedDisk(faults[0].clone()));
     restart_on(&mut nodes, [(1, disk)]);
-    until("a cut", || {
-        faults[0].is_hanging.load(Ordering::Acquire).then_some(())
-    });
-    let sent = produce_with(&mut nodes.wire(leader), "other", 1, b"meanwhile");
-    assert_eq!(sent, ErrorCode::None);
-    let copy = nodes.dir(1).join("other-0/00000000000000000000.log");
-    until("a copy of the other partition", || {
-        let bytes = std::fs::read(&copy).ok()?;
-        bytes.windows(9).any(|it| it == b"meanwhile").then_some(())
-    });
-    drop(hanging);
+    let check_other = |value: &[u8]| {
+        until("a hanging sync", || {
+            faults[0].is_hanging.load(Ordering::Acquire).then_some(())
+        });
+        let sent = produce_with(&mut nodes.wire(leader), "other", 1, value);
+        assert_eq!(sent, ErrorCode::None);
+        let copy = nodes.dir(1).join("other-0/00000000000000000000.log");
+        until("a copy of the other partition", || {
+            let bytes = std::fs::read(&copy).ok()?;
+            (bytes.windows(value.len()).any(|it| it == value)).then_some(())
+        });
+        // This takes the lock of each partition.
+        get(nodes.http_address(1), "/metrics");
+    };
+    check_other(b"while the records are kept");
+    let flushing = faults[0].inject("orders-0", Fault::SyncsHangOf("log"));
+    faults[0].is_hanging.store(false, Ordering::Release);
+    drop(keeping);
+    check_other(b"while the log is flushed");
+    drop(flushing);
     assert_eq!(await_equal_logs(&nodes).len(), 2);
 }

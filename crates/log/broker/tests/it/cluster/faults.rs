@@ -21,8 +21,8 @@ pub(super) enum Fault {
     SyncsFail,
     /// Each takes 0.7 s.
     SyncsCrawl,
-    /// Only the files that keep what a replica cuts.
-    CutsHang,
+    /// Only those of the files with this extension.
+    SyncsHangOf(&'static str),
 }
 
 #[derive(Debug, Default)]
@@ -33,18 +33,18 @@ pub(super) struct Faults {
 }
 
 /// Ends a fault when it is dropped.
-pub(super) struct Injected(Arc<Faults>, &'static str);
+pub(super) struct Injected(Arc<Faults>, (&'static str, Fault));
 
 impl Faults {
     pub(super) fn inject(self: &Arc<Self>, folder: &'static str, fault: Fault) -> Injected {
         self.active.lock().unwrap().push((folder, fault));
-        Injected(self.clone(), folder)
+        Injected(self.clone(), (folder, fault))
     }
 }
 
 impl Drop for Injected {
     fn drop(&mut self) {
-        self.0.active.lock().unwrap().retain(|it| it.0 != self.1);
+        self.0.active.lock().unwrap().retain(|it| *it != self.1);
         self.0.healed.notify_all();
     }
 }
@@ -57,7 +57,9 @@ impl Hooks for Faults {
                 .iter()
                 .find(|it| path.iter().any(|part| part == it.0));
             match (found.map(|it| it.1), access) {
-                (Some(Fault::CutsHang), _) if path.extension().is_none_or(|it| it != "cut") => {
+                (Some(Fault::SyncsHangOf(end)), _)
+                    if path.extension().is_none_or(|it| it != end) =>
+                {
                     return Ok(());
                 }
                 (Some(Fault::Full), Access::Write) => return Err(disk_full()),
@@ -65,7 +67,7 @@ impl Hooks for Faults {
                     return Err(io::Error::other("a bad sector"));
                 }
                 (Some(Fault::WritesHang), Access::Write)
-                | (Some(Fault::SyncsHang | Fault::CutsHang), Access::Sync) => {
+                | (Some(Fault::SyncsHang | Fault::SyncsHangOf(_)), Access::Sync) => {
                     self.is_hanging.store(true, Ordering::Release);
                     active = self.healed.wait(active).unwrap();
                 }
