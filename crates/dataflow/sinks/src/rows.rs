@@ -12,7 +12,7 @@ pub struct Job {
     pub topic: String,
     /// If the topic is deleted and created again, its id changes and its offsets start at 0.
     pub topic_id: String,
-    /// If the table is a copy of another topic, a database empties it instead of refusing. A lake always refuses.
+    /// If the table is a copy of another topic, a database replaces its rows in the first commit instead of refusing. A lake always refuses.
     pub refills: bool,
 }
 

@@ -91,6 +91,11 @@ impl TopicTable {
         })
     }
 
+    /// True if the next commit replaces all rows, because they are those of an earlier topic.
+    pub fn is_refilling(&self) -> bool {
+        matches!(&self.writer, Some(Writer::Database(database, _)) if database.is_refilling())
+    }
+
     /// What the user must know after the last claim.
     pub fn warning(&self) -> Option<String> {
         let job = &self.job.name;

@@ -333,6 +333,7 @@ impl Audit {
                     changes,
                     seal: Seal {
                         job: "",
+                        refill: None,
                         steps: Vec::new(),
                     },
                     awaits_references: false,

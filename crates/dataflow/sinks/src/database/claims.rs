@@ -126,6 +126,7 @@ impl Claims {
             .ok_or(SinkError::Unclaimed)?;
         Ok(Seal {
             job: &self.connector,
+            refill: None,
             steps: vec![Step::own(&self.table, Action::Patch, rows)],
         })
     }

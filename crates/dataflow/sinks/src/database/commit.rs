@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use super::action::Action;
 use super::dialect::Dialect;
+use super::job_claim::JobClaim;
 use super::plan::{self, Change, Row, Statement, Step};
 use super::table::Table;
 use super::{Driver, end, postgres, sqlite};
@@ -23,6 +24,8 @@ pub(super) struct Commit<'a> {
 /// The steps that store the positions. They come last, so that a claim never waits for the rows of an old worker.
 pub(crate) struct Seal<'a> {
     pub(super) job: &'a str,
+    /// If set, the commit first deletes all rows of this job's table.
+    pub(super) refill: Option<&'a JobClaim>,
     /// One is an [`Action::Patch`] with the epoch in its key. It finds no row after another worker's claim.
     pub(super) steps: Vec<Step<'a>>,
 }
@@ -53,7 +56,15 @@ impl Commit<'_> {
         }
     }
 
+    async fn make_room(&self, driver: &mut dyn Driver) -> Result<(), SinkError> {
+        match self.seal.refill {
+            Some(claim) => claim.empty(driver).await,
+            None => Ok(()),
+        }
+    }
+
     async fn write_net(&self, driver: &mut dyn Driver) -> Result<(), SinkError> {
+        self.make_room(driver).await?;
         for step in plan::net(self.tables, self.changes) {
             run(driver, &step.statement, &step.rows).await?;
         }
@@ -94,6 +105,7 @@ impl Commit<'_> {
         if driver.dialect() == Dialect::Postgres {
             driver.script("SET CONSTRAINTS ALL IMMEDIATE").await?;
         }
+        self.make_room(driver).await?;
         let (began, mut refused) = (Instant::now(), Vec::new());
         let steps = plan::history(self.tables, self.changes);
         // A stack: the next part is at the end.
@@ -150,7 +162,10 @@ pub(super) fn is_about_row(error: &SinkError) -> bool {
 
 impl Seal<'_> {
     pub(crate) async fn write(&self, driver: &mut dyn Driver) -> Result<(), SinkError> {
-        for step in &self.steps {
+        if let Some(claim) = self.refill {
+            claim.start_over(driver).await?;
+        }
+        for step in self.steps.iter().filter(|it| !it.rows.is_empty()) {
             match run(driver, &step.statement, &step.rows).await {
                 Err(SinkError::NoRow { .. }) => return Err(SinkError::fenced(self.job)),
                 done => done?,

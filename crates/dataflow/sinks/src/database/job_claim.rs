@@ -68,6 +68,8 @@ pub(super) struct JobClaim {
     epoch: i64,
     /// Why the table must not be emptied for a refill.
     pub(super) misfit: Option<SinkError>,
+    /// True if the table has the rows of an earlier topic. The next commit replaces them, so no reader finds it empty.
+    pub(super) is_refilling: bool,
 }
 
 impl JobClaim {
@@ -86,6 +88,7 @@ impl JobClaim {
             job,
             epoch: 0,
             misfit: None,
+            is_refilling: false,
         })
     }
 
@@ -112,6 +115,9 @@ impl JobClaim {
         let claimed = claim.await;
         let (epoch, stored) = end(driver, claimed).await?;
         self.epoch = epoch;
+        if self.is_refilling {
+            return Ok(Vec::new());
+        }
         Ok(positions::of(partitions, &stored))
     }
 
@@ -171,16 +177,19 @@ impl JobClaim {
             [Some(epoch), Some(_)] => Ok(epoch),
             [Some(epoch), None] if self.job.refills => {
                 self.misfit.take().map_or(Ok(()), Err)?;
-                driver
-                    .script(&format!("DELETE FROM {}", self.table.quoted))
-                    .await?;
-                self.start_over(driver).await.map(|()| epoch)
+                self.is_refilling = true;
+                Ok(epoch)
             }
             _ => Err(SinkError::topic_replaced(&self.job)),
         }
     }
 
-    async fn start_over(&self, driver: &mut dyn Driver) -> Result<(), SinkError> {
+    pub(super) async fn empty(&self, driver: &mut dyn Driver) -> Result<(), SinkError> {
+        let delete = format!("DELETE FROM {}", self.table.quoted);
+        driver.script(&delete).await
+    }
+
+    pub(super) async fn start_over(&self, driver: &mut dyn Driver) -> Result<(), SinkError> {
         driver
             .query(SET_TOPIC, &[&self.job.topic, &self.job.topic_id, &self.id])
             .await?;
@@ -195,6 +204,7 @@ impl JobClaim {
         };
         Seal {
             job: &self.job.name,
+            refill: self.is_refilling.then_some(self),
             steps: vec![
                 Step::own(&self.positions, Action::Upsert, positions.iter().map(row)),
                 Step::own(

@@ -125,6 +125,10 @@ impl Database {
         })
     }
 
+    pub(crate) fn is_refilling(&self) -> bool {
+        matches!(&self.claim, Claim::Job(claim) if claim.is_refilling)
+    }
+
     /// See [`JobClaim::has_other_copy`].
     pub(crate) async fn has_other_copy(&mut self, has_key: bool) -> Result<bool, SinkError> {
         match &self.claim {
@@ -230,10 +234,14 @@ impl Database {
                     for table in commit.used_tables() {
                         check_unaltered(&mut *self.driver, table).await?;
                     }
-                    Err(error)
+                    return Err(error);
                 }
-                done => done,
+                done => done?,
             }
+            if let Claim::Job(claim) = &mut self.claim {
+                claim.is_refilling = false;
+            }
+            Ok(())
         })
     }
 

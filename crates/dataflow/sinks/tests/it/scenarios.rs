@@ -279,7 +279,7 @@ pub async fn a_recreated_topic_is_detected(target: &impl Target) -> Result<()> {
     ensure!(next.claim(&partitions()).await?.is_empty());
     next.commit(&changes(&[(1, Some("b"))]), &at(1)).await?;
     ensure!(next.claim(&partitions()).await? == at(1));
-    // A refill empties the table once, and fences the old worker.
+    // A refill fences the old worker, and leaves the old rows until its first commit.
     let third = Job {
         topic_id: "c".to_owned(),
         refills: true,
@@ -292,9 +292,13 @@ pub async fn a_recreated_topic_is_detected(target: &impl Target) -> Result<()> {
             .await
             .is_err()
     );
+    let ids = "SELECT id, NULL FROM replaced ORDER BY id";
+    check(target, ids, &[("1", None)]).await?;
+    ensure!(third.claim(&partitions()).await?.is_empty());
     third.commit(&changes(&[(2, Some("c"))]), &at(1)).await?;
-    ensure!(third.claim(&partitions()).await? == at(1));
-    check(target, "SELECT id, NULL FROM replaced", &[("2", None)]).await
+    third.commit(&changes(&[(4, Some("c"))]), &at(2)).await?;
+    ensure!(third.claim(&partitions()).await? == at(2));
+    check(target, ids, &[("2", None), ("4", None)]).await
 }
 
 pub async fn a_column_that_would_round_is_refused(target: &impl Target) -> Result<()> {
