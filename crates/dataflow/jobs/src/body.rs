@@ -4,7 +4,7 @@ use mainstem_client::Record;
 use mainstem_protocol::Str;
 
 use crate::job::JobError;
-use crate::{Clock, Output, State, Timing};
+use crate::{Clock, Output, Relay, State, Timing};
 
 /// A body writes the results of each partition of `input` to the same partition of `output`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +24,16 @@ pub trait Body: Send {
     /// A body with timed topics passes their events to the [`Clock`], and advances it in every step. It also gets steps without records.
     fn timing(&self) -> Timing {
         Timing::default()
+    }
+
+    /// The jobs that compute its tables, those first that write what others read. A new job reads no stream before they have caught up.
+    fn fillers(&self) -> Vec<Relay> {
+        Vec::new()
+    }
+
+    /// True if the last step has left work that must be done before the next record.
+    fn is_unfinished(&self, _: &State) -> bool {
+        false
     }
 
     /// True if the passing of time alone can give results. The body then gets a step about every second, which is committed if it changes anything.

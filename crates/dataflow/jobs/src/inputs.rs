@@ -1,6 +1,7 @@
 //! The topics that a job reads, and its positions in them.
 //!
 //! Invariant: a stream is read only after every table was read to the end that it had at the start. So lookups find what was there.
+//! If other jobs still fill the tables of a new job, the ends count that they have when those jobs have caught up.
 
 use std::cmp::Ordering;
 use std::collections::btree_map::Entry;
@@ -28,6 +29,12 @@ impl Ends {
             partitions.map(|(partition, range)| ((topic.name.clone(), *partition), range.end))
         });
         Self(ends.collect())
+    }
+
+    fn of_tables(topics: &BTreeMap<Str, Topic>, tables: &[Str]) -> Self {
+        let mut ends = Self::of(topics);
+        ends.0.retain(|place, _| tables.contains(&place.0));
+        ends
     }
 
     /// True if the positions are at the ends, or after them.
@@ -89,6 +96,8 @@ pub struct Inputs {
     /// The ends of the tables at the start. Streams wait until they are reached.
     tables_read: Ends,
     is_waiting: bool,
+    /// The tables will get further records that streams must wait for.
+    is_held: bool,
     /// The ends at the last request to catch up.
     caught_up: Ends,
     looked_at: i64,
@@ -131,6 +140,7 @@ impl Inputs {
             skipped: 0,
             tables_read: Ends::default(),
             is_waiting: false,
+            is_held: false,
             caught_up: Ends::of(&topics),
             looked_at: now,
             paused: BTreeSet::new(),
@@ -150,10 +160,7 @@ impl Inputs {
         status: &Status,
     ) -> Result<Self, JobError> {
         let (stored, skipped) = (left.positions, left.skipped);
-        let mut tables_read = Ends::of(&topics);
-        tables_read
-            .0
-            .retain(|place, _| job.tables.contains(&place.0));
+        let tables_read = Ends::of_tables(&topics, &job.tables);
         let mut inputs = Self {
             tables: job.tables.clone(),
             skipped,
@@ -207,10 +214,30 @@ impl Inputs {
                 *position = *next;
             }
         }
-        if self.is_waiting && self.tables_read.are_reached(&self.positions) {
+        if self.is_waiting && !self.is_held && self.tables_read.are_reached(&self.positions) {
             self.is_waiting = false;
             self.assign(log);
         }
+    }
+
+    /// Lets the streams wait for [`Self::release`], unless the job has read some of their records. Call it before the first poll.
+    pub(crate) fn hold(&mut self, log: &mut impl Log) -> bool {
+        let is_unread = |((topic, partition), next): (&Place, &i64)| {
+            self.tables.contains(topic) || *next <= self.topics[topic].partitions[partition].start
+        };
+        if self.tables.len() < self.topics.len() && self.positions.iter().all(is_unread) {
+            (self.is_waiting, self.is_held) = (true, true);
+            self.assign(log);
+        }
+        self.is_held
+    }
+
+    /// Lets the streams wait only for the ends that the tables have now.
+    pub(crate) async fn release(&mut self, log: &mut impl Log) -> Result<(), JobError> {
+        self.look(log).await?;
+        self.tables_read = Ends::of_tables(&self.topics, &self.tables);
+        self.is_held = false;
+        Ok(())
     }
 
     /// Moves the positions back before these records, until the next [`Self::advance`].

@@ -4,6 +4,7 @@
 //! can't disagree.
 
 mod local;
+pub(crate) mod moved;
 mod stamp;
 
 use std::collections::BTreeMap;
@@ -90,7 +91,7 @@ impl Ledger {
             }
         }
         let Some(topic) = found else {
-            if !log.create(&new_topic(&name, &CONFIGS)).await? {
+            if !log.create(&moved::new_state_topic(&name)).await? {
                 // The broker that was asked didn't know it yet. The next start reads it.
                 return Err(LogError::Missing { topic: name }.into());
             }

@@ -9,6 +9,7 @@ use crate::body::Body;
 use crate::clock::{Clock, Read, Settling, Timing};
 use crate::disk::DiskError;
 use crate::dry::DryLog;
+use crate::fillers::Fillers;
 use crate::intake::Intake;
 use crate::job::{Job, JobError};
 use crate::ledger::Ledger;
@@ -197,6 +198,12 @@ impl<B: Body> Query<B> {
         self.grow_output(log, session).await?;
         self.body.prepare(records).await?;
         let is_first = std::mem::take(&mut self.is_new);
+        if is_first
+            && self.body.is_unfinished(&session.ledger.state)
+            && let Some(computed) = self.compute(log, &[], session).await?
+        {
+            self.commit(log, session, computed, (&[], records)).await?;
+        }
         if records.is_empty() {
             self.step_without_records(log, session, is_first).await?;
         }
@@ -245,6 +252,8 @@ impl<B: Body> Work for Query<B> {
         mut intake: Intake<'_>,
     ) -> Result<(), JobError> {
         let (status, mut settling) = (session.status, Settling::default());
+        let mut fillers = Fillers::new(log, session, self.body.fillers());
+        status.set_filling(!session.inputs.have_caught_up());
         loop {
             status.resumed_or_crowded().await;
             if status.is_stopped() {
@@ -264,6 +273,7 @@ impl<B: Body> Work for Query<B> {
                     false => intake.is_idle &= session.ledger.clock.waits_for().is_none(),
                 }
             }
+            intake.is_idle &= !fillers.look(log, session).await?;
             session.inputs.pause(log, session.ledger.clock.ahead());
             let is_still = session.ledger.clock.is_still() && !self.body.follows_wall_clock();
             let records = intake.gather(log, session.committed_at, is_still).await?;
@@ -276,6 +286,7 @@ impl<B: Body> Work for Query<B> {
             self.step(log, session, &records).await?;
             intake.report(log, session.inputs.lag(), records.is_empty());
             drop(records);
+            status.set_filling(status.is_filling() && !session.inputs.have_caught_up());
             status.note_released();
             let (group, positions) = (&mut session.group, session.inputs.positions());
             intake.is_idle = group.publish(log, positions, is_awaited, status).await;

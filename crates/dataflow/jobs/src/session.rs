@@ -9,7 +9,8 @@ use crate::clock::Timing;
 use crate::group::Group;
 use crate::inputs::Inputs;
 use crate::job::{Job, JobError};
-use crate::ledger::{Ledger, new_topic};
+use crate::ledger::Ledger;
+use crate::ledger::moved::new_side_topic;
 use crate::letters::{Letter, copy, headers_of};
 use crate::log::Log;
 use crate::output::{Output, Rejected};
@@ -154,8 +155,7 @@ impl<'a> Session<'a> {
 
     async fn create_side_topic(&mut self, log: &mut impl Log, topic: &Str) -> Result<(), JobError> {
         if !self.side_topics.contains(topic) && log.find(topic).await?.is_none() {
-            let topic = new_topic(topic, &[("retention.ms", "-1")]);
-            log.create(&topic).await?;
+            log.create(&new_side_topic(topic)).await?;
         }
         self.side_topics.insert(topic.clone());
         Ok(())

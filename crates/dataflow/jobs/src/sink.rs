@@ -69,6 +69,11 @@ pub trait Sink<Cause = String> {
     /// True if it is time for a commit, because enough was added or because of the time since the last one.
     fn is_due(&self, since: Duration) -> bool;
 
+    /// True if its next commit should have all records that the topic has, because readers would see a part of them.
+    fn awaits_end(&self) -> bool {
+        false
+    }
+
     /// True if a new start must repeat an unfinished commit with exactly the same records: see [`extent`].
     fn repeats_commits(&self) -> bool {
         false

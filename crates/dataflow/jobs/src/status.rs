@@ -55,6 +55,7 @@ pub struct Status {
     record_bytes: AtomicU64,
     share: OnceLock<Share>,
     has_started: AtomicBool,
+    is_filling: AtomicBool,
     dead_letters: Mutex<BTreeMap<String, u64>>,
     event_time: Mutex<Option<EventTime>>,
     problems: Mutex<Problems>,
@@ -81,6 +82,7 @@ impl Default for Status {
             record_bytes: AtomicU64::new(0),
             share: OnceLock::new(),
             has_started: AtomicBool::new(false),
+            is_filling: AtomicBool::new(false),
             dead_letters: Mutex::default(),
             event_time: Mutex::default(),
             problems: Mutex::default(),
@@ -377,6 +379,15 @@ impl Status {
 
     pub fn note_started(&self) {
         self.has_started.store(true, Ordering::Relaxed);
+    }
+
+    /// True until a view has processed the records that were there at its start.
+    pub fn is_filling(&self) -> bool {
+        self.is_filling.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_filling(&self, is_filling: bool) {
+        self.is_filling.store(is_filling, Ordering::Relaxed);
     }
 
     pub fn note_read(&self, records: usize) {

@@ -4,7 +4,7 @@ use mainstem_protocol::Str;
 
 use crate::log::{Log, LogError, Topic};
 
-/// A job that passes the events of a topic on.
+/// A job that passes the records of a topic on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Relay {
     /// See [`crate::Job::id`].
@@ -38,6 +38,11 @@ impl Upstream {
         } else {
             self.complete_at
         }
+    }
+
+    /// The relay that the last look has found behind.
+    pub(crate) fn awaited(&self) -> Option<&Relay> {
+        self.goal.as_ref().and(self.relays.get(self.turn))
     }
 
     /// Continues the round. Look for the job's own log ends afterwards, so that they include what has passed.

@@ -80,13 +80,13 @@ pub(crate) struct ServerOptions {
     #[cfg(feature = "products")]
     #[arg(long)]
     pub(crate) no_sql_jobs: bool,
-    /// With idle, queries get only the processor time that nothing else needs.
+    /// With low, queries never preempt the log, and get a tenth of a busy core. With idle, they get only the time that nothing else needs.
     #[cfg(feature = "products")]
     #[arg(
         long,
         value_name = "PRIORITY",
         env = "MAINSTEM_QUERY_PRIORITY",
-        default_value = "idle"
+        default_value = "low"
     )]
     pub(crate) query_priority: QueryPriority,
     #[cfg(feature = "products")]
@@ -125,5 +125,6 @@ pub(crate) enum LogFormat {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum QueryPriority {
     Idle,
+    Low,
     Normal,
 }

@@ -81,27 +81,27 @@ impl SqlProcess {
         if let Err(error) = std::fs::write("/proc/self/oom_score_adj", "1000") {
             tracing::warn!(%error, "if memory runs out, the system may kill the node instead of SQL");
         }
+        let policy = match self.query_priority {
+            QueryPriority::Idle => libc::SCHED_IDLE,
+            QueryPriority::Low => libc::SCHED_BATCH,
+            QueryPriority::Normal => return,
+        };
         if self.name == QUERY_PROCESS
-            && self.query_priority == QueryPriority::Idle
-            && let Err(error) = run_only_when_idle()
+            && let Err(error) = set_policy(policy)
         {
             tracing::warn!(%error, "queries may delay producers and consumers");
         }
     }
 }
 
-/// Applies `SCHED_IDLE` to this thread and to all that it starts. Unlike with a nice value, any other thread then preempts them at once.
+/// Applies a policy to this thread and to all that it starts.
+///
+/// With `SCHED_BATCH`, they never preempt another thread when they wake, but keep their share. With `SCHED_IDLE`, any other thread preempts them.
 #[allow(unsafe_code, reason = "neither rustix nor nix wraps this system call")]
-fn run_only_when_idle() -> io::Result<()> {
+fn set_policy(policy: libc::c_int) -> io::Result<()> {
     let priority: libc::c_int = 0;
     // SAFETY: the kernel only reads its `sched_param`, which is one integer.
-    let result = unsafe {
-        libc::syscall(
-            libc::SYS_sched_setscheduler,
-            0,
-            libc::SCHED_IDLE,
-            &raw const priority,
-        )
-    };
+    let result =
+        unsafe { libc::syscall(libc::SYS_sched_setscheduler, 0, policy, &raw const priority) };
     Ok(nix::errno::Errno::result(result).map(drop)?)
 }

@@ -455,6 +455,16 @@ fn the_page_on_undeclared_topics_and_changes() {
 }
 
 #[test]
+fn views_are_changed_as_the_page_says() {
+    check("docs/sql/changing.md", 0);
+}
+
+#[test]
+fn own_functions_work() {
+    check("docs/sql/own-functions.md", 0);
+}
+
+#[test]
 fn the_semantics_of_sql_work() {
     check("docs/sql/semantics.md", 0);
 }

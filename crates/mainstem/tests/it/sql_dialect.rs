@@ -9,7 +9,6 @@ fn habits_from_other_databases_get_a_remedy() {
     let node = Node::start(dir.path());
     check(&node, "CREATE SOURCE o (id BIGINT, place TEXT)", &[]);
     for (statement, remedy) in [
-        ("CREATE SOURCE IF NOT EXISTS x (id INT)", "isn't needed"),
         ("CREATE SOURCE x (id NUMERIC(39))", "use DECIMAL(p,s)"),
         ("CREATE SOURCE x (id NUMERIC(50))", "p <= 38, or TEXT"),
         ("CREATE SOURCE x (id INT DEFAULT 0)", "leave out DEFAULT"),

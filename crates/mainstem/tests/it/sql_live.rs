@@ -178,6 +178,21 @@ fn an_index_gives_the_rows_of_a_scan() {
 }
 
 #[test]
+fn a_table_with_a_long_history_is_scanned_only_once() {
+    check(async |mut world: World| {
+        let rows = Vec::from_iter((0..6000).map(|n| format!(r#"{{"id":{},"n":{n}}}"#, n % 20)));
+        let produce = ["produce", "t", "--format", "json", "--key", "id"];
+        world.must(&produce, &rows.join("\n"));
+        for round in 0..3 {
+            let wanted = ask(&mut world.scanning, "SELECT * FROM t", true).await;
+            let found = ask(&mut world.indexed, "SELECT * FROM t", round == 0).await;
+            assert_eq!(found.unwrap(), wanted.unwrap());
+            world.change();
+        }
+    });
+}
+
+#[test]
 fn an_index_forgets_a_deleted_topic() {
     check(async |mut world: World| {
         let sql = "SELECT n FROM pairs WHERE id = 77 AND name = 'x'";

@@ -69,6 +69,24 @@ fn a_replacement_rebuilds_its_readers() {
 }
 
 #[test]
+fn names_can_be_changed_dropped_and_used_again() {
+    let dir = tempfile::tempdir().unwrap();
+    play(dir.path(), include_str!("sql_statements/names.txt"));
+}
+
+#[test]
+fn a_view_keeps_the_version_of_its_functions() {
+    let dir = tempfile::tempdir().unwrap();
+    play(dir.path(), include_str!("sql_statements/functions.txt"));
+}
+
+#[test]
+fn a_view_equals_its_query_or_warns() {
+    let dir = tempfile::tempdir().unwrap();
+    play(dir.path(), include_str!("sql_statements/lasting.txt"));
+}
+
+#[test]
 fn the_shell_completes_describes_and_asks() {
     let dir = tempfile::tempdir().unwrap();
     let node = play(

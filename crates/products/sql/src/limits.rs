@@ -46,3 +46,10 @@ pub const FLINK_REQUEST: Duration = Duration::from_secs(30);
 pub const FLINK_OPERATION: Duration = Duration::from_secs(600);
 /// How long a statement waits for Flink to start or stop a job.
 pub const FLINK_WAIT: Duration = Duration::from_secs(60);
+/// A new version has caught up once it has processed the records of a moment within this time.
+pub const CATCH_UP_TIME: Duration = Duration::from_secs(10);
+/// How long the old version may stand still while the new one reads the last records. Then it runs again, and they try later.
+pub const DRAIN_TIME_MAX: Duration = Duration::from_secs(30);
+/// Queries warn of a switch that has taken longer than this. If they must wait for it, they give up after the second time.
+pub const QUIET_SWITCH: Duration = Duration::from_secs(10);
+pub const SWITCH_WAIT_MAX: Duration = Duration::from_secs(120);

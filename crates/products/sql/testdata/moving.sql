@@ -10,3 +10,4 @@ SELECT ts, count(*) OVER (ORDER BY ts RANGE INTERVAL '3' SECOND PRECEDING) AS n 
 SELECT ts, name, sum(v) OVER (PARTITION BY name, v ORDER BY ts RANGE INTERVAL '30' SECOND PRECEDING) AS s FROM e LEFT JOIN t USING (k)
 SELECT k, window_start, median(x) OVER w AS middle, count(DISTINCT n) OVER w AS kinds, count(n) OVER (w) AS seen, last_value(n) OVER w AS latest FROM m WINDOW w AS (PARTITION BY k ORDER BY window_start RANGE BETWEEN INTERVAL '8' SECOND PRECEDING AND INTERVAL '2' SECOND PRECEDING)
 SELECT window_start, avg(CAST(n AS DECIMAL(9,2))) OVER w AS mean, max(window_end) OVER w AS before FROM m WHERE k IS NOT NULL WINDOW w AS (ORDER BY window_start, k ROWS BETWEEN 3 PRECEDING AND 1 PRECEDING)
+SELECT ts, id, count(v) OVER w AS n, avg(v) FILTER (WHERE id % 3 > 0) OVER w AS mean, round(var_pop(v) OVER w, 4) AS spread FROM e WINDOW w AS (PARTITION BY k ORDER BY ts RANGE INTERVAL '5' SECOND PRECEDING)

@@ -66,3 +66,11 @@ SELECT id FROM a WHERE k > (SELECT avg(k) FROM a)
 SELECT id FROM a WHERE k <> (SELECT k FROM b WHERE id = 1)
 SELECT id, k - (SELECT max(k) FROM b) AS gap, (SELECT count(*) FROM c) AS n FROM a
 SELECT id FROM a WHERE k NOT IN (SELECT k FROM b)
+
+-- One stored row stands for the others of its key
+SELECT a.id, count(b.id) AS n FROM a LEFT JOIN b ON a.id = b.k GROUP BY a.id
+SELECT c.id, c.k, a.id AS other FROM c LEFT JOIN a ON c.k = a.k AND a.x <> 'two'
+SELECT id FROM a WHERE EXISTS (SELECT 1 FROM c WHERE c.id = a.id AND c.x <> 'two')
+SELECT a.id, b.id AS b, c.k FROM a LEFT JOIN b ON a.id = b.k LEFT JOIN c ON a.id = c.id
+SELECT k, bool_and(x = 'two') AS every_one, bool_or(id > 1) AS some_one FROM b GROUP BY k
+SELECT a.id, best.id AS best FROM a, LATERAL (SELECT id FROM b WHERE b.k = a.k AND x <> 'two' ORDER BY id DESC LIMIT 2) AS best

@@ -22,7 +22,7 @@ pub fn view_grants(job: &Job, body: &ViewBody) -> Vec<Grant> {
     if let Some(same) = body.same_partitions() {
         grants.push(Grant::new(Operation::Alter, Resource::topic(&same.output)));
     }
-    for relay in body.timing().relays {
+    for relay in body.timing().relays.into_iter().chain(body.fillers()) {
         let watched = [Resource::group(&relay.id), Resource::topic(&relay.input)];
         grants.extend(watched.map(|resource| Grant::new(Operation::Describe, resource)));
     }

@@ -7,7 +7,6 @@ use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::catalog::streaming::StreamingTable;
 use datafusion::common::{Result, resources_datafusion_err};
-use datafusion::error::DataFusionError;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
 use datafusion::execution::{DiskManager, SendableRecordBatchStream, TaskContext};
 use datafusion::physical_plan::stream::RecordBatchReceiverStreamBuilder;
@@ -24,9 +23,10 @@ use mainstem_views::latest::{Latest, record_bytes};
 use tokio::sync::mpsc::Sender;
 
 use crate::index::{Index, Key, Unindexed};
-use crate::limits::BATCHES_AHEAD;
-use crate::reader::Reader;
+use crate::limits::{BATCHES_AHEAD, HISTORY_FACTOR, HISTORY_RECORDS_MIN};
+use crate::reader::{Reader, failed};
 use crate::scanned::Scanned;
+use crate::topics;
 
 /// Reads a topic for one statement.
 #[derive(Clone, Debug)]
@@ -36,6 +36,10 @@ pub struct History {
     pub rights: Rights,
     /// If set, the query needs only these rows, and may take them from an index.
     pub keys: Option<BTreeSet<Key>>,
+    /// Whether this process keeps indexes.
+    pub has_indexes: bool,
+    /// The id that the topic had when `schema` described it.
+    pub topic_id: Option<String>,
     /// Has the rights of the caller, because whoever writes a record chooses its schema id.
     pub registry: Registry,
     /// The name of the source, table or view.
@@ -101,32 +105,69 @@ struct Rows {
     batches: Batches,
 }
 
-fn failed(error: impl std::error::Error + Send + Sync + 'static) -> DataFusionError {
-    DataFusionError::External(Box::new(error))
-}
-
 impl Rows {
     async fn read(self, history: History) -> Result<()> {
         // It acts as the caller, so the cluster checks every fetch.
         let cluster = Cluster::connect(history.cluster.with_rights(&history.rights));
         let cluster = cluster.await.map_err(failed)?;
+        let (user, topic) = ((&history.cluster, &history.rights), &self.schema.topic);
+        let check_id = async || match &history.topic_id {
+            Some(id) => topics::check_id(&cluster, topic, id).await.map_err(failed),
+            None => Ok(()),
+        };
         if let Some(keys) = &history.keys {
-            let index = Index::current(&cluster, &self.schema, (&history.cluster, &history.rights));
+            let index = Index::current(&cluster, &self.schema, user);
             match index.await.map_err(failed)? {
-                Ok(index) => return self.read_keys(&index, keys).await,
+                Ok(index) => {
+                    check_id().await?;
+                    return self.read_keys(&index, keys).await;
+                }
                 Err(cause) => {
                     let slow = format!("the look-up reads all of {}, because {cause}", self.name);
                     self.broken.set_doubts(&slow, 0, vec![slow.clone()]);
                 }
             }
         }
-        let reader = Reader::begin(cluster, &[&self.schema.topic])
-            .await
-            .map_err(failed)?;
-        match self.schema.is_table() && !versions::is_schema(&self.visible) {
-            true => self.read_table(reader).await,
-            false => self.read_source(reader).await,
+        if history.has_indexes
+            && let Some(index) = Index::existing(&cluster, &self.schema, user.1)
+                .await
+                .map_err(failed)?
+            && let Some(rows) = index
+                .snapshot(&cluster, &self.registry, &self.reserved)
+                .await?
+        {
+            check_id().await?;
+            self.broken.adopt(&index.broken);
+            for batch in rows.batches() {
+                if !self
+                    .send(&RecordBatch::try_new(self.visible.clone(), batch?)?)
+                    .await?
+                {
+                    break;
+                }
+            }
+            return Ok(());
         }
+        let reader = Reader::begin(cluster.clone(), &[topic]).await;
+        let reader = reader.map_err(failed)?;
+        check_id().await?;
+        if !self.schema.is_table() || versions::is_schema(&self.visible) {
+            return self.read_source(reader).await;
+        }
+        let (latest, is_mostly_history) = self.read_table(reader).await?;
+        if is_mostly_history && history.has_indexes {
+            Index::prepare(&cluster, &self.schema, user)
+                .await
+                .map_err(failed)?;
+        }
+        for part in latest.into_parts(|bytes| self.reserve(bytes))? {
+            for batch in part? {
+                if !self.send(&batch).await? {
+                    return Ok(());
+                }
+            }
+        }
+        Ok(())
     }
 
     async fn read_keys(&self, index: &Index, keys: &BTreeSet<Key>) -> Result<()> {
@@ -143,7 +184,7 @@ impl Rows {
         Ok(())
     }
 
-    async fn read_source(self, mut reader: Reader) -> Result<()> {
+    async fn read_source(&self, mut reader: Reader) -> Result<()> {
         let (mut decoder, mut bytes, mut read) = (Decoder::new(self.schema.clone()), 0, 0);
         while !reader.has_caught_up() {
             let records = reader.poll().await.map_err(failed)?;
@@ -168,36 +209,37 @@ impl Rows {
                 }
             }
         }
+        reader.check_ids().await.map_err(failed)?;
         self.note_doubts(&decoder, read);
         self.send_decoded(&mut decoder).await.map(|_| ())
     }
 
-    async fn read_table(self, mut reader: Reader) -> Result<()> {
-        let mut latest = Latest::new(self.schema.clone())?;
+    /// Also returns true if most records were old versions of their rows.
+    async fn read_table(&self, mut reader: Reader) -> Result<(Latest, bool)> {
+        let (mut latest, mut read) = (Latest::new(self.schema.clone())?, 0);
+        let mut has_spilled = false;
         while !reader.has_caught_up() {
             let records = reader.poll().await.map_err(failed)?;
             self.scanned.add(&records);
             let prepared = latest.decoder().prepare(&self.registry, &records);
             prepared.await.map_err(failed)?;
             for record in records.iter().filter(|record| reader.is_old(record)) {
+                read += 1;
                 if let Err(cause) = latest.push(record)? {
                     self.note(record, cause);
                 }
             }
             if self.reserve(latest.bytes()).is_err() {
                 latest.spill(&self.disk)?;
+                has_spilled = true;
                 self.reserve(latest.bytes())?;
             }
         }
+        reader.check_ids().await.map_err(failed)?;
         self.note_doubts(latest.decoder(), u64::MAX);
-        for part in latest.into_parts(|bytes| self.reserve(bytes))? {
-            for batch in part? {
-                if !self.send(&batch).await? {
-                    return Ok(());
-                }
-            }
-        }
-        Ok(())
+        let is_mostly_history =
+            !has_spilled && read >= HISTORY_RECORDS_MIN.max(HISTORY_FACTOR * latest.keys()?);
+        Ok((latest, is_mostly_history))
     }
 
     fn reserve(&self, bytes: usize) -> Result<()> {

@@ -5,11 +5,13 @@
 pub mod changes;
 pub mod export;
 pub mod grants;
+pub mod handover;
 pub mod history;
 pub mod index;
 pub mod lake_rows;
 pub mod limits;
 pub mod reader;
+pub mod renewal;
 pub mod result;
 pub mod scanned;
 pub mod secret;

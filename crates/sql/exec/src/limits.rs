@@ -20,5 +20,15 @@ pub const LAKE_INTERVAL_MS: u64 = 10_000;
 pub const SINK_CAUSE_CHARS: usize = 4000;
 /// Rows in one commit of a sink.
 pub const SINK_ROWS_MAX: usize = 100_000;
+/// The same for the commit that replaces all rows of a table, and the bytes of its records.
+pub const REFILL_ROWS_MAX: usize = 1_000_000;
+pub const REFILL_BYTES_MAX: usize = 256 << 20;
 /// The memory for a row group of a result that is written as Parquet.
 pub const EXPORT_GROUP_BYTES: usize = 16 << 20;
+/// A query builds an index for later scans if it has read so many records, and so many for each row.
+pub const HISTORY_RECORDS_MIN: usize = 5000;
+pub const HISTORY_FACTOR: usize = 4;
+/// The memory for the keys that a handover compares at a time. It reads its topics again for the next ones.
+pub const HANDOVER_BYTES: usize = 256 << 20;
+/// The timeout of a handover's transaction: the most that a broker allows by default.
+pub const HANDOVER_TIME: Duration = Duration::from_secs(15 * 60);

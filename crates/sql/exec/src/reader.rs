@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use datafusion::common::DataFusionError;
 use mainstem_client::{
     ClientError, Cluster, Consumer, ConsumerOptions, Isolation, OffsetSpec, Record, Start,
 };
@@ -21,7 +22,8 @@ pub type Place = (Str, i32);
 pub struct Reader {
     cluster: Cluster,
     consumer: Consumer,
-    topics: Vec<Str>,
+    /// Each with its id, once that is known.
+    topics: Vec<(Str, Option<String>)>,
     looked: Instant,
     /// The last stable offsets that partitions had at that moment, until they are reached.
     ends: BTreeMap<Place, i64>,
@@ -38,7 +40,10 @@ impl Reader {
         let mut reader = Self {
             consumer: Consumer::new(&cluster, options),
             cluster,
-            topics: topics.iter().map(|topic| Str::from(*topic)).collect(),
+            topics: topics
+                .iter()
+                .map(|topic| (Str::from(*topic), None))
+                .collect(),
             looked: Instant::now(),
             ends: BTreeMap::new(),
         };
@@ -49,8 +54,11 @@ impl Reader {
     /// Reads partitions that were added since the last call.
     async fn look_for_partitions(&mut self) -> Result<(), ClientError> {
         self.looked = Instant::now();
-        for topic in &self.topics {
-            for partition in topics::find(&self.cluster, topic).await?.partitions {
+        self.check_ids().await?;
+        for (topic, id) in &mut self.topics {
+            let found = topics::find(&self.cluster, topic).await?;
+            id.get_or_insert(found.id);
+            for partition in found.partitions {
                 let place = (topic.clone(), partition.index);
                 if !self.consumer.positions().contains_key(&place) {
                     self.consumer
@@ -60,6 +68,23 @@ impl Reader {
             }
         }
         Ok(())
+    }
+
+    /// Fails if a topic was deleted since the start.
+    pub(crate) async fn check_ids(&self) -> Result<(), ClientError> {
+        for (topic, id) in &self.topics {
+            if let Some(id) = id {
+                topics::check_id(&self.cluster, topic, id).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Continues at these offsets.
+    pub(crate) fn seek(&mut self, positions: &BTreeMap<Place, i64>) {
+        for ((topic, partition), next) in positions {
+            self.consumer.seek(topic, *partition, *next);
+        }
     }
 
     /// True once the reader has read everything that existed at the start, or at the last [`Self::aim_at_end`].
@@ -111,6 +136,14 @@ impl Reader {
         if self.looked.elapsed() > LOOK {
             self.look_for_partitions().await?;
         }
-        Ok(self.consumer.poll(WAIT_MAX).await?)
+        match self.consumer.poll(WAIT_MAX).await {
+            Ok(records) => Ok(records),
+            Err(error) => Err(self.check_ids().await.err().unwrap_or_else(|| error.into())),
+        }
     }
+}
+
+/// An error of reading, as that of a query.
+pub(crate) fn failed(error: impl std::error::Error + Send + Sync + 'static) -> DataFusionError {
+    DataFusionError::External(Box::new(error))
 }

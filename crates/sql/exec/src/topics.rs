@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use mainstem_client::{ClientError, Cluster, NewTopic, TopicDetail};
+use mainstem_client::{ClientError, Cluster, NewTopic, OffsetSpec, TopicDetail};
 use mainstem_protocol::{ErrorCode, Str};
 use mainstem_rows::schema::TopicSchema;
 
@@ -12,10 +12,23 @@ pub const RECORD_BYTES_MAX: &str = "104857600";
 /// How long to wait for a topic after its creation, and how often to check.
 const CREATION_MAX: Duration = Duration::from_secs(2);
 const CREATION_CHECK: Duration = Duration::from_millis(50);
+const VISIBLE_CHECK: Duration = Duration::from_millis(10);
 
-/// The `cleanup.policy` for a result. A table's rows must never expire.
-pub fn policy(rows: &TopicSchema) -> &'static str {
-    if rows.is_table() { "compact" } else { "delete" }
+/// A table's rows must never expire. Its old versions go soon, because a query reads them too.
+///
+/// They stay for a while, because a running query needs the versions that were the newest when it began.
+pub const OF_TABLE: [(&str, &str); 3] = [
+    ("cleanup.policy", "compact"),
+    ("segment.ms", "600000"),
+    ("min.compaction.lag.ms", "600000"),
+];
+
+/// The settings of the topic for a result.
+pub fn settings(rows: &TopicSchema) -> &'static [(&'static str, &'static str)] {
+    match rows.is_table() {
+        true => &OF_TABLE,
+        false => &[("cleanup.policy", "delete")],
+    }
 }
 
 /// Creates a topic unless it exists. Jobs don't rely on automatic creation, because the topic would get the wrong configuration.
@@ -51,4 +64,36 @@ pub async fn places(cluster: &Cluster, topic: &str) -> Result<Vec<(Str, i32)>, C
     let partitions = found.flat_map(|found| found.partitions);
     let places = partitions.map(|partition| (Str::from(topic), partition.index));
     Ok(places.collect())
+}
+
+/// Waits until queries see everything that a topic has now. A transaction is committed a moment before that.
+pub async fn wait_until_visible(cluster: &Cluster, topic: &str) -> Result<(), ClientError> {
+    let places = places(cluster, topic).await?;
+    let ends = cluster.offsets(&places, OffsetSpec::Latest).await?;
+    loop {
+        let visible = cluster.offsets(&places, OffsetSpec::LastStable).await?;
+        if ends
+            .iter()
+            .all(|(place, end)| visible.get(place) >= Some(end))
+        {
+            return Ok(());
+        }
+        tokio::time::sleep(VISIBLE_CHECK).await;
+    }
+}
+
+/// Fails unless the topic with this name still has this id. Otherwise a reader would wait forever, or mix two topics.
+pub async fn check_id(cluster: &Cluster, topic: &str, id: &str) -> Result<(), ClientError> {
+    match cluster
+        .find_topic(topic)
+        .await?
+        .is_some_and(|it| it.id == id)
+    {
+        true => Ok(()),
+        false => Err(ClientError::refused(
+            format!("topic {topic}"),
+            ErrorCode::UnknownTopicId,
+            Some("it was deleted or replaced while it was read; run the statement again"),
+        )),
+    }
 }

@@ -2,6 +2,7 @@
 //!
 //! It runs once for each statement, so it isn't optimised. It plans nothing.
 
+pub mod casts;
 pub mod error;
 pub mod hide;
 pub mod limits;

@@ -22,3 +22,11 @@ pub const PART_BYTES: usize = 64;
 pub const TABLE_PARTS: usize = 200;
 /// Computed columns of a source or table.
 pub const COMPUTED_COLUMNS_MAX: usize = 64;
+/// Parts and levels of one call of a user's function, with its body in its place, and the parts of all calls in a query.
+pub const CALL_PARTS_MAX: usize = 10_000;
+pub const CALL_DEPTH_MAX: usize = 100;
+pub const CALLED_PARTS_MAX: usize = 10 * QUERY_PARTS_MAX;
+/// Functions that call each other.
+pub const CALLS_NESTED_MAX: usize = 16;
+/// Columns that the error of a cast names.
+pub const CAST_COLUMNS_MAX: usize = 3;

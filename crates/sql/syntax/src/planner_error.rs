@@ -14,6 +14,47 @@ use crate::walk;
 
 /// `tables` are the names to suggest if a table doesn't exist.
 pub fn explain(error: &DataFusionError, tables: &[&str]) -> SqlError {
+    let error = convert(error, tables);
+    match without_internals(&error.message) {
+        Some(plain) => plain.at(error.place),
+        None => error,
+    }
+}
+
+/// Replaces a message that has parts of a plan in Rust's notation, or that sends the user to DataFusion's project.
+fn without_internals(message: &str) -> Option<SqlError> {
+    if message.contains("OuterReferenceColumn(") || message.contains("outer_ref(") {
+        return Some(correlated());
+    }
+    let marks = [
+        "Field { ",
+        "Column { ",
+        "Ident { ",
+        "span: Span",
+        "Internal error: ",
+    ];
+    let at = marks.iter().filter_map(|it| message.find(it)).min()?;
+    // A value can have any text.
+    if message[..at].matches('\'').count() % 2 == 1 {
+        return None;
+    }
+    let before = message[..at].split(['(', '[', '{']).next()?;
+    let inner = message.split_once("Internal error: ").map(|it| it.1);
+    let inner = inner.and_then(|it| it.split(['(', '[', '{', '\n']).next());
+    let cause = inner.unwrap_or(before).trim_end_matches([' ', ':', '.']);
+    let cause = cause.trim_start_matches("not supported yet: ");
+    let error = SqlError::new(format!("this form of query isn't supported: {cause}"));
+    Some(error.hint("write it with a JOIN or a CAST, or split it into views"))
+}
+
+/// The error for a subquery that the planner can't turn into a join.
+pub fn correlated() -> SqlError {
+    SqlError::new("a subquery can't use the columns of the outer query in this way").hint(
+        "compare them only with = in its WHERE; for the first rows of each key, use LEFT JOIN LATERAL with a LIMIT, or filter on row_number() OVER (PARTITION BY key ORDER BY ...)",
+    )
+}
+
+fn convert(error: &DataFusionError, tables: &[&str]) -> SqlError {
     match error {
         DataFusionError::Context(_, inner) => explain(inner, tables),
         DataFusionError::Collection(errors) if !errors.is_empty() => explain(&errors[0], tables),
@@ -33,6 +74,15 @@ pub fn explain(error: &DataFusionError, tables: &[&str]) -> SqlError {
         DataFusionError::NotImplemented(message) if is_misplaced_subquery(message) => {
             SqlError::new("IN, EXISTS, ANY and ALL with a subquery work only in WHERE and HAVING")
                 .hint("compare (SELECT count(*) ...) instead")
+        }
+        DataFusionError::NotImplemented(message)
+            if message.contains("expression ScalarSubquery") =>
+        {
+            correlated()
+        }
+        DataFusionError::NotImplemented(message) if message.contains("'approx_distinct' for") => {
+            SqlError::new("in a query, approx_distinct doesn't take this type")
+                .hint("CAST the value to TEXT")
         }
         DataFusionError::NotImplemented(message) if message.starts_with("FETCH") => {
             SqlError::new("FETCH takes only the form FETCH FIRST n ROWS ONLY, without LIMIT")
@@ -90,6 +140,12 @@ fn unknown_column(error: &SchemaError) -> SqlError {
                     .filter_map(|field| field.relation.as_ref());
                 tables.any(|table| table.table() == name)
             };
+            if relation.is_none() && is_known(&field.name) {
+                let message = format!("there is no column \"{}\"", field.name);
+                let hint =
+                    "a table is no value; name its columns, as in json_build_object('id', t.id)";
+                return SqlError::new(message).hint(hint).at(at);
+            }
             if let Some(table) = relation.filter(|table| !is_known(table)) {
                 let message = format!("the query has no table \"{table}\" in its FROM");
                 return SqlError::new(message).at(at);
@@ -271,6 +327,8 @@ fn foreign_function(message: &str) -> Option<SqlError> {
         "array_contains" | "array_has" | "list_contains" => "use value = ANY (array)",
         "explode" | "flatten" => "use CROSS JOIN UNNEST(array) AS t (element)",
         "json_extract" | "get_json_object" => "use column ->> 'field'",
+        "tumble_proctime" => "use window_time of TUMBLE(t, DESCRIPTOR(time), size), or PROCTIME()",
+        "current_watermark" => "a view puts late records into its topic late.NAME by itself",
         "sha1" | "sha2" | "sha512" | "digest" => "use sha256(text) or md5(text)",
         _ => return None,
     };

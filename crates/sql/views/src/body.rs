@@ -12,12 +12,13 @@ use datafusion::arrow::datatypes::{Field, Schema, SchemaRef};
 use datafusion::arrow::error::ArrowError;
 use datafusion::common::HashSet;
 use mainstem_client::Record;
-use mainstem_dialect::meaning::digits;
+use mainstem_dialect::meaning::{Edition, digits};
 use mainstem_jobs::{Body, Clock, Job, JobError, Output, Relay, SamePartitions, State, Timing};
 use mainstem_protocol::Str;
 use mainstem_registry::{Registry, RegistryError};
 use mainstem_rows::codec;
 use mainstem_rows::schema::{Column, Format, TimestampUnit, TopicSchema};
+use mainstem_syntax::casts::Casts;
 use mainstem_syntax::error::SqlError;
 
 use crate::decode::Decoder;
@@ -25,7 +26,7 @@ use crate::limits::{DEDUPE_WITHIN, IDLE_TIME};
 use crate::pipeline::Pipeline;
 use crate::planned::{ColumnLineage, Explained, Plan};
 use crate::registry::{AvroIds, job_error};
-use crate::stage::{Failed, Place, Stage, StepError};
+use crate::stage::{Failed, Place, Stage, StepError, unfinished};
 pub use tap::{Tap, Tapped};
 
 /// The key of the state's entry that has the layout of all others.
@@ -61,6 +62,8 @@ pub struct ViewBody {
     pub pipeline: Pipeline,
     decoders: Vec<(Str, Decoder)>,
     topic: Str,
+    /// The topic whose subjects get the schemas of the result.
+    pub subjects: String,
     /// If set, it gets the result, and no topic does.
     tap: Option<Tap>,
     /// The columns of the result.
@@ -71,6 +74,12 @@ pub struct ViewBody {
     /// The source whose partitions the result keeps.
     follows: Option<usize>,
     relays: Vec<Relay>,
+    fillers: Vec<Relay>,
+    /// See [`Plan::edition`].
+    pub edition: Edition,
+    /// See [`Plan::doubt`].
+    pub lasting_doubt: Option<String>,
+    casts: Casts,
     explained: Vec<Explained>,
     pub lineage: Vec<ColumnLineage>,
     /// True if ordinary values can give another result than with `Edition::DataFusion`.
@@ -115,6 +124,9 @@ impl ViewBody {
             follows,
             lineage,
             is_corrected,
+            edition,
+            doubt,
+            casts,
         } = plan;
         let schema = TopicSchema {
             topic: topic.to_owned(),
@@ -144,6 +156,11 @@ impl ViewBody {
             origins: vec![Vec::new(); pipeline.sources.len()],
             pipeline,
             topic: Str::from(topic),
+            subjects: topic.to_owned(),
+            fillers: Vec::new(),
+            edition,
+            lasting_doubt: doubt,
+            casts,
             tap,
             columns: arrow(&schema.columns),
             key: primary_key,
@@ -179,13 +196,36 @@ impl ViewBody {
         let depends = |stage: &Stage| {
             stage.uses_time() || matches!(stage, Stage::Lookup(_) | Stage::Dedupe(_))
         };
-        !self.pipeline.uses_wall_clock() && !self.pipeline.stages.iter().any(depends)
+        !self.pipeline.ticks() && !self.pipeline.stages.iter().any(depends)
     }
 
     /// Sets the columns that become the record key, in place of those that identify a row. The key then decides the partition.
     pub fn set_key(&mut self, columns: Vec<usize>) {
         self.key = columns;
         self.follows = None;
+    }
+
+    /// Lets it wait for the jobs that compute its inputs. `upstream` has them for each topic, those first that write what others read.
+    pub fn wait_for(&mut self, upstream: &BTreeMap<String, Vec<Relay>>) {
+        let of = |topics: &mut dyn Iterator<Item = &TopicSchema>| {
+            let mut all = Vec::new();
+            for relay in topics.filter_map(|it| upstream.get(&it.topic)).flatten() {
+                if !all.contains(relay) {
+                    all.push(relay.clone());
+                }
+            }
+            all
+        };
+        let schemas = self.pipeline.sources.iter().map(|it| &it.schema);
+        self.fillers = of(&mut schemas.filter(|it| it.is_table()));
+        self.relays = of(&mut self.pipeline.timed());
+    }
+
+    /// Says which inputs have columns that nobody has declared.
+    pub fn set_guessed(&mut self, names: &BTreeSet<String>) {
+        for ((_, decoder), source) in self.decoders.iter_mut().zip(&self.pipeline.sources) {
+            decoder.is_guessed = names.contains(&source.name);
+        }
     }
 
     /// Lets the view read topics with schemas, and write its result in `format`.
@@ -203,7 +243,7 @@ impl ViewBody {
             return Ok(());
         };
         if self.format == Format::AVRO && self.avro.is_none() {
-            let ids = AvroIds::register(registry, &self.topic, &self.columns, &self.key);
+            let ids = AvroIds::register(registry, &self.subjects, &self.columns, &self.key);
             self.avro = Some(ids.await?);
         }
         for (_, decoder) in &mut self.decoders {
@@ -301,13 +341,14 @@ impl ViewBody {
 
     /// Reports a row that can't be computed: as the record that it comes from, or else by its key.
     fn reject(&self, failed: &Failed, records: &[Record], output: &mut Output) {
+        let cause = self.casts.name(&failed.cause);
         match &failed.place {
-            Place::Key(key) => output.reject_row(Bytes::from(key.clone()), &failed.cause),
+            Place::Key(key) => output.reject_row(Bytes::from(key.clone()), cause),
             Place::Row { relation, row } => {
                 let origins = self.origins.get(*relation);
                 let record = origins.and_then(|origins| records.get(*origins.get(*row)?));
                 if let Some(record) = record {
-                    output.reject(record, &failed.cause);
+                    output.reject(record, cause);
                 }
             }
         }
@@ -353,8 +394,16 @@ impl Body for ViewBody {
         }
     }
 
+    fn fillers(&self) -> Vec<Relay> {
+        self.fillers.clone()
+    }
+
+    fn is_unfinished(&self, state: &State) -> bool {
+        unfinished(state).is_some()
+    }
+
     fn follows_wall_clock(&self) -> bool {
-        self.pipeline.uses_wall_clock()
+        self.pipeline.ticks()
     }
 
     fn same_partitions(&self) -> Option<SamePartitions> {

@@ -75,6 +75,11 @@ impl Latest {
             + self.rows.capacity() * size_of::<(OwnedRow, At)>()
     }
 
+    /// The number of rows in memory.
+    pub fn keys(&mut self) -> Result<usize> {
+        self.close_batch().map(|()| self.rows.len())
+    }
+
     /// Applies a record. The inner error is the cause if the record is broken.
     pub fn push(&mut self, record: &Record) -> Result<Result<(), Cause>> {
         let pushed = self.decoder.push(record);

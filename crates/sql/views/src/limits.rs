@@ -62,3 +62,8 @@ pub const GUESSED_FIELDS_MAX: usize = 64;
 /// The computed values of a record may have so many times its size, and so many bytes more. Batches are limited by the size of their records.
 pub const COMPUTED_GROWTH_MAX: usize = 8;
 pub const COMPUTED_BYTES_FREE: usize = 1024;
+/// If one changed row joins more bytes than this, a view computes its result in several steps.
+pub const SPREAD_BYTES: usize = 16 * 1024 * 1024;
+/// It does so only for a key with so many rows, and if the old rows of the other tables have at most so many bytes. They go into one record.
+pub const SPREAD_ROWS_MIN: usize = 256;
+pub const SPREAD_KEPT_BYTES: usize = 512 * 1024;

@@ -11,7 +11,10 @@ use mainstem_rows::schema::TopicSchema;
 use mainstem_syntax::error::SqlError;
 
 use crate::decode::Decoder;
-use crate::stage::{Changes, Decoded, Failed, Flow, Place, Stage, StepError, Store, Tickets, Time};
+use crate::stage::{
+    Changes, Decoded, Failed, Flow, Place, Relation, Stage, StepError, Store, Tickets, Time,
+    unfinished,
+};
 
 /// A topic that the query reads.
 pub struct Source {
@@ -109,6 +112,11 @@ impl Pipeline {
         self.processing.as_ref().is_some_and(|it| it.is_watermark)
     }
 
+    /// True if the passing of time alone can change the result.
+    pub fn ticks(&self) -> bool {
+        self.uses_wall_clock() || self.stages.iter().any(|it| matches!(it, Stage::Clocked(_)))
+    }
+
     /// True if a stage needs watermarks.
     pub(crate) fn uses_time(&self) -> bool {
         self.stages.iter().any(Stage::uses_time)
@@ -150,7 +158,9 @@ impl Pipeline {
         (time, room): (Time, usize),
         state: &mut State,
     ) -> Result<Stepped, StepError> {
+        let (may_spread, resumed) = (!self.uses_time() && !self.ticks(), unfinished(state));
         let mut flow = Flow {
+            may_spread,
             state,
             relations: Vec::new(),
             event_times: Vec::new(),
@@ -183,6 +193,10 @@ impl Pipeline {
             flow.read(source.store.as_ref(), input, source.needs_rows)?;
         }
         for stage in &mut self.stages {
+            if Some(flow.relations.len()) < resumed {
+                flow.relations.push(Relation::default());
+                continue;
+            }
             let changes = stage.step(&mut flow)?;
             flow.check_room(changes.bytes())?;
             flow.finish(changes);
@@ -199,7 +213,7 @@ impl Pipeline {
             changes: result.map(|changes| changes.project(columns)).transpose()?,
             failed,
             late: flow.late,
-            is_unfinished: flow.is_unfinished,
+            is_unfinished: flow.is_unfinished || unfinished(flow.state).is_some(),
             warnings: flow.warnings,
         })
     }

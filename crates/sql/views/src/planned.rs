@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use mainstem_dialect::meaning::Edition;
 use mainstem_rows::schema::{ClosedWindows, Column, Watermark};
+use mainstem_syntax::casts::Casts;
 use mainstem_syntax::error::SqlError;
 
 use crate::pipeline::Pipeline;
@@ -27,6 +29,11 @@ pub struct Plan {
     pub lineage: Vec<ColumnLineage>,
     /// See `Meant::is_corrected`.
     pub is_corrected: bool,
+    /// The earliest edition that gives this plan.
+    pub edition: Edition,
+    /// Why its result can differ from that of the query, whatever the records are.
+    pub doubt: Option<String>,
+    pub casts: Casts,
 }
 
 /// A stage of a view.

@@ -162,7 +162,7 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
             let was_empty = records.is_empty() && self.pending.added == 0;
             drop(records);
             let is_awaited = self.intake.is_awaited(self.book.inputs());
-            if self.has_moved() && (is_awaited || self.is_due(log)) {
+            if self.has_moved() && (is_awaited || (self.is_due(log) && !self.awaits_end())) {
                 self.commit(log, &[]).await?;
             }
             let pending = u64::try_from(self.pending.added).unwrap_or(0);
@@ -178,7 +178,7 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
                 return Ok(());
             }
         }
-        match self.has_moved() {
+        match self.has_moved() && !self.awaits_end() {
             true => self.commit(log, &[]).await,
             false => Ok(()),
         }
@@ -246,6 +246,11 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
 
     fn has_moved(&mut self) -> bool {
         *self.book.inputs().positions() != self.stored
+    }
+
+    /// After an error it doesn't wait, because the size of the commit may have been the cause.
+    fn awaits_end(&mut self) -> bool {
+        self.sink.awaits_end() && !self.status.is_retrying() && self.book.inputs().lag() > 0
     }
 
     /// False if only transaction markers were read. They aren't worth a commit in a database, or a snapshot in a lake.

@@ -257,6 +257,9 @@ impl Connection<'_> {
             Statement::InsertValues { .. } => ("INSERT 0".to_owned(), true),
             Statement::Delete { .. } => ("DELETE".to_owned(), true),
             Statement::Drop { kind, .. } => (format!("DROP {kind}"), false),
+            Statement::DropFunction { .. } => ("DROP FUNCTION".to_owned(), false),
+            Statement::Rename { kind, .. } => (format!("ALTER {kind}"), false),
+            Statement::Cancel(_) => ("CANCEL".to_owned(), false),
             Statement::Control(control, _) => (format!("{control:?}").to_uppercase(), false),
             _ => ("CREATE".to_owned(), false),
         };

@@ -4,6 +4,7 @@
 //! A definition that this release can't read keeps its name, counts as a failed job, and is never changed.
 
 mod index;
+pub(crate) mod next;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -20,6 +21,8 @@ use mainstem_stdx::Backoff;
 use mainstem_syntax::error::{SqlError, Unavailable};
 use mainstem_syntax::statement::Kind;
 use serde::{Deserialize, Serialize};
+
+use next::{Next, Role};
 
 /// The topic with all definitions. It is also the transactional id of those who change it.
 pub const DEFINITIONS: &str = own_names::DEFINITIONS_TOPIC;
@@ -91,9 +94,34 @@ pub(crate) struct Definition {
     /// True for a view with `engine = 'flink'`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_on_flink: bool,
+    /// The statements of the functions that its query calls, by name. A job keeps these versions.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) functions: BTreeMap<String, String>,
+    /// True for a view with the option `retention`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_retention: bool,
+    /// The version that is about to replace it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) next: Option<Box<Next>>,
+    /// Set if it has no rows, and no name that a query could read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) aside: Option<Aside>,
+    /// Set for a job that only exists during a replacement.
+    #[serde(skip)]
+    pub(crate) role: Option<Role>,
     /// Set if this only stands in for a stored definition that this release can't read.
     #[serde(skip)]
     pub(crate) unreadable: Option<Unreadable>,
+}
+
+/// An entry among the definitions that is kept apart from them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Aside {
+    /// Its key is its name and `()`.
+    Function,
+    /// The topic of a dropped view, with the sum of its next offsets then. Its key is `topic ` and the name.
+    Leftover { id: String, end: i64 },
 }
 
 impl Definition {
@@ -131,7 +159,20 @@ impl Definition {
             waits_for: None,
             is_rebuilt: false,
             is_on_flink: false,
+            functions: BTreeMap::new(),
+            has_retention: false,
+            next: None,
+            aside: None,
+            role: None,
             unreadable: None,
+        }
+    }
+
+    pub(crate) fn function(statement: String) -> Self {
+        Self {
+            statement,
+            aside: Some(Aside::Function),
+            ..Self::new(Kind::PlainView)
         }
     }
 
@@ -148,17 +189,34 @@ impl Definition {
     }
 
     /// The names that it reads or writes.
-    pub(crate) fn uses(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn uses(&self) -> impl Iterator<Item = &str> + Clone {
         let reads = self.reads.iter().chain(&self.writes).chain(&self.views);
         reads.map(String::as_str)
+    }
+
+    /// The same for both versions.
+    fn needs(&self) -> impl Iterator<Item = &str> {
+        let next = self.next.iter().flat_map(|it| it.definition.uses());
+        self.uses().chain(next)
     }
 
     /// Why its job must not run, if a replacement holds it.
     pub(crate) fn hold(&self) -> Option<String> {
         let name = self.waits_for.as_ref()?;
-        Some(format!(
-            "{name} is being replaced; if that was interrupted, run its CREATE OR REPLACE again"
-        ))
+        Some(match self.next {
+            Some(_) => format!("{name} is switching to its new version"),
+            None => format!(
+                "{name} is being replaced; if that was interrupted, run its CREATE OR REPLACE again"
+            ),
+        })
+    }
+
+    /// False for a job that keeps an earlier version of a function.
+    pub(crate) fn has_functions_of(&self, catalog: &Catalog) -> bool {
+        let now = catalog.functions();
+        !self.is_job()
+            || (self.functions.iter())
+                .all(|(name, own)| now.get(&**name).is_none_or(|it| it == own))
     }
 
     /// Changes whenever its job must start again.
@@ -173,7 +231,8 @@ impl Definition {
 
     /// True if a query for `name` gets other rows than those of the topic with that name.
     pub(crate) fn hides(&self, name: &str) -> bool {
-        self.kind == Kind::PlainView || self.schema.as_ref().is_some_and(|it| it.topic != name)
+        (self.kind == Kind::PlainView && self.aside.is_none())
+            || self.schema.as_ref().is_some_and(|it| it.topic != name)
     }
 }
 
@@ -181,6 +240,8 @@ impl Definition {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Catalog {
     definitions: BTreeMap<String, Definition>,
+    /// See [`Aside`].
+    pub(crate) asides: BTreeMap<String, Definition>,
     index: OnceLock<index::Index>,
     sinks: OnceLock<index::Sinks>,
 }
@@ -191,10 +252,33 @@ impl Catalog {
             let name = std::str::from_utf8(name).ok()?.to_owned();
             Some((name, Definition::decode(value)))
         };
+        let (asides, definitions) = table.read(|entries| {
+            let all = entries.iter().filter_map(read);
+            all.partition(|(_, it)| it.aside.is_some())
+        });
         Self {
-            definitions: table.read(|entries| entries.iter().filter_map(read).collect()),
+            definitions,
+            asides,
             ..Self::default()
         }
+    }
+
+    fn with(&self, definitions: BTreeMap<String, Definition>) -> Self {
+        Self {
+            definitions,
+            asides: self.asides.clone(),
+            ..Self::default()
+        }
+    }
+
+    /// The statements of all functions by name.
+    pub(crate) fn functions(&self) -> BTreeMap<&str, &str> {
+        let all = self
+            .asides
+            .iter()
+            .filter(|(_, it)| it.aside == Some(Aside::Function));
+        all.filter_map(|(key, it)| Some((key.strip_suffix("()")?, &*it.statement)))
+            .collect()
     }
 
     /// Adds a definition after all others, in memory only.
@@ -214,10 +298,7 @@ impl Catalog {
     pub(crate) fn without(&self, is_removed: impl Fn(&str) -> bool) -> Self {
         let mut definitions = self.definitions.clone();
         definitions.retain(|name, _| !is_removed(name));
-        Self {
-            definitions,
-            ..Self::default()
-        }
+        self.with(definitions)
     }
 
     /// Adds the removal of the inferred sources that nothing uses after these changes.
@@ -226,7 +307,7 @@ impl Catalog {
         kept.retain(|(name, _)| changes.iter().all(|(changed, _)| changed != name));
         let new = changes.iter().filter_map(|(_, new)| new.as_ref());
         let all = kept.iter().map(|(_, found)| *found).chain(new);
-        let used: BTreeSet<&str> = all.flat_map(Definition::uses).collect();
+        let used: BTreeSet<&str> = all.flat_map(Definition::needs).collect();
         let unused = kept
             .iter()
             .filter(|(name, found)| found.is_inferred && !used.contains(name));
@@ -277,10 +358,7 @@ impl Catalog {
     pub(crate) fn filter_map(&self, map: impl Fn(&Definition) -> Option<Definition>) -> Self {
         let all = self.definitions.iter();
         let kept = all.filter_map(|(name, found)| Some((name.clone(), map(found)?)));
-        Self {
-            definitions: kept.collect(),
-            ..Self::default()
-        }
+        self.with(kept.collect())
     }
 
     /// The definitions in the order of their creation.
@@ -303,13 +381,18 @@ impl Catalog {
     /// The names of definitions that read `name`.
     pub(crate) fn readers(&self, name: &str) -> Vec<&str> {
         let mut readers = self.in_order();
-        readers.retain(|(_, definition)| definition.uses().any(|used| used == name));
+        readers.retain(|(_, definition)| definition.needs().any(|used| used == name));
         readers.into_iter().map(|(name, _)| name).collect()
     }
 
     /// The number of the next definition. It contains the time, because the number of a removed definition must not come back.
     pub(crate) fn next_number(&self) -> u64 {
-        let numbers = self.definitions.values().map(|found| found.number);
+        let all = self.definitions.values();
+        let numbers = all.map(|it| {
+            it.next
+                .as_ref()
+                .map_or(it.number, |next| next.definition.number)
+        });
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         let now = u64::try_from(now.as_micros()).unwrap_or(0);
         numbers.max().map_or(1, |last| last + 1).max(now)

@@ -208,6 +208,7 @@ pub(crate) fn check_new(
         return Err(Refusal::Taken { name });
     }
     let mut owned = catalog.in_order();
+    owned.extend(catalog.asides.iter().map(|(key, it)| (&**key, it)));
     owned.retain(|(_, old)| owns(rights, old));
     let bytes: usize = owned.iter().map(|(_, old)| old.statement.len()).sum();
     match owned.len() < OWNED_MAX && bytes + new.statement.len() <= OWNED_BYTES_MAX {

@@ -20,6 +20,7 @@ use crate::catalog::definitions::{Catalog, Definition};
 use crate::jobs::stored_sink::stored_sink;
 use crate::jobs::view::View;
 use crate::plan;
+use plain_view::Expanded;
 
 /// A statement that is about to join a catalog.
 pub(crate) struct Draft<'a> {
@@ -52,11 +53,17 @@ impl Draft<'_> {
         mut query: Box<ast::Query>,
         options: Options,
     ) -> Result<(Definition, Query), SqlError> {
-        let views = self.catalog.expand(&mut query)?;
+        let Expanded { views, functions } = self.catalog.expand(&mut query)?;
         let view = View::new(name, query, options, self.catalog.topics())?;
         check_topic(name, &view.topic, self.catalog)?;
         let (body, result) = view.plan()?;
         let is_on_flink = view.flink.is_some();
+        if view.retention.is_some() && result.is_table() {
+            let message = "this view has a key, so it keeps each row until its query removes it";
+            let hint =
+                "leave out retention; to let rows leave: WHERE at > now() - INTERVAL '7' DAY";
+            return Err(SqlError::new(message).hint(hint).at(name.place));
+        }
         if is_on_flink {
             crate::jobs::flink::Script::new(&view, (&body, &result), 0)?;
         } else {
@@ -68,8 +75,11 @@ impl Draft<'_> {
             reads: body.reads(),
             is_sorted: result.closed.is_some() && !is_on_flink,
             is_on_flink,
+            has_retention: view.retention.is_some(),
             has_late_topic: !body.timing().topics.is_empty(),
             views,
+            functions,
+            edition: body.edition,
             ..self.definition(Kind::View)
         };
         Ok((definition, Query { view, body, result }))
@@ -95,7 +105,7 @@ impl Draft<'_> {
         options: Options,
     ) -> Result<(Definition, Query), SqlError> {
         let result = self.rows(into)?;
-        let views = self.catalog.expand(&mut query)?;
+        let Expanded { views, functions } = self.catalog.expand(&mut query)?;
         let view = View::insert(name, into, query, options, self.catalog.topics())?;
         let reads = plan::view_by(&view.query, &view.topics, &view.topic, view.rules())?
             .0
@@ -110,6 +120,8 @@ impl Draft<'_> {
             has_late_topic: !body.timing().topics.is_empty(),
             writes: Some(into.text.clone()),
             views,
+            functions,
+            edition: body.edition,
             ..self.definition(Kind::Insert)
         };
         Ok((definition, Query { view, body, result }))

@@ -1,19 +1,36 @@
 //! Plain views: queries with a name. They store no rows, and run with the rights of their reader.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::sql::sqlparser::ast::Query;
 use mainstem_syntax::error::SqlError;
-use mainstem_syntax::statement::{Emit, Kind, inline, relations};
+use mainstem_syntax::statement::{Emit, Kind, expand_calls, inline, relations};
 
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::define::Draft;
 use crate::plan::result_columns::columns_over;
 
+/// What a query contains now.
+pub(crate) struct Expanded {
+    /// The plain views, with those that they read.
+    pub(crate) views: Vec<String>,
+    /// The statements of the functions by name.
+    pub(crate) functions: BTreeMap<String, String>,
+}
+
 impl Catalog {
-    /// Puts the plain views that a query reads into it. Returns their names, with those of the views that they read.
-    pub(crate) fn expand(&self, query: &mut Query) -> Result<Vec<String>, SqlError> {
+    /// Puts the plain views that a query reads into it, and the bodies of the functions that it calls.
+    pub(crate) fn expand(&self, query: &mut Query) -> Result<Expanded, SqlError> {
+        self.expand_with(query, &self.functions())
+    }
+
+    /// The same with these versions of the functions.
+    pub(crate) fn expand_with(
+        &self,
+        query: &mut Query,
+        functions: &BTreeMap<&str, &str>,
+    ) -> Result<Expanded, SqlError> {
         let mut names = BTreeSet::new();
         for name in relations(query) {
             if let Some(view) = self.get(&name.text).filter(|it| it.kind == Kind::PlainView) {
@@ -28,7 +45,13 @@ impl Catalog {
                 .map(|(name, view)| (name, view.statement.as_str()));
             inline(query, &views.collect::<Vec<_>>())?;
         }
-        Ok(names.into_iter().collect())
+        let called = expand_calls(query, functions)?.into_iter();
+        Ok(Expanded {
+            views: names.into_iter().collect(),
+            functions: called
+                .map(|name| (name.clone(), functions[&*name].to_owned()))
+                .collect(),
+        })
     }
 
     /// The columns of an expanded query. It reads no record.
@@ -43,7 +66,7 @@ impl Draft<'_> {
             let error = SqlError::new(format!("a plain VIEW can't have {}", emit.clause()));
             return Err(error.hint("add it to the query that reads the view"));
         }
-        let views = self.catalog.expand(&mut query)?;
+        let Expanded { views, functions } = self.catalog.expand(&mut query)?;
         let (columns, mut names) = (self.catalog.columns_of(&query)?, BTreeSet::new());
         if let Some(twice) = columns
             .fields()
@@ -55,6 +78,7 @@ impl Draft<'_> {
         }
         Ok(Definition {
             views,
+            functions,
             reads: relations(&query)
                 .into_iter()
                 .map(|name| name.text)

@@ -1,5 +1,6 @@
 //! Plans `CREATE OR REPLACE`: the new definition, and everything that depends on the old one. Pure.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use mainstem_dialect::computed::parse;
@@ -21,6 +22,8 @@ pub(crate) struct Step {
     pub(crate) query: Option<Query>,
     /// The table that a sink empties, in words.
     pub(crate) emptied: Option<String>,
+    /// Whether the new version is built beside the old one. A job on Flink can't hand its state over, so then the old rows go first.
+    pub(crate) is_beside: bool,
 }
 
 impl Step {
@@ -33,6 +36,16 @@ impl Step {
     pub(crate) fn result(&self) -> Option<&str> {
         let topic = &self.query.as_ref()?.result.topic;
         (self.old.schema.as_ref()?.topic == *topic).then_some(topic.as_str())
+    }
+
+    /// The same if that topic is emptied. It gets only the difference if its old records stay readable, and new ones can replace them.
+    pub(crate) fn renewed(&self) -> Option<&str> {
+        let (old, new) = self.old.schema.as_ref().zip(self.new.schema.as_ref())?;
+        let can_correct = self.is_beside
+            && (old.is_table() && new.is_table())
+            && (old.format == new.format && old.has_room_for(new))
+            && old.columns.iter().all(|it| new.columns.contains(it));
+        self.result().filter(|_| !can_correct)
     }
 
     /// The topics for its dead letters and late records, which would get each record twice. Those that something else uses are left out.
@@ -76,6 +89,9 @@ pub(crate) fn plan(
     let affected = affected(name, before);
     let mut after = before.without(|other| affected.iter().any(|(name, _)| *name == other));
     let mut steps: Vec<Step> = Vec::new();
+    let mut is_beside = affected
+        .iter()
+        .all(|(_, old)| !old.is_on_flink && old.waits_for.is_none());
     for (other, old) in affected {
         before.check_readable(other)?;
         let blocked = |error: SqlError| {
@@ -89,6 +105,7 @@ pub(crate) fn plan(
             true => define((statement.clone(), text), old, &after)?,
             false => again(old, &after).map_err(blocked)?,
         };
+        is_beside &= !new.is_on_flink;
         let emptied = match old.kind {
             Kind::Sink => emptied(old, (before, &after), &steps).map_err(blocked)?,
             _ => None,
@@ -100,6 +117,7 @@ pub(crate) fn plan(
             new,
             query,
             emptied,
+            is_beside,
         });
     }
     Ok((steps, after))
@@ -144,7 +162,12 @@ fn again(old: &Definition, catalog: &Catalog) -> Result<(Definition, Option<Quer
     }
     let parsed = parse(&old.statement)?.pop();
     let parsed = parsed.ok_or_else(|| SqlError::new("its statement is empty"))?;
-    let (new, query) = define((parsed.statement, &old.statement), old, catalog)?;
+    let mut pinned = Cow::Borrowed(catalog);
+    for (name, statement) in old.functions.iter().filter(|_| old.is_job()) {
+        let function = Definition::function(statement.clone());
+        pinned.to_mut().asides.insert(format!("{name}()"), function);
+    }
+    let (new, query) = define((parsed.statement, &old.statement), old, &pinned)?;
     Ok((
         Definition {
             owner: kept.owner,
@@ -171,7 +194,7 @@ fn emptied(
             "its table has another key or other column types",
         ));
     };
-    if old.topic == new.topic && steps.iter().all(|step| step.result() != Some(&new.topic)) {
+    if old.topic == new.topic && steps.iter().all(|step| step.renewed() != Some(&new.topic)) {
         return Ok(None);
     }
     match destination {

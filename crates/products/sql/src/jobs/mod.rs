@@ -7,6 +7,8 @@ pub(crate) mod reconcile;
 pub(crate) mod report;
 pub(crate) mod stored_sink;
 pub(crate) mod subject;
+pub(crate) mod switch;
+pub(crate) mod traces;
 pub(crate) mod view;
 pub(crate) mod watch;
 pub(crate) mod worker;

@@ -10,6 +10,7 @@ use mainstem_access::{
 };
 use mainstem_stdx::Secret;
 
+use crate::catalog::definitions::next::Role;
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::catalog::permission::check_job;
 
@@ -34,6 +35,15 @@ impl Owners {
         job: (&str, &Definition),
         catalog: &Catalog,
     ) -> Result<Rights, String> {
+        let job = match &job.1.role {
+            // The statement has checked the rights for what it does.
+            Some(Role::Switches(..)) => return Ok(Rights::UNRESTRICTED),
+            Some(Role::Builds(view)) => {
+                let next = catalog.get(view).and_then(|it| it.next.as_ref());
+                (&**view, &next.ok_or("its view is gone")?.definition)
+            }
+            None => job,
+        };
         let (owner, authority) = match (job.1.owner.as_deref(), self) {
             (None, _) | (_, Self::OfNode(None)) => return Ok(Rights::UNRESTRICTED),
             (_, Self::Unknown) => return Err("this worker can't act as its owner".to_owned()),

@@ -23,6 +23,9 @@ use super::view::View;
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::query;
 
+/// A comparison reads whatever topics have the names now.
+static UNPINNED: std::collections::BTreeMap<String, String> = std::collections::BTreeMap::new();
+
 /// Parts of a query whose results may depend on the order of its rows.
 const SUMS: &[&str] = &[
     "sum(",
@@ -143,6 +146,7 @@ impl Comparison {
                 Vec::new(),
                 user,
                 (Arc::new(()), false),
+                &UNPINNED,
             );
             Box::pin(async { rows.await.map_err(Error::fatal) }) as _
         };

@@ -90,6 +90,9 @@ pub struct Report {
     /// The part of the problem that says which records it has missed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub loss: Option<String>,
+    /// True until a view has processed the records that were there at its start.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_filling: bool,
     /// The last scheduled comparison of its ends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reconciled: Option<Outcome>,
@@ -184,6 +187,7 @@ impl Report {
             problem: failure.or_else(|| status.open_problem()),
             doubt: status.doubt(),
             loss: status.loss(),
+            is_filling: status.is_filling(),
             reconciled: status.reconciled(),
         }
     }

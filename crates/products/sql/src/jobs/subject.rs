@@ -1,11 +1,16 @@
 //! Turns a stored definition into the view or the sink that it runs.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use mainstem_exec::sink::SinkJob;
+use mainstem_jobs::{Job, Relay, late_topic};
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::Statement;
 
 use super::stored_sink::stored_sink;
 use super::view::View;
+use crate::catalog::definitions::next::Role;
 use crate::catalog::definitions::{Catalog, Definition};
 
 #[derive(Clone)]
@@ -20,6 +25,9 @@ impl Subject {
         job @ (name, definition): (&str, &Definition),
         catalog: &Catalog,
     ) -> Result<Self, SqlError> {
+        if let Some(Role::Builds(view)) = &definition.role {
+            return Self::next_version(view, catalog);
+        }
         let mut view = match expanded(job, catalog)? {
             Some(Statement::CreateView {
                 name,
@@ -37,7 +45,57 @@ impl Subject {
             _ => return Err(SqlError::new("this isn't a view or a sink")),
         };
         view.edition = definition.edition;
+        for input in &definition.reads {
+            if let Some(topic) = catalog.topic_of(input) {
+                view.surroundings
+                    .upstream
+                    .insert(topic.to_owned(), catalog.upstream(topic));
+            }
+            if catalog.get(input).is_some_and(|it| it.is_inferred) {
+                view.surroundings.guessed.insert(input.clone());
+            }
+        }
         Ok(Self::View(view.into()))
+    }
+
+    /// The next version of a view. It reads and writes the topics of the next versions, and has the same state as it will have later.
+    fn next_version(name: &str, catalog: &Catalog) -> Result<Self, SqlError> {
+        let missing = || SqlError::new(format!("{name} has no next version"));
+        let next = catalog
+            .get(name)
+            .and_then(|it| it.next.as_ref())
+            .ok_or_else(missing)?;
+        let (after, own) = (
+            catalog.after(&next.root.0),
+            next.built.clone().ok_or_else(missing)?,
+        );
+        let Self::View(mut view) = Self::of((name, &next.definition), &after)? else {
+            return Err(missing());
+        };
+        let mut granted = vec![own.rows.clone(), own.dead_letters.clone()];
+        granted.extend(next.definition.has_late_topic.then(|| late_topic(&own.job)));
+        let (mut topics, mut ids) = (BTreeMap::new(), BTreeMap::new());
+        for (other, _, next) in catalog.replaced(&next.root.0) {
+            if let (Some(built), Some(topic)) = (&next.built, after.topic_of(other)) {
+                topics.insert(topic, built.rows.clone());
+                ids.insert(Job::new(other, &[]).id(), built.side().job.id());
+            }
+        }
+        let moved = |topic: &str| topics.get(topic).map_or(topic, String::as_str).to_owned();
+        for rows in Arc::make_mut(&mut view.topics).values_mut() {
+            rows.topic = moved(&rows.topic);
+        }
+        for (topic, mut relays) in std::mem::take(&mut view.surroundings.upstream) {
+            for Relay { id, input } in &mut relays {
+                (*id, *input) = (ids.get(id).unwrap_or(id).clone(), moved(input).into());
+            }
+            granted.extend(topics.get(&*topic).cloned());
+            view.surroundings.upstream.insert(moved(&topic), relays);
+        }
+        let topic = std::mem::replace(&mut view.topic, own.rows);
+        view.surroundings.beside = Some((topic, granted));
+        (view.name, view.dead_letters, view.reconcile) = (own.job, own.dead_letters, None);
+        Ok(Self::View(view))
     }
 }
 
@@ -52,7 +110,11 @@ fn expanded(
     if let Some(Statement::CreateView { query, .. } | Statement::Insert { query, .. }) =
         &mut statement
     {
-        catalog.expand(query)?;
+        let functions = definition.functions.iter();
+        catalog.expand_with(
+            query,
+            &functions.map(|(name, it)| (&**name, &**it)).collect(),
+        )?;
     }
     Ok(statement)
 }

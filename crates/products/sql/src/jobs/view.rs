@@ -3,17 +3,17 @@
 mod engine;
 mod insert;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use datafusion::sql::sqlparser::ast;
-use mainstem_access::Rights;
+use mainstem_access::{Grant, Operation, Resource, Rights};
 use mainstem_dialect::meaning::Edition;
 use mainstem_dialect::memory;
 use mainstem_exec::grants::view_grants;
 use mainstem_exec::view_job::run_view;
-use mainstem_jobs::{Body, Host, Job, JobError, Status};
+use mainstem_jobs::{Body, Host, Job, JobError, Relay, Status};
 use mainstem_protocol::Str;
 use mainstem_registry::Registry;
 use mainstem_rows::schema::{Format, TopicSchema};
@@ -54,6 +54,20 @@ pub(crate) struct View {
     pub(crate) flink: Option<engine::OnFlink>,
     /// The pause between two scheduled comparisons.
     pub(crate) reconcile: Option<Duration>,
+    /// The option `retention`, as the topic's `retention.ms`.
+    pub(crate) retention: Option<i64>,
+    pub(crate) surroundings: Surroundings,
+}
+
+/// What a running view needs to know of other definitions.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Surroundings {
+    /// See [`ViewBody::wait_for`].
+    pub(crate) upstream: BTreeMap<String, Vec<Relay>>,
+    /// Its inputs whose columns nobody has declared.
+    pub(crate) guessed: BTreeSet<String>,
+    /// For a next version: the topic that will get its rows, and the topics of the replacement, which no ACL of its owner covers.
+    pub(crate) beside: Option<(String, Vec<String>)>,
 }
 
 impl View {
@@ -67,6 +81,14 @@ impl View {
         let topic = Self::topic(name, &mut options);
         let format = options.choose("format", &[("json", Format::Json), ("avro", Format::AVRO)])?;
         let flink = engine::OnFlink::take(&mut options)?;
+        let retention =
+            options
+                .take("retention")
+                .map(|(text, place)| match &*text.to_lowercase() {
+                    "forever" => Ok(-1),
+                    _ => span(&text, place).map(|micros| micros / 1000),
+                });
+        let retention = retention.transpose()?;
         let view = Self::writing_to(
             (topic, format.unwrap_or(Format::Json)),
             &name.text,
@@ -74,7 +96,11 @@ impl View {
             options,
             topics,
         )?;
-        Ok(Self { flink, ..view })
+        Ok(Self {
+            flink,
+            retention,
+            ..view
+        })
     }
 
     /// Reads the options that views and `INSERT INTO` share.
@@ -106,7 +132,9 @@ impl View {
             into: None,
             flink: None,
             reconcile,
-            edition: Edition::PostgreSql,
+            retention: None,
+            surroundings: Surroundings::default(),
+            edition: Edition::Incremental,
         })
     }
 
@@ -166,6 +194,10 @@ impl View {
         self.check_late_topic(&body)?;
         result.format = self.format;
         if self.flink.is_some() {
+            if body.pipeline.ticks() && !body.pipeline.uses_wall_clock() {
+                let hint = "leave out engine = 'flink', or compare when you read the view";
+                return Err(SqlError::new("a view on Flink can't compare with now()").hint(hint));
+            }
             // Flink's tasks write side by side, so the rows aren't in the order of their event time.
             (result.watermark, result.follows) = (None, None);
             result
@@ -178,7 +210,7 @@ impl View {
 
     /// Why the view's results may be wrong, if its edition is the cause.
     pub(crate) fn doubt(&self) -> Option<String> {
-        if self.edition == Edition::PostgreSql {
+        if self.edition != Edition::DataFusion {
             return None;
         }
         let cause = match plan::view(&self.query, &self.topics, &self.topic) {
@@ -208,6 +240,10 @@ impl View {
         Err(SqlError::new(message).hint("give the view another name"))
     }
 
+    pub(crate) fn has_schemas(&self) -> bool {
+        self.format == Format::AVRO
+    }
+
     /// Registers the schemas of the result, so that a refusal stops the statement before anything is created.
     pub(crate) async fn register(
         &self,
@@ -235,7 +271,19 @@ impl View {
         let watched = status.clone();
         memory::cancel_when(move || watched.is_stopped());
         let planned = self.plan();
-        let (first, _) = planned.map_err(|error| JobError::Body(Box::new(error)))?;
+        let (mut first, _) = planned.map_err(|error| JobError::Body(Box::new(error)))?;
+        let Surroundings {
+            upstream,
+            guessed,
+            beside,
+        } = &self.surroundings;
+        first.wait_for(upstream);
+        status.set_doubt(
+            first
+                .lasting_doubt
+                .as_ref()
+                .map(|it| format!("{}: {it}", self.name)),
+        );
         if let Some(doubt) = self.doubt() {
             status.warn(doubt);
         }
@@ -243,10 +291,18 @@ impl View {
         let registry = registry.with_rights(&owner);
         let body = || {
             let planned = self.plan(); // depends on nothing but the query
-            let (body, _) = planned.expect("the same query was planned before");
+            let (mut body, _) = planned.expect("the same query was planned before");
+            body.wait_for(upstream);
+            body.set_guessed(guessed);
+            if let Some((topic, _)) = beside {
+                body.subjects.clone_from(topic);
+            }
             body.with_registry(registry.clone(), self.format)
         };
-        let mut log = host.log(|all| all.working_for(&owner, view_grants(&job, &first)));
+        let mut grants = view_grants(&job, &first);
+        let own = beside.iter().flat_map(|(_, topics)| topics);
+        grants.extend(own.map(|topic| Grant::new(Operation::All, Resource::topic(topic))));
+        let mut log = host.log(|all| all.working_for(&owner, grants));
         drop(first);
         run_view(&mut log, &job, &body, &status).await
     }

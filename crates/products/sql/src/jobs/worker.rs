@@ -176,7 +176,7 @@ impl Product for Sql {
         Ok(Some(Following {
             context: self.0.clone(),
             position: table.position()?,
-            catalog: Catalog::read(&table),
+            catalog: Catalog::read(&table).with_next_jobs(),
             table,
             homeless: Vec::new(),
             reporter: Reporter::new(&cluster),
@@ -294,7 +294,7 @@ impl Definitions for Following {
 
     async fn changed(&mut self) -> Result<(), Lost> {
         self.position = self.table.changed(self.position).await?;
-        self.catalog = Catalog::read(&self.table);
+        self.catalog = Catalog::read(&self.table).with_next_jobs();
         Ok(())
     }
 }

@@ -9,7 +9,7 @@ use mainstem_syntax::error::SqlError;
 use mainstem_views::pipeline::{Pipeline, Source};
 use mainstem_views::stage::{
     Aggregate, Comparison, Dedupe, Keyed, KeyedInput, Lookup, RowKeys, Runner, Settling, Stage,
-    Store, Streamed, Threshold, Unkeyed,
+    Store, Streamed, Threshold, Unkeyed, Witness,
 };
 
 use super::check::may_fail;
@@ -354,6 +354,10 @@ impl Builder<'_> {
                     .map(|input| input.owning(store))
             }
         };
-        made.map_err(|error| failed(error.into()))
+        let mut made = made.map_err(|error| failed(error.into()))?;
+        if input.witness == Witness::Always || !may_fail(&fragment.plan) {
+            made.witness = input.witness;
+        }
+        Ok(made)
     }
 }

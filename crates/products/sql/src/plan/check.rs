@@ -10,7 +10,9 @@ use mainstem_dialect::tree::{PlanTree, Tree};
 use mainstem_dialect::window::{self, Bound, ProcessingTime};
 use mainstem_rows::schema::TopicSchema;
 use mainstem_syntax::error::SqlError;
+use mainstem_syntax::statement::Emit;
 
+use super::fragment::Growth;
 use super::unsupported;
 
 /// A view ignores its `ORDER BY`, but the reader of an endless query would take the changes for sorted.
@@ -22,18 +24,31 @@ pub(super) fn check_unsorted(plan: &LogicalPlan) -> Result<(), SqlError> {
     }
 }
 
+pub(super) fn check_emit(emit: Option<Emit>, result: Growth) -> Result<(), SqlError> {
+    if emit != Some(Emit::Final) || result.is_append_only {
+        return Ok(());
+    }
+    let message = "EMIT FINAL needs windows that close, and these rows can always change";
+    Err(SqlError::new(message)
+        .hint("GROUP BY the window_start of TUMBLE or HOP, or leave out EMIT FINAL"))
+}
+
 /// Checks a plan before the optimizer replaces `now()` by a constant.
 pub(super) fn check(plan: &LogicalPlan) -> Result<(), SqlError> {
     find(plan, |expr| match expr {
         Expr::ScalarFunction(call)
             if call.func.signature().volatility != Volatility::Immutable
-                && ProcessingTime::of(expr).is_none() =>
+                && ProcessingTime::of(expr).is_none()
+                && !super::clocked::is_in(expr) =>
         {
             let name = call.func.name();
             let message = format!(
                 "{name}() isn't allowed in a materialized view, because its result changes without new records"
             );
-            let hint = "use a column of the records, or call it when you read the view";
+            let hint = match name {
+                "now" | "current_date" => super::clocked::HINT,
+                _ => "use a column of the records, or call it when you read the view",
+            };
             Some(SqlError::new(message).hint(hint))
         }
         _ => None,
@@ -46,9 +61,10 @@ pub(super) fn check_optimized(plan: &LogicalPlan) -> Result<(), SqlError> {
         Expr::Exists(_)
         | Expr::InSubquery(_)
         | Expr::ScalarSubquery(_)
-        | Expr::SetComparison(_) => {
-            Some(unsupported("this subquery in an expression").hint("use a JOIN"))
-        }
+        | Expr::SetComparison(_) => Some(
+            unsupported("this subquery in an expression")
+                .hint("use a JOIN, or LEFT JOIN LATERAL for one with a LIMIT"),
+        ),
         _ => None,
     })
 }
@@ -74,6 +90,9 @@ pub(super) fn check_distinct(
             return Ok(TreeNodeRecursion::Continue);
         }
         aggregate.input.walk(|input| {
+            if matches!(input, LogicalPlan::Filter(filter) if super::clocked::bounds(filter)) {
+                return Ok(TreeNodeRecursion::Jump);
+            }
             if let LogicalPlan::TableScan(scan) = input
                 && let Some(schema) = topics.get(scan.table_name.table())
                 && !schema.is_table()

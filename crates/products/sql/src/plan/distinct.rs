@@ -19,23 +19,21 @@ use super::walk::{Relation, Spec, Walker, failed};
 impl Walker {
     /// The calls of an aggregate, if counters and partial results can compute all of them.
     pub(super) fn distinct_calls(
-        &self,
+        &mut self,
         aggregate: &Aggregate,
         input: &Fragment,
     ) -> Option<Vec<Planned>> {
-        // Stored views compute each group of a TABLE again, and their layout must not change.
         let is_whole_table =
             input.growth.is_bounded && aggregate.group_expr.is_empty() && !input.key_is_in(&[]);
         let calls = aggregate.aggr_expr.iter();
         let calls =
             calls.map(|expr| totals::call(expr, input.plan.schema(), input.growth.is_append_only));
         let calls: Vec<Planned> = calls.collect::<Option<_>>()?;
-        ((self.ttl.is_some() || is_whole_table)
-            && aggregate
-                .aggr_expr
-                .iter()
-                .filter_map(totals::function)
-                .any(|call| call.params.distinct))
+        let mut written = aggregate.aggr_expr.iter().filter_map(totals::function);
+        (written.any(|call| call.params.distinct)
+            && (self.ttl.is_some()
+                || is_whole_table
+                || (input.growth.is_bounded && self.takes_new_stage())))
         .then_some(calls)
     }
 

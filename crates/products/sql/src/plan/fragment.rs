@@ -5,7 +5,7 @@ use std::sync::Arc;
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::LogicalPlan;
 use mainstem_dialect::window::Windows;
-use mainstem_views::stage::Leaf;
+use mainstem_views::stage::{Leaf, Witness};
 
 use super::missing_key::KeyPart;
 use super::time::EventTime;
@@ -22,6 +22,17 @@ pub(super) struct Input {
     pub(super) leaf: Arc<Leaf>,
     /// Each row of the result comes from one row of this input. (Joins can repeat it.)
     pub(super) is_linear: bool,
+    pub(super) witness: Witness,
+}
+
+impl Input {
+    /// Says that a row of the result can come from several of its rows.
+    pub(super) fn combine_rows(&mut self) {
+        self.is_linear = false;
+        if self.witness == Witness::IfAlone {
+            self.witness = Witness::Never;
+        }
+    }
 }
 
 /// How much of a value a column has.
@@ -206,7 +217,7 @@ impl Fragment {
     /// Says that the result has rows that combine several input rows.
     pub(super) fn combines_rows(&mut self) {
         for input in &mut self.inputs {
-            input.is_linear = false;
+            input.combine_rows();
         }
         self.is_scan = false;
     }

@@ -16,7 +16,7 @@ use super::moving::is_moving;
 use super::sessions::SessionCall;
 use super::walk::{Walker, failed, index_of, over};
 use super::windows::closing_column;
-use super::{top, totals, unsupported};
+use super::{small, top, totals, unsupported};
 
 impl Walker {
     pub(super) fn aggregate(&mut self, aggregate: &Aggregate) -> Result<Fragment, SqlError> {
@@ -50,14 +50,17 @@ impl Walker {
         if is_stream && let Some(firsts) = top::sorted_firsts(aggregate) {
             return self.best_rows(aggregate, input, &groups, firsts);
         }
-        if (!input.growth.is_bounded || !input.key_is_in(&groups))
-            && let Some(calls) = totals::calls(aggregate, &schema, is_stream)
+        let has_rows = input.growth.is_bounded && input.key_is_in(&groups);
+        if (!has_rows || input.has_shared_keys())
+            && let Some(calls) = self.small_calls(aggregate, &input, is_stream)
+            && (!has_rows || self.takes_new_stage())
         {
             return self.totals(aggregate, input, &groups, calls);
         }
         if let Some(calls) = self.distinct_calls(aggregate, &input) {
             return self.totals(aggregate, input, &groups, calls);
         }
+        self.doubt_order(aggregate);
         aggregated(aggregate, self.grouped(input, &groups, "GROUP BY")?)
     }
 
@@ -81,7 +84,7 @@ impl Walker {
             common.swap(0, time);
             return self.window_rows(input, &common, |rows| partitioned(window, rows));
         }
-        if let Some(ranks) = ranks.filter(|_| top::can_rank(&input, &common)) {
+        if let Some(ranks) = ranks.filter(|it| self.can_rank(&input, &common, *it)) {
             return self.ranked(window, input, &common, ranks);
         }
         if is_moving(window, &input) {
@@ -104,7 +107,10 @@ impl Walker {
     ) -> Result<Fragment, SqlError> {
         if !input.growth.is_bounded {
             let message = format!("this {clause} would store all rows of a SOURCE forever");
-            return Err(SqlError::new(message).hint("declare it as a TABLE with a PRIMARY KEY"));
+            return Err(SqlError::new(message).hint(match clause {
+                "GROUP BY" => small::HINT,
+                _ => "declare it as a TABLE with a PRIMARY KEY",
+            }));
         }
         input.drop_time();
         if input.key_is_in(columns) {

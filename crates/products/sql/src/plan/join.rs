@@ -10,7 +10,7 @@ use mainstem_dialect::tree::Tree;
 use mainstem_syntax::error::SqlError;
 
 use super::fragment::Fragment;
-use super::joined::{Pairs, joined};
+use super::joined::{Pairs, joined, linear};
 use super::ttl::suggest_ttl;
 use super::unsupported;
 use super::walk::{Walker, failed, index_of};
@@ -84,10 +84,26 @@ impl Walker {
         let used = used.unwrap_or(pairs.clone());
         // A stage that stores the rows itself shouldn't store those that a filter removes.
         let sides: (Vec<usize>, Vec<usize>) = used.iter().copied().unzip();
-        if !self.is_stored_by(&left, &sides.0) {
+        let (is_linear, are_stored) = (
+            linear(join_type),
+            left.growth.is_bounded && right.growth.is_bounded,
+        );
+        // One stored row can stand for the others only if no filter follows.
+        let hides_witness = |side: &Fragment, columns: &[usize], is_linear: bool| {
+            are_stored
+                && !is_linear
+                && !side.is_scan
+                && side.key.is_none()
+                && !side.is_unique_by(columns)
+        };
+        if !self.is_stored_by(&left, &sides.0)
+            || (hides_witness(&left, &sides.0, is_linear.0) && self.takes_new_stage())
+        {
             left = self.cut(left)?;
         }
-        if !self.is_stored_by(&right, &sides.1) {
+        if !self.is_stored_by(&right, &sides.1)
+            || (hides_witness(&right, &sides.1, is_linear.1) && self.takes_new_stage())
+        {
             right = self.cut(right)?;
         }
         joined(plan, join_type, (left, right), &pairs, &used)

@@ -3,6 +3,7 @@
 use datafusion::common::{JoinType, Result as PlanResult};
 use datafusion::logical_expr::{Expr, Join, LogicalPlan, LogicalPlanBuilder};
 use mainstem_syntax::error::SqlError;
+use mainstem_views::stage::Witness;
 
 use super::fragment::{Column, Fragment, Growth, Input, Origin, Share};
 use super::missing_key::KeyPart;
@@ -76,19 +77,14 @@ pub(super) fn joined(
         _ => lefts.chain(rights).collect(),
     };
     let is_linear = linear(join_type);
-    let inputs = |inputs: Vec<Input>, is_linear: bool| {
-        inputs.into_iter().map(move |input| Input {
-            is_linear: input.is_linear && is_linear,
-            ..input
-        })
-    };
+    let witness = (!is_partial).then(|| witness(join_type));
     let (lefts, rights) = (
-        inputs(left.inputs, is_linear.0),
-        inputs(right.inputs, is_linear.1),
+        side_inputs(&left, is_linear.0, witness),
+        side_inputs(&right, is_linear.1, witness),
     );
     let mut joined = Fragment {
         plan: joined,
-        inputs: lefts.chain(rights).collect(),
+        inputs: [lefts, rights].concat(),
         key: Some(key.iter().map(whole).collect()),
         columns,
         unique: Vec::new(),
@@ -140,8 +136,28 @@ fn shares(join_type: JoinType) -> (Share, Share) {
     }
 }
 
+/// What a side that isn't linear needs, if the join has no condition but its key.
+fn witness(join_type: JoinType) -> Witness {
+    match join_type.is_outer() {
+        true => Witness::IfAlone,
+        false => Witness::Always,
+    }
+}
+
+fn side_inputs(side: &Fragment, is_linear: bool, witness: Option<Witness>) -> Vec<Input> {
+    let mut inputs = side.inputs.clone();
+    for input in inputs.iter_mut().filter(|_| !is_linear) {
+        input.combine_rows();
+        // A filter could remove the witness.
+        if let Some(witness) = witness.filter(|_| side.is_scan && side.inputs.len() == 1) {
+            input.witness = witness;
+        }
+    }
+    inputs
+}
+
 /// Whether a row of the result comes from one row of each side.
-fn linear(join_type: JoinType) -> (bool, bool) {
+pub(super) fn linear(join_type: JoinType) -> (bool, bool) {
     match join_type {
         JoinType::Inner => (true, true),
         JoinType::Left | JoinType::LeftSemi | JoinType::LeftAnti | JoinType::LeftMark => {

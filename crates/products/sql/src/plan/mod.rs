@@ -5,6 +5,7 @@
 mod as_of;
 mod build;
 mod check;
+mod clocked;
 mod describe;
 mod distinct;
 mod fragment;
@@ -27,6 +28,8 @@ mod retained;
 mod running;
 mod scalar;
 mod sessions;
+mod sliding;
+mod small;
 mod time;
 mod top;
 mod totals;
@@ -57,6 +60,7 @@ use mainstem_dialect::now::run_now;
 use mainstem_dialect::planner::planner_with;
 use mainstem_dialect::tree::Tree;
 use mainstem_rows::schema::{ClosedWindows, TopicSchema, quoted};
+use mainstem_syntax::casts::Casts;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::planner_error::explain;
 use mainstem_syntax::statement::{Emit, hide_system_columns, names_system_column};
@@ -95,7 +99,7 @@ pub fn view(
     topics: &BTreeMap<String, TopicSchema>,
     topic: &str,
 ) -> Result<(ViewBody, TopicSchema), SqlError> {
-    view_by(query, topics, topic, Edition::PostgreSql)
+    view_by(query, topics, topic, Edition::Incremental)
 }
 
 pub(crate) fn view_by(
@@ -114,7 +118,7 @@ pub(crate) fn tapped_view(
     topics: &BTreeMap<String, TopicSchema>,
     tap: Tap,
 ) -> Result<(ViewBody, TopicSchema), SqlError> {
-    let plan = plan_now(query, topics, Edition::PostgreSql.into(), false)?;
+    let plan = plan_now(query, topics, Edition::Incremental.into(), false)?;
     Ok(ViewBody::new(plan, topics, "", Some(tap)))
 }
 
@@ -137,9 +141,10 @@ pub(crate) async fn plan(
     needs_key: bool,
 ) -> Result<Plan, SqlError> {
     let context = planner_with(memory::for_view().map_err(failed)?);
-    let plan = optimized(&context, query, topics, edition).await;
-    let plan =
-        plan.map_err(|error| explain(&error, &Vec::from_iter(topics.keys().map(String::as_str))))?;
+    let marked = clocked::mark(&context, query);
+    let plan = optimized(&context, &marked, topics, edition).await;
+    let names = || Vec::from_iter(topics.keys().map(String::as_str));
+    let plan = plan.map_err(|error| explain(&error, &names()))?;
     let (before, plan, is_corrected) = (plan.written, plan.plan, plan.is_corrected);
     check::check(&before)?;
     if ttl.is_none() {
@@ -147,6 +152,7 @@ pub(crate) async fn plan(
     }
     let plan = scalar::lower(plan, topics).map_err(failed)?;
     check::check_optimized(&plan)?;
+    clocked::check_places(&plan)?;
     let (plan, processing) = processing::bind(plan)?;
     let distinct_on = totals::distinct_on(&before);
     let relations =
@@ -159,18 +165,15 @@ pub(crate) async fn plan(
         emit: Emit::of(query),
         distinct_on,
         edition,
+        needed: edition.min(Edition::PostgreSql),
+        doubt: None,
         ttl,
     };
     walker.follow(processing);
     let ticketed = walker.walk(&plan)?;
     let (follows, inherited) = time::inherited(&ticketed, &walker.relations, topics).unzip();
     let mut result = ticketed.clone().without_ticket()?;
-    if walker.emit == Some(Emit::Final) && !result.growth.is_append_only {
-        return Err(SqlError::new(
-            "EMIT FINAL needs windows that close, and these rows can always change",
-        )
-        .hint("GROUP BY the window_start of TUMBLE or HOP, or leave out EMIT FINAL"));
-    }
+    check::check_emit(walker.emit, result.growth)?;
     walker.check_outer_joins(&result)?;
     let (primary_key, missing_key) = match needs_key {
         true => walker.key(&before, &ticketed, &mut result)?,
@@ -190,6 +193,9 @@ pub(crate) async fn plan(
     Ok(Plan {
         lineage: lineage::trace(&before, &columns),
         explained: describe::describe(&walker),
+        edition: walker.needed,
+        doubt: walker.doubt.take(),
+        casts: Casts::of(query),
         pipeline: build::build(&context, walker, result, topics).await?,
         columns,
         primary_key,

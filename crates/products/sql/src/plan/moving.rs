@@ -23,6 +23,7 @@ use super::fragment::Fragment;
 use super::group::function;
 use super::reach::reach;
 use super::running::running_total;
+use super::sliding::SlidingSpec;
 use super::time::EventTime;
 use super::walk::{Relation, Spec, Walker, failed, index_of};
 
@@ -31,6 +32,7 @@ pub(super) struct MovingSpec {
     functions: Vec<Expr>,
     /// The names under which the functions read the input.
     names: DFSchemaRef,
+    sliding: Option<SlidingSpec>,
 }
 
 /// True if the query has a stream's event time, or a frame that would need it.
@@ -94,6 +96,8 @@ impl Walker {
         };
         let count = input.columns.len();
         let spec = MovingSpec {
+            sliding: SlidingSpec::of(&framed.window_expr, &names)
+                .filter(|_| self.takes_new_stage()),
             input,
             functions: framed.window_expr,
             names,
@@ -183,6 +187,13 @@ impl MovingSpec {
             false,
             None,
         )?;
+        if let Some(sliding) = &self.sliding {
+            let (plan, columns, sliding) =
+                sliding.build((Arc::new(rows), &self.names), &result, stores[0] + 1)?;
+            let runner = Runner::new(plan, vec![leaf], context.task_ctx(), columns)?;
+            let stage = Moving::new(self.input.clone(), runner, stores)?;
+            return Ok(Stage::Moving(Box::new(stage.sliding(sliding, result))));
+        }
         let state = context.state();
         let functions = self
             .functions
@@ -214,12 +225,17 @@ impl MovingSpec {
             .iter()
             .map(|field| format!("{} {}", field.name(), field.data_type()));
         let columns = columns.collect::<Vec<_>>().join(", ");
+        let totals = self
+            .sliding
+            .as_ref()
+            .map(SlidingSpec::layout)
+            .unwrap_or_default();
         [
             format!(
                 "waiting by {} {:?} {:?}: {columns}",
                 order.time, order.key, order.ties
             ),
-            format!("history of {} rows, {} µs", reach.rows, reach.time),
+            format!("history of {} rows, {} µs{totals}", reach.rows, reach.time),
         ]
     }
 

@@ -33,7 +33,7 @@ fn what_isnt_served_is_refused_with_a_remedy() {
         ),
         (
             "SELECT id, now() AS t FROM orders",
-            "now() isn't allowed in a materialized view, because its result changes without new records | use a column of the records, or call it when you read the view",
+            "now() isn't allowed in a materialized view, because its result changes without new records | a view can compare a time with it in WHERE, between ANDs: at > now() - INTERVAL '1' HOUR; otherwise call it when you read the view",
         ),
         (
             "SELECT id FROM orders LIMIT 3",

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use datafusion::arrow::compute::SortOptions;
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::DFSchema;
 use datafusion::common::tree_node::TreeNodeRecursion;
@@ -24,11 +25,34 @@ const SCALE_MAX: i8 = 34;
 
 /// A call of an aggregate function, with its argument and FILTER.
 pub(super) struct Planned {
-    function: Function,
-    argument: Option<Expr>,
-    filter: Option<Expr>,
+    pub(super) function: Function,
+    pub(super) argument: Option<Expr>,
+    pub(super) filter: Option<Expr>,
+    pub(super) order: Vec<SortExpr>,
     /// The argument, if each of its values counts once.
     pub(super) distinct: Option<Expr>,
+}
+
+impl Planned {
+    pub(super) fn needed(&self) -> impl Iterator<Item = &Expr> {
+        let order = self.order.iter().map(|sort| &sort.expr);
+        self.argument.iter().chain(&self.filter).chain(order)
+    }
+
+    /// The call, if the next `columns` have what it needs.
+    pub(super) fn reading(&self, columns: &mut dyn Iterator<Item = usize>) -> Call {
+        let options = self.order.iter();
+        let options = options.map(|sort| SortOptions::new(!sort.asc, sort.nulls_first));
+        Call {
+            function: self.function,
+            argument: self.argument.as_ref().and_then(|_| columns.next()),
+            filter: self.filter.as_ref().and_then(|_| columns.next()),
+            order: options
+                .zip(columns)
+                .map(|(options, at)| (at, options))
+                .collect(),
+        }
+    }
 }
 
 pub(super) fn function(expr: &Expr) -> Option<&AggregateFunction> {
@@ -90,6 +114,7 @@ pub(super) fn call(expr: &Expr, schema: &DFSchema, may_sketch: bool) -> Option<P
         argument: (function != Function::Count || !is_constant || is_distinct)
             .then(|| argument.clone()),
         filter: params.filter.as_deref().cloned(),
+        order: Vec::new(),
     })
 }
 
@@ -204,18 +229,11 @@ impl Walker {
         groups: &[usize],
         planned: Vec<Planned>,
     ) -> Result<(usize, Vec<usize>, Vec<Call>), SqlError> {
-        let needed = planned
-            .iter()
-            .flat_map(|call| [&call.argument, &call.filter]);
-        let needed: Vec<Expr> = needed.flatten().cloned().collect();
+        let needed = Vec::from_iter(planned.iter().flat_map(Planned::needed).cloned());
         let (relation, columns) = self.columns(input, groups, &needed)?;
         let (groups, arguments) = columns.split_at(groups.len());
         let mut arguments = arguments.iter().copied();
-        let calls = planned.into_iter().map(|call| Call {
-            function: call.function,
-            argument: call.argument.and_then(|_| arguments.next()),
-            filter: call.filter.and_then(|_| arguments.next()),
-        });
+        let calls = planned.iter().map(|call| call.reading(&mut arguments));
         Ok((relation, groups.to_vec(), calls.collect()))
     }
 

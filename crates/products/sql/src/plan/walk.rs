@@ -13,9 +13,9 @@ use mainstem_dialect::meaning::Edition;
 use mainstem_dialect::window::{Pairing, ProcessingTime};
 use mainstem_rows::codec::Kind;
 use mainstem_syntax::error::SqlError;
-use mainstem_syntax::planner_error::explain;
+use mainstem_syntax::planner_error::{correlated, explain};
 use mainstem_syntax::statement::Emit;
-use mainstem_views::stage::{Call, DedupeTime, DistinctInput, Leaf, Ranks, Ttl};
+use mainstem_views::stage::{Call, DedupeTime, DistinctInput, Leaf, Ranks, Ttl, Witness};
 
 use super::check::is_fallible;
 use super::fragment::{Column, Fragment, Growth, Input, Share};
@@ -30,8 +30,8 @@ use super::running::RunningSpec;
 use super::scalar::ThresholdSpec;
 use super::time::EventTime;
 use super::top::{TopSpec, kept_ranks};
-use super::unsupported;
 use super::windows::PerWindow;
+use super::{clocked, unsupported};
 
 /// The rows of a topic, or the result of a stage.
 #[derive(Clone)]
@@ -68,6 +68,10 @@ pub(super) struct Walker {
     /// Set on the way from a filter down to its ranking function, which takes it.
     pub(super) ranks: Option<Ranks>,
     pub(super) edition: Edition,
+    /// The earliest edition that gives the same stages. Workers of that release can run the view too.
+    pub(super) needed: Edition,
+    /// See [`mainstem_views::planned::Plan::doubt`].
+    pub(super) doubt: Option<String>,
     /// Set if the query calls `PROCTIME()`.
     pub(super) processing: Option<ProcessingTime>,
     /// The option `state.ttl`, in microseconds.
@@ -132,6 +136,12 @@ pub(super) fn index_of(schema: &DFSchema, expr: &Expr) -> Option<usize> {
 }
 
 impl Walker {
+    /// Whether the view takes a stage that stored views of earlier editions lack. Ask only if that stage is taken then.
+    pub(super) fn takes_new_stage(&mut self) -> bool {
+        self.needed = self.edition;
+        self.edition == Edition::Incremental
+    }
+
     pub(super) fn walk(&mut self, plan: &LogicalPlan) -> Result<Fragment, SqlError> {
         self.ranks = self.ranks.or_else(|| kept_ranks(plan));
         match plan {
@@ -142,6 +152,9 @@ impl Walker {
                     part.add_alias(alias.alias.table());
                 }
                 over(plan, input)
+            }
+            LogicalPlan::Filter(filter) if clocked::is_in(&filter.predicate) => {
+                self.clocked(filter)
             }
             LogicalPlan::Filter(filter) => {
                 let input = self.walk(&filter.input)?;
@@ -176,6 +189,7 @@ impl Walker {
             LogicalPlan::EmptyRelation(_) | LogicalPlan::Values(_) => {
                 Err(unsupported("a SELECT without a table"))
             }
+            LogicalPlan::Subquery(_) => Err(correlated()),
             other => match Pairing::of(other) {
                 Some(join) => self.pair(join),
                 None => Err(unsupported(&other.display().to_string())),
@@ -273,6 +287,7 @@ impl Walker {
             columns,
             leaf,
             is_linear: true,
+            witness: Witness::Never,
         });
         fragment
     }

@@ -87,9 +87,12 @@ impl Walker {
         let swapped =
             Aggregate::try_new(aggregate.input.clone(), names, aggregate.aggr_expr.clone())
                 .map_err(failed)?;
-        let result = match totals::calls(&swapped, input.plan.schema(), false) {
+        let result = match self.small_calls(&swapped, &input, false) {
             Some(calls) => self.window_totals(&swapped, input, &groups, calls)?,
-            None => self.window_rows(input, &groups, |rows| aggregated(&swapped, rows))?,
+            None => {
+                self.doubt_order(&swapped);
+                self.window_rows(input, &groups, |rows| aggregated(&swapped, rows))?
+            }
         };
         result.select(aggregate.schema.iter().map(Expr::from).collect())
     }
@@ -221,7 +224,7 @@ pub(super) fn check_time(input: &Fragment, time: &Expr) -> Result<(), SqlError> 
             "windows need rows that never change, and those of a TABLE or an aggregate do",
         )
         .hint(
-            "read the topic as a SOURCE with a WATERMARK, or GROUP BY date_trunc('minute', ts)",
+            "read the topic as a SOURCE with a WATERMARK, or GROUP BY date_trunc('minute', ts); to drop copies first, use DISTINCT ON in place of row_number() = 1",
         ));
     }
     let known = computed(input.plan.schema(), input, time);

@@ -15,10 +15,11 @@ use datafusion::execution::SendableRecordBatchStream;
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_plan::coop::CooperativeExec;
 use datafusion::physical_plan::execute_stream;
+use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::streaming::PartitionStream as _;
 use datafusion::prelude::DataFrame;
 use datafusion::sql::sqlparser::ast;
-use futures::StreamExt;
+use futures::{StreamExt, TryStreamExt};
 use mainstem_access::Rights;
 use mainstem_client::ClusterOptions;
 use mainstem_dialect::meaning::digits;
@@ -33,18 +34,22 @@ use mainstem_exec::scanned::Scanned;
 use mainstem_registry::Registry;
 use mainstem_rows::schema::{TopicSchema, quoted};
 use mainstem_sinks::LakeTable;
+use mainstem_syntax::casts::Casts;
+use mainstem_syntax::error::{SqlError, refusal};
+use mainstem_syntax::planner_error::explain;
 use mainstem_syntax::statement::{hide_system_columns, names_system_column};
 use mainstem_views::broken::Broken;
 
 use crate::query::indexed_table::IndexedTable;
 
-/// Starts a query over these sources, tables and views, and over tables in lakes.
+/// Starts a query over these sources, tables and views, and over tables in lakes. It fails if a topic has another id than in `ids`.
 pub(crate) async fn start(
     mut query: Box<ast::Query>,
     topics: &BTreeMap<String, TopicSchema>,
     lakes: Vec<(String, LakeTable)>,
     (cluster, rights): (&ClusterOptions, &Rights),
     (lease, has_indexes): (Lease, bool),
+    ids: &BTreeMap<String, String>,
 ) -> Result<Rows> {
     let broken = Arc::new(Broken::default());
     let scanned = Arc::new(Scanned::default());
@@ -54,7 +59,10 @@ pub(crate) async fn start(
     for (name, schema) in topics {
         let queried = Vec::from_iter(schema.queried(with_system_columns));
         let visible = Arc::new(schema.arrow().project(&queried)?);
-        let history = History {
+        let is_indexed = has_indexes && schema.is_table() && !with_system_columns;
+        let mut history = History {
+            has_indexes: false,
+            topic_id: ids.get(&schema.topic).cloned(),
             cluster: cluster.clone(),
             rights: rights.clone(),
             keys: None,
@@ -70,7 +78,7 @@ pub(crate) async fn start(
                 .versions
                 .insert(name.clone(), Arc::new(history.versions()?));
         }
-        let is_indexed = has_indexes && schema.is_table() && !with_system_columns;
+        history.has_indexes = is_indexed;
         let table: Arc<dyn TableProvider> = match is_indexed {
             true => Arc::new(IndexedTable(history)),
             false => Arc::new(StreamingTable::try_new(visible, vec![Arc::new(history)])?),
@@ -91,7 +99,18 @@ pub(crate) async fn start(
     let has_flat_input = !mainstem_dialect::nested::reads_nested(frame.logical_plan())?;
     let noted = broken.clone();
     let work = async move |batches: &Batches| send_all(frame, batches, &noted).await;
-    let batches = on_own_thread(schema, lease, work)?;
+    let casts = Casts::of(&query);
+    let named = on_own_thread(schema.clone(), lease, work)?.map_err(move |error| {
+        let explained = explain(&error, &[]);
+        match casts.name(&explained.message) {
+            message if message == explained.message => error,
+            message => refusal(SqlError {
+                message,
+                ..explained
+            }),
+        }
+    });
+    let batches = Box::pin(RecordBatchStreamAdapter::new(schema, named));
     Ok(Rows {
         scanned,
         has_flat_input,
@@ -155,8 +174,6 @@ async fn execute_noting(
 
 #[cfg(test)]
 mod tests {
-    use futures::TryStreamExt;
-
     use super::*;
     use mainstem_dialect::planner::planner;
 
@@ -172,7 +189,15 @@ mod tests {
                 }
                 mainstem_syntax::statement::Statement::Query(query) => {
                     let user = (&ClusterOptions::default(), &Rights::UNRESTRICTED);
-                    let rows = start(query, &topics, Vec::new(), user, (Arc::new(()), false));
+                    let ids = BTreeMap::new();
+                    let rows = start(
+                        query,
+                        &topics,
+                        Vec::new(),
+                        user,
+                        (Arc::new(()), false),
+                        &ids,
+                    );
                     return rows.await.expect(sql);
                 }
                 _ => break,
@@ -226,7 +251,15 @@ mod tests {
         let (lease, mut ended) = tokio::sync::mpsc::channel::<()>(1);
         let (topics, cluster) = (BTreeMap::new(), ClusterOptions::default());
         let user = (&cluster, &Rights::UNRESTRICTED);
-        let rows = start(query, &topics, Vec::new(), user, (Arc::new(lease), false));
+        let ids = BTreeMap::new();
+        let rows = start(
+            query,
+            &topics,
+            Vec::new(),
+            user,
+            (Arc::new(lease), false),
+            &ids,
+        );
         let mut rows = rows.await.unwrap();
         rows.batches.next().await.unwrap().unwrap();
         assert!(!ended.is_closed());

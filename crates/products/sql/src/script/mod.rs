@@ -267,6 +267,10 @@ fn new_name(draft: &Draft<'_>, statement: &Statement) -> Result<Name, SqlError> 
                     .hint("leave out OR REPLACE"),
             );
         }
+        Statement::CreateFunction(_) => {
+            return Err(SqlError::new("a pipeline can't have a FUNCTION")
+                .hint("write its expression in the query"));
+        }
         Statement::CreatePlainView { .. } => {
             return Err(SqlError::new("a pipeline can't have a plain VIEW yet")
                 .hint("use a MATERIALIZED VIEW, or WITH in the query that reads it"));

@@ -3,57 +3,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use mainstem_access::Rights;
-use mainstem_client::{ClientError, Cluster, OffsetSpec};
+use mainstem_client::OffsetSpec;
+use mainstem_exec::topics::wait_until_visible;
 use mainstem_jobs::{Job, late_topic};
-use mainstem_protocol::{ErrorCode, Str};
+use mainstem_protocol::Str;
 use mainstem_security::Files;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::{Control, Kind, Name};
 
 use super::{GLANCE, JobListing, Outcome, Session, missing, places};
 use crate::catalog::definitions::{Catalog, Definition};
-use crate::catalog::permission::{check_control, check_drop, visible};
-use crate::jobs::report::{JobState, Report, Reporter, read_reports};
+use crate::catalog::permission::check_control;
+use crate::jobs::report::{JobState, Report, read_reports};
 use crate::jobs::worker::{Worker, WorkerOptions};
 
 /// How long a worker may take to stop a job.
 pub(super) const STOP: Duration = Duration::from_secs(5);
-
-/// Waits until queries see everything that a topic has now. A transaction is committed a moment before that.
-async fn wait_until_visible(cluster: &Cluster, topic: &str) -> Result<(), ClientError> {
-    let places = places(cluster, topic).await?;
-    let ends = cluster.offsets(&places, OffsetSpec::Latest).await?;
-    loop {
-        let visible = cluster.offsets(&places, OffsetSpec::LastStable).await?;
-        if ends
-            .iter()
-            .all(|(place, end)| visible.get(place).is_some_and(|visible| visible >= end))
-        {
-            return Ok(());
-        }
-        tokio::time::sleep(GLANCE).await;
-    }
-}
-
-/// Fails if another definition reads or writes this one.
-fn check_unused(name: &Name, catalog: &Catalog, rights: &Rights) -> Result<(), SqlError> {
-    if catalog.readers(&name.text).is_empty() {
-        return Ok(());
-    }
-    let shown = visible(rights, catalog.clone());
-    let Some(reader) = shown.readers(&name.text).first().copied() else {
-        let message = format!("a job that you may not see uses {}", name.text);
-        return Err(SqlError::new(message).hint("ask an admin"));
-    };
-    if let Err(error) = shown.check_readable(reader) {
-        let message = format!("{reader} uses {}, and {}", name.text, error.message);
-        return Err(SqlError { message, ..error });
-    }
-    let kind = shown.get(reader).map_or(Kind::View, |reader| reader.kind);
-    Err(SqlError::new(format!("{reader} uses {}", name.text))
-        .hint(format!("first: DROP {kind} {reader}")))
-}
 
 impl Session {
     /// Where sinks may write that run in this process.
@@ -136,6 +101,14 @@ impl Session {
 
     /// Waits until jobs have processed everything that exists now. Writers come before readers.
     pub(super) async fn wait_for(&mut self, names: &BTreeSet<String>) -> Result<(), SqlError> {
+        while !self.wait_unless_replaced(names).await? {
+            tokio::time::sleep(5 * GLANCE).await;
+        }
+        Ok(())
+    }
+
+    /// Returns false if one of the jobs switches to its next version meanwhile.
+    async fn wait_unless_replaced(&mut self, names: &BTreeSet<String>) -> Result<bool, SqlError> {
         let catalog = self.catalog().await?;
         let topics = catalog.topics();
         for (name, definition) in catalog.writers_first(names) {
@@ -166,7 +139,17 @@ impl Session {
                     if report.processed >= all.unsigned_abs() && ends.iter().all(is_there) {
                         break;
                     }
-                    if report.state == JobState::Paused {
+                    if report.state == JobState::Paused || report.run != definition.run() {
+                        let now = self.catalog().await?;
+                        let is_switching = |it: &Definition| {
+                            it.run() != definition.run()
+                                || (it.next.is_some() && it.hold().is_some())
+                        };
+                        if now.get(name).is_none_or(is_switching) {
+                            return Ok(false);
+                        }
+                    }
+                    if report.state == JobState::Paused && report.run == definition.run() {
                         let hint = format!("RESUME {name}");
                         return Err(SqlError::new(format!("{name} is paused")).hint(hint));
                     }
@@ -179,7 +162,7 @@ impl Session {
                 wait_until_visible(&cluster, &schema.topic).await?;
             }
         }
-        Ok(())
+        Ok(true)
     }
 
     /// A topic that keeps a job from starting. Nobody creates it for the job, because its owner chooses its partitions.
@@ -217,66 +200,6 @@ impl Session {
         definitions.change(decide).await
     }
 
-    /// Removes a definition that nothing else uses. Deletes the state of a job once its worker has stopped it.
-    pub(super) async fn remove(&mut self, name: &Name) -> Result<(), SqlError> {
-        let rights = self.rights.clone();
-        let decide = async |catalog: &Catalog| {
-            if let Some(found) = catalog.get(&name.text) {
-                check_drop(&rights, &name.text, found)?;
-            }
-            check_unused(name, catalog, &rights).map_err(|error| error.at(name.place))?;
-            Ok(catalog.with_unused_sources(vec![(name.text.clone(), None)]))
-        };
-        let definitions = &mut self.connected().await?.definitions;
-        let catalog = definitions.catalog().await?;
-        decide(&catalog).await?;
-        if let Some(found) = catalog.get(&name.text) {
-            self.stop_on_flink(&name.text, found).await?;
-        }
-        self.connected().await?.definitions.change(decide).await?;
-        let Some(found) = catalog.get(&name.text) else {
-            return Ok(());
-        };
-        self.audit("sql.drop", &name.text, Some(&found.statement), None);
-        self.clean_up_after_flink(&name.text, found).await?;
-        match found.is_job() {
-            true => self.remove_state(name).await,
-            false => Ok(()),
-        }
-    }
-
-    /// Deletes what a removed job has left: its report, its offsets and its state.
-    pub(super) async fn remove_state(&mut self, name: &Name) -> Result<(), SqlError> {
-        let cluster = self.connected().await?.cluster.clone();
-        let began = Instant::now();
-        while self.reports().await?.contains_key(&name.text) && began.elapsed() < STOP {
-            tokio::time::sleep(GLANCE).await;
-        }
-        if self.reports().await?.contains_key(&name.text) {
-            // Its worker is dead.
-            Reporter::new(&cluster)
-                .remove(vec![name.text.clone()])
-                .await?;
-        }
-        self.delete_state(&name.text).await
-    }
-
-    /// Deletes the offsets and the state of a job that has stopped.
-    pub(super) async fn delete_state(&mut self, name: &str) -> Result<(), SqlError> {
-        let cluster = self.connected().await?.cluster.clone();
-        let job = Job::new(name, &[]);
-        let state = job.state_topic();
-        // Its offsets say that the job has a state. A job that hasn't processed anything has no group.
-        match cluster.delete_group(&job.id()).await {
-            Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => {}
-            deleted => deleted?,
-        }
-        if cluster.find_topic(&state).await?.is_some() {
-            cluster.delete_topic(&state).await?;
-        }
-        Ok(())
-    }
-
     pub(super) async fn control(
         &mut self,
         control: Control,
@@ -303,6 +226,10 @@ impl Session {
             Control::Restart => Definition {
                 is_paused: false,
                 restarts: found.restarts + 1,
+                next: found.next.map(|mut next| {
+                    next.definition.restarts += 1;
+                    next
+                }),
                 ..found
             },
         })
@@ -343,28 +270,5 @@ impl Session {
         }
         let hint = "it does so as soon as there is one: SHOW JOBS";
         Err(SqlError::new(format!("no worker has {done} {} yet", name.text)).hint(hint))
-    }
-
-    /// Removes a definition. The topic of a view stays, and so does everything that sinks have written.
-    pub(super) async fn drop(
-        &mut self,
-        kind: Kind,
-        name: &Name,
-        if_exists: bool,
-    ) -> Result<Outcome, SqlError> {
-        let catalog = self.catalog().await?;
-        catalog.check_readable(&name.text)?;
-        match catalog.get(&name.text) {
-            Some(found) if found.kind == kind => {
-                self.remove(name).await?;
-                self.jobs.remove(&name.text);
-                Ok(Outcome::Done(format!("dropped {}", name.text)))
-            }
-            Some(found) => Err(SqlError::new(format!("{} is a {}", name.text, found.kind))
-                .hint(format!("DROP {} {}", found.kind, name.text))
-                .at(name.place)),
-            None if if_exists => Ok(Outcome::Done(format!("{} doesn't exist", name.text))),
-            None => Err(missing(name, &catalog)),
-        }
     }
 }

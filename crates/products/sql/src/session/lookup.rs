@@ -61,7 +61,8 @@ impl Session {
         let warnings = self.begin_reading(&catalog, &[&lookup.table]).await?;
         let cluster = self.connected().await?.cluster.clone();
         let index = Index::current(&cluster, schema, (&self.options, &self.rights)).await?;
-        Ok(index.ok().map(|index| Checked {
+        let is_whole = self.pin(&catalog, &[&lookup.table]).await?.is_some();
+        Ok(index.ok().filter(|_| is_whole).map(|index| Checked {
             at,
             index,
             warnings,

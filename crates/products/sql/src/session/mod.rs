@@ -2,17 +2,22 @@
 //!
 //! If the cluster has no worker, the session starts one. Then views and sinks run as long as the session.
 
+mod beside;
 mod create;
 mod declared;
 mod drivers;
+mod drop;
 mod flink;
+mod functions;
 mod hiding;
 mod jobs;
 mod lakes;
 mod lookup;
 mod output;
 mod propose;
+mod read;
 mod reconcile;
+mod rename;
 mod replace;
 mod retention;
 mod sample;
@@ -30,31 +35,26 @@ use std::time::Duration;
 
 use datafusion::error::DataFusionError;
 use datafusion::sql::sqlparser::ast;
-use mainstem_access::{AuditAction, Operation, Rights};
+use mainstem_access::{AuditAction, Rights};
 use mainstem_client::{Cluster, ClusterOptions, LogTable};
 use mainstem_security::Files;
 use serde_json::Value;
 
-use crate::catalog::definitions::{Catalog, Definition, Definitions};
-use crate::catalog::permission::{self, allows_topic, require_topic};
+use crate::catalog::definitions::{Catalog, Definitions};
+use crate::catalog::permission;
 use crate::define::unknown;
-use crate::jobs::report::{JobState, Report};
+use crate::jobs::report::Report;
 use crate::jobs::worker::Worker;
-use crate::query;
 pub use declared::Defined;
 pub use drivers::Relation;
 use futures::future::LocalBoxFuture;
-use mainstem_dialect::meaning::cautions;
-use mainstem_exec::changes;
 use mainstem_exec::result::Rows;
 use mainstem_exec::secret::hide_passwords;
 use mainstem_exec::topics::places;
-use mainstem_jobs::redrive::{Owner, waiting};
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::planner_error::explain;
-use mainstem_syntax::statement::{Emit, Kind, Name, Parsed, Statement, normal};
+use mainstem_syntax::statement::{Kind, Name, Parsed, Statement, normal};
 use mainstem_syntax::walk;
-use undeclared::Resolved;
 
 /// How often to check the progress of a job.
 const GLANCE: Duration = Duration::from_millis(10);
@@ -171,9 +171,15 @@ impl Session {
             }
             // The next look-up must see what this statement writes or reads.
             self.checked.clear();
+            if let Some(outcome) = Box::pin(self.apply_modifiers(&parsed)).await? {
+                return Ok(outcome);
+            }
             let Statement::Replace { create, forced } = parsed.statement else {
                 return Box::pin(self.dispatch(parsed)).await;
             };
+            if let Statement::CreateFunction(function) = &create.statement {
+                return Box::pin(self.create_function(function, create.text, true)).await;
+            }
             match Box::pin(self.replace(&create, forced)).await? {
                 Some(outcome) => Ok(outcome),
                 None => Box::pin(self.dispatch(*create)).await,
@@ -241,6 +247,20 @@ impl Session {
                 query,
                 options,
             } => self.explain_view(&name, query, options).await,
+            Statement::CreateFunction(function) => {
+                self.create_function(&function, text, false).await
+            }
+            Statement::DropFunction { name, if_exists } => {
+                self.drop_function(&name, if_exists).await
+            }
+            Statement::ShowFunctions => self.show_functions().await,
+            Statement::Rename {
+                kind,
+                name,
+                to,
+                if_exists,
+            } => self.rename(kind, (&name, &to), if_exists).await,
+            Statement::Cancel(name) => self.cancel(&name).await,
             Statement::ShowTables => self.show_tables().await,
             Statement::ShowTopics => self.show_topics().await,
             Statement::ShowJobs => self.show_jobs().await,
@@ -251,29 +271,40 @@ impl Session {
                 kind,
                 name,
                 if_exists,
-            } => self.drop(kind, &name, if_exists).await,
+                cascades,
+            } => self.drop(kind, &name, (if_exists, cascades)).await,
         }
+    }
+
+    /// Returns the outcome of a `CREATE` that has nothing to do.
+    async fn apply_modifiers(&mut self, parsed: &Parsed) -> Result<Option<Outcome>, SqlError> {
+        if parsed.modifiers.is_temporary {
+            let warning = "TEMPORARY has no effect: the definition stays until you DROP it";
+            self.warnings.push(warning.to_owned());
+        }
+        if !parsed.modifiers.if_not_exists {
+            return Ok(None);
+        }
+        let catalog = self.catalog().await?;
+        let name = match &parsed.statement {
+            Statement::CreateFunction(it) => {
+                Some(&it.name).filter(|it| catalog.functions().contains_key(&*it.text))
+            }
+            // A declaration takes the place of guessed columns.
+            other => other
+                .created()
+                .filter(|it| catalog.get(&it.text).is_some_and(|it| !it.is_inferred)),
+        };
+        let Some(Name { text, .. }) = name else {
+            return Ok(None);
+        };
+        self.jobs.insert(text.clone());
+        Ok(Some(Outcome::Done(format!("{text} exists already"))))
     }
 
     /// The warnings of the last statement, if its outcome is a confirmation.
     pub fn take_warnings(&mut self) -> Vec<String> {
         std::mem::take(&mut self.warnings)
-    }
-
-    /// Warnings about those of these names that are tables, and whose topics forget rows.
-    async fn lost_rows(
-        &mut self,
-        catalog: &Catalog,
-        names: &[&str],
-    ) -> Result<Vec<String>, SqlError> {
-        let (topics, mut warnings) = (catalog.topics(), Vec::new());
-        for (name, rows) in names.iter().filter_map(|name| topics.get_key_value(*name)) {
-            let registry = self.registry();
-            let sources = (&self.connected().await?.cluster, &registry);
-            let is_declared = catalog.get(name).is_some_and(|it| it.kind == Kind::Table);
-            warnings.extend(retention::has_lost(sources, name, rows, is_declared).await?);
-        }
-        Ok(warnings)
     }
 
     async fn connected(&mut self) -> Result<&mut Connected, SqlError> {
@@ -309,118 +340,6 @@ impl Session {
     /// Converts an error that occurred while a query's rows were read.
     pub fn explain(&self, error: &DataFusionError) -> SqlError {
         explain(error, &[])
-    }
-
-    async fn query(&mut self, query: Box<ast::Query>) -> Result<Rows, SqlError> {
-        let catalog = self.catalog().await?;
-        let Resolved {
-            query,
-            catalog,
-            mut warnings,
-        } = self.resolve(query, catalog).await?;
-        check_inputs(&query, &catalog)?;
-        let mut topics = (*catalog.topics()).clone();
-        let all = catalog.in_order().into_iter().map(|(name, _)| name);
-        let read: Vec<&str> = all.filter(|name| names_table(&query, name)).collect();
-        warnings.extend(self.begin_reading(&catalog, &read).await?);
-        warnings.extend(cautions(&query));
-        // However the query spells a name, the planner finds only what the user may read.
-        topics.retain(|_, rows| allows_topic(&self.rights, Operation::Read, &rows.topic));
-        let lakes = lakes::open(&catalog, &query, &self.rights, &self.readable).await?;
-        let user = (&self.options, &self.rights);
-        let lease = self.lease.clone();
-        let rows = match Emit::of(&query) {
-            Some(_) => {
-                let plan = |tap| crate::plan::tapped_view(&query, &topics, tap);
-                changes::start(&plan, Emit::limit(&query), user, lease)
-            }
-            None => query::start(query, &topics, lakes, user, (lease, self.has_indexes)).await,
-        };
-        let names: Vec<&str> = topics.keys().map(String::as_str).collect();
-        let rows = rows.map_err(|error| explain(&error, &names))?;
-        Ok(Rows { warnings, ..rows })
-    }
-
-    /// Checks and audits the right to read these names. Returns why their rows may be old or incomplete.
-    async fn begin_reading(
-        &mut self,
-        catalog: &Catalog,
-        names: &[&str],
-    ) -> Result<Vec<String>, SqlError> {
-        for topic in names.iter().filter_map(|name| catalog.topic_of(name)) {
-            require_topic(&self.rights, Operation::Read, topic)?;
-            let topic = topic.to_owned();
-            self.rights.audit(AuditAction::Viewed { topic });
-        }
-        let mut warnings = self.lost_rows(catalog, names).await?;
-        let jobs = catalog.origins(names.iter().copied().map(str::to_owned));
-        if self.waits {
-            self.wait_for(&jobs).await?;
-        }
-        warnings.extend(self.stale(catalog, &jobs).await?);
-        Ok(warnings)
-    }
-
-    /// Warnings about jobs that don't work, so their results are old, and about those that lack rows or doubt their input.
-    async fn stale(
-        &mut self,
-        catalog: &Catalog,
-        names: &BTreeSet<String>,
-    ) -> Result<Vec<String>, SqlError> {
-        let is_job = |name: &&String| catalog.get(name).is_some_and(Definition::is_job);
-        if !names.iter().any(|name| is_job(&name)) {
-            return Ok(Vec::new());
-        }
-        let (reports, cluster) = (
-            self.reports().await?,
-            self.connected().await?.cluster.clone(),
-        );
-        let mut gaps = BTreeMap::new();
-        for (name, job) in names
-            .iter()
-            .filter_map(|name| Some((name, catalog.get(name)?)))
-        {
-            let has_letters = reports
-                .get(name)
-                .is_some_and(|it| it.dead_letters.values().any(|count| *count > 0));
-            // If the count can't be had, the letters may still wait.
-            if has_letters
-                && !matches!(
-                    waiting(&cluster, Owner::Job(name), &job.dead_letters).await,
-                    Ok(0)
-                )
-            {
-                let topic = &job.dead_letters;
-                let general = format!(
-                    "{name} lacks the rows of its dead letters in topic {topic}; fix their cause, then: mainstem redrive {name}"
-                );
-                gaps.insert(name, undeclared::left_out(name, catalog).unwrap_or(general));
-            }
-        }
-        let warning = |name: &String| {
-            if let Some(cause) = catalog.get(name)?.hold() {
-                return Some(format!("{name} may lack rows, because {cause}"));
-            }
-            let report = reports.get(name)?;
-            match (report.state, report.failure()) {
-                (_, Some(cause)) => {
-                    Some(format!("{name} has failed, so its rows are old: {cause}"))
-                }
-                (JobState::Paused, _) => Some(format!("{name} is paused, so its rows may be old")),
-                (JobState::Retrying, _) => {
-                    Some(format!("{name} is retrying, so its rows may be old"))
-                }
-                _ => gaps
-                    .get(name)
-                    .cloned()
-                    .into_iter()
-                    .chain(report.loss.clone())
-                    .chain(report.doubt.clone())
-                    .reduce(|all, next| format!("{all}; {next}"))
-                    .filter(|_| catalog.get(name).map(Definition::run) == Some(report.run)),
-            }
-        };
-        Ok(names.iter().filter(is_job).filter_map(warning).collect())
     }
 }
 

@@ -1,19 +1,28 @@
 //! Checks and creates the topic and the schemas for the result of a job.
 
-use mainstem_client::{ClientError, Cluster, OffsetSpec};
+use mainstem_access::Operation;
+use mainstem_client::{ClientError, Cluster, ConfigChange, OffsetSpec};
+use mainstem_exec::renewal::Renewal;
 use mainstem_exec::topics::{self, create_topic};
 use mainstem_jobs::{Body, grow_topic};
 use mainstem_protocol::ErrorCode;
 use mainstem_rows::schema::TopicSchema;
 use mainstem_syntax::error::SqlError;
 
-use super::{Session, places};
-use crate::catalog::permission::{Refusal, is_admin};
+use super::drop::is_leftover;
+use super::{Session, places, retention};
+use crate::catalog::definitions::Catalog;
+use crate::catalog::permission::{Refusal, allows_topic, is_admin, require_topic};
 use crate::define::Query;
 
 impl Session {
-    /// Checks the result of a query, and creates its schemas and its topic.
-    pub(super) async fn prepare(&self, cluster: &Cluster, query: Query) -> Result<(), SqlError> {
+    /// Checks the result of a query, and creates its schemas and its topic. Returns a warning if that deletes the rows of a dropped view.
+    pub(super) async fn prepare(
+        &self,
+        cluster: &Cluster,
+        query: Query,
+        catalog: &Catalog,
+    ) -> Result<Option<String>, SqlError> {
         let Query { view, body, result } = &query;
         let job = view.job(body);
         let has_state = cluster.find_topic(&job.state_topic()).await?.is_some();
@@ -24,10 +33,33 @@ impl Session {
             }
             .into());
         }
+        let (topic, mut warning) = (&result.topic, None);
         if view.into.is_none() && !has_state {
-            check_empty(cluster, &result.topic).await?;
+            if is_leftover(cluster, topic, catalog).await?
+                && allows_topic(&self.rights, Operation::Delete, topic)
+            {
+                // A schema that the registry refuses must not cost the old rows.
+                view.register(view.plan()?.0, self.registry()).await?;
+                let had_rows = has_records(cluster, topic).await?;
+                warning = had_rows.then(|| {
+                    format!("the rows that a dropped view had left in topic {topic} are deleted")
+                });
+                self.empty_leftover(cluster, &query).await?;
+            }
+            check_empty(cluster, topic).await?;
         }
-        self.create_result(cluster, query).await
+        self.create_result(cluster, query).await.map(|()| warning)
+    }
+
+    async fn empty_leftover(&self, cluster: &Cluster, query: &Query) -> Result<(), SqlError> {
+        let user = Cluster::connect(self.options.with_rights(&self.rights)).await?;
+        let own = topics::settings(&query.result).iter();
+        let own =
+            Vec::from_iter(own.map(|(name, value)| ((*name).to_owned(), (*value).to_owned())));
+        if let Some(renewal) = Renewal::plan(cluster, &query.result.topic, &own).await? {
+            renewal.apply(cluster, &user).await?;
+        }
+        keep_rows(cluster, query).await
     }
 
     pub(super) async fn create_result(
@@ -35,11 +67,20 @@ impl Session {
         cluster: &Cluster,
         query: Query,
     ) -> Result<(), SqlError> {
-        let Query { view, body, result } = query;
-        let same = body.same_partitions();
-        view.register(body, self.registry()).await?;
+        let (view, same) = (&query.view, query.body.same_partitions());
+        if view.has_schemas() {
+            view.register(view.plan()?.0, self.registry()).await?;
+        }
         let user = Cluster::connect(self.options.with_rights(&self.rights)).await?;
-        create_output(&user, &result).await?;
+        let is_new = cluster.find_topic(&query.result.topic).await?.is_none();
+        if !is_new && view.retention.is_some() {
+            require_topic(&self.rights, Operation::AlterConfigs, &query.result.topic)?;
+        }
+        create_output(&user, &query.result).await?;
+        // Somebody has chosen the settings of a topic that was there.
+        if is_new || view.retention.is_some() {
+            keep_rows(cluster, &query).await?;
+        }
         // The job does this too, but a reader that starts before it must wait for all partitions.
         if let Some(same) = same {
             let partitions = match topics::find(cluster, &same.input).await {
@@ -62,8 +103,18 @@ pub(super) async fn create_output(
     cluster: &Cluster,
     rows: &TopicSchema,
 ) -> Result<(), ClientError> {
-    let policy = topics::policy(rows);
-    create_topic(cluster, &rows.topic, &[("cleanup.policy", policy)]).await
+    create_topic(cluster, &rows.topic, topics::settings(rows)).await
+}
+
+/// Lets the topic for a result keep its records as long as the view needs.
+async fn keep_rows(cluster: &Cluster, query: &Query) -> Result<(), SqlError> {
+    let topic = topics::find(cluster, &query.result.topic).await?.name;
+    let changes = retention::needed(cluster, query).await?.into_iter();
+    let changes = Vec::from_iter(changes.map(|(name, value)| ConfigChange::Set(name, value)));
+    if !changes.is_empty() {
+        cluster.alter_topic(&topic, &changes).await?;
+    }
+    Ok(())
 }
 
 /// Fails if a new view would write to a topic that has records already.

@@ -1,19 +1,22 @@
 //! `CREATE OR REPLACE`: says what it rebuilds, and does that once it is confirmed.
 //!
-//! It holds the old jobs, deletes their states and results, and then stores all new definitions at once. So an interruption loses no definition, and
-//! never mixes old and new rows: the jobs stay held until the statement runs again.
+//! Views are built [beside](super::beside) their old versions. With a view on Flink, this holds the old jobs, deletes their states and results, and then
+//! stores all new definitions at once. An interruption of that loses no definition, and never mixes old and new rows: the jobs stay held until the
+//! statement runs again.
 
 use std::time::Instant;
 
 use mainstem_access::{Operation, Rights};
-use mainstem_client::{Cluster, ConfigChange, NewTopic, OffsetSpec};
+use mainstem_client::{Cluster, OffsetSpec};
 use mainstem_dialect::meaning::cautions;
+use mainstem_exec::renewal::Renewal;
 use mainstem_exec::topics;
 use mainstem_jobs::Job;
 use mainstem_rows::schema::identifier;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::{Kind, Name, Parsed, Statement, same_text};
 
+use super::beside::gaps;
 use super::hiding::check_new_name;
 use super::jobs::STOP;
 use super::output::{check_empty, has_records};
@@ -23,6 +26,7 @@ use super::{GLANCE, Outcome, Session, places, retention};
 use crate::catalog::definitions::{Catalog, Change, Definition};
 use crate::catalog::permission::{check_drop, check_job, check_new, require_topic, visible};
 use crate::define::rebuild::{self, Step, affected};
+use crate::jobs::traces;
 
 impl Session {
     /// `forced` is the statement that confirms this one. Returns `None` if there is nothing to replace.
@@ -52,7 +56,7 @@ impl Session {
             }
             (Statement::CreateView { query, .. }, Kind::View)
             | (Statement::CreatePlainView { query, .. }, Kind::PlainView) => (
-                same_text(&old.statement, &create.text),
+                same_text(&old.statement, &create.text) && old.has_functions_of(&all),
                 Inputs::Query(query),
             ),
             (_, kind) => {
@@ -60,10 +64,19 @@ impl Session {
                 return Err(error.hint(format!("first: DROP {kind} {}", identifier(&name.text))));
             }
         };
-        if is_same && old.waits_for.is_none() {
+        if is_same && old.waits_for.is_none() && old.next.is_none() {
             return Ok(None);
         }
         check_owner(&self.rights, &name.text, (&all, &shown))?;
+        if let Some(next) = old.next.as_ref().filter(|it| it.root.0 == name.text)
+            && same_text(&next.definition.statement, &create.text)
+        {
+            return self
+                .await_new_version(&name.text)
+                .await
+                .map(|done| Some(Outcome::Done(done)));
+        }
+        check_undisturbed(&name.text, &all)?;
         let inferred = self.infer(inputs, &shown).await?;
         // Errors of the planner name tables and columns, so it first sees only what the user may.
         if self.rights.caller().is_some() {
@@ -79,24 +92,36 @@ impl Session {
         if let Some(own) = steps.iter().find(|step| step.name == name.text) {
             hiding = check_new_name(&cluster, &self.rights, &own.name, &own.new).await?;
         }
-        let effects = self
-            .effects(&cluster, &steps, &inferred.added_to(all.clone()))
-            .await?;
+        let known = inferred.added_to(all.clone());
+        let gaps = gaps(&cluster, &steps, &known).await?;
+        let effects = [self.effects(&cluster, &steps, &known).await?, gaps.clone()].concat();
         if forced.is_some() && !effects.is_empty() {
             return Err(ask_consent(&name.text, &effects, forced));
         }
         let done = self.rebuild(&name.text, steps, (&all, &inferred)).await?;
         self.warnings
             .extend(inferred.warnings.into_iter().chain(hiding));
-        if let Inputs::Query(query) = inputs {
-            self.warnings.extend(cautions(query));
-        } else if let Statement::CreateTopic { schema, .. } = &statement {
-            let exists = cluster.find_topic(&schema.topic).await?.is_some();
-            let registry = self.registry();
-            let loss = retention::will_lose((&cluster, &registry), &name.text, schema, exists);
-            self.warnings.extend(loss.await?);
-        }
+        self.warnings
+            .extend(gaps.iter().map(|it| format!("the statement had to {it}")));
+        self.warn_of(&statement).await?;
         Ok(Some(Outcome::Done(done)))
+    }
+
+    async fn warn_of(&mut self, statement: &Statement) -> Result<(), SqlError> {
+        match statement {
+            Statement::CreateView { query, .. } | Statement::CreatePlainView { query, .. } => {
+                self.warnings.extend(cautions(query));
+            }
+            Statement::CreateTopic { name, schema } => {
+                let (registry, cluster) =
+                    (self.registry(), self.connected().await?.cluster.clone());
+                let exists = cluster.find_topic(&schema.topic).await?.is_some();
+                let loss = retention::will_lose((&cluster, &registry), &name.text, schema, exists);
+                self.warnings.extend(loss.await?);
+            }
+            _ => {}
+        }
+        Ok(())
     }
 
     /// Plans the steps, and checks that the user could create what they create.
@@ -129,10 +154,14 @@ impl Session {
         let mut effects = Vec::new();
         for step in steps {
             let name = &step.name;
-            if let Some(topic) = step.result() {
+            if let Some(topic) = step.renewed() {
                 require_topic(&self.rights, Operation::Delete, topic)?;
                 effects.push(format!(
                     "rebuild the view {name}: topic {topic} is deleted and filled again"
+                ));
+            } else if let Some(topic) = step.result() {
+                effects.push(format!(
+                    "rebuild the view {name}: topic {topic} gets the rows that differ"
                 ));
             } else if let Some(query) = &step.query {
                 let topic = &query.result.topic;
@@ -185,6 +214,9 @@ impl Session {
                     .await?;
             }
         }
+        if steps.iter().all(|it| it.is_beside) && steps.iter().any(|it| it.query.is_some()) {
+            return self.build_beside(name, steps, (all, inferred)).await;
+        }
         if steps.iter().any(Step::starts_over) {
             self.hold(name, &mut steps).await?;
             let hint = "the views and sinks are paused until you run the statement again";
@@ -194,18 +226,10 @@ impl Session {
         }
         let rights = self.rights.clone();
         let decide = async |catalog: &Catalog| {
-            check_unchanged(name, &steps, catalog)?;
+            check_inputs_unchanged(name, &steps, (all, catalog))?;
             let mut after = catalog.clone();
             let mut changes = new_sources(&rights, inferred, &mut after)?;
             for (step, number) in steps.iter().zip(after.next_number()..) {
-                let is_rebuilt = |used: &str| steps.iter().any(|step| step.name == used);
-                let number_in =
-                    |catalog: &Catalog, used: &str| catalog.get(used).map(|it| it.number);
-                if step.new.uses().any(|used| {
-                    !is_rebuilt(used) && number_in(all, used) != number_in(catalog, used)
-                }) {
-                    return Err(changed_meanwhile(name));
-                }
                 changes.push((
                     step.name.clone(),
                     Some(Definition {
@@ -217,7 +241,14 @@ impl Session {
             Ok(catalog.with_unused_sources(changes))
         };
         self.connected().await?.definitions.change(decide).await?;
-        for Step { name, old, new, .. } in &steps {
+        self.audit_steps(&steps);
+        let jobs = steps.into_iter().filter(|step| step.new.is_job());
+        self.confirm_replaced(name, jobs.map(|step| step.name).collect())
+            .await
+    }
+
+    pub(super) fn audit_steps(&self, steps: &[Step]) {
+        for Step { name, old, new, .. } in steps {
             self.audit(
                 "sql.replace",
                 name,
@@ -225,16 +256,27 @@ impl Session {
                 Some(&new.statement),
             );
         }
-        let mut lines = vec![format!("replaced {name}")];
-        steps.retain(|step| step.new.is_job());
-        for Step { name: job, .. } in steps {
+    }
+
+    /// Waits until the new jobs run, and returns the confirmation.
+    pub(super) async fn confirm_replaced(
+        &mut self,
+        name: &str,
+        jobs: Vec<String>,
+    ) -> Result<String, SqlError> {
+        let (mut lines, catalog) = (vec![format!("replaced {name}")], self.catalog().await?);
+        for job in jobs {
             let report = self.first_report(&job).await?;
             if let Some(cause) = report.failure() {
                 return Err(SqlError::new(format!(
                     "{name} is replaced, but {job} has failed: {cause}"
                 )));
             }
-            lines.push(format!("{job} runs on {}", report.worker));
+            lines.push(match catalog.get(&job).is_some_and(|it| it.is_paused) {
+                true => format!("{job} stays paused"),
+                false => format!("{job} runs on {}", report.worker),
+            });
+            lines.extend(self.retention_note(&job).await?);
             self.jobs.insert(job);
         }
         Ok(lines.join("\n"))
@@ -304,18 +346,20 @@ impl Session {
             let step = &mut steps[at];
             if step.starts_over() {
                 self.clean_up_after_flink(&step.name, &step.old).await?;
-                self.delete_state(&step.name).await?;
+                traces::delete_state(&cluster, &step.name).await?;
             }
             for topic in step.side_topics(all) {
                 if has_records(&cluster, &topic).await? {
-                    renew((&cluster, &user), &topic, None).await?;
+                    renew((&cluster, &user), &topic, &[]).await?;
                 }
             }
-            if let (Some(topic), Some(old), Some(new)) =
-                (step.result(), &step.old.schema, &step.new.schema)
-            {
-                let policy = (old.is_table() != new.is_table()).then(|| topics::policy(new));
-                renew((&cluster, &user), topic, policy).await?;
+            if let Some(topic) = step.result() {
+                renew(
+                    (&cluster, &user),
+                    topic,
+                    &changed_settings(&cluster, step).await?,
+                )
+                .await?;
             }
             if let Some(query) = step.query.take() {
                 self.create_result(&cluster, query).await?;
@@ -330,7 +374,7 @@ impl Session {
 }
 
 /// The user must be allowed to drop everything that is rebuilt.
-fn check_owner(
+pub(super) fn check_owner(
     rights: &Rights,
     name: &str,
     (all, shown): (&Catalog, &Catalog),
@@ -343,6 +387,48 @@ fn check_owner(
         check_drop(rights, other, found)?;
     }
     Ok(())
+}
+
+/// The settings that the topic of a view gets when it is emptied.
+pub(super) async fn changed_settings(
+    cluster: &Cluster,
+    step: &Step,
+) -> Result<Vec<(String, String)>, SqlError> {
+    let (Some(old), Some(query)) = (&step.old.schema, &step.query) else {
+        return Ok(Vec::new());
+    };
+    let mut settings = retention::needed(cluster, query).await?;
+    if old.is_table() != query.result.is_table() {
+        let own = topics::settings(&query.result).iter();
+        settings.extend(own.map(|(name, value)| ((*name).to_owned(), (*value).to_owned())));
+    }
+    Ok(settings)
+}
+
+/// Fails if another replacement changes what this one does, or is about to read it.
+fn check_undisturbed(name: &str, catalog: &Catalog) -> Result<(), SqlError> {
+    let affected = affected(name, catalog).into_iter();
+    catalog.check_settled(
+        affected.flat_map(|(name, _)| catalog.readers(name).into_iter().chain([name])),
+    )
+}
+
+/// Fails unless the steps still fit the catalog. They were planned for `planned`.
+pub(super) fn check_inputs_unchanged(
+    name: &str,
+    steps: &[Step],
+    (planned, catalog): (&Catalog, &Catalog),
+) -> Result<(), SqlError> {
+    check_unchanged(name, steps, catalog)?;
+    check_undisturbed(name, catalog)?;
+    let used = steps.iter().flat_map(|step| step.new.uses());
+    let mut kept = used.filter(|used| steps.iter().all(|step| step.name != *used));
+    catalog.check_settled(kept.clone())?;
+    let number_in = |catalog: &Catalog, used: &str| catalog.get(used).map(|it| it.number);
+    match kept.all(|used| number_in(planned, used) == number_in(catalog, used)) {
+        true => Ok(()),
+        false => Err(changed_meanwhile(name)),
+    }
 }
 
 fn check_unchanged(name: &str, steps: &[Step], catalog: &Catalog) -> Result<(), SqlError> {
@@ -362,52 +448,15 @@ fn changed_meanwhile(name: &str) -> SqlError {
     .hint("run the statement again")
 }
 
-/// Deletes a topic, and creates it with the same partitions and settings. Its new id tells readers that it has started over.
 async fn renew(
     (cluster, user): (&Cluster, &Cluster),
     topic: &str,
-    policy: Option<&str>,
+    changed: &[(String, String)],
 ) -> Result<(), SqlError> {
-    const POLICY: &str = "cleanup.policy";
-    let Some(old) = cluster.find_topic(topic).await? else {
-        return Ok(());
-    };
-    let mut own = cluster
-        .topic_configs(&[topic])
-        .await?
-        .remove(topic)
-        .unwrap_or_default();
-    own.retain(|entry| entry.source == "topic" && (policy.is_none() || entry.name != POLICY));
-    let mut configs: Vec<_> = own
-        .into_iter()
-        .filter_map(|it| Some((it.name, it.value?)))
-        .collect();
-    configs.extend(policy.map(|policy| (POLICY.to_owned(), policy.to_owned())));
-    let new = NewTopic {
-        name: topic.to_owned(),
-        partitions: old.partitions.len().try_into().ok(),
-        replication_factor: None,
-        configs,
-    };
-    user.delete_topic(topic).await?;
-    // A client of the topic can have created it automatically, with the default settings.
-    if !user.create_topic_if_missing(&new).await? {
-        let changes: Vec<_> = new
-            .configs
-            .into_iter()
-            .map(|(name, value)| ConfigChange::Set(name, value))
-            .collect();
-        cluster.alter_topic(topic, &changes).await?;
+    match Renewal::plan(cluster, topic, changed).await? {
+        Some(renewal) => Ok(renewal.apply(cluster, user).await?),
+        None => Ok(()),
     }
-    // The node that answers can lag behind the controller.
-    let began = Instant::now();
-    while topics::find(cluster, topic).await?.id == old.id {
-        if began.elapsed() > STOP {
-            return Err(SqlError::new(format!("topic {topic} isn't deleted yet")));
-        }
-        tokio::time::sleep(GLANCE).await;
-    }
-    Ok(())
 }
 
 fn ask_consent(name: &str, effects: &[String], forced: Option<String>) -> SqlError {

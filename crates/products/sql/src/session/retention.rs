@@ -1,4 +1,5 @@
-//! Warns of a TABLE whose topic forgets rows: it deletes old records, or compacts them by another key than the primary key.
+//! Topics that forget rows. That of a TABLE may delete old records, or compact them by another key than the primary key.
+//! That of a view without a key must keep its records as long as its inputs keep theirs.
 
 use std::time::Instant;
 
@@ -7,10 +8,13 @@ use mainstem_exec::reader::Reader;
 use mainstem_registry::Registry;
 use mainstem_rows::schema::TopicSchema;
 use mainstem_syntax::error::SqlError;
+use mainstem_syntax::statement::Kind;
 use mainstem_views::decode::{Decoder, RecordKey, key_names};
 use mainstem_views::limits::SAMPLE_RECORDS;
 
 use super::places;
+use crate::catalog::definitions::{Catalog, Definition};
+use crate::define::Query;
 use crate::limits::SAMPLE_TIME_MAX;
 
 /// The warnings for a new TABLE.
@@ -98,6 +102,116 @@ async fn other_key(
     }))
 }
 
+/// The settings that the topic for a result lacks.
+pub(super) async fn needed(
+    cluster: &Cluster,
+    query: &Query,
+) -> Result<Vec<(String, String)>, SqlError> {
+    let Query { view, body, result } = query;
+    let inputs = body.inputs();
+    let sources = inputs.iter().filter(|it| !it.is_table).map(|it| &*it.topic);
+    let limits = match view.retention {
+        _ if result.is_table() => Vec::new(),
+        Some(millis) => vec![("retention.ms", millis.to_string())],
+        None => lacking(cluster, &result.topic, sources.collect())
+            .await?
+            .map(|(_, limits)| limits)
+            .unwrap_or_default(),
+    };
+    Ok(limits
+        .into_iter()
+        .map(|(name, value)| (name.to_owned(), value))
+        .collect())
+}
+
+/// The settings that a topic needs to keep records as long as these inputs do, and the last input that needs one.
+async fn lacking<'a>(
+    cluster: &Cluster,
+    topic: &str,
+    inputs: Vec<&'a str>,
+) -> Result<Option<(&'a str, Vec<(&'static str, String)>)>, SqlError> {
+    let Some(own) = Cleanup::of(cluster, topic).await?.expiry else {
+        return Ok(None);
+    };
+    let own = own.limits();
+    let (mut longest, mut cause) = (own, None);
+    for input in inputs {
+        if cluster.find_topic(input).await?.is_some() {
+            let expiry = Cleanup::of(cluster, input).await?.expiry;
+            let [millis, bytes] = expiry.map_or([u64::MAX; 2], |it| it.limits());
+            if millis > longest[0] || bytes > longest[1] {
+                (longest, cause) = ([millis.max(longest[0]), bytes.max(longest[1])], Some(input));
+            }
+        }
+    }
+    let limits = ["retention.ms", "retention.bytes"]
+        .into_iter()
+        .zip(longest.into_iter().zip(own));
+    let limits = limits.filter(|(_, (longest, own))| longest > own);
+    let limits =
+        limits.map(|(name, (limit, _))| (name, i64::try_from(limit).unwrap_or(-1).to_string()));
+    Ok(cause.map(|input| (input, limits.collect())))
+}
+
+/// A view without a key, and its topic.
+fn stream_view<'a>(name: &str, catalog: &'a Catalog) -> Option<(&'a Definition, &'a str)> {
+    let view = catalog.get(name).filter(|it| it.kind == Kind::View)?;
+    Some((
+        view,
+        &view.schema.as_ref().filter(|it| !it.is_table())?.topic,
+    ))
+}
+
+/// Warns if a view loses rows that its query still has.
+pub(super) async fn shortfall(
+    cluster: &Cluster,
+    name: &str,
+    catalog: &Catalog,
+) -> Result<Option<String>, SqlError> {
+    let Some((view, topic)) =
+        stream_view(name, catalog).filter(|(it, _)| !it.has_retention && it.next.is_none())
+    else {
+        return Ok(None);
+    };
+    let inputs = view
+        .reads
+        .iter()
+        .filter_map(|it| catalog.get(it)?.schema.as_ref());
+    let sources = inputs.filter(|it| !it.is_table()).map(|it| &*it.topic);
+    Ok(lacking(cluster, topic, sources.collect()).await?.map(|(input, limits)| {
+        let sets = Vec::from_iter(limits.iter().map(|(name, value)| format!("--set {name}={value}")));
+        format!(
+            "{name} loses rows, because topic {topic} deletes records before topic {input} does; to keep them: mainstem topic alter {topic} {}",
+            sets.join(" ")
+        )
+    }))
+}
+
+/// Says how long a new view keeps its rows.
+pub(super) async fn note(
+    cluster: &Cluster,
+    name: &str,
+    catalog: &Catalog,
+) -> Result<Option<String>, SqlError> {
+    let Some((view, topic)) = stream_view(name, catalog) else {
+        return Ok(None);
+    };
+    let Expiry { millis, bytes } = Cleanup::of(cluster, topic)
+        .await?
+        .expiry
+        .unwrap_or_default();
+    let time = millis.map_or_else(|| "forever".to_owned(), |it| format!("for {}", span(it)));
+    let size = bytes
+        .map(|it| format!(", up to {it} bytes"))
+        .unwrap_or_default();
+    let option = if view.has_retention {
+        ""
+    } else {
+        "; the option retention sets another time"
+    };
+    Ok(Some(format!("{name} keeps its rows {time}{size}{option}")))
+}
+
 pub(super) async fn compacts(cluster: &Cluster, topic: &str) -> Result<bool, SqlError> {
     Ok(Cleanup::of(cluster, topic).await?.compacts)
 }
@@ -108,7 +222,8 @@ struct Cleanup {
     compacts: bool,
 }
 
-/// When a topic deletes records. It has at least one of the limits.
+/// When a topic deletes records.
+#[derive(Default)]
 struct Expiry {
     millis: Option<u64>,
     bytes: Option<u64>,
@@ -138,6 +253,10 @@ impl Cleanup {
 }
 
 impl Expiry {
+    fn limits(&self) -> [u64; 2] {
+        [self.millis, self.bytes].map(|it| it.unwrap_or(u64::MAX))
+    }
+
     /// Compaction drops records without a key, and merges those with the same one. So the user gets a second remedy.
     fn warning(&self, loss: &str, topic: &str) -> String {
         let limits = [

@@ -12,8 +12,9 @@ use mainstem_syntax::statement::{Kind, Name, Options};
 use serde_json::Value;
 
 use super::undeclared::{Inputs, Resolved};
-use super::{JobListing, Outcome, Session, missing, unknown};
-use crate::catalog::definitions::Definition;
+use super::{JobListing, Outcome, Session, missing, retention, unknown};
+use crate::catalog::definitions::next::Role;
+use crate::catalog::definitions::{Catalog, Definition};
 use crate::catalog::permission::{Refusal, allows_topic, is_reserved};
 use crate::jobs::flink;
 use crate::jobs::report::{JobState, TimeReport};
@@ -21,6 +22,42 @@ use crate::jobs::view::View;
 
 fn texts<const N: usize>(cells: [&str; N]) -> Vec<Value> {
     cells.map(Value::from).into()
+}
+
+fn job_row(job: JobListing, catalog: &Catalog) -> Vec<Value> {
+    let kind = match catalog.check_readable(&job.name) {
+        Ok(()) => job.kind.to_string().to_lowercase(),
+        Err(_) => "unknown".to_owned(),
+    };
+    let report = job.report.unwrap_or_default();
+    let delay = Duration::from_millis(report.delay_ms).as_secs_f64();
+    let state = match (&report.problem, report.worker.is_empty()) {
+        (None, true) => "unassigned: waits for a worker".to_owned(),
+        (None, false) => report.state.to_string(),
+        (Some(problem), _) => format!("{}: {problem}", report.state),
+    };
+    // A job that doesn't read doesn't know what it has missed.
+    let lag = (report.state == JobState::Running).then_some(report.lag);
+    let time = report.event_time.as_ref();
+    let watermark = time.and_then(|time| time.watermark_ms);
+    vec![
+        job.name.into(),
+        kind.into(),
+        report.worker.into(),
+        report.read.into(),
+        report.written.into(),
+        lag.into(),
+        ((delay * 10.0).round() / 10.0).into(),
+        report.dead_letters.values().sum::<u64>().into(),
+        report.state_bytes.div_ceil(1 << 20).into(),
+        watermark.map(when::rfc3339).into(),
+        time.map(|time| time.late).into(),
+        time.and_then(TimeReport::awaited).into(),
+        state.into(),
+        (report.disk_bytes > 0)
+            .then(|| report.disk_bytes.div_ceil(1 << 20))
+            .into(),
+    ]
 }
 
 impl Session {
@@ -104,41 +141,6 @@ impl Session {
 
     pub(super) async fn show_jobs(&mut self) -> Result<Outcome, SqlError> {
         let catalog = self.catalog().await?;
-        let row = |job: JobListing| {
-            let kind = match catalog.check_readable(&job.name) {
-                Ok(()) => job.kind.to_string().to_lowercase(),
-                Err(_) => "unknown".to_owned(),
-            };
-            let report = job.report.unwrap_or_default();
-            let delay = Duration::from_millis(report.delay_ms).as_secs_f64();
-            let state = match (&report.problem, report.worker.is_empty()) {
-                (None, true) => "unassigned: waits for a worker".to_owned(),
-                (None, false) => report.state.to_string(),
-                (Some(problem), _) => format!("{}: {problem}", report.state),
-            };
-            // A job that doesn't read doesn't know what it has missed.
-            let lag = (report.state == JobState::Running).then_some(report.lag);
-            let time = report.event_time.as_ref();
-            let watermark = time.and_then(|time| time.watermark_ms);
-            vec![
-                job.name.into(),
-                kind.into(),
-                report.worker.into(),
-                report.read.into(),
-                report.written.into(),
-                lag.into(),
-                ((delay * 10.0).round() / 10.0).into(),
-                report.dead_letters.values().sum::<u64>().into(),
-                report.state_bytes.div_ceil(1 << 20).into(),
-                watermark.map(when::rfc3339).into(),
-                time.map(|time| time.late).into(),
-                time.and_then(TimeReport::awaited).into(),
-                state.into(),
-                (report.disk_bytes > 0)
-                    .then(|| report.disk_bytes.div_ceil(1 << 20))
-                    .into(),
-            ]
-        };
         let columns = &[
             "name",
             "kind",
@@ -155,8 +157,50 @@ impl Session {
             "state",
             "disk_mib",
         ];
-        let listings = self.listings().await?.into_iter();
-        Ok(Outcome::Listing(columns, listings.map(row).collect()))
+        let mut listings = self.listings().await?;
+        for job in &mut listings {
+            let loss =
+                retention::shortfall(&self.connected().await?.cluster, &job.name, &catalog).await?;
+            if let Some(report) = &mut job.report {
+                report.problem = report.problem.take().or(loss);
+            }
+        }
+        listings.extend(self.next_versions(&catalog).await?);
+        Ok(Outcome::Listing(
+            columns,
+            listings
+                .into_iter()
+                .map(|job| job_row(job, &catalog))
+                .collect(),
+        ))
+    }
+
+    /// The jobs of replacements. The one that switches is only listed if it has a problem.
+    async fn next_versions(&mut self, catalog: &Catalog) -> Result<Vec<JobListing>, SqlError> {
+        let (mut reports, all) = (self.reports().await?, catalog.clone().with_next_jobs());
+        let listings = all.jobs().into_iter().filter_map(|(name, job)| {
+            let role = job.role.as_ref()?;
+            let mut report = reports.remove(name).filter(|it| it.run == job.run());
+            match role {
+                Role::Builds(view) => {
+                    let task =
+                        format!("builds the next version of {view}; to end that: CANCEL {view}");
+                    if let Some(report) = &mut report {
+                        report.problem.get_or_insert(task);
+                    }
+                }
+                Role::Switches(..) if report.as_ref()?.problem.is_none() => return None,
+                Role::Switches(..) => {}
+            }
+            Some(JobListing {
+                name: name.to_owned(),
+                kind: job.kind,
+                dead_letters: String::new(),
+                late: String::new(),
+                report,
+            })
+        });
+        Ok(listings.collect())
     }
 
     /// The statement that created something, without its passwords.

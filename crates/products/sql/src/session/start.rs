@@ -6,7 +6,7 @@ use mainstem_jobs::team::WORKERS;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::Name;
 
-use super::{GLANCE, Outcome, Session};
+use super::{GLANCE, Outcome, Session, retention};
 use crate::catalog::definitions::Definition;
 use crate::jobs::abilities::{check_name, is_lacking};
 use crate::jobs::report::{JobState, Report};
@@ -60,7 +60,43 @@ impl Session {
         if let Some(problem) = &report.problem {
             line += &format!(", but has a problem: {problem}");
         }
+        if is_new && let Some(note) = self.retention_note(&name.text).await? {
+            line = format!("{line}\n{note}");
+        }
         Ok(Outcome::Done(line))
+    }
+
+    /// Starts a worker if the cluster has had none since the replacement of `name` `began`.
+    pub(super) async fn provide_worker(
+        &mut self,
+        name: &str,
+        began: Instant,
+    ) -> Result<(), SqlError> {
+        if began.elapsed() < START || self.worker.is_some() {
+            return Ok(());
+        }
+        let group = self
+            .connected()
+            .await?
+            .cluster
+            .describe_group(WORKERS)
+            .await?;
+        if !is_lacking(&group.map(|it| it.members).unwrap_or_default(), None) {
+            return Ok(());
+        }
+        if self.may_work {
+            self.worker = Some(self.start_worker()?);
+        } else if began.elapsed() > START_MAX {
+            let message = format!("{name} will change as soon as the cluster has a worker");
+            return Err(SqlError::new(message).hint("see how it is doing: SHOW JOBS"));
+        }
+        Ok(())
+    }
+
+    /// Says how long a view keeps its rows, unless it has a key.
+    pub(super) async fn retention_note(&mut self, name: &str) -> Result<Option<String>, SqlError> {
+        let catalog = self.catalog().await?;
+        retention::note(&self.connected().await?.cluster, name, &catalog).await
     }
 
     /// Waits for a report about the current run of a job. Starts a worker if the cluster has none, or if none may use the job's file.

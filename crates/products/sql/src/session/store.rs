@@ -53,7 +53,7 @@ impl Session {
             new_sources(&self.rights, &inferred, &mut all)?;
             check_new(&self.rights, (&name.text, &definition), &all)?;
         }
-        let hiding = OnceLock::new();
+        let (hiding, emptied) = (OnceLock::new(), OnceLock::new());
         let decide = async |all: &Catalog| -> Result<Vec<Change>, SqlError> {
             if exists(name, &same, (all, &visible(&self.rights, all.clone())))? {
                 return Ok(Vec::new());
@@ -67,8 +67,11 @@ impl Session {
             let warning = check_new_name(&cluster, &self.rights, &name.text, &definition).await?;
             hiding.get_or_init(|| warning);
             check_dead_letters(&definition, all).map_err(|error| error.at(name.place))?;
-            if let Some(query) = query {
-                self.prepare(&cluster, query).await?;
+            check_free(&name.text, &definition, all).map_err(|error| error.at(name.place))?;
+            if let Some(query) = query
+                && let Some(warning) = self.prepare(&cluster, query, all).await?
+            {
+                emptied.get_or_init(|| warning);
             }
             changes.push((name.text.clone(), Some(definition)));
             Ok(changes)
@@ -79,6 +82,7 @@ impl Session {
         }
         self.warnings.extend(inferred.warnings);
         self.warnings.extend(hiding.into_inner().flatten());
+        self.warnings.extend(emptied.into_inner());
         self.audit("sql.create", &name.text, None, Some(statement));
         Ok(true)
     }
@@ -116,6 +120,20 @@ pub(super) fn new_sources(
         }
     }
     Ok(changes)
+}
+
+/// Fails if a function has the name, or if a replacement would miss the new definition.
+pub(super) fn check_free(name: &str, new: &Definition, all: &Catalog) -> Result<(), SqlError> {
+    if all.asides.contains_key(name) {
+        let name = name.to_owned();
+        return Err(Refusal::Taken { name }.into());
+    }
+    let writers = new.schema.iter().flat_map(|it| all.writers(&it.topic));
+    all.check_settled(
+        new.uses()
+            .chain([name])
+            .chain(writers.map(|(name, _)| name)),
+    )
 }
 
 /// Whether the same definition exists. Fails if another one has its name.

@@ -67,7 +67,7 @@ impl Session {
         mut query: Box<ast::Query>,
         mut catalog: Catalog,
     ) -> Result<Resolved, SqlError> {
-        let views = catalog.expand(&mut query)?;
+        let views = catalog.expand(&mut query)?.views;
         let mut inferred = self.infer(Inputs::Query(&query), &catalog).await?;
         // The columns that were stored for somebody's view must not hide newer records from a query.
         for name in relations(&query) {

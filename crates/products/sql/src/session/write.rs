@@ -1,5 +1,6 @@
 //! `INSERT ... VALUES` and `DELETE`: write records once, as the user. All rows are checked before the first is sent.
 
+mod placement;
 mod target;
 
 use datafusion::arrow::array::{AsArray, RecordBatch};
@@ -75,6 +76,8 @@ impl Session {
                 value: Some(value),
             });
         }
+        self.place(&into.text, &target, &batch, &mut records)
+            .await?;
         if target.foreign.is_some() {
             self.check_encoded(&target.rows, &records, &batch).await?;
         }

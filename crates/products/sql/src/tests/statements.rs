@@ -96,11 +96,11 @@ fn errors_point_at_their_place() {
         ),
         (
             "ALTER SOURCE o ADD COLUMN n INT",
-            "1:1+5 ALTER isn't supported yet | use CREATE OR REPLACE",
+            "1:1+5 ALTER can only RENAME TO another name | use CREATE OR REPLACE",
         ),
         (
             "VACUUM",
-            "1:1+6 a statement can't start with \"VACUUM\" | statements start with CREATE, INSERT, SELECT, SHOW, DESCRIBE, EXPLAIN, PAUSE, RESUME, RESTART, DROP, WITH, DELETE",
+            "1:1+6 a statement can't start with \"VACUUM\" | statements start with CREATE, INSERT, SELECT, SHOW, DESCRIBE, EXPLAIN, PAUSE, RESUME, RESTART, DROP, WITH, DELETE, ALTER, CANCEL",
         ),
         ("SELECT 'a", "1:8+1 unterminated string literal"),
     ];

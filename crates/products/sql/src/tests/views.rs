@@ -26,6 +26,8 @@ use running::Running;
 
 mod chains;
 mod changes;
+mod clocked;
+mod cost;
 mod duplicates;
 mod groups;
 mod hostile;

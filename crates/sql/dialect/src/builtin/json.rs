@@ -44,6 +44,17 @@ pub(super) const ALL: &[Builtin] = &[
             )))
         },
     ),
+    builtin(
+        "json_around",
+        &[Text, Text, Text],
+        Returns::Text,
+        |it, _| Ok(Some(text_value([0, 1, 2].map(|at| it.text(at)).concat()))),
+    ),
+    builtin("json_key_of", &[Rest], Returns::Text, |it, _| {
+        let key = it.optional_text(0);
+        let key = key.ok_or_else(|| exec_datafusion_err!("a key of a JSON object is NULL"))?;
+        Ok(Some(text_value(serde_json::Value::from(key).to_string())))
+    }),
     // These two take values that are JSON already. Their first argument replaces a NULL.
     builtin("json_object_of", &[Rest], Returns::Text, object),
     builtin("json_array_of", &[Rest], Returns::Text, |it, _| {

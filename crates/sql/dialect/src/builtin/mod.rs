@@ -5,6 +5,7 @@
 
 mod function;
 mod json;
+mod json_syntax;
 mod memo;
 mod pattern;
 mod regexes;
@@ -77,6 +78,23 @@ enum Returns {
 /// The values of one call. They have the types of their parameters.
 #[derive(Clone, Copy)]
 struct Arguments<'a>(&'a [Value<'a>]);
+
+/// True for a name that queries can call, although the planner has no such function: it is respelled before.
+pub fn is_spelling(name: &str) -> bool {
+    const NAMES: &str = "array ceiling cumulate descriptor endswith every generate_series hop if listagg map mod proctime range regexp row \
+        row_to_json session startswith timestampadd timestampdiff to_jsonb truncate tumble unix_timestamp unnest variance";
+    const STARTS: [&str; 8] = [
+        "json_",
+        "jsonb_",
+        "pg_",
+        "current_",
+        "tumble_",
+        "hop_",
+        "session_",
+        "compares_with_now",
+    ];
+    NAMES.split(' ').any(|it| it == name) || STARTS.iter().any(|it| name.starts_with(it))
+}
 
 fn all() -> impl Iterator<Item = &'static Builtin> {
     [times::ALL, text::ALL, regexes::ALL, json::ALL, urls::ALL]

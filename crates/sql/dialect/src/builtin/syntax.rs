@@ -57,11 +57,11 @@ pub(crate) fn respell(expr: &mut Expr) -> Result<(), SqlError> {
     Ok(())
 }
 
-fn name_of(function: &Function) -> String {
+pub(super) fn name_of(function: &Function) -> String {
     function.name.to_string().to_lowercase()
 }
 
-fn text(text: &str) -> Expr {
+pub(super) fn text(text: &str) -> Expr {
     Expr::value(Value::SingleQuotedString(text.to_owned()))
 }
 
@@ -82,9 +82,11 @@ fn rename(function: &mut Function) {
         ("regexp", _) => "regexp_finds",
         ("truncate", _) => "trunc",
         ("ceiling", _) => "ceil",
+        ("variance", _) => "var_samp",
+        ("every", _) => "bool_and",
         ("startswith", _) => "starts_with",
         ("endswith", _) => "ends_with",
-        ("json_string", _) => "to_json",
+        ("json_string" | "to_jsonb" | "row_to_json", _) => "to_json",
         ("listagg", _) => {
             if let FunctionArguments::List(list) = &mut function.args
                 && list.args.len() == 1
@@ -122,6 +124,9 @@ fn check_constants(function: &Function) -> Result<(), SqlError> {
 
 /// Changes a call in place, or returns what replaces it.
 fn special(function: &mut Function) -> Result<Option<Expr>, SqlError> {
+    if let Some(other) = super::json_syntax::respell(function)? {
+        return Ok(Some(other));
+    }
     let name = name_of(function);
     let (FunctionArguments::List(list), None, None) =
         (&mut function.args, &function.over, &function.filter)

@@ -14,6 +14,7 @@ mod formula;
 mod ignored;
 mod intervals;
 mod kernel;
+mod lateral;
 mod meeting;
 mod precedence;
 mod quoted;
@@ -58,7 +59,7 @@ pub use precedence::regroup_all;
 /// The rules by which a query computes. A stored view keeps its edition, because it takes rows back by computing them again.
 ///
 /// Example: a sum got 19 for `CAST(19.99 AS INT)`. If it lost 20 when the row is deleted, it would be wrong forever.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Edition {
     /// DataFusion's rules. A definition that names no edition has these.
@@ -66,6 +67,8 @@ pub enum Edition {
     DataFusion,
     /// The rules of this module, for all queries and new views.
     PostgreSql,
+    /// The same rules. Where a stage exists whose cost follows the change, the view uses it, and so stores something else.
+    Incremental,
 }
 
 /// A query that is ready for the optimizer.
@@ -86,23 +89,23 @@ pub(crate) fn install(context: &SessionContext) {
 
 pub async fn plan(state: &SessionState, query: &ast::Query, edition: Edition) -> Result<Meant> {
     let mut corrected = Box::new(query.clone());
-    if edition == Edition::PostgreSql {
+    if edition != Edition::DataFusion {
         syntax::correct(&mut corrected).map_err(refusal)?;
     }
     let is_respelled = *corrected != *query;
     crate::window::mark(&mut corrected).map_err(refusal)?;
     fold_capitals(state, &mut corrected).await;
     crate::nested::prepare(&mut corrected).map_err(refusal)?;
-    if edition == Edition::PostgreSql {
+    if edition != Edition::DataFusion {
         aliases::move_into_queries(&mut corrected).map_err(refusal)?;
     }
     let statement = Statement::Statement(Box::new(ast::Statement::Query(corrected)));
     let written = state.statement_to_plan(statement).await;
     let written = written.map_err(|error| with_written_call(error, query))?;
-    let written = crate::window::lower(state, written)?;
+    let written = lateral::rank(crate::window::lower(state, written)?)?;
     let (plan, is_rewritten) = match edition {
         Edition::DataFusion => (written.clone(), false),
-        Edition::PostgreSql => rewrite::correct(written.clone())?,
+        Edition::PostgreSql | Edition::Incremental => rewrite::correct(written.clone())?,
     };
     Ok(Meant {
         written,

@@ -11,6 +11,8 @@ use mainstem_dialect::memory;
 use mainstem_jobs::{State, background};
 use mainstem_registry::Registry;
 use mainstem_rows::codec::RowWriter;
+use mainstem_rows::schema::TopicSchema;
+use mainstem_sinks::Changes;
 use mainstem_stdx::lock;
 use mainstem_views::broken::RecordPlace;
 use mainstem_views::decode::Decoder;
@@ -104,12 +106,20 @@ fn apply(index: &Index, decoder: &mut Decoder, records: &[Record]) -> Result<(),
         }
     }
     let changes = decoder.finish()?;
+    let mut rows = lock(&index.rows);
+    let rows = rows.as_mut().expect("only this thread ends the index");
+    store(schema, &changes, rows)
+}
+
+pub(super) fn store(
+    schema: &TopicSchema,
+    changes: &Changes,
+    rows: &mut State,
+) -> Result<(), ArrowError> {
     let column = |at: usize| changes.rows.column(at);
     let keys = RowWriter::new(schema.primary_key.iter().copied().map(column))?;
     let values = RowWriter::new(other_columns(schema).map(column))?;
     let (mut key, mut value) = (Vec::new(), Vec::new());
-    let mut rows = lock(&index.rows);
-    let rows = rows.as_mut().expect("only this thread ends the index");
     for row in 0..changes.rows.num_rows() {
         key.clear();
         value.clear();

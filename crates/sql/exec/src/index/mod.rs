@@ -1,10 +1,11 @@
 //! Look-ups by primary key. An index holds the rows of a table or view in memory, and follows its topic.
 //!
-//! The first look-up builds the index, and all sessions of the process share it. See `docs/adr/0040-look-ups-by-key.md`.
+//! The first look-up builds the index, and so does a scan that finds mostly old versions. Later scans use it too, and all sessions of the process share it. See `docs/adr/0040-look-ups-by-key.md`.
 //!
 //! Invariant: an index has the rows that a scan of the same records would give. Callers check the right to read the topic.
 
 mod follow;
+mod snapshot;
 #[cfg(test)]
 mod tests;
 
@@ -55,6 +56,29 @@ struct Origin {
     starts: BTreeMap<Place, i64>,
 }
 
+impl Origin {
+    async fn find(
+        cluster: &Cluster,
+        schema: &TopicSchema,
+        rights: &Rights,
+    ) -> Result<Self, ClientError> {
+        let topic = topics::find(cluster, &schema.topic).await?;
+        let name = Str::from(&topic.name);
+        let places = Vec::from_iter(topic.partitions.iter().map(|it| (name.clone(), it.index)));
+        Ok(Self {
+            topic_id: topic.id,
+            schema: schema.clone(),
+            caller: schema.format.schema_type().and(rights.caller().cloned()),
+            starts: cluster.offsets(&places, OffsetSpec::Earliest).await?,
+        })
+    }
+
+    async fn ends(&self, cluster: &Cluster) -> Result<BTreeMap<Place, i64>, ClientError> {
+        let places = Vec::from_iter(self.starts.keys().cloned());
+        cluster.offsets(&places, OffsetSpec::LastStable).await
+    }
+}
+
 /// Why a look-up must scan the topic.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum Unindexed {
@@ -99,20 +123,46 @@ impl Index {
         schema: &TopicSchema,
         (own, rights): (&ClusterOptions, &Rights),
     ) -> Result<Result<Arc<Self>, Unindexed>, ClientError> {
-        let topic = topics::find(cluster, &schema.topic).await?;
-        let name = Str::from(&topic.name);
-        let places = Vec::from_iter(topic.partitions.iter().map(|it| (name.clone(), it.index)));
-        let origin = Origin {
-            topic_id: topic.id,
-            schema: schema.clone(),
-            caller: schema.format.schema_type().and(rights.caller().cloned()),
-            starts: cluster.offsets(&places, OffsetSpec::Earliest).await?,
-        };
-        let ends = cluster.offsets(&places, OffsetSpec::LastStable).await?;
+        let origin = Origin::find(cluster, schema, rights).await?;
+        let ends = origin.ends(cluster).await?;
         Ok(match Self::shared(origin, own, rights) {
             Ok(index) => index.reach(&ends).await.map(|()| index),
             Err(cause) => Err(cause),
         })
+    }
+
+    /// The same if the index exists already.
+    pub(crate) async fn existing(
+        cluster: &Cluster,
+        schema: &TopicSchema,
+        rights: &Rights,
+    ) -> Result<Option<Arc<Self>>, ClientError> {
+        if lock(&INDEXES).iter().all(|it| it.origin.schema != *schema) {
+            return Ok(None);
+        }
+        let origin = Origin::find(cluster, schema, rights).await?;
+        let found = lock(&INDEXES)
+            .iter()
+            .find(|it| it.origin == origin)
+            .cloned();
+        let Some(index) = found else {
+            return Ok(None);
+        };
+        let reached = index.reach(&origin.ends(cluster).await?).await;
+        Ok(reached.ok().map(|()| index))
+    }
+
+    /// Starts an index for later scans. Half of the indexes are left to look-ups.
+    pub(crate) async fn prepare(
+        cluster: &Cluster,
+        schema: &TopicSchema,
+        (own, rights): (&ClusterOptions, &Rights),
+    ) -> Result<(), ClientError> {
+        if lock(&INDEXES).len() < INDEXES_MAX / 2 {
+            let origin = Origin::find(cluster, schema, rights).await?;
+            drop(Self::shared(origin, own, rights)); // without it, a scan only takes longer
+        }
+        Ok(())
     }
 
     fn shared(
@@ -160,23 +210,29 @@ impl Index {
             Some(rows) => rows.get_before(key).map(|value| [key, value].concat()),
             None => return Ok(None),
         };
-        let schema = self.schema();
-        let readers = (schema.columns.iter()).map(|it| ColumnReader::new(&it.column_type.arrow()));
-        let mut readers = readers.collect::<Result<Vec<_>, _>>()?;
-        if let Some(mut rest) = stored.as_deref() {
-            for at in schema
-                .primary_key
-                .iter()
-                .copied()
-                .chain(other_columns(schema))
-            {
-                let read = readers[at].read(rest);
-                rest = read.map_err(|it| DataFusionError::External(Box::new(it)))?;
-            }
-        }
-        let columns = readers.iter_mut().map(ColumnReader::finish);
-        Ok(Some(columns.collect::<Result<_, _>>()?))
+        columns(self.schema(), stored.as_deref().as_slice()).map(Some)
     }
+}
+
+/// The declared columns of rows. Each is a key and its value.
+fn columns(schema: &TopicSchema, rows: &[&[u8]]) -> Result<Vec<ArrayRef>> {
+    let readers = (schema.columns.iter()).map(|it| ColumnReader::new(&it.column_type.arrow()));
+    let mut readers = readers.collect::<Result<Vec<_>, _>>()?;
+    let order = Vec::from_iter(
+        schema
+            .primary_key
+            .iter()
+            .copied()
+            .chain(other_columns(schema)),
+    );
+    for mut rest in rows.iter().copied() {
+        for at in &order {
+            let read = readers[*at].read(rest);
+            rest = read.map_err(|it| DataFusionError::External(Box::new(it)))?;
+        }
+    }
+    let columns = readers.iter_mut().map(ColumnReader::finish);
+    Ok(columns.collect::<Result<_, _>>()?)
 }
 
 fn other_columns(schema: &TopicSchema) -> impl Iterator<Item = usize> {

@@ -16,7 +16,7 @@ use mainstem_views::limits::BATCH_BYTES;
 use mainstem_views::registry::job_error;
 
 use super::{SinkJob, warning};
-use crate::limits::SINK_ROWS_MAX;
+use crate::limits::{REFILL_BYTES_MAX, REFILL_ROWS_MAX, SINK_ROWS_MAX};
 
 pub(super) struct Direct<'a> {
     job: &'a SinkJob,
@@ -44,6 +44,10 @@ impl<'a> Direct<'a> {
             target: None,
             partitions: Partitions::default(),
         }
+    }
+
+    fn is_refilling(&self) -> bool {
+        self.target.as_ref().is_some_and(TopicTable::is_refilling)
     }
 
     /// Leaves out rows that can't be stored. Returns their records.
@@ -86,6 +90,10 @@ impl mainstem_jobs::Sink for Direct<'_> {
             .insert(table)
             .claim(&self.partitions.list())
             .await?;
+        // No record would bring a commit.
+        if self.is_refilling() && topic.partitions.values().all(|it| it.start == it.end) {
+            self.commit(&[]).await?;
+        }
         Ok(self.partitions.to_job(&stored))
     }
 
@@ -118,6 +126,12 @@ impl mainstem_jobs::Sink for Direct<'_> {
         since >= self.job.interval
             || self.decoder.rows() >= SINK_ROWS_MAX
             || self.decoder.bytes() >= BATCH_BYTES
+    }
+
+    fn awaits_end(&self) -> bool {
+        self.is_refilling()
+            && self.decoder.rows() < REFILL_ROWS_MAX
+            && self.decoder.bytes() < REFILL_BYTES_MAX
     }
 
     async fn commit(&mut self, positions: &[Position]) -> Result<Vec<Refused>, SinkError> {

@@ -6,6 +6,7 @@ use mainstem_rows::schema::{
     Column, ColumnType, Format, SYSTEM_COLUMNS, TimestampUnit, TopicSchema, identifier,
 };
 use mainstem_schema::SchemaType;
+use sqlparser::keywords::Keyword;
 
 use super::columns::with_names;
 use super::computed::{self, AddColumns, Computed};
@@ -13,7 +14,7 @@ use super::connector::{self, Connector};
 use super::input::Input;
 use super::options::{Options, option_value};
 use super::type_names::column_type;
-use super::{Name, Parsed, Statement, WatermarkClause};
+use super::{Function, Name, Parsed, Statement, WatermarkClause};
 use crate::error::{Place, SqlError};
 use crate::limits::COMPUTED_COLUMNS_MAX;
 
@@ -26,20 +27,11 @@ struct List {
     watermark: Option<WatermarkClause>,
 }
 
-/// The name after `CREATE TABLE` and so on.
-fn new_name(input: &mut Input<'_>) -> Result<Name, SqlError> {
-    if input.is_next("IF") {
-        let message =
-            "IF NOT EXISTS isn't needed, because creating the same thing again changes nothing";
-        return Err(SqlError::new(message).at(input.place()));
-    }
-    input.name()
-}
-
 /// Continues after `CREATE`.
 pub(super) fn create(input: &mut Input<'_>, add: AddColumns) -> Result<Statement, SqlError> {
-    if input.is_next("TEMPORARY") {
-        return Err(SqlError::new("CREATE TEMPORARY isn't supported yet").at(input.place()));
+    input.modifiers.is_temporary = input.cut(&[Keyword::TEMPORARY]) || input.cut(&[Keyword::TEMP]);
+    if input.take("FUNCTION") {
+        return Ok(Statement::CreateFunction(Function::parse(input)?.into()));
     }
     if input.take("SOURCE") {
         return topic(input, false, add);
@@ -55,13 +47,13 @@ pub(super) fn create(input: &mut Input<'_>, add: AddColumns) -> Result<Statement
         return view(input);
     }
     if input.take("VIEW") {
-        let name = new_name(input)?;
+        let name = input.defined_name()?;
         let names = input.take("(").then(|| input.names()).transpose()?;
         input.expect("AS")?;
         let query = with_names(input.query()?, &names.unwrap_or_default())?;
         return Ok(Statement::CreatePlainView { name, query });
     }
-    Err(input.unexpected("SOURCE, TABLE, VIEW, MATERIALIZED VIEW or SINK"))
+    Err(input.unexpected("SOURCE, TABLE, VIEW, MATERIALIZED VIEW, SINK or FUNCTION"))
 }
 
 /// Continues after `CREATE OR`. `since` returns the text from a place to the next token.
@@ -79,18 +71,22 @@ pub(super) fn replace(
             .at(start));
     }
     let (statement, rest) = (create(input, add)?, since(start, input));
+    if input.modifiers.if_not_exists {
+        return Err(SqlError::new("OR REPLACE and IF NOT EXISTS exclude each other").at(place));
+    }
     Ok(Statement::Replace {
         create: Box::new(Parsed {
             statement,
             place,
             text: format!("CREATE {rest}"),
+            modifiers: input.modifiers,
         }),
         forced: (!is_forced).then(|| format!("CREATE OR REPLACE FORCE {rest}")),
     })
 }
 
 fn view(input: &mut Input<'_>) -> Result<Statement, SqlError> {
-    let name = new_name(input)?;
+    let name = input.defined_name()?;
     let options = Options::parse(input, name.place)?;
     input.expect("AS")?;
     Ok(Statement::CreateView {
@@ -101,9 +97,9 @@ fn view(input: &mut Input<'_>) -> Result<Statement, SqlError> {
 }
 
 fn sink(input: &mut Input<'_>) -> Result<Statement, SqlError> {
-    let name = new_name(input)?;
+    let name = input.defined_name()?;
     input.expect("FROM")?;
-    let from = input.name()?;
+    let from = input.table_name()?;
     let options = Options::parse(input, name.place)?;
     Ok(Statement::CreateSink {
         name,
@@ -113,7 +109,7 @@ fn sink(input: &mut Input<'_>) -> Result<Statement, SqlError> {
 }
 
 fn topic(input: &mut Input<'_>, is_table: bool, add: AddColumns) -> Result<Statement, SqlError> {
-    let name = new_name(input)?;
+    let name = input.defined_name()?;
     refuse_query(input, &name, input.place())?;
     let has_list = !(input.is_next("WITH") || input.is_next(";") || input.is_at_end());
     let list = has_list
@@ -369,7 +365,7 @@ fn column(input: &mut Input<'_>, list: &mut List) -> Result<(), SqlError> {
         } else if input.take("PRIMARY") {
             input.expect("KEY")?;
             is_key = true;
-        } else {
+        } else if !input.take("NULL") {
             break;
         }
     }

@@ -3,10 +3,14 @@
 use std::ops::ControlFlow;
 
 use mainstem_rows::schema::quoted;
-use sqlparser::ast::{ObjectName, Query};
+use sqlparser::ast::{
+    Ident, ObjectName, Query, Spanned, TableAlias, TableFactor, Visitor, VisitorMut,
+};
+use sqlparser::tokenizer::Span;
 
 use super::dialect::Mainstem;
 use super::input::{Input, check_size};
+use super::relations::uses;
 use super::{
     Statement, generated, hide_system_columns, names_system_column, normal, relations, statement,
 };
@@ -38,10 +42,21 @@ pub fn inline(query: &mut Query, views: &[(&str, &str)]) -> Result<(), SqlError>
             }
         }
     }
-    let heads: Vec<String> = views
+    let mut names = Vec::from_iter(views.iter().map(|(name, _)| (*name).to_owned()));
+    for name in &mut names {
+        // The planner refuses two parts with one name.
+        if parts.iter().chain([&*query]).any(|it| has_part(it, name)) {
+            let other = format!("view {name}");
+            for part in parts.iter_mut().chain([&mut *query]) {
+                redirect(part, name, &other);
+            }
+            *name = other;
+        }
+    }
+    let heads = names
         .iter()
-        .map(|(name, _)| format!("{} AS (SELECT 1)", quoted(name)))
-        .collect();
+        .map(|name| format!("{} AS (SELECT 1)", quoted(name)));
+    let heads: Vec<String> = heads.collect();
     let with = generated(&format!("WITH {} SELECT 1", heads.join(", ")))?.with;
     let mut with = with.expect("the text starts with WITH");
     for (head, part) in with.cte_tables.iter_mut().zip(parts) {
@@ -60,6 +75,49 @@ pub fn inline(query: &mut Query, views: &[(&str, &str)]) -> Result<(), SqlError>
         ControlFlow::<()>::Continue(())
     });
     check_size(query, None)
+}
+
+/// True if a `WITH` clause anywhere in the query has this name.
+fn has_part(query: &Query, name: &str) -> bool {
+    struct Parts<'a>(&'a str);
+    impl Visitor for Parts<'_> {
+        type Break = ();
+
+        fn pre_visit_query(&mut self, query: &Query) -> ControlFlow<()> {
+            let mut parts = query.with.iter().flat_map(|with| &with.cte_tables);
+            match parts.any(|part| normal(part.alias.name.clone()) == self.0) {
+                true => ControlFlow::Break(()),
+                false => ControlFlow::Continue(()),
+            }
+        }
+    }
+    walk::visit(query, &mut Parts(name)).is_break()
+}
+
+/// Makes a query read `other` where it reads the view `view`.
+fn redirect(query: &mut Query, view: &str, other: &str) {
+    struct Redirect<'a>(Vec<Span>, &'a str, &'a str);
+    impl VisitorMut for Redirect<'_> {
+        type Break = ();
+
+        fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<()> {
+            if let TableFactor::Table { name, alias, .. } = factor
+                && self.0.contains(&name.span())
+            {
+                alias.get_or_insert_with(|| TableAlias {
+                    explicit: true,
+                    name: Ident::with_quote('"', self.1),
+                    columns: Vec::new(),
+                    at: None,
+                });
+                *name = vec![Ident::with_quote('"', self.2)].into();
+            }
+            ControlFlow::Continue(())
+        }
+    }
+    let places = uses(query).into_iter().filter(|it| it.name == view);
+    let places = places.map(|it| it.span).collect();
+    let _ = walk::visit_mut(query, &mut Redirect(places, view, other));
 }
 
 fn query_of(text: &str, number: u64) -> Result<Query, SqlError> {

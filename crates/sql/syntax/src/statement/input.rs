@@ -1,11 +1,12 @@
 //! Splits the text into tokens. Errors point at the token that caused them.
 
 use sqlparser::ast::{Ident, Query};
+use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Span, Token, TokenWithSpan, Tokenizer};
 
 use super::dialect::Mainstem;
-use super::{Emit, Name, operators, size, windows};
+use super::{Emit, Modifiers, Name, operators, size, windows};
 use crate::error::{Place, SqlError};
 use crate::limits::{DEPTH_MAX, OPERATORS_MAX, QUERY_PARTS_MAX, TABLES_MAX};
 
@@ -19,6 +20,9 @@ pub(super) struct Input<'a> {
     /// The place after the last character.
     end: Place,
     text: &'a str,
+    /// The parts of the current statement that its stored text leaves out, in order.
+    pub(super) cuts: Vec<[Option<Place>; 2]>,
+    pub(super) modifiers: Modifiers,
 }
 
 pub fn place(span: Span) -> Option<Place> {
@@ -73,6 +77,8 @@ impl<'a> Input<'a> {
             end,
             text,
             parser: parser.with_tokens_with_locations(tokens),
+            cuts: Vec::new(),
+            modifiers: Modifiers::default(),
         })
     }
 
@@ -82,8 +88,8 @@ impl<'a> Input<'a> {
         dialect: &'static Mainstem,
         number: u64,
     ) -> Result<Self, SqlError> {
-        let Self { parser, end, text } = Self::new(text, dialect)?;
-        let mut tokens = parser.into_tokens();
+        let input = Self::new(text, dialect)?;
+        let mut tokens = input.parser.into_tokens();
         for TokenWithSpan { span, .. } in &mut tokens {
             span.start.line += (number + 1) * ELSEWHERE;
             span.end.line += (number + 1) * ELSEWHERE;
@@ -91,8 +97,7 @@ impl<'a> Input<'a> {
         let parser = Parser::new(dialect).with_recursion_limit(DEPTH_MAX);
         Ok(Self {
             parser: parser.with_tokens_with_locations(tokens),
-            end,
-            text,
+            ..input
         })
     }
 
@@ -172,12 +177,47 @@ impl<'a> Input<'a> {
         })
     }
 
-    /// PostgreSQL's clients write `public.` before a name.
+    /// PostgreSQL's clients write `public.` or `mainstem.public.` before a name.
     pub(super) fn table_name(&mut self) -> Result<Name, SqlError> {
-        match self.name()? {
-            schema if schema.text == "public" && self.take(".") => self.name(),
-            name => Ok(name),
+        self.skip_schema();
+        self.name()
+    }
+
+    fn skip_schema(&mut self) {
+        let is_part = |at: usize, wanted: &str| {
+            let [word, point] = [at, at + 1].map(|at| &self.parser.peek_nth_token_ref(at).token);
+            matches!((word, point), (Token::Word(word), Token::Period) if word.value.eq_ignore_ascii_case(wanted))
+        };
+        let tokens = match is_part(0, "mainstem") && is_part(2, "public") {
+            true => 4,
+            false => 2 * usize::from(is_part(0, "public")),
+        };
+        for _ in 0..tokens {
+            self.parser.next_token();
         }
+    }
+
+    /// The name after `CREATE TABLE` and so on.
+    pub(super) fn defined_name(&mut self) -> Result<Name, SqlError> {
+        self.modifiers.if_not_exists = self.cut(&[Keyword::IF, Keyword::NOT, Keyword::EXISTS]);
+        let start = self.place();
+        self.skip_schema();
+        self.cuts.push([start, self.place()]);
+        let name = self.name()?;
+        if self.is_next(".") {
+            let hint = "public is the only schema; a name with a point needs double quotes";
+            let error = SqlError::new(format!("there is no schema \"{}\"", name.text));
+            return Err(error.hint(hint).at(name.place));
+        }
+        Ok(name)
+    }
+
+    /// Takes these words if they come next, and leaves them out of the stored text.
+    pub(super) fn cut(&mut self, words: &[Keyword]) -> bool {
+        let start = self.place();
+        let is_there = self.parser.parse_keywords(words);
+        self.cuts.push([start, self.place()]);
+        is_there
     }
 
     /// A list of names, after its opening parenthesis.
@@ -274,6 +314,7 @@ impl<'a> Input<'a> {
 /// Checks a query that was just parsed, and rewrites the syntax that the planner lacks.
 pub(super) fn prepare(query: &mut Query, place: Option<Place>) -> Result<(), SqlError> {
     check_size(query, place)?;
+    super::relations::drop_database(query);
     super::type_names::rename_in_casts(query);
     windows::rewrite(query)?;
     super::named_windows::resolve(query)?;

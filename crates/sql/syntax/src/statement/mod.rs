@@ -8,6 +8,7 @@ mod create;
 mod dialect;
 mod expansion;
 mod expressions;
+mod function;
 mod inline;
 mod input;
 mod line_ends;
@@ -16,6 +17,7 @@ mod operators;
 mod options;
 mod postgres;
 mod relations;
+mod renaming;
 mod size;
 mod system_time;
 mod type_names;
@@ -36,6 +38,7 @@ pub use computed::Computed;
 pub use connector::SERVERS_OPTION;
 pub use create::missing_columns;
 pub use expressions::{arguments_of, call, cast, constant, take};
+pub use function::{Function, expand_calls};
 pub use inline::inline;
 use input::Input;
 pub use input::{normal, place, same_text};
@@ -44,6 +47,7 @@ use mainstem_rows::schema::{Format, TopicSchema};
 pub use options::Options;
 pub use postgres::parse_postgres;
 pub use relations::relations;
+pub use renaming::{with_input, with_name};
 pub use type_names::meaning as type_meaning;
 pub use watermark::{WatermarkClause, span};
 pub use windows::{Emit, WindowCall};
@@ -116,7 +120,13 @@ pub enum Statement {
         from: Name,
         options: Options,
     },
+    CreateFunction(Box<Function>),
+    DropFunction {
+        name: Name,
+        if_exists: bool,
+    },
     Query(Box<Query>),
+    ShowFunctions,
     ShowTables,
     ShowTopics,
     ShowJobs,
@@ -139,7 +149,18 @@ pub enum Statement {
         kind: Kind,
         name: Name,
         if_exists: bool,
+        /// Whether everything that uses it is dropped too.
+        cascades: bool,
     },
+    /// `ALTER ... RENAME TO`
+    Rename {
+        kind: Kind,
+        name: Name,
+        to: Name,
+        if_exists: bool,
+    },
+    /// `CANCEL`: ends a replacement, so that the old version stays.
+    Cancel(Name),
 }
 
 impl Statement {
@@ -166,6 +187,7 @@ impl Statement {
             Query(_)
                 | Explain(_)
                 | Self::ExplainView { .. }
+                | Self::ShowFunctions
                 | ShowTables
                 | ShowTopics
                 | ShowJobs
@@ -234,14 +256,22 @@ pub struct Parsed {
     pub statement: Statement,
     /// The place of its first character.
     pub place: Option<Place>,
-    /// The statement as it was written, without the semicolon.
+    /// The statement as it was written, without the semicolon, its modifiers, and the schema of its name.
     pub text: String,
+    pub modifiers: Modifiers,
+}
+
+/// Words of a `CREATE` that aren't part of its definition.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Modifiers {
+    pub if_not_exists: bool,
+    pub is_temporary: bool,
 }
 
 /// Statements by their first word, to suggest one if a word is misspelled.
-const FIRST_WORDS: [&str; 12] = [
+const FIRST_WORDS: [&str; 14] = [
     "CREATE", "INSERT", "SELECT", "SHOW", "DESCRIBE", "EXPLAIN", "PAUSE", "RESUME", "RESTART",
-    "DROP", "WITH", "DELETE",
+    "DROP", "WITH", "DELETE", "ALTER", "CANCEL",
 ];
 
 /// Parses statements that are separated by semicolons.
@@ -280,16 +310,20 @@ fn parse_in(
 ) -> Result<Vec<Parsed>, SqlError> {
     let mut input = Input::new(text, dialect)?;
     let lines = line_starts(text);
-    let mut statements = Vec::new();
+    let (mut statements, mut is_in_set) = (Vec::new(), false);
     loop {
-        while input.take(";") {}
+        while input.take(";") || skip_set(&mut input, &mut is_in_set)? {}
+        (input.cuts, input.modifiers) = Default::default();
         if input.is_at_end() {
             return Ok(statements);
         }
         let place = input.place();
         let since = |start, input: &Input<'_>| {
-            let range = offset(text, &lines, start)..offset(text, &lines, input.place());
-            text.get(range).unwrap_or_default().trim_end().to_owned()
+            let cuts = input.cuts.iter().flatten().copied();
+            let ends = [start].into_iter().chain(cuts).chain([input.place()]);
+            let ends = Vec::from_iter(ends.map(|place| offset(text, &lines, place)));
+            let kept = ends.chunks(2).filter_map(|it| text.get(it[0]..it[1]));
+            kept.collect::<String>().trim_end().to_owned()
         };
         let statement = match input.parser.parse_keywords(&[Keyword::CREATE, Keyword::OR]) {
             true => create::replace(&mut input, place, add, since)?,
@@ -303,8 +337,27 @@ fn parse_in(
             statement,
             place,
             text,
+            modifiers: input.modifiers,
         });
     }
+}
+
+/// Skips the words around a `STATEMENT SET` of Flink. Each `INSERT` in it is a job of its own.
+fn skip_set(input: &mut Input<'_>, is_in_set: &mut bool) -> Result<bool, SqlError> {
+    if *is_in_set && input.take("END") {
+        *is_in_set = false;
+        return Ok(true);
+    }
+    let second = input.parser.peek_nth_token_ref(1).to_string();
+    if !second.eq_ignore_ascii_case("STATEMENT") || !(input.take("BEGIN") || input.take("EXECUTE"))
+    {
+        return Ok(false);
+    }
+    input.expect("STATEMENT")?;
+    input.expect("SET")?;
+    input.take("BEGIN");
+    *is_in_set = true;
+    Ok(true)
 }
 
 fn line_starts(text: &str) -> Vec<usize> {
@@ -338,7 +391,7 @@ fn statement(input: &mut Input<'_>, add: AddColumns) -> Result<Statement, SqlErr
         return show(input);
     }
     if input.take("DESCRIBE") {
-        return Ok(Statement::Describe(input.name()?));
+        return Ok(Statement::Describe(input.table_name()?));
     }
     if input.take("INSERT") {
         return writes::insert(input);
@@ -356,22 +409,57 @@ fn statement(input: &mut Input<'_>, add: AddColumns) -> Result<Statement, SqlErr
     ];
     for (word, control) in controls {
         if input.take(word) {
-            return Ok(Statement::Control(control, input.name()?));
+            return Ok(Statement::Control(control, input.table_name()?));
         }
+    }
+    if input.take("CANCEL") {
+        return Ok(Statement::Cancel(input.table_name()?));
     }
     if input.take("DROP") {
-        let kind = kind(input)?;
-        let if_exists = input.take("IF");
-        if if_exists {
-            input.expect("EXISTS")?;
-        }
-        return Ok(Statement::Drop {
-            kind,
-            name: input.name()?,
-            if_exists,
-        });
+        return drop(input);
+    }
+    if input.is_next("ALTER") {
+        return alter(input);
     }
     Err(unknown(input))
+}
+
+fn drop(input: &mut Input<'_>) -> Result<Statement, SqlError> {
+    let kind = (!input.take("FUNCTION")).then(|| kind(input)).transpose()?;
+    let if_exists = input.parser.parse_keywords(&[Keyword::IF, Keyword::EXISTS]);
+    let name = input.table_name()?;
+    let Some(kind) = kind else {
+        // A name has one function, so its parameters say nothing.
+        if input.is_next("(") {
+            input.rest_from(None);
+        }
+        return Ok(Statement::DropFunction { name, if_exists });
+    };
+    Ok(Statement::Drop {
+        kind,
+        name,
+        if_exists,
+        cascades: !input.take("RESTRICT") && input.take("CASCADE"),
+    })
+}
+
+fn alter(input: &mut Input<'_>) -> Result<Statement, SqlError> {
+    let other = SqlError::new("ALTER can only RENAME TO another name")
+        .hint("use CREATE OR REPLACE")
+        .at(input.place());
+    input.expect("ALTER")?;
+    let kind = kind(input).map_err(|_| other.clone())?;
+    let if_exists = input.parser.parse_keywords(&[Keyword::IF, Keyword::EXISTS]);
+    let name = input.table_name()?;
+    if !input.parser.parse_keywords(&[Keyword::RENAME, Keyword::TO]) {
+        return Err(other);
+    }
+    Ok(Statement::Rename {
+        kind,
+        name,
+        to: input.defined_name()?,
+        if_exists,
+    })
 }
 
 fn explain(input: &mut Input<'_>, add: AddColumns) -> Result<Statement, SqlError> {
@@ -403,15 +491,18 @@ fn show(input: &mut Input<'_>) -> Result<Statement, SqlError> {
     if input.take("JOBS") {
         return Ok(Statement::ShowJobs);
     }
+    if input.take("FUNCTIONS") {
+        return Ok(Statement::ShowFunctions);
+    }
     if input.take("CREATE") {
         // People also name the kind, as in other databases.
         let kinds = ["SOURCE", "TABLE", "MATERIALIZED", "VIEW", "INSERT", "SINK"];
         for kind in kinds {
             input.take(kind);
         }
-        return Ok(Statement::ShowCreate(input.name()?));
+        return Ok(Statement::ShowCreate(input.table_name()?));
     }
-    let error = input.unexpected("TABLES, TOPICS, JOBS or CREATE");
+    let error = input.unexpected("TABLES, TOPICS, JOBS, FUNCTIONS or CREATE");
     Err(error.hint("SHOW TABLES also lists sources and views, SHOW JOBS lists sinks, and DESCRIBE lists columns"))
 }
 
@@ -455,7 +546,6 @@ fn unknown(input: &Input<'_>) -> SqlError {
 /// What to do without a statement of other databases.
 fn instead_of(word: &str) -> Option<&'static str> {
     Some(match word {
-        "ALTER" => "use CREATE OR REPLACE",
         "COPY" => {
             "read a file: mainstem produce TOPIC FILE   ·   write one: mainstem sql --format csv"
         }

@@ -2,21 +2,59 @@
 
 use std::ops::ControlFlow;
 
-use sqlparser::ast::{Query, TableFactor, Visitor};
+use sqlparser::ast::{ObjectName, Query, TableFactor, Visitor};
+use sqlparser::tokenizer::Span;
+
+use sqlparser::ast::ObjectNamePart::Identifier;
 
 use super::{Name, normal, place};
 use crate::walk;
 
 /// Each name once, without table functions and the names of `WITH` clauses. Example: `a.b` for `FROM a.b`, but `b` for `FROM public.b`.
 pub fn relations(query: &Query) -> Vec<Name> {
+    let mut names: Vec<Name> = Vec::new();
+    for Use { name, span, .. } in uses(query) {
+        if names.iter().all(|known| known.text != name) {
+            names.push(Name {
+                text: name,
+                place: place(span),
+            });
+        }
+    }
+    names
+}
+
+/// One place at which a query reads a name.
+pub(super) struct Use {
+    pub(super) name: String,
+    pub(super) span: Span,
+    pub(super) has_alias: bool,
+}
+
+pub(super) fn uses(query: &Query) -> Vec<Use> {
     let mut found = Relations::default();
     let _ = walk::visit(query, &mut found);
-    found.names
+    found.uses
+}
+
+/// Turns `mainstem.public.t` into `public.t`.
+pub(super) fn drop_database(query: &mut Query) {
+    let _ = walk::relations_mut(query, |ObjectName(parts)| {
+        if let [database, schema, _] = &mut parts[..]
+            && let (Identifier(database), Identifier(schema)) = (database, schema)
+            && normal(database.clone()) == "mainstem"
+            && normal(schema.clone()) == "public"
+        {
+            schema.span = schema.span.union(&database.span);
+            parts.remove(0);
+        }
+        ControlFlow::<()>::Continue(())
+    });
 }
 
 #[derive(Default)]
 struct Relations {
-    names: Vec<Name>,
+    uses: Vec<Use>,
     /// For each open query: the names of its `WITH` clause, and how many of them count. The parts of the clause are the first subqueries.
     /// A name counts after its part, or also in it with `RECURSIVE`.
     scopes: Vec<(Vec<String>, usize)>,
@@ -43,7 +81,10 @@ impl Visitor for Relations {
 
     fn pre_visit_table_factor(&mut self, factor: &TableFactor) -> ControlFlow<()> {
         let TableFactor::Table {
-            name, args: None, ..
+            name,
+            alias,
+            args: None,
+            ..
         } = factor
         else {
             return ControlFlow::Continue(());
@@ -62,15 +103,11 @@ impl Visitor for Relations {
             }
             all => all.join("."),
         };
-        if self.names.iter().all(|known| known.text != text) {
-            let span = parts()
-                .map(|part| part.span)
-                .reduce(|all, next| all.union(&next));
-            self.names.push(Name {
-                text,
-                place: span.and_then(place),
-            });
-        }
+        self.uses.push(Use {
+            name: text,
+            span: Span::union_iter(parts().map(|part| part.span)),
+            has_alias: alias.is_some(),
+        });
         ControlFlow::Continue(())
     }
 }

@@ -68,6 +68,7 @@ impl ViewBody {
         let doubts = sources
             .flat_map(|((_, decoder), source)| decoder.doubts(&source.columns, self.is_from_start));
         let doubts = doubts.chain(self.lost_digits.map(str::to_owned));
+        let doubts = doubts.chain(self.lasting_doubt.clone());
         doubts.reduce(|first, next| format!("{first}; {next}"))
     }
 

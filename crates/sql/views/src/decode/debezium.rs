@@ -60,6 +60,12 @@ pub(super) fn is_unsent(scalar: &Scalar<'_>) -> bool {
     }
 }
 
+/// `source.ts_ms` of an event: when the database made the change.
+pub(super) fn committed_at(event: &[u8]) -> Option<i64> {
+    let event: serde_json::Value = serde_json::from_slice(event).ok()?;
+    event["source"]["ts_ms"].as_i64().filter(|it| *it > 0)
+}
+
 /// Finds the row in an event. Also returns the event's schema, if it has one.
 pub(super) fn change(value: &[u8]) -> Result<(Change<'_>, Option<&str>), Cause> {
     let event: Event<'_> = serde_json::from_slice(value).map_err(|_| Cause::NotJson)?;

@@ -103,7 +103,7 @@ impl Doubts {
         &self,
         topic: &TopicSchema,
         used: &[usize],
-        is_from_start: bool,
+        (is_from_start, is_guessed): (bool, bool),
     ) -> Vec<String> {
         let names = |flags: &[bool], wanted: bool| -> Vec<&str> {
             let columns = used.iter().filter(|at| flags.get(**at) == Some(&wanted));
@@ -125,7 +125,7 @@ impl Doubts {
         }
         for loss in Loss::ALL {
             let columns = names(&self.has_lost[loss as usize], true);
-            if !columns.is_empty() {
+            if !columns.is_empty() && (is_guessed || !loss.is_intended()) {
                 doubts.push(loss.warning(&list(&columns), &topic.topic));
             }
         }

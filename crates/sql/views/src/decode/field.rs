@@ -30,6 +30,9 @@ pub(super) fn value<'a>(
     };
     // Text fits TEXT, and only text is costly to copy.
     let is_converted = column.column_type != ColumnType::Text || origin.meaning.is_some();
+    if !is_converted && matches!(scalar, Scalar::Number(_)) {
+        note(Loss::Order);
+    }
     let kept = is_converted.then(|| scalar.clone());
     let value = match (&origin.parts, origin.meaning, &column.column_type, scalar) {
         (Some(parts), .., scalar) => parts.value(topic, column, scalar, &mut note)?,

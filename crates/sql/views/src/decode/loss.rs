@@ -19,10 +19,25 @@ pub(super) enum Loss {
     /// The zeros at the start of a code, such as "01067".
     Zeros,
     Nanoseconds,
+    /// A number in a TEXT column compares as text.
+    Order,
+    /// An object has fields that its ROW lacks.
+    Fields,
 }
 
 impl Loss {
-    pub(super) const ALL: [Self; 3] = [Self::Digits, Self::Zeros, Self::Nanoseconds];
+    pub(super) const ALL: [Self; 5] = [
+        Self::Digits,
+        Self::Zeros,
+        Self::Nanoseconds,
+        Self::Order,
+        Self::Fields,
+    ];
+
+    /// True if somebody who declares the column wants that.
+    pub(super) fn is_intended(self) -> bool {
+        matches!(self, Self::Order | Self::Fields)
+    }
 
     /// Compares a field with the value that it became.
     pub(super) fn of(
@@ -67,6 +82,15 @@ impl Loss {
             Self::Digits => ("digits that a DOUBLE can't hold", "DECIMAL or TEXT"),
             Self::Zeros => ("the zeros at their start", "TEXT"),
             Self::Nanoseconds => ("digits finer than a microsecond", "TEXT or BIGINT"),
+            Self::Order | Self::Fields => {
+                let what = match self {
+                    Self::Order => "numbers, which compare as TEXT",
+                    _ => "fields that are left out",
+                };
+                return format!(
+                    "{columns} of topic {topic} has {what}, because the type was guessed from earlier records; correct it with SHOW CREATE and CREATE OR REPLACE"
+                );
+            }
         };
         format!("values in {columns} of topic {topic} lose {what}; to keep them, declare {remedy}")
     }

@@ -77,11 +77,18 @@ pub struct Decoder {
     /// Room for a key and a value as JSON.
     buffers: [Vec<u8>; 2],
     watermark: Option<i64>,
+    /// True if the event time is a declared column, and not the record's timestamp.
+    has_own_time: bool,
+    /// True if the columns were guessed from other records than these.
+    pub is_guessed: bool,
 }
 
 impl Decoder {
     /// A decoder for a topic.
     pub fn new(schema: TopicSchema) -> Self {
+        let has_own_time = schema
+            .watermark
+            .is_some_and(|it| it.column < schema.columns.len());
         let (all, computer) = (schema.arrow(), Computer::new(&schema));
         let schema = if computer.is_some() {
             schema.stored()
@@ -114,6 +121,8 @@ impl Decoder {
             deleted: Vec::new(),
             bytes: 0,
             watermark: None,
+            has_own_time,
+            is_guessed: false,
         }
     }
 
@@ -169,7 +178,9 @@ impl Decoder {
     pub fn doubts(&self, used: &[usize], is_from_start: bool) -> Vec<String> {
         let inputs = self.computer.as_ref().map(|it| it.inputs(used));
         let used = inputs.as_deref().unwrap_or(used);
-        let mut doubts = self.doubts.report(&self.schema, used, is_from_start);
+        let mut doubts = self
+            .doubts
+            .report(&self.schema, used, (is_from_start, self.is_guessed));
         doubts.extend(self.follower.doubt(&self.schema));
         doubts.extend(self.watch.doubts(&self.schema));
         doubts

@@ -145,7 +145,11 @@ impl Reading<'_> {
             self.spend(column, fields.0.len() * (1 + parts.width))?;
             return self.map(keys, parts, fields);
         }
-        for (at, scalar) in fields.find(parts.mapping.names())?.into_iter().enumerate() {
+        let (count, found) = (fields.0.len(), fields.find(parts.mapping.names())?);
+        if found.iter().flatten().count() < count {
+            (self.note)(Loss::Fields);
+        }
+        for (at, scalar) in found.into_iter().enumerate() {
             values.push(self.part(parts, at, scalar.unwrap_or(Scalar::Null))?);
         }
         Ok(Some(Value::Nested(values.into())))

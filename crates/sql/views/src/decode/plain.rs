@@ -74,7 +74,8 @@ impl Decoder {
         }
         if let Some(values) = deleted {
             self.watch_row(&values, record);
-            self.append(&values, record);
+            let committed = self.committed(record);
+            self.append(&values, committed.as_ref().unwrap_or(record));
             self.deleted.push(true);
             self.computer.iter_mut().for_each(|it| it.append(true));
         }
@@ -83,6 +84,19 @@ impl Decoder {
         }
         self.bytes += record.size();
         Ok(())
+    }
+
+    /// The event of a deletion, with the time at which the database made it. Otherwise the connector's lag would decide when a version ends.
+    fn committed(&mut self, record: &Record) -> Option<Record> {
+        let value = Part::value(record);
+        let value = value.filter(|_| self.schema.format.is_debezium() && self.has_own_time)?;
+        let mut json = Vec::new();
+        let event = self.writers.read(value, &mut json);
+        let event = event.map_or(value.bytes, |(json, _)| json);
+        Some(Record {
+            timestamp: debezium::committed_at(envelope::open(event).0)?,
+            ..record.clone()
+        })
     }
 
     /// `None` if the record doesn't write a row, or is an event of a database.

@@ -4,9 +4,11 @@ mod arguments;
 mod partial;
 mod running;
 mod settling;
+mod sliding;
 
 use bytes::Bytes;
 use datafusion::arrow::array::{Array, RecordBatch};
+use datafusion::arrow::compute::SortOptions;
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::common::HashMap;
 use mainstem_jobs::{SmallBytes, State};
@@ -20,18 +22,35 @@ use mainstem_rows::encode::Cells;
 pub(super) use partial::Adder;
 pub use running::Running;
 pub use settling::Settling;
+pub use sliding::Sliding;
 
 /// Room for the totals of most groups.
 const USUAL_TOTALS_BYTES: usize = 64;
 
 /// A call of an aggregate function.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, PartialEq)]
 pub struct Call {
     pub function: Function,
     /// The column of its argument. `None` counts all rows.
     pub argument: Option<usize>,
     /// The column of its FILTER, or of the factor from [`super::Distinct`].
     pub filter: Option<usize>,
+    /// The columns that sort the rows for [`Function::Pick`].
+    pub order: Vec<(usize, SortOptions)>,
+}
+
+/// The layout of a state has this text.
+impl std::fmt::Debug for Call {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let mut text = out.debug_struct("Call");
+        text.field("function", &self.function);
+        text.field("argument", &self.argument);
+        text.field("filter", &self.filter);
+        for (column, options) in &self.order {
+            text.field("order", &(column, options.descending, options.nulls_first));
+        }
+        text.finish()
+    }
 }
 
 impl Call {
@@ -54,6 +73,11 @@ impl Call {
             Function::Min => "min",
             Function::Max => "max",
             Function::Sketch => "approx_distinct",
+            Function::Variance { is_root: true, .. } => "stddev",
+            Function::Variance { .. } => "variance",
+            Function::Percentile(_) => "percentile",
+            Function::Pick { is_last: false } => "first_value",
+            Function::Pick { .. } => "last_value",
         };
         let call = format!("{function}({})", name(self.argument).unwrap_or("*"));
         match name(self.filter) {
@@ -260,6 +284,19 @@ impl Aggregate {
                         *count += weight;
                         sum.add(value, weight);
                     }
+                }
+                (Total::Moments(moments), Argument::Real(values)) => {
+                    values[row]
+                        .into_iter()
+                        .for_each(|it| moments.add(it, weight));
+                }
+                (Total::Histogram(counts), Argument::Real(values)) => {
+                    values[row]
+                        .into_iter()
+                        .for_each(|it| counts.add(it, weight));
+                }
+                (Total::Picked(picked), Argument::Sorted(sorted)) => {
+                    sorted.offer(row, picked, &mut rows.scratch());
                 }
                 (Total::Sketch(sketch), Argument::Ordered(values, column))
                     if column.is_valid(row) =>

@@ -4,7 +4,9 @@
 //! the change of the result. The batch engine computes both, so corrections need no code of their own. Example: when a payment is deleted, its
 //! order is PENDING again.
 
-use std::collections::BTreeSet;
+pub(super) mod spread;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use datafusion::arrow::array::RecordBatch;
@@ -22,12 +24,23 @@ use super::run::{Runner, is_exhausted, size};
 use super::store::{PREFIX, RowReader, Store, Touched};
 use super::{Changes, Failed, Flow, Place, StepError};
 use crate::limits::KEY_ROWS;
+use spread::unfinished;
 
 /// Where the rows of an input are stored.
 pub(crate) enum Rows {
     /// With the TABLE, which is stored by this key.
     Shared,
     Own(Store),
+}
+
+/// When one unchanged row of a key can stand for all of them. Every row of such an input matches all rows of the join's other side.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Witness {
+    Never,
+    /// While no other input changes. The unchanged rows then only keep an outer join from padding the other side.
+    IfAlone,
+    /// The plan only asks whether the key has a row, as `EXISTS` does.
+    Always,
 }
 
 /// An input of a plan, stored by key.
@@ -41,6 +54,7 @@ pub struct KeyedInput {
     is_unique: bool,
     /// Each row of the result comes from one row of this input. So if nothing else changed, only the changed rows must be computed.
     is_linear: bool,
+    pub witness: Witness,
     before: RowReader,
     now: RowReader,
     /// Room for the key of an entry. It starts with the prefix of the store.
@@ -67,6 +81,7 @@ impl KeyedInput {
             kinds: kinds.collect::<Result<_, _>>()?,
             is_unique: store.is_identified_by(key),
             is_linear,
+            witness: Witness::Never,
             before: store.reader(columns)?,
             now: store.reader(columns)?,
         })
@@ -133,6 +148,25 @@ impl KeyedInput {
             let value = state.get_before(entry);
             self.before.push(entry, value)?;
             self.now.push(entry, value)?;
+            return Ok(0);
+        }
+        let is_changed_alone = is_alone && !touched.is_empty();
+        if self.witness == Witness::Always || (self.witness == Witness::IfAlone && is_changed_alone)
+        {
+            let is_unchanged = |(entry, _): &(&[u8], _)| {
+                touched
+                    .binary_search_by(|it| it.key[..].cmp(entry))
+                    .is_err()
+            };
+            let unchanged = state.scan(entry).find(is_unchanged);
+            let unchanged = unchanged.map(|(entry, value)| (entry, Some(value), Some(value)));
+            let changed = touched
+                .iter()
+                .map(|it| (&it.key[..], it.before.as_deref(), it.now.as_deref()));
+            for (entry, before, now) in changed.chain(unchanged) {
+                self.before.push(entry, before)?;
+                self.now.push(entry, now)?;
+            }
             return Ok(0);
         }
         let rows = self.now.rows();
@@ -244,6 +278,9 @@ impl Keyed {
     }
 
     pub(super) fn step(&mut self, flow: &mut Flow<'_>) -> Result<Changes, StepError> {
+        if flow.may_spread && unfinished(flow.state) == Some(flow.relations.len()) {
+            return self.resume(flow);
+        }
         let own = self.inputs.iter().map(|input| input.store(flow));
         let own: Vec<Vec<Touched>> = own.collect::<Result<_, _>>()?;
         self.compute(&own, flow)
@@ -270,7 +307,12 @@ impl Keyed {
             });
         let touched: Vec<&[Touched]> = touched.collect();
         let keys = Keys::new(&self.inputs, &touched)?;
+        let spread = match flow.may_spread {
+            true => self.spread(&keys, flow.relations.len(), flow.state),
+            false => BTreeMap::new(),
+        };
         let mut run = Run {
+            spread,
             stage: self,
             keys: &keys,
             touched: &touched,
@@ -311,6 +353,8 @@ impl Keyed {
 /// One step of the stage.
 struct Run<'a> {
     stage: &'a mut Keyed,
+    /// The keys whose change is [spread](spread), each with its large input.
+    spread: BTreeMap<usize, usize>,
     keys: &'a Keys<'a>,
     touched: &'a [&'a [Touched]],
     state: &'a State,
@@ -333,9 +377,17 @@ impl Run<'_> {
             let mut unchanged = 0;
             let entries = &self.keys.entries[at * count..(at + 1) * count];
             let is_alone = entries.iter().filter(|entries| !entries.is_empty()).count() == 1;
-            for ((input, entries), touched) in inputs.iter_mut().zip(entries).zip(self.touched) {
-                let touched = &touched[entries.clone()];
-                unchanged += input.gather(self.keys.keys[at], touched, is_alone, self.state)?;
+            let (key, large) = (self.keys.keys[at], self.spread.get(&at).copied());
+            for (number, input) in inputs.iter_mut().enumerate() {
+                let touched = &self.touched[number][entries[number].clone()];
+                match large {
+                    Some(large) if entries[large].is_empty() => {}
+                    Some(large) if large != number => input.gather_old(key, self.state)?,
+                    _ => {
+                        unchanged +=
+                            input.gather(key, touched, is_alone || large.is_some(), self.state)?;
+                    }
+                }
             }
             read += 1;
             if unchanged > self.largest.1 {

@@ -5,6 +5,7 @@
 mod aggregate;
 mod as_of;
 mod changes;
+mod clocked;
 mod condition;
 mod counter;
 mod cumulated;
@@ -12,6 +13,7 @@ mod dedupe;
 mod difference;
 mod distinct;
 mod expiry;
+mod histogram;
 mod interval;
 mod keyed;
 mod lookup;
@@ -37,16 +39,18 @@ use datafusion::error::DataFusionError;
 use mainstem_jobs::State;
 use mainstem_rows::codec::Corrupt;
 
-pub use aggregate::{Aggregate, Call, Running, Settling};
+pub use aggregate::{Aggregate, Call, Running, Settling, Sliding};
 pub use as_of::{AsOf, Versions};
 pub(crate) use changes::Changes;
+pub use clocked::Clocked;
 pub use condition::Condition;
 pub use cumulated::Cumulated;
 pub use dedupe::{Dedupe, DedupeTime};
 pub use distinct::{Distinct, DistinctInput};
 pub use expiry::Ttl;
 pub use interval::{IntervalJoin, JoinInput, JoinSide, Singles};
-pub use keyed::{Keyed, KeyedInput};
+pub(crate) use keyed::spread::unfinished;
+pub use keyed::{Keyed, KeyedInput, Witness};
 pub use lookup::{Lookup, Streamed};
 pub use moving::{Moving, MovingInput, Order, Reach};
 pub use retained::{Alone, RetainedJoin, RetainedSide};
@@ -167,6 +171,8 @@ pub struct Flow<'a> {
     pub room: usize,
     /// A stage has more to close than fits into this step.
     pub(crate) is_unfinished: bool,
+    /// Whether a join may leave a part of its change to later steps. No other stage may have work in those.
+    pub(crate) may_spread: bool,
 }
 
 impl Flow<'_> {
@@ -249,6 +255,7 @@ pub enum Stage {
     Top(Top),
     RowKeys(RowKeys),
     IntervalJoin(Box<IntervalJoin>),
+    Clocked(Clocked),
 }
 
 impl Stage {
@@ -267,6 +274,7 @@ impl Stage {
             Self::Rows(_)
             | Self::Threshold(_)
             | Self::Top(_)
+            | Self::Clocked(_)
             | Self::Keyed(_)
             | Self::Lookup(_)
             | Self::Aggregate(_) => false,
@@ -297,6 +305,7 @@ impl Stage {
             Self::Top(stage) => stage.step(flow),
             Self::RowKeys(stage) => stage.step(flow),
             Self::IntervalJoin(stage) => stage.step(flow),
+            Self::Clocked(stage) => stage.step(flow),
         }
     }
 }

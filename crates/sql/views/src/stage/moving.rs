@@ -1,7 +1,9 @@
 //! Window functions over a stream in the order of its event time: moving averages, z-scores, `lag`.
 //!
 //! A row waits until no earlier row can come. Then the plan runs over it and the history of its key: the rows that a frame can still reach.
-//! Frames only look back, so a result never changes.
+//! Frames only look back, so a result never changes. If [`Sliding`] totals compute the functions, only the rows that leave the frame are read.
+
+mod totals;
 
 use std::ops::Range;
 
@@ -18,7 +20,7 @@ use mainstem_syntax::planner_error::explain;
 
 use super::run::{Runner, is_exhausted};
 use super::store::{PREFIX, Store};
-use super::{Changes, Failed, Flow, Place, StepError, Tickets, Timers};
+use super::{Changes, Failed, Flow, Place, Sliding, StepError, Tickets, Timers};
 use crate::limits::KEY_ROWS;
 
 /// How far frames look back.
@@ -75,6 +77,10 @@ pub struct Moving {
     key: Vec<Kind>,
     /// A key with so many rows is reported.
     reported: usize,
+    /// If set, the plan only appends the arguments of its calls. Its store has the time of each key's last row, and the totals.
+    sliding: Option<Sliding>,
+    /// The columns of the result.
+    schema: SchemaRef,
 }
 
 /// An entry of the history.
@@ -116,9 +122,19 @@ impl Moving {
             history: by_key,
             expiry: Timers::new(history + 1),
             reported: KEY_ROWS,
+            sliding: None,
+            schema: runner.schema().clone(),
             input,
             runner,
         })
+    }
+
+    pub fn sliding(self, sliding: Sliding, schema: SchemaRef) -> Self {
+        Self {
+            sliding: Some(sliding),
+            schema,
+            ..self
+        }
     }
 
     pub(super) fn step(&mut self, flow: &mut Flow<'_>) -> Result<Changes, StepError> {
@@ -127,17 +143,20 @@ impl Moving {
         let mut parts = Vec::new();
         self.compute(&due, flow, &mut parts)?;
         for (_, key) in self.expiry.take_due(flow)? {
-            let rows = history(&key, flow.state)?;
+            let rows = history(&key, flow.state, i64::MAX)?;
             rows.into_iter()
                 .for_each(|row| flow.state.remove(row.entry));
+            if let Some(totals) = self.totals_of(&key) {
+                flow.state.set(&totals, None);
+            }
         }
-        let rows = concat_batches(self.runner.schema(), &parts)?;
+        let rows = concat_batches(&self.schema, &parts)?;
         let mut order: Vec<_> = self.times(&rows)?.into_iter().zip(0..).collect();
         order.sort_unstable();
         let order = UInt64Array::from_iter_values(order.into_iter().map(|(_, row)| row));
         Ok(Changes {
             added: take_record_batch(&rows, &order)?,
-            ..Changes::none(self.runner.schema())
+            ..Changes::none(&self.schema)
         })
     }
 
@@ -220,9 +239,18 @@ impl Moving {
             (read, due) = due.split_at(keys.iter().map(|(_, count)| count).sum());
             let error = match self.runner.run(vec![rows]) {
                 Ok(rows) => {
-                    parts.extend(new.iter().map(|new| rows.slice(new.start, new.len())));
-                    for (history, count) in keys {
-                        self.advance(&history, &read[..count], flow.state);
+                    let lasts = match &self.sliding {
+                        Some(sliding) => {
+                            self.slide(sliding, (&rows, &new), (read, &keys), flow, parts)?
+                        }
+                        None => {
+                            parts.extend(new.iter().map(|new| rows.slice(new.start, new.len())));
+                            let lasts = keys.iter().map(|(history, _)| Some(history.last()?.time));
+                            lasts.collect()
+                        }
+                    };
+                    for ((history, count), last) in keys.into_iter().zip(lasts) {
+                        self.advance((&history, last), &read[..count], flow.state);
                         read = &read[count..];
                     }
                     continue;
@@ -259,8 +287,13 @@ impl Moving {
         let mut reader = self.history.reader(&all)?;
         let (mut new, mut keys) = (Vec::new(), Vec::new());
         for rows in due.chunk_by(|one, other| one.key == other.key) {
-            let history = history(&rows[0].key, flow.state)?;
-            if history.len() > self.reported {
+            let newest = rows[rows.len() - 1].time;
+            let left = self
+                .sliding
+                .as_ref()
+                .map(|it| newest.saturating_sub(it.range));
+            let history = history(&rows[0].key, flow.state, left.unwrap_or(i64::MAX))?;
+            if history.len() > self.reported && left.is_none() {
                 self.reported = 2 * history.len();
                 let (key, rows) = (self.show(&rows[0], &self.input.order.key)?, history.len());
                 flow.warnings.push(format!("the frame of the key {key} has {rows} rows, and each step computes all of them again; aggregate them with TUMBLE first"));
@@ -283,8 +316,8 @@ impl Moving {
         })
     }
 
-    /// Adds rows to the history of their key, and drops those that no later frame reaches.
-    fn advance(&self, history: &[Row], new: &[Row], state: &mut State) {
+    /// Adds rows to the history of their key, and drops those that no later frame reaches. `last` is the time of the key's last row so far.
+    fn advance(&self, (history, last): (&[Row], Option<i64>), new: &[Row], state: &mut State) {
         let Some(newest) = new.last() else {
             return;
         };
@@ -302,9 +335,9 @@ impl Moving {
                 .time
                 .saturating_add(self.input.trail)
                 .saturating_add(1);
-            if let Some(last) = history.last() {
+            if let Some(last) = last {
                 self.expiry
-                    .cancel(state, last.time.saturating_add(kept), &last.key);
+                    .cancel(state, last.saturating_add(kept), &newest.key);
             }
             self.expiry
                 .set(state, newest.time.saturating_add(kept), &newest.key);
@@ -331,11 +364,12 @@ impl Row {
     }
 }
 
-/// The history of a key, the oldest row first.
-fn history(key: &[u8], state: &State) -> Result<Vec<Row>, Corrupt> {
+/// The history of a key up to a time, the oldest row first.
+fn history(key: &[u8], state: &State, until: i64) -> Result<Vec<Row>, Corrupt> {
     let copy = Bytes::copy_from_slice;
     state
         .scan(key)
         .map(|(entry, copies)| Row::new(copy(entry), copy(copies), key.len()))
+        .take_while(|row| !matches!(row, Ok(row) if row.time > until))
         .collect()
 }

@@ -2,6 +2,8 @@
 
 use mainstem_rows::codec::{self, Corrupt};
 
+use super::Function;
+
 /// Larger values are summed separately, so that no partial sum overflows.
 const HUGE: f64 = 1e270;
 /// Huge values are divided by this. It's a power of two, so the division is exact.
@@ -111,6 +113,65 @@ impl Real {
     }
 }
 
+/// The exact sums of values and of their squares. So a variance loses no digits, however far the values are from 0.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct Moments {
+    count: i64,
+    sum: Real,
+    squares: Real,
+}
+
+impl Moments {
+    /// Adds a value, or takes it back if `weight` is -1.
+    pub(super) fn add(&mut self, value: f64, weight: i64) {
+        self.count += weight;
+        self.sum.add(value, weight);
+        for part in product(value, value) {
+            self.squares.add(part, weight);
+        }
+    }
+
+    pub(super) fn result(&self, function: Function) -> Result<Option<f64>, &'static str> {
+        let Function::Variance { is_sample, is_root } = function else {
+            return Ok(None);
+        };
+        let (count, free) = (self.count as f64, self.count - i64::from(is_sample));
+        if free < 1 || self.sum.special != [0; 3] {
+            return Ok((free > 0).then_some(f64::NAN));
+        }
+        if self.squares.special != [0; 3] || !self.squares.huge.parts.is_empty() {
+            return Err("the result is out of range, because a value exceeds 1e135");
+        }
+        // count * squares - sum * sum
+        let (sum, squares) = (&self.sum.usual.parts, &self.squares.usual.parts);
+        let pairs = sum.iter().flat_map(|a| sum.iter().map(move |b| (-a, *b)));
+        let pairs = pairs.chain(squares.iter().map(|part| (count, *part)));
+        let mut scatter = Expansion::default();
+        for part in pairs.flat_map(|(one, other)| product(one, other)) {
+            scatter.add(part);
+        }
+        let variance = scatter.value().max(0.0) / (count * free as f64);
+        Ok(Some(if is_root { variance.sqrt() } else { variance }))
+    }
+
+    pub(super) fn read<'a>(&mut self, bytes: &'a [u8]) -> Result<&'a [u8], Corrupt> {
+        let rest = read_i64(&mut self.count, bytes)?;
+        self.squares.read(self.sum.read(rest)?)
+    }
+
+    pub(super) fn write(&self, out: &mut Vec<u8>) {
+        codec::write_integer(self.count.into(), out);
+        self.sum.write(out);
+        self.squares.write(out);
+    }
+}
+
+/// The rounded product, and what the rounding has lost.
+fn product(one: f64, other: f64) -> [f64; 2] {
+    let rounded = one * other;
+    [rounded, one.mul_add(other, -rounded)]
+}
+
 /// An exact sum of finite values: the total of `parts`, which don't overlap.
 ///
 /// This is Shewchuk's algorithm: "Adaptive Precision Floating-Point Arithmetic and Fast Robust Geometric Predicates" (1997).
@@ -196,7 +257,31 @@ pub(super) fn read_i64<'a>(value: &mut i64, bytes: &'a [u8]) -> Result<&'a [u8],
 mod tests {
     use proptest::prelude::*;
 
-    use super::{Real, Whole};
+    use super::{Function, Moments, Real, Whole};
+
+    #[test]
+    fn a_variance_is_exact_far_from_zero_and_after_an_outlier_has_left() {
+        let sample = Function::Variance {
+            is_sample: true,
+            is_root: false,
+        };
+        let mut moments = Moments::default();
+        let mut add = |value: f64, weight| {
+            moments.add(value, weight);
+            format!("{:?}", moments.result(sample).map_err(drop))
+        };
+        for (value, weight, wanted) in [
+            (1e15 + 1.0, 1, "Ok(None)"),
+            (1e15 + 3.0, 1, "Ok(Some(2.0))"),
+            (1e200, 1, "Err(())"),
+            (f64::INFINITY, 1, "Ok(Some(NaN))"),
+            (1e200, -1, "Ok(Some(NaN))"),
+            (f64::INFINITY, -1, "Ok(Some(2.0))"),
+            (1e15 + 2.0, 1, "Ok(Some(1.0))"),
+        ] {
+            assert_eq!(add(value, weight), wanted, "{value} {weight}");
+        }
+    }
 
     #[test]
     fn sums_recover_from_an_overflow() {

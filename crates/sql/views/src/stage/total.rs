@@ -1,11 +1,12 @@
-//! Partial results of aggregates. Each but the sketch can take back a value exactly, so a group's rows needn't be stored.
+//! Partial results of aggregates. Each but the sketch and a picked row can take back a value exactly, so a group's rows needn't be stored.
 
 use datafusion::arrow::datatypes::DataType;
 use mainstem_dialect::meaning::digits::{UNITS_MIN, note_loss};
 use mainstem_rows::codec::{self, Corrupt, Kind};
 
+use super::histogram::Histogram;
 use super::sketch::Sketch;
-use super::sums::{Real, Whole, read_i64};
+use super::sums::{Moments, Real, Whole, read_i64};
 
 /// An aggregate whose partial result is small.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -20,6 +21,17 @@ pub enum Function {
     Max,
     /// `approx_distinct`
     Sketch,
+    /// `stddev` and its relatives.
+    Variance {
+        is_sample: bool,
+        is_root: bool,
+    },
+    /// An approximate percentile. It has the bits of the fraction.
+    Percentile(u64),
+    /// The value of the row that sorts first. Of equal rows, the first or the last to arrive counts.
+    Pick {
+        is_last: bool,
+    },
 }
 
 /// The layout of a state has this text.
@@ -32,6 +44,10 @@ impl std::fmt::Debug for Function {
             Self::Min => "Min",
             Self::Max => "Max",
             Self::Sketch => "Sketch",
+            Self::Variance { .. } => "Variance",
+            Self::Percentile(_) => "Percentile",
+            Self::Pick { is_last: false } => "First",
+            Self::Pick { is_last: true } => "Last",
         })
     }
 }
@@ -52,6 +68,10 @@ pub(super) enum Total {
     /// The smallest value as bytes. For `max`, the bytes are inverted.
     Best(Option<Vec<u8>>),
     Sketch(Sketch),
+    Moments(Box<Moments>),
+    Histogram(Histogram),
+    /// The bytes of a row's order, and of its value.
+    Picked(Option<(Vec<u8>, Vec<u8>)>),
 }
 
 impl Total {
@@ -60,6 +80,9 @@ impl Total {
             (Function::Count, _) => Self::Count(0),
             (Function::Sketch, _) => Self::Sketch(Sketch::Hashes(Vec::new())),
             (Function::Min | Function::Max, _) => Self::Best(None),
+            (Function::Variance { .. }, _) => Self::Moments(Box::default()),
+            (Function::Percentile(_), _) => Self::Histogram(Histogram::default()),
+            (Function::Pick { .. }, _) => Self::Picked(None),
             (_, Some(Kind::Double)) => Self::Real {
                 count: 0,
                 sum: Real::default(),
@@ -71,7 +94,7 @@ impl Total {
         }
     }
 
-    /// Adds a total of the same kind. Windows have no sketches.
+    /// Adds a total of the same kind. Windows that merge have only these.
     pub(super) fn merge(&mut self, other: Self) -> Result<(), Corrupt> {
         match (self, other) {
             (Self::Count(count), Self::Count(more)) => *count += more,
@@ -110,14 +133,17 @@ impl Total {
             Self::Exact { count, sum } => sum.read(read_i64(count, bytes)?),
             Self::Real { count, sum } => sum.read(read_i64(count, bytes)?),
             Self::Sketch(sketch) => sketch.read(bytes),
+            Self::Moments(moments) => moments.read(bytes),
+            Self::Histogram(histogram) => histogram.read(bytes),
             Self::Best(best) => {
-                let (length, rest) = codec::read_integer(bytes)?;
-                let Ok(length) = usize::try_from(length) else {
-                    *best = None;
-                    return Ok(rest);
-                };
-                let (value, rest) = rest.split_at_checked(length).ok_or(Corrupt)?;
-                *best = Some(value.to_vec());
+                let (value, rest) = read_bytes(bytes)?;
+                *best = value.map(<[u8]>::to_vec);
+                Ok(rest)
+            }
+            Self::Picked(picked) => {
+                let (order, rest) = read_bytes(bytes)?;
+                let (value, rest) = read_bytes(rest)?;
+                *picked = order.map(<[u8]>::to_vec).zip(value.map(<[u8]>::to_vec));
                 Ok(rest)
             }
         }
@@ -135,10 +161,12 @@ impl Total {
                 sum.write(out);
             }
             Self::Sketch(sketch) => sketch.write(out),
-            Self::Best(None) => codec::write_integer(-1, out),
-            Self::Best(Some(value)) => {
-                codec::write_integer(value.len() as i128, out);
-                out.extend_from_slice(value);
+            Self::Moments(moments) => moments.write(out),
+            Self::Histogram(histogram) => histogram.write(out),
+            Self::Best(best) => write_bytes(best.as_deref(), out),
+            Self::Picked(picked) => {
+                write_bytes(picked.as_ref().map(|it| &it.0[..]), out);
+                write_bytes(picked.as_ref().map(|it| &it.1[..]), out);
             }
         }
     }
@@ -155,9 +183,14 @@ impl Total {
         match self {
             Self::Count(count) => codec::write_integer((*count).into(), out),
             Self::Sketch(sketch) => codec::write_integer(sketch.count(), out),
-            Self::Exact { count: 0, .. } | Self::Real { count: 0, .. } | Self::Best(None) => {
+            Self::Exact { count: 0, .. }
+            | Self::Real { count: 0, .. }
+            | Self::Best(None)
+            | Self::Picked(None) => {
                 codec::write_null(out);
             }
+            Self::Moments(moments) => write_number(moments.result(function)?, data_type, out),
+            Self::Histogram(histogram) => write_number(histogram.result(function), data_type, out),
             Self::Exact { count, sum } => {
                 let sum = sum.value().ok_or(RANGE)?;
                 let value = match (function, data_type) {
@@ -197,8 +230,36 @@ impl Total {
             Self::Best(Some(value)) if function == Function::Max => {
                 out.extend(value.iter().map(|byte| !byte));
             }
-            Self::Best(Some(value)) => out.extend_from_slice(value),
+            Self::Best(Some(value)) | Self::Picked(Some((_, value))) => {
+                out.extend_from_slice(value);
+            }
         }
         Ok(())
     }
+}
+
+fn write_number(value: Option<f64>, data_type: &DataType, out: &mut Vec<u8>) {
+    match value {
+        Some(value) if data_type.is_integer() => {
+            codec::write_integer((value.round() as i64).into(), out);
+        }
+        Some(value) => codec::write_double(value, out),
+        None => codec::write_null(out),
+    }
+}
+
+/// The length, or -1 for none, and the bytes.
+pub(super) fn write_bytes(value: Option<&[u8]>, out: &mut Vec<u8>) {
+    codec::write_integer(value.map_or(-1, |it| it.len() as i128), out);
+    out.extend_from_slice(value.unwrap_or_default());
+}
+
+/// Also returns the rest.
+pub(super) fn read_bytes(bytes: &[u8]) -> Result<(Option<&[u8]>, &[u8]), Corrupt> {
+    let (length, rest) = codec::read_integer(bytes)?;
+    let Ok(length) = usize::try_from(length) else {
+        return Ok((None, rest));
+    };
+    let (value, rest) = rest.split_at_checked(length).ok_or(Corrupt)?;
+    Ok((Some(value), rest))
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use mainstem_jobs::{Job, Relay};
 use mainstem_rows::schema::TopicSchema;
 
 use super::{Catalog, Definition};
@@ -115,6 +116,30 @@ impl Catalog {
             }
         }
         found
+    }
+
+    /// The jobs that compute a topic, with each of their inputs. Those come first that write what others read.
+    pub(crate) fn upstream(&self, topic: &str) -> Vec<Relay> {
+        let (mut names, mut left) = (BTreeSet::new(), vec![topic]);
+        while let Some(topic) = left.pop() {
+            for (name, job) in self.writers(topic) {
+                if names.insert(name.to_owned()) {
+                    left.extend(job.reads.iter().filter_map(|it| self.topic_of(it)));
+                }
+            }
+        }
+        if names.is_empty() {
+            return Vec::new();
+        }
+        let jobs = self.writers_first(&names).into_iter();
+        let relays = jobs.flat_map(|(name, job)| {
+            let inputs = job.reads.iter().filter_map(|it| self.topic_of(it));
+            inputs.map(move |input| Relay {
+                id: Job::new(name, &[]).id(),
+                input: input.into(),
+            })
+        });
+        relays.collect()
     }
 
     /// Adds a new definition to the indexes that exist.

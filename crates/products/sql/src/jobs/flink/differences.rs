@@ -15,6 +15,9 @@ pub(super) enum Difference {
     Rounding,
     Functions,
     Late,
+    Clocks,
+    Alignment,
+    Pauses,
     Changes,
     Copies,
     Sessions,
@@ -51,6 +54,15 @@ impl Difference {
             }
             Self::Late => {
                 "late rows: event time has milliseconds; watermarks move on a timer, so other rows are late, and no topic gets them"
+            }
+            Self::Clocks => {
+                "wrong clocks: one event time far ahead moves the watermark, although its record is a dead letter; all later rows are then late, and dropped"
+            }
+            Self::Alignment => {
+                "uneven inputs: no partition waits for the others, so a replay can make the state grow"
+            }
+            Self::Pauses => {
+                "pauses: records that expire while the view is paused are skipped without a warning"
             }
             Self::Changes => {
                 "changes: an update is a deletion and then a new row; a total over no rows has no row"

@@ -18,11 +18,13 @@ use super::excess::{Held, excess};
 use super::launch::Launch;
 use super::states::States;
 use super::{WorkerOptions, homes};
+use crate::catalog::definitions::next::Role;
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::jobs::flink::{NOT_CONNECTED, Supervisor};
 use crate::jobs::reconcile::{Comparison, sharer};
 use crate::jobs::report::{JobState, Report};
 use crate::jobs::subject::Subject;
+use crate::jobs::switch;
 
 /// What the jobs of one worker share.
 pub(super) struct Context {
@@ -297,6 +299,12 @@ fn spawn(
     owner: Rights,
     setback: Arc<OnceLock<(Setback, Instant)>>,
 ) -> Result<RunningJob, String> {
+    if let Some(Role::Switches(root, number)) = definition.role.clone() {
+        let cluster = context.options.cluster.clone();
+        let run = move |status| switch::run(cluster, (root, number), status);
+        let started = Launch::new(context, name, definition)?.start(name, run);
+        return started.map_err(|error| error.to_string());
+    }
     let (host, registry, files) = (&context.host, &context.registry, &context.options.files);
     let subject = Subject::of((name, definition), catalog).map_err(|error| error.message)?;
     let comparison = Comparison {

@@ -36,6 +36,14 @@ struct Wanted<'a> {
 }
 
 impl Walker {
+    /// False if the partitions of TABLEs and totals are computed as a whole.
+    pub(super) fn can_rank(&mut self, input: &Fragment, groups: &[usize], ranks: Ranks) -> bool {
+        !input.growth.is_bounded
+            || groups.is_empty()
+            || input.columns.iter().any(|it| it.time.is_some())
+            || (check(input.growth, ranks).is_ok() && self.takes_new_stage())
+    }
+
     pub(super) fn ranked(
         &mut self,
         window: &Window,
@@ -186,13 +194,6 @@ impl Walker {
         }
         Ok(result)
     }
-}
-
-/// False for partitions of TABLEs and totals. Stored views compute those as a whole, and must keep their state.
-pub(super) fn can_rank(input: &Fragment, groups: &[usize]) -> bool {
-    !input.growth.is_bounded
-        || groups.is_empty()
-        || input.columns.iter().any(|it| it.time.is_some())
 }
 
 /// The columns and the order of a `DISTINCT ON` that has one. The planner converts it to `first_value`.

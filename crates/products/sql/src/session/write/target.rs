@@ -17,10 +17,10 @@ use serde_json::Value;
 use super::failed;
 use crate::catalog::permission::check_write;
 use crate::define::{check_target, unknown};
-use crate::session::Session;
 use crate::session::sample::Sample;
 use crate::session::undeclared::Inputs;
 use crate::session::values::fields;
+use crate::session::{Session, places};
 
 /// A source or table, and how its records look.
 pub(super) struct Target {
@@ -28,6 +28,9 @@ pub(super) struct Target {
     /// Without the computed columns.
     pub(super) rows: TopicSchema,
     pub(super) newest: Option<Record>,
+    /// The newest records of each partition.
+    pub(super) sample: Sample,
+    pub(super) partitions: usize,
     /// The fields of the newest record. The column `orderid` can be `orderId` there.
     spellings: Vec<String>,
     avro: Option<AvroIds>,
@@ -61,14 +64,13 @@ impl Session {
         let connected = self.connected().await?;
         let all = inferred.added_to(connected.definitions.catalog().await?);
         check_target(&all, name, &[])?;
-        // The user may lack the right to read. Only the form of this record is used.
-        let newest = match connected.cluster.find_topic(&rows.topic).await? {
-            Some(_) => Sample::of_newest(&connected.cluster, &rows.topic)
-                .await?
-                .newest()
-                .cloned(),
-            None => None,
+        // The user may lack the right to read. Only the form and the places of these records are used.
+        let partitions = places(&connected.cluster, &rows.topic).await?.len();
+        let sample = match partitions {
+            0 => Sample::default(),
+            _ => Sample::of_newest(&connected.cluster, &rows.topic).await?,
         };
+        let newest = sample.newest().cloned();
         let value = newest.as_ref().and_then(Part::value);
         let is_plain_json = rows.format == Format::Registry(mainstem_schema::SchemaType::Json)
             && value.and_then(Part::schema_id).is_none();
@@ -99,6 +101,8 @@ impl Session {
             rows: rows.stored(),
             declared: rows,
             newest,
+            sample,
+            partitions,
             spellings,
             avro: None,
             foreign,

@@ -7,26 +7,31 @@ use crate::plan;
 
 const HINT: &str = "existing views with this query would stop after an upgrade";
 
-/// `UPDATE=1` fills in the layout of a new query. It never changes one.
 #[test]
 fn every_view_reads_the_state_of_earlier_versions() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/layouts.txt");
-    let text = std::fs::read_to_string(path).expect("readable");
+    check("layouts.txt", &[Edition::PostgreSql, Edition::DataFusion]);
+    check("layouts-incremental.txt", &[Edition::Incremental]);
+}
+
+/// `UPDATE=1` fills in the layout of a new query. It never changes one.
+fn check(file: &str, editions: &[Edition]) {
+    let path = format!("{}/testdata/{file}", env!("CARGO_MANIFEST_DIR"));
+    let text = std::fs::read_to_string(&path).expect("readable");
     let (script, cases) = text.trim_end().split_once("\n\n").expect("has cases");
     let (topics, mut filled) = (topics_of(script), format!("{script}\n"));
     let is_update = std::env::var_os("UPDATE").is_some();
     for case in cases.split("\n\n") {
         let (sql, stored) = case.split_once('\n').unwrap_or((case, ""));
-        let pipelines = [Edition::DataFusion, Edition::PostgreSql].map(|edition| {
-            let planned = plan::view_by(&select(sql), &topics, "v", edition);
+        let pipelines = Vec::from_iter(editions.iter().map(|edition| {
+            let planned = plan::view_by(&select(sql), &topics, "v", *edition);
             planned
                 .unwrap_or_else(|error| panic!("{sql}: {error:?}"))
                 .0
                 .pipeline
-        });
+        }));
         // The file has no spaces at the ends of lines.
         let stored = match stored.is_empty() && is_update {
-            true => pipelines[1].layout.clone(),
+            true => pipelines[0].layout.clone(),
             false => format!("{stored}\n").replace("->\n", "-> \n"),
         };
         for pipeline in pipelines {

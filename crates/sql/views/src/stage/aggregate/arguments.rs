@@ -3,7 +3,7 @@
 use std::cell::{RefCell, RefMut};
 
 use datafusion::arrow::array::{Array, ArrayRef, AsArray, Int8Array, RecordBatch};
-use datafusion::arrow::compute::cast;
+use datafusion::arrow::compute::{SortOptions, cast};
 use datafusion::arrow::datatypes::{DataType, Decimal128Type, Float64Type, Int64Type};
 use datafusion::arrow::error::ArrowError;
 use mainstem_rows::codec::RowWriter;
@@ -18,6 +18,35 @@ pub(super) enum Argument {
     /// The column decides only which rows count.
     Present(ArrayRef),
     Ordered(RowWriter, ArrayRef),
+    Sorted(Sorted),
+}
+
+/// Values with the columns that sort them.
+pub(super) struct Sorted {
+    values: RowWriter,
+    order: RowWriter,
+    options: Vec<SortOptions>,
+    is_last: bool,
+}
+
+impl Sorted {
+    /// Picks a row if it sorts before the picked one.
+    pub(super) fn offer(
+        &self,
+        row: usize,
+        picked: &mut Option<(Vec<u8>, Vec<u8>)>,
+        order: &mut Vec<u8>,
+    ) {
+        self.order.write_sorted(row, &self.options, order);
+        let is_better =
+            |(best, _): &(Vec<u8>, _)| *order < *best || (self.is_last && order == best);
+        if picked.as_ref().is_none_or(is_better) {
+            let (best, value) = picked.get_or_insert_default();
+            best.clone_from(order);
+            value.clear();
+            self.values.write(row, value);
+        }
+    }
 }
 
 pub(super) struct Rows {
@@ -52,7 +81,15 @@ impl Aggregate {
                 (Function::Min | Function::Max | Function::Sketch, _) => {
                     Argument::Ordered(RowWriter::new([column])?, column.clone())
                 }
-                (_, DataType::Float64) => {
+                (Function::Pick { is_last }, _) => Argument::Sorted(Sorted {
+                    values: RowWriter::new([column])?,
+                    order: RowWriter::new(call.order.iter().map(|(at, _)| rows.column(*at)))?,
+                    options: call.order.iter().map(|(_, options)| *options).collect(),
+                    is_last,
+                }),
+                (Function::Variance { .. } | Function::Percentile(_), _)
+                | (_, DataType::Float64) => {
+                    let column = cast(column, &DataType::Float64)?;
                     Argument::Real(column.as_primitive::<Float64Type>().iter().collect())
                 }
                 (_, DataType::Decimal128(..)) => {

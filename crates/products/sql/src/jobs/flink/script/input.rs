@@ -44,7 +44,9 @@ impl Input<'_> {
             )));
         }
         printer.note_if(!rows.is_table(), Difference::NotJson);
-        printer.note_if(rows.watermark.is_some(), Difference::Late);
+        for difference in [Difference::Late, Difference::Clocks, Difference::Alignment] {
+            printer.note_if(rows.watermark.is_some(), difference);
+        }
         printer.note_if(
             self.stored().any(|it| has_collection(&it.column_type)),
             Difference::Collections,

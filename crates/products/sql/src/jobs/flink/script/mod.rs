@@ -110,7 +110,7 @@ impl Script {
         script.differences = printer.differences;
         script
             .differences
-            .extend([Difference::Delay, Difference::Records]);
+            .extend([Difference::Delay, Difference::Records, Difference::Pauses]);
         script
             .differences
             .extend(view.ttl.map(|_| Difference::Expiry));

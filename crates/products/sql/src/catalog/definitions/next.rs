@@ -1,0 +1,241 @@
+//! A replacement while it is in progress: each definition that it affects carries its next version. Pure.
+//!
+//! Invariant: all definitions of one replacement have the same phase, and they become their next versions in one change.
+//! See `docs/adr/0054-replacing-a-view.md`.
+
+use std::collections::BTreeMap;
+
+use mainstem_access::own_names::PREFIX;
+use mainstem_exec::handover::Side;
+use mainstem_exec::renewal::Renewal;
+use mainstem_jobs::Job;
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::statement::Kind;
+use serde::{Deserialize, Serialize};
+
+use super::{Catalog, Change, Definition};
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Next {
+    /// The name in the statement, and a number that no other replacement has.
+    pub(crate) root: (String, u64),
+    pub(crate) definition: Definition,
+    pub(crate) phase: Phase,
+    /// When the phase began.
+    pub(crate) since_ms: i64,
+    /// For a view: where its next version is computed.
+    pub(crate) built: Option<Built>,
+    /// True once that job has read everything that the old one has.
+    pub(crate) is_drained: bool,
+    /// The topics that are emptied at the switch, each with the settings that change.
+    pub(crate) emptied: BTreeMap<String, Vec<(String, String)>>,
+    /// The same, once the old job has stopped.
+    pub(crate) renewals: Vec<Renewal>,
+    /// True for a sink that empties its table.
+    pub(crate) refills: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Phase {
+    /// The topics for the next versions are created.
+    Preparing,
+    /// Both versions run.
+    Building,
+    /// The old jobs are held, and the new ones stop one by one.
+    Draining,
+    /// The views get their new rows and states. There is no way back.
+    Switching,
+}
+
+/// The names of the job that computes a next version.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Built {
+    pub(crate) job: String,
+    pub(crate) rows: String,
+    pub(crate) dead_letters: String,
+}
+
+/// What a job does for a replacement.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Role {
+    /// It computes the next version of this view.
+    Builds(String),
+    /// It takes this replacement through its phases.
+    Switches(String, u64),
+}
+
+impl Built {
+    pub(crate) fn beside(view: &str) -> Self {
+        Self {
+            job: format!("{view}.next"),
+            rows: format!("{PREFIX}{view}.next.rows"),
+            dead_letters: format!("{PREFIX}{view}.next.dlq"),
+        }
+    }
+
+    /// The names of a stored view.
+    pub(crate) fn of(name: &str, view: &Definition) -> Self {
+        Self {
+            job: name.to_owned(),
+            rows: view
+                .schema
+                .as_ref()
+                .map(|it| it.topic.clone())
+                .unwrap_or_default(),
+            dead_letters: view.dead_letters.clone(),
+        }
+    }
+
+    pub(crate) fn side(&self) -> Side {
+        let job = Job {
+            dead_letters: (&self.dead_letters).into(),
+            ..Job::new(&self.job, &[])
+        };
+        let rows = (&self.rows).into();
+        Side { job, rows }
+    }
+}
+
+impl Next {
+    pub(crate) fn new(root: (String, u64), definition: Definition, now_ms: i64) -> Self {
+        Self {
+            root,
+            definition,
+            phase: Phase::Preparing,
+            since_ms: now_ms,
+            built: None,
+            is_drained: false,
+            emptied: BTreeMap::new(),
+            renewals: Vec::new(),
+            refills: false,
+        }
+    }
+
+    /// True while the view's topic has neither version of its rows.
+    pub(crate) fn hides_rows(&self) -> bool {
+        let topic = self.definition.schema.as_ref().map(|it| &it.topic);
+        self.phase == Phase::Switching && topic.is_some_and(|it| self.emptied.contains_key(it))
+    }
+}
+
+impl Definition {
+    /// This definition in another phase of its replacement. Without one, the replacement has ended, and the old version stays.
+    pub(crate) fn in_phase(&self, phase: Option<Phase>, now_ms: i64) -> Self {
+        let next = self.next.clone().zip(phase).map(|(next, phase)| Next {
+            phase,
+            since_ms: now_ms,
+            is_drained: phase == Phase::Switching,
+            ..*next
+        });
+        let held = next.as_ref().filter(|it| it.phase >= Phase::Draining);
+        let waits_for = held.map(|it| it.root.0.clone());
+        Self {
+            restarts: self.restarts + u64::from(waits_for != self.waits_for),
+            waits_for,
+            next: next.map(Box::new),
+            ..self.clone()
+        }
+    }
+}
+
+impl Catalog {
+    /// The definitions of the replacement of this name. Inputs come before their readers.
+    pub(crate) fn replaced(&self, root: &str) -> Vec<(&str, &Definition, &Next)> {
+        let all = self.definitions.iter();
+        let all = all.filter_map(|(name, old)| Some((&**name, old, &**old.next.as_ref()?)));
+        let mut steps = Vec::from_iter(all.filter(|(.., next)| next.root.0 == root));
+        steps.sort_unstable_by_key(|(.., next)| next.definition.number);
+        steps
+    }
+
+    /// The changes that end a replacement with the new versions.
+    pub(crate) fn switched(&self, root: &str) -> Vec<Change> {
+        let steps = self.replaced(root).into_iter().map(|(name, old, next)| {
+            let new = Definition {
+                // Somebody may have changed these since.
+                is_paused: if name == root {
+                    next.definition.is_paused
+                } else {
+                    old.is_paused
+                },
+                home: old.home.clone(),
+                ..next.definition.clone()
+            };
+            (name.to_owned(), Some(new))
+        });
+        steps.collect()
+    }
+
+    /// The catalog after a replacement.
+    pub(crate) fn after(&self, root: &str) -> Self {
+        let new = self.switched(root).into_iter();
+        let mut definitions = self.definitions.clone();
+        definitions.extend(new.filter_map(|(name, new)| Some((name, new?))));
+        self.with(definitions)
+    }
+
+    /// Adds the jobs of all replacements, in memory only.
+    pub(crate) fn with_next_jobs(mut self) -> Self {
+        let mut jobs = Vec::new();
+        for (name, old) in &self.definitions {
+            let Some(next) = &old.next else {
+                continue;
+            };
+            let job = |role, number| Definition {
+                number,
+                owner: next.definition.owner.clone(),
+                role: Some(role),
+                ..Definition::new(Kind::View)
+            };
+            let (root, number) = next.root.clone();
+            jobs.push((switch_job(&root), job(Role::Switches(root, number), number)));
+            if let Some(built) = next
+                .built
+                .as_ref()
+                .filter(|_| next.phase > Phase::Preparing && !next.is_drained)
+            {
+                let mut job = job(Role::Builds(name.clone()), next.definition.number);
+                job.restarts = next.definition.restarts;
+                jobs.push((built.job.clone(), job));
+            }
+        }
+        // If any part has an owner, a node makes the switch.
+        jobs.sort_by_key(|(_, job)| job.owner.is_some());
+        self.definitions.extend(jobs);
+        self
+    }
+
+    /// Fails if a replacement in progress would be disturbed by a change of this name, or by a new reader of these.
+    pub(crate) fn check_settled<'a>(
+        &self,
+        names: impl Iterator<Item = &'a str>,
+    ) -> Result<(), SqlError> {
+        let nexts = self
+            .definitions
+            .iter()
+            .filter_map(|(name, it)| Some((name, it.next.as_deref()?)));
+        let nexts = Vec::from_iter(nexts);
+        for name in names.filter(|_| !nexts.is_empty()) {
+            let is_used = |(own, next): &(&String, &Next)| {
+                *own == name
+                    || switch_job(&next.root.0) == name
+                    || next.built.as_ref().is_some_and(|it| it.job == name)
+            };
+            if nexts.iter().any(is_used) {
+                let hint =
+                    "SHOW JOBS shows its progress; wait for it, or end it with CANCEL and its name";
+                return Err(SqlError::new(format!(
+                    "{name} is part of a replacement that is in progress"
+                ))
+                .hint(hint));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The name of the job that takes a replacement through its phases.
+pub(crate) fn switch_job(root: &str) -> String {
+    format!("{root}.switch")
+}

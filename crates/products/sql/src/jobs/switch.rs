@@ -1,0 +1,400 @@
+//! Takes a replacement through its [phases](Phase). It runs as a job, so it outlasts its session and its worker.
+//!
+//! Invariant: each phase can be repeated from its start. So after a crash or an error, it continues with the stored phase.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use mainstem_client::{Cluster, ClusterOptions, LogTable, when};
+use mainstem_exec::handover::{Claim, Handover, HandoverError};
+use mainstem_exec::renewal::Renewal;
+use mainstem_exec::topics;
+use mainstem_jobs::{Job, Place, Status, grow_topic};
+use mainstem_protocol::Str;
+use mainstem_syntax::error::SqlError;
+
+use super::report::{JobState, Report, read_reports};
+use super::traces;
+use crate::catalog::definitions::next::{Built, Next, Phase};
+use crate::catalog::definitions::{Catalog, Change, Definition, Definitions};
+use crate::limits::{CATCH_UP_TIME, DRAIN_TIME_MAX};
+
+/// The pause after an error.
+const RETRY: Duration = Duration::from_secs(1);
+/// The shortest and the longest pause between two looks at a job.
+const GLANCE: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(500));
+/// How long a worker may take to stop a job. After that, it is only fenced.
+const STOP: Duration = Duration::from_secs(5);
+
+/// The name of a definition, its old version, and its next one.
+type Step<'a> = (&'a str, &'a Definition, &'a Next);
+
+pub(crate) async fn run(
+    options: ClusterOptions,
+    root: (String, u64),
+    status: Arc<Status>,
+) -> Result<(), SqlError> {
+    status.note_started();
+    let attempt = async || {
+        let cluster = Cluster::connect(options.clone()).await?;
+        let mut switch = Switch {
+            definitions: Definitions::new(cluster.clone()),
+            cluster,
+            reports: None,
+            root: root.clone(),
+        };
+        while switch.advance().await? {
+            status.recover();
+        }
+        Ok::<_, SqlError>(())
+    };
+    while let Some(Err(error)) = status.unless_stopped(Box::pin(attempt())).await {
+        status.interrupt(error.message);
+        status.unless_stopped(tokio::time::sleep(RETRY)).await;
+    }
+    // The worker stops the job when it sees the new definitions.
+    status.stopped().await;
+    Ok(())
+}
+
+struct Switch {
+    cluster: Cluster,
+    definitions: Definitions,
+    reports: Option<LogTable>,
+    root: (String, u64),
+}
+
+fn steps<'a>(catalog: &'a Catalog, root: &(String, u64)) -> Vec<Step<'a>> {
+    let mut steps = catalog.replaced(&root.0);
+    steps.retain(|(.., next)| next.root == *root);
+    steps
+}
+
+/// The views among the steps, with the jobs that build them.
+fn views<'a>(steps: &'a [Step<'a>]) -> impl Iterator<Item = (&'a str, &'a Next, &'a Built)> {
+    (steps.iter()).filter_map(|(name, _, next)| Some((*name, *next, next.built.as_ref()?)))
+}
+
+/// The topics that the job of a next version reads.
+fn inputs<'a>(next: &'a Next, steps: &'a [Step<'a>], after: &'a Catalog) -> Vec<&'a str> {
+    let topics = next
+        .definition
+        .reads
+        .iter()
+        .filter_map(|it| after.topic_of(it));
+    let moved = topics.map(|topic| {
+        let writer = views(steps).find(|(name, ..)| after.topic_of(name) == Some(topic));
+        writer.map_or(topic, |(.., built)| &built.rows)
+    });
+    moved.collect()
+}
+
+impl Switch {
+    /// Completes the stored phase. Returns false once the replacement has ended.
+    async fn advance(&mut self) -> Result<bool, SqlError> {
+        let catalog = self.definitions.catalog().await?;
+        let (steps, after) = (steps(&catalog, &self.root), catalog.after(&self.root.0));
+        let Some(phase) = steps.first().map(|(.., next)| next.phase) else {
+            return Ok(false);
+        };
+        match phase {
+            Phase::Preparing => {
+                self.await_writers(&steps, &after).await?;
+                self.prepare(&steps).await?;
+                self.enter(phase, Phase::Building).await?;
+            }
+            Phase::Building => {
+                let began = Instant::now();
+                self.catch_up(&steps, &after).await?;
+                if began.elapsed() <= CATCH_UP_TIME {
+                    self.enter(phase, Phase::Draining).await?;
+                }
+            }
+            Phase::Draining => {
+                match tokio::time::timeout(DRAIN_TIME_MAX, self.drain(&steps, &after)).await {
+                    Ok(Ok(())) => self.commit(&steps).await?,
+                    // The old version must not stand still for long.
+                    ended => {
+                        self.enter(phase, Phase::Building).await?;
+                        ended.unwrap_or(Ok(()))?;
+                    }
+                }
+            }
+            Phase::Switching => self.switch(&steps, &after).await?,
+        }
+        Ok(true)
+    }
+
+    /// Stores a change of each definition, unless the replacement has left this phase.
+    async fn change(
+        &mut self,
+        phase: Phase,
+        new: impl Fn(&str, &Definition) -> Definition,
+    ) -> Result<(), SqlError> {
+        let root = &self.root;
+        let decide = async |catalog: &Catalog| -> Result<Vec<Change>, SqlError> {
+            let steps = steps(catalog, root)
+                .into_iter()
+                .filter(|it| it.2.phase == phase);
+            Ok(steps
+                .map(|(name, old, _)| (name.to_owned(), Some(new(name, old))))
+                .collect())
+        };
+        self.definitions.change(decide).await
+    }
+
+    async fn enter(&mut self, from: Phase, to: Phase) -> Result<(), SqlError> {
+        let now = when::now_ms();
+        self.change(from, |_, old| old.in_phase(Some(to), now))
+            .await
+    }
+
+    async fn report(&mut self, job: &str) -> Result<Option<Report>, SqlError> {
+        Ok(read_reports(&self.cluster, &mut self.reports)
+            .await?
+            .remove(job))
+    }
+
+    /// Gives each next version an empty topic with the partitions of the view's own.
+    async fn prepare(&self, steps: &[Step<'_>]) -> Result<(), SqlError> {
+        let cluster = &self.cluster;
+        for (name, next, built) in views(steps) {
+            discard(cluster, next).await?;
+            let own = Built::of(name, &next.definition).rows;
+            let settings: &[_] = match next
+                .definition
+                .schema
+                .as_ref()
+                .is_some_and(|it| it.is_table())
+            {
+                true => &topics::OF_TABLE,
+                false => &[
+                    ("cleanup.policy", "delete"),
+                    ("retention.ms", "-1"),
+                    ("retention.bytes", "-1"),
+                ],
+            };
+            topics::create_topic(cluster, &built.rows, settings).await?;
+            let partitions = topics::places(cluster, &own).await?.len();
+            grow_topic(
+                cluster,
+                &topics::find(cluster, &built.rows).await?,
+                partitions,
+            )
+            .await?;
+        }
+        Ok(())
+    }
+
+    /// Waits until one next version after the other has processed what its inputs have.
+    async fn catch_up(&mut self, steps: &[Step<'_>], after: &Catalog) -> Result<(), SqlError> {
+        for (_, next, built) in views(steps) {
+            let ends = self.ends(&inputs(next, steps, after)).await?;
+            self.reach((built, next), &ends, true).await?;
+            topics::wait_until_visible(&self.cluster, &built.rows).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits for the other jobs that still fill the inputs of the next versions, unless they are paused or have failed.
+    async fn await_writers(&mut self, steps: &[Step<'_>], after: &Catalog) -> Result<(), SqlError> {
+        let origins = after.origins(views(steps).flat_map(|it| it.1.definition.reads.clone()));
+        for (name, job) in after.in_order() {
+            // Flink commits its positions only with a checkpoint.
+            let is_ours = job.is_job() && !job.is_on_flink;
+            if !is_ours || !origins.contains(name) || steps.iter().any(|it| it.0 == name) {
+                continue;
+            }
+            let topics = Vec::from_iter(job.reads.iter().filter_map(|it| after.topic_of(it)));
+            let ends = traces::ends(&self.cluster, &topics).await?;
+            while traces::lag(&self.cluster, name, &ends).await? > 0 {
+                let (now, report) = (self.definitions.catalog().await?, self.report(name).await?);
+                if now.get(name).is_none_or(|it| it.is_paused)
+                    || report.is_some_and(|it| it.failure().is_some())
+                {
+                    break;
+                }
+                tokio::time::sleep(GLANCE.1).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// `None` if a topic is missing. Then the job waits for it, and has no rows.
+    async fn ends(&self, inputs: &[&str]) -> Result<Option<BTreeMap<Place, i64>>, SqlError> {
+        let ends = traces::ends(&self.cluster, inputs).await?;
+        let is_there = |topic: &&str| ends.keys().any(|(found, _)| **found == **topic);
+        Ok(inputs.iter().all(is_there).then_some(ends))
+    }
+
+    /// Waits until a job has passed these ends. If it must `settle`, it has also closed the windows that only wait for idle partitions.
+    async fn reach(
+        &mut self,
+        (built, next): (&Built, &Next),
+        ends: &Option<BTreeMap<Place, i64>>,
+        settles: bool,
+    ) -> Result<(), SqlError> {
+        let (Some(ends), began) = (ends, Instant::now()) else {
+            return Ok(());
+        };
+        let all = ends.values().sum::<i64>().unsigned_abs();
+        loop {
+            let report = self.report(&built.job).await?;
+            let report = report.filter(|it| it.run.0 == next.definition.number);
+            let is_settled =
+                report.is_some_and(|it| it.state == JobState::Running && it.processed >= all);
+            if (is_settled || !settles) && traces::lag(&self.cluster, &built.job, ends).await? == 0
+            {
+                return Ok(());
+            }
+            tokio::time::sleep((began.elapsed() / 10).clamp(GLANCE.0, GLANCE.1)).await;
+        }
+    }
+
+    /// Waits until a worker has stopped a job, and keeps its last step from being committed. `run` is what a held job reports.
+    async fn stop(&mut self, job: &str, run: Option<(u64, u64)>) -> Result<(), SqlError> {
+        let began = Instant::now();
+        while began.elapsed() < STOP
+            && self
+                .report(job)
+                .await?
+                .is_some_and(|it| Some(it.run) != run)
+        {
+            tokio::time::sleep(GLANCE.0).await;
+        }
+        Ok(self
+            .cluster
+            .fence_producer(&Job::new(job, &[]).id())
+            .await?)
+    }
+
+    /// Stops all jobs. Each new one has then read at least what the old one has, and all rows of the new ones before it.
+    async fn drain(&mut self, steps: &[Step<'_>], after: &Catalog) -> Result<(), SqlError> {
+        for (name, old, _) in steps.iter().filter(|(_, old, _)| old.is_job()) {
+            self.stop(name, Some(old.run())).await?;
+        }
+        let mut goals = Vec::new();
+        for (_, next, _) in views(steps) {
+            goals.push(self.ends(&inputs(next, steps, after)).await?);
+        }
+        for ((name, next, built), mut goal) in views(steps).zip(goals) {
+            if !next.is_drained {
+                let mut own = inputs(next, steps, after);
+                own.retain(|topic| views(steps).any(|(.., it)| it.rows == *topic));
+                let own = traces::ends(&self.cluster, &own).await?;
+                goal.iter_mut().for_each(|goal| goal.extend(own.clone()));
+                self.reach((built, next), &goal, false).await?;
+                self.change(Phase::Draining, |other, old| {
+                    let mut new = old.clone();
+                    new.next
+                        .iter_mut()
+                        .for_each(|it| it.is_drained |= other == name);
+                    new
+                })
+                .await?;
+            }
+            self.stop(&built.job, None).await?;
+            topics::wait_until_visible(&self.cluster, &built.rows).await?;
+        }
+        Ok(())
+    }
+
+    /// Passes the point of no return.
+    async fn commit(&mut self, steps: &[Step<'_>]) -> Result<(), SqlError> {
+        let mut renewals: BTreeMap<&str, Vec<Renewal>> = BTreeMap::new();
+        for (name, _, next) in steps {
+            for (topic, changed) in &next.emptied {
+                let planned = Renewal::plan(&self.cluster, topic, changed).await?;
+                renewals.entry(name).or_default().extend(planned);
+            }
+        }
+        let now = when::now_ms();
+        self.change(Phase::Draining, |name, old| {
+            let mut new = old.in_phase(Some(Phase::Switching), now);
+            if let Some(next) = &mut new.next {
+                next.renewals = renewals.get(name).cloned().unwrap_or_default();
+            }
+            new
+        })
+        .await
+    }
+
+    async fn switch(&mut self, steps: &[Step<'_>], after: &Catalog) -> Result<(), SqlError> {
+        let (cluster, mut copies) = (self.cluster.clone(), BTreeMap::<Str, Str>::new());
+        let failed = |error: HandoverError| SqlError::new(error.to_string());
+        for (name, next, built) in views(steps) {
+            // After a RENAME, this is the view's old job.
+            self.stop(&built.job, None).await?;
+            let (from, to) = (built.side(), Built::of(name, &next.definition).side());
+            let mut claim = Claim::new(&cluster, &to.job).await.map_err(failed)?;
+            // If the switch ends after this check, the new job fences the claim.
+            if self::steps(&self.definitions.catalog().await?, &self.root).len() != steps.len() {
+                return Ok(());
+            }
+            for renewal in &next.renewals {
+                renewal.apply(&cluster, &cluster).await?;
+            }
+            let handover = Handover {
+                from: &from,
+                to: &to,
+                has_keys: next
+                    .definition
+                    .schema
+                    .as_ref()
+                    .is_some_and(|it| it.is_table()),
+                inputs: &copies,
+                number: self.root.1,
+            };
+            claim.hand_over(&handover).await.map_err(failed)?;
+            traces::delete_offsets(&cluster, &to.job).await?;
+            copies.insert(from.rows, to.rows);
+        }
+        let mut refilled = BTreeMap::new();
+        for (name, _, next) in steps {
+            let input = next
+                .definition
+                .reads
+                .first()
+                .and_then(|it| after.topic_of(it));
+            if let Some(input) = input.filter(|_| next.refills) {
+                traces::delete_state(&cluster, name).await?;
+                refilled.insert(*name, topics::find(&cluster, input).await?.id);
+            }
+            discard(&cluster, next).await?;
+        }
+        let root = &self.root;
+        let decide = async |catalog: &Catalog| -> Result<Vec<Change>, SqlError> {
+            let mut changes = catalog.switched(&root.0);
+            changes.retain(|_| !self::steps(catalog, root).is_empty());
+            for (name, new) in &mut changes {
+                if let (Some(new), Some(id)) = (new, refilled.get(&**name)) {
+                    (new.refills_from, new.is_rebuilt) = (Some(id.clone()), true);
+                }
+            }
+            Ok(catalog.with_unused_sources(changes))
+        };
+        self.definitions.change(decide).await
+    }
+}
+
+/// Deletes what the job of a next version has written, except for the topics that the view itself uses.
+pub(crate) async fn discard(cluster: &Cluster, next: &Next) -> Result<(), SqlError> {
+    let Some(built) = &next.built else {
+        return Ok(());
+    };
+    let (job, view) = (built.side().job, &next.definition);
+    cluster.fence_producer(&job.id()).await?;
+    traces::delete_state(cluster, &built.job).await?;
+    let late = view.has_late_topic.then(|| job.late_topic());
+    let kept = Built::of("", view);
+    for topic in [&*built.rows, &*built.dead_letters]
+        .into_iter()
+        .chain(late.as_deref())
+    {
+        if topic != kept.rows && topic != kept.dead_letters {
+            traces::delete_topic(cluster, topic).await?;
+        }
+    }
+    Ok(())
+}

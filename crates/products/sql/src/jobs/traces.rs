@@ -1,0 +1,59 @@
+//! What a job has in the cluster besides its report: its offsets and its topics.
+
+use std::collections::BTreeMap;
+
+use mainstem_client::{ClientError, Cluster, OffsetSpec};
+use mainstem_exec::topics::places;
+use mainstem_jobs::{Job, Place};
+use mainstem_protocol::ErrorCode;
+
+/// The offsets up to which queries see these topics now. A topic that doesn't exist has none.
+pub(crate) async fn ends(
+    cluster: &Cluster,
+    topics: &[&str],
+) -> Result<BTreeMap<Place, i64>, ClientError> {
+    let mut all = Vec::new();
+    for topic in topics {
+        all.extend(places(cluster, topic).await?);
+    }
+    cluster.offsets(&all, OffsetSpec::LastStable).await
+}
+
+/// How many offsets a job is before these ends.
+pub(crate) async fn lag(
+    cluster: &Cluster,
+    job: &str,
+    ends: &BTreeMap<Place, i64>,
+) -> Result<i64, ClientError> {
+    let positions = cluster.committed(&Job::new(job, &[]).id()).await?;
+    let lags = ends
+        .iter()
+        .map(|(place, end)| end - positions.get(place).unwrap_or(&0));
+    Ok(lags.map(|lag| lag.max(0)).sum())
+}
+
+/// Deletes the offsets of a job that has stopped. One that hasn't processed anything has no group.
+pub(crate) async fn delete_offsets(cluster: &Cluster, job: &Job) -> Result<(), ClientError> {
+    match cluster.delete_group(&job.id()).await {
+        Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => Ok(()),
+        deleted => deleted,
+    }
+}
+
+/// Deletes the offsets and the state of a job that has stopped.
+pub(crate) async fn delete_state(cluster: &Cluster, name: &str) -> Result<(), ClientError> {
+    let job = Job::new(name, &[]);
+    // Its offsets say that the job has a state, so they go first.
+    delete_offsets(cluster, &job).await?;
+    delete_topic(cluster, &job.state_topic()).await
+}
+
+pub(crate) async fn delete_topic(cluster: &Cluster, topic: &str) -> Result<(), ClientError> {
+    if cluster.find_topic(topic).await?.is_none() {
+        return Ok(());
+    }
+    match cluster.delete_topic(topic).await {
+        Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => Ok(()),
+        deleted => deleted,
+    }
+}

@@ -1,0 +1,172 @@
+//! `CREATE FUNCTION`, `DROP FUNCTION` and `SHOW FUNCTIONS`. A function reads no table, so everybody may see and call it.
+
+use mainstem_dialect::planner::planner;
+use mainstem_rows::schema::identifier;
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::statement::{Function, Name, generated, same_text};
+use serde_json::Value;
+
+use super::{Outcome, Session};
+use crate::catalog::definitions::{Catalog, Change, Definition};
+use crate::catalog::permission::{Refusal, check_drop, check_new};
+
+fn key(name: &Name) -> String {
+    format!("{}()", name.text)
+}
+
+impl Session {
+    pub(super) async fn create_function(
+        &mut self,
+        function: &Function,
+        statement: String,
+        replaces: bool,
+    ) -> Result<Outcome, SqlError> {
+        let (name, rights) = (&function.name, self.rights.clone());
+        check_name(function)?;
+        let new = Definition {
+            owner: rights.caller().map(ToString::to_string),
+            ..Definition::function(statement.clone())
+        };
+        let decide = async |catalog: &Catalog| -> Result<Vec<Change>, SqlError> {
+            match catalog.asides.get(&key(name)) {
+                Some(old) if same_text(&old.statement, &statement) => return Ok(Vec::new()),
+                Some(old) if replaces => check_drop(&rights, &name.text, old)?,
+                Some(_) => {
+                    let message = format!("function {} exists with another definition", name.text);
+                    return Err(SqlError::new(message).hint("write CREATE OR REPLACE"));
+                }
+                None if catalog.get(&key(name)).is_some() => {
+                    return Err(Refusal::Taken { name: key(name) }.into());
+                }
+                None => {}
+            }
+            let mut after = catalog.clone();
+            after.asides.remove(&key(name));
+            check_new(&rights, (&key(name), &new), &after)?;
+            after.asides.insert(key(name), new.clone());
+            check_body(function, &after)?;
+            check_callers(&name.text, &after)?;
+            Ok(vec![(key(name), Some(new.clone()))])
+        };
+        let definitions = &mut self.connected().await?.definitions;
+        let before = definitions.catalog().await?;
+        if decide(&before)
+            .await
+            .map_err(|error| error.at(name.place))?
+            .is_empty()
+        {
+            return Ok(Outcome::Done(format!("{} is unchanged", name.text)));
+        }
+        definitions.change(decide).await?;
+        let old = before.asides.get(&key(name)).map(|it| &*it.statement);
+        self.audit(
+            old.map_or("sql.create", |_| "sql.replace"),
+            &key(name),
+            old,
+            Some(&statement),
+        );
+        let shown = self.catalog().await?;
+        let mut keepers = shown.jobs();
+        keepers.retain(|(_, job)| job.functions.contains_key(&name.text));
+        self.warnings.extend(keepers.into_iter().map(|(job, _)| {
+            format!("{job} keeps the version of {} that it was created with; for this one, run its CREATE OR REPLACE", name.text)
+        }));
+        let done = old.map_or("created", |_| "replaced");
+        Ok(Outcome::Done(format!("{done} function {}", name.text)))
+    }
+
+    pub(super) async fn drop_function(
+        &mut self,
+        name: &Name,
+        if_exists: bool,
+    ) -> Result<Outcome, SqlError> {
+        let (shown, rights) = (self.catalog().await?, self.rights.clone());
+        let Some(old) = shown.asides.get(&key(name)) else {
+            let error = SqlError::new(format!("there is no function {}", name.text)).at(name.place);
+            return match if_exists {
+                true => Ok(Outcome::Done(format!("{} doesn't exist", name.text))),
+                false => Err(error.hint("SHOW FUNCTIONS lists them")),
+            };
+        };
+        // A job has its own copy.
+        let calls =
+            |(_, it): &(&str, &Definition)| !it.is_job() && it.functions.contains_key(&name.text);
+        if let Some((view, _)) = shown.in_order().into_iter().find(calls) {
+            let error = SqlError::new(format!("{view} calls {}", name.text)).at(name.place);
+            return Err(error.hint(format!("first: DROP VIEW {}", identifier(view))));
+        }
+        let decide = async |catalog: &Catalog| -> Result<Vec<Change>, SqlError> {
+            let Some(old) = catalog.asides.get(&key(name)) else {
+                return Ok(Vec::new());
+            };
+            check_drop(&rights, &name.text, old)?;
+            Ok(vec![(key(name), None)])
+        };
+        decide(&shown).await?;
+        self.connected().await?.definitions.change(decide).await?;
+        self.audit("sql.drop", &key(name), Some(&old.statement), None);
+        Ok(Outcome::Done(format!("dropped function {}", name.text)))
+    }
+
+    pub(super) async fn show_functions(&mut self) -> Result<Outcome, SqlError> {
+        let catalog = self.catalog().await?;
+        let rows = catalog.functions().into_iter();
+        let rows = rows.map(|(name, statement)| vec![Value::from(name), Value::from(statement)]);
+        Ok(Outcome::Listing(&["name", "statement"], rows.collect()))
+    }
+}
+
+/// A function with the name of a built-in one would change the queries of other users.
+fn check_name(function: &Function) -> Result<(), SqlError> {
+    let Name { text, place } = &function.name;
+    let refuse = |message: String| {
+        Err(SqlError::new(message)
+            .hint("choose another name")
+            .at(*place))
+    };
+    if identifier(text) != *text {
+        return refuse(
+            "the name of a function has only small letters, digits and _, and is no keyword"
+                .to_owned(),
+        );
+    }
+    let state = planner().state();
+    let is_planned = state.scalar_functions().contains_key(text)
+        || state.aggregate_functions().contains_key(text)
+        || state.window_functions().contains_key(text);
+    match is_planned || mainstem_dialect::builtin::is_spelling(text) {
+        true => refuse(format!("{text} is a built-in function")),
+        false => Ok(()),
+    }
+}
+
+fn check_body(function: &Function, catalog: &Catalog) -> Result<(), SqlError> {
+    let mut trial = function.trial()?;
+    let columns = catalog
+        .expand(&mut trial)
+        .and_then(|_| catalog.columns_of(&trial));
+    columns.map(drop).map_err(|error| SqlError {
+        message: format!("in function {}: {}", function.name.text, error.message),
+        hint: error
+            .hint
+            .filter(|it| !it.contains('$') && !it.contains("GROUP BY")),
+        place: None,
+        ..error
+    })
+}
+
+/// A plain view follows the new version. The error names no view, because the user may not see it.
+fn check_callers(name: &str, after: &Catalog) -> Result<(), SqlError> {
+    for (view, definition) in after.in_order() {
+        if definition.is_job() || !definition.functions.contains_key(name) {
+            continue;
+        }
+        let mut query = generated(&format!("SELECT * FROM {}", identifier(view)))?;
+        let expanded = after.expand(&mut query);
+        if expanded.and_then(|_| after.columns_of(&query)).is_err() {
+            let message = format!("a plain view calls {name}, and can't use this version");
+            return Err(SqlError::new(message).hint("keep its parameters, or give it another name"));
+        }
+    }
+    Ok(())
+}

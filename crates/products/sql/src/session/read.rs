@@ -1,0 +1,242 @@
+//! `SELECT`: finds a catalog and topics that belong together, and says why rows may be old or missing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
+
+use datafusion::sql::sqlparser::ast;
+use mainstem_access::{AuditAction, Operation};
+use mainstem_client::when;
+use mainstem_dialect::meaning::cautions;
+use mainstem_exec::changes;
+use mainstem_exec::result::Rows;
+use mainstem_jobs::redrive::{Owner, waiting};
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::planner_error::explain;
+use mainstem_syntax::statement::{Emit, Kind};
+
+use super::undeclared::{self, Resolved};
+use super::{GLANCE, Session, check_inputs, lakes, names_table, retention};
+use crate::catalog::definitions::{Catalog, Definition};
+use crate::catalog::permission::{allows_topic, is_admin, require_topic};
+use crate::jobs::report::{JobState, Report};
+use crate::jobs::traces;
+use crate::limits::{QUIET_SWITCH, SWITCH_WAIT_MAX};
+use crate::query;
+
+impl Session {
+    /// Warnings about those of these names that are tables, and whose topics forget rows.
+    pub(super) async fn lost_rows(
+        &mut self,
+        catalog: &Catalog,
+        names: &[&str],
+    ) -> Result<Vec<String>, SqlError> {
+        let (topics, mut warnings) = (catalog.topics(), Vec::new());
+        for (name, rows) in names.iter().filter_map(|name| topics.get_key_value(*name)) {
+            let registry = self.registry();
+            let sources = (&self.connected().await?.cluster, &registry);
+            let is_declared = catalog.get(name).is_some_and(|it| it.kind == Kind::Table);
+            warnings.extend(retention::has_lost(sources, name, rows, is_declared).await?);
+        }
+        Ok(warnings)
+    }
+
+    pub(super) async fn query(&mut self, query: Box<ast::Query>) -> Result<Rows, SqlError> {
+        let began = Instant::now();
+        loop {
+            if let Some(rows) = self.try_query(query.clone()).await? {
+                return Ok(rows);
+            }
+            if began.elapsed() > SWITCH_WAIT_MAX {
+                let error = SqlError::new(
+                    "a view that the query reads is still getting the rows of its new version",
+                );
+                return Err(error.hint("see how it is doing: SHOW JOBS"));
+            }
+            tokio::time::sleep((began.elapsed() / 10).clamp(GLANCE, 25 * GLANCE)).await;
+        }
+    }
+
+    /// `None` if a view has been replaced meanwhile, or is just between its versions.
+    async fn try_query(&mut self, query: Box<ast::Query>) -> Result<Option<Rows>, SqlError> {
+        let catalog = self.catalog().await?;
+        let Resolved {
+            query,
+            catalog,
+            mut warnings,
+        } = self.resolve(query, catalog).await?;
+        check_inputs(&query, &catalog)?;
+        let mut topics = (*catalog.topics()).clone();
+        let all = catalog.in_order().into_iter().map(|(name, _)| name);
+        let read: Vec<&str> = all.filter(|name| names_table(&query, name)).collect();
+        warnings.extend(self.begin_reading(&catalog, &read).await?);
+        let Some(ids) = self.pin(&catalog, &read).await? else {
+            return Ok(None);
+        };
+        warnings.extend(cautions(&query));
+        // However the query spells a name, the planner finds only what the user may read.
+        topics.retain(|_, rows| allows_topic(&self.rights, Operation::Read, &rows.topic));
+        let lakes = lakes::open(&catalog, &query, &self.rights, &self.readable).await?;
+        let user = (&self.options, &self.rights);
+        let lease = self.lease.clone();
+        let rows = match Emit::of(&query) {
+            Some(_) => {
+                let plan = |tap| crate::plan::tapped_view(&query, &topics, tap);
+                changes::start(&plan, Emit::limit(&query), user, lease)
+            }
+            None => {
+                query::start(query, &topics, lakes, user, (lease, self.has_indexes), &ids).await
+            }
+        };
+        let names: Vec<&str> = topics.keys().map(String::as_str).collect();
+        let rows = rows.map_err(|error| explain(&error, &names))?;
+        Ok(Some(Rows { warnings, ..rows }))
+    }
+
+    /// The ids of the topics of these names, if a view may write them. `None` unless `catalog` describes those topics, and they have their rows.
+    pub(super) async fn pin(
+        &mut self,
+        catalog: &Catalog,
+        names: &[&str],
+    ) -> Result<Option<BTreeMap<String, String>>, SqlError> {
+        let (sees_all, mut ids) = (is_admin(&self.rights), BTreeMap::new());
+        let is_of_view = |topic: &&str| !sees_all || catalog.over(topic).any(|(_, it)| it.is_job());
+        let topics = Vec::from_iter(
+            names
+                .iter()
+                .filter_map(|it| catalog.topic_of(it))
+                .filter(is_of_view),
+        );
+        if topics.is_empty() {
+            return Ok(Some(ids));
+        }
+        let connected = self.connected().await?;
+        for topic in &topics {
+            let found = connected.cluster.find_topic(topic).await?;
+            ids.extend(found.map(|it| (it.name, it.id)));
+        }
+        // A switch stores its phase before it touches a topic.
+        let now = connected.definitions.catalog().await?;
+        let is_same = |name: &&str| {
+            let declared = catalog.get(name).filter(|it| !it.is_inferred);
+            declared.is_none_or(|old| now.get(name).is_some_and(|new| new.number == old.number))
+        };
+        let mut nexts = topics
+            .iter()
+            .flat_map(|it| now.over(it))
+            .filter_map(|(_, it)| it.next.as_ref());
+        Ok((names.iter().all(is_same) && !nexts.any(|it| it.hides_rows())).then_some(ids))
+    }
+
+    /// Checks and audits the right to read these names. Returns why their rows may be old or incomplete.
+    pub(super) async fn begin_reading(
+        &mut self,
+        catalog: &Catalog,
+        names: &[&str],
+    ) -> Result<Vec<String>, SqlError> {
+        for topic in names.iter().filter_map(|name| catalog.topic_of(name)) {
+            require_topic(&self.rights, Operation::Read, topic)?;
+            let topic = topic.to_owned();
+            self.rights.audit(AuditAction::Viewed { topic });
+        }
+        let mut warnings = self.lost_rows(catalog, names).await?;
+        let jobs = catalog.origins(names.iter().copied().map(str::to_owned));
+        if self.waits {
+            self.wait_for(&jobs).await?;
+        }
+        warnings.extend(self.stale(catalog, &jobs).await?);
+        for name in &jobs {
+            warnings.extend(
+                retention::shortfall(&self.connected().await?.cluster, name, catalog).await?,
+            );
+        }
+        Ok(warnings)
+    }
+
+    /// Warnings about jobs that don't work, so their results are old, and about those that lack rows or doubt their input.
+    async fn stale(
+        &mut self,
+        catalog: &Catalog,
+        names: &BTreeSet<String>,
+    ) -> Result<Vec<String>, SqlError> {
+        let is_job = |name: &&String| catalog.get(name).is_some_and(Definition::is_job);
+        if !names.iter().any(|name| is_job(&name)) {
+            return Ok(Vec::new());
+        }
+        let (reports, cluster) = (
+            self.reports().await?,
+            self.connected().await?.cluster.clone(),
+        );
+        let (mut gaps, mut filling) = (BTreeMap::new(), BTreeMap::new());
+        for (name, job) in names
+            .iter()
+            .filter_map(|name| Some((name, catalog.get(name)?)))
+        {
+            let report = reports.get(name).filter(|it| it.run == job.run());
+            if !self.waits && job.is_job() && job.hold().is_none() && is_filling(report) {
+                let inputs = Vec::from_iter(job.reads.iter().filter_map(|it| catalog.topic_of(it)));
+                if traces::lag(&cluster, name, &traces::ends(&cluster, &inputs).await?).await? > 0 {
+                    filling.insert(name, format!("{name} hasn't caught up with its inputs yet, so it may lack rows; mainstem sql --wait waits for it"));
+                }
+            }
+            let has_letters = reports
+                .get(name)
+                .is_some_and(|it| it.dead_letters.values().any(|count| *count > 0));
+            // If the count can't be had, the letters may still wait.
+            if has_letters
+                && !matches!(
+                    waiting(&cluster, Owner::Job(name), &job.dead_letters).await,
+                    Ok(0)
+                )
+            {
+                let topic = &job.dead_letters;
+                let general = format!(
+                    "{name} lacks the rows of its dead letters in topic {topic}, unless newer records have replaced them; fix their cause, then: mainstem redrive {name}"
+                );
+                gaps.insert(name, undeclared::left_out(name, catalog).unwrap_or(general));
+            }
+        }
+        let warning = |name: &String| {
+            let job = catalog.get(name)?;
+            let old = stillness(name, job, reports.get(name));
+            let report = reports.get(name).filter(|it| it.run == job.run());
+            let doubts = report
+                .into_iter()
+                .flat_map(|it| it.loss.iter().chain(&it.doubt));
+            let all = filling
+                .get(name)
+                .into_iter()
+                .chain(gaps.get(name))
+                .chain(doubts);
+            old.or_else(|| all.cloned().reduce(|all, next| format!("{all}; {next}")))
+        };
+        Ok(names.iter().filter(is_job).filter_map(warning).collect())
+    }
+}
+
+/// True if a job may not have processed the records that were there at its start.
+fn is_filling(report: Option<&Report>) -> bool {
+    report.is_none_or(|it| it.is_filling || it.state == JobState::Starting)
+}
+
+/// Why a job stands still.
+fn stillness(name: &str, job: &Definition, report: Option<&Report>) -> Option<String> {
+    match (job.hold(), &job.next) {
+        (Some(cause), None) => return Some(format!("{name} may lack rows, because {cause}")),
+        (Some(cause), Some(next)) => {
+            let is_slow =
+                u128::from(when::now_ms().abs_diff(next.since_ms)) > QUIET_SWITCH.as_millis();
+            return is_slow.then(|| format!("the rows of {name} may be old, because {cause}"));
+        }
+        (None, _) => {}
+    }
+    // The pause of a switch that has just ended is in the report of the old version.
+    let report = report.filter(|it| it.run.0 == job.number)?;
+    match (report.state, report.failure()) {
+        (_, Some(cause)) => Some(format!("{name} has failed, so its rows are old: {cause}")),
+        (JobState::Paused, _) if job.is_paused => {
+            Some(format!("{name} is paused, so its rows may be old"))
+        }
+        (JobState::Retrying, _) => Some(format!("{name} is retrying, so its rows may be old")),
+        _ => None,
+    }
+}

@@ -1,0 +1,84 @@
+//! Empties a topic: deletes it, and creates it with the same partitions and settings. Its new id tells readers that it has started over.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use mainstem_client::{ClientError, Cluster, ConfigChange, NewTopic};
+use mainstem_protocol::ErrorCode;
+use serde::{Deserialize, Serialize};
+
+use crate::topics;
+
+/// How long a node may still show the deleted topic, and how often to check.
+const LAG_MAX: Duration = Duration::from_secs(5);
+const LAG_CHECK: Duration = Duration::from_millis(10);
+
+/// A renewal can be stored and repeated. It deletes only the topic that it was planned for.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Renewal {
+    pub topic: String,
+    id: String,
+    partitions: usize,
+    configs: BTreeMap<String, String>,
+}
+
+impl Renewal {
+    /// `changed` are the settings that become different. `None` if the topic doesn't exist.
+    pub async fn plan(
+        cluster: &Cluster,
+        topic: &str,
+        changed: &[(String, String)],
+    ) -> Result<Option<Self>, ClientError> {
+        let Some(old) = cluster.find_topic(topic).await? else {
+            return Ok(None);
+        };
+        let all = cluster.topic_configs(&[topic]).await?.remove(topic);
+        let own = all.into_iter().flatten().filter(|it| it.source == "topic");
+        let own = own.filter_map(|it| Some((it.name, it.value?)));
+        Ok(Some(Self {
+            topic: topic.to_owned(),
+            id: old.id,
+            partitions: old.partitions.len(),
+            configs: own.chain(changed.iter().cloned()).collect(),
+        }))
+    }
+
+    /// `user` deletes and creates the topic.
+    pub async fn apply(&self, cluster: &Cluster, user: &Cluster) -> Result<(), ClientError> {
+        let is_old = async || {
+            let found = cluster.find_topic(&self.topic).await;
+            found.map(|it| it.is_some_and(|it| it.id == self.id))
+        };
+        if is_old().await? {
+            user.delete_topic(&self.topic).await?;
+        }
+        let new = NewTopic {
+            name: self.topic.clone(),
+            partitions: self.partitions.try_into().ok(),
+            replication_factor: None,
+            configs: self.configs.clone().into_iter().collect(),
+        };
+        let began = Instant::now();
+        while is_old().await? {
+            if began.elapsed() > LAG_MAX {
+                let what = format!("topic {}", self.topic);
+                let cause = Some("it isn't deleted yet");
+                return Err(ClientError::refused(
+                    what,
+                    ErrorCode::TopicAlreadyExists,
+                    cause,
+                ));
+            }
+            tokio::time::sleep(LAG_CHECK).await;
+        }
+        // A client of the topic can have created it automatically, with the default settings.
+        if !user.create_topic_if_missing(&new).await? {
+            let changes = new.configs.into_iter();
+            let changes = changes.map(|(name, value)| ConfigChange::Set(name, value));
+            cluster
+                .alter_topic(&self.topic, &Vec::from_iter(changes))
+                .await?;
+        }
+        topics::find(cluster, &self.topic).await.map(drop)
+    }
+}
