@@ -40,6 +40,8 @@ const MAINSTEM_ONLY: &[&str] = &[
     "shippers",
     "schedules",
     "shared_lake",
+    "lives",
+    "replace",
     "stores",
     "topic_tables",
     "transforms",
