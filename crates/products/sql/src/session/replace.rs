@@ -99,10 +99,9 @@ impl Session {
             return Err(ask_consent(&name.text, &effects, forced));
         }
         let done = self.rebuild(&name.text, steps, (&all, &inferred)).await?;
+        let gaps = gaps.iter().map(|it| format!("the statement had to {it}"));
         self.warnings
-            .extend(inferred.warnings.into_iter().chain(hiding));
-        self.warnings
-            .extend(gaps.iter().map(|it| format!("the statement had to {it}")));
+            .extend(inferred.warnings.into_iter().chain(hiding).chain(gaps));
         self.warn_of(&statement).await?;
         Ok(Some(Outcome::Done(done)))
     }
