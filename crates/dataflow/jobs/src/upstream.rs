@@ -40,7 +40,7 @@ impl Upstream {
         }
     }
 
-    /// The relay that the last look has found behind.
+    /// The relay that had not caught up at the last look.
     pub(crate) fn awaited(&self) -> Option<&Relay> {
         self.goal.as_ref().and(self.relays.get(self.turn))
     }

@@ -284,7 +284,7 @@ impl LocalReplica {
         }
     }
 
-    /// The same in two steps. With a ticket, the repair goes on until [`Self::on_cut_synced`].
+    /// The same in two steps, which the broker takes so that it can flush without its lock. With a ticket, the repair goes on until [`Self::on_cut_synced`].
     pub fn cut(&mut self, sent: &Fetch, now_ms: i64) -> Result<Option<SyncTicket>, FollowError> {
         let (repair, ceiling) = self.repair.take().expect("a repair has begun");
         self.checkpointed = self.checkpointed.min(ceiling);

@@ -1,4 +1,4 @@
-//! Chooses the partitions for the rows of a TABLE. Only a later record in the same partition replaces a row for every reader.
+//! Chooses the partitions for the rows of a TABLE. A record replaces a row for every reader only if both are in the same partition.
 
 use std::collections::BTreeMap;
 
