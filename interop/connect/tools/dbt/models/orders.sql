@@ -1,0 +1,1 @@
+select id, city, amount from {{ source('shop', 'events') }} where amount is not null

@@ -1,0 +1,1 @@
+select * from {{ ref('overall') }} where total <> (select sum(amount) from {{ ref('orders') }})
