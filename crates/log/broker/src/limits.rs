@@ -289,6 +289,8 @@ pub(crate) const LAG_LOOK_BYTES: usize = 4 << 10;
 pub(crate) const LAG_LOOKS_MAX: usize = 16;
 /// Bytes of batches whose records are counted for one lag. Each later offset is taken for a record.
 pub(crate) const LAG_COUNT_BYTES: usize = 256 << 10;
+/// Partitions whose end one connection is known to follow. Beyond that, their latency is only sampled.
+pub(crate) const TAILS_MAX: usize = 10_000;
 /// How long a leader with a throttle parks a follower's Fetch.
 pub(crate) const THROTTLED_FETCH_WAIT: Duration = Duration::from_millis(100);
 /// The pause before a member tries again to create or to write the audit topic.

@@ -21,6 +21,7 @@ use crate::guard::listeners::OpenListener;
 use crate::guard::logins::UsedCredential;
 use crate::guard::quota::Usage;
 use crate::guard::response_budget::ResponseBudget;
+use crate::handlers::fetch::Tails;
 use crate::node::Node;
 use crate::observe::metrics::{Account, CoreCounters};
 use crate::observe::telemetry::Origin;
@@ -40,6 +41,7 @@ pub(crate) struct RequestContext {
     /// The client's address in Kafka's form, such as `/127.0.0.1`.
     pub(crate) client_host: Str,
     pub(crate) origin: Arc<Origin>,
+    pub(crate) tails: Arc<Tails>,
     /// The listener that the client connected to.
     pub(crate) listener: Arc<OpenListener>,
     /// The host that the client is told for this node.

@@ -24,6 +24,7 @@ use crate::replica::partition::Isolation;
 use crate::runtime::clock::random_bytes;
 use crate::runtime::wakeups::FetchWait;
 pub(super) use delivery::Delivery;
+pub(crate) use delivery::Tails;
 use read::{Found, available, failed, read_all};
 pub(super) use read::{is_missing, read_batches, turn};
 use response::{build, failure, push};
@@ -168,7 +169,8 @@ impl Plan {
             }
         }
         for found in &mut found {
-            if let Some(delivery) = &found.delivery {
+            if let Some(delivery) = &mut found.delivery {
+                delivery.continue_from(&self.cx.tails);
                 delivery.count(&self.cx);
             }
             if self.reader.isolation == Isolation::Committed {

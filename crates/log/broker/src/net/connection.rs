@@ -35,6 +35,7 @@ use crate::guard::quota::{Throttle, measure};
 use crate::guard::response_budget::ResponseBudget;
 use crate::guard::strangers::{Eviction, Stranger};
 use crate::handlers::context::{RequestContext, Staged};
+use crate::handlers::fetch::Tails;
 use crate::handlers::{RequestError, dispatch};
 use crate::limits::{DECODE_BYTES_MAX, DRAIN_CONNECTION, DRAIN_REJECTED, GRACE_CHECK};
 use crate::node::Node;
@@ -55,6 +56,7 @@ struct Connection {
     stranger: Option<Stranger>,
     client_host: Str,
     origin: Arc<Origin>,
+    tails: Arc<Tails>,
     told_host: Str,
     access: ConnectionAccess,
     idle_max: Duration,
@@ -211,6 +213,7 @@ impl Connection {
         Self {
             caller: established.caller,
             origin: Arc::new(Origin::new(peer.port())),
+            tails: Arc::default(),
             client_host: Str::from(format!("/{}", peer.ip())),
             told_host: established.told_host,
             idle_max,
@@ -305,6 +308,7 @@ impl Connection {
             credential: self.login.as_ref().and_then(|login| login.credential()),
             client_id: header.client_id.clone(),
             origin: self.origin.clone(),
+            tails: self.tails.clone(),
             client_host: self.client_host.clone(),
             listener: self.listener.clone(),
             told_host: self.told_host.clone(),

@@ -129,6 +129,7 @@ async fn handle(
         access: ConnectionAccess::new(grants).for_request(node.authorizer.as_ref(), &caller),
         client_id: header.client_id.clone(),
         origin: Arc::default(),
+        tails: Arc::default(),
         client_host: Str::from(format!("/{}", caller.address)),
         told_host: listener.endpoint.host.clone(),
         listener,

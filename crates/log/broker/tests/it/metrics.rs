@@ -229,17 +229,20 @@ fn traffic_is_counted_by_client_and_observers_are_left_out() {
     let node = start(config).unwrap();
     let mut wire = Wire::to(&node);
     topic(&mut wire, "orders");
-    // The large batch is sent from its file, and the last one from memory.
-    for (age_s, bytes) in [(3_600, 1), (100, 500_000), (20, 1)] {
-        produce(&mut wire, "orders", aged(age_s, &vec![0; bytes]));
-    }
-    for (client_id, offset) in [
-        ("a\"\n", 0),
-        ("b", 1),
-        ("b", 2),
-        ("mainstem-console", 1),
-        ("mainstem-monitor", 99),
+    for (record, client_id, offset) in [
+        (Some((3_600, 1)), "a\"\n", 0),
+        // The large batch is sent from its file, and the last one from memory.
+        (Some((100, 500_000)), "b", 1),
+        (Some((20, 1)), "b", 2),
+        // A replay reaches the end too, but the age of its records isn't latency.
+        (None, "b", 1),
+        (None, "b", 2),
+        (None, "mainstem-console", 1),
+        (None, "mainstem-monitor", 99),
     ] {
+        if let Some((age_s, bytes)) = record {
+            produce(&mut wire, "orders", aged(age_s, &vec![0; bytes]));
+        }
         let request = fetch_request(offset, 0);
         wire.send(&request_bytes_of(client_id, 12, &request));
         wire.answer(12, &request);
@@ -248,10 +251,10 @@ fn traffic_is_counted_by_client_and_observers_are_left_out() {
     #[rustfmt::skip]
     let expected = [
         (r#"mainstem_client_produced_records_total{client_id="test",topic="orders"}"#, 3.0),
-        (r#"mainstem_client_fetched_records_total{client_id="a\"\n",topic="orders"}"#, 3.0),
+        (r#"mainstem_client_fetched_records_total{client_id="a\"\n",topic="orders"}"#, 1.0),
         (r#"mainstem_topic_appended_records_total{topic="orders"}"#, 3.0),
         (r#"mainstem_topic_fetched_records_total{topic="orders"}"#, 6.0),
-        (r#"mainstem_request_seconds_count{api="Fetch"}"#, 3.0),
+        (r#"mainstem_request_seconds_count{api="Fetch"}"#, 5.0),
         (r#"mainstem_end_to_end_seconds_bucket{le="15"}"#, 0.0),
         (r#"mainstem_end_to_end_seconds_bucket{le="60"}"#, 1.0),
         (r#"mainstem_end_to_end_seconds_bucket{le="300"}"#, 2.0),

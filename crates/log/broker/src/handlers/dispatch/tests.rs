@@ -36,6 +36,7 @@ fn context(node: &Arc<Node>) -> RequestContext {
         credential: None,
         client_id: None,
         origin: Arc::default(),
+        tails: Arc::default(),
         client_host: Str::default(),
         listener: node.listeners.0[0].clone(),
         told_host: Str::default(),
