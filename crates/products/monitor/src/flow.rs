@@ -175,15 +175,24 @@ fn connected_parts(edges: &[FlowEdge], mut taken: BTreeSet<String>) -> Vec<Pipel
                 queue.extend(unvisited.remove(node).unwrap_or_default());
             }
         }
-        found.push(Pipeline {
-            name: name(first, &mut taken),
-            edges: part.into_iter().map(|at| edges[at].clone()).collect(),
-        });
+        let edges: Vec<_> = part.into_iter().map(|at| edges[at].clone()).collect();
+        let name = name(namesake(&edges).unwrap_or(first), &mut taken);
+        found.push(Pipeline { name, edges });
     }
     found
 }
 
-/// Names a pipeline after its first node by kind and name, so the name doesn't depend on traffic.
+/// The oldest job, so that a new one doesn't rename the pipeline. A connector makes a better name than a sink.
+///
+/// The edges of jobs are in the order of their creation.
+fn namesake(edges: &[FlowEdge]) -> Option<&FlowNode> {
+    let nodes = || edges.iter().flat_map(|edge| [&edge.from, &edge.to]);
+    let oldest = nodes().find(|node| matches!(node.kind, FlowKind::View | FlowKind::Sink));
+    let connectors = nodes().filter(|node| node.kind == FlowKind::Connector);
+    connectors.chain(oldest).min()
+}
+
+/// The node's name, with a number if it is taken.
 fn name(first: &FlowNode, taken: &mut BTreeSet<String>) -> String {
     let (mut name, mut number) = (first.name.clone(), 1);
     while !taken.insert(name.clone()) {
@@ -197,6 +206,15 @@ fn name(first: &FlowNode, taken: &mut BTreeSet<String>) -> String {
 mod tests {
     use super::FlowKind::{Producer, Sink, Topic, View};
     use super::*;
+
+    #[test]
+    fn a_new_job_keeps_the_name_of_its_pipeline() {
+        for oldest in [View, Sink] {
+            let edges = [oldest.node("totals"), View.node("t9"), Sink.node("copy")]
+                .map(|job| FlowEdge::new(Topic.node("orders"), job, None));
+            assert_eq!(pipelines(edges.to_vec(), &[])[0].name, "totals");
+        }
+    }
 
     #[test]
     fn connected_parts_get_unique_names() {
@@ -222,10 +240,7 @@ mod tests {
                 .map(|part| format!("{} {}", part.name, part.edges.len()))
                 .collect::<Vec<_>>()
         };
-        assert_eq!(
-            split(&[]),
-            ["order_payment_status 5", "retry 2", "retry-2 1"]
-        );
+        assert_eq!(split(&[]), ["payment_counts 5", "retry 2", "retry-2 1"]);
         // The sink reads the pipeline's topic, but isn't a member.
         let members = [
             View.node(status),
