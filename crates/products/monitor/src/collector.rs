@@ -5,6 +5,7 @@
 //! - Only missing metadata fails a snapshot. Any other part fails by itself.
 
 mod ailments;
+mod gaps;
 mod groups;
 mod letters;
 mod timestamps;
@@ -27,6 +28,7 @@ use crate::model::{AppliedPipeline, Disk, Job, JobState, Node, NodeState, Part, 
 use crate::scrape::Scraper;
 use crate::slope::Slope;
 use ailments::AilmentCollector;
+use gaps::GapCollector;
 use groups::GroupCollector;
 use letters::LetterCollector;
 use topics::TopicCollector;
@@ -40,6 +42,7 @@ pub struct Collector {
     pub(crate) own_node: Option<i32>,
     ailments: AilmentCollector,
     topics: TopicCollector,
+    gaps: GapCollector,
     groups: GroupCollector,
     letters: LetterCollector,
     /// With the id of the topic of definitions that it follows.
@@ -87,6 +90,7 @@ impl Collector {
             own_node: None,
             ailments: AilmentCollector::default(),
             topics: TopicCollector::default(),
+            gaps: GapCollector::default(),
             groups: GroupCollector::default(),
             letters: LetterCollector::default(),
             jobs: None,
@@ -140,6 +144,7 @@ impl Collector {
                 .extend(skipped.map(|it| (it, STALLED.to_owned())));
         } else {
             self.add_workloads(&mut snapshot, &mut failures).await;
+            self.gaps.subtract(&cluster, &mut snapshot.topics).await;
         }
         if let Some(scraper) = &mut self.scraper {
             snapshot.health = failures.attempt(Part::Health, scraper.scrape()).await;

@@ -17,6 +17,9 @@ pub(crate) const REQUESTS_IN_FLIGHT: usize = 8;
 pub(crate) const CONFIGS_PER_REQUEST: usize = 100;
 /// Timestamps that one snapshot looks up.
 pub(crate) const LOOKUPS_MAX: usize = 128;
+/// Partitions whose records one snapshot counts, and the offsets of the largest such partition.
+pub(crate) const COUNTS_MAX: usize = 32;
+pub(crate) const COUNTED_OFFSETS_MAX: u64 = 10_000;
 /// The time that rates, trends and disk forecasts cover.
 pub(crate) const RATE_WINDOW_MS: i64 = 10_000;
 pub(crate) const TREND_WINDOW_MS: i64 = 60_000;

@@ -77,6 +77,34 @@ async fn the_flow_leads_from_producers_to_readers() {
 }
 
 #[tokio::test]
+async fn a_new_view_keeps_the_name_of_its_pipeline() {
+    let site = shop().await;
+    site.sql("CREATE MATERIALIZED VIEW t9 AS SELECT amount FROM orders")
+        .await;
+    let list = site
+        .until("/api/pipelines", |list| list["pipelines"][0]["jobs"] == 2)
+        .await;
+    assert_eq!(list["pipelines"][0]["name"], "totals");
+}
+
+#[tokio::test]
+async fn transaction_markers_are_not_counted_as_records() {
+    let site = shop().await;
+    for (records, end) in [(1, "2"), (2, "4")] {
+        order(&site, "{broken").await;
+        site.until("/api/topics?q=dlq.totals&internal=true", |list| {
+            list["rows"][0]["records"] == records
+        })
+        .await;
+        site.until("/api/topics/dlq.totals", |state| {
+            let topic = &state["topic"];
+            topic["partitions"][0]["end"] == end && topic["records"] == records
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
 async fn a_job_without_a_worker_is_failing() {
     let mut site = shop().await;
     site.until("/api/pipelines/totals", |flow| {

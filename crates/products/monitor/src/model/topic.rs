@@ -15,7 +15,7 @@ pub struct Topic {
     /// True if it belongs to the cluster or to one of Mainstem's products.
     pub is_internal: bool,
     pub partitions: Vec<Partition>,
-    /// The offsets in use. With compaction or transactions, there are fewer records. Null if a partition's offsets are unknown.
+    /// An upper bound: in a large or growing partition, transaction markers and compacted records count too. Null if a partition's offsets are unknown.
     pub records: Option<u64>,
     /// The size of one copy: the sum of each partition's largest replica.
     pub bytes: Option<u64>,

@@ -22,7 +22,7 @@ pub(super) struct TopicRow {
     pub(super) in_rate: Option<f64>,
     /// Records per second, over all readers.
     pub(super) out_rate: Option<f64>,
-    /// The offsets in use. With compaction or transactions, there are fewer records.
+    /// An upper bound: in a large or growing partition, transaction markers and compacted records count too.
     pub(super) records: Option<u64>,
     pub(super) bytes: Option<u64>,
     /// The groups that read the topic.

@@ -9,7 +9,8 @@ const MEAN_MIN = 100;
 const size = ({ start, end }: Api["Partition"]) => (start && end ? Number(BigInt(end) - BigInt(start)) : null);
 
 export function Partitions({ topic }: Api["TopicState"]) {
-  const total = topic.records ?? 0;
+  const total =
+    topic.records == null ? 0 : topic.partitions.reduce((sum, partition) => sum + (size(partition) ?? 0), 0);
   const mean = total / topic.partitions.length;
   const most = topic.partitions.reduce((most, partition) => Math.max(most, size(partition) ?? 0), 0);
   const isReplicated = topic.partitions.some((partition) => partition.replicas.length > 1);
@@ -33,7 +34,7 @@ export function Partitions({ topic }: Api["TopicState"]) {
         level={(row) => (row.leader == null ? "bad" : isSkewed(size(row)) ? "warn" : undefined)}
         columns={[
           { id: "index", title: "Partition", width: 90, cell: (row) => row.index, sortBy: (row) => row.index },
-          { id: "records", title: "≈ Records", numeric: true, cell: (row) => format.count(size(row)), sortBy: size },
+          { id: "records", title: "Offsets", numeric: true, cell: (row) => format.count(size(row)), sortBy: size },
           {
             id: "share",
             title: "Share",
