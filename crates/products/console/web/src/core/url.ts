@@ -17,6 +17,11 @@ export function withQuery(url: string, params: Params) {
   return query.size > 0 ? `${base}?${query}` : base;
 }
 
+/** A list of names as one parameter. A backslash escapes a comma in a name. */
+export const joinNames = (names: readonly string[]) => names.map((name) => name.replace(/[\\,]/g, "\\$&")).join(",");
+export const splitNames = (text: string) =>
+  (text.match(/(?:\\.|[^\\,])+/gs) ?? []).map((name) => name.replace(/\\(.)/gs, "$1"));
+
 function decode(segment: string) {
   try {
     return decodeURIComponent(segment);

@@ -104,10 +104,15 @@ export function Choice<T extends string>({ label, value, options, onChange }: Op
   );
 }
 
-export function Checkbox({ label, value, onChange }: FieldProps<boolean>) {
+export function Checkbox({ label, value, onChange, disabled }: FieldProps<boolean> & { disabled?: boolean }) {
   return (
     <label class="check">
-      <input type="checkbox" checked={value} onChange={(event) => onChange(event.currentTarget.checked)} />
+      <input
+        type="checkbox"
+        checked={value}
+        disabled={disabled}
+        onChange={(event) => onChange(event.currentTarget.checked)}
+      />
       {label}
     </label>
   );

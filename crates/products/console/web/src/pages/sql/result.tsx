@@ -17,8 +17,10 @@ import {
   setParams,
   type Column,
 } from "../../kit";
+import { Chart } from "./chart/chart";
 import { changeCount, whyEmpty, type Outcome, type Row } from "./outcome";
 import type { Run } from "./run";
+import { ViewBar, shapeOf } from "./view";
 
 type Rows = NonNullable<Outcome["result"]>;
 
@@ -96,12 +98,22 @@ export function Result({ run }: { run: Run }) {
           <Note>A link can only read. To make a change, check the statements and choose Run.</Note>
         )}
       </div>
-      {run.result &&
-        (run.origin === "explain" ? (
-          <Plan {...run.result} />
-        ) : (
-          <Grid key={run.sql} {...run.result} empty={whyEmpty(run)} />
-        ))}
+      {run.result && (run.origin === "explain" ? <Plan {...run.result} /> : <View run={run} result={run.result} />)}
+    </>
+  );
+}
+
+/** The rows of an endless result are changes, which make no chart. */
+function View({ run, result }: { run: Run; result: Rows }) {
+  const shape = !result.isEndless && shapeOf(param("chart"));
+  return (
+    <>
+      {!result.isEndless && <ViewBar run={run} />}
+      {shape ? (
+        <Chart key={run.sql} sql={run.sql} shape={shape} {...result} empty={whyEmpty(run)} />
+      ) : (
+        <Grid key={run.sql} {...result} empty={whyEmpty(run)} />
+      )}
     </>
   );
 }
