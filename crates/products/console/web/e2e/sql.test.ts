@@ -39,13 +39,28 @@ describe("the SQL page", () => {
     });
   });
 
+  test("queries an undeclared topic from its page, and lists its columns", async () => {
+    await site.run(["produce", "raw.visits"], '{"page":"/pricing"}');
+    await site.run(["topic", "create", "_internal"]);
+    await visit(site, "/topics/raw.visits", async (page) => {
+      await page.getByRole("link", { name: "Query this topic" }).click();
+      await cell(page, "/pricing").waitFor();
+      await page.locator("summary", { hasText: /raw.visits\s*topic/ }).click();
+      assert.equal(await page.locator("summary", { hasText: "_internal" }).count(), 0);
+      await page
+        .getByRole("listitem")
+        .filter({ hasText: /page\s*text/ })
+        .waitFor();
+    });
+  });
+
   test("a link changes nothing until somebody chooses Run", async () => {
     await site.run(["topic", "create", "bait"]);
     await visit(site, link("CREATE SOURCE bait (id BIGINT) WITH (topic='bait')"), async (page) => {
       await page.getByRole("alert").getByText("read-only").waitFor();
       assert.doesNotMatch(await site.run(["sql", "-e", "SHOW TABLES"]), /bait/);
       await page.getByRole("button", { name: "Run" }).click();
-      await page.locator("summary", { hasText: "bait" }).waitFor();
+      await page.locator("summary", { hasText: /bait\s*source/ }).waitFor();
       assert.doesNotMatch(page.url(), /CREATE/);
     });
   });

@@ -31,6 +31,24 @@ describe("the records of a topic", () => {
       await audit(page, "topic-search");
     }));
 
+  test("shows the chosen fields as columns, and keeps them in the address", async () => {
+    const long = JSON.stringify({ id: 2, "a, b": "x".repeat(5000), late: 1 });
+    await site.run(["produce", "wide"], `{"id":9007199254740993,"a, b":null,"price":0.10}\n${long}\nplain text\n`);
+    await visit(site, "/topics/wide", async (page) => {
+      const heads = () => page.getByRole("columnheader").allInnerTexts();
+      await page.getByRole("button", { name: "As a table" }).click();
+      for (const name of ["9007199254740993", "0.10", "plain text", "…"])
+        await page.getByRole("cell", { name, exact: true }).waitFor();
+      await audit(page, "topic-table");
+      await page.getByRole("checkbox", { name: "id" }).uncheck();
+      await page.reload();
+      await page.getByRole("columnheader", { name: "price" }).waitFor();
+      assert.deepEqual(await heads(), ["Time", "Part", "Offset", "Key", "a, b", "price", "Size"]);
+      await page.keyboard.press("t");
+      await page.getByRole("columnheader", { name: "Value" }).waitFor();
+    });
+  });
+
   test("says how many records the filter couldn't judge", async () => {
     await site.run(["produce", "prices"], 'price=500\n{"price":500}\n{"price":1}\n');
     await visit(site, `/topics/prices?${new URLSearchParams({ where: "price > 400" })}`, async (page) => {

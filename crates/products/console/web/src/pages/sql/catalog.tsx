@@ -1,24 +1,40 @@
-// The sources and views, with their columns.
+// The sources and views, and the topics that have no declaration, with their columns.
 import { useState } from "preact/hooks";
-import { ErrorNote, Loading, TextField, format, hrefWith, safe, subjectHref } from "../../kit";
+import { identifier, sampleHref } from "../../core/sql";
+import { ErrorNote, Loading, TextField, format, safe, subjectHref } from "../../kit";
 import { useListing } from "./run";
 
 const SHOWN_MAX = 100;
+/** SHOW TOPICS also lists the topics of the registry, of Connect and of alerts. */
+const INTERNAL = /^(_|connect-(configs|offsets|status)$)/;
 
-export const identifier = (name: string) => (/^[a-z_][a-z\d_]*$/.test(name) ? name : `"${name.replaceAll('"', '""')}"`);
-export const sampleHref = (name: string) => hrefWith({ q: `SELECT * FROM ${identifier(name)} LIMIT 100`, row: null });
+/** Rows of name, kind and topic. They are read again whenever `version` changes. */
+export function useCatalog(version: string) {
+  const tables = useListing("SHOW TABLES", version);
+  const topics = useListing("SHOW TOPICS", version);
+  // A declared name hides a topic of that name.
+  const declared = new Set(tables.rows?.map(([name]) => name));
+  const undeclared = (topics.rows ?? []).filter(
+    ([topic = "", , names]) => !names && !INTERNAL.test(topic) && !declared.has(topic),
+  );
+  const isKnown = topics.rows ?? topics.error;
+  return {
+    rows: isKnown && tables.rows?.concat(undeclared.map(([topic = ""]) => [topic, "topic", topic])),
+    error: tables.error ?? topics.error,
+  };
+}
 
-export function Catalog({ rows, error }: ReturnType<typeof useListing>) {
+export function Catalog({ rows, error }: ReturnType<typeof useCatalog>) {
   const [filter, setFilter] = useState("");
   const matches = rows?.filter(([name]) => name?.toLowerCase().includes(filter.toLowerCase())) ?? [];
   return (
-    <section class="sql-catalog" aria-label="Sources and views">
-      <TextField label="Find" placeholder="source or view" value={filter} onChange={setFilter} />
+    <section class="sql-catalog" aria-label="Sources, views and topics">
+      <TextField label="Find" placeholder="source, view or topic" value={filter} onChange={setFilter} />
       {error ? <ErrorNote error={error} /> : !rows && <Loading />}
       {matches.slice(0, SHOWN_MAX).map(([name = "", kind = "", topic = ""]) => (
         <Entry key={name} name={name} kind={kind} topic={topic} />
       ))}
-      {rows && matches.length === 0 && <p class="dim">No sources or views.</p>}
+      {rows && matches.length === 0 && <p class="dim">No sources, views or topics.</p>}
       {matches.length > SHOWN_MAX && <p class="dim">Search to see {format.count(matches.length - SHOWN_MAX)} more.</p>}
     </section>
   );

@@ -1,14 +1,15 @@
 // The SQL page: an editor, and a result that stays live.
 import { signal } from "@preact/signals";
 import { useLayoutEffect, useState } from "preact/hooks";
-import { Button, Empty, Page, param, safe, setParams } from "../../kit";
-import { Catalog, identifier, sampleHref } from "./catalog";
+import { identifier, sampleHref } from "../../core/sql";
+import { Button, Empty, Page, filesLoaded, param, safe, setParams } from "../../kit";
+import { Catalog, useCatalog } from "./catalog";
 import { Consent } from "./confirm";
 import { Editor } from "./editor";
 import { Export, canExport } from "./export";
 import { onlyRead, span } from "./outcome";
 import { Result, Summary, Verdict } from "./result";
-import { useListing, useRun, type Run } from "./run";
+import { useRun, type Run } from "./run";
 import "./sql.css";
 
 /** It has a line of its own, so the columns of an error stay right. */
@@ -48,7 +49,7 @@ function useTables(run: Run | undefined) {
   useLayoutEffect(() => {
     if (run && run.state !== "running" && run.confirmations.length > 0) setChangedAt(run.startedAt);
   }, [run]);
-  return useListing("SHOW TABLES", changedAt);
+  return useCatalog(`${changedAt} ${filesLoaded.value}`);
 }
 
 export default function Sql() {
@@ -86,7 +87,7 @@ export default function Sql() {
     <Page
       title="SQL"
       badges={run && <Verdict run={run} repeats={runner.repeats} />}
-      sentence={run ? <Summary run={run} /> : "Query sources and views, or create them."}
+      sentence={run ? <Summary run={run} /> : "Query topics, sources and views, or create them."}
       actions={actions}
       command={commandFor(run?.sql === sql ? (runner.run?.sql ?? sql) : sql)}
     >
@@ -98,7 +99,13 @@ export default function Sql() {
             mistake={run?.place && run.sql === sql ? span(sql, run.place) : undefined}
             onChange={(text) => (draft.value = text)}
           />
-          {run ? <Result run={run} /> : names && <Welcome table={names.at(-1)} />}
+          {run ? (
+            <Result run={run} />
+          ) : (
+            names && (
+              <Welcome table={(tables.rows?.findLast(([, kind]) => kind !== "topic") ?? tables.rows?.[0])?.[0]} />
+            )
+          )}
         </div>
         <Catalog {...tables} />
       </div>
@@ -122,10 +129,10 @@ function Welcome({ table }: { table: string | undefined }) {
     );
   return (
     <Empty
-      title="There are no sources yet"
+      title="There is nothing to query yet"
       command={commandFor("CREATE SOURCE orders (id BIGINT, amount BIGINT) WITH (topic='orders')")}
     >
-      You can query any topic by its name: SHOW TOPICS lists them. A source lets you choose the columns.
+      Drop a file here to load it. You can query any topic by its name, and a source lets you choose the columns.
     </Empty>
   );
 }

@@ -91,7 +91,7 @@ export function useRun(isLive: boolean) {
 }
 
 /** Runs a statement such as SHOW TABLES, and again whenever `version` changes. */
-export function useListing(sql: string, version = 0) {
+export function useListing(sql: string, version = "") {
   const [outcome, setOutcome] = useState(STARTED);
   useEffect(() => {
     const abort = new AbortController();

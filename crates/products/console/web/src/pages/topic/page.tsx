@@ -1,8 +1,10 @@
 // One topic: its head, its tabs, and the drawer that produces a record.
 
+import { sampleHref } from "../../core/sql";
 import {
   Button,
   Empty,
+  LoadButton,
   Loaded,
   NearMatches,
   Page,
@@ -64,6 +66,7 @@ export default function Topic({ name, tab }: PageProps) {
         topic && (
           <>
             <ChangeButtons topic={topic} tab={open.id} />
+            {state.data?.may_write && !topic.is_internal && <LoadButton topic={name} />}
             <Button
               blocked={!state.data?.may_write && "Needs the permission to write."}
               shortcut="p"
@@ -71,6 +74,7 @@ export default function Topic({ name, tab }: PageProps) {
             >
               Produce
             </Button>
+            {!topic.is_internal && <Button href={sampleHref(name)}>Query this topic</Button>}
           </>
         )
       }

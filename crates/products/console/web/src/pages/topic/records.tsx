@@ -8,6 +8,7 @@ import {
   Loading,
   Table,
   WithDetails,
+  filesLoaded,
   format,
   mainstem,
   param,
@@ -18,6 +19,7 @@ import {
 import { RecordDetails } from "./details";
 import { Export } from "./export";
 import { Feed } from "./feed";
+import { FieldChoice, fieldColumns } from "./fields";
 import { PayloadLine } from "./payload";
 import { produced } from "./produce";
 import { NO_SEARCH, hasFilter, isLive, isNarrowed, place, searchUrl } from "./query";
@@ -26,7 +28,8 @@ import { Volume } from "./volume";
 
 export function Records({ topic }: Api["TopicState"]) {
   const [round, setRound] = useState(0);
-  const feed = useMemo(() => new Feed(topic.name), [searchUrl(topic.name), round, produced.value]);
+  const version = round + produced.value + filesLoaded.value;
+  const feed = useMemo(() => new Feed(topic.name), [searchUrl(topic.name), version]);
   const list = useRef<HTMLDivElement>(null);
   const scroller = () => list.current?.querySelector(".rows");
   useEffect(() => {
@@ -48,12 +51,13 @@ export function Records({ topic }: Api["TopicState"]) {
       {/* A tail reserves the space, so that its first rows stay in place. */}
       {(topic.records !== 0 || isLive()) && (
         <Volume
-          key={`${round + produced.value} ${topic.records === 0}`}
+          key={`${version} ${topic.records === 0}`}
           topic={topic.name}
           matches={hasFilter() ? rows.map((row) => row.timestamp_ms) : null}
         />
       )}
       <SearchStatus feed={feed} onShowWaiting={showWaiting} />
+      <FieldChoice rows={rows} />
       {feed.error.value && (
         <div class="body">
           <ErrorNote error={feed.error.value} />
@@ -105,6 +109,12 @@ function columns(rows: Api["RecordView"][]): Column<Api["RecordView"]>[] {
   const midnight = new Date().setHours(0, 0, 0, 0);
   const isToday = rows.every((row) => row.timestamp_ms >= midnight && row.timestamp_ms < midnight + 86_400_000);
   const time = isToday ? format.stamp : format.dateTime;
+  const fields = fieldColumns(rows);
+  const value: Column<Api["RecordView"]> = {
+    id: "value",
+    title: "Value",
+    cell: (row) => <PayloadLine payload={row.value} absent="null: a tombstone" />,
+  };
   return [
     {
       id: "time",
@@ -115,7 +125,7 @@ function columns(rows: Api["RecordView"][]): Column<Api["RecordView"]>[] {
     { id: "part", title: "Part", width: 52, numeric: true, wide: true, cell: (row) => row.partition },
     { id: "offset", title: "Offset", width: 108, numeric: true, wide: true, cell: (row) => format.count(row.offset) },
     { id: "key", title: "Key", width: 150, wide: true, cell: (row) => <PayloadLine payload={row.key} /> },
-    { id: "value", title: "Value", cell: (row) => <PayloadLine payload={row.value} absent="null: a tombstone" /> },
+    ...(fields.length > 0 ? fields : [value]),
     {
       id: "size",
       title: "Size",
@@ -139,7 +149,7 @@ function NoRecords({ topic, feed }: { topic: string; feed: Feed }) {
   }
   return (
     <Empty title="No records yet" command={mainstem("produce", [topic])}>
-      Produce one here, or type lines into this command.
+      Produce one here, load a file, or type lines into this command.
     </Empty>
   );
 }

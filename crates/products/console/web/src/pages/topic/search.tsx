@@ -16,6 +16,7 @@ import {
   type Params,
 } from "../../kit";
 import { ROWS_MAX, type Feed } from "./feed";
+import { TableButton } from "./fields";
 import { hasFilter, isLive, partitionOptions } from "./query";
 
 /** A search may read the whole topic, so typed text waits for Enter. */
@@ -129,6 +130,7 @@ export function SearchStatus({ feed, onShowWaiting }: { feed: Feed; onShowWaitin
             {isSearching ? "Cancel" : "Load more"}
           </Button>
         )}
+        <TableButton rows={feed.rows.value} />
         <Button small onClick={() => setParams({ do: "download" })}>
           Download all
         </Button>

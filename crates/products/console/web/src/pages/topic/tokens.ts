@@ -35,3 +35,47 @@ export function flatten(tokens: Token[]): Token[] {
     return { kind, text: text === ":" ? " " : text === "," ? ", " : text };
   });
 }
+
+export interface Field {
+  kind: "text" | "number" | "null";
+  text: string;
+}
+export type Fields = ReadonlyMap<string, Field>;
+
+/** The fields of an object, in their order. Nested values stay JSON. A value that the end of the text cuts ends in "…". */
+export function fieldsOf(json: string): Fields {
+  const [first, ...tokens] = tokenize(json);
+  const fields = new Map<string, Field>();
+  if (first?.text !== "{") return fields;
+  let depth = 0;
+  let member: Token[] = [];
+  function add(isCut: boolean) {
+    const [key, , ...value] = member;
+    const text = value.map(({ text }) => text).join("");
+    if (key?.kind === "k")
+      fields.set(unquote(key.text), isCut ? { kind: "text", text: `${unquote(text)}…` } : field(text));
+    member = [];
+  }
+  for (const token of tokens) {
+    if (depth === 0 && (token.text === "," || token.text === "}")) add(false);
+    else member.push(token);
+    depth += Number(token.text === "{" || token.text === "[") - Number(token.text === "}" || token.text === "]");
+  }
+  add(true);
+  return fields;
+}
+
+const field = (json: string): Field => ({
+  kind: json === "null" ? "null" : /^-?\d/.test(json) ? "number" : "text",
+  text: unquote(json),
+});
+
+function unquote(json: string): string {
+  if (!json.startsWith('"')) return json;
+  try {
+    return JSON.parse(json);
+  } catch {
+    // The string is cut.
+    return json.slice(1);
+  }
+}
