@@ -30,12 +30,17 @@ export const asFailure = (error: unknown) =>
 export const refusal = (status: number, body: unknown) =>
   new Failure(status, (body as Api["ErrorResponse"] | null)?.error);
 
+/** A `Blob` is sent as it is, and any other body as JSON. */
 export async function request(method: string, url: string, body?: unknown, signal?: AbortSignal, accept = "*/*") {
-  const headers = method === "GET" ? undefined : { accept, "x-mainstem": "1", "content-type": "application/json" };
-  const response = await fetch(url, { method, headers, body: JSON.stringify(body), signal }).catch(() => {
-    signal?.throwIfAborted();
-    throw new Failure(0, { what: "The console's server doesn't respond.", remedy: "Check that it is running." });
-  });
+  const isFile = body instanceof Blob;
+  const type = isFile ? "application/octet-stream" : "application/json";
+  const headers = method === "GET" ? undefined : { accept, "x-mainstem": "1", "content-type": type };
+  const response = await fetch(url, { method, headers, body: isFile ? body : JSON.stringify(body), signal }).catch(
+    () => {
+      signal?.throwIfAborted();
+      throw new Failure(0, { what: "The console's server doesn't respond.", remedy: "Check that it is running." });
+    },
+  );
   if (response.status === 401) needsLogin.value = true;
   if (!response.ok) throw refusal(response.status, await response.json().catch(() => null));
   return response;

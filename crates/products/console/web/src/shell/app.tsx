@@ -12,6 +12,7 @@ import { hasRange } from "../kit/range";
 import { isNarrow } from "../kit/size";
 import { toastText } from "../kit/toast";
 import { closeOverlay, overlay, switchTheme } from "./actions";
+import { FileDrop } from "./drop";
 import { Help, StatusLine } from "./help";
 import { Login } from "./login";
 import { Navigation } from "./navigation";
@@ -95,6 +96,7 @@ function Overlays() {
       {overlay.value === "palette" && <Palette />}
       {overlay.value === "help" && <Help />}
       {overlay.value === "menu" && <div class="scrim" onClick={closeOverlay} />}
+      <FileDrop />
       <div class="toasts" role="status">
         {toastText.value && <div class="toast">{toastText.value}</div>}
       </div>

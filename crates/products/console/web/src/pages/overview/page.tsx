@@ -1,6 +1,20 @@
 // What needs you, worst first. Then the cluster over time.
 
-import { Empty, ErrorNote, Lanes, Loaded, Page, Section, format, me, useLive, type Api, type Lane } from "../../kit";
+import {
+  Empty,
+  ErrorNote,
+  Lanes,
+  LoadButton,
+  Loaded,
+  Page,
+  Section,
+  format,
+  lacksRole,
+  me,
+  useLive,
+  type Api,
+  type Lane,
+} from "../../kit";
 import { Problems } from "./problems";
 import { Side } from "./side";
 import "./overview.css";
@@ -89,6 +103,11 @@ function FirstSteps() {
     <Empty title="This cluster has no topics yet" command={["mainstem", "topic", "create", "orders"]}>
       Point any Kafka client at <code>{me.value?.bootstrap}</code>, or create a topic. Its traffic and lag appear here.
       To watch a whole pipeline, run <code>mainstem demo --duration 10m</code>.
+      {!lacksRole("operator") && (
+        <span class="row-wrap first-file">
+          <LoadButton primary /> or drop one here: CSV, JSON, Parquet or Avro.
+        </span>
+      )}
     </Empty>
   );
 }

@@ -3,6 +3,7 @@ import {
   Button,
   Empty,
   Filter,
+  LoadButton,
   Loaded,
   Note,
   Page,
@@ -45,9 +46,12 @@ export default function Topics() {
       }
       sentence={list.data && <Answer {...list.data} />}
       actions={
-        <Button blocked={lacksRole("operator")} shortcut="n" onClick={() => setParams({ new: true })}>
-          New topic
-        </Button>
+        <>
+          {!lacksRole("operator") && <LoadButton />}
+          <Button blocked={lacksRole("operator")} shortcut="n" onClick={() => setParams({ new: true })}>
+            New topic
+          </Button>
+        </>
       }
       command={Object.values(query).some(Boolean) ? curl(url) : ["mainstem", "topic", "list", internal && "--internal"]}
     >
@@ -75,7 +79,7 @@ export default function Topics() {
             </div>
           ) : (
             <Empty title="No topics yet" command={["mainstem", "topic", "create", "orders"]}>
-              A topic is a log of records. Producers append to it, and consumers read it.
+              A topic is a log of records. Producers append to it, and consumers read it. Drop a file here to make one.
             </Empty>
           )
         }
