@@ -162,8 +162,11 @@ fn connector(table: &TopicTable, lake: &[(&'static str, String)]) -> KeptConnect
     ];
     let lake = lake.iter().map(|(name, value)| (*name, value.as_str()));
     let owned = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
+    // Connect would resolve a placeholder in the name of a field. JSON has another spelling for its first character.
+    let columns = table.columns.iter().map(|it| it.replace('$', "\\u0024"));
+    let columns = columns.map(|it| ("iceberg.tables.columns".to_owned(), it));
     KeptConnector {
-        fixed: fixed.map(owned).into(),
+        fixed: fixed.map(owned).into_iter().chain(columns).collect(),
         defaults: defaults.into_iter().chain(lake).map(owned).collect(),
     }
 }

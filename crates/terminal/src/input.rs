@@ -18,7 +18,9 @@ mod rows;
 mod survey;
 mod table;
 mod values;
+mod western;
 mod window;
+mod within;
 
 use std::fs::File;
 use std::io::{BufReader, Read};
@@ -31,6 +33,7 @@ use open::{Input, Opened};
 use pieces::Take;
 
 pub(crate) use pieces::{Piece, SplitError};
+pub(crate) use within::advice as rows_advice;
 
 /// A record, and the line where it starts.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,6 +49,8 @@ pub(crate) struct InputRecord {
 pub(crate) struct Output {
     pub(crate) records: Vec<InputRecord>,
     pub(crate) warnings: Vec<String>,
+    #[cfg(feature = "products")]
+    pub(crate) types: Vec<(String, mainstem_rows::guess::Guess)>,
 }
 
 /// Where an input comes from.
@@ -60,6 +65,9 @@ pub(crate) struct Origin<'a> {
         expect(dead_code, reason = "only Parquet needs it")
     )]
     pub(crate) on_progress: &'a dyn Fn(u64, u64),
+    /// The columns that the names of its folders give each row, with their values as JSON. `None` unless a folder was named.
+    #[cfg(feature = "products")]
+    pub(crate) folders: Option<&'a [(String, String)]>,
 }
 
 /// Calls `take` with each piece until the input ends or `take` returns false. No piece of text is longer than `limit` bytes.
@@ -72,8 +80,13 @@ pub(crate) fn split(
 ) -> Result<(), SplitError> {
     let mut input: Input<'_> = Box::new(input);
     let mut known = recognise::by_options(options).or_else(|| recognise::by_name(origin.path?));
+    let mut is_marked = false;
     if !options.raw {
         let opened = Opened::new(input)?;
+        is_marked = matches!(
+            opened.start[..],
+            [0xef | 0xfe | 0xff, 0xbb | 0xfe | 0xff, ..]
+        );
         origin.file = origin.file.filter(|_| !opened.was_packed);
         input = match recognise::by_signature(&opened.start) {
             Some(found) => {
@@ -106,17 +119,34 @@ pub(crate) fn split(
             (recognise::by_text(options, &text.start), text.whole())
         }
     };
-    let take: Take<'_> = &mut take;
     let is_guess = known.is_none();
+    if !take(Piece::Format { format, is_guess }) {
+        return Ok(());
+    }
+    let (input, warning) = western::decoded(input, format, options, is_marked);
+    let mut take = |piece| warning.take().is_none_or(|it| take(Piece::Warning(it))) && take(piece);
+    split_as(format, (options, limit), input, origin, &mut take)
+}
+
+fn split_as(
+    format: InputFormat,
+    (options, limit): (&ProduceOptions, usize),
+    input: Input<'_>,
+    origin: Origin<'_>,
+    take: Take<'_>,
+) -> Result<(), SplitError> {
     match format {
-        _ if !take(Piece::Format { format, is_guess }) => Ok(()),
         InputFormat::Lines => {
             let input = BufReader::with_capacity(READ_BYTES, input);
             lines::split(input, limit, options.raw, take)
         }
         InputFormat::Json => {
             let window = window::Window::new(input);
-            values::Values { window, limit }.split(take)
+            let mut values = values::Values { window, limit };
+            match &options.rows {
+                Some(path) => values.split_within(path, take),
+                None => values.split(origin.path.is_some(), take),
+            }
         }
         InputFormat::Csv | InputFormat::Tsv => {
             let is_tsv = format == InputFormat::Tsv;
@@ -201,6 +231,8 @@ impl<'a> Converter<'a> {
         match (&mut self.format, piece) {
             (_, Piece::Format { format, .. }) => self.set_format(format)?,
             (_, Piece::Warning(text)) => out.warnings.push(text),
+            #[cfg(feature = "products")]
+            (_, Piece::Types(types)) => out.types = types,
             (Format::Csv(table), Piece::Row { line, cells }) => table.take(line, cells, out)?,
             (Format::Lines(lines), Piece::Line { line, bytes }) => {
                 out.records.push(lines.record(line, bytes)?);
@@ -285,6 +317,11 @@ fn check(options: &ProduceOptions, format: InputFormat) -> Result<(), Mistake> {
         (options.no_quotes, "--no-quotes", cells),
         (options.decimal_comma, "--decimal-comma", cells),
         (options.raw, "--raw", lines),
+        (
+            options.rows.is_some(),
+            "--rows",
+            (format == InputFormat::Json, "it is for json"),
+        ),
     ];
     for (is_given, name, (has_effect, hint)) in rules {
         if is_given && !has_effect {

@@ -24,6 +24,9 @@ pub(crate) const INPUT_STACK_BYTES: usize = 64 * 1024 * 1024;
 /// A block of an Avro file, packed or unpacked.
 #[cfg(feature = "products")]
 pub(crate) const AVRO_BLOCK_BYTES_MAX: u64 = 256 * 1024 * 1024;
+/// Levels of an Avro schema that give columns their types. A record may contain itself, so each level can multiply the fields.
+#[cfg(feature = "products")]
+pub(crate) const AVRO_TYPED_DEPTH: usize = 3;
 /// Rows of a Parquet file that are decoded together, and about their size.
 #[cfg(feature = "products")]
 pub(crate) const PARQUET_BATCH_ROWS: usize = 256;
@@ -32,6 +35,23 @@ pub(crate) const PARQUET_BATCH_BYTES: usize = 4 * 1024 * 1024;
 /// Levels of a Parquet schema. A list or a map takes two.
 #[cfg(feature = "products")]
 pub(crate) const PARQUET_DEPTH_MAX: usize = 100;
+/// The footer of a Parquet file, and the columns and groups of its schema.
+#[cfg(feature = "products")]
+pub(crate) const PARQUET_FOOTER_BYTES_MAX: u64 = 64 * 1024 * 1024;
+#[cfg(feature = "products")]
+pub(crate) const PARQUET_FIELDS_MAX: i64 = 100_000;
+/// The unpacked pages that are open at once, and the values of one batch.
+#[cfg(feature = "products")]
+pub(crate) const PARQUET_MEMORY_MAX: u64 = 512 * 1024 * 1024;
+/// Levels of folders below one with Parquet files.
+#[cfg(feature = "products")]
+pub(crate) const FOLDER_DEPTH_MAX: usize = 16;
+/// A record from the console: what a topic takes by default.
+#[cfg(feature = "products")]
+pub(crate) const UPLOADED_RECORD_BYTES_MAX: usize = 1_048_000;
+/// SQL's sample has so many records. More of them can have a field or a type that only a survey finds.
+#[cfg(feature = "products")]
+pub(crate) const SAMPLED_RECORDS: u64 = 10_000;
 /// The size of a file with a schema.
 #[cfg(feature = "products")]
 pub const SCHEMA_BYTES_MAX: u64 = 16 * 1024 * 1024;

@@ -42,6 +42,17 @@ impl Mistake {
         }
     }
 
+    /// Puts another remedy first.
+    pub(crate) fn or_else(mut self, first: &str) -> Self {
+        if let Self::No {
+            hint: Some(hint), ..
+        } = &mut self
+        {
+            *hint = format!("{first}   ·   or {hint}");
+        }
+        self
+    }
+
     pub(crate) fn usage(message: impl Into<String>, hint: impl Into<String>) -> Self {
         Self::Use {
             message: message.into(),

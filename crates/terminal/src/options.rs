@@ -48,7 +48,7 @@ pub enum CodecName {
 pub struct ProduceOptions {
     /// The topic. The cluster creates it if it doesn't exist and `auto.create.topics.enable` allows that.
     pub topic: String,
-    /// Files to send, in this order. Without any, or for -, standard input is sent.
+    /// Files to send, in this order, or folders of Parquet files. Without any, or for -, standard input is sent.
     #[arg(value_name = "FILE")]
     pub(crate) files: Vec<PathBuf>,
     /// What the input is. Without it, files are recognised, and text on standard input is lines.
@@ -93,6 +93,19 @@ pub struct ProduceOptions {
     /// Read 12,5 as 12.5, and 1.234 as 1234 (csv).
     #[arg(long)]
     pub(crate) decimal_comma: bool,
+    /// The order of month, day and year, for dates that allow several.
+    #[cfg(feature = "products")]
+    #[arg(long, value_name = "ORDER", value_parser = ["mdy", "dmy", "ymd"], ignore_case = true)]
+    pub(crate) dates: Option<String>,
+    /// The array inside an object whose elements are the records, such as features or data.items (json).
+    #[arg(long, value_name = "PATH")]
+    pub(crate) rows: Option<String>,
+    /// Read text in this encoding. Without it, CSV that isn't UTF-8 is read so with a warning.
+    #[arg(long, value_name = "NAME", value_parser = ["windows-1252"], ignore_case = true, conflicts_with = "raw")]
+    pub(crate) encoding: Option<String>,
+    /// Delete the records that the topic has. It keeps its partitions and settings.
+    #[arg(long, conflicts_with = "skip_records")]
+    pub replace: bool,
     /// Send the bytes of the input as they are, even if it is compressed, binary or UTF-16 (lines).
     #[arg(long)]
     pub(crate) raw: bool,
@@ -119,9 +132,18 @@ pub struct ProduceOptions {
     #[cfg(feature = "products")]
     #[arg(long, value_name = "SUBJECT|ID")]
     pub key_schema: Option<Option<String>>,
+    /// Continue this survey, and print it and the records instead of sending them. The console reads files so, outside its own process.
+    #[cfg(feature = "products")]
+    #[arg(long, hide = true)]
+    pub for_console: Option<String>,
 }
 
 impl ProduceOptions {
+    /// True if SQL reads the numbers in a column of text, because the survey tells it to.
+    pub(crate) fn surveys_cells(&self) -> bool {
+        cfg!(feature = "products") && !self.decimal_comma
+    }
+
     pub(crate) fn has_value_schema(&self) -> bool {
         #[cfg(feature = "products")]
         return self.schema.is_some();

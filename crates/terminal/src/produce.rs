@@ -1,9 +1,16 @@
 //! Sends the records of files or standard input to a topic.
 
 #[cfg(feature = "products")]
+pub mod columns;
+#[cfg(feature = "products")]
 mod encoder;
+#[cfg(feature = "products")]
+mod folder;
+#[cfg(feature = "products")]
+pub mod printed;
 mod size;
 mod source;
+pub mod topic;
 
 use std::pin::Pin;
 use std::time::{Duration, Instant};
@@ -13,13 +20,13 @@ use mainstem_client::{ClientError, Cluster, Deliveries, NewRecord, Producer, Pro
 use mainstem_protocol::compress::Codec;
 use mainstem_protocol::{ErrorCode, Str};
 
-use crate::input::{Converter, Output, Piece, SplitError};
+use crate::input::{Converter, Output, Piece, SplitError, rows_advice};
 use crate::limits::SAMPLE_WAIT;
 use crate::mistake::Mistake;
 use crate::options::{CodecName, InputFormat, ProduceOptions};
 use crate::streams::warn;
-use crate::topics::{chosen_partitions, existing_topic};
-use crate::words::{counted, thousands};
+use crate::topics::chosen_partitions;
+use crate::words::thousands;
 #[cfg(feature = "products")]
 pub use encoder::{Encoder, Target};
 use size::SizeLimit;
@@ -48,6 +55,10 @@ pub struct Sender<'a> {
     headers: Vec<(&'a [u8], Option<&'a [u8]>)>,
     #[cfg(feature = "products")]
     pub encoder: Encoder,
+    #[cfg(feature = "products")]
+    columns: columns::Columns,
+    /// The warnings that were shown.
+    pub warnings: usize,
     /// `None` until the topic exists. An input that is refused must not create it.
     producer: Option<Producer>,
     pub deliveries: Deliveries,
@@ -66,6 +77,14 @@ impl<'a> Sender<'a> {
         say: &'a dyn Fn(&str),
     ) -> Result<Self, Mistake> {
         let exists = cluster.find_topic(&options.topic).await?.is_some();
+        if exists && options.replace {
+            topic::check_unread(&cluster, &options.topic).await?;
+        }
+        #[cfg(feature = "products")]
+        let stored = match exists && !options.replace {
+            true => columns::Columns::stored(&cluster, &options.topic).await,
+            false => None,
+        };
         let headers = options.header.iter();
         let headers =
             headers.map(|(name, value)| (name.as_bytes(), value.as_ref().map(String::as_bytes)));
@@ -77,6 +96,9 @@ impl<'a> Sender<'a> {
             headers: headers.collect(),
             #[cfg(feature = "products")]
             encoder: Encoder::default(),
+            #[cfg(feature = "products")]
+            columns: columns::Columns::new(stored),
+            warnings: 0,
             producer: None,
             deliveries: Deliveries::default(),
             limit: SizeLimit::of_topic(&cluster, options, exists).await,
@@ -84,7 +106,8 @@ impl<'a> Sender<'a> {
             progress: ProgressBar::hidden(),
             done: 0,
         };
-        if exists {
+        // An input that is refused must not empty the topic either.
+        if exists && !options.replace {
             sender.open_topic().await?;
         }
         Ok(sender)
@@ -140,6 +163,12 @@ impl<'a> Sender<'a> {
                 Ok(Some(Err(SplitError::TooLong { line }))) => {
                     return Err(self.limit.too_large(line, None));
                 }
+                Ok(Some(Err(SplitError::HasRows { line, path }))) => {
+                    return Err(self
+                        .limit
+                        .too_large(line, None)
+                        .or_else(&rows_advice(&path)));
+                }
                 Ok(Some(Err(SplitError::Failed(failure)))) => return Err(failure),
                 Ok(None) => {
                     converter.settle(true, &mut out)?;
@@ -155,7 +184,11 @@ impl<'a> Sender<'a> {
                 }
             }
             for warning in out.warnings.drain(..).filter(|_| pass != Pass::SendChecked) {
-                self.progress.suspend(|| warn(&source.about(&warning)));
+                self.warn(&source.about(&warning));
+            }
+            #[cfg(feature = "products")]
+            if pass != Pass::SendChecked {
+                self.columns.add(&mut out, converter.input, self.options);
             }
             self.send(&mut out, converter.input, pass).await?;
             let stored = self.deliveries.check();
@@ -208,13 +241,19 @@ impl<'a> Sender<'a> {
         Ok(())
     }
 
-    pub async fn open_topic(&mut self) -> Result<(), Mistake> {
+    async fn open_topic(&mut self) -> Result<(), Mistake> {
         if self.producer.is_some() {
             return Ok(());
         }
         let (cluster, options) = (&self.cluster, self.options);
         let tell = |text: &str| self.progress.suspend(|| (self.say)(text));
-        let count = find_or_create(cluster, &options.topic, tell).await?;
+        if options.replace && topic::empty(cluster, &options.topic).await? {
+            tell(&format!(
+                "the old records of topic {} are deleted",
+                options.topic
+            ));
+        }
+        let count = topic::find_or_create(cluster, &options.topic, tell).await?;
         chosen_partitions(&options.topic, count, options.partition)?;
         if !self.limit.exists {
             self.limit = SizeLimit::of_topic(cluster, options, true).await;
@@ -222,6 +261,42 @@ impl<'a> Sender<'a> {
         let mut settings = producer_options(self.timeout, options);
         settings.batch_bytes = settings.batch_bytes.min(self.limit.batch_bytes);
         self.producer = Some(Producer::new(cluster, settings));
+        Ok(())
+    }
+
+    pub fn warn(&mut self, warning: &str) {
+        self.warnings += 1;
+        self.progress.suspend(|| warn(warning));
+    }
+
+    /// Says which columns the input has. For standard input it does so only if SQL needs to be told.
+    pub fn report_columns(&mut self) {
+        #[cfg(feature = "products")]
+        if self.columns.is_needed() || !self.options.files.is_empty() {
+            if let Some(line) = self.columns.line() {
+                self.progress.suspend(|| (self.say)(&line));
+            }
+            self.columns.warnings().iter().for_each(|it| self.warn(it));
+        }
+    }
+
+    /// Opens the topic, and stores the columns with it. The records don't depend on that, so a failure is only a warning.
+    pub async fn store_columns(&mut self) -> Result<(), Mistake> {
+        self.open_topic().await?;
+        #[cfg(feature = "products")]
+        if self.columns.is_needed() || !self.options.files.is_empty() {
+            let topic = &self.options.topic;
+            let cause = match self.columns.property() {
+                Ok(Some(new)) => columns::store(&self.cluster, topic, new)
+                    .await
+                    .err()
+                    .map(|it| it.to_string()),
+                other => other.err().map(str::to_owned),
+            };
+            if let Some(cause) = cause.filter(|_| self.columns.is_needed()) {
+                self.warn(&columns::not_stored(topic, &cause));
+            }
+        }
         Ok(())
     }
 
@@ -247,31 +322,6 @@ impl<'a> Sender<'a> {
                 topic: Some(topic.to_string()),
             },
         }
-    }
-}
-
-/// The number of the topic's partitions. Tells the user if this created the topic.
-async fn find_or_create(
-    cluster: &Cluster,
-    topic: &str,
-    tell: impl Fn(&str),
-) -> Result<i32, Mistake> {
-    if let Some(found) = cluster.find_topic(topic).await? {
-        return Ok(i32::try_from(found.partitions.len()).unwrap_or(i32::MAX));
-    }
-    match cluster.auto_create_topic(topic).await {
-        Ok(count) => {
-            let partitions = counted(i64::from(count), "partition");
-            let text = format!("topic {topic} did not exist, so it was created with {partitions}");
-            tell(&text);
-            Ok(count)
-        }
-        // The cluster doesn't create topics automatically.
-        Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => {
-            let topic = existing_topic(cluster, topic).await?;
-            Ok(i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX))
-        }
-        Err(error) => Err(error.into()),
     }
 }
 

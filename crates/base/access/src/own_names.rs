@@ -29,6 +29,8 @@ pub const RECEIPTS_TOPIC: &str = "mainstem.http-receipts";
 pub const CONNECT_TOPICS: [&str; 3] = ["connect-configs", "connect-offsets", "connect-status"];
 /// Every topic that starts with this belongs to a product. So do the groups and transactional ids of jobs.
 pub const PREFIX: &str = "mainstem.";
+/// The property of a topic with the columns that `produce` has found in its files.
+pub const COLUMNS_PROPERTY: &str = "mainstem.columns";
 
 /// What the node uses a name for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -16,6 +16,15 @@ pub const MARK: char = '\u{feff}';
 /// The first bytes of a file that decide on its format.
 pub const START_BYTES: usize = 4_096;
 
+/// True for what R, pandas, Excel, SAS, databases and people write for "no value". Letter case doesn't matter.
+pub fn is_marker(cell: &str) -> bool {
+    const MARKERS: [&str; 18] = [
+        "NA", "N/A", "N.A.", "<NA>", "#N/A", "NaN", "null", "(null)", "None", "nil", "\\N",
+        "missing", "-", "--", "–", "?", ".", "..",
+    ];
+    MARKERS.iter().any(|it| it.eq_ignore_ascii_case(cell))
+}
+
 /// An encoding that can be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Encoding {

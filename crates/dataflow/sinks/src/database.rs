@@ -20,6 +20,7 @@ pub(crate) mod mysql;
 mod mysql_kind;
 pub(crate) mod plan;
 pub(crate) mod postgres;
+mod retype;
 mod scan;
 pub(crate) mod server;
 pub(crate) mod sqlite;

@@ -14,6 +14,8 @@ pub struct Job {
     pub topic_id: String,
     /// If the table is a copy of another topic, a database replaces its rows in the first commit instead of refusing. A lake always refuses.
     pub refills: bool,
+    /// The types that columns have had before they became wider. A database's column that still has such a type gets the wider one.
+    pub narrower: Vec<(String, arrow_schema::DataType)>,
 }
 
 /// The rows that a sink gets.

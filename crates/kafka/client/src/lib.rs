@@ -38,6 +38,7 @@ mod pauses;
 mod pool;
 mod producer;
 mod quota_admin;
+mod renewal;
 mod reset;
 mod security;
 mod share;
@@ -77,6 +78,7 @@ pub use producer::{
     RejectedRecord, SendError,
 };
 pub use quota_admin::{Quota, QuotaEntity};
+pub use renewal::Renewal;
 pub use reset::{OffsetMove, ResetTo};
 pub use security::{Security, SecurityError, SettingsError};
 pub use share::{Acknowledgement, Acquired, ShareConsumer, ShareOffset, Unconfirmed};

@@ -14,17 +14,19 @@ use crate::limits::LAST_RECORDS_MAX;
     before_help = "Examples:
   echo hello | mainstem produce greetings
   echo 'alice:12' | mainstem produce orders -K : --header source=shop
-  mainstem produce flights flights.csv --key tailnum --null NA",
+  mainstem produce flights flights.csv --key tailnum --null NA
+  mainstem produce quakes earthquakes.json --rows features --replace",
     after_long_help = "Types of CSV columns:
   A column holds numbers if all its values in the first 10,000 rows are numbers (or in
   the rows of the first second, if they come slowly). Else it holds text. Numbers keep
   every digit. Whole numbers beyond 2^53 count as text, because many JSON readers round
-  them. --number and --text decide for a column.
+  them. --number and --text decide for a column. SQL also reads dates, booleans and
+  marks for NULL in a column of text, because the topic stores what was found.
 
 Files:
   CSV, TSV, JSON, JSON Lines, Parquet and Avro are recognised, also if they are
-  compressed with gzip or zstd. Text may be UTF-8, or UTF-16 with a byte-order mark.
-  All files are checked before the first record is sent. See docs/input-files.md."
+  compressed with gzip or zstd. Text may be UTF-8, UTF-16 with a byte-order mark, or
+  Windows-1252. All files are checked before the first record is sent. See docs/input-files.md."
 )]
 pub(crate) struct ProduceCommand {
     #[command(flatten)]

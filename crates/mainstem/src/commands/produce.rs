@@ -2,22 +2,29 @@
 //!
 //! A topic can't take records back. So files are read twice: first without sending, to find their mistakes.
 
+use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
 #[cfg(feature = "products")]
-use mainstem_terminal::produce::{Encoder, Target};
+use mainstem_terminal::produce::{Encoder, Target, printed};
 use mainstem_terminal::produce::{Pass, Sender, Source, progress};
+use mainstem_terminal::streams::stderr_is_terminal;
 use mainstem_terminal::{Converter, InputFormat, ProduceOptions};
 
 use super::connect;
 use crate::cli::{Global, ProduceCommand};
+use crate::confirm::confirm;
 use crate::failure::Failure;
-use crate::output::{counted, say, thousands, warn};
+use crate::output::{counted, say, thousands};
 
 pub(crate) async fn run(global: &Global, command: &ProduceCommand) -> Result<(), Failure> {
     let options = &command.options;
     Converter::new(options)?; // wrong options need no cluster
     let sources = Source::all(options)?;
+    #[cfg(feature = "products")]
+    if let (Some(stored), [source]) = (&options.for_console, &sources[..]) {
+        return Ok(printed::print(options, source, stored).await?);
+    }
     let cluster = connect(global).await?;
     #[cfg(feature = "products")]
     let encoder = encoder(global, command).await?;
@@ -32,10 +39,17 @@ pub(crate) async fn run(global: &Global, command: &ProduceCommand) -> Result<(),
     }
     let began = Instant::now();
     let result = send_all(global, options, &mut sender, &sources).await;
+    let has_warned = sender.warnings > 0;
     let count = finish(sender, result).await?;
     let sent = counted(count, "record");
     let speed = speed(count, began.elapsed());
     say(global, &format!("{sent} sent to {}{speed}", options.topic));
+    if has_warned && count > 0 && !options.replace {
+        say(
+            global,
+            "to load them again with other options, add --replace; without it, the topic has them twice",
+        );
+    }
     Ok(())
 }
 
@@ -45,14 +59,21 @@ async fn send_all(
     sender: &mut Sender<'_>,
     sources: &[Source],
 ) -> Result<(), Failure> {
-    let mut pass = Pass::Send;
-    if !options.no_check && sources.iter().all(Source::is_file) {
-        read_all(global, options, sender, sources, Pass::Check).await?;
-        pass = Pass::SendChecked;
+    if options.no_check || !sources.iter().all(Source::is_file) {
+        read_all(global, options, sender, sources, Pass::Send).await?;
+        sender.report_columns();
+        // An empty input creates the topic, too.
+        return Ok(sender.store_columns().await?);
     }
-    read_all(global, options, sender, sources, pass).await?;
-    // An empty input creates the topic, too.
-    Ok(sender.open_topic().await?)
+    read_all(global, options, sender, sources, Pass::Check).await?;
+    sender.progress.finish_and_clear();
+    sender.report_columns();
+    if sender.warnings > 0 && std::io::stdin().is_terminal() && stderr_is_terminal() {
+        let count = counted(i64::try_from(sender.done).unwrap_or(i64::MAX), "record");
+        confirm(global, &format!("send {count} despite the warnings")).await?;
+    }
+    sender.store_columns().await?;
+    read_all(global, options, sender, sources, Pass::SendChecked).await
 }
 
 async fn read_all(
@@ -75,9 +96,7 @@ async fn read_all(
         let read = sender.read(source, &mut converter, pass).await;
         read.map_err(|failure| blame(source, failure.into(), converter.input))?;
         if sender.done == before && source.is_file() && pass != Pass::SendChecked {
-            sender
-                .progress
-                .suspend(|| warn(&source.about("the file has no records")));
+            sender.warn(&source.about("the file has no records"));
         }
     }
     Ok(())

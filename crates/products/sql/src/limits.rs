@@ -53,3 +53,7 @@ pub const DRAIN_TIME_MAX: Duration = Duration::from_secs(30);
 /// Queries warn of a switch that has taken longer than this. If they must wait for it, they give up after the second time.
 pub const QUIET_SWITCH: Duration = Duration::from_secs(10);
 pub const SWITCH_WAIT_MAX: Duration = Duration::from_secs(120);
+/// How long a job waits for other replacements, so that guessed columns can become wider. After that, records that need them are dead letters.
+pub(crate) const WIDENING_WAIT_MAX: Duration = Duration::from_secs(60);
+/// The pause between two tries.
+pub(crate) const WIDENING_RETRY: Duration = Duration::from_secs(1);

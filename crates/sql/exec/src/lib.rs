@@ -11,7 +11,6 @@ pub mod index;
 pub mod lake_rows;
 pub mod limits;
 pub mod reader;
-pub mod renewal;
 pub mod result;
 pub mod scanned;
 pub mod secret;

@@ -25,6 +25,7 @@ use mainstem_registry::Registry;
 use mainstem_security::Files;
 use mainstem_sinks::{
     Changes, IcebergOptions, Job, LakeForm, LakeMode, Layout, SinkError, TableAt, TopicTable,
+    is_promotion,
 };
 
 use self::connected::{Connected, Connection};
@@ -36,10 +37,10 @@ use crate::grants::job_grants;
 use crate::limits::LAKE_INTERVAL_MS;
 use crate::secret::{Reference, SecretUrl};
 use futures::future::LocalBoxFuture;
-use mainstem_rows::schema::TopicSchema;
+use mainstem_rows::schema::{ColumnType, TopicSchema};
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::{Name, Options};
-use mainstem_views::decode::Decoder;
+use mainstem_views::decode::{Decoder, Outgrowth};
 
 /// The values of the option `connector`.
 const CONNECTORS: [(&str, Connector); 12] = [
@@ -153,6 +154,10 @@ pub struct SinkJob {
     refills: bool,
     /// See `Definition::refills_from`.
     refills_from: Option<String>,
+    /// See `Definition::narrower`.
+    pub narrower: Vec<(String, ColumnType)>,
+    /// Set if the columns were guessed, and may still become wider.
+    pub outgrowth: Option<Outgrowth>,
     pub dead_letters: String,
     /// The pause between two scheduled comparisons.
     pub reconcile: Option<Duration>,
@@ -231,6 +236,8 @@ impl SinkJob {
             keeps_rows: keeps_rows.unwrap_or(false),
             refills: refills.unwrap_or(false),
             refills_from: None,
+            narrower: Vec::new(),
+            outgrowth: None,
             dead_letters,
             reconcile,
         };
@@ -311,6 +318,18 @@ impl SinkJob {
         }
     }
 
+    /// Whether a column of its target can get a wider type.
+    pub fn can_widen(&self, old: &ColumnType, new: &ColumnType) -> bool {
+        let is_promotion = || is_promotion(&old.arrow(), &new.arrow());
+        match &self.target {
+            Target::Iceberg(_) => new.is_nested() || is_promotion(),
+            Target::Other(plan) if plan.system == System::Rest => is_promotion(),
+            // An index would go on cutting off fractions.
+            Target::Other(plan) => plan.system != System::Search,
+            Target::Sqlite { .. } | Target::Server { .. } => true,
+        }
+    }
+
     /// What a crash can do to its rows.
     pub fn guarantee(&self) -> Guarantee {
         match &self.target {
@@ -346,11 +365,15 @@ impl SinkJob {
 
     /// Runs again at each retry, so it notices new links.
     fn open(&self, topic_id: String, files: &Files) -> Result<TopicTable, SinkError> {
+        let narrower = self.narrower.iter();
         let job = Job {
             name: self.name.clone(),
             topic: self.from.topic.clone(),
             refills: self.refills && self.refills_from.as_ref() == Some(&topic_id),
             topic_id,
+            narrower: narrower
+                .map(|(name, it)| (name.clone(), it.flat().arrow()))
+                .collect(),
         };
         Ok(TopicTable::new(self.table_at(files)?, job, self.layout()))
     }
@@ -431,11 +454,17 @@ impl SinkJob {
                 registry: &registry,
                 files: &files,
             };
-            let sink = || Connected::new(&to, Decoder::new(self.rows()));
+            let sink = || Connected::new(&to, self.decoder());
             return mainstem_jobs::run_sink(&mut log, &job, sink, &status).await;
         }
         let sink = || Direct::new(&self, &registry, &files);
         mainstem_jobs::run_sink(&mut log, &job, sink, &status).await
+    }
+
+    fn decoder(&self) -> Decoder {
+        let mut decoder = Decoder::new(self.rows());
+        decoder.outgrowth.clone_from(&self.outgrowth);
+        decoder
     }
 
     /// The rows to copy. A key of a database has no nulls, so rows without one are dead letters.

@@ -4,7 +4,10 @@
 
 pub mod codec;
 pub mod encode;
+pub mod guess;
+pub mod json;
 pub mod limits;
 pub mod scalar;
 pub mod schema;
 pub mod shape;
+pub mod spelling;

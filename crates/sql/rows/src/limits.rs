@@ -8,3 +8,12 @@ pub const ROW_BYTES_MAX: usize = 256 * 1024 * 1024;
 pub const NESTING_MAX: usize = 16;
 pub const TYPE_PARTS_MAX: usize = 1000;
 pub const FIELD_NAME_BYTES_MAX: usize = 128;
+/// Columns that are guessed for a topic, and the bytes of each name.
+pub const GUESSED_COLUMNS_MAX: usize = 200;
+pub const GUESSED_NAME_BYTES_MAX: usize = 128;
+/// Objects with more different fields are guessed to be TEXT, because their names are probably data.
+pub const GUESSED_FIELDS_MAX: usize = 64;
+/// The texts that may stand for NULL in one column.
+pub const NULL_MARKS_MAX: usize = 8;
+/// A survey as the property of a topic. Kafka's metadata holds no longer value.
+pub const SURVEY_BYTES_MAX: usize = 32_000;

@@ -9,6 +9,7 @@ use arrow::datatypes::{Field, Schema, SchemaRef};
 use mainstem_schema::SchemaType;
 use serde::{Deserialize, Serialize};
 
+use crate::spelling::Spelling;
 pub use column_type::ColumnType;
 pub use column_type::{TypeError, storage_type, type_name};
 
@@ -139,6 +140,9 @@ pub struct TopicSchema {
     /// The text that means NULL, such as `NA`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub null: Option<String>,
+    /// By column name, for columns whose fields a plain conversion doesn't read.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub spellings: BTreeMap<String, Spelling>,
     /// By column name. Only columns that come from an Avro schema have one.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub fallbacks: BTreeMap<String, Fallback>,
@@ -202,6 +206,11 @@ impl TopicSchema {
         }
     }
 
+    /// True if some text or number stands for NULL.
+    pub fn has_null_marks(&self) -> bool {
+        self.null.is_some() || self.spellings.values().any(|it| !it.nulls.is_empty())
+    }
+
     /// True for a column that is declared `AS PROCTIME()`.
     pub fn is_processing_time(&self, column: usize) -> bool {
         let text = self
@@ -239,18 +248,28 @@ impl TopicSchema {
         !self.primary_key.is_empty()
     }
 
-    /// Whether a sink's table for these rows can hold the `new` ones. Sinks add columns, but don't change them.
+    /// Whether a sink's table for these rows can hold the `new` ones. It keeps its key, and may get more columns and wider ones.
     pub fn has_room_for(&self, new: &Self) -> bool {
-        let key = |rows: &Self| -> Vec<String> {
+        let key = |rows: &Self| -> Vec<(String, ColumnType)> {
             let key = rows.closed.as_ref().map_or(&rows.primary_key, |it| &it.key);
             let columns = key.iter().filter_map(|at| rows.columns.get(*at));
-            columns.map(|column| column.name.clone()).collect()
+            columns
+                .map(|it| (it.name.clone(), it.column_type.clone()))
+                .collect()
         };
-        let keeps_type = |old: &Column| {
-            let mut columns = new.columns.iter();
-            columns.all(|new| new.name != old.name || new.column_type == old.column_type)
-        };
-        key(self) == key(new) && self.columns.iter().all(keeps_type)
+        let mut changed = self.changed_types(new);
+        key(self) == key(new) && changed.all(|(old, new)| old.column_type.widens_to(new))
+    }
+
+    /// The columns that have another type in `new`, each with that type.
+    pub fn changed_types<'a>(
+        &'a self,
+        new: &'a Self,
+    ) -> impl Iterator<Item = (&'a Column, &'a ColumnType)> {
+        self.columns.iter().filter_map(|old| {
+            let new = new.columns.iter().find(|it| it.name == old.name)?;
+            (new.column_type != old.column_type).then_some((old, &new.column_type))
+        })
     }
 
     /// The columns that follow the watermark, and by how many microseconds each may trail it.

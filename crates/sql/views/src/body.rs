@@ -21,7 +21,7 @@ use mainstem_rows::schema::{Column, Format, TimestampUnit, TopicSchema};
 use mainstem_syntax::casts::Casts;
 use mainstem_syntax::error::SqlError;
 
-use crate::decode::Decoder;
+use crate::decode::{Decoder, Outgrowth};
 use crate::limits::{DEDUPE_WITHIN, IDLE_TIME};
 use crate::pipeline::Pipeline;
 use crate::planned::{ColumnLineage, Explained, Plan};
@@ -132,6 +132,7 @@ impl ViewBody {
             topic: topic.to_owned(),
             format: Format::Json,
             null: None,
+            spellings: BTreeMap::new(),
             fallbacks: BTreeMap::new(),
             computed: BTreeMap::new(),
             watermark,
@@ -221,10 +222,11 @@ impl ViewBody {
         self.relays = of(&mut self.pipeline.timed());
     }
 
-    /// Says which inputs have columns that nobody has declared.
-    pub fn set_guessed(&mut self, names: &BTreeSet<String>) {
+    /// Says which inputs have columns that nobody has declared. With `outgrowth`, a step fails at a record that needs wider ones.
+    pub fn set_guessed(&mut self, names: &BTreeSet<String>, outgrowth: Option<&Outgrowth>) {
         for ((_, decoder), source) in self.decoders.iter_mut().zip(&self.pipeline.sources) {
             decoder.is_guessed = names.contains(&source.name);
+            decoder.outgrowth = outgrowth.filter(|_| decoder.is_guessed).cloned();
         }
     }
 

@@ -42,9 +42,6 @@ pub const WATCHED_RECORDS: usize = 16;
 pub const WATCHED_KEYS_MAX: usize = 4096;
 /// Records that a check of a declaration looks at.
 pub const SAMPLE_RECORDS: usize = 200;
-/// Columns of a proposed `CREATE SOURCE`, and the bytes of each name.
-pub const PROPOSED_COLUMNS_MAX: usize = 200;
-pub const PROPOSED_NAME_BYTES_MAX: usize = 128;
 /// Columns or fields that a warning names. It counts the others.
 pub const DOUBTED_COLUMNS_MAX: usize = 8;
 /// The fields whose order a decoder remembers, and the longest name among them.
@@ -57,8 +54,6 @@ pub const NESTED_VALUES_MAX: usize = 4_000_000;
 /// The same for each byte of its JSON, plus so many for each part of its type. Otherwise `[{},{},...]` would grow a thousandfold.
 pub const NESTED_VALUES_PER_BYTE: usize = 4;
 pub const NESTED_VALUES_PER_PART: usize = 8;
-/// Objects with more different fields are guessed to be TEXT, because their names are probably data.
-pub const GUESSED_FIELDS_MAX: usize = 64;
 /// The computed values of a record may have so many times its size, and so many bytes more. Batches are limited by the size of their records.
 pub const COMPUTED_GROWTH_MAX: usize = 8;
 pub const COMPUTED_BYTES_FREE: usize = 1024;

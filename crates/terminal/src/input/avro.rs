@@ -5,13 +5,16 @@
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Read};
 
-use mainstem_schema::avro::Schema;
+use mainstem_rows::guess::Guess;
+use mainstem_rows::limits::{GUESSED_COLUMNS_MAX, GUESSED_FIELDS_MAX};
+use mainstem_rows::schema::ColumnType;
 use mainstem_schema::avro::binary::Reader;
+use mainstem_schema::avro::{Kind, Logical, Schema, TypeId};
 use mainstem_schema::limits::avro_values_max;
 
 use super::open::Input;
 use super::pieces::{Piece, SplitError, Take};
-use crate::limits::{AVRO_BLOCK_BYTES_MAX, READ_BYTES, SCHEMA_BYTES_MAX};
+use crate::limits::{AVRO_BLOCK_BYTES_MAX, AVRO_TYPED_DEPTH, READ_BYTES, SCHEMA_BYTES_MAX};
 use crate::mistake::Mistake;
 
 /// Follows the header and each block.
@@ -36,6 +39,9 @@ fn read(input: &mut impl BufRead, take: Take<'_>) -> io::Result<()> {
         .get("avro.schema")
         .ok_or_else(|| io::Error::other("it has no schema"))?;
     let schema = Schema::parse(schema, &[]).map_err(io::Error::other)?;
+    if let Guess::Row(fields) = guess(&schema, schema.root(), 0) {
+        take(Piece::Types(fields));
+    }
     let codec = metadata.get("avro.codec").map_or("null", String::as_str);
     let mut line = 0u64;
     while !input.fill_buf()?.is_empty() {
@@ -64,6 +70,31 @@ fn read(input: &mut impl BufRead, take: Take<'_>) -> io::Result<()> {
         }
     }
     Ok(())
+}
+
+/// The types that JSON loses. The values show the others.
+fn guess(schema: &Schema, id: TypeId, depth: usize) -> Guess {
+    let found = &schema[schema.nullable(id).unwrap_or(id)];
+    match (found.logical, &found.kind) {
+        (Some(Logical::Decimal { precision, scale }), _) => {
+            ColumnType::decimal(precision.into(), scale.into())
+                .map_or(Guess::Plain(ColumnType::Text), Guess::Plain)
+        }
+        (None, Kind::Boolean) => Guess::Plain(ColumnType::Boolean),
+        (None, Kind::Int | Kind::Long) => Guess::Plain(ColumnType::BigInt),
+        (None, Kind::Float | Kind::Double) => Guess::Float,
+        _ if depth == AVRO_TYPED_DEPTH => Guess::Unknown,
+        (_, Kind::Array(element)) => Guess::Array(guess(schema, *element, depth + 1).into()),
+        (_, Kind::Record(record)) if depth == 0 || record.fields.len() <= GUESSED_FIELDS_MAX => {
+            let fields = record.fields.iter().take(GUESSED_COLUMNS_MAX);
+            Guess::Row(
+                fields
+                    .map(|it| (it.name.clone(), guess(schema, it.type_id, depth + 1)))
+                    .collect(),
+            )
+        }
+        _ => Guess::Unknown,
+    }
 }
 
 fn metadata(input: &mut impl Read) -> io::Result<BTreeMap<String, String>> {

@@ -4,6 +4,8 @@
 
 mod cells;
 mod leaves;
+mod room;
+mod thrift;
 
 use std::fmt::Display;
 use std::fs::File;
@@ -11,15 +13,15 @@ use std::io;
 use std::sync::Arc;
 
 use arrow::array::{Array, StructArray};
+use arrow::datatypes::Fields;
 use parquet::arrow::arrow_reader::{
     ArrowReaderMetadata, ArrowReaderOptions, ParquetRecordBatchReaderBuilder,
 };
-use parquet::file::metadata::{ParquetMetaData, ParquetMetaDataReader};
+use parquet::file::metadata::ParquetMetaDataReader;
 
 use super::Origin;
 use super::open::Input;
 use super::pieces::{Piece, SplitError, Take};
-use crate::limits::{PARQUET_BATCH_BYTES, PARQUET_BATCH_ROWS};
 use crate::mistake::Mistake;
 
 /// The schema is at the end of the file. So an input that isn't a plain file is copied to one.
@@ -45,18 +47,19 @@ pub(super) fn split(
 }
 
 fn read(file: File, origin: Origin<'_>, take: Take<'_>) -> Result<(), Mistake> {
+    room::check_footer(&file)?;
     let footer = ParquetMetaDataReader::new()
         .parse_and_finish(&file)
         .map_err(unreadable)?;
     let (footer, leaves) = leaves::prepare(footer)?;
-    let groups = footer
-        .row_groups()
-        .iter()
-        .map(|group| group.num_rows().unsigned_abs());
-    let (total, batch_rows) = (groups.fold(0, u64::saturating_add), batch_rows(&footer));
+    let total = footer.file_metadata().num_rows().unsigned_abs();
+    let batch_rows = room::batch_rows(&file, &footer)?;
     let metadata = ArrowReaderMetadata::try_new(Arc::new(footer), ArrowReaderOptions::new());
     let builder =
         ParquetRecordBatchReaderBuilder::new_with_metadata(file, metadata.map_err(unreadable)?);
+    let fields = builder.schema().fields();
+    take(Piece::Types(leaves::guesses(fields, &mut leaves.iter())));
+    let ending = ending(origin, fields, take);
     let (mut line, mut has_warned) = (0u64, false);
     let mut out = cells::Json::default();
     for batch in builder
@@ -70,6 +73,8 @@ fn read(file: File, origin: Origin<'_>, take: Take<'_>) -> Result<(), Mistake> {
             line += 1;
             out.bytes.clear();
             write(row, &mut out);
+            out.bytes.pop();
+            out.bytes.extend_from_slice(ending.as_bytes());
             if out.has_odd_time && !std::mem::replace(&mut has_warned, true) {
                 take(Piece::Warning(format!(
                     "row {line} has a date or time that the calendar doesn't have, such as infinity; such values are sent as numbers"
@@ -84,18 +89,31 @@ fn read(file: File, origin: Origin<'_>, take: Take<'_>) -> Result<(), Mistake> {
     match line == total {
         true => Ok(()),
         false => Err(unreadable(format!(
-            "its footer counts {total} rows, but it has {line}"
+            "its row groups count {total} rows, but it has {line}"
         ))),
     }
 }
 
-fn batch_rows(footer: &ParquetMetaData) -> usize {
-    let groups = footer.row_groups().iter();
-    let widest = groups
-        .map(|group| group.total_byte_size() / group.num_rows().max(1))
-        .max();
-    let widest = usize::try_from(widest.unwrap_or(0)).unwrap_or(0);
-    (PARQUET_BATCH_BYTES / widest.max(1)).clamp(1, PARQUET_BATCH_ROWS)
+/// The end of each row's object: the columns of its folders that the file lacks.
+fn ending(origin: Origin<'_>, own: &Fields, take: Take<'_>) -> String {
+    let is_new = |name: &str| own.iter().all(|it| !it.name().eq_ignore_ascii_case(name));
+    let folder = origin
+        .path
+        .and_then(|it| it.parent()?.file_name()?.to_str());
+    if let (None, Some((name, _))) = (origin.folders, folder.and_then(|it| it.split_once('=')))
+        && is_new(name)
+    {
+        take(Piece::Warning(format!(
+            "its rows lack the column {name:?} of its folder; to get it, name the folder above instead of the files"
+        )));
+    }
+    let added = origin
+        .folders
+        .into_iter()
+        .flatten()
+        .filter(|(name, _)| is_new(name));
+    let added = added.map(|(name, json)| format!(",{}:{json}", serde_json::Value::from(&**name)));
+    String::from_iter(added) + "}"
 }
 
 fn unreadable(cause: impl Display) -> Mistake {

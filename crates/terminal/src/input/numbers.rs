@@ -1,15 +1,9 @@
-//! Which CSV cells are numbers, and which stand for a missing one.
+//! Which CSV cells are numbers.
 
 use std::borrow::Cow;
 
 /// The largest integer that every JSON reader can represent exactly: 2^53.
 const EXACT_MAX: u64 = 1 << 53;
-
-/// What R, pandas, Excel, SAS, databases and people write for "no value". Letter case doesn't matter.
-const MARKERS: [&str; 18] = [
-    "NA", "N/A", "N.A.", "<NA>", "#N/A", "NaN", "null", "(null)", "None", "nil", "\\N", "missing",
-    "-", "--", "–", "?", ".", "..",
-];
 
 /// The JSON number in a cell that has no spaces around it. With a decimal comma, `1.234,5` is `1234.5`.
 pub(super) fn number(cell: &str, has_decimal_comma: bool) -> Option<Cow<'_, str>> {
@@ -37,12 +31,6 @@ pub(super) fn is_exact(number: &str) -> bool {
         || digits
             .parse::<u64>()
             .is_ok_and(|number| number <= EXACT_MAX)
-}
-
-pub(super) fn is_marker(cell: &str) -> bool {
-    MARKERS
-        .iter()
-        .any(|marker| marker.eq_ignore_ascii_case(cell))
 }
 
 pub(super) fn is_digits(text: &str) -> bool {

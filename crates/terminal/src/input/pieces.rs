@@ -29,6 +29,9 @@ pub(crate) enum Piece {
         cells: Cells,
     },
     Warning(String),
+    /// What the schema of a binary file says about its fields.
+    #[cfg(feature = "products")]
+    Types(Vec<(String, mainstem_rows::guess::Guess)>),
 }
 
 impl Piece {
@@ -46,6 +49,8 @@ impl Piece {
     pub(crate) fn len(&self) -> usize {
         match self {
             Self::Format { .. } => 0,
+            #[cfg(feature = "products")]
+            Self::Types(_) => 0,
             Self::Line { bytes, .. } => bytes.len(),
             Self::Value { text, .. } | Self::Warning(text) => text.len(),
             Self::Row { cells, .. } => cells.text.len(),
@@ -91,6 +96,11 @@ pub(crate) enum SplitError {
     TooLong {
         line: u64,
     },
+    /// The same for an object whose array at this path may have the rows.
+    HasRows {
+        line: u64,
+        path: String,
+    },
     Failed(Mistake),
 }
 
@@ -114,6 +124,6 @@ pub(super) fn spelled(delimiter: u8) -> String {
 pub(super) fn not_utf8(line: u64) -> Mistake {
     Mistake::with_hint(
         format!("line {line} is not UTF-8"),
-        "save the file as UTF-8, or convert it from its encoding, for example: iconv -f windows-1252 -t utf-8",
+        "save the file as UTF-8, add --encoding windows-1252, or convert it from its encoding with iconv",
     )
 }

@@ -53,6 +53,7 @@ pub(super) fn by_text(options: &ProduceOptions, start: &[u8]) -> InputFormat {
     let is_json =
         matches!(start, [b'{' | b'[', ..]) && values.find_map(Result::err).is_none_or(is_cut);
     match () {
+        () if options.rows.is_some() => InputFormat::Json,
         () if is_table || start.starts_with(b"sep=") => InputFormat::Csv,
         () if is_json || start.starts_with(b"{\"") || start.starts_with(b"[{\"") => {
             InputFormat::Json

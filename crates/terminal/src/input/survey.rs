@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::numbers::{is_digits, is_exact, is_marker, number};
+use mainstem_stdx::text::is_marker;
+
+use super::numbers::{is_digits, is_exact, number};
 use super::pieces::spelled;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -3,8 +3,10 @@
 //! Invariant: a column has the same type in all rows, and numbers keep all their digits. The first rows wait until the types are decided,
 //! so a warning or an error about them comes before the first record.
 
+use mainstem_stdx::text::is_marker;
+
 use super::header::Header;
-use super::numbers::{is_marker, number};
+use super::numbers::number;
 use super::pieces::Cells;
 use super::survey::{Kind, Obstacle, missed_delimiter, option, shown, survey};
 use super::{InputRecord, Output};
@@ -17,8 +19,21 @@ struct Column {
     label: String,
     has_name: bool,
     is_key: bool,
+    /// False if an option names its type.
+    is_guessed: bool,
     /// `None` until the type is decided.
     kind: Option<Kind>,
+}
+
+impl Column {
+    /// True if the cell is the column's first value, and a number. It stays text.
+    fn is_first_number(&mut self, line: u64, cell: &str, has_comma: bool) -> bool {
+        if self.kind != Some(Kind::Unseen) || cell.trim().is_empty() || is_marker(cell.trim()) {
+            return false;
+        }
+        self.kind = Some(Kind::Text);
+        survey([(line, cell.trim())].into_iter(), has_comma).0 == Kind::Number
+    }
 }
 
 /// What a row may cause a warning for. Each is reported once.
@@ -27,6 +42,7 @@ enum Oddity {
     NoValues,
     RepeatedHeader,
     Unnamed,
+    LateMark,
 }
 
 pub(super) struct Table {
@@ -150,7 +166,12 @@ impl Table {
             let cells = cells.filter(|(_, cell)| !is_null(cell, &self.options.null));
             let (kind, obstacle) = survey(cells, self.options.decimal_comma);
             column.kind = Some(kind);
-            let Some(obstacle) = obstacle else { continue };
+            let is_solved = |it: &Obstacle<'_>| {
+                matches!(it, Obstacle::Markers(_)) && self.options.surveys_cells()
+            };
+            let Some(obstacle) = obstacle.filter(|it| !is_solved(it)) else {
+                continue;
+            };
             match obstacles.iter_mut().find(|(other, _)| *other == obstacle) {
                 Some((_, names)) => names.push(name),
                 None => obstacles.push((obstacle, vec![name])),
@@ -187,6 +208,7 @@ impl Table {
                 label: format!("{}:", serde_json::Value::from(name.as_str())),
                 has_name: !name.is_empty(),
                 is_key: is_in(key.as_slice()),
+                is_guessed: !is_in(number),
                 kind: match () {
                     // The schema gives the columns their types later.
                     () if self.options.has_value_schema() || is_in(text) => Some(Kind::Text),
@@ -221,7 +243,12 @@ impl Table {
                 object.push(b',');
             }
             object.extend_from_slice(column.label.as_bytes());
-            if is_null(cell, nulls) {
+            let is_mark = is_number && column.is_guessed && is_marker(cell);
+            if is_mark && !is_null(cell, nulls) && !self.reported.contains(&Oddity::LateMark) {
+                self.reported.push(Oddity::LateMark);
+                out.warnings.push(late_mark(line, name, cell));
+            }
+            if is_mark || is_null(cell, nulls) {
                 object.extend_from_slice(b"null");
                 continue;
             }
@@ -243,14 +270,8 @@ impl Table {
                     .to_vec(),
                 );
             }
-            if column.kind == Some(Kind::Unseen)
-                && !cell.trim().is_empty()
-                && !is_marker(cell.trim())
-            {
-                column.kind = Some(Kind::Text);
-                if survey([(line, cell.trim())].into_iter(), has_comma).0 == Kind::Number {
-                    out.warnings.push(late_number(line, name));
-                }
+            if column.is_first_number(line, cell, has_comma) && !self.options.surveys_cells() {
+                out.warnings.push(late_number(line, name));
             }
         }
         object.push(b'}');
@@ -279,6 +300,13 @@ fn not_a_number(line: u64, column: &str, cell: &str) -> Mistake {
     Mistake::with_hint(
         format!("line {line}: column {column:?} holds numbers, but here it is {cell}"),
         hint,
+    )
+}
+
+fn late_mark(line: u64, column: &str, cell: &str) -> String {
+    let (cell, option) = (shown(cell), option("--null", cell));
+    format!(
+        "column {column:?} holds numbers, so {cell} in line {line} is sent as null, like all such marks; {option} ends this warning"
     )
 }
 

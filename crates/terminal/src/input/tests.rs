@@ -37,6 +37,8 @@ fn outcome(arguments: &str, input: impl Read) -> Outcome {
             path: options.files.first().map(|path| path.as_path()),
             file: None,
             on_progress: &|_, _| {},
+            #[cfg(feature = "products")]
+            folders: None,
         };
         let read = split(&options, LIMIT, input, origin, |piece| {
             failure = converter.take(piece, &mut out).err();
@@ -45,6 +47,9 @@ fn outcome(arguments: &str, input: impl Read) -> Outcome {
         match (failure, read) {
             (Some(failure), _) | (None, Err(SplitError::Failed(failure))) => Err(failure),
             (None, Err(SplitError::TooLong { line })) => Err(Mistake::no(format!("{line}: long"))),
+            (None, Err(SplitError::HasRows { line, path })) => {
+                Err(Mistake::no(format!("{line}: {path}")))
+            }
             (None, Ok(())) => converter.settle(true, &mut out),
         }
     });

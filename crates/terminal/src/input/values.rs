@@ -9,6 +9,7 @@ use serde::de::IgnoredAny;
 
 use super::pieces::{Piece, SplitError, Take, not_utf8};
 use super::window::{Window, line_end, line_ends};
+use super::within::{advice, rows_in};
 use crate::limits::SAMPLE_BYTES;
 use crate::mistake::Mistake;
 
@@ -21,9 +22,10 @@ pub(super) struct Values<'a> {
 }
 
 impl Values<'_> {
-    pub(super) fn split(&mut self, take: Take<'_>) -> Result<(), SplitError> {
+    /// A file whose only value has rows inside gets a warning.
+    pub(super) fn split(&mut self, is_file: bool, take: Take<'_>) -> Result<(), SplitError> {
         let splits_arrays = self.skip_space()? == Some(b'[') && !self.is_in_one_line()?;
-        let mut last_line = 0;
+        let (mut last_line, mut inside) = (0, None);
         while let Some(first) = self.skip_space()? {
             if first == b'[' && splits_arrays {
                 match self.elements(take)? {
@@ -32,14 +34,25 @@ impl Values<'_> {
                 }
             }
             let line = self.window.line;
+            let is_first = last_line == 0;
             let starts_line = std::mem::replace(&mut last_line, line) != line;
             let text = if starts_line && let Some(text) = self.whole_line()? {
                 text
             } else {
-                let text = self.value()?;
+                let text =
+                    self.value()
+                        .map_err(|error| match (error, rows_in(self.window.rest())) {
+                            (SplitError::TooLong { line }, Some(path)) if is_first => {
+                                SplitError::HasRows { line, path }
+                            }
+                            (error, _) => error,
+                        })?;
                 self.check_rest_of_line()?;
                 text
             };
+            inside = (is_first && is_file)
+                .then(|| rows_in(text.as_bytes()))
+                .flatten();
             if !take(Piece::Value {
                 line,
                 text,
@@ -47,6 +60,12 @@ impl Values<'_> {
             }) {
                 break;
             }
+        }
+        if let Some(path) = inside {
+            take(Piece::Warning(format!(
+                "the file is one record; {}",
+                advice(&path)
+            )));
         }
         Ok(())
     }
@@ -75,7 +94,7 @@ impl Values<'_> {
     }
 
     /// Takes the elements of the array that comes next. False if `take` has returned false.
-    fn elements(&mut self, take: Take<'_>) -> Result<bool, SplitError> {
+    pub(super) fn elements(&mut self, take: Take<'_>) -> Result<bool, SplitError> {
         let opened = self.window.line;
         self.window.advance(1);
         let mut is_first = true;
@@ -107,7 +126,7 @@ impl Values<'_> {
     }
 
     /// Reads and checks the value that comes next.
-    fn value(&mut self) -> Result<String, SplitError> {
+    pub(super) fn value(&mut self) -> Result<String, SplitError> {
         let end = self.end_of_value(self.limit, false)?;
         let (line, bytes) = (self.window.line, &self.window.rest()[..end]);
         let is_cut = end > self.limit;
@@ -174,7 +193,7 @@ impl Values<'_> {
     }
 
     /// Returns the first byte after the white space.
-    fn skip_space(&mut self) -> Result<Option<u8>, SplitError> {
+    pub(super) fn skip_space(&mut self) -> Result<Option<u8>, SplitError> {
         loop {
             match self.window.peek(0)? {
                 Some(b' ' | b'\t' | 0x0b | 0x0c | RECORD_SEPARATOR) => self.window.advance(1),
@@ -187,7 +206,7 @@ impl Values<'_> {
         }
     }
 
-    fn unexpected(&self, cause: &str) -> SplitError {
+    pub(super) fn unexpected(&self, cause: &str) -> SplitError {
         not_json(
             self.window.line,
             self.window.column + 1,

@@ -28,6 +28,9 @@ pub struct Source {
     path: Option<PathBuf>,
     /// `None` unless it is a regular file.
     size: Option<u64>,
+    /// See [`Origin::folders`].
+    #[cfg(feature = "products")]
+    folders: Option<Vec<(String, String)>>,
 }
 
 impl Source {
@@ -43,7 +46,24 @@ impl Source {
             }
             return Ok(vec![stdin]);
         }
-        options.files.iter().map(|path| Self::at(path)).collect()
+        let mut all = Vec::new();
+        for path in &options.files {
+            let before = all.len();
+            #[cfg(feature = "products")]
+            if path.is_dir() {
+                for (path, folders) in super::folder::members(path)? {
+                    let folders = Some(folders);
+                    all.push(Self {
+                        folders,
+                        ..Self::at(&path)?
+                    });
+                }
+            }
+            if all.len() == before {
+                all.push(Self::at(path)?);
+            }
+        }
+        Ok(all)
     }
 
     fn at(path: &Path) -> Result<Self, Mistake> {
@@ -59,11 +79,16 @@ impl Source {
         })?;
         if found.is_dir() {
             let hint = format!("name its files: {}/*", quoted(name.trim_end_matches('/')));
-            return Err(Mistake::with_hint(format!("{name} is a directory"), hint));
+            return Err(Mistake::with_hint(
+                format!("{name} is a directory without Parquet files"),
+                hint,
+            ));
         }
         Ok(Self {
             path: Some(path.to_owned()),
             size: found.is_file().then_some(found.len()),
+            #[cfg(feature = "products")]
+            folders: None,
         })
     }
 
@@ -128,6 +153,8 @@ impl Source {
             path: self.path.as_deref(),
             file: None,
             on_progress: &on_progress,
+            #[cfg(feature = "products")]
+            folders: self.folders.as_deref(),
         };
         let Some(path) = &self.path else {
             return split(options, limit, io::stdin(), origin, take);

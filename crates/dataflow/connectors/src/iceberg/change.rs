@@ -50,6 +50,7 @@ impl Change {
             before = take_field(&mut record.value, "before");
             record.value = take_field(&mut record.value, "after");
         }
+        settings.surveyed.respell(&mut record.value);
         if settings.has_record_columns {
             record = added.add(record)?;
         }

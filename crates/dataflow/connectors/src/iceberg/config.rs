@@ -9,12 +9,14 @@ use mainstem_sinks::PartitionField;
 
 use super::catalog::{self, Catalog};
 use super::routes::{self, Routes};
+use super::surveyed::Surveyed;
 use crate::columns::Placeholder;
 
 const PARTITION_BY: &str = "iceberg.tables.default-partition-by";
 pub(super) const UPSERT: &str = "iceberg.tables.upsert-mode-enabled";
 pub(super) const ID_COLUMNS: &str = "iceberg.tables.default-id-columns";
 const KEYS_MAX: &str = "iceberg.tables.upsert-keys-max";
+const COLUMNS: &str = "iceberg.tables.columns";
 const RECORD_COLUMNS: &str = "iceberg.tables.record-columns-enabled";
 const PLACEHOLDER: &str = "unavailable.value.placeholder";
 const INTERVAL: &str = "iceberg.control.commit.interval-ms";
@@ -91,6 +93,11 @@ pub(super) const OPTIONS: &[OptionDef] = &[
         Boolean,
         "false",
         "Adds the key, partition, offset, time and headers of each record as columns.",
+    ),
+    OptionDef::optional(
+        COLUMNS,
+        Text,
+        "The value of a topic's property `mainstem.columns`. New columns for JSON without a schema get their types from it.",
     ),
     OptionDef::optional(
         "iceberg.table.*",
@@ -284,6 +291,7 @@ pub(super) struct Settings {
     pub(super) keys_max: u64,
     pub(super) placeholder: Option<Placeholder>,
     pub(super) has_record_columns: bool,
+    pub(super) surveyed: Surveyed,
     default_ids: Vec<String>,
     ids: BTreeMap<String, Vec<String>>,
     default_partitions: Vec<PartitionField>,
@@ -337,6 +345,7 @@ impl Settings {
             keys_max: config.number(KEYS_MAX),
             placeholder: (!placeholder.is_empty()).then(|| Placeholder::new(placeholder)),
             has_record_columns: config.boolean(RECORD_COLUMNS),
+            surveyed: Surveyed::new(config.get(COLUMNS).unwrap_or_default()),
             default_ids: list(ID_COLUMNS),
             ids,
             default_partitions: partition_fields(config, PARTITION_BY)?,

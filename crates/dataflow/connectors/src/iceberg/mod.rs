@@ -11,6 +11,7 @@ mod record_columns;
 mod rest;
 mod routes;
 mod staging;
+mod surveyed;
 mod wanted;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -275,6 +276,7 @@ impl IcebergSink {
         id_columns: &[String],
     ) -> Result<Result<Target, BadRecord>, Error> {
         let (settings, name, table) = (&self.settings, routed.name, routed.name.to_owned());
+        let wanted = &settings.surveyed.typed(wanted);
         let mut target = match found {
             Some(target) => target,
             None if self.seen.contains_key(name) => {

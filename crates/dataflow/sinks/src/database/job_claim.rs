@@ -57,7 +57,7 @@ const IN_MYSQL_TABLE: &str =
 
 /// The right to commit for a job.
 pub(super) struct JobClaim {
-    job: Job,
+    pub(super) job: Job,
     /// The job and its table. So a job with a new table starts from the beginning.
     id: String,
     /// Only its name is known.

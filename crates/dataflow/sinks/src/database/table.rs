@@ -36,7 +36,7 @@ pub struct RowColumn {
 /// A table, as the user calls it, and the columns of the rows that it gets. Rows with other columns need another `Table` of the same name.
 #[derive(Debug)]
 pub struct Table {
-    dialect: Dialect,
+    pub(super) dialect: Dialect,
     pub(crate) name: String,
     /// The name in a statement.
     pub(super) quoted: String,

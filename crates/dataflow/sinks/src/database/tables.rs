@@ -150,7 +150,7 @@ impl Database {
         }
     }
 
-    /// Checks that a table, if it exists, can keep every possible row of a layout. This changes nothing.
+    /// Checks that a table, if it exists, can keep every possible row of a layout. It changes nothing but the columns that have become wider.
     pub(crate) async fn check(
         &mut self,
         table: &mut Table,
@@ -160,6 +160,14 @@ impl Database {
         table.found = driver.columns(table).await?.into();
         if table.found.is_empty() {
             return Ok(());
+        }
+        if let Claim::Job(claim) = &self.claim {
+            for statement in table.retype(layout, &claim.job.narrower) {
+                driver.begin_definition().await?;
+                let retyped = driver.script(&statement).await;
+                end(driver, retyped).await?;
+                table.found = driver.columns(table).await?.into();
+            }
         }
         table.check_layout(layout)?;
         if let Claim::Job(claim) = &mut self.claim {

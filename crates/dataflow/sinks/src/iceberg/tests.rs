@@ -59,6 +59,7 @@ fn open_as(name: &str, dir: &tempfile::TempDir, layout: &Layout) -> TopicTable {
         topic: "t".to_owned(),
         topic_id: "a".to_owned(),
         refills: false,
+        narrower: Vec::new(),
     };
     let (table, files) = (options(dir), Files::Anywhere);
     let form = crate::LakeForm::default();

@@ -31,6 +31,7 @@ pub fn job(name: &str) -> Job {
         topic: "t".to_owned(),
         topic_id: "a".to_owned(),
         refills: false,
+        narrower: Vec::new(),
     }
 }
 

@@ -1,7 +1,8 @@
-//! The topic properties that keep a topic as an Iceberg table. Apache Kafka doesn't have them, so they are listed only where they are set.
+//! The topic properties that describe its columns, and keep it as an Iceberg table. Apache Kafka doesn't have them, so they are listed only where they are set.
 
 use std::collections::BTreeMap;
 
+use mainstem_access::own_names::COLUMNS_PROPERTY;
 use mainstem_protocol::Str;
 use mainstem_security::providers::placeholders;
 use mainstem_stdx::partitioning;
@@ -19,6 +20,10 @@ const TOPIC_BYTES_MAX: usize = 190;
 
 /// Each property with its description.
 pub(super) const TABLE_CONFIGS: &[(TopicConfig, &str)] = &[
+    (
+        row(COLUMNS_PROPERTY, ValueType::String, "", &[]),
+        "The columns that `mainstem produce` has found in the topic's files, as JSON. SQL and the topic's table take their types from it.",
+    ),
     (
         row(
             TABLE,
@@ -48,6 +53,7 @@ pub struct TopicTable {
     pub is_upsert: bool,
     pub commit_ms: String,
     pub partition_by: String,
+    pub columns: Option<String>,
 }
 
 impl TopicTable {
@@ -69,6 +75,7 @@ impl TopicTable {
             is_upsert,
             commit_ms: text(COMMIT_MS).unwrap_or(DEFAULT_COMMIT_MS).to_owned(),
             partition_by: text(PARTITION_BY).unwrap_or(partitions).to_owned(),
+            columns: text(COLUMNS_PROPERTY).map(str::to_owned),
         })
     }
 

@@ -5,34 +5,30 @@
 
 mod index;
 pub(crate) mod next;
+mod store;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::OnceLock;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use mainstem_access::own_names;
+use mainstem_client::LogTable;
 use mainstem_client::stored::{Unreadable, Version, field};
-use mainstem_client::{Cluster, LogTable, TableError};
 use mainstem_dialect::meaning::Edition;
-use mainstem_rows::schema::TopicSchema;
+use mainstem_rows::schema::{ColumnType, TopicSchema};
 use mainstem_security::{Home, Site};
-use mainstem_stdx::Backoff;
-use mainstem_syntax::error::{SqlError, Unavailable};
+use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::Kind;
 use serde::{Deserialize, Serialize};
 
 use next::{Next, Role};
+pub(crate) use store::Definitions;
 
 /// The topic with all definitions. It is also the transactional id of those who change it.
 pub const DEFINITIONS: &str = own_names::DEFINITIONS_TOPIC;
 
 const VERSION: Version = Version(1);
-
-const ONLY_ADMINS: &str = "only admins may read the definitions; others log in and let the node run their SQL: mainstem sql --console-url URL";
-
-/// The pause after somebody else has changed the definitions.
-const RETRY: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(500));
 
 /// A definition, as it is stored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -91,6 +87,9 @@ pub(crate) struct Definition {
     /// True if a user has agreed that this sink empties its table for the topic `refills_from`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_rebuilt: bool,
+    /// For a sink: the types that columns had before a replacement made them wider. Its table may still have them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) narrower: Vec<(String, ColumnType)>,
     /// True for a view with `engine = 'flink'`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_on_flink: bool,
@@ -158,6 +157,7 @@ impl Definition {
             is_inferred: false,
             waits_for: None,
             is_rebuilt: false,
+            narrower: Vec::new(),
             is_on_flink: false,
             functions: BTreeMap::new(),
             has_retention: false,
@@ -420,96 +420,7 @@ impl Catalog {
 /// A change of one definition. `None` removes it.
 pub(crate) type Change = (String, Option<Definition>);
 
-/// The stored definitions, and the way to change them.
-#[derive(Debug)]
-pub(crate) struct Definitions {
-    cluster: Cluster,
-    /// `None` while the topic doesn't exist: it is created with the first definition.
-    table: Option<LogTable>,
-}
-
-impl Definitions {
-    pub(crate) fn new(cluster: Cluster) -> Self {
-        Self {
-            cluster,
-            table: None,
-        }
-    }
-
-    /// All definitions that are stored now.
-    pub(crate) async fn catalog(&mut self) -> Result<Catalog, SqlError> {
-        self.read().await.map_err(|error| match error.cluster {
-            Some(Unavailable::Denied) => error.hint(ONLY_ADMINS),
-            _ => error,
-        })
-    }
-
-    async fn read(&mut self) -> Result<Catalog, SqlError> {
-        if let Some(table) = &self.table {
-            table.refresh().await.map_err(failed)?;
-        } else if self.cluster.find_topic(DEFINITIONS).await?.is_some() {
-            let table = LogTable::open(&self.cluster, DEFINITIONS).await;
-            self.table = Some(table.map_err(failed)?);
-        }
-        Ok(self.table.as_ref().map(Catalog::read).unwrap_or_default())
-    }
-
-    /// Decides on the newest definitions and stores the changes. If somebody else changes them meanwhile, it decides again.
-    pub(crate) async fn change(
-        &mut self,
-        mut decide: impl AsyncFnMut(&Catalog) -> Result<Vec<Change>, SqlError>,
-    ) -> Result<(), SqlError> {
-        let table = match &mut self.table {
-            Some(table) => table,
-            none => {
-                let table = LogTable::create(&self.cluster, DEFINITIONS, &[]).await;
-                none.insert(table.map_err(failed)?)
-            }
-        };
-        let mut backoff = Backoff::new(RETRY.0, RETRY.1);
-        loop {
-            let mut writer = table.claim(DEFINITIONS).await.map_err(failed)?;
-            let catalog = Catalog::read(table);
-            let changes = decide(&catalog).await?;
-            let mut values = Vec::new();
-            for (name, new) in &changes {
-                catalog.check_readable(name)?;
-                let old = table.get(name.as_bytes());
-                let value = new.as_ref().map(|new| encode(name, old.as_deref(), new));
-                values.push(value.transpose()?);
-            }
-            let names = changes.iter().map(|(name, _)| name.as_bytes());
-            let entries: Vec<_> = names.zip(values.iter().map(Option::as_deref)).collect();
-            match writer.write(&entries).await {
-                Err(TableError::Fenced { .. }) => {
-                    let chance = u64::from(std::process::id());
-                    tokio::time::sleep(backoff.next(chance)).await;
-                }
-                written => return written.map_err(failed),
-            }
-        }
-    }
-}
-
-fn encode(name: &str, old: Option<&[u8]>, new: &Definition) -> Result<Vec<u8>, SqlError> {
-    match old {
-        Some(old) => VERSION
-            .rewrite(old, new)
-            .map_err(|cause| unreadable(name, &cause)),
-        None => VERSION
-            .encode(new)
-            .map_err(|error| SqlError::new(error.to_string())),
-    }
-}
-
 pub(crate) fn unreadable(name: &str, cause: &Unreadable) -> SqlError {
     SqlError::new(format!("the definition of {name} can't be read: {cause}"))
         .hint("use the release that wrote it")
-}
-
-fn failed(error: TableError) -> SqlError {
-    match error {
-        TableError::Request(error) => error.into(),
-        error => SqlError::new(error.to_string()),
-    }
 }

@@ -2,11 +2,12 @@
 
 mod lines;
 
-use mainstem_rows::schema::{ColumnType, SYSTEM_COLUMNS, identifier};
+use mainstem_rows::guess::{Guessed, Survey, can_be_column, column_name};
+use mainstem_rows::schema::{TopicSchema, identifier};
+use mainstem_rows::spelling::Spelling;
 use mainstem_schema::SchemaType;
 use mainstem_syntax::statement::Kind;
 use mainstem_views::decode::{guess_changes, guess_rows, key_fields};
-use mainstem_views::limits::PROPOSED_NAME_BYTES_MAX;
 
 /// A statement that declares a topic.
 pub(crate) struct Proposed {
@@ -43,20 +44,30 @@ pub(crate) fn for_values<V: AsRef<[u8]>>(
     topic: &str,
     values: &[V],
     firsts: &[V],
+    survey: Survey,
 ) -> String {
     let source = |columns: &str, options: &[(&str, &str)]| {
         statement(Kind::Source, name, &format!(" ({columns})"), topic, options)
     };
-    let mut fields = guess_rows(values);
-    fields.retain(|(field, _)| can_be_column(field));
+    let mut fields = guess_rows(values, survey);
+    fields.retain(|it| can_be_column(&it.field));
     if !fields.is_empty() {
         return source(&columns(&fields), &[]);
     }
     match lines::guess(values, firsts) {
-        Some((delimiter, fields)) => source(
-            &columns(&fields),
-            &[("format", "csv"), ("delimiter", delimiter)],
-        ),
+        Some((delimiter, fields)) => {
+            let plain = |(field, column_type)| Guessed {
+                field,
+                column_type,
+                spelling: Spelling::default(),
+                needs_order: false,
+            };
+            let fields = Vec::from_iter(fields.into_iter().map(plain));
+            source(
+                &columns(&fields),
+                &[("format", "csv"), ("delimiter", delimiter)],
+            )
+        }
         None => source("line TEXT", &[("format", "text")]),
     }
 }
@@ -69,12 +80,12 @@ pub(crate) fn for_changes(
     key: Option<&[u8]>,
 ) -> Option<Proposed> {
     let mut fields = guess_changes(events);
-    fields.retain(|(field, _)| can_be_column(field));
+    fields.retain(|it| can_be_column(&it.field));
     let mut key = key.map(key_fields).unwrap_or_default();
-    let is_column = |part: &String| fields.iter().any(|(field, _)| field == part);
+    let is_column = |part: &String| fields.iter().any(|it| it.field == *part);
     let is_key_known = !key.is_empty() && key.iter().all(is_column);
     if !is_key_known {
-        key = vec![fields.first()?.0.clone()];
+        key = vec![fields.first()?.field.clone()];
     }
     let key: Vec<String> = key.iter().map(|part| column_name(part, &fields)).collect();
     let list = format!(" ({}, PRIMARY KEY ({}))", columns(&fields), key.join(", "));
@@ -84,31 +95,36 @@ pub(crate) fn for_changes(
     })
 }
 
-fn columns(fields: &[(String, ColumnType)]) -> String {
-    let columns = fields
+/// For rows that [`for_values`] or [`for_changes`] has found in JSON, under the name of their topic.
+pub(crate) fn for_rows(rows: &TopicSchema) -> String {
+    let columns = rows.columns.iter().map(|it| {
+        let spelling = rows.spellings.get(&it.name).cloned().unwrap_or_default();
+        format!("{} {}{spelling}", identifier(&it.name), it.column_type)
+    });
+    let (name, columns) = (&rows.topic, Vec::from_iter(columns).join(", "));
+    let key = rows
+        .primary_key
         .iter()
-        .map(|(field, column_type)| format!("{} {column_type}", column_name(field, fields)));
-    columns.collect::<Vec<_>>().join(", ")
-}
-
-/// Names without quotes are lower case, and fit a field in any case.
-fn column_name(field: &str, all: &[(String, ColumnType)]) -> String {
-    let spellings = all
-        .iter()
-        .filter(|(other, _)| other.eq_ignore_ascii_case(field));
-    match spellings.count() {
-        1 => identifier(&field.to_ascii_lowercase()),
-        _ => identifier(field),
+        .map(|at| identifier(&rows.columns[*at].name));
+    match Vec::from_iter(key).join(", ").as_str() {
+        "" => statement(Kind::Source, name, &format!(" ({columns})"), name, &[]),
+        key => {
+            let list = format!(" ({columns}, PRIMARY KEY ({key}))");
+            statement(Kind::Table, name, &list, name, &[("format", "debezium")])
+        }
     }
 }
 
-/// Whoever writes the topic chooses the names, and a terminal shows them.
-fn can_be_column(field: &str) -> bool {
-    (1..=PROPOSED_NAME_BYTES_MAX).contains(&field.len())
-        && !field.contains(char::is_control)
-        && !SYSTEM_COLUMNS
-            .iter()
-            .any(|(system, _)| system.eq_ignore_ascii_case(field))
+fn columns(fields: &[Guessed]) -> String {
+    let columns = fields.iter().map(|it| {
+        format!(
+            "{} {}{}",
+            column_name(&it.field, fields),
+            it.column_type,
+            it.spelling
+        )
+    });
+    columns.collect::<Vec<_>>().join(", ")
 }
 
 fn statement(
@@ -133,7 +149,7 @@ fn statement(
 
 #[cfg(test)]
 mod tests {
-    use super::{for_changes, for_values};
+    use super::{Survey, for_changes, for_values};
     use mainstem_dialect::computed::parse;
     use mainstem_syntax::statement::Statement;
 
@@ -223,7 +239,7 @@ mod tests {
             ("1,2 [3]", "(line TEXT) WITH (format = 'text')"),
         ] {
             let values: Vec<&str> = values.split(' ').collect();
-            let proposed = for_values("t", "t", &values, &values[..1]);
+            let proposed = for_values("t", "t", &values, &values[..1], Survey::default());
             assert_eq!(proposed, format!("CREATE SOURCE t {columns};"));
             let parsed = parse(&proposed).unwrap().remove(0).statement;
             assert!(

@@ -6,13 +6,14 @@ use std::collections::BTreeSet;
 use mainstem_dialect::computed::parse;
 use mainstem_exec::sink::Destination;
 use mainstem_jobs::{dead_letter_topic, late_topic};
-use mainstem_rows::schema::identifier;
+use mainstem_rows::schema::{Column, ColumnType, TopicSchema, identifier};
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::{Kind, Statement};
 
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::define::{Draft, Query, check_dead_letters};
 use crate::jobs::stored_sink::stored_sink;
+use crate::jobs::subject::Subject;
 
 /// One definition, before and after.
 pub(crate) struct Step {
@@ -44,7 +45,7 @@ impl Step {
         let can_correct = self.is_beside
             && (old.is_table() && new.is_table())
             && (old.format == new.format && old.has_room_for(new))
-            && old.columns.iter().all(|it| new.columns.contains(it));
+            && old.columns.iter().all(|it| is_readable(it, new));
         self.result().filter(|_| !can_correct)
     }
 
@@ -60,6 +61,22 @@ impl Step {
         };
         dead.into_iter().chain(late).filter(is_own).collect()
     }
+}
+
+/// True if the `new` rows have a column that reads the values of this one.
+fn is_readable(old: &Column, new: &TopicSchema) -> bool {
+    // The digits of a BIGINT, but for the very largest.
+    const WHOLE_DIGITS: i16 = 18;
+    let mut columns = new.columns.iter();
+    columns.any(|new| {
+        let holds = match (&old.column_type, &new.column_type) {
+            (ColumnType::Int | ColumnType::BigInt, &ColumnType::Decimal(digits, scale)) => {
+                i16::from(digits) - i16::from(scale) >= WHOLE_DIGITS
+            }
+            (old, new) => old.widens_to(new),
+        };
+        holds && (&new.name, new.nullable) == (&old.name, old.nullable)
+    })
 }
 
 /// A definition and all that depend on it, in the order of their creation.
@@ -80,11 +97,20 @@ pub(crate) fn affected<'a>(name: &str, catalog: &'a Catalog) -> Vec<(&'a str, &'
     all
 }
 
+/// What happens to the views that depend on a replaced definition.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Readers {
+    Rebuilt,
+    /// Only columns become wider. So a view goes on where it is, unless its state depends on them.
+    Continued,
+}
+
 /// Returns the steps, and the catalog after them. The first step has the new `statement`.
 pub(crate) fn plan(
     name: &str,
     (statement, text): (&Statement, &str),
     before: &Catalog,
+    readers: Readers,
 ) -> Result<(Vec<Step>, Catalog), SqlError> {
     let affected = affected(name, before);
     let mut after = before.without(|other| affected.iter().any(|(name, _)| *name == other));
@@ -101,13 +127,15 @@ pub(crate) fn plan(
             ))
             .hint(format!("first: DROP {} {}", old.kind, identifier(other)))
         };
-        let (new, query) = match other == name {
-            true => define((statement.clone(), text), old, &after)?,
-            false => again(old, &after).map_err(blocked)?,
+        let kept = (readers == Readers::Continued).then(|| continued((other, old), before, &after));
+        let (mut new, query) = match kept.flatten() {
+            _ if other == name => define((statement.clone(), text), old, &after)?,
+            Some(new) => (new, None),
+            None => again(old, &after).map_err(blocked)?,
         };
         is_beside &= !new.is_on_flink;
         let emptied = match old.kind {
-            Kind::Sink => emptied(old, (before, &after), &steps).map_err(blocked)?,
+            Kind::Sink => emptied(&mut new, (before, &after), &steps).map_err(blocked)?,
             _ => None,
         };
         after.append(other.to_owned(), new.clone());
@@ -178,13 +206,39 @@ fn again(old: &Definition, catalog: &Catalog) -> Result<(Definition, Option<Quer
     ))
 }
 
-/// The table that a sink must empty, because its topic starts over.
+/// A view or an `INSERT` for wider inputs, if it can go on with its state and its rows.
+fn continued(
+    job @ (_, old): (&str, &Definition),
+    before: &Catalog,
+    after: &Catalog,
+) -> Option<Definition> {
+    let planned = |catalog| match Subject::of(job, catalog).ok()? {
+        Subject::View(view) => view.plan().ok(),
+        Subject::Sink(_) => None,
+    };
+    let ((was, rows), (now, wider)) = (planned(before)?, planned(after)?);
+    let mut sources = was.pipeline.sources.iter().zip(&now.pipeline.sources);
+    let reads_same = sources.all(|(was, now)| {
+        (was.columns.iter()).all(|at| was.schema.columns.get(*at) == now.schema.columns.get(*at))
+    });
+    let layout = &was.pipeline.layout;
+    let keeps_state = now.pipeline.can_read(layout) && (layout.is_empty() || reads_same);
+    (keeps_state && rows.has_room_for(&wider)).then(|| Definition {
+        schema: old.schema.as_ref().map(|old| TopicSchema {
+            columns: wider.columns,
+            ..old.clone()
+        }),
+        ..old.clone()
+    })
+}
+
+/// The table that a sink must empty, because its topic starts over. Also notes the columns that become wider.
 fn emptied(
-    sink: &Definition,
+    sink: &mut Definition,
     (before, after): (&Catalog, &Catalog),
     steps: &[Step],
 ) -> Result<Option<String>, SqlError> {
-    let destination = stored_sink(sink, after)?.destination();
+    let job = stored_sink(sink, after)?;
     let rows = |catalog: &Catalog| catalog.get(sink.reads.first()?)?.schema.clone();
     let Some((old, new)) = rows(before)
         .zip(rows(after))
@@ -194,10 +248,24 @@ fn emptied(
             "its table has another key or other column types",
         ));
     };
+    for (
+        Column {
+            name, column_type, ..
+        },
+        wider,
+    ) in old.changed_types(&new)
+    {
+        if !job.can_widen(column_type, wider) {
+            let message =
+                format!("its target can't change column {name} from {column_type} to {wider}");
+            return Err(SqlError::new(message));
+        }
+        sink.narrower.push((name.clone(), column_type.clone()));
+    }
     if old.topic == new.topic && steps.iter().all(|step| step.renewed() != Some(&new.topic)) {
         return Ok(None);
     }
-    match destination {
+    match job.destination() {
         Destination::Table {
             system: system @ ("sqlite" | "postgres" | "mysql" | "mariadb"),
             table,

@@ -21,6 +21,7 @@ pub(crate) fn stored_sink(definition: &Definition, catalog: &Catalog) -> Result<
     };
     let source = catalog.topics().get(&from.text).cloned();
     let source = source.ok_or_else(|| SqlError::new(format!("{} doesn't exist", from.text)))?;
-    let sink = SinkJob::new(&name, source, options, definition.directory.as_ref())?;
+    let mut sink = SinkJob::new(&name, source, options, definition.directory.as_ref())?;
+    sink.narrower.clone_from(&definition.narrower);
     Ok(sink.refilling(definition.is_rebuilt, definition.refills_from.clone()))
 }

@@ -6,9 +6,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use mainstem_client::{Cluster, ClusterOptions, LogTable, when};
+use mainstem_client::{Cluster, ClusterOptions, LogTable, Renewal, when};
 use mainstem_exec::handover::{Claim, Handover, HandoverError};
-use mainstem_exec::renewal::Renewal;
 use mainstem_exec::topics;
 use mainstem_jobs::{Job, Place, Status, grow_topic};
 use mainstem_protocol::Str;

@@ -21,6 +21,7 @@ use mainstem_syntax::error::SqlError;
 use mainstem_syntax::limits::SPAN_DAYS_MAX;
 use mainstem_syntax::statement::{Name, Options, span};
 use mainstem_views::body::ViewBody;
+use mainstem_views::decode::Outgrowth;
 use mainstem_views::limits::{DEDUPE_WITHIN, IDLE_TIME};
 use mainstem_views::registry::sql_error;
 
@@ -266,7 +267,7 @@ impl View {
         self,
         (host, registry): (Host, Registry),
         owner: Rights,
-        status: Arc<Status>,
+        (status, outgrowth): (Arc<Status>, Option<Outgrowth>),
     ) -> Result<(), JobError> {
         let watched = status.clone();
         memory::cancel_when(move || watched.is_stopped());
@@ -293,7 +294,7 @@ impl View {
             let planned = self.plan(); // depends on nothing but the query
             let (mut body, _) = planned.expect("the same query was planned before");
             body.wait_for(upstream);
-            body.set_guessed(guessed);
+            body.set_guessed(guessed, outgrowth.as_ref());
             if let Some((topic, _)) = beside {
                 body.subjects.clone_from(topic);
             }

@@ -86,6 +86,7 @@ fn cell(column_type: ColumnType, time_unit: TimestampUnit, json: &str) -> Option
         }],
         primary_key: Vec::new(),
         null: None,
+        spellings: BTreeMap::new(),
         fallbacks: BTreeMap::new(),
         computed: BTreeMap::new(),
         watermark: None,

@@ -18,13 +18,13 @@ use crate::define::rebuild::Step;
 use crate::jobs::switch;
 
 impl Session {
-    /// Returns the confirmation.
+    /// Stores the next versions.
     pub(super) async fn build_beside(
         &mut self,
         name: &str,
         mut steps: Vec<Step>,
         (all, inferred): (&Catalog, &Inferred),
-    ) -> Result<String, SqlError> {
+    ) -> Result<(), SqlError> {
         let (cluster, mut nexts) = (self.connected().await?.cluster.clone(), Vec::new());
         for step in &mut steps {
             let sides = step.side_topics(all).into_iter();
@@ -80,7 +80,7 @@ impl Session {
         };
         self.connected().await?.definitions.change(decide).await?;
         self.audit_steps(&steps);
-        self.await_new_version(name).await
+        Ok(())
     }
 
     /// Waits for the end of the replacement of this name, and returns the confirmation.

@@ -26,6 +26,7 @@ mod start;
 mod store;
 mod undeclared;
 pub(crate) mod values;
+mod widen;
 mod write;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,8 +1,7 @@
 //! Checks and creates the topic and the schemas for the result of a job.
 
 use mainstem_access::Operation;
-use mainstem_client::{ClientError, Cluster, ConfigChange, OffsetSpec};
-use mainstem_exec::renewal::Renewal;
+use mainstem_client::{ClientError, Cluster, ConfigChange, OffsetSpec, Renewal};
 use mainstem_exec::topics::{self, create_topic};
 use mainstem_jobs::{Body, grow_topic};
 use mainstem_protocol::ErrorCode;

@@ -1,7 +1,9 @@
 //! Finds the `CREATE SOURCE` or `CREATE TABLE` that fits a topic, from its schema or from a sample of its records.
 
+use mainstem_access::own_names::COLUMNS_PROPERTY;
 use mainstem_access::{AuditAction, Operation};
 use mainstem_client::Cluster;
+use mainstem_rows::guess::Survey;
 use mainstem_rows::schema::Format;
 use mainstem_schema::SchemaType;
 use mainstem_syntax::error::SqlError;
@@ -49,7 +51,19 @@ impl Session {
         self.rights.audit(AuditAction::Viewed {
             topic: topic.to_owned(),
         });
-        Ok(Sample::of_both_ends(&user, topic).await?)
+        let mut sample = Sample::of_both_ends(&user, topic).await?;
+        // Whoever may read the records may know their types, even without the right to describe the topic's properties.
+        let cluster = self.connected.as_ref().map_or(&user, |it| &it.cluster);
+        let properties = cluster
+            .topic_configs(&[topic])
+            .await?
+            .into_values()
+            .flatten();
+        let stored = properties
+            .filter(|it| it.name == COLUMNS_PROPERTY)
+            .find_map(|it| it.value);
+        sample.survey = Survey::parse(&stored.unwrap_or_default());
+        Ok(sample)
     }
 
     /// `None` if neither a schema nor the records show columns.
@@ -84,7 +98,13 @@ impl Session {
                 proposal::with_schema(name, topic, kind, format.is_debezium())
             }
             _ if values.is_empty() => return Ok(None),
-            _ => proposal::for_values(name, topic, &values, &sample.firsts()),
+            _ => proposal::for_values(
+                name,
+                topic,
+                &values,
+                &sample.firsts(),
+                sample.survey.clone(),
+            ),
         };
         Ok(Some(Proposed {
             statement,

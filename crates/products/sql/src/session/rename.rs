@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 
 use mainstem_access::Operation;
-use mainstem_client::{Cluster, when};
+use mainstem_client::{Cluster, Renewal, when};
 use mainstem_dialect::computed::parse;
-use mainstem_exec::renewal::Renewal;
 use mainstem_jobs::{dead_letter_topic, late_topic};
 use mainstem_rows::schema::identifier;
 use mainstem_syntax::error::SqlError;

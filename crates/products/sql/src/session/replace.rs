@@ -7,9 +7,8 @@
 use std::time::Instant;
 
 use mainstem_access::{Operation, Rights};
-use mainstem_client::{Cluster, OffsetSpec};
+use mainstem_client::{Cluster, OffsetSpec, Renewal};
 use mainstem_dialect::meaning::cautions;
-use mainstem_exec::renewal::Renewal;
 use mainstem_exec::topics;
 use mainstem_jobs::Job;
 use mainstem_rows::schema::identifier;
@@ -25,7 +24,7 @@ use super::undeclared::{Inferred, Inputs};
 use super::{GLANCE, Outcome, Session, places, retention};
 use crate::catalog::definitions::{Catalog, Change, Definition};
 use crate::catalog::permission::{check_drop, check_job, check_new, require_topic, visible};
-use crate::define::rebuild::{self, Step, affected};
+use crate::define::rebuild::{self, Readers, Step, affected};
 use crate::jobs::traces;
 
 impl Session {
@@ -80,11 +79,11 @@ impl Session {
         let inferred = self.infer(inputs, &shown).await?;
         // Errors of the planner name tables and columns, so it first sees only what the user may.
         if self.rights.caller().is_some() {
-            rebuild::plan(
-                &name.text,
-                (&statement, &create.text),
-                &inferred.added_to(shown.clone()),
-            )?;
+            let (new, known) = (
+                (&statement, &*create.text),
+                inferred.added_to(shown.clone()),
+            );
+            rebuild::plan(&name.text, new, &known, Readers::Rebuilt)?;
         }
         let steps = self.steps(name, (&statement, &create.text), (&all, &inferred))?;
         let cluster = self.connected().await?.cluster.clone();
@@ -131,7 +130,12 @@ impl Session {
         (all, inferred): (&Catalog, &Inferred),
     ) -> Result<Vec<Step>, SqlError> {
         new_sources(&self.rights, inferred, &mut all.clone())?;
-        let (mut steps, after) = rebuild::plan(&name.text, new, &inferred.added_to(all.clone()))?;
+        let (mut steps, after) = rebuild::plan(
+            &name.text,
+            new,
+            &inferred.added_to(all.clone()),
+            Readers::Rebuilt,
+        )?;
         for step in &mut steps {
             if step.name == name.text {
                 step.new.owner = self.rights.caller().map(ToString::to_string);
@@ -214,7 +218,8 @@ impl Session {
             }
         }
         if steps.iter().all(|it| it.is_beside) && steps.iter().any(|it| it.query.is_some()) {
-            return self.build_beside(name, steps, (all, inferred)).await;
+            self.build_beside(name, steps, (all, inferred)).await?;
+            return self.await_new_version(name).await;
         }
         if steps.iter().any(Step::starts_over) {
             self.hold(name, &mut steps).await?;
@@ -405,7 +410,7 @@ pub(super) async fn changed_settings(
 }
 
 /// Fails if another replacement changes what this one does, or is about to read it.
-fn check_undisturbed(name: &str, catalog: &Catalog) -> Result<(), SqlError> {
+pub(super) fn check_undisturbed(name: &str, catalog: &Catalog) -> Result<(), SqlError> {
     let affected = affected(name, catalog).into_iter();
     catalog.check_settled(
         affected.flat_map(|(name, _)| catalog.readers(name).into_iter().chain([name])),

@@ -6,6 +6,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use mainstem_client::{ClientError, Cluster, Record};
 use mainstem_exec::reader::Reader;
+use mainstem_rows::guess::Survey;
 use mainstem_views::limits::SAMPLE_RECORDS;
 
 use crate::limits::{GUESSED_RECORDS, SAMPLE_BYTES_MAX, SAMPLE_TIME_MAX};
@@ -16,6 +17,8 @@ pub(super) struct Sample {
     records: BTreeMap<(i32, i64), Record>,
     /// True if the topic has no other records.
     pub(super) is_whole: bool,
+    /// What `produce` has found in whole files.
+    pub(super) survey: Survey,
 }
 
 impl Sample {

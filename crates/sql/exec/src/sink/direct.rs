@@ -38,7 +38,7 @@ impl<'a> Direct<'a> {
             job,
             registry,
             files,
-            decoder: Decoder::new(job.rows()),
+            decoder: job.decoder(),
             records: Vec::new(),
             changes: None,
             target: None,
@@ -119,6 +119,7 @@ impl mainstem_jobs::Sink for Direct<'_> {
                 Err(cause) => rejected.push((at, cause.to_string())),
             }
         }
+        self.decoder.check_width()?;
         Ok(rejected)
     }
 

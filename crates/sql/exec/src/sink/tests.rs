@@ -29,6 +29,7 @@ pub(super) fn rows(column: &str, primary_key: &[usize]) -> TopicSchema {
             nullable: false,
         }],
         primary_key: primary_key.to_vec(),
+        spellings: BTreeMap::new(),
         fallbacks: BTreeMap::new(),
         computed: BTreeMap::new(),
         closed: None,

@@ -67,6 +67,25 @@ impl ColumnType {
         matches!(self, Self::Array(_) | Self::Row(_) | Self::Map(..))
     }
 
+    /// True if a column of this type may get the other one, and keep its rows. Only very large integers may not fit.
+    pub fn widens_to(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Int, Self::BigInt)
+            | (Self::Int | Self::BigInt, Self::Double | Self::Decimal(..))
+            | (Self::Date, Self::Timestamp) => true,
+            (Self::Decimal(digits, scale), Self::Decimal(more, finer)) => {
+                let whole = |digits: &u8, scale: &i8| i16::from(*digits) - i16::from(*scale);
+                finer >= scale && whole(more, finer) >= whole(digits, scale)
+            }
+            (Self::Array(one), Self::Array(other)) => one.widens_to(other),
+            (Self::Row(one), Self::Row(other)) if one.len() == other.len() => {
+                let mut pairs = one.iter().zip(other);
+                pairs.all(|(one, other)| one.0 == other.0 && one.1.widens_to(&other.1))
+            }
+            _ => self == other,
+        }
+    }
+
     /// TEXT in place of a nested type. It holds the value as JSON.
     pub fn flat(&self) -> Self {
         if self.is_nested() {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use mainstem_rows::schema::{
     Column, ColumnType, Format, SYSTEM_COLUMNS, TimestampUnit, TopicSchema, identifier,
 };
+use mainstem_rows::spelling::{Order, Spelling};
 use mainstem_schema::SchemaType;
 use sqlparser::keywords::Keyword;
 
@@ -25,6 +26,7 @@ struct List {
     computed: Vec<Computed>,
     key: Vec<Name>,
     watermark: Option<WatermarkClause>,
+    spellings: BTreeMap<String, Spelling>,
 }
 
 /// Continues after `CREATE`.
@@ -141,6 +143,7 @@ fn declaration(
         computed,
         key,
         watermark,
+        spellings,
     } = list.unwrap_or_default();
     let topic = options.take("topic");
     let topic = topic.map_or_else(|| name.text.clone(), |(topic, _)| topic);
@@ -162,6 +165,7 @@ fn declaration(
         columns,
         primary_key: Vec::new(),
         null,
+        spellings,
         fallbacks: BTreeMap::new(),
         computed: BTreeMap::new(),
         watermark: None,
@@ -355,7 +359,7 @@ fn column(input: &mut Input<'_>, list: &mut List) -> Result<(), SqlError> {
         return list.add_computed(name, computed::expression(input)?);
     }
     let column_type = column_type(input)?;
-    let (mut nullable, mut is_key) = (true, false);
+    let (mut nullable, mut is_key, mut spelling) = (true, false, Spelling::default());
     loop {
         if input.take("NOT") {
             if !(is_key && input.take("ENFORCED")) {
@@ -365,9 +369,16 @@ fn column(input: &mut Input<'_>, list: &mut List) -> Result<(), SqlError> {
         } else if input.take("PRIMARY") {
             input.expect("KEY")?;
             is_key = true;
+        } else if input.take("FORMAT") {
+            spelling.order = Some(date_order(input, &column_type)?);
         } else if !input.take("NULL") {
             break;
+        } else if input.take("IF") {
+            spelling.nulls.push(option_value(input)?.trim().to_owned());
         }
+    }
+    if !spelling.is_plain() {
+        list.spellings.insert(name.text.clone(), spelling);
     }
     list.key.extend(is_key.then(|| name.clone()));
     if input.take("METADATA") {
@@ -380,6 +391,16 @@ fn column(input: &mut Input<'_>, list: &mut List) -> Result<(), SqlError> {
         nullable,
     });
     Ok(())
+}
+
+/// Continues after `FORMAT`.
+fn date_order(input: &mut Input<'_>, column_type: &ColumnType) -> Result<Order, SqlError> {
+    let (place, order) = (input.place(), Order::named(&option_value(input)?));
+    let is_time = matches!(column_type, ColumnType::Date | ColumnType::Timestamp);
+    let message = "FORMAT is for a DATE or TIMESTAMP, and takes 'MDY', 'DMY' or 'YMD'";
+    order
+        .filter(|_| is_time)
+        .ok_or_else(|| SqlError::new(message).at(place))
 }
 
 impl List {

@@ -170,7 +170,7 @@ impl Reading<'_> {
     #[inline(always)]
     fn fill<'a>(&mut self, row: &mut Row<'a>, at: usize, cell: Cell<'a>) -> Option<()> {
         self.claim(at)?;
-        let has_no_marker = self.topic.null.is_none();
+        let has_no_marker = !self.topic.has_null_marks();
         let is_literal = has_no_marker && self.mapping.origins()[at].meaning.is_none();
         let column_type = &self.topic.columns[at].column_type;
         let quick = match (&cell, column_type) {

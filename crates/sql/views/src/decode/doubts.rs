@@ -10,9 +10,8 @@ use mainstem_rows::schema::{TimestampUnit, TopicSchema};
 use super::json::Fields;
 use super::loss::Loss;
 use super::mapping::Mapping;
-use crate::limits::{
-    DOUBTED_COLUMNS_MAX, PROPOSED_COLUMNS_MAX, PROPOSED_NAME_BYTES_MAX, SAMPLE_RECORDS,
-};
+use crate::limits::{DOUBTED_COLUMNS_MAX, SAMPLE_RECORDS};
+use mainstem_rows::limits::{GUESSED_COLUMNS_MAX, GUESSED_NAME_BYTES_MAX};
 
 /// A count in a unit that is a thousand times too large lands this close to 1970.
 const NEAR_1970: std::ops::Range<i64> = -60 * DAY..60 * DAY;
@@ -91,7 +90,7 @@ impl Doubts {
         }
         for (name, _) in &fields.0 {
             let fits =
-                self.unused.len() < PROPOSED_COLUMNS_MAX && name.len() <= PROPOSED_NAME_BYTES_MAX;
+                self.unused.len() < GUESSED_COLUMNS_MAX && name.len() <= GUESSED_NAME_BYTES_MAX;
             if fits && !self.unused.contains(&**name) && !mapping.names().has(name) {
                 self.unused.insert(name.to_string());
             }

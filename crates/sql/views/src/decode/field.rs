@@ -9,9 +9,6 @@ use super::mapping::Origin;
 use super::value::{self, Scalar, Value, convert};
 use super::{Cause, debezium};
 
-/// What programs write for "no value".
-const NULL_MARKERS: [&str; 9] = ["", "NA", "N/A", "#N/A", "NULL", "None", "nil", "\\N", "-"];
-
 pub(super) fn value<'a>(
     topic: &TopicSchema,
     column: &Column,
@@ -27,6 +24,10 @@ pub(super) fn value<'a>(
     let scalar = match (&scalar, &topic.null) {
         (Scalar::Text(text) | Scalar::Number(text), Some(null)) if text == null => Scalar::Null,
         _ => scalar,
+    };
+    let scalar = match topic.spellings.get(&column.name) {
+        Some(spelling) => spelling.read(scalar),
+        None => scalar,
     };
     // Text fits TEXT, and only text is costly to copy.
     let is_converted = column.column_type != ColumnType::Text || origin.meaning.is_some();
@@ -105,10 +106,7 @@ fn example(topic: &TopicSchema, column: &Column, origin: &Origin, scalar: Scalar
     if is_count {
         let (unit, remedy) = unit_and_remedy(topic);
         format!("{shown} as {unit} since 1970; {remedy}")
-    } else if NULL_MARKERS
-        .iter()
-        .any(|marker| marker.eq_ignore_ascii_case(&text))
-    {
+    } else if text.is_empty() || mainstem_stdx::text::is_marker(&text) {
         format!("{shown}; if that means no value, declare the topic WITH (null = '{text}')")
     } else if let ColumnType::Decimal(precision, scale) = column.column_type
         && text.parse().is_ok_and(f64::is_finite)

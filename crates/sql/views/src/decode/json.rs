@@ -1,59 +1,14 @@
-//! Parses JSON objects. Numbers stay text, so they lose no digits.
+//! Matches the fields of a JSON object with columns.
 
-use std::borrow::Cow;
 use std::cmp::Ordering;
 
-use serde::Deserialize;
-use serde::de::{Deserializer, MapAccess, Visitor};
-use serde_json::value::RawValue;
+use mainstem_rows::json::{self, Field};
 
 use super::Cause;
 use super::value::Scalar;
 
 /// The fields of an object, in order, with their values as written.
-pub(super) struct Fields<'a>(pub(super) Vec<(Cow<'a, str>, &'a RawValue)>);
-
-/// A string that borrows from the input if it has no escapes.
-struct Text<'a>(Cow<'a, str>);
-
-impl<'de> Deserialize<'de> for Text<'de> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Strings;
-        impl<'de> Visitor<'de> for Strings {
-            type Value = Text<'de>;
-            fn expecting(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-                out.write_str("a string")
-            }
-            fn visit_borrowed_str<E>(self, text: &'de str) -> Result<Text<'de>, E> {
-                Ok(Text(Cow::Borrowed(text)))
-            }
-            fn visit_str<E>(self, text: &str) -> Result<Text<'de>, E> {
-                Ok(Text(Cow::Owned(text.to_owned())))
-            }
-        }
-        deserializer.deserialize_str(Strings)
-    }
-}
-
-impl<'de> Deserialize<'de> for Fields<'de> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Objects;
-        impl<'de> Visitor<'de> for Objects {
-            type Value = Fields<'de>;
-            fn expecting(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-                out.write_str("a JSON object")
-            }
-            fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Fields<'de>, A::Error> {
-                let mut fields = Vec::with_capacity(map.size_hint().unwrap_or(8));
-                while let Some(Text(name)) = map.next_key()? {
-                    fields.push((name, map.next_value()?));
-                }
-                Ok(Fields(fields))
-            }
-        }
-        deserializer.deserialize_map(Objects)
-    }
-}
+pub(super) struct Fields<'a>(pub(super) Vec<Field<'a>>);
 
 #[cfg(test)]
 thread_local! {
@@ -110,10 +65,12 @@ fn compare(one: &str, other: &str) -> Ordering {
 
 impl<'a> Fields<'a> {
     pub(super) fn parse(value: &'a [u8]) -> Result<Self, Cause> {
-        serde_json::from_str(text_of(value)?).map_err(|error| match error.is_data() {
-            true => Cause::NotObject,
-            false => Cause::NotJson,
-        })
+        json::fields(text_of(value)?)
+            .map(Self)
+            .map_err(|error| match error.is_data() {
+                true => Cause::NotObject,
+                false => Cause::NotJson,
+            })
     }
 
     /// The JSON of the field with exactly this name.
@@ -159,22 +116,9 @@ pub(super) fn text_of(value: &[u8]) -> Result<&str, Cause> {
 /// A record key for a primary key of one column: a JSON string, or plain text.
 pub(super) fn text(key: &[u8]) -> Result<Scalar<'_>, Cause> {
     let text = std::str::from_utf8(key).map_err(|_| Cause::NotText)?;
-    Ok(match serde_json::from_str(text) {
-        Ok(Text(text)) => Scalar::Text(text),
-        Err(_) => Scalar::Text(text.into()),
-    })
+    Ok(Scalar::Text(json::text(text).unwrap_or(text.into())))
 }
 
 pub(super) fn scalar(raw: &str) -> Result<Scalar<'_>, Cause> {
-    Ok(match raw.as_bytes().first() {
-        Some(b'"') => {
-            let Text(text) = serde_json::from_str(raw).map_err(|_| Cause::NotText)?;
-            Scalar::Text(text)
-        }
-        Some(b'{' | b'[') => Scalar::Nested(raw),
-        Some(b't') => Scalar::Boolean(true),
-        Some(b'f') => Scalar::Boolean(false),
-        Some(b'n') | None => Scalar::Null,
-        Some(_) => Scalar::Number(raw.into()),
-    })
+    json::scalar(raw).ok_or(Cause::NotText)
 }

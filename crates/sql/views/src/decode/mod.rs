@@ -8,6 +8,7 @@ mod direct;
 mod doubts;
 mod envelope;
 mod field;
+mod growth;
 mod guess;
 mod json;
 mod keys;
@@ -38,6 +39,7 @@ pub use csv::{DELIMITERS, split as csv_fields};
 use direct::Direct;
 use doubts::Doubts;
 use envelope::InlineSchemas;
+pub use growth::{Outgrowth, guessed_row};
 pub use guess::{guess_changes, guess_rows, is_change_event, key_fields};
 use keys::Follower;
 pub use keys::names as key_names;
@@ -81,6 +83,8 @@ pub struct Decoder {
     has_own_time: bool,
     /// True if the columns were guessed from other records than these.
     pub is_guessed: bool,
+    /// Set if the columns may still become wider.
+    pub outgrowth: Option<Outgrowth>,
 }
 
 impl Decoder {
@@ -123,6 +127,7 @@ impl Decoder {
             watermark: None,
             has_own_time,
             is_guessed: false,
+            outgrowth: None,
         }
     }
 
@@ -195,10 +200,14 @@ impl Decoder {
     ///
     /// Most records add one row. An event that changes the primary key adds two, and a tombstone that repeats its event may add none.
     pub fn push(&mut self, record: &Record) -> Result<(), Cause> {
-        match self.push_directly(record) {
+        let pushed = match self.push_directly(record) {
             Some(pushed) => pushed,
             None => self.push_plainly(record),
+        };
+        if let Err(Cause::Type { .. }) = pushed {
+            self.note_misfit(record);
         }
+        pushed
     }
 
     fn wants_key(&self, record: &Record) -> bool {
@@ -286,6 +295,7 @@ impl Decoder {
 
     /// The rows since the last batch.
     pub fn finish(&mut self) -> Result<Changes, ArrowError> {
+        self.check_width()?;
         self.bytes = 0;
         let columns = self.builders.iter_mut().map(ColumnBuilder::finish);
         let mut columns = columns.collect::<Result<Vec<_>, _>>()?;

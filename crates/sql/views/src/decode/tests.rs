@@ -22,6 +22,7 @@ fn schema(format: Format, columns: &[(&str, ColumnType, bool)]) -> TopicSchema {
         topic: "t".to_owned(),
         format,
         null: None,
+        spellings: Default::default(),
         fallbacks: Default::default(),
         computed: Default::default(),
         watermark: None,

@@ -30,6 +30,7 @@ fn table() -> Latest {
         topic: "t".to_owned(),
         format: Format::Json,
         null: None,
+        spellings: Default::default(),
         fallbacks: Default::default(),
         computed: Default::default(),
         watermark: None,

@@ -4,16 +4,18 @@
 //! changes the schema to read those bytes.
 
 use std::collections::BTreeSet;
+use std::slice::Iter;
 use std::sync::Arc;
 
-use arrow::datatypes::DataType;
+use arrow::datatypes::{DataType, Fields};
+use mainstem_rows::guess::Guess;
+use mainstem_rows::schema::ColumnType;
 use parquet::arrow::parquet_to_arrow_schema;
 use parquet::basic::{ConvertedType, LogicalType, Type as Physical};
-use parquet::file::metadata::{FileMetaData, ParquetMetaData};
+use parquet::file::metadata::{FileMetaData, ParquetMetaData, RowGroupMetaData};
 use parquet::schema::types::{ColumnDescriptor, SchemaDescriptor, Type, TypePtr};
 
 use super::unreadable;
-use crate::limits::PARQUET_DEPTH_MAX;
 use crate::mistake::Mistake;
 
 pub(super) enum Leaf {
@@ -31,7 +33,7 @@ pub(super) enum Leaf {
 pub(super) fn prepare(footer: ParquetMetaData) -> Result<(ParquetMetaData, Vec<Leaf>), Mistake> {
     let file = footer.file_metadata();
     let schema = file.schema_descr();
-    let root = readable(&schema.root_schema_ptr(), 0)?;
+    let root = readable(&schema.root_schema_ptr())?;
     let mut noted = Vec::new();
     if let Ok(arrow) = parquet_to_arrow_schema(schema, file.key_value_metadata()) {
         arrow.fields().filter_leaves(|_, field| {
@@ -48,11 +50,54 @@ pub(super) fn prepare(footer: ParquetMetaData) -> Result<(ParquetMetaData, Vec<L
         .collect();
     // Without the writer's notes, each Parquet type has one Arrow type.
     let schema = Arc::new(SchemaDescriptor::new(root));
-    let file = FileMetaData::new(file.version(), file.num_rows(), None, None, schema, None);
-    Ok((
-        ParquetMetaData::new(file, footer.into_builder().take_row_groups()),
-        leaves,
-    ))
+    let version = file.version();
+    let mut groups = footer.into_builder().take_row_groups();
+    // Some writers store 0 for "no dictionary", and for the number of all rows.
+    for chunk in groups.iter_mut().flat_map(RowGroupMetaData::columns_mut) {
+        if chunk.dictionary_page_offset() == Some(0) {
+            let without = chunk
+                .clone()
+                .into_builder()
+                .set_dictionary_page_offset(None);
+            *chunk = without.build().map_err(unreadable)?;
+        }
+    }
+    let rows = groups
+        .iter()
+        .map(RowGroupMetaData::num_rows)
+        .fold(0, i64::saturating_add);
+    let file = FileMetaData::new(version, rows, None, None, schema, None);
+    Ok((ParquetMetaData::new(file, groups), leaves))
+}
+
+/// The types that JSON loses, for each field. The values show the others.
+pub(super) fn guesses(fields: &Fields, leaves: &mut Iter<'_, Leaf>) -> Vec<(String, Guess)> {
+    let all = fields.iter();
+    all.map(|it| (it.name().clone(), guess(it.data_type(), leaves)))
+        .collect()
+}
+
+fn guess(data_type: &DataType, leaves: &mut Iter<'_, Leaf>) -> Guess {
+    let decimal = |precision: u8, scale: i8| ColumnType::decimal(precision.into(), scale.into());
+    Guess::Plain(match data_type {
+        DataType::Struct(fields) => return Guess::Row(guesses(fields, leaves)),
+        DataType::List(element) => return Guess::Array(guess(element.data_type(), leaves).into()),
+        DataType::Map(entry, _) => {
+            guess(entry.data_type(), leaves);
+            return Guess::Unknown;
+        }
+        _ if !matches!(leaves.next(), Some(Leaf::Plain)) => return Guess::Unknown,
+        DataType::Boolean => ColumnType::Boolean,
+        DataType::UInt64 => ColumnType::Decimal(20, 0),
+        _ if data_type.is_integer() => ColumnType::BigInt,
+        _ if data_type.is_floating() => return Guess::Float,
+        DataType::Decimal128(precision, scale) | DataType::Decimal256(precision, scale) => {
+            decimal(*precision, *scale).unwrap_or(ColumnType::Text)
+        }
+        DataType::Date32 => ColumnType::Date,
+        DataType::Timestamp(..) => ColumnType::Timestamp,
+        _ => return Guess::Unknown,
+    })
 }
 
 fn leaf(column: &ColumnDescriptor, noted: Option<&DataType>) -> Leaf {
@@ -69,7 +114,7 @@ fn leaf(column: &ColumnDescriptor, noted: Option<&DataType>) -> Leaf {
     }
 }
 
-fn readable(column: &TypePtr, depth: usize) -> Result<TypePtr, Mistake> {
+fn readable(column: &TypePtr) -> Result<TypePtr, Mistake> {
     let (info, name) = (column.get_basic_info(), column.name());
     if column.is_primitive() {
         if column.get_physical_type() != Physical::INT96
@@ -84,11 +129,6 @@ fn readable(column: &TypePtr, depth: usize) -> Result<TypePtr, Mistake> {
             .build()
             .map(Arc::new)
             .map_err(unreadable);
-    }
-    if depth > PARQUET_DEPTH_MAX {
-        return Err(Mistake::no(format!(
-            "the schema has more than {PARQUET_DEPTH_MAX} levels"
-        )));
     }
     if matches!(info.logical_type_ref(), Some(LogicalType::Variant { .. })) {
         return Err(Mistake::with_hint(
@@ -107,10 +147,7 @@ fn readable(column: &TypePtr, depth: usize) -> Result<TypePtr, Mistake> {
             "rename one of them: a JSON object has each name only once",
         ));
     }
-    let fields = column
-        .get_fields()
-        .iter()
-        .map(|field| readable(field, depth + 1));
+    let fields = column.get_fields().iter().map(readable);
     Ok(Arc::new(Type::GroupType {
         basic_info: info.clone(),
         fields: fields.collect::<Result<_, _>>()?,

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use mainstem_access::own_names::PREFIX;
+use mainstem_client::Renewal;
 use mainstem_exec::handover::Side;
-use mainstem_exec::renewal::Renewal;
 use mainstem_jobs::Job;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::Kind;

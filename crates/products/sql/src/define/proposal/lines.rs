@@ -3,13 +3,12 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
+use mainstem_rows::guess::{Survey, can_be_column};
+use mainstem_rows::limits::GUESSED_COLUMNS_MAX;
 use mainstem_rows::schema::ColumnType;
 use mainstem_views::decode::{DELIMITERS, csv_fields, guess_rows};
-use mainstem_views::limits::PROPOSED_COLUMNS_MAX;
 use serde_json::Value;
 use serde_json::value::RawValue;
-
-use super::can_be_column;
 
 type Line<'a> = Vec<Cow<'a, str>>;
 
@@ -21,7 +20,7 @@ pub(super) fn guess<V: AsRef<[u8]>>(
     let candidates = DELIMITERS.into_iter().filter_map(|(delimiter, option)| {
         let lines = split(values, delimiter)?;
         let width = lines.first()?.len();
-        let fits = (2..=PROPOSED_COLUMNS_MAX).contains(&width)
+        let fits = (2..=GUESSED_COLUMNS_MAX).contains(&width)
             && lines.iter().all(|line| line.len() == width);
         fits.then_some((width, delimiter, option, lines))
     });
@@ -30,8 +29,8 @@ pub(super) fn guess<V: AsRef<[u8]>>(
         .into_iter()
         .find(|first| is_header(first, &lines));
     lines.retain(|line| Some(line) != header.as_ref());
-    let types = guess_rows(&lines.iter().map(object).collect::<Vec<_>>());
-    let types: Vec<ColumnType> = types.into_iter().map(|(_, guess)| guess).collect();
+    let types = guess_rows(&Vec::from_iter(lines.iter().map(object)), Survey::default());
+    let types = Vec::from_iter(types.into_iter().map(|it| it.column_type));
     let names: Vec<String> = match header {
         Some(header) => header.iter().map(|name| name.trim().to_owned()).collect(),
         // Sentences have commas, too.

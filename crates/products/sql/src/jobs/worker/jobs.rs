@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
+use futures::FutureExt;
 use mainstem_access::{Caller, Principal, Rights};
 use mainstem_dialect::memory;
 use mainstem_exec::secret::{check_secret, hide_passwords};
@@ -21,6 +22,7 @@ use super::{WorkerOptions, homes};
 use crate::catalog::definitions::next::Role;
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::jobs::flink::{NOT_CONNECTED, Supervisor};
+use crate::jobs::growing::Growth;
 use crate::jobs::reconcile::{Comparison, sharer};
 use crate::jobs::report::{JobState, Report};
 use crate::jobs::subject::Subject;
@@ -55,6 +57,16 @@ enum Setback {
     Denied,
     /// The jobs together held too many records.
     Crowded,
+}
+
+impl Setback {
+    fn of(error: &JobError, is_owned: bool) -> Option<Self> {
+        match error {
+            JobError::TakenOver { .. } => Some(Self::TakenOver),
+            JobError::Log(error) if is_owned && error.is_denied() => Some(Self::Denied),
+            _ => None,
+        }
+    }
 }
 
 impl Run {
@@ -317,12 +329,13 @@ fn spawn(
     };
     let (shared, is_owned) = ((host.clone(), registry.clone()), owner.caller().is_some());
     let noted = move |ended: Result<(), JobError>| {
-        let cause = match &ended {
-            Err(JobError::TakenOver { .. }) => Setback::TakenOver,
-            Err(JobError::Log(error)) if is_owned && error.is_denied() => Setback::Denied,
-            _ => return ended,
-        };
-        setback.get_or_init(|| (cause, Instant::now()));
+        if let Some(cause) = ended
+            .as_ref()
+            .err()
+            .and_then(|it| Setback::of(it, is_owned))
+        {
+            setback.get_or_init(|| (cause, Instant::now()));
+        }
         ended
     };
     let share = memory::for_steps(owner.caller().map(|it| &it.principal));
@@ -334,11 +347,17 @@ fn spawn(
             status.set_space(space);
         }
     };
+    let growth = Growth::of(definition, catalog, &context.options.cluster);
     let started = match subject {
         Subject::View(view) => launch.start(name, move |status| async move {
             limit(&status);
             comparison.schedule(&status);
-            noted(view.run(shared, owner, status).await)
+            let start = |outgrowth| {
+                view.clone()
+                    .run(shared.clone(), owner.clone(), (status.clone(), outgrowth))
+                    .boxed_local()
+            };
+            noted(growth.run(&status, &start).await)
         }),
         Subject::Sink(sink) => {
             if let Some(path) = sink.file() {
@@ -349,7 +368,12 @@ fn spawn(
             let files = files.clone();
             launch.start(name, move |status| async move {
                 comparison.schedule(&status);
-                noted(sink.run(shared, files, owner, status).await)
+                let start = |outgrowth| {
+                    let mut sink = sink.clone();
+                    sink.outgrowth = outgrowth;
+                    sink.run(shared.clone(), files.clone(), owner.clone(), status.clone())
+                };
+                noted(growth.run(&status, &start).await)
             })
         }
     };

@@ -86,7 +86,7 @@ impl Reading<'_> {
 
     pub(super) fn shortcut(&self, at: usize) -> Shortcut {
         match (&self.topic.columns[at].column_type, &self.builders[at]) {
-            _ if self.topic.null.is_some() || self.mapping.origins()[at].meaning.is_some() => {
+            _ if self.topic.has_null_marks() || self.mapping.origins()[at].meaning.is_some() => {
                 Shortcut::None
             }
             (ColumnType::Text, ColumnBuilder::Unread(..)) => Shortcut::UnreadText,
@@ -122,7 +122,7 @@ impl Reading<'_> {
             return json.skip().ok().map(|_| json.rest());
         };
         if let ColumnType::Row(fields) = &self.topic.columns[at].column_type
-            && self.topic.null.is_none()
+            && !self.topic.has_null_marks()
             && let Some(value) = flat_row(fields, &mut json)
         {
             self.claim(at)?;

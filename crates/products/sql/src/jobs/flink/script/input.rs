@@ -93,6 +93,9 @@ impl Input<'_> {
 
     /// A field of the records. Flink's JSON format drops deletions, so a TABLE takes its fields from the bytes.
     fn field(&self, column: &Column) -> Sql {
+        if let Some(spelling) = self.rows.spellings.get(&column.name) {
+            return Err(refusal(format!("column {} with{spelling}", column.name)));
+        }
         if !self.rows.is_table() {
             return Ok(name(&column.name));
         }

@@ -1,0 +1,103 @@
+//! Reads and changes the topic of definitions.
+
+use std::time::Duration;
+
+use mainstem_client::{Cluster, LogTable, TableError};
+use mainstem_stdx::Backoff;
+use mainstem_syntax::error::{SqlError, Unavailable};
+
+use super::{Catalog, Change, DEFINITIONS, Definition, VERSION, unreadable};
+
+const ONLY_ADMINS: &str = "only admins may read the definitions; others log in and let the node run their SQL: mainstem sql --console-url URL";
+
+/// The pause after somebody else has changed the definitions.
+const RETRY: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(500));
+
+/// The stored definitions, and the way to change them.
+#[derive(Debug)]
+pub(crate) struct Definitions {
+    cluster: Cluster,
+    /// `None` while the topic doesn't exist: it is created with the first definition.
+    table: Option<LogTable>,
+}
+
+impl Definitions {
+    pub(crate) fn new(cluster: Cluster) -> Self {
+        Self {
+            cluster,
+            table: None,
+        }
+    }
+
+    /// All definitions that are stored now.
+    pub(crate) async fn catalog(&mut self) -> Result<Catalog, SqlError> {
+        self.read().await.map_err(|error| match error.cluster {
+            Some(Unavailable::Denied) => error.hint(ONLY_ADMINS),
+            _ => error,
+        })
+    }
+
+    async fn read(&mut self) -> Result<Catalog, SqlError> {
+        if let Some(table) = &self.table {
+            table.refresh().await.map_err(failed)?;
+        } else if self.cluster.find_topic(DEFINITIONS).await?.is_some() {
+            let table = LogTable::open(&self.cluster, DEFINITIONS).await;
+            self.table = Some(table.map_err(failed)?);
+        }
+        Ok(self.table.as_ref().map(Catalog::read).unwrap_or_default())
+    }
+
+    /// Decides on the newest definitions and stores the changes. If somebody else changes them meanwhile, it decides again.
+    pub(crate) async fn change(
+        &mut self,
+        mut decide: impl AsyncFnMut(&Catalog) -> Result<Vec<Change>, SqlError>,
+    ) -> Result<(), SqlError> {
+        let table = match &mut self.table {
+            Some(table) => table,
+            none => {
+                let table = LogTable::create(&self.cluster, DEFINITIONS, &[]).await;
+                none.insert(table.map_err(failed)?)
+            }
+        };
+        let mut backoff = Backoff::new(RETRY.0, RETRY.1);
+        loop {
+            let mut writer = table.claim(DEFINITIONS).await.map_err(failed)?;
+            let catalog = Catalog::read(table);
+            let changes = decide(&catalog).await?;
+            let mut values = Vec::new();
+            for (name, new) in &changes {
+                catalog.check_readable(name)?;
+                let old = table.get(name.as_bytes());
+                let value = new.as_ref().map(|new| encode(name, old.as_deref(), new));
+                values.push(value.transpose()?);
+            }
+            let names = changes.iter().map(|(name, _)| name.as_bytes());
+            let entries: Vec<_> = names.zip(values.iter().map(Option::as_deref)).collect();
+            match writer.write(&entries).await {
+                Err(TableError::Fenced { .. }) => {
+                    let chance = u64::from(std::process::id());
+                    tokio::time::sleep(backoff.next(chance)).await;
+                }
+                written => return written.map_err(failed),
+            }
+        }
+    }
+}
+
+fn encode(name: &str, old: Option<&[u8]>, new: &Definition) -> Result<Vec<u8>, SqlError> {
+    match old {
+        Some(old) => VERSION
+            .rewrite(old, new)
+            .map_err(|cause| unreadable(name, &cause)),
+        None => VERSION
+            .encode(new)
+            .map_err(|error| SqlError::new(error.to_string())),
+    }
+}
+
+fn failed(error: TableError) -> SqlError {
+    match error {
+        TableError::Request(error) => error.into(),
+        error => SqlError::new(error.to_string()),
+    }
+}

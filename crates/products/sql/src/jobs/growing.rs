@@ -1,0 +1,84 @@
+//! Runs a job whose inputs have guessed columns. At a record that needs wider ones, the job waits until they are.
+
+use std::path::PathBuf;
+
+use futures::future::LocalBoxFuture;
+use mainstem_client::ClusterOptions;
+use mainstem_jobs::{JobError, Status};
+use mainstem_rows::schema::identifier;
+use mainstem_syntax::error::Unavailable;
+use mainstem_views::decode::Outgrowth;
+
+use crate::Session;
+use crate::catalog::definitions::next::Role;
+use crate::catalog::definitions::{Catalog, Definition};
+use crate::limits::WIDENING_RETRY;
+
+/// What a job does at such a record.
+pub(crate) enum Growth {
+    /// It makes a dead letter.
+    None,
+    /// It is a next version for wider columns already. So it fails, and the replacement starts again with the new record.
+    Fails,
+    Widens(Box<ClusterOptions>),
+}
+
+impl Growth {
+    pub(crate) fn of(job: &Definition, catalog: &Catalog, cluster: &ClusterOptions) -> Self {
+        let is_guessed = |name: &String| catalog.get(name).is_some_and(|it| it.is_inferred);
+        let next = |view: &str| catalog.get(view)?.next.as_ref();
+        match &job.role {
+            Some(Role::Builds(view)) if next(view).is_some_and(|it| is_guessed(&it.root.0)) => {
+                Self::Fails
+            }
+            None if job.reads.iter().any(is_guessed) => Self::Widens(cluster.clone().into()),
+            _ => Self::None,
+        }
+    }
+
+    /// `start` runs the job until it is stopped or fails.
+    pub(crate) async fn run<'a>(
+        self,
+        status: &Status,
+        start: &dyn Fn(Option<Outgrowth>) -> LocalBoxFuture<'a, Result<(), JobError>>,
+    ) -> Result<(), JobError> {
+        let cluster = match self {
+            Self::None => return start(None).await,
+            Self::Fails => return start(Some(Outgrowth::default())).await,
+            Self::Widens(cluster) => *cluster,
+        };
+        loop {
+            let outgrowth = Outgrowth::default();
+            let ended = start(Some(outgrowth.clone())).await;
+            let Some(both @ (narrow, wide)) = outgrowth.get().filter(|_| ended.is_err()) else {
+                return ended;
+            };
+            let changes = narrow.changed_types(wide);
+            let changes = changes.map(|(old, new)| format!("{} {new}", identifier(&old.name)));
+            let (source, changes) = (
+                identifier(&narrow.topic),
+                Vec::from_iter(changes).join(", "),
+            );
+            status.interrupt(format!(
+                "waiting until {source} has wider columns: {changes}"
+            ));
+            let mut session = Session::new(cluster.clone(), PathBuf::new());
+            session.may_work = false;
+            let widened = status.unless_stopped(Box::pin(session.widen(both))).await;
+            if let Some(Err(error)) = widened
+                && error.cluster != Some(Unavailable::Unreachable)
+            {
+                status.warn(format!(
+                    "records that need {changes} are dead letters; {source} can't get that by itself, because {}; to change it: CREATE OR REPLACE SOURCE",
+                    error.message
+                ));
+                status.recover();
+                return start(None).await;
+            }
+            // Otherwise the worker is about to stop the job.
+            status
+                .unless_stopped(tokio::time::sleep(WIDENING_RETRY))
+                .await;
+        }
+    }
+}

@@ -1,0 +1,168 @@
+//! Gives a source with guessed columns wider ones. That is a replacement which nobody confirms, so it must lose nothing.
+//!
+//! See `docs/adr/0055-types-from-files.md`.
+
+use std::collections::BTreeSet;
+use std::time::Instant;
+
+use mainstem_client::{Cluster, OffsetSpec};
+use mainstem_exec::reader::Reader;
+use mainstem_exec::topics::places;
+use mainstem_rows::guess::{grow, long_integers};
+use mainstem_rows::schema::{ColumnType, TopicSchema};
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::statement::{Name, Statement};
+use mainstem_views::decode::guessed_row;
+
+use super::Session;
+use super::replace::check_undisturbed;
+use super::undeclared::Inferred;
+use crate::catalog::definitions::{Catalog, Definition};
+use crate::define::proposal::for_rows;
+use crate::define::rebuild::{self, Readers, Step};
+use crate::limits::{WIDENING_RETRY, WIDENING_WAIT_MAX};
+
+impl Session {
+    /// Returns once the source no longer has the `narrow` columns. Several jobs may ask at once.
+    pub(crate) async fn widen(
+        &mut self,
+        (narrow, wide): &(TopicSchema, TopicSchema),
+    ) -> Result<(), SqlError> {
+        let (name, began) = (&narrow.topic, Instant::now());
+        let cluster = self.connected().await?.cluster.clone();
+        let mut failed: Option<(String, SqlError)> = None;
+        loop {
+            let all = self.connected().await?.definitions.catalog().await?;
+            let old = all.get(name).and_then(|it| Some((it, it.schema.clone()?)));
+            let Some((old, mut rows)) = old.filter(|(_, it)| it.changed_types(narrow).count() == 0)
+            else {
+                return Ok(());
+            };
+            if let Some(next) = &old.next {
+                let error = self.await_switch(&next.root.0).await.err();
+                match error {
+                    Some(error) if error.cluster.is_some() => return Err(error),
+                    error => failed = error.map(|it| (next.definition.statement.clone(), it)),
+                }
+                continue;
+            }
+            let started = match check_undisturbed(name, &all) {
+                Ok(()) => {
+                    for (column, wider) in rows.columns.iter_mut().zip(&wide.columns) {
+                        column.column_type = wider.column_type.clone();
+                    }
+                    // A refusal comes before the whole topic is read.
+                    plan(&cluster, (old, &rows), &all).await?;
+                    cover(&cluster, &mut rows, narrow).await?;
+                    let steps = plan(&cluster, (old, &rows), &all).await?;
+                    if let Some((_, error)) = failed.take_if(|it| it.0 == steps[0].new.statement) {
+                        return Err(error);
+                    }
+                    self.build_beside(name, steps, (&all, &Inferred::default()))
+                        .await
+                }
+                disturbed => disturbed,
+            };
+            match started {
+                Err(error) if began.elapsed() > WIDENING_WAIT_MAX => return Err(error),
+                Err(_) => tokio::time::sleep(WIDENING_RETRY).await,
+                Ok(()) => {}
+            }
+        }
+    }
+}
+
+/// Widens the columns for all records of the topic, so that one replacement is enough.
+async fn cover(
+    cluster: &Cluster,
+    rows: &mut TopicSchema,
+    narrow: &TopicSchema,
+) -> Result<(), SqlError> {
+    let mut reader = Reader::begin(cluster.clone(), &[&narrow.topic]).await?;
+    let mut long = BTreeSet::new();
+    while !reader.has_caught_up() {
+        let records = reader.poll().await?;
+        for row in records
+            .iter()
+            .filter_map(|it| guessed_row(narrow.format, it))
+        {
+            grow(rows, row);
+            let is_column = |name: &String| {
+                rows.columns
+                    .iter()
+                    .any(|it| it.name.eq_ignore_ascii_case(name))
+            };
+            long.extend(
+                long_integers(row)
+                    .into_iter()
+                    .filter(is_column)
+                    .map(|it| it.to_lowercase()),
+            );
+        }
+    }
+    let mut changed = narrow.changed_types(rows);
+    match changed
+        .find(|(it, new)| **new == ColumnType::Double && long.contains(&it.name.to_lowercase()))
+    {
+        Some((column, _)) => Err(SqlError::new(format!(
+            "{} has integers that a DOUBLE would round",
+            column.name
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// The steps that give a source these rows. Fails if they would need the user's consent.
+async fn plan(
+    cluster: &Cluster,
+    (old, rows): (&Definition, &TopicSchema),
+    all: &Catalog,
+) -> Result<Vec<Step>, SqlError> {
+    let (text, source) = (for_rows(rows), &rows.topic);
+    if !old.is_inferred {
+        return Err(SqlError::new(format!("{source} is declared now")));
+    }
+    let statement = Statement::CreateTopic {
+        name: Name {
+            text: source.clone(),
+            place: None,
+        },
+        schema: rows.clone(),
+    };
+    let new = (&statement, text.trim_end_matches(';'));
+    let (mut steps, after) = rebuild::plan(source, new, all, Readers::Continued)?;
+    (steps[0].new.owner, steps[0].new.is_inferred) = (old.owner.clone(), true);
+    for step @ Step { name, .. } in &steps {
+        let refuse = |cause: String| Err(SqlError::new(cause));
+        if !step.is_beside {
+            return refuse("a view on Flink reads it".to_owned());
+        }
+        let Some(query) = &step.query else {
+            continue;
+        };
+        if let Some(topic) = step.renewed() {
+            return refuse(format!("topic {topic} would be deleted and filled again"));
+        }
+        if !query.body.is_timeless() {
+            return refuse(format!(
+                "{name} depends on time, so a rebuild could change its rows"
+            ));
+        }
+        let is_rebuilt = |input: &&String| {
+            steps
+                .iter()
+                .any(|it| it.name == **input && it.query.is_some())
+        };
+        let inputs = step.new.reads.iter().filter(|it| !is_rebuilt(it));
+        for topic in inputs.filter_map(|it| after.topic_of(it)) {
+            let places = places(cluster, topic).await?;
+            let starts = cluster.offsets(&places, OffsetSpec::Earliest).await?;
+            if starts.values().any(|start| *start > 0) {
+                return refuse(format!(
+                    "{name} would lose what it got from records that topic {topic} no longer has"
+                ));
+            }
+        }
+    }
+    Ok(steps)
+}

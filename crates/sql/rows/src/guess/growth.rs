@@ -1,0 +1,85 @@
+//! Widens guessed columns for a record that doesn't fit them.
+//!
+//! Invariant: a type only becomes one that [holds it](ColumnType::widens_to), and never TEXT. So a broken record can't spoil a column.
+
+use super::value::{decimal, fits, narrowest, wider};
+use crate::json;
+use crate::scalar::value::Scalar;
+use crate::schema::{ColumnType, TopicSchema};
+use crate::spelling::Spelling;
+
+/// The largest integer that a DOUBLE keeps, with all below it.
+const EXACT_MAX: u64 = 1 << f64::MANTISSA_DIGITS;
+
+/// Widens the columns for the fields of a JSON object. Returns true if one has changed.
+pub fn grow(rows: &mut TopicSchema, object: &[u8]) -> bool {
+    let mut has_grown = false;
+    for (name, raw) in fields(object) {
+        let mut columns = rows.columns.iter_mut();
+        if let Some(column) = columns.find(|it| it.name.eq_ignore_ascii_case(&name)) {
+            let spelling = rows.spellings.get(&column.name);
+            has_grown |= grow_type(&mut column.column_type, raw.get(), spelling);
+        }
+    }
+    has_grown
+}
+
+/// The fields of a JSON object that have an integer which a DOUBLE may round.
+pub fn long_integers(object: &[u8]) -> Vec<String> {
+    let long = fields(object).filter(|(_, raw)| is_long(raw.get().trim_matches('"')));
+    long.map(|(name, _)| name.into_owned()).collect()
+}
+
+pub(super) fn is_long(number: &str) -> bool {
+    let number = number.parse::<i128>();
+    number.is_ok_and(|it| it.unsigned_abs() > EXACT_MAX.into())
+}
+
+fn fields(object: &[u8]) -> impl Iterator<Item = json::Field<'_>> {
+    let fields = str::from_utf8(object)
+        .ok()
+        .and_then(|it| json::fields(it).ok());
+    fields.into_iter().flatten()
+}
+
+fn grow_type(known: &mut ColumnType, raw: &str, spelling: Option<&Spelling>) -> bool {
+    let mut has_grown = false;
+    match known {
+        ColumnType::Array(element) => {
+            for raw in json::elements(raw).into_iter().flatten() {
+                has_grown |= grow_type(element, raw.get(), None);
+            }
+        }
+        ColumnType::Row(parts) => {
+            for (name, raw) in fields(raw.as_bytes()) {
+                if let Some((_, part)) = parts.iter_mut().find(|it| it.0 == name) {
+                    has_grown |= grow_type(part, raw.get(), None);
+                }
+            }
+        }
+        _ => {
+            let value = json::scalar(raw).unwrap_or(Scalar::Null);
+            let new = holding(known, spelling.map_or(value.clone(), |it| it.read(value)));
+            has_grown = new != *known && known.widens_to(&new);
+            if has_grown {
+                *known = new;
+            }
+        }
+    }
+    has_grown
+}
+
+fn holding(known: &ColumnType, value: Scalar<'_>) -> ColumnType {
+    let own = match (known, &value) {
+        _ if fits(&value, known) => return known.clone(),
+        (ColumnType::Decimal(..), Scalar::Number(text) | Scalar::Text(text)) => {
+            Some(decimal(text.trim()))
+        }
+        // A column of numbers reads them in quotes, too.
+        (ColumnType::Int | ColumnType::BigInt, Scalar::Text(text)) => {
+            narrowest(&Scalar::Number(text.trim().into()))
+        }
+        _ => narrowest(&value),
+    };
+    own.map_or(ColumnType::Text, |own| wider(known.clone(), own))
+}

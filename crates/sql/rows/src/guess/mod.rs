@@ -1,0 +1,282 @@
+//! Guesses the columns of JSON records. `produce` surveys whole files, and stores the survey with the topic. SQL continues it with a sample.
+//!
+//! Invariant: the type of a column holds every value that was added.
+
+mod growth;
+#[cfg(test)]
+mod tests;
+mod value;
+
+use mainstem_stdx::text::is_marker;
+use serde::{Deserialize, Serialize};
+
+use crate::json;
+use crate::limits::{
+    GUESSED_COLUMNS_MAX, GUESSED_NAME_BYTES_MAX, NULL_MARKS_MAX, SURVEY_BYTES_MAX,
+};
+use crate::scalar::time;
+use crate::scalar::value::Scalar;
+use crate::schema::{ColumnType, SYSTEM_COLUMNS, identifier};
+use crate::spelling::{Order, Spelling};
+pub use growth::{grow, long_integers};
+pub use value::Guess;
+use value::narrowest;
+
+/// What strings may stand for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Strings {
+    /// Text, or dates and times in ISO 8601.
+    #[default]
+    Plain,
+    /// Also other dates, and marks for NULL.
+    Dates,
+    /// Also numbers and booleans, as in CSV.
+    Cells,
+}
+
+/// What the values so far allow for each field. Its JSON is a stored format.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Survey(Vec<Found>);
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+struct Found {
+    name: String,
+    #[serde(rename = "type")]
+    guess: Guess,
+    #[serde(skip_serializing_if = "is_default")]
+    strings: Strings,
+    #[serde(skip_serializing_if = "is_default")]
+    nulls: Vec<String>,
+    /// The orders that fit all dates. Empty until a date needs one.
+    #[serde(skip_serializing_if = "is_default")]
+    orders: Vec<Order>,
+    /// The first date that differed between the orders that were possible then.
+    #[serde(skip_serializing_if = "is_default")]
+    ambiguous: Option<String>,
+    /// The value that has turned dates into text.
+    #[serde(skip)]
+    misfit: Option<String>,
+    /// True if a sample of the values would give another type.
+    #[serde(skip)]
+    is_telling: bool,
+}
+
+/// A column as a survey has found it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Guessed {
+    /// As in the records.
+    pub field: String,
+    pub column_type: ColumnType,
+    pub spelling: Spelling,
+    /// False if its dates read the same in any order, as those with the name of a month do.
+    pub needs_order: bool,
+}
+
+/// Why a column of dates is TEXT.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Doubt<'a> {
+    /// All its dates fit these orders, and this one differs between them.
+    Ambiguous(&'a str, &'a [Order]),
+    Misfit(&'a str),
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+impl Survey {
+    /// Reads the property of a topic. Whatever else it may hold counts as no survey.
+    pub fn parse(property: &str) -> Self {
+        let mut survey: Self = serde_json::from_str(property).unwrap_or_default();
+        survey.0.truncate(GUESSED_COLUMNS_MAX);
+        survey
+    }
+
+    /// The value of the property. If it would be too long, the columns that a sample finds as well are left out. `None` if that isn't enough.
+    pub fn property(&self) -> Option<String> {
+        let text = |all: &[&Found]| {
+            serde_json::to_string(all)
+                .ok()
+                .filter(|it| it.len() <= SURVEY_BYTES_MAX)
+        };
+        let mut all = Vec::from_iter(&self.0);
+        text(&all).or_else(|| {
+            all.retain(|it| it.is_telling);
+            text(&all)
+        })
+    }
+
+    /// Adds what a file's schema or an option says about a field.
+    pub fn declare(&mut self, field: &str, guess: Guess) {
+        if let Some(found) = self.find(self.0.len(), field, Strings::Plain) {
+            found.is_telling = true;
+            found.guess.join(guess);
+        }
+    }
+
+    /// Adds a value, unless it isn't an object. `order` is that of its dates, if the user has named it.
+    pub fn add(&mut self, value: &[u8], strings: Strings, order: Option<Order>) {
+        let fields = str::from_utf8(value)
+            .ok()
+            .and_then(|it| json::fields(it).ok());
+        for (place, (name, raw)) in fields.into_iter().flatten().enumerate() {
+            if let Some(found) = self.find(place, &name, strings) {
+                found.add(raw.get(), order);
+            }
+        }
+    }
+
+    /// Most records have their fields in the same order, so `place` is tried first.
+    fn find(&mut self, place: usize, name: &str, strings: Strings) -> Option<&mut Found> {
+        let all = &mut self.0;
+        let at = match all.get(place).is_some_and(|it| it.name == name) {
+            true => place,
+            false => all
+                .iter()
+                .position(|it| it.name == name)
+                .unwrap_or(all.len()),
+        };
+        if at == all.len() && at < GUESSED_COLUMNS_MAX {
+            let name = name.to_owned();
+            all.push(Found {
+                name,
+                ..Found::default()
+            });
+        }
+        let found = all.get_mut(at)?;
+        if strings != Strings::Plain {
+            found.strings = strings;
+        }
+        Some(found)
+    }
+
+    /// The fields in the order of their appearance.
+    pub fn fields(&self) -> Vec<Guessed> {
+        self.0.iter().map(Found::finish).collect()
+    }
+
+    pub fn doubts(&self) -> impl Iterator<Item = (&str, Doubt<'_>)> {
+        self.0
+            .iter()
+            .filter_map(|it| Some((&*it.name, it.doubt()?)))
+    }
+
+    /// True if SQL would guess other types from the records alone.
+    pub fn is_telling(&self) -> bool {
+        let mut telling = self.0.iter().filter(|it| it.is_telling);
+        telling
+            .any(|it| it.strings == Strings::Plain || it.finish().column_type != ColumnType::Text)
+    }
+}
+
+impl Found {
+    fn add(&mut self, json: &str, order: Option<Order>) {
+        if self.guess == Guess::Plain(ColumnType::Text) {
+            return;
+        }
+        let is_lenient = self.strings != Strings::Plain && json.starts_with('"');
+        let Some(text) = is_lenient.then(|| json::text(json)).flatten() else {
+            return self.guess.add(json, 0);
+        };
+        let text = text.trim();
+        let is_known = self.nulls.iter().any(|it| it == text);
+        if is_known || ((text.is_empty() || is_marker(text)) && self.nulls.len() < NULL_MARKS_MAX) {
+            self.nulls.extend((!is_known).then(|| text.to_owned()));
+            self.is_telling = true;
+            return;
+        }
+        let plain = narrowest(&Scalar::Text(text.into())).filter(|it| *it != ColumnType::Text);
+        self.is_telling |= plain.is_none();
+        let meant = plain
+            .or_else(|| self.cell(text))
+            .or_else(|| self.date(text, order));
+        if meant.is_none() && !self.orders.is_empty() {
+            self.misfit = Some(text.to_owned());
+        }
+        self.guess
+            .join(Guess::Plain(meant.unwrap_or(ColumnType::Text)));
+    }
+
+    /// `01067` isn't a number in JSON, so it keeps its zero. Long integers are identifiers.
+    fn cell(&self, text: &str) -> Option<ColumnType> {
+        if self.strings != Strings::Cells {
+            return None;
+        }
+        if text.eq_ignore_ascii_case("true") || text.eq_ignore_ascii_case("false") {
+            return Some(ColumnType::Boolean);
+        }
+        let is_number = text.parse::<f64>().is_ok() && text.parse::<serde_json::Number>().is_ok();
+        let found = narrowest(&Scalar::Number(text.into())).filter(|_| is_number)?;
+        (!growth::is_long(text)).then_some(found)
+    }
+
+    fn date(&mut self, text: &str, order: Option<Order>) -> Option<ColumnType> {
+        let possible = match (&self.orders[..], &order) {
+            ([], Some(order)) => std::slice::from_ref(order),
+            ([], None) => &Order::ALL,
+            (known, _) => known,
+        };
+        let possible = possible
+            .iter()
+            .filter(|it| order.is_none_or(|named| named == **it));
+        let readings = possible.filter_map(|order| Some((*order, order.iso(text)?)));
+        let readings = Vec::from_iter(readings.filter(|(_, iso)| time::timestamp(iso).is_some()));
+        let (_, first) = readings.first()?;
+        if self.ambiguous.is_none() && readings.iter().any(|(_, iso)| iso != first) {
+            self.ambiguous = Some(text.to_owned());
+        }
+        self.orders = readings.iter().map(|(order, _)| *order).collect();
+        narrowest(&Scalar::Text(first.into()))
+    }
+
+    fn doubt(&self) -> Option<Doubt<'_>> {
+        match (&self.misfit, &self.ambiguous) {
+            (Some(misfit), _) => Some(Doubt::Misfit(misfit)),
+            (_, Some(date)) if self.orders.len() > 1 => Some(Doubt::Ambiguous(date, &self.orders)),
+            _ => None,
+        }
+    }
+
+    fn finish(&self) -> Guessed {
+        let column_type = match self.doubt() {
+            Some(_) => ColumnType::Text,
+            None => self.guess.clone().finish(),
+        };
+        let spelling = match column_type {
+            ColumnType::Text => Spelling::default(),
+            _ => Spelling {
+                nulls: self.nulls.clone(),
+                order: self.orders.first().copied(),
+            },
+        };
+        let field = self.name.clone();
+        let needs_order = self.orders.len() == 1;
+        Guessed {
+            field,
+            column_type,
+            spelling,
+            needs_order,
+        }
+    }
+}
+
+/// The name of a field's column, as a statement writes it. Names without quotes are lower case, and fit a field in any case.
+pub fn column_name(field: &str, all: &[Guessed]) -> String {
+    let spellings = all.iter().filter(|it| it.field.eq_ignore_ascii_case(field));
+    match spellings.count() {
+        1 => identifier(&field.to_ascii_lowercase()),
+        _ => identifier(field),
+    }
+}
+
+/// Whoever writes the topic chooses the names, and a terminal shows them.
+pub fn can_be_column(field: &str) -> bool {
+    (1..=GUESSED_NAME_BYTES_MAX).contains(&field.len())
+        && !field.contains(char::is_control)
+        && !SYSTEM_COLUMNS
+            .iter()
+            .any(|(system, _)| system.eq_ignore_ascii_case(field))
+}

@@ -1,0 +1,110 @@
+//! Creates or empties the topic that gets the records.
+
+use mainstem_access::own_names::{COLUMNS_PROPERTY, PREFIX};
+use mainstem_client::{Cluster, ConfigTarget, NewTopic, Renewal, when};
+use mainstem_protocol::ErrorCode;
+
+use crate::mistake::Mistake;
+use crate::topics::existing_topic;
+use crate::words::{counted, quoted};
+
+/// The number of the topic's partitions. Tells the user if this created the topic.
+pub async fn find_or_create(
+    cluster: &Cluster,
+    topic: &str,
+    mut tell: impl FnMut(&str),
+) -> Result<i32, Mistake> {
+    if let Some(found) = cluster.find_topic(topic).await? {
+        return Ok(i32::try_from(found.partitions.len()).unwrap_or(i32::MAX));
+    }
+    match cluster.auto_create_topic(topic).await {
+        Ok(count) => {
+            let partitions = counted(i64::from(count), "partition");
+            let text = format!("topic {topic} did not exist, so it was created with {partitions}");
+            tell(&text);
+            let kept = property(cluster, topic, "retention.ms").await;
+            if let Some(ms @ 0..) = kept.and_then(|it| it.parse().ok()) {
+                let span = when::span(ms).replace(" d", " days");
+                tell(&format!(
+                    "it keeps records for {span}; to keep them forever: mainstem topic alter {topic} --set retention.ms=-1"
+                ));
+            }
+            Ok(count)
+        }
+        // The cluster doesn't create topics automatically.
+        Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => {
+            let topic = existing_topic(cluster, topic).await?;
+            Ok(i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX))
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// `None` also if the user may not see it.
+pub(super) async fn property(cluster: &Cluster, topic: &str, name: &str) -> Option<String> {
+    let configs = cluster
+        .configs(&ConfigTarget::Topic(topic.to_owned()), None)
+        .await;
+    configs.ok()?.into_iter().find(|it| it.name == name)?.value
+}
+
+/// Fails if a view or a sink has read the topic. It would keep the old rows, and get the new ones too.
+pub async fn check_unread(cluster: &Cluster, topic: &str) -> Result<(), Mistake> {
+    let mut readers = Vec::new();
+    for listed in cluster.groups().await? {
+        let group = &listed.group;
+        let Some(name) = group
+            .strip_prefix(PREFIX)
+            .or(group.strip_prefix("connect-"))
+        else {
+            continue;
+        };
+        let positions = cluster.committed(group).await?;
+        if positions
+            .iter()
+            .any(|((read, _), next)| **read == *topic && *next > 0)
+        {
+            readers.push(name.to_owned());
+        }
+    }
+    if readers.is_empty() {
+        return Ok(());
+    }
+    let drop = quoted(&format!("DROP SOURCE \"{topic}\" CASCADE"));
+    Err(Mistake::with_hint(
+        format!(
+            "topic {topic} can't be replaced, because these would have its rows twice: {}",
+            readers.join(", ")
+        ),
+        format!(
+            "load into another topic   ·   or remove them first, views and sinks with: mainstem sql -e {drop}"
+        ),
+    ))
+}
+
+/// Deletes a topic, and creates it with the same partitions and settings. Returns false if it doesn't exist.
+pub async fn empty(cluster: &Cluster, topic: &str) -> Result<bool, Mistake> {
+    let Some(renewal) = Renewal::plan(cluster, topic, &[]).await? else {
+        return Ok(false);
+    };
+    // Each of these would fail only after the deletion, or lose the topic's settings.
+    if property(cluster, topic, "cleanup.policy").await.is_none() {
+        let message =
+            format!("topic {topic} can't be replaced, because you may not read its settings");
+        return Err(Mistake::with_hint(
+            message,
+            "that needs the right DESCRIBE_CONFIGS",
+        ));
+    }
+    let probe = NewTopic::with_one_partition(topic, []);
+    if let Err(error) = cluster.create_topic(&probe, true).await
+        && error.is_denied()
+    {
+        return Err(error.into());
+    }
+    renewal
+        .without(COLUMNS_PROPERTY)
+        .apply(cluster, cluster)
+        .await?;
+    Ok(true)
+}
