@@ -15,11 +15,11 @@ use axum::response::{IntoResponse, Response};
 use futures::{StreamExt, stream};
 use mainstem_access::{Rights, Surface};
 use mainstem_web::{Door, Visitor, WRITE_HEADER};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::JoinSet;
 
 use crate::http::{ApiError, call};
-use crate::limits::{BODY_BYTES_MAX, REQUESTS_AHEAD};
+use crate::limits::{BODY_BYTES_MAX, FILE_BYTES_MAX, FILES_MAX, REQUESTS_AHEAD};
 use crate::{Console, api};
 
 const DOOR: Door = Door {
@@ -66,7 +66,31 @@ async fn enter(State(console): State<mpsc::Sender<Exchange>>, request: Request) 
 }
 
 async fn forward(console: &mpsc::Sender<Exchange>, request: Request) -> Result<Response, ApiError> {
-    let request = mainstem_web::admit(request, DOOR).await?;
+    static FILES: Semaphore = Semaphore::const_new(FILES_MAX);
+    let path = request.uri().path();
+    let is_file = request.method() == Method::POST
+        && path.starts_with("/api/topics/")
+        && path.ends_with("/file");
+    let busy = |_| {
+        ApiError::busy("The console already loads other files.").remedy("Try again in a moment.")
+    };
+    let _turn = is_file
+        .then(|| FILES.try_acquire())
+        .transpose()
+        .map_err(busy)?;
+    let body_bytes_max = if is_file {
+        FILE_BYTES_MAX
+    } else {
+        BODY_BYTES_MAX
+    };
+    let request = mainstem_web::admit(
+        request,
+        Door {
+            body_bytes_max,
+            ..DOOR
+        },
+    )
+    .await?;
     if request.uri().path().starts_with("/api/") {
         check_sender(&request)?;
     }

@@ -136,7 +136,7 @@ pub(crate) struct ViewLimits {
 }
 
 pub(crate) const LIST_VIEW: ViewLimits = ViewLimits {
-    payload_bytes: 512,
+    payload_bytes: 2 << 10,
     header_bytes: 64,
     headers: 4,
 };
@@ -145,3 +145,12 @@ pub(crate) const DETAIL_VIEW: ViewLimits = ViewLimits {
     header_bytes: 4 << 10,
     headers: 64,
 };
+
+/// A file that is loaded into a topic. It is in memory while it arrives.
+pub(crate) const FILE_BYTES_MAX: usize = 256 << 20;
+/// The files that arrive or are loaded at once.
+pub(crate) const FILES_MAX: usize = 2;
+/// How long it may take to check and load one.
+pub(crate) const FILE_TIME_MAX: Duration = Duration::from_secs(600);
+/// The records that a check shows.
+pub(crate) const FILE_SAMPLE: usize = 10;

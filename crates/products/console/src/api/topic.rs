@@ -1,6 +1,7 @@
 //! One topic: its state and its records.
 
 mod export;
+mod file;
 mod produce;
 mod record;
 mod search;
@@ -22,7 +23,7 @@ use crate::scan::{Filter, Readers, Search, Source, Spans};
 use crate::slots::Slots;
 
 pub(super) fn routes(routes: Routes) -> Routes {
-    routes
+    file::routes(routes)
         .get(
             "/api/topics/{topic}",
             Need::Topic(Describe),

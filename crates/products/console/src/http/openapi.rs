@@ -117,6 +117,14 @@ trait Input {
 
 impl Input for UserConsole {}
 impl Input for axum::http::HeaderMap {}
+
+impl Input for bytes::Bytes {
+    fn describe(operation: &mut Operation<'_>) {
+        operation.fields["requestBody"] =
+            json!({ "required": true, "content": { "application/octet-stream": {} } });
+    }
+}
+
 impl<T> Input for Extension<T> {}
 
 impl<T: JsonSchema> Input for Path<T> {

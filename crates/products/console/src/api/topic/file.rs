@@ -1,0 +1,314 @@
+//! Loads a file into a topic. A child process reads it, so that no file can crash the node.
+
+use std::process::Stdio;
+
+use axum::http::StatusCode;
+use bytes::Bytes;
+use mainstem_access::Operation;
+use mainstem_client::{
+    ClientError, Cluster, Deliveries, NewRecord, OffsetSpec, Producer, ProducerOptions,
+};
+use mainstem_protocol::Str;
+use mainstem_terminal::Mistake;
+use mainstem_terminal::produce::columns::{self, Columns};
+use mainstem_terminal::produce::printed::Summary;
+use mainstem_terminal::produce::topic;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader, Split};
+use tokio::process::{Child, ChildStdout, Command};
+
+use crate::console::UserConsole;
+use crate::http::{ApiError, Json, Need, Path, Query, Routes};
+use crate::limits::{CLUSTER_TIMEOUT, FILE_SAMPLE, FILE_TIME_MAX};
+
+/// The optional ones are those of `mainstem produce`.
+#[derive(Deserialize, JsonSchema)]
+struct FileOptions {
+    /// The file's name. Its ending tells the format.
+    name: String,
+    action: FileAction,
+    dates: Option<String>,
+    rows: Option<String>,
+    decimal_comma: Option<bool>,
+    delimiter: Option<String>,
+    skip_lines: Option<u32>,
+    encoding: Option<String>,
+}
+
+/// `check` changes nothing. `replace` deletes the topic's records first.
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+enum FileAction {
+    Check,
+    Add,
+    Replace,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct LoadedFile {
+    records: u64,
+    columns: Vec<FileColumn>,
+    /// The first records.
+    sample: Vec<String>,
+    warnings: Vec<String>,
+    /// True if the topic had records before.
+    has_records: bool,
+    /// What has happened to the topic.
+    notes: Vec<String>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct FileColumn {
+    /// As in the file.
+    name: String,
+    /// As in SQL, with quotes if it needs them.
+    column: String,
+    #[serde(rename = "type")]
+    column_type: String,
+    note: Option<String>,
+}
+
+/// The child process, and its output.
+struct Reader {
+    child: Child,
+    lines: Split<BufReader<ChildStdout>>,
+    _folder: tempfile::TempDir,
+}
+
+pub(super) fn routes(routes: Routes) -> Routes {
+    routes.post(
+        "/api/topics/{topic}/file",
+        Need::Topic(Operation::Write),
+        "Checks a file, or loads it into a topic, as mainstem produce does.",
+        post,
+    )
+}
+
+async fn post(
+    console: UserConsole,
+    Path(topic): Path<String>,
+    Query(options): Query<FileOptions>,
+    file: Bytes,
+) -> Result<Json<LoadedFile>, ApiError> {
+    let cluster = console.cluster().await?;
+    let loaded = tokio::time::timeout(
+        FILE_TIME_MAX,
+        Box::pin(load(&cluster, &topic, &options, file)),
+    )
+    .await;
+    let slow = |_| {
+        ApiError::unavailable("The file takes too long, and a part of it may be loaded.")
+            .remedy(format!("Run: mainstem produce {topic} FILE"))
+    };
+    loaded.map_err(slow)?.map(Json)
+}
+
+async fn load(
+    cluster: &Cluster,
+    topic: &str,
+    options: &FileOptions,
+    file: Bytes,
+) -> Result<LoadedFile, ApiError> {
+    let stored = match options.action {
+        FileAction::Add => Columns::stored(cluster, topic).await,
+        FileAction::Check | FileAction::Replace => None,
+    };
+    let mut reader = Reader::start(options, &stored.unwrap_or_default(), file)
+        .await
+        .map_err(internal)?;
+    let summary = reader.next().await?.unwrap_or_default();
+    let Summary {
+        records,
+        columns,
+        warnings,
+        property,
+    } = serde_json::from_slice(&summary).map_err(internal)?;
+    let columns = columns.into_iter().map(|it| FileColumn {
+        name: it.field,
+        column: it.name,
+        column_type: it.column_type,
+        note: it.note,
+    });
+    let mut loaded = LoadedFile {
+        records,
+        columns: columns.collect(),
+        sample: Vec::new(),
+        warnings,
+        has_records: has_records(cluster, topic).await?,
+        notes: Vec::new(),
+    };
+    let mut first = Vec::new();
+    while first.len() < FILE_SAMPLE
+        && let Some(value) = reader.next().await?
+    {
+        loaded
+            .sample
+            .push(String::from_utf8_lossy(&value).into_owned());
+        first.push(value);
+    }
+    if options.action == FileAction::Check {
+        return Ok(loaded);
+    }
+    if options.action == FileAction::Replace {
+        topic::check_unread(cluster, topic).await.map_err(refusal)?;
+        topic::empty(cluster, topic).await.map_err(refusal)?;
+    }
+    let tell = |note: &str| loaded.notes.push(note.to_owned());
+    topic::find_or_create(cluster, topic, tell)
+        .await
+        .map_err(refusal)?;
+    if let Some(property) = property
+        && let Err(error) = columns::store(cluster, topic, property).await
+    {
+        loaded.warnings.push(columns::not_stored(topic, &error));
+    }
+    send(cluster, &topic.into(), first, &mut reader).await?;
+    Ok(loaded)
+}
+
+async fn has_records(cluster: &Cluster, topic: &str) -> Result<bool, ClientError> {
+    let partitions = cluster
+        .find_topic(topic)
+        .await?
+        .into_iter()
+        .flat_map(|it| it.partitions);
+    let places = Vec::from_iter(partitions.map(|it| (Str::from(topic), it.index)));
+    Ok(cluster.offsets(&places, OffsetSpec::Earliest).await?
+        != cluster.offsets(&places, OffsetSpec::Latest).await?)
+}
+
+/// Sends the `first` records, and then the reader's.
+async fn send(
+    cluster: &Cluster,
+    topic: &Str,
+    first: Vec<Vec<u8>>,
+    reader: &mut Reader,
+) -> Result<(), ApiError> {
+    let options = ProducerOptions {
+        delivery_timeout: CLUSTER_TIMEOUT,
+        stop_at_failure: true,
+        ..ProducerOptions::default()
+    };
+    let (producer, mut deliveries) = (Producer::new(cluster, options), Deliveries::default());
+    let (mut first, failed) = (first.into_iter(), |error| {
+        ApiError::from(ClientError::from(error))
+    });
+    let sending = async {
+        while let Some(value) = match first.next() {
+            None => reader.next().await?,
+            known => known,
+        } {
+            let sent = producer
+                .send(NewRecord::new(topic, None, Some(&value)))
+                .await;
+            deliveries.push(sent.map_err(failed)?);
+            deliveries.check().map_err(failed)?;
+        }
+        Ok(())
+    };
+    let mut result: Result<(), ApiError> = sending.await;
+    producer.flush();
+    while let Err(error) = deliveries.settle().await {
+        result = result.and(Err(failed(error)));
+    }
+    let stored = deliveries.stored();
+    result.map_err(|error| error.remedy(format!("The topic has got at least {stored} of the records. Look at it before you load the file again.")))
+}
+
+impl Reader {
+    async fn start(options: &FileOptions, stored: &str, file: Bytes) -> std::io::Result<Self> {
+        let is_plain = |it: char| it.is_ascii_alphanumeric() || it == '.';
+        let endings = options
+            .name
+            .split_once('.')
+            .map_or("", |(_, endings)| endings);
+        let endings = &endings[endings.ceil_char_boundary(endings.len().saturating_sub(20))..];
+        let (folder, name) = (
+            tempfile::tempdir()?,
+            format!("file.{}", endings.replace(|it| !is_plain(it), "_")),
+        );
+        let path = folder.path().join(&name);
+        tokio::task::spawn_blocking(move || std::fs::write(path, file)).await??;
+        let skipped = options.skip_lines.map(|it| it.to_string());
+        let named = [
+            ("for-console", Some(stored)),
+            ("dates", options.dates.as_deref()),
+            ("rows", options.rows.as_deref()),
+            ("delimiter", options.delimiter.as_deref()),
+            ("skip-lines", skipped.as_deref()),
+            ("encoding", options.encoding.as_deref()),
+        ];
+        // This is the running program even after an upgrade has replaced its file.
+        let mut child = Command::new("/proc/self/exe")
+            .arg0("mainstem")
+            .args(["produce", "topic", &name])
+            .args(
+                named
+                    .iter()
+                    .filter_map(|(name, value)| Some(format!("--{name}={}", (*value)?))),
+            )
+            .args((options.decimal_comma == Some(true)).then_some("--decimal-comma"))
+            .current_dir(folder.path())
+            .env_clear()
+            .env("TMPDIR", folder.path())
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .kill_on_drop(true)
+            .spawn()?;
+        let output = child.stdout.take().expect("the output is piped");
+        Ok(Self {
+            child,
+            lines: BufReader::new(output).split(b'\n'),
+            _folder: folder,
+        })
+    }
+
+    /// `None` after the last line, if the child has succeeded.
+    async fn next(&mut self) -> Result<Option<Vec<u8>>, ApiError> {
+        if let Some(line) = self.lines.next_segment().await.map_err(internal)? {
+            return Ok(Some(line));
+        }
+        let mut cause = String::new();
+        if let Some(mut errors) = self.child.stderr.take() {
+            errors.read_to_string(&mut cause).await.map_err(internal)?;
+        }
+        if self.child.wait().await.map_err(internal)?.success() {
+            return Ok(None);
+        }
+        let (why, remedy) = cause.trim().split_once('\n').unwrap_or((cause.trim(), ""));
+        let error =
+            ApiError::bad_request("The file can't be read.").why(why.trim_start_matches("error: "));
+        Err(match remedy.trim().lines().next() {
+            Some(remedy) => error.remedy(remedy),
+            None => error,
+        })
+    }
+}
+
+fn internal(cause: impl std::fmt::Display) -> ApiError {
+    ApiError::new(
+        StatusCode::INTERNAL_SERVER_ERROR,
+        "The console can't read files.",
+    )
+    .why(cause)
+}
+
+fn refusal(mistake: Mistake) -> ApiError {
+    let refused = |why| ApiError::conflict("The file isn't loaded.").why(why);
+    match mistake {
+        Mistake::No {
+            message,
+            hint: None,
+        } => refused(message),
+        Mistake::No {
+            message,
+            hint: Some(hint),
+        }
+        | Mistake::Use { message, hint } => refused(message).remedy(hint),
+        Mistake::Request { error, .. } => error.into(),
+        Mistake::Registry(error) => internal(error),
+        Mistake::System(error) => internal(error),
+    }
+}
