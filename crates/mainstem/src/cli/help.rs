@@ -36,7 +36,7 @@ fn used(path: &str) -> &'static [&'static str] {
         "storage recover-quorum" => &["json", "quiet", "yes"],
         "cluster remove" | "topic" | "topic delete" | "group" | "group delete" | "group reset"
         | "txn" | "txn abort" | "user" | "user delete" | "acl" | "acl delete" | "config where"
-        | "reconcile" | "redrive" => &["bootstrap", "timeout", "json", "quiet", "yes"],
+        | "produce" | "reconcile" | "redrive" => &["bootstrap", "timeout", "json", "quiet", "yes"],
         "connector" | "connector delete" | "connector offsets" | "connector redrive" => {
             &["timeout", "json", "quiet", "yes"]
         }

@@ -93,3 +93,106 @@ fn a_result_becomes_a_file() {
         );
     }
 }
+
+#[cfg(feature = "products")]
+#[test]
+fn the_types_of_a_file_reach_sql() {
+    let [data, files] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let node = Node::start(data.path());
+    let parquet = |query: &str| {
+        let mut command = node.command(&["sql", "--format", "parquet", "-e", query]);
+        command.output().unwrap().stdout
+    };
+    let prices = parquet("SELECT CAST(column1 AS DECIMAL(12,2)) AS p FROM (VALUES (0.1), (0.2))");
+    let late = String::from_iter((0..12_000).map(|n| if n == 6001 { "2.5\n" } else { "1\n" }));
+    let excel = b"Day,Paid,Name,Mass\r\n1/31/2026,TRUE,M\xfcller,NA\r\n9/1/2025,false,\x80,37\r\n";
+    for (topic, (name, bytes), options, message, (columns, wanted)) in [
+        (
+            "a",
+            ("a.parquet", &prices[..]),
+            "",
+            "p DECIMAL(12,2)",
+            ("sum(p)", "0.30"),
+        ),
+        (
+            "b",
+            ("b/Day=2026-01-31/n=7/0.parquet", &prices),
+            "",
+            "n BIGINT",
+            ("max(day), sum(n)", "2026-01-31\t14"),
+        ),
+        (
+            "c",
+            ("c.csv", excel),
+            "",
+            "Windows-1252",
+            (
+                "max(day), count(*) FILTER (WHERE paid), min(name), max(name), max(mass)",
+                "2026-01-31\t1\tMüller\t€\t37",
+            ),
+        ),
+        (
+            "d",
+            ("d.csv", b"day\n3/4/2026\n"),
+            "",
+            "add --dates mdy",
+            ("day", "3/4/2026"),
+        ),
+        (
+            "d",
+            ("d.csv", b"day\n3/4/2026\n"),
+            " --dates dmy --replace",
+            "day first",
+            ("day", "2026-04-03"),
+        ),
+        (
+            "e",
+            ("e.csv", format!("n\n{late}").as_bytes()),
+            "",
+            "for 7 days",
+            ("count(*), sum(n)", "12000\t12001.5"),
+        ),
+        (
+            "f",
+            ("f.json", br#"{"a":[1],"b":{"c":[{"n":1},{"n":2}]}}"#),
+            " --rows b.c",
+            "n BIGINT",
+            ("sum(n)", "3"),
+        ),
+    ] {
+        let file = files.path().join(name);
+        std::fs::create_dir_all(file.parent().unwrap()).unwrap();
+        std::fs::write(file, bytes).unwrap();
+        let top = files.path().join(name.split('/').next().unwrap());
+        let done = node.must(&format!("produce {topic} {}{options}", top.display()));
+        assert!(done.err.contains(message), "{done:?}");
+        let done = node.run_with(&["sql"], &format!("SELECT {columns} FROM {topic}"));
+        assert_eq!(done.lines(), [wanted], "{done:?}");
+    }
+}
+
+#[cfg(feature = "products")]
+#[test]
+fn a_footer_that_lies_gets_an_error() {
+    let [data, files] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let node = Node::start(data.path());
+    let levels = b"\x35\0\x18\x01a\x15\x02\0".repeat(1_000_000);
+    let deep = [b"\x15\x02\x19\xfc\xc0\x84\x3d", &levels[..], b"\0"].concat();
+    for (footer, cause) in [
+        (
+            &b"\x15\x02\x19\xfc\xff\xff\xff\xff\x07"[..],
+            "claims more than it has",
+        ),
+        (
+            b"\x15\x02\x19\x1c\x48\x01a\x15\xfe\xff\xff\xff\x0f\0\0",
+            "too much memory",
+        ),
+        (&deep, "more than 100 levels"),
+    ] {
+        let length = u32::try_from(footer.len()).unwrap().to_le_bytes();
+        let file = files.path().join("a.parquet");
+        std::fs::write(&file, [b"PAR1", footer, &length, b"PAR1"].concat()).unwrap();
+        let done = node.run(&format!("produce t {}", file.display()));
+        assert!(done.code == Some(1) && done.err.contains(cause), "{done:?}");
+    }
+}

@@ -32,3 +32,20 @@ fn only_a_yes_deletes() {
 fn ctrl_c_cancels_and_later_keys_do_not_count() {
     assert_eq!(delete_and_press(&["\x03", "y\n"]), (Some(130), true));
 }
+
+#[test]
+fn a_file_with_a_warning_is_sent_only_after_a_yes() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(&dir.path().join("data"));
+    let file = dir.path().join("a.csv");
+    std::fs::write(&file, "a;b\n1,5;2\n").unwrap();
+    for (key, records) in [("n\n", 0), ("y\n", 1)] {
+        let mut terminal = Terminal::new();
+        let mut command = terminal.run(&node.command(&["produce", "t", file.to_str().unwrap()]));
+        let mut child = command.spawn().unwrap();
+        terminal.wait_for("[y/N] ");
+        terminal.press(key);
+        child.wait().unwrap();
+        assert_eq!(node.run("consume t --until-end").lines().len(), records);
+    }
+}

@@ -17,7 +17,6 @@ use arrow::datatypes::Fields;
 use parquet::arrow::arrow_reader::{
     ArrowReaderMetadata, ArrowReaderOptions, ParquetRecordBatchReaderBuilder,
 };
-use parquet::file::metadata::ParquetMetaDataReader;
 
 use super::Origin;
 use super::open::Input;
@@ -47,11 +46,7 @@ pub(super) fn split(
 }
 
 fn read(file: File, origin: Origin<'_>, take: Take<'_>) -> Result<(), Mistake> {
-    room::check_footer(&file)?;
-    let footer = ParquetMetaDataReader::new()
-        .parse_and_finish(&file)
-        .map_err(unreadable)?;
-    let (footer, leaves) = leaves::prepare(footer)?;
+    let (footer, leaves) = leaves::prepare(room::footer(&file)?)?;
     let total = footer.file_metadata().num_rows().unsigned_abs();
     let batch_rows = room::batch_rows(&file, &footer)?;
     let metadata = ArrowReaderMetadata::try_new(Arc::new(footer), ArrowReaderOptions::new());

@@ -105,7 +105,7 @@ impl Columns {
                 )
             }
             Doubt::Misfit(cell) => format!(
-                "column {field:?} has dates, but {:?} doesn't fit them, so it is TEXT: correct such cells, or add --null for them",
+                "column {field:?} has dates, but {:?} doesn't fit their form or order, so it is TEXT: correct such cells, or add --null for them",
                 String::from_iter(cell.chars().take(40))
             ),
         });

@@ -26,7 +26,7 @@ pub async fn find_or_create(
             if let Some(ms @ 0..) = kept.and_then(|it| it.parse().ok()) {
                 let span = when::span(ms).replace(" d", " days");
                 tell(&format!(
-                    "it keeps records for {span}; to keep them forever: mainstem topic alter {topic} --set retention.ms=-1"
+                    "it keeps records for {span}; to keep them forever: mainstem topic alter {topic} --retention forever"
                 ));
             }
             Ok(count)

@@ -193,7 +193,7 @@ impl Found {
         let meant = plain
             .or_else(|| self.cell(text))
             .or_else(|| self.date(text, order));
-        if meant.is_none() && !self.orders.is_empty() {
+        if meant.is_none() && !(self.orders.is_empty() && readings(text, &[]).is_empty()) {
             self.misfit = Some(text.to_owned());
         }
         self.guess
@@ -214,16 +214,10 @@ impl Found {
     }
 
     fn date(&mut self, text: &str, order: Option<Order>) -> Option<ColumnType> {
-        let possible = match (&self.orders[..], &order) {
-            ([], Some(order)) => std::slice::from_ref(order),
-            ([], None) => &Order::ALL,
-            (known, _) => known,
-        };
-        let possible = possible
-            .iter()
-            .filter(|it| order.is_none_or(|named| named == **it));
-        let readings = possible.filter_map(|order| Some((*order, order.iso(text)?)));
-        let readings = Vec::from_iter(readings.filter(|(_, iso)| time::timestamp(iso).is_some()));
+        let mut readings = readings(text, &self.orders);
+        let is_plain = readings.len() == Order::ALL.len()
+            && readings.iter().all(|(_, iso)| *iso == readings[0].1);
+        readings.retain(|(it, _)| is_plain || order.is_none_or(|named| named == *it));
         let (_, first) = readings.first()?;
         if self.ambiguous.is_none() && readings.iter().any(|(_, iso)| iso != first) {
             self.ambiguous = Some(text.to_owned());
@@ -261,6 +255,14 @@ impl Found {
             needs_order,
         }
     }
+}
+
+/// The orders in which a text is a date, each with that date in ISO 8601. Any order is possible until some are `known`.
+fn readings(text: &str, known: &[Order]) -> Vec<(Order, String)> {
+    let all = Order::ALL.into_iter();
+    let all = all.filter(|it| known.is_empty() || known.contains(it));
+    let all = all.filter_map(|order| Some((order, order.iso(text)?)));
+    Vec::from_iter(all.filter(|(_, iso)| time::timestamp(iso).is_some()))
 }
 
 /// The name of a field's column, as a statement writes it. Names without quotes are lower case, and fit a field in any case.

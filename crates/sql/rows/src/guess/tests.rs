@@ -65,6 +65,23 @@ fn cells_give_their_column_a_type_and_a_spelling() {
 }
 
 #[test]
+fn a_named_order_decides_or_is_doubted() {
+    let mut survey = Survey::default();
+    let row = br#"{"open":"3/4/2026","other":"1/31/2026","any":"2026/01/31"}"#;
+    survey.add(row, Strings::Cells, Some(Order::Dmy));
+    let [open, _, any] = &survey.fields()[..] else {
+        panic!("three columns");
+    };
+    assert_eq!(open.spelling.order, Some(Order::Dmy));
+    assert_eq!(
+        (&any.column_type, any.needs_order),
+        (&ColumnType::Date, false)
+    );
+    let doubts = Vec::from_iter(survey.doubts());
+    assert_eq!(doubts, [("other", Doubt::Misfit("1/31/2026"))]);
+}
+
+#[test]
 fn a_declared_type_holds_later_values() {
     let money = || Guess::Plain(ColumnType::Decimal(4, 2));
     for (seed, values, wanted) in [

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use parquet::basic::{Encoding, Type};
 use parquet::column::page::Page;
-use parquet::file::metadata::{ColumnChunkMetaData, ParquetMetaData};
+use parquet::file::metadata::{ColumnChunkMetaData, ParquetMetaData, ParquetMetaDataReader};
 use parquet::file::serialized_reader::SerializedPageReader;
 
 use super::{thrift, unreadable};
@@ -20,6 +20,8 @@ use crate::mistake::Mistake;
 const VALUE_BYTES: u64 = 16;
 /// The number of `DELTA_BYTE_ARRAY`. Each of its values can repeat the one before.
 const PREFIXED: i64 = 7;
+/// Dremio wrote a list of its own here, before Parquet gave the id to a number. The library ignores a field's type.
+const BLOOM_FILTER_LENGTH: [i64; 4] = [4, 1, 3, 15];
 
 /// What the page headers of a column chunk say.
 #[derive(Default)]
@@ -30,8 +32,8 @@ struct Pages {
     is_prefixed: bool,
 }
 
-/// Checks the size of the footer, the lengths of its lists, and the tree of its schema.
-pub(super) fn check_footer(mut file: &File) -> Result<(), Mistake> {
+/// Reads the footer, after checking its size, the lengths of its lists, and the tree of its schema.
+pub(super) fn footer(mut file: &File) -> Result<ParquetMetaData, Mistake> {
     let mut tail = [0; 8];
     let end = file
         .seek(SeekFrom::End(-8))
@@ -44,7 +46,9 @@ pub(super) fn check_footer(mut file: &File) -> Result<(), Mistake> {
         .and_then(|it| it.checked_sub(length))
         .filter(|_| magic == *b"PAR1")
     else {
-        return Ok(());
+        return ParquetMetaDataReader::new()
+            .parse_and_finish(file)
+            .map_err(unreadable);
     };
     if length > PARQUET_FOOTER_BYTES_MAX {
         return Err(too_large(format!(
@@ -52,7 +56,9 @@ pub(super) fn check_footer(mut file: &File) -> Result<(), Mistake> {
             PARQUET_FOOTER_BYTES_MAX >> 20
         )));
     }
+    let mut bytes = vec![0; length as usize];
     file.seek(SeekFrom::Start(start))?;
+    file.read_exact(&mut bytes)?;
     // The children that each open group still lacks. A leaf is noticed by its type.
     let (mut open, mut deepest, mut fields) = (Vec::<i64>::new(), 0, 0_i64);
     let mut visit = |path: &[i64], number: i64| {
@@ -66,7 +72,8 @@ pub(super) fn check_footer(mut file: &File) -> Result<(), Mistake> {
             open.push(number);
         }
     };
-    thrift::walk(&mut BufReader::new(file).take(length), &mut visit).map_err(damaged)?;
+    thrift::walk(&mut &bytes[..], &mut visit).map_err(damaged)?;
+    thrift::hide_lists(&mut bytes, &BLOOM_FILTER_LENGTH).map_err(damaged)?;
     match () {
         () if deepest > PARQUET_DEPTH_MAX => Err(Mistake::no(format!(
             "the schema has more than {PARQUET_DEPTH_MAX} levels"
@@ -74,7 +81,7 @@ pub(super) fn check_footer(mut file: &File) -> Result<(), Mistake> {
         () if fields > PARQUET_FIELDS_MAX => Err(too_large(format!(
             "its schema has more than {PARQUET_FIELDS_MAX} fields"
         ))),
-        () => Ok(()),
+        () => ParquetMetaDataReader::decode_metadata(&bytes).map_err(unreadable),
     }
 }
 

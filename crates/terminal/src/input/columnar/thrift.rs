@@ -1,11 +1,14 @@
 //! Walks a struct in Thrift's compact form, and allocates nothing for it. Parquet's library trusts the numbers in footers and page headers, so
 //! these are checked first.
 
+use std::cell::Cell;
 use std::io::{self, Read};
 
 /// Levels of structs and lists. Parquet's have fewer than ten.
 const DEPTH_MAX: usize = 32;
 const STRUCT: u8 = 12;
+/// What a visit gets at the start of a list.
+const LIST: i64 = i64::MIN;
 
 /// Gets the ids of the fields above an integer, with its own as the last, and the integer.
 pub(super) type Visit<'a> = &'a mut dyn FnMut(&[i64], i64);
@@ -13,6 +16,28 @@ pub(super) type Visit<'a> = &'a mut dyn FnMut(&[i64], i64);
 /// Reads one struct. Each element of a list takes a byte, so a length that is a lie fails at the end of the input.
 pub(super) fn walk(input: &mut dyn Read, visit: Visit<'_>) -> io::Result<()> {
     value(input, STRUCT, (&mut Vec::new(), 0), visit)
+}
+
+/// Gives each list at `unwanted` an id that Parquet doesn't have, so that the library skips it and the later fields of its struct.
+pub(super) fn hide_lists(bytes: &mut [u8], unwanted: &[i64]) -> io::Result<()> {
+    struct Shared<'a>(&'a Cell<&'a [u8]>);
+    impl Read for Shared<'_> {
+        fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+            let mut rest = self.0.get();
+            rest.read(out).inspect(|_| self.0.set(rest))
+        }
+    }
+    let (rest, mut heads) = (Cell::new(&*bytes), Vec::new());
+    walk(&mut Shared(&rest), &mut |path, number| {
+        if path == unwanted && number == LIST {
+            heads.push(bytes.len() - rest.get().len() - 1);
+        }
+    })?;
+    for at in heads {
+        // The high bits are the step from the id before.
+        bytes[at] |= 0xf0;
+    }
+    Ok(())
 }
 
 fn value(
@@ -33,6 +58,7 @@ fn value(
             skip(input, length)?;
         }
         9 | 10 => {
+            visit(path, LIST);
             let head = byte(input)?;
             let count = match head >> 4 {
                 15 => varint(input)?,
