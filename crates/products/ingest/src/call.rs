@@ -26,6 +26,15 @@ pub(crate) struct Route {
 }
 
 impl Route {
+    /// True for the paths to which OpenTelemetry sends what isn't logs.
+    pub(crate) fn is_other_signal(path: &str) -> bool {
+        let parts: Vec<&str> = path.trim_matches('/').splitn(5, '/').collect();
+        let (["v1", signal] | ["topics", _, "v1", signal]) = parts[..] else {
+            return false;
+        };
+        matches!(signal, "metrics" | "traces")
+    }
+
     pub(crate) fn of(path: &str) -> Option<Self> {
         let parts: Vec<&str> = path.trim_matches('/').splitn(5, '/').collect();
         let (topic, partition, is_logs) = match parts[..] {

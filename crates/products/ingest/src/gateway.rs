@@ -65,6 +65,9 @@ pub fn gateway(others: Router, origins: Vec<Origin>) -> (Router, Requests) {
 async fn enter(State(gateway): State<Arc<Gateway>>, request: Request) -> Response {
     // A GET of `/topics/NAME` is a page of the console.
     let is_ours = matches!(*request.method(), Method::POST | Method::OPTIONS);
+    if request.method() == Method::POST && Route::is_other_signal(request.uri().path()) {
+        return Format::of(true, request.headers()).refuse(&Refusal::Signal);
+    }
     let Some(route) = Route::of(request.uri().path()).filter(|_| is_ours) else {
         return gateway.others.clone().call(request).await.into_response();
     };

@@ -25,6 +25,8 @@ pub(crate) enum Refusal {
     PageWithoutToken,
     #[error("{0}.")]
     Denied(#[from] Denied),
+    #[error("Of OpenTelemetry's signals, only logs are supported.")]
+    Signal,
     #[error("The only parameter is either key=FIELD or fixed-key=TEXT, and only for plain JSON.")]
     Parameters,
     #[error("The content type isn't supported. Send {expected}.")]
@@ -155,7 +157,7 @@ impl Refusal {
             | Self::Denied(_)
             | Self::Internal { .. }
             | Self::Registry(RegistryError::Refused { status: 403, .. }) => StatusCode::FORBIDDEN,
-            Self::NoTopic { .. } | Self::NoPartition { .. } => StatusCode::NOT_FOUND,
+            Self::NoTopic { .. } | Self::NoPartition { .. } | Self::Signal => StatusCode::NOT_FOUND,
             Self::TooMuch { .. } | Self::RecordTooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,
             Self::ContentType { .. } | Self::Encoding { .. } => StatusCode::UNSUPPORTED_MEDIA_TYPE,
             Self::Registry(error) if error.is_retriable() => StatusCode::SERVICE_UNAVAILABLE,
@@ -193,6 +195,7 @@ impl Refusal {
                 return Some(format!("Create it: mainstem topic create {topic}"));
             }
             Self::Origin => "Allow the site: mainstem server --allow-origin https://HOST",
+            Self::Signal => "Set OTEL_METRICS_EXPORTER=none and OTEL_TRACES_EXPORTER=none.",
             Self::PageWithoutToken => "Add this header: Authorization: Bearer TOKEN",
             Self::Syntax { .. } => "Send a JSON object, an array of objects, or JSON Lines.",
             Self::KeyReused => "Give each request its own key, and repeat it only in retries.",
