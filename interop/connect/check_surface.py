@@ -10,6 +10,7 @@ A line may end with one rule:
     --! pipe STATEMENT  the same, but PostgreSQL's output for this `COPY`
     --! unordered       the order of the rows doesn't count
     --! refused CODE    a node refuses the statement with this SQLSTATE, on purpose
+    --! accepted        a node gives no error, and differs on purpose
 """
 
 import ast
@@ -145,15 +146,15 @@ def problem(expected: dict[str, Any], found: dict[str, Any]) -> str | None:
 
 
 def compare(statement: str, rule: str, argument: str, sessions: list[Session], postgres: Twin, node: Twin) -> str | None:
-    assert rule in ["", "extended", "input", "pipe", "unordered", "refused"], rule
+    assert rule in ["", "extended", "input", "pipe", "unordered", "refused", "accepted"], rule
     data = ast.literal_eval(argument) if rule == "input" else b""
     if rule == "pipe":
         with closing(Session(postgres)) as source:
             data = b"".join(source.send(argument)["results"][0]["copy"])
     expected, found = (it.send(statement, data if isinstance(data, bytes) else data.encode(), rule == "extended") for it in sessions)
-    if rule == "refused" and isinstance(node, Candidate):
+    if rule in ["refused", "accepted"] and isinstance(node, Candidate):
         code = found["results"][-1].get("error", "no error")
-        return None if code == argument else f"found {code}, expected the refusal {argument}"
+        return None if code == (argument or "no error") else f"found {code}, expected {rule} {argument}"
     if rule == "unordered":
         for result in expected["results"] + found["results"]:
             result.get("rows", result.get("copy", [])).sort(key=repr)

@@ -21,6 +21,8 @@ const MAINSTEM_ONLY: &[&str] = &[
     "http_sink",
     "mqtt",
     "published",
+    "surface",
+    "tools",
     "identities",
     "merges",
     "jdbc_debezium",

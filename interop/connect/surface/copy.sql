@@ -66,6 +66,7 @@ SELECT page, count(*) FROM clicks GROUP BY page ORDER BY page
 
 -- Bad input writes no row, and the connection goes on.
 CREATE TABLE d (id BIGINT PRIMARY KEY, t TEXT)
+INSERT INTO d VALUES (0, 'first')
 COPY d FROM STDIN --! input '1\tgood\nx\tbad\n'
 COPY d FROM STDIN --! input '1\n'
 COPY d FROM STDIN --! input '1\ta\tb\n'

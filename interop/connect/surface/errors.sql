@@ -21,10 +21,10 @@ SELECT id FROM events ORDER BY 9
 SELECT 1, 2 UNION SELECT 1
 SELECT $1
 SHOW nope
-SET nope = 1
+SET nope = 1 --! accepted
 SELECT current_setting('nope')
 SET statement_timeout = 'soon'
-SET server_version = '1'
+SET server_version = '1' --! accepted
 DEALLOCATE nope
 
 -- The words in a name or a value don't choose the code.

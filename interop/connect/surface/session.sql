@@ -1,5 +1,5 @@
 -- The settings that clients read
-SHOW search_path
+SHOW search_path --! accepted
 SHOW DateStyle
 SHOW IntervalStyle
 SHOW client_encoding
@@ -16,9 +16,9 @@ SELECT current_setting('server_version_num')::int / 10000 AS major, current_sett
 SELECT name, setting, unit, vartype, context FROM pg_settings WHERE name IN ('statement_timeout', 'standard_conforming_strings') ORDER BY name
 
 SET statement_timeout = '1.5s'
-SHOW statement_timeout
+SHOW statement_timeout --! accepted
 SET statement_timeout TO 60000
-SELECT current_setting('statement_timeout'), setting FROM pg_settings WHERE name = 'statement_timeout'
+SELECT current_setting('statement_timeout'), setting FROM pg_settings WHERE name = 'statement_timeout' --! accepted
 SET statement_timeout TO DEFAULT
 SHOW statement_timeout
 SELECT set_config('jit', 'off', false)
@@ -26,7 +26,7 @@ SHOW jit
 SET app.tenant = 'a'
 SELECT current_setting('app.tenant')
 SET search_path TO "$user", public
-SHOW search_path
+SHOW search_path --! accepted
 SET client_min_messages TO warning
 SET NAMES 'UTF8'
 SET lock_timeout = '2s'

@@ -45,9 +45,9 @@ ROLLBACK TO a
 RELEASE SAVEPOINT a
 ROLLBACK TO a
 ROLLBACK
-SAVEPOINT a
-RELEASE a
-ROLLBACK TO a
+SAVEPOINT a --! accepted
+RELEASE a --! accepted
+ROLLBACK TO a --! accepted
 
 -- A write before the savepoint stays.
 BEGIN
@@ -64,7 +64,7 @@ BEGIN
 BEGIN
 COMMIT AND CHAIN
 ROLLBACK AND CHAIN
-DISCARD ALL
+DISCARD ALL --! accepted
 ROLLBACK AND NO CHAIN
 
 -- Settings follow the transaction.
@@ -88,7 +88,7 @@ COMMIT
 SHOW application_name
 
 BEGIN ISOLATION LEVEL REPEATABLE READ
-SHOW transaction_isolation
+SHOW transaction_isolation --! accepted
 COMMIT
 SHOW TRANSACTION ISOLATION LEVEL
 

@@ -94,3 +94,6 @@ pub const RANGE_BYTES: usize = 2 * 1024 * 1024;
 pub const RANGE_PAGES: u64 = 128;
 /// Rows that a table of MySQL may have without a key. One query must read them all.
 pub const UNORDERED_ROWS_MAX: usize = 100_000;
+
+/// SQLite turns a decimal into a floating-point number, which keeps this many digits. A longer one is stored as text.
+pub const SQLITE_DIGITS_MAX: u8 = 15;

@@ -60,6 +60,15 @@ fn rows_are_inserted_and_deleted_under_the_keys_of_their_topic() {
 }
 
 #[test]
+fn a_guessed_type_widens_and_a_declared_one_stays() {
+    let dir = tempfile::tempdir().unwrap();
+    play(dir.path(), include_str!("sql_statements/widening.txt"));
+    let copy = rusqlite::Connection::open(dir.path().join("live.db")).unwrap();
+    let sum = copy.query_row("SELECT sum(n) FROM s", [], |row| row.get(0));
+    assert_eq!(sum, Ok(8.5));
+}
+
+#[test]
 fn a_replacement_rebuilds_its_readers() {
     let dir = tempfile::tempdir().unwrap();
     play(dir.path(), include_str!("sql_statements/replace.txt"));

@@ -1,29 +1,40 @@
 //! The statements that concern only the connection: transactions, settings and prepared statements.
 
-use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
-use datafusion::sql::sqlparser::tokenizer::{Token, Tokenizer};
+use mainstem_sql::Name;
 
 use crate::error::{PsqlError, Result};
 use crate::settings::READ_ONLY;
+use crate::words::Words;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Command {
-    Begin(Modes),
+    /// With its tag.
+    Begin(Modes, &'static str),
     SetTransaction(Modes),
-    Commit,
-    Rollback {
-        ends: bool,
+    End {
+        commits: bool,
+        /// True if another transaction begins at once.
+        chains: bool,
     },
+    Savepoint(String),
+    Release(String),
+    RollbackTo(String),
     Set {
         name: String,
         value: String,
         is_local: bool,
     },
-    Reset(String),
+    /// With its tag.
+    Reset(String, &'static str),
     Show(String),
     /// `None` for all.
     Deallocate(Option<String>),
+    /// The same for cursors.
+    Close(Option<String>),
     Discard,
+    Refresh(Name),
+    /// A change that has nothing to do here: its tag, and why.
+    Needless(&'static str, &'static str),
     /// It has nothing to do here. This is its tag.
     Accepted(&'static str),
 }
@@ -34,82 +45,73 @@ pub(crate) struct Modes {
     pub(crate) wants_snapshot: bool,
 }
 
-const FIRST_WORDS: [&str; 18] = [
-    "begin",
-    "start",
-    "commit",
-    "end",
-    "rollback",
-    "abort",
-    "savepoint",
-    "release",
-    "set",
-    "reset",
-    "show",
-    "deallocate",
-    "discard",
-    "close",
-    "unlisten",
-    "copy",
-    "declare",
-    "prepare",
-];
+const FIRST_WORDS: &str = "begin start commit end rollback abort savepoint release set reset show deallocate discard close unlisten prepare refresh create drop";
+const NO_INDEXES: &str = "there are no indexes: a table and a view are read by their key";
 
 /// `None` if the statement is for the session.
 pub(crate) fn parse(first_word: &str, text: &str) -> Result<Option<Command>> {
     if !FIRST_WORDS
-        .iter()
+        .split(' ')
         .any(|it| it.eq_ignore_ascii_case(first_word))
     {
         return Ok(None);
     }
-    let words = words(text);
+    let mut all = Words::new(text);
+    if all.take("refresh") {
+        all.expect("MATERIALIZED")
+            .and_then(|()| all.expect("VIEW"))?;
+        all.take("concurrently");
+        let view = all.table()?;
+        let _ = all.take("with") && all.take("data");
+        return all.end().map(|()| Some(Command::Refresh(view)));
+    }
+    let words = Vec::from_iter(std::iter::from_fn(|| all.value()));
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
+    let owned = |name: &&str| (*name).to_owned();
     Ok(Some(match &words[..] {
-        ["begin", rest @ ..] | ["start", "transaction", rest @ ..] => Command::Begin(modes(rest)),
-        ["commit" | "end", ..] => Command::Commit,
-        ["rollback" | "abort", rest @ ..] => Command::Rollback {
-            ends: !rest.contains(&"to"),
+        ["begin", rest @ ..] => Command::Begin(modes(rest), "BEGIN"),
+        ["start", "transaction", rest @ ..] => Command::Begin(modes(rest), "START TRANSACTION"),
+        ["rollback", rest @ .., name] if rest.contains(&"to") => Command::RollbackTo(owned(name)),
+        [first @ ("commit" | "end" | "rollback" | "abort"), rest @ ..] => Command::End {
+            commits: matches!(*first, "commit" | "end"),
+            chains: rest.ends_with(&["and", "chain"]),
         },
-        ["savepoint", _] => Command::Accepted("SAVEPOINT"),
-        ["release", _, ..] => Command::Accepted("RELEASE"),
-        ["close", "all"] => Command::Accepted("CLOSE CURSOR ALL"),
+        ["savepoint", name] => Command::Savepoint(owned(name)),
+        ["release", .., name] => Command::Release(owned(name)),
+        ["close", "all"] => Command::Close(None),
+        ["close", name] => Command::Close(Some(owned(name))),
         ["unlisten", _] => Command::Accepted("UNLISTEN"),
         ["set", "transaction", rest @ ..] => Command::SetTransaction(modes(rest)),
         ["set", "session", "characteristics", rest @ ..] => match modes(rest).is_read_only {
             Some(is_on) => return Ok(set(&[READ_ONLY, "=", &is_on.to_string()], false)),
             None => Command::SetTransaction(modes(rest)),
         },
+        ["set", "session", "authorization", "default"] | ["set", "role", "none"] => {
+            Command::Accepted("SET")
+        }
         ["set", "local", rest @ ..] => return Ok(set(rest, true)),
         ["set", "session", rest @ ..] | ["set", rest @ ..] => return Ok(set(rest, false)),
-        ["reset", rest @ ..] => Command::Reset(name(rest)),
-        ["show", "tables" | "topics" | "jobs" | "create", ..] => return Ok(None),
+        ["reset", rest @ ..] => Command::Reset(name(rest), "RESET"),
+        [
+            "show",
+            "tables" | "topics" | "jobs" | "functions" | "create",
+            ..,
+        ] => return Ok(None),
         ["show", rest @ ..] => Command::Show(name(rest)),
         ["deallocate", .., "all"] => Command::Deallocate(None),
-        ["deallocate", .., name] => Command::Deallocate(Some((*name).to_owned())),
+        ["deallocate", .., name] => Command::Deallocate(Some(owned(name))),
         ["discard", "all"] => Command::Discard,
-        ["copy", ..] => {
-            return Err(PsqlError::Unsupported(
-                "COPY (use mainstem produce, or psql --csv)",
-            ));
+        ["discard", "plans"] => Command::Accepted("DISCARD PLANS"),
+        ["discard", "sequences"] => Command::Accepted("DISCARD SEQUENCES"),
+        ["discard", "temp" | "temporary"] => Command::Accepted("DISCARD TEMP"),
+        ["create", "index", ..] => Command::Needless("CREATE INDEX", NO_INDEXES),
+        ["drop", "index", ..] => Command::Needless("DROP INDEX", NO_INDEXES),
+        ["create", "schema", "if", "not", "exists", "public"] => {
+            Command::Needless("CREATE SCHEMA", "the schema public exists already")
         }
-        ["declare", ..] => return Err(PsqlError::Unsupported("DECLARE CURSOR")),
         ["prepare", ..] => return Err(PsqlError::Unsupported("PREPARE as a statement")),
         _ => return Ok(None),
     }))
-}
-
-/// Empty if the text has an error, which the session's parser then names.
-fn words(text: &str) -> Vec<String> {
-    let tokens = Tokenizer::new(&PostgreSqlDialect {}, text).tokenize();
-    let word = |token: Token| match token {
-        Token::Whitespace(_) | Token::SemiColon => None,
-        Token::Word(word) if word.quote_style.is_none() => Some(word.value.to_lowercase()),
-        Token::Word(word) => Some(word.value),
-        Token::SingleQuotedString(text) | Token::EscapedStringLiteral(text) => Some(text),
-        other => Some(other.to_string()),
-    };
-    tokens.into_iter().flatten().filter_map(word).collect()
 }
 
 fn modes(words: &[&str]) -> Modes {
@@ -137,7 +139,8 @@ fn set(words: &[&str], is_local: bool) -> Option<Command> {
         }
     };
     Some(match value {
-        ["default"] => Command::Reset(name),
+        ["default"] => Command::Reset(name, "SET"),
+        ["local"] if name == "timezone" => Command::Reset(name, "SET"),
         _ => Command::Set {
             name,
             value: value.concat(),

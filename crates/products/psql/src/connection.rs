@@ -1,10 +1,13 @@
 //! A connection after its login: it takes messages in turn, and ends a statement that is cancelled or that nobody waits for.
 
+mod changes;
 mod commands;
+mod copying;
+mod cursors;
 mod extended;
 mod portal;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use mainstem_access::Rights;
@@ -17,12 +20,13 @@ use crate::limits::MESSAGE_BYTES_MAX;
 use crate::options::SessionOptions;
 use crate::output::Output;
 use crate::recent::Recent;
-use crate::relay::{EXECUTE, METADATA_CHANGED, QUERY};
-use crate::request::{Fields, Formats, Input};
+use crate::relay::{COPY_DONE, EXECUTE, METADATA_CHANGED, QUERY};
+use crate::request::{COPY_DATA, Fields, Formats, Input};
 use crate::seats::Seat;
-use crate::settings::{FIXED, Settings};
+use crate::settings::{FIXED, REPORTED, Settings};
 use crate::statement::{Source, split};
 use commands::Transaction;
+use copying::{COPY_FAIL, Copying};
 use extended::Prepared;
 use portal::Portal;
 
@@ -47,6 +51,9 @@ pub(crate) struct Connection<'a> {
     /// The statement that an error's place refers to.
     source: Source,
     recent: Recent,
+    copying: Option<Copying>,
+    /// The values of [`REPORTED`] that the client has.
+    reported: [Option<String>; REPORTED.len()],
 }
 
 impl<'a> Connection<'a> {
@@ -72,6 +79,8 @@ impl<'a> Connection<'a> {
             portals: BTreeMap::new(),
             source: Source::default(),
             recent: Recent::default(),
+            copying: None,
+            reported: Default::default(),
         }
     }
 
@@ -83,39 +92,60 @@ impl<'a> Connection<'a> {
         let (id, secret) = self.seat.key;
         self.output
             .send(&BackendKeyData::new(id, SecretKey::I32(secret)))?;
+        self.output
+            .warn(std::mem::take(&mut self.settings.warnings))?;
         self.ready().await?;
         // After an error, the protocol skips everything up to the next Sync.
         let mut has_failed = false;
         loop {
             let (kind, body) = input.next(MESSAGE_BYTES_MAX).await?;
+            let is_copying = self.copying.is_some();
+            let is_simple = self
+                .copying
+                .as_ref()
+                .map_or(kind == QUERY, |it| it.rest.is_some());
             match kind {
                 TERMINATE => return Ok(()),
                 METADATA_CHANGED => self.options.node.forget_rights(),
+                SYNC | FLUSH if is_copying => continue,
+                // The rest of a COPY that has failed.
+                COPY_DATA | COPY_DONE | COPY_FAIL if !is_copying => continue,
                 SYNC => has_failed = false,
                 FLUSH => self.output.flush().await?,
                 _ if has_failed => continue,
                 _ => {
                     if let Err(error) = self.until_cancelled(kind, Fields(&body), input).await {
-                        has_failed = kind != QUERY;
+                        has_failed = !is_simple;
                         self.fail(error).await?;
                     }
                 }
             }
-            match kind {
-                QUERY | SYNC => self.ready().await?,
-                _ => self.output.flush_if_full().await?,
+            match (is_simple || kind == SYNC) && self.copying.is_none() {
+                true => self.ready().await?,
+                false => self.output.flush_if_full().await?,
             }
         }
     }
 
     async fn ready(&mut self) -> Result<()> {
-        let status = match self.transaction {
+        let status = match &self.transaction {
+            Some(transaction) if transaction.has_failed => TransactionStatus::Error,
             Some(_) => TransactionStatus::Transaction,
             None => {
-                self.portals.clear();
+                self.end_portals(true);
                 TransactionStatus::Idle
             }
         };
+        for (name, known) in REPORTED.iter().zip(&mut self.reported) {
+            let value = self.settings.values.get(&name.to_ascii_lowercase());
+            if let Some(value) = value.filter(|_| value != known.as_ref()) {
+                *known = Some(value.clone());
+                self.output.send(&ParameterStatus::new(
+                    (*name).to_owned(),
+                    value.replace('\0', ""),
+                ))?;
+            }
+        }
         self.output.send(&ReadyForQuery::new(status))?;
         self.output.flush().await
     }
@@ -123,6 +153,10 @@ impl<'a> Connection<'a> {
     async fn fail(&mut self, error: PsqlError) -> Result<()> {
         if error.is_fatal() {
             return Err(error);
+        }
+        self.copying = None;
+        if let Some(transaction) = &mut self.transaction {
+            transaction.has_failed |= !matches!(error, PsqlError::NotUndone);
         }
         if matches!(error, PsqlError::Cancelled | PsqlError::Timeout) {
             // The old session may have stopped in the middle of a change.
@@ -158,6 +192,9 @@ impl<'a> Connection<'a> {
     }
 
     async fn handle(&mut self, kind: u8, mut fields: Fields<'_>) -> Result<()> {
+        if let Some(copying) = self.copying.take() {
+            return Box::pin(self.copy_message(copying, kind, fields)).await;
+        }
         match kind {
             QUERY => self.query(fields.text()?).await,
             PARSE => self.parse(fields),
@@ -175,10 +212,10 @@ impl<'a> Connection<'a> {
             text: text.into(),
             start: 0,
         };
-        let mut portals = Vec::new();
+        let mut portals = VecDeque::new();
         for range in split(text) {
             self.source.start = range.start;
-            portals.push(Portal::new(
+            portals.push_back(Portal::new(
                 self.recent.parse(&text[range])?,
                 self.source.clone(),
                 Formats::default(),
@@ -187,11 +224,20 @@ impl<'a> Connection<'a> {
         if portals.is_empty() {
             return self.output.send(&EmptyQueryResponse::new());
         }
-        for mut portal in portals {
+        self.run_all(portals).await
+    }
+
+    /// Runs the statements of a simple query. A `COPY FROM` keeps the rest until its data has come.
+    async fn run_all(&mut self, mut portals: VecDeque<Portal>) -> Result<()> {
+        while let Some(mut portal) = portals.pop_front() {
             if let Some(schema) = self.open(&mut portal).await? {
                 self.output.columns(&schema, &portal.formats)?;
             }
             self.advance(&mut portal, usize::MAX).await?;
+            if let Some(copying) = &mut self.copying {
+                copying.rest = Some(portals);
+                break;
+            }
             self.output.flush_if_full().await?;
         }
         Ok(())

@@ -3,7 +3,7 @@
 use std::io;
 
 use datafusion::arrow::error::ArrowError;
-use mainstem_sql::{SqlError, Unavailable};
+use mainstem_sql::{Fault, SqlError, Unavailable};
 use pgwire::api::Type;
 use pgwire::error::PgWireError;
 
@@ -44,6 +44,28 @@ pub(crate) enum PsqlError {
     ReadOnly,
     #[error("ROLLBACK has undone nothing: each statement took effect when it ran")]
     NotUndone,
+    #[error("expected {0}, but found \"{1}\"")]
+    Expected(&'static str, String),
+    #[error("current transaction is aborted, commands ignored until end of transaction block")]
+    Aborted,
+    #[error("{0} needs a transaction")]
+    NeedsTransaction(&'static str),
+    #[error("a read-only transaction can't allow changes after its first query")]
+    TooLate,
+    #[error("savepoint \"{0}\" does not exist")]
+    NoSavepoint(String),
+    #[error("cursor \"{0}\" already exists")]
+    CursorExists(String),
+    #[error("a cursor can only move forward")]
+    Backward,
+    #[error("COPY has no option \"{0}\"")]
+    CopyOption(String),
+    #[error("row {row} of the COPY {cause}")]
+    CopyData { row: usize, cause: &'static str },
+    #[error("the client has ended the COPY: {0}")]
+    CopyFailed(String),
+    #[error("the first {rows} rows of the COPY are stored; after them: {cause}")]
+    CopiedPartly { rows: usize, cause: Box<Self> },
     #[error("too many {what}: the limit is {limit}")]
     Limit { what: &'static str, limit: usize },
     #[error("{0} isn't supported")]
@@ -91,17 +113,42 @@ impl From<SqlError> for PsqlError {
     }
 }
 
-/// The planner's errors are text, so their words choose the code.
-const CODES: [(&str, &str); 8] = [
-    ("there is no column", "42703"),
-    ("there is no source or table", "42P01"),
-    ("invalid function", "42883"),
-    ("by zero", "22012"),
-    ("overflow", "22003"),
-    ("cannot cast", "22P02"),
-    ("exists", "42P07"),
-    (" memory", "53200"),
-];
+fn code_of(fault: Fault) -> Option<&'static str> {
+    Some(match fault {
+        Fault::Other => return None,
+        Fault::Syntax => "42601",
+        Fault::Unsupported => "0A000",
+        Fault::NoSchema => "3F000",
+        Fault::NoTable => "42P01",
+        Fault::NoColumn => "42703",
+        Fault::NoFunction => "42883",
+        Fault::NoType => "42704",
+        Fault::AmbiguousColumn => "42702",
+        Fault::TableExists => "42P07",
+        Fault::ColumnTwice => "42701",
+        Fault::AliasTwice => "42712",
+        Fault::WrongKind => "42809",
+        Fault::HasUsers => "2BP01",
+        Fault::NeedsKey => "42P16",
+        Fault::Grouping => "42803",
+        Fault::Windowing => "42P20",
+        Fault::Types => "42804",
+        Fault::Cast => "42846",
+        Fault::Text => "22P02",
+        Fault::TimeText => "22007",
+        Fault::Range => "22003",
+        Fault::DivisionByZero => "22012",
+        Fault::Argument => "22023",
+        Fault::Null => "23502",
+        Fault::SeveralRows => "21000",
+        Fault::Memory => "53200",
+        Fault::Position => "42P10",
+        Fault::NoParameter => "42P02",
+        Fault::Limit => "2201W",
+        Fault::Pattern => "2201B",
+        Fault::Substring => "22011",
+    })
+}
 
 impl PsqlError {
     /// The SQLSTATE.
@@ -116,17 +163,22 @@ impl PsqlError {
             Self::Stopping => "57P01",
             Self::Out(_) => "57P03",
             Self::Crashed => "57P02",
-            Self::Syntax(_) => "42601",
-            Self::Sql(error) => match error.cluster {
+            Self::Syntax(error) => code_of(error.fault).unwrap_or("42601"),
+            Self::Sql(error) => code_of(error.fault).unwrap_or(match error.cluster {
                 Some(Unavailable::Denied) => "42501",
                 Some(Unavailable::Unreachable | Unavailable::Refused) => "58000",
-                None => {
-                    let message = error.message.to_lowercase();
-                    let found = CODES.iter().find(|(words, _)| message.contains(words));
-                    found.map_or("42000", |(_, code)| code)
-                }
-            },
-            Self::Cancelled | Self::Timeout => "57014",
+                None => "42000",
+            }),
+            Self::Expected(..) | Self::CopyOption(_) => "42601",
+            Self::Aborted => "25P02",
+            Self::NeedsTransaction(_) => "25P01",
+            Self::TooLate => "25001",
+            Self::NoSavepoint(_) => "3B001",
+            Self::CursorExists(_) => "42P03",
+            Self::Backward => "55000",
+            Self::CopyData { .. } => "22P04",
+            Self::CopiedPartly { cause, .. } => cause.code(),
+            Self::Cancelled | Self::Timeout | Self::CopyFailed(_) => "57014",
             Self::ReadOnly => "25006",
             Self::Unsupported(_) | Self::ColumnsChanged | Self::NotUndone => "0A000",
             Self::Encoding | Self::Nul => "22021",

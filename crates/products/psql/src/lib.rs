@@ -7,12 +7,15 @@
 mod catalog;
 mod command;
 mod connection;
+mod copy;
+mod cursor;
 mod error;
 mod limits;
 mod names;
 mod options;
 mod output;
 mod parameters;
+mod pending;
 mod recent;
 mod relay;
 mod request;
@@ -24,6 +27,8 @@ mod startup;
 mod statement;
 mod syntax;
 mod values;
+mod words;
+mod zone;
 
 pub use options::PsqlOptions;
 pub use server::serve;

@@ -38,3 +38,9 @@ pub(crate) const CLOSE_TIME_MAX: Duration = Duration::from_secs(2);
 /// Parsed queries that a connection keeps, and the bytes of each.
 pub const RECENT_MAX: usize = 16;
 pub const RECENT_BYTES_MAX: usize = 2048;
+/// The savepoints of a transaction.
+pub(crate) const SAVEPOINTS_MAX: usize = 256;
+/// `COPY FROM` writes its rows once they have this size as JSON. So a mistake in a shorter input writes none.
+pub(crate) const COPY_BYTES: usize = 32 << 20;
+/// How long `CREATE MATERIALIZED VIEW` waits for the view's rows.
+pub(crate) const FILL_TIME_MAX: Duration = Duration::from_secs(30);

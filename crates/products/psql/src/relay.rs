@@ -17,6 +17,7 @@ use crate::settings::Settings;
 
 pub(crate) const QUERY: u8 = b'Q';
 pub(crate) const EXECUTE: u8 = b'E';
+pub(crate) const COPY_DONE: u8 = b'c';
 /// From the node: the messages after this must not use cached rights.
 pub(crate) const METADATA_CHANGED: u8 = 0;
 /// From the child: it ends the connection on purpose.
@@ -44,8 +45,10 @@ pub(crate) async fn requests(
         let (kind, body) = client.next(MESSAGE_BYTES_MAX).await?;
         match kind {
             METADATA_CHANGED => return Err(PsqlError::Protocol("its type is unknown")),
-            QUERY | EXECUTE if !visitor.is_current() => return Err(PsqlError::LoginEnded),
-            QUERY | EXECUTE => visitor.confirm().await.map_err(PsqlError::Out)?,
+            QUERY | EXECUTE | COPY_DONE if !visitor.is_current() => {
+                return Err(PsqlError::LoginEnded);
+            }
+            QUERY | EXECUTE | COPY_DONE => visitor.confirm().await.map_err(PsqlError::Out)?,
             _ => {}
         }
         if changes.borrow_and_update().has_changed() {

@@ -2,13 +2,14 @@
 
 use std::io;
 
-use bytes::{Bytes, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 use mainstem_web::Stream;
 use tokio::io::{AsyncReadExt, ReadHalf};
 
 use crate::error::{PsqlError, Result};
 use crate::limits::{MESSAGE_BYTES_MAX, READ_BYTES};
 
+pub(crate) const COPY_DATA: u8 = b'd';
 const SHORT: PsqlError = PsqlError::Protocol("it ends too early");
 
 pub(crate) struct Input {
@@ -28,9 +29,19 @@ impl Input {
     pub(crate) async fn next(&mut self, limit: usize) -> Result<(u8, Bytes)> {
         loop {
             if let Some(&[kind, a, b, c, d]) = self.buffer.first_chunk::<5>() {
-                let end = 5 + body_length(u32::from_be_bytes([a, b, c, d]), limit)?;
-                if self.buffer.len() >= end {
-                    return Ok((kind, self.buffer.split_to(end).split_off(5).freeze()));
+                let length = u32::from_be_bytes([a, b, c, d]);
+                let bytes =
+                    body_length(length, if kind == COPY_DATA { usize::MAX } else { limit })?;
+                if bytes <= limit && self.buffer.len() >= 5 + bytes {
+                    return Ok((kind, self.buffer.split_to(5 + bytes).split_off(5).freeze()));
+                }
+                // The data of a COPY may be cut anywhere. The last five bytes of a part become the header of the rest.
+                if bytes > limit && self.buffer.len() >= 5 + limit {
+                    let part = Bytes::copy_from_slice(&self.buffer[5..5 + limit]);
+                    self.buffer.advance(limit);
+                    self.buffer[0] = kind;
+                    self.buffer[1..5].copy_from_slice(&(length - limit as u32).to_be_bytes());
+                    return Ok((kind, part));
                 }
             }
             self.fill().await?;
@@ -126,7 +137,7 @@ impl<'a> Fields<'a> {
 }
 
 /// Which values are binary. Without a code all are text, and a single code applies to all.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Formats(Vec<i16>);
 
 impl Formats {
@@ -136,6 +147,10 @@ impl Formats {
             true => Ok(Self(codes)),
             false => Err(PsqlError::Protocol("a format is neither text nor binary")),
         }
+    }
+
+    pub(crate) fn binary() -> Self {
+        Self(vec![1])
     }
 
     pub(crate) fn check(&self, wanted: usize) -> Result<()> {

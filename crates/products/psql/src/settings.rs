@@ -5,22 +5,24 @@ use std::time::Duration;
 
 use crate::error::{PsqlError, Result, check_limit};
 use crate::limits::{SETTING_BYTES_MAX, SETTINGS_MAX};
+use crate::zone::Zone;
 use mainstem_stdx::units::{HOUR, MILLISECOND, MINUTE, SECOND, milliseconds};
 
 /// Tools choose their catalog queries by this version.
 pub(crate) const SERVER_VERSION: &str = concat!("15.0 (Mainstem ", env!("CARGO_PKG_VERSION"), ")");
 pub(crate) const READ_ONLY: &str = "default_transaction_read_only";
+pub(crate) const NOW_READ_ONLY: &str = "transaction_read_only";
+const ZONE: &str = "timezone";
 const TIMEOUT: &str = "statement_timeout";
 
 /// These never change. A client gets them after its login.
-pub(crate) const FIXED: [(&str, &str); 12] = [
+pub(crate) const FIXED: [(&str, &str); 11] = [
     ("server_version", SERVER_VERSION),
     ("server_version_num", "150000"),
     ("server_encoding", "UTF8"),
     ("client_encoding", "UTF8"),
     ("DateStyle", "ISO, MDY"),
     ("IntervalStyle", "postgres"),
-    ("TimeZone", "UTC"),
     ("integer_datetimes", "on"),
     ("standard_conforming_strings", "on"),
     ("in_hot_standby", "off"),
@@ -28,10 +30,14 @@ pub(crate) const FIXED: [(&str, &str); 12] = [
     ("transaction_isolation", "read committed"),
 ];
 
-const DEFAULTS: [(&str, &str); 9] = [
+/// A client gets these after its login, and whenever they have changed.
+pub(crate) const REPORTED: [&str; 3] = ["TimeZone", "application_name", READ_ONLY];
+
+const DEFAULTS: [(&str, &str); 10] = [
+    (ZONE, "UTC"),
     (TIMEOUT, "0"),
     (READ_ONLY, "off"),
-    ("transaction_read_only", "off"),
+    (NOW_READ_ONLY, "off"),
     ("application_name", ""),
     ("default_table_access_method", "heap"),
     ("default_transaction_isolation", "read committed"),
@@ -47,10 +53,12 @@ pub(crate) struct Settings {
     /// By name in lower case.
     pub(crate) values: BTreeMap<String, String>,
     initial: BTreeMap<String, String>,
+    /// About the settings of the login, until the client has got them.
+    pub(crate) warnings: Vec<String>,
 }
 
 impl Settings {
-    pub(crate) fn new((user, database): (&str, &str), given: &[(&str, &str)]) -> Result<Self> {
+    pub(crate) fn new((user, database): (&str, &str), given: &[(String, String)]) -> Result<Self> {
         let all = FIXED.iter().chain(&DEFAULTS);
         let mut settings = Self {
             user: user.to_owned(),
@@ -59,9 +67,16 @@ impl Settings {
                 .map(|(name, value)| (name.to_lowercase(), (*value).to_owned()))
                 .collect(),
             initial: BTreeMap::new(),
+            warnings: Vec::new(),
         };
         for (name, value) in given {
-            settings.set(&name.to_lowercase(), value)?;
+            let name = name.to_lowercase().replace('-', "_");
+            match settings.set(&name, value) {
+                // Drivers send the zone of their machine unasked.
+                Err(_) if name == ZONE => settings.warnings.push(unknown_zone(value, "UTC")),
+                Ok(Some(warning)) if name == ZONE => settings.warnings.push(warning),
+                other => drop(other?),
+            }
         }
         settings.initial = settings.values.clone();
         Ok(settings)
@@ -80,9 +95,16 @@ impl Settings {
                 .starts_with(&value.to_lowercase().replace('-', ""));
             return Ok((!is_same).then(|| format!("{name} is always {fixed}")));
         }
+        let zone = (name == ZONE).then(|| Zone::named(value)).flatten();
         let checked = match name {
+            ZONE if zone.is_none() && !value.contains('/') => {
+                return Ok(Some(unknown_zone(value, &self.values[ZONE])));
+            }
+            ZONE => zone.as_deref(),
             TIMEOUT => duration(value).map(|_| value),
-            READ_ONLY => boolean(value).map(|is_on| if is_on { "on" } else { "off" }),
+            READ_ONLY | NOW_READ_ONLY => {
+                boolean(value).map(|is_on| if is_on { "on" } else { "off" })
+            }
             "role" | "session_authorization" => None,
             _ => Some(value),
         };
@@ -111,8 +133,41 @@ impl Settings {
     }
 
     pub(crate) fn is_read_only(&self) -> bool {
-        self.values.get(READ_ONLY).is_some_and(|it| it == "on")
+        self.values.get(NOW_READ_ONLY).is_some_and(|it| it == "on")
     }
+
+    /// Gives the next transaction its default mode.
+    pub(crate) fn reset_mode(&mut self) {
+        if self.values[NOW_READ_ONLY] != self.values[READ_ONLY] {
+            self.values
+                .insert(NOW_READ_ONLY.to_owned(), self.values[READ_ONLY].clone());
+        }
+    }
+
+    pub(crate) fn zone(&self) -> Zone {
+        Zone(
+            self.values
+                .get(ZONE)
+                .filter(|it| *it != "UTC")
+                .map(|it| it.as_str().into()),
+        )
+    }
+
+    /// The name as PostgreSQL spells it, and the value.
+    pub(crate) fn shown<'a>(&'a self, name: &'a str) -> Result<(&'a str, &'a str)> {
+        let (spelled, default) = crate::pending::default_setting(name).unzip();
+        let value = self.values.get(name).map(String::as_str).or(default);
+        Ok((
+            spelled.unwrap_or(name),
+            value.ok_or_else(|| PsqlError::NoSetting(name.to_owned()))?,
+        ))
+    }
+}
+
+fn unknown_zone(wanted: &str, kept: &str) -> String {
+    format!(
+        "the time zone stays {kept}, because {wanted} is unknown or has several meanings; name a place, such as Europe/Berlin"
+    )
 }
 
 pub(crate) fn boolean(text: &str) -> Option<bool> {
@@ -129,5 +184,10 @@ fn duration(text: &str) -> Option<Duration> {
         "" => 1,
         unit => milliseconds(unit, &[MILLISECOND, SECOND, MINUTE, HOUR])?,
     };
-    Some(Duration::from_millis(unit) * number.trim().parse::<u32>().ok()?)
+    let count = number
+        .trim()
+        .parse()
+        .ok()
+        .filter(|it| (0.0..=f64::from(u32::MAX)).contains(it))?;
+    Some(Duration::from_millis(unit).mul_f64(count))
 }

@@ -73,14 +73,9 @@ pub(crate) async fn log_in(
         match (name, fields.text()?) {
             ("user", value) => user = value,
             ("database", value) => database = value,
-            ("options", value) => {
-                let words = value
-                    .split_whitespace()
-                    .map(|it| it.trim_start_matches("--").trim_start_matches("-c"));
-                given.extend(words.filter_map(|word| word.split_once('=')));
-            }
+            ("options", value) => given.extend(options(value)),
             _ if name.starts_with("_pq_.") => unknown.push(name.to_owned()),
-            pair => given.push(pair),
+            (name, value) => given.push((name.to_owned(), value.to_owned())),
         }
     }
     if version != VERSION || !unknown.is_empty() {
@@ -109,6 +104,18 @@ pub(crate) async fn log_in(
         .map_or(user, |it| it.strip_prefix("User:").unwrap_or(it));
     let database = if database.is_empty() { user } else { database };
     Ok((visitor, Settings::new((user, database), &given)?))
+}
+
+/// The settings in `-c a=1 --b=2`. A backslash keeps the space after it in the value.
+fn options(text: &str) -> Vec<(String, String)> {
+    let text = text.replace("\\ ", "\0");
+    let words = text
+        .split_whitespace()
+        .map(|it| it.trim_start_matches("--").trim_start_matches("-c"));
+    let pairs = words.filter_map(|word| word.split_once('='));
+    pairs
+        .map(|(name, value)| (name.to_owned(), value.replace('\0', " ")))
+        .collect()
 }
 
 async fn password(input: &mut Input, output: &mut Output) -> Result<Secret> {

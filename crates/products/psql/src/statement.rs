@@ -8,10 +8,13 @@ use datafusion::sql::sqlparser::ast::Query;
 use datafusion::sql::sqlparser::dialect::GenericDialect;
 use datafusion::sql::sqlparser::parser::Parser;
 use datafusion::sql::sqlparser::tokenizer::{Token, Tokenizer};
-use mainstem_sql::{Parsed, Statement, parse_postgres};
+use mainstem_sql::{Fault, Parsed, Statement, parse_postgres};
 
 use crate::command::{self, Command};
+use crate::copy::Copy;
+use crate::cursor::{Declare, Fetch};
 use crate::error::{PsqlError, Result};
+use crate::words::Words;
 use crate::{catalog, names, parameters, values};
 
 /// The text of a request, and the byte at which one of its statements starts.
@@ -27,15 +30,43 @@ pub(crate) enum Action {
     Command(Command),
     Catalog(Box<Query>),
     Session(Box<Parsed>),
+    /// `CREATE TABLE` without a key, as a `CREATE SOURCE`.
+    Keyless(Box<Parsed>),
+    Declare(Box<Declare>),
+    Fetch(Fetch),
+    Copy(Box<Copy>),
 }
 
 impl Action {
     /// Parses one statement.
     pub(crate) fn parse(text: &str) -> Result<Self> {
         let first_word = text.split(|it: char| !it.is_ascii_alphabetic()).next();
-        if let Some(command) = command::parse(first_word.unwrap_or_default(), text)? {
+        let first_word = first_word.unwrap_or_default().to_ascii_lowercase();
+        if let Some(command) = command::parse(&first_word, text)? {
             return Ok(Self::Command(command));
         }
+        let rest = || {
+            let mut words = Words::new(text);
+            words.take(&first_word);
+            words
+        };
+        match first_word.as_str() {
+            "declare" => Ok(Self::Declare(Declare::parse(rest())?.into())),
+            "fetch" | "move" => Fetch::parse(rest(), first_word == "move").map(Self::Fetch),
+            "copy" => Ok(Self::Copy(Copy::parse(rest())?.into())),
+            _ => Self::parse_sql(text),
+        }
+    }
+
+    /// Parses the query inside another statement.
+    pub(crate) fn parse_query(words: &mut Words<'_>) -> Result<Self> {
+        let other = words.unexpected("a query");
+        Some(Self::parse_sql(&words.query())?)
+            .filter(Self::has_rows)
+            .ok_or(other)
+    }
+
+    fn parse_sql(text: &str) -> Result<Self> {
         let for_catalog = || {
             parse_postgres(text)
                 .filter(|it| catalog::is_asked(it))
@@ -44,6 +75,12 @@ impl Action {
         let mut parsed = match mainstem_sql::parse(text).map(<[Parsed; 1]>::try_from) {
             Ok(Ok([parsed])) => parsed,
             Ok(Err(_)) => return Err(PsqlError::Unsupported("this way to separate statements")),
+            Err(error)
+                if error.fault == Fault::NeedsKey
+                    && let Some(source) = as_source(text) =>
+            {
+                return Ok(Self::Keyless(source.into()));
+            }
             Err(error) => return for_catalog().ok_or(PsqlError::Syntax(Box::new(error))),
         };
         if let Statement::Query(query) = &mut parsed.statement {
@@ -67,7 +104,8 @@ impl Action {
                 | Statement::Delete { rows, .. } => Some(&mut **rows),
                 _ => None,
             },
-            Self::Empty | Self::Command(_) => None,
+            Self::Declare(cursor) => cursor.query.query(),
+            _ => None,
         }
     }
 
@@ -76,9 +114,26 @@ impl Action {
         match self {
             Self::Catalog(_) | Self::Command(Command::Show(_)) => true,
             Self::Session(parsed) => parsed.statement.is_read(),
-            Self::Empty | Self::Command(_) => false,
+            _ => false,
         }
     }
+}
+
+/// A plain `CREATE TABLE` as a `CREATE SOURCE`. With options, a missing key is more likely a mistake.
+fn as_source(text: &str) -> Option<Parsed> {
+    let mut words = Words::new(text);
+    let start = words
+        .take("create")
+        .then(|| words.place())
+        .filter(|_| words.take("table"))?;
+    let source = format!("{}SOURCE{}", &text[..start], &text[start + "TABLE".len()..]);
+    let has_options = tokens(text)?
+        .windows(2)
+        .any(|it| it[0].1.to_string().eq_ignore_ascii_case("with") && it[1].1 == Token::LParen);
+    mainstem_sql::parse(&source)
+        .ok()
+        .filter(|_| !has_options)?
+        .pop()
 }
 
 /// The bytes of each statement, from its first word on. The usual request has one, and needs no tokens.
@@ -134,7 +189,7 @@ pub(crate) fn lift_array_casts<'a>(text: &'a str, declared: &mut Vec<i32>) -> Co
 }
 
 /// Each token with its first byte, without white space and comments.
-fn tokens(text: &str) -> Option<Vec<(usize, Token)>> {
+pub(crate) fn tokens(text: &str) -> Option<Vec<(usize, Token)>> {
     let mut tokens = Tokenizer::new(&GenericDialect {}, text)
         .tokenize_with_location()
         .ok()?;

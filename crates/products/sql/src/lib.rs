@@ -39,13 +39,13 @@ pub use mainstem_jobs::{TopicWatch, background};
 pub use mainstem_plugin::Guarantee;
 pub use mainstem_rows::encode::{Cells, nested_as_json};
 pub use mainstem_rows::schema::{
-    Column, ColumnType, Format, TimestampUnit, TopicSchema, identifier, named,
+    Column, ColumnType, Format, TimestampUnit, TopicSchema, identifier, named, quoted,
 };
 pub use mainstem_security::{Files, Site};
 pub use mainstem_sinks::{PostgresServer, query_postgres};
-pub use mainstem_syntax::error::{Place, SqlError, Unavailable};
+pub use mainstem_syntax::error::{Fault, Place, SqlError, Unavailable};
 pub use mainstem_syntax::statement::{
-    Control, Kind, Parsed, Statement, parse_postgres, with_line_feeds,
+    Control, Kind, Name, Parsed, Statement, parse_postgres, with_line_feeds,
 };
 pub use mainstem_syntax::walk;
 pub use mainstem_views::body::{BodyError, Input, ViewBody};

@@ -57,3 +57,5 @@ pub const SWITCH_WAIT_MAX: Duration = Duration::from_secs(120);
 pub(crate) const WIDENING_WAIT_MAX: Duration = Duration::from_secs(60);
 /// The pause between two tries.
 pub(crate) const WIDENING_RETRY: Duration = Duration::from_secs(1);
+/// How long consecutive `INSERT`s share what the first has found out about their table.
+pub(crate) const INSERT_TARGET_AGE: Duration = Duration::from_secs(1);

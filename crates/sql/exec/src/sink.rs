@@ -330,6 +330,20 @@ impl SinkJob {
         }
     }
 
+    /// A warning if SQLite gets a decimal as text. Any sum of decimals is that long.
+    pub fn caution(&self) -> Option<String> {
+        use mainstem_sinks::limits::SQLITE_DIGITS_MAX as MAX;
+        let is_sqlite = matches!(self.target, Target::Sqlite { .. });
+        let mut columns = self.from.columns.iter().filter(|_| is_sqlite);
+        columns.find_map(|column| match (&column.name, &column.column_type) {
+            (name, &ColumnType::Decimal(digits, scale)) if digits > MAX => Some(format!(
+                "SQLite keeps {MAX} digits of a number, so a new table stores {name:?} as TEXT, where 5.00 sorts after 12.50\n  to store a number, write this in the view: CAST(... AS DECIMAL({MAX}, {}))",
+                scale.min(MAX.cast_signed())
+            )),
+            _ => None,
+        })
+    }
+
     /// What a crash can do to its rows.
     pub fn guarantee(&self) -> Guarantee {
         match &self.target {

@@ -24,10 +24,50 @@ pub struct SqlError {
     pub place: Option<Place>,
     /// How to fix it.
     pub hint: Option<String>,
+    pub fault: Fault,
     /// Set if the cluster failed, not the statement.
     pub cluster: Option<Unavailable>,
     /// Set if the statement only needs the user's consent to `message`: the SQL to run once they agree.
     pub confirmed: Option<Box<str>>,
+}
+
+/// The kind of a mistake, for programs. PostgreSQL's port derives its codes from this.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fault {
+    Other,
+    Syntax,
+    Unsupported,
+    NoSchema,
+    NoTable,
+    NoColumn,
+    /// Also an operator, or a function for other types.
+    NoFunction,
+    NoType,
+    AmbiguousColumn,
+    TableExists,
+    ColumnTwice,
+    AliasTwice,
+    WrongKind,
+    HasUsers,
+    NeedsKey,
+    Grouping,
+    Windowing,
+    Types,
+    Cast,
+    Text,
+    TimeText,
+    Range,
+    DivisionByZero,
+    Argument,
+    Null,
+    SeveralRows,
+    Memory,
+    /// `ORDER BY 9` without such a column.
+    Position,
+    NoParameter,
+    Limit,
+    Pattern,
+    Substring,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,6 +87,7 @@ impl SqlError {
             message: hide::secrets(&message.into(), hide::may_be_password),
             place: None,
             hint: None,
+            fault: Fault::Other,
             cluster: None,
             confirmed: None,
         }
@@ -55,6 +96,15 @@ impl SqlError {
     #[must_use]
     pub fn hint(mut self, hint: impl Into<String>) -> Self {
         self.hint = Some(hint.into());
+        self
+    }
+
+    /// Sets the kind unless the error already has one.
+    #[must_use]
+    pub fn of(mut self, fault: Fault) -> Self {
+        if self.fault == Fault::Other {
+            self.fault = fault;
+        }
         self
     }
 

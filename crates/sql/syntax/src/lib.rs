@@ -4,6 +4,7 @@
 
 pub mod casts;
 pub mod error;
+mod fault;
 pub mod hide;
 pub mod limits;
 pub mod planner_error;

@@ -8,15 +8,15 @@ use datafusion_common::{Column, Location, SchemaError, Span};
 use mainstem_client::ClientError;
 use mainstem_rows::schema::type_name;
 
-use crate::error::{Place, SqlError};
+use crate::error::{Fault, Place, SqlError};
 use crate::limits::CAUSE_BYTES_MAX;
 use crate::walk;
 
 /// `tables` are the names to suggest if a table doesn't exist.
 pub fn explain(error: &DataFusionError, tables: &[&str]) -> SqlError {
-    let error = convert(error, tables);
+    let error = convert(error, tables).of(crate::fault::of(error));
     match without_internals(&error.message) {
-        Some(plain) => plain.at(error.place),
+        Some(plain) => plain.at(error.place).of(Fault::Unsupported),
         None => error,
     }
 }
@@ -84,6 +84,18 @@ fn convert(error: &DataFusionError, tables: &[&str]) -> SqlError {
             SqlError::new("in a query, approx_distinct doesn't take this type")
                 .hint("CAST the value to TEXT")
         }
+        DataFusionError::NotImplemented(message)
+            if message.starts_with(crate::fault::MISPLACED_AGGREGATE) =>
+        {
+            SqlError::new("an aggregate can't be here, such as inside another one")
+                .hint("compute it in a subquery")
+        }
+        DataFusionError::NotImplemented(message)
+            if message.starts_with(crate::fault::MISPLACED_WINDOW) =>
+        {
+            SqlError::new("a window function works only in SELECT and ORDER BY")
+                .hint("compute it in a subquery")
+        }
         DataFusionError::NotImplemented(message) if message.starts_with("FETCH") => {
             SqlError::new("FETCH takes only the form FETCH FIRST n ROWS ONLY, without LIMIT")
                 .hint("for WITH TIES, filter on rank() OVER (ORDER BY ...) <= n")
@@ -148,7 +160,7 @@ fn unknown_column(error: &SchemaError) -> SqlError {
             }
             if let Some(table) = relation.filter(|table| !is_known(table)) {
                 let message = format!("the query has no table \"{table}\" in its FROM");
-                return SqlError::new(message).at(at);
+                return SqlError::new(message).of(Fault::NoTable).at(at);
             }
             let names: BTreeSet<&str> = valid_fields.iter().map(Column::name).collect();
             let name = field.name();
@@ -196,6 +208,7 @@ fn plan(message: &str, tables: &[&str]) -> SqlError {
     if let Some(call) = unfit_call(message) {
         let call = with_sql_types(call);
         return SqlError::new(format!("the arguments don't fit the function: {call}"))
+            .of(Fault::NoFunction)
             .hint("check their number, or convert one: CAST(value AS TYPE)");
     }
     if let Some(column) = ungrouped(message) {

@@ -60,8 +60,9 @@ impl Dialect {
             DataType::Decimal128(precision, scale) => {
                 return Some(match self {
                     Self::Postgres => format!("NUMERIC({precision},{scale})"),
-                    // SQLite turns decimals into floating-point numbers, which keep 15 digits. Longer ones are stored as text.
-                    Self::Sqlite if *precision <= 15 => "NUMERIC".to_owned(),
+                    Self::Sqlite if *precision <= crate::limits::SQLITE_DIGITS_MAX => {
+                        "NUMERIC".to_owned()
+                    }
                     Self::Sqlite => "TEXT".to_owned(),
                     // MySQL keeps at most 30 digits after the point.
                     Self::Mysql if *scale <= 30 => format!("DECIMAL({precision},{scale})"),

@@ -1,50 +1,79 @@
 //! Runs the connection's own statements. Drivers send `BEGIN` unasked, so it is accepted. But each statement takes effect by itself.
 
-use super::Connection;
-use crate::command::{Command, Modes};
-use crate::error::{PsqlError, Result};
 use std::collections::BTreeMap;
 
-#[derive(Default)]
+use super::Connection;
+use crate::command::{Command, Modes};
+use crate::error::{PsqlError, Result, check_limit};
+use crate::limits::{SAVEPOINTS_MAX, SETTINGS_MAX};
+use crate::settings::{NOW_READ_ONLY, boolean};
+use crate::statement::Action;
+
 pub(super) struct Transaction {
-    is_read_only: Option<bool>,
-    pub(super) has_changes: bool,
-    /// What `SET LOCAL` has replaced.
-    replaced: BTreeMap<String, Option<String>>,
+    /// True after an error. Only a rollback runs then.
+    pub(super) has_failed: bool,
+    pub(super) has_queried: bool,
+    pub(super) changes: usize,
+    /// Its start, and then its savepoints.
+    marks: Vec<Mark>,
+    replaced: Replaced,
+}
+
+/// What `SET LOCAL` has replaced.
+type Replaced = BTreeMap<String, Option<String>>;
+
+/// A moment that a rollback returns to.
+struct Mark {
+    name: String,
+    settings: BTreeMap<String, String>,
+    replaced: Replaced,
+    changes: usize,
 }
 
 impl Connection<'_> {
+    /// Fails in a transaction that has had an error, unless the statement ends that state.
+    pub(super) fn check_usable(&self, action: &Action) -> Result<()> {
+        let is_way_out = matches!(
+            action,
+            Action::Command(Command::End { .. } | Command::RollbackTo(_))
+        );
+        match self.transaction.as_ref().is_some_and(|it| it.has_failed) && !is_way_out {
+            true => Err(PsqlError::Aborted),
+            false => Ok(()),
+        }
+    }
+
     /// Returns the command's tag.
-    pub(super) fn command(&mut self, command: Command) -> Result<&'static str> {
+    pub(super) async fn command(&mut self, command: Command) -> Result<&'static str> {
         Ok(match command {
-            Command::Begin(modes) => {
-                self.transaction.get_or_insert_default();
-                self.set_modes(&modes).map(|()| "BEGIN")?
+            Command::Begin(modes, tag) => {
+                self.begin();
+                self.set_modes(&modes).map(|()| tag)?
             }
             Command::SetTransaction(modes) => self.set_modes(&modes).map(|()| "SET")?,
-            Command::Commit => {
-                self.end_transaction();
-                "COMMIT"
+            Command::End { commits, chains } => self.end(commits, chains)?,
+            Command::Savepoint(name) => self.mark(name).map(|()| "SAVEPOINT")?,
+            Command::Release(name) => {
+                if let Some((transaction, at)) = self.savepoint(name)? {
+                    transaction.marks.truncate(at);
+                }
+                "RELEASE"
             }
-            Command::Rollback { ends } => {
-                let has_changes = self.transaction.as_ref().is_some_and(|it| it.has_changes);
-                if ends {
-                    self.end_transaction();
-                }
-                // Most drivers hide warnings, and their user would believe that the changes are gone.
-                if has_changes {
-                    return Err(PsqlError::NotUndone);
-                }
-                "ROLLBACK"
+            Command::RollbackTo(name) => {
+                let at = self.savepoint(name)?.map(|(_, at)| at);
+                at.map_or(Ok(()), |at| self.roll_back(at))
+                    .map(|()| "ROLLBACK")?
             }
             Command::Set {
                 name,
                 value,
                 is_local,
             } => self.set(name, &value, is_local).map(|()| "SET")?,
-            Command::Reset(name) => {
+            Command::Reset(name, tag) => {
+                let mode = self.settings.values[NOW_READ_ONLY].clone();
                 self.settings.reset(&name);
-                "RESET"
+                self.settings.values.insert(NOW_READ_ONLY.to_owned(), mode);
+                tag
             }
             Command::Deallocate(Some(name)) => {
                 self.prepared
@@ -56,43 +85,80 @@ impl Connection<'_> {
                 self.prepared.clear();
                 "DEALLOCATE ALL"
             }
+            Command::Close(Some(name)) => self.take_portal(&name).map(|_| "CLOSE CURSOR")?,
+            Command::Close(None) => {
+                self.portals.clear();
+                "CLOSE CURSOR ALL"
+            }
             Command::Discard => {
-                self.prepared.clear();
+                (self.prepared, self.portals) = Default::default();
                 self.settings.reset("all");
                 "DISCARD ALL"
+            }
+            Command::Refresh(view) => {
+                self.check_writable()?;
+                self.session.refresh(&view).await?;
+                "REFRESH MATERIALIZED VIEW"
+            }
+            Command::Needless(tag, why) => {
+                self.check_writable()?;
+                self.output.notice(why).map(|()| tag)?
             }
             Command::Show(_) => "SHOW",
             Command::Accepted(tag) => tag,
         })
     }
 
-    pub(super) fn is_read_only(&self) -> bool {
-        let chosen = self.transaction.as_ref().and_then(|it| it.is_read_only);
-        chosen.unwrap_or_else(|| self.settings.is_read_only())
+    pub(super) fn check_writable(&self) -> Result<()> {
+        match self.settings.is_read_only() {
+            true => Err(PsqlError::ReadOnly),
+            false => Ok(()),
+        }
     }
 
-    fn set(&mut self, name: String, value: &str, is_local: bool) -> Result<()> {
-        if is_local && self.transaction.is_none() {
-            return self
-                .output
-                .warn(["SET LOCAL needs a transaction".to_owned()]);
+    /// Call it after a change has taken effect.
+    pub(super) fn note_change(&mut self) -> Result<()> {
+        let Some(transaction) = &mut self.transaction else {
+            return Ok(());
+        };
+        transaction.changes += 1;
+        // Only once, because a driver can send thousands of rows one by one.
+        let warning = "this change has taken effect already, as will each later one in this transaction: ROLLBACK can't undo them";
+        self.output
+            .warn((transaction.changes == 1).then(|| warning.to_owned()))
+    }
+
+    pub(super) fn set(&mut self, name: String, value: &str, is_local: bool) -> Result<()> {
+        let is_mode = name == NOW_READ_ONLY;
+        let Some(transaction) = &mut self.transaction else {
+            let warning = match (is_mode, is_local) {
+                (true, _) => Some("that mode lasts for one transaction; for the session, set default_transaction_read_only".to_owned()),
+                (_, true) => Some("SET LOCAL needs a transaction".to_owned()),
+                _ => self.settings.set(&name, value)?,
+            };
+            return self.output.warn(warning);
+        };
+        if is_mode
+            && transaction.has_queried
+            && self.settings.is_read_only()
+            && boolean(value) == Some(false)
+        {
+            return Err(PsqlError::TooLate);
         }
         let old = self.settings.values.get(&name).cloned();
         self.output.warn(self.settings.set(&name, value)?)?;
-        if let Some(transaction) = self.transaction.as_mut().filter(|_| is_local) {
-            crate::error::check_limit(
-                "settings",
-                transaction.replaced.len(),
-                crate::limits::SETTINGS_MAX,
-            )?;
+        if is_local {
+            check_limit("settings", transaction.replaced.len(), SETTINGS_MAX)?;
             transaction.replaced.entry(name).or_insert(old);
+        } else {
+            transaction.replaced.remove(&name);
         }
         Ok(())
     }
 
     fn set_modes(&mut self, modes: &Modes) -> Result<()> {
-        if let Some(transaction) = &mut self.transaction {
-            transaction.is_read_only = modes.is_read_only.or(transaction.is_read_only);
+        if let Some(is_on) = modes.is_read_only {
+            self.set(NOW_READ_ONLY.to_owned(), &is_on.to_string(), false)?;
         }
         let warning =
             "the isolation level is always read committed: each statement sees the newest rows";
@@ -100,13 +166,82 @@ impl Connection<'_> {
             .warn(modes.wants_snapshot.then(|| warning.to_owned()))
     }
 
-    fn end_transaction(&mut self) {
-        self.portals.clear();
-        for (name, old) in self.transaction.take().unwrap_or_default().replaced {
+    fn begin(&mut self) {
+        self.transaction.get_or_insert_with(|| Transaction {
+            has_failed: false,
+            has_queried: false,
+            changes: 0,
+            marks: vec![Mark {
+                name: String::new(),
+                settings: self.settings.values.clone(),
+                replaced: Replaced::new(),
+                changes: 0,
+            }],
+            replaced: Replaced::new(),
+        });
+    }
+
+    fn mark(&mut self, name: String) -> Result<()> {
+        let Some(transaction) = &mut self.transaction else {
+            return self
+                .output
+                .warn(["SAVEPOINT needs a transaction".to_owned()]);
+        };
+        check_limit("savepoints", transaction.marks.len(), SAVEPOINTS_MAX)?;
+        transaction.marks.push(Mark {
+            name,
+            settings: self.settings.values.clone(),
+            replaced: transaction.replaced.clone(),
+            changes: transaction.changes,
+        });
+        Ok(())
+    }
+
+    /// The newest mark of this name. `None` outside a transaction.
+    fn savepoint(&mut self, name: String) -> Result<Option<(&mut Transaction, usize)>> {
+        let Some(transaction) = &mut self.transaction else {
+            return Ok(None);
+        };
+        match transaction.marks.iter().rposition(|it| it.name == name) {
+            Some(at @ 1..) => Ok(Some((transaction, at))),
+            _ => Err(PsqlError::NoSavepoint(name)),
+        }
+    }
+
+    /// Returns to a mark. It fails afterwards if there were changes since: most drivers hide warnings, and their user would believe that these are gone.
+    fn roll_back(&mut self, at: usize) -> Result<()> {
+        let Some(transaction) = &mut self.transaction else {
+            return Ok(());
+        };
+        transaction.marks.truncate(at + 1);
+        let mark = &transaction.marks[at];
+        self.settings.values.clone_from(&mark.settings);
+        transaction.replaced.clone_from(&mark.replaced);
+        transaction.has_failed = false;
+        match transaction.changes == mark.changes {
+            true => Ok(()),
+            false => Err(PsqlError::NotUndone),
+        }
+    }
+
+    fn end(&mut self, commits: bool, chains: bool) -> Result<&'static str> {
+        let commits = commits && !self.transaction.as_ref().is_some_and(|it| it.has_failed);
+        let mode = self.settings.values[NOW_READ_ONLY].clone();
+        let undone = if commits { Ok(()) } else { self.roll_back(0) };
+        self.end_portals(commits);
+        let ended = self.transaction.take();
+        let chains = chains && ended.is_some();
+        for (name, old) in ended.into_iter().flat_map(|it| it.replaced) {
             match old {
                 Some(old) => self.settings.values.insert(name, old),
                 None => self.settings.values.remove(&name),
             };
         }
+        undone?;
+        if chains {
+            self.settings.values.insert(NOW_READ_ONLY.to_owned(), mode);
+            self.begin();
+        }
+        Ok(if commits { "COMMIT" } else { "ROLLBACK" })
     }
 }

@@ -8,6 +8,7 @@ use pgwire::messages::extendedquery::{BindComplete, CloseComplete, ParseComplete
 
 use super::Connection;
 use super::portal::{Portal, Promised, types_of};
+use crate::cursor::Fetch;
 use crate::error::{PsqlError, Result, check_limit};
 use crate::limits::{PORTALS_MAX, PREPARED_BYTES_MAX, PREPARED_MAX};
 use crate::parameters::{self, Parameter};
@@ -33,7 +34,10 @@ impl Prepared {
         if self.parameters.iter().all(|it| it.known.is_some()) {
             return Ok(());
         }
-        let mut action = self.action.clone();
+        let mut action = match self.action.clone() {
+            Action::Declare(cursor) => cursor.query,
+            other => other,
+        };
         if let Some(query) = action.query() {
             parameters::unlist(query);
         }
@@ -167,7 +171,10 @@ impl Connection<'_> {
             return Box::pin(self.describe_statement(fields.text()?)).await;
         }
         let (name, mut portal) = self.take_portal(fields.text()?)?;
-        let promised = portal.promised.take().unwrap_or_default();
+        let promised = portal
+            .promised
+            .replace(Promised::default())
+            .unwrap_or_default();
         match self.open(&mut portal).await? {
             Some(schema) => {
                 promised.replace(Some(types_of(&schema)));
@@ -193,9 +200,16 @@ impl Connection<'_> {
             .map(|it| (it.sent_as(), Value::Null))
             .collect();
         let mut action = prepared.with(&nulls)?;
+        if action.has_rows() {
+            self.check_usable(&action)?;
+        }
         self.output.send(&ParameterDescription::new(
             nulls.iter().map(|(it, _)| it.oid()).collect(),
         ))?;
+        if let Action::Fetch(fetch @ Fetch { is_move: false, .. }) = &action {
+            let (columns, _) = self.cursor_columns(&fetch.name).await?;
+            return self.output.columns(&columns, &Formats::default());
+        }
         if !action.has_rows() {
             return self.output.send(&NoData::new());
         }
@@ -239,7 +253,7 @@ impl Connection<'_> {
     }
 
     /// The caller puts it back. So an error or a cancel drops it, which ends its query.
-    fn take_portal(&mut self, name: &str) -> Result<(String, Portal)> {
+    pub(super) fn take_portal(&mut self, name: &str) -> Result<(String, Portal)> {
         self.portals
             .remove_entry(name)
             .ok_or_else(|| PsqlError::NoPortal(name.to_owned()))

@@ -9,7 +9,7 @@ use bytes::BytesMut;
 use datafusion::arrow::array::{ArrayRef, RecordBatch, StringArray};
 use datafusion::arrow::datatypes::{Schema, SchemaRef};
 use futures::StreamExt;
-use mainstem_sql::{Outcome, Parsed, Rows, Statement};
+use mainstem_sql::{Outcome, Rows};
 use pgwire::api::Type;
 use pgwire::messages::data::DataRow;
 use pgwire::messages::extendedquery::PortalSuspended;
@@ -19,12 +19,14 @@ use serde_json::Value;
 use super::Connection;
 use crate::catalog;
 use crate::command::Command;
+use crate::copy::Copy;
 use crate::error::{PsqlError, Result, check_limit};
 use crate::limits::{COLUMNS_MAX, FLUSH_DELAY, PORTALS_MAX};
 use crate::request::Formats;
 use crate::statement::{Action, Source};
 use crate::values::type_of;
 use crate::values::write::Column;
+use crate::zone::Zone;
 
 /// The types of a prepared statement's columns, once the client has been told them. It reads all later results by them.
 pub(super) type Promised = Rc<RefCell<Option<Vec<Type>>>>;
@@ -35,9 +37,21 @@ pub(super) struct Portal {
     action: Action,
     source: Source,
     pub(super) formats: Formats,
-    /// `None` if the client gets the columns with this result.
+    /// `None` in the simple protocol.
     pub(super) promised: Option<Promised>,
-    result: Option<Cursor>,
+    pub(super) result: Option<Cursor>,
+    pub(super) life: Life,
+}
+
+/// When a portal is closed at the latest.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Life {
+    /// Once its result has been sent.
+    Result,
+    Transaction,
+    /// With its transaction, unless that commits.
+    ToBeHeld,
+    Held,
 }
 
 pub(super) struct Cursor {
@@ -46,6 +60,9 @@ pub(super) struct Cursor {
     rows: Option<Rows>,
     columns: Vec<Column>,
     unsent: Range<usize>,
+    zone: Zone,
+    /// True for the result of `SHOW`, which has a tag of its own.
+    is_setting: bool,
 }
 
 impl Portal {
@@ -56,24 +73,51 @@ impl Portal {
             formats,
             promised: None,
             result: None,
+            life: Life::Result,
         }
     }
 
-    /// False once all of its result has been sent.
+    /// False once it is no longer needed.
     pub(super) fn is_open(&self) -> bool {
         let has_more = |it: &Cursor| it.rows.is_some() || !it.unsent.is_empty();
-        !matches!(self.action, Action::Empty) || self.result.as_ref().is_some_and(has_more)
+        self.life != Life::Result
+            || !matches!(self.action, Action::Empty)
+            || self.result.as_ref().is_some_and(has_more)
     }
 }
 
 impl Cursor {
-    fn of_rows(rows: Rows) -> Self {
+    fn of_rows(rows: Rows, zone: Zone) -> Self {
         Self {
             schema: rows.batches.schema(),
             rows: Some(rows),
             columns: Vec::new(),
             unsent: 0..0,
+            zone,
+            is_setting: false,
         }
+    }
+
+    pub(super) fn is_endless(&self) -> bool {
+        self.rows.as_ref().is_some_and(|it| it.is_endless)
+    }
+
+    /// Drops up to so many rows of the current batch, and returns their number.
+    pub(super) fn skip(&mut self, most: usize) -> usize {
+        let count = self.unsent.len().min(most);
+        self.unsent.start += count;
+        count
+    }
+
+    /// Appends the cells of the next row, each with its length.
+    pub(super) fn write_row(
+        &mut self,
+        is_binary: &dyn Fn(usize) -> bool,
+        out: &mut BytesMut,
+    ) -> Result<()> {
+        let row = self.unsent.next().expect("it has a next row");
+        let mut columns = self.columns.iter().enumerate();
+        columns.try_for_each(|(at, column)| column.write(row, is_binary(at), out))
     }
 
     fn of_listing(names: &[&str], rows: &[Vec<Value>]) -> Result<Self> {
@@ -87,6 +131,8 @@ impl Cursor {
             rows: None,
             columns: Vec::new(),
             unsent: 0..0,
+            zone: Zone::default(),
+            is_setting: false,
         };
         cursor.load(&batch).map(|()| cursor)
     }
@@ -95,7 +141,7 @@ impl Cursor {
         self.columns = batch
             .columns()
             .iter()
-            .map(Column::new)
+            .map(|it| Column::new(it, &self.zone))
             .collect::<Result<_>>()?;
         self.unsent = 0..batch.num_rows();
         let mut both = self.columns.iter().zip(self.schema.fields());
@@ -128,10 +174,34 @@ impl Connection<'_> {
     /// Starts a statement that has rows, and returns its columns.
     pub(super) async fn open(&mut self, portal: &mut Portal) -> Result<Option<SchemaRef>> {
         self.source = portal.source.clone();
+        self.check_usable(&portal.action)?;
+        if self.transaction.is_none() {
+            self.settings.reset_mode();
+        }
+        match &portal.action {
+            Action::Fetch(fetch) if !fetch.is_move => {
+                let (columns, own) = self.cursor_columns(&fetch.name).await?;
+                // Only the extended protocol names formats.
+                if portal.promised.is_none() {
+                    portal.formats = own;
+                }
+                Ok(Some(columns))
+            }
+            _ => self.open_query(portal).await,
+        }
+    }
+
+    pub(super) async fn open_query(&mut self, portal: &mut Portal) -> Result<Option<SchemaRef>> {
         if portal.action.has_rows() {
-            let cursor = self
-                .start(std::mem::replace(&mut portal.action, Action::Empty))
-                .await?;
+            let action = std::mem::replace(&mut portal.action, Action::Empty);
+            let calls = match &action {
+                Action::Catalog(query) => crate::pending::set_calls(query),
+                _ => Vec::new(),
+            };
+            let cursor = self.start(action).await?;
+            for (name, value, is_local) in calls {
+                self.set(name.to_lowercase(), &value, is_local)?;
+            }
             if let Some(promised) = &portal.promised
                 && promised
                     .borrow()
@@ -153,28 +223,34 @@ impl Connection<'_> {
             Arc::strong_count(&self.session.lease),
             PORTALS_MAX,
         )?;
+        let zone = self.settings.zone();
+        if let Some(transaction) = &mut self.transaction {
+            transaction.has_queried |= !matches!(action, Action::Command(_));
+        }
         match action {
             Action::Catalog(query) => {
                 let rows =
                     catalog::query(&mut self.session, &self.settings, self.seat.key.0, query);
-                Box::pin(rows).await.map(Cursor::of_rows)
+                Ok(Cursor::of_rows(Box::pin(rows).await?, zone))
             }
             Action::Session(parsed) => {
                 let outcome = self.session.run(*parsed).await?;
                 self.output.warn(self.session.take_warnings())?;
                 match outcome {
-                    Outcome::Rows(rows) => Ok(Cursor::of_rows(rows)),
+                    Outcome::Rows(rows) => Ok(Cursor::of_rows(rows, zone)),
                     Outcome::Listing(names, rows) => Cursor::of_listing(names, &rows),
                     Outcome::Done(message) => {
                         Cursor::of_listing(&["message"], &[vec![message.into()]])
                     }
                 }
             }
-            Action::Command(Command::Show(name)) => match self.settings.values.get(&name) {
-                Some(value) => Cursor::of_listing(&[&name], &[vec![value.as_str().into()]]),
-                None => Err(PsqlError::NoSetting(name)),
-            },
-            Action::Empty | Action::Command(_) => unreachable!("the statement has rows"),
+            Action::Command(Command::Show(name)) => {
+                let (name, value) = self.settings.shown(&name)?;
+                let mut cursor = Cursor::of_listing(&[name], &[vec![value.into()]])?;
+                cursor.is_setting = true;
+                Ok(cursor)
+            }
+            _ => unreachable!("the statement has rows"),
         }
     }
 
@@ -186,16 +262,44 @@ impl Connection<'_> {
         ) {
             (Some(cursor), _) => match self.send_rows(cursor, &portal.formats, limit).await? {
                 count if count == limit => return self.output.send(&PortalSuspended::new()),
+                _ if cursor.is_setting => "SHOW".to_owned(),
                 count => format!("SELECT {count}"),
             },
-            (None, Action::Command(command)) => self.command(command)?.to_owned(),
-            (None, Action::Session(parsed)) => Box::pin(self.change(*parsed)).await?,
+            (None, Action::Fetch(mut fetch)) => {
+                let limit = if fetch.is_move {
+                    fetch.count
+                } else {
+                    fetch.count.min(limit)
+                };
+                let count = Box::pin(self.fetch(&fetch, &portal.formats, limit)).await?;
+                if count == limit && count < fetch.count {
+                    fetch.count -= count;
+                    portal.action = Action::Fetch(fetch);
+                    return self.output.send(&PortalSuspended::new());
+                }
+                format!("{} {count}", if fetch.is_move { "MOVE" } else { "FETCH" })
+            }
+            (None, Action::Declare(cursor)) => {
+                Box::pin(self.declare(*cursor)).await?;
+                "DECLARE CURSOR".to_owned()
+            }
+            (None, Action::Copy(copy)) => match *copy {
+                Copy::To(query, layout) => {
+                    format!("COPY {}", Box::pin(self.copy_to(query, &layout)).await?)
+                }
+                Copy::From(table, columns, layout) => {
+                    return Box::pin(self.copy_from(table, columns, layout)).await;
+                }
+            },
+            (None, Action::Command(command)) => self.command(command).await?.to_owned(),
+            (None, Action::Session(parsed)) => Box::pin(self.change(*parsed, false)).await?,
+            (None, Action::Keyless(parsed)) => Box::pin(self.change(*parsed, true)).await?,
             (None, _) => return self.output.send(&EmptyQueryResponse::new()),
         };
         self.output.send(&CommandComplete::new(tag))
     }
 
-    async fn send_rows(
+    pub(super) async fn send_rows(
         &mut self,
         cursor: &mut Cursor,
         formats: &Formats,
@@ -206,24 +310,27 @@ impl Connection<'_> {
             cursor.schema.fields().len() as i16,
         );
         let mut count = 0;
-        while count < limit {
-            if let Some(row) = cursor.unsent.next() {
-                message.data.clear();
-                for (at, column) in cursor.columns.iter().enumerate() {
-                    column.write(row, formats.is_binary(at), &mut message.data)?;
-                }
-                self.output.send(&message)?;
-                self.output.flush_if_full().await?;
-                count += 1;
-                continue;
-            }
-            let Some(rows) = &mut cursor.rows else { break };
+        while count < limit && (!cursor.unsent.is_empty() || self.has_next(cursor).await?) {
+            message.data.clear();
+            cursor.write_row(&|at| formats.is_binary(at), &mut message.data)?;
+            self.output.send(&message)?;
+            self.output.flush_if_full().await?;
+            count += 1;
+        }
+        Ok(count)
+    }
+
+    /// Waits for the next row, or for the end.
+    pub(super) async fn has_next(&mut self, cursor: &mut Cursor) -> Result<bool> {
+        while cursor.unsent.is_empty()
+            && let Some(rows) = &mut cursor.rows
+        {
             match self.next_batch(rows).await? {
                 Some(batch) => cursor.load(&batch)?,
                 None => (cursor.rows, cursor.columns) = (None, Vec::new()),
             }
         }
-        Ok(count)
+        Ok(!cursor.unsent.is_empty())
     }
 
     async fn next_batch(&mut self, rows: &mut Rows) -> Result<Option<RecordBatch>> {
@@ -246,38 +353,6 @@ impl Connection<'_> {
         Ok(next
             .transpose()
             .map_err(|error| self.session.explain(&error))?)
-    }
-
-    /// Returns the statement's tag.
-    async fn change(&mut self, parsed: Parsed) -> Result<String> {
-        if self.is_read_only() {
-            return Err(PsqlError::ReadOnly);
-        }
-        let (tag, has_count) = match &parsed.statement {
-            Statement::InsertValues { .. } => ("INSERT 0".to_owned(), true),
-            Statement::Delete { .. } => ("DELETE".to_owned(), true),
-            Statement::Drop { kind, .. } => (format!("DROP {kind}"), false),
-            Statement::DropFunction { .. } => ("DROP FUNCTION".to_owned(), false),
-            Statement::Rename { kind, .. } => (format!("ALTER {kind}"), false),
-            Statement::Cancel(_) => ("CANCEL".to_owned(), false),
-            Statement::Control(control, _) => (format!("{control:?}").to_uppercase(), false),
-            _ => ("CREATE".to_owned(), false),
-        };
-        let outcome = self.session.run(parsed).await?;
-        if let Some(transaction) = &mut self.transaction
-            && !transaction.has_changes
-        {
-            transaction.has_changes = true;
-            // Only once, because a driver can send thousands of rows one by one.
-            let warning = "this change has taken effect already, as will each later one in this transaction: ROLLBACK can't undo them";
-            self.output.warn([warning.to_owned()])?;
-        }
-        self.output.warn(self.session.take_warnings())?;
-        match outcome {
-            _ if has_count => Ok(format!("{tag} {}", self.session.changed_rows())),
-            Outcome::Done(message) => self.output.notice(&message).map(|()| tag),
-            _ => Ok(tag),
-        }
     }
 }
 

@@ -48,7 +48,7 @@ fn scalar(sent: &Type, fields: &mut Fields<'_>) -> Option<String> {
         Type::DATE => time::date(fields.int().ok()?.checked_add(time::EPOCH_DAYS)?, "")?,
         Type::TIME => time::clock(fields.long().ok()?),
         Type::TIMESTAMP | Type::TIMESTAMPTZ => {
-            time::timestamp(fields.long().ok()?.checked_add(time::EPOCH_MICROS)?)?
+            time::timestamp(fields.long().ok()?.checked_add(time::EPOCH_MICROS)?, 0)?
         }
         Type::INTERVAL => {
             let (micros, days, months) =

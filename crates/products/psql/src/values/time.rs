@@ -17,8 +17,17 @@ pub(super) fn date(days: i32, time: &str) -> Option<String> {
     })
 }
 
-pub(super) fn timestamp(micros: i64) -> Option<String> {
-    let time = format!(" {}+00", clock(micros.rem_euclid(DAY)));
+/// An instant on the clocks that are `offset` ahead of UTC.
+pub(super) fn timestamp(instant: i64, offset: i64) -> Option<String> {
+    let (micros, sign) = (
+        instant.checked_add(offset)?,
+        if offset < 0 { '-' } else { '+' },
+    );
+    let time = format!(
+        " {}{sign}{}",
+        clock(micros.rem_euclid(DAY)),
+        clock(offset.abs()).trim_end_matches(":00")
+    );
     date(micros.div_euclid(DAY).try_into().ok()?, &time)
 }
 

@@ -17,18 +17,20 @@ use pgwire::api::Type;
 use super::{numeric, time, type_of};
 use crate::error::{PsqlError, Result, check_limit};
 use crate::limits::ROW_BYTES_MAX;
+use crate::zone::Zone;
 
 /// A column of a batch, in the one Arrow type that we write for its PostgreSQL type.
 pub(crate) struct Column {
     values: ArrayRef,
     pub(crate) sent: Type,
+    zone: Zone,
 }
 
 impl Column {
-    pub(crate) fn new(values: &ArrayRef) -> Result<Self> {
+    pub(crate) fn new(values: &ArrayRef, zone: &Zone) -> Result<Self> {
         let sent = type_of(values.data_type());
         let wanted = match (&sent, values.data_type()) {
-            (_, DataType::Dictionary(_, inner)) => return Self::new(&cast(values, inner)?),
+            (_, DataType::Dictionary(_, inner)) => return Self::new(&cast(values, inner)?, zone),
             (_, DataType::Timestamp(_, zone)) => {
                 DataType::Timestamp(TimeUnit::Microsecond, zone.clone())
             }
@@ -46,6 +48,7 @@ impl Column {
         Ok(Self {
             values: cast(values, &wanted)?,
             sent,
+            zone: zone.clone(),
         })
     }
 
@@ -71,7 +74,7 @@ impl Column {
     }
 
     fn elements(&self, row: usize) -> Result<Self> {
-        Self::new(&self.values.as_list::<i32>().value(row))
+        Self::new(&self.values.as_list::<i32>().value(row), &self.zone)
     }
 
     fn text(&self, row: usize) -> Result<String> {
@@ -100,8 +103,12 @@ impl Column {
                 time::date(self.get::<Date32Type>(row), "").ok_or(PsqlError::TimeRange)?
             }
             Type::TIME => time::clock(self.get::<Time64MicrosecondType>(row)),
-            Type::TIMESTAMPTZ => time::timestamp(self.get::<TimestampMicrosecondType>(row))
-                .ok_or(PsqlError::TimeRange)?,
+            Type::TIMESTAMPTZ => {
+                let instant = self.get::<TimestampMicrosecondType>(row);
+                // The rules of a zone have an end. After it, the same instant is shown in UTC.
+                time::timestamp(instant, self.zone.offset(instant).unwrap_or(0))
+                    .ok_or(PsqlError::TimeRange)?
+            }
             Type::INTERVAL => {
                 let span = self.get::<IntervalMonthDayNanoType>(row);
                 time::interval(span.months, span.days, span.nanoseconds / 1000)

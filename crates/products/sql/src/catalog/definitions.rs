@@ -90,6 +90,9 @@ pub(crate) struct Definition {
     /// For a sink: the types that columns had before a replacement made them wider. Its table may still have them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) narrower: Vec<(String, ColumnType)>,
+    /// For a source that was created as a table without a key: the id of its topic, which `DROP TABLE` deletes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) own_topic: Option<String>,
     /// True for a view with `engine = 'flink'`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_on_flink: bool,
@@ -158,6 +161,7 @@ impl Definition {
             waits_for: None,
             is_rebuilt: false,
             narrower: Vec::new(),
+            own_topic: None,
             is_on_flink: false,
             functions: BTreeMap::new(),
             has_retention: false,

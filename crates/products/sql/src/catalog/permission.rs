@@ -6,7 +6,7 @@ use mainstem_access::own_names;
 use mainstem_access::{Caller, Denied, Operation, Resource, Rights};
 use mainstem_jobs::{Job, late_topic};
 use mainstem_rows::schema::TopicSchema;
-use mainstem_syntax::error::{SqlError, Unavailable};
+use mainstem_syntax::error::{Fault, SqlError, Unavailable};
 use mainstem_syntax::statement::{Kind, kind_of};
 
 use crate::catalog::definitions::{Catalog, DEFINITIONS, Definition};
@@ -57,9 +57,15 @@ impl Refusal {
 
 impl From<Refusal> for SqlError {
     fn from(refusal: Refusal) -> Self {
+        let fault = match refusal {
+            Refusal::Taken { .. } => Fault::TableExists,
+            _ => Fault::Other,
+        };
         Self {
             cluster: Some(Unavailable::Denied),
-            ..Self::new(refusal.to_string()).hint(refusal.remedy())
+            ..Self::new(refusal.to_string())
+                .of(fault)
+                .hint(refusal.remedy())
         }
     }
 }

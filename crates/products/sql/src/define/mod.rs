@@ -12,7 +12,7 @@ use datafusion::sql::sqlparser::ast;
 use mainstem_exec::sink::SinkJob;
 use mainstem_jobs::Body;
 use mainstem_rows::schema::TopicSchema;
-use mainstem_syntax::error::SqlError;
+use mainstem_syntax::error::{Fault, SqlError};
 use mainstem_syntax::statement::{Kind, Name, Options, kind_of, same_text};
 use mainstem_views::body::ViewBody;
 
@@ -178,8 +178,9 @@ pub(crate) fn unknown(name: &Name, catalog: &Catalog) -> SqlError {
         );
         return SqlError::new(message).at(name.place);
     }
-    let error =
-        SqlError::new(format!("there is no source or table \"{}\"", name.text)).at(name.place);
+    let error = SqlError::new(format!("there is no source or table \"{}\"", name.text))
+        .of(Fault::NoTable)
+        .at(name.place);
     let names = catalog.in_order().into_iter().map(|(name, _)| name);
     match mainstem_stdx::nearest(&name.text, names) {
         Some(meant) => error.hint(format!("did you mean \"{meant}\"?")),
@@ -210,7 +211,7 @@ pub(crate) fn check_target(
     });
     if !matches!(target.kind, Kind::Source | Kind::Table) || is_written {
         let message = format!("a view writes to {}, so nothing else can", into.text);
-        return Err(SqlError::new(message).at(into.place));
+        return Err(SqlError::new(message).of(Fault::WrongKind).at(into.place));
     }
     let origins = catalog.origins(reads.to_vec());
     if origins.iter().any(|name| topic_of(name) == topic) {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::sql::sqlparser::ast::Query;
-use mainstem_syntax::error::SqlError;
+use mainstem_syntax::error::{Fault, SqlError};
 use mainstem_syntax::statement::{Emit, Kind, expand_calls, inline, relations};
 
 use crate::catalog::definitions::{Catalog, Definition};
@@ -73,7 +73,8 @@ impl Draft<'_> {
             .iter()
             .find(|it| !names.insert(it.name().clone()))
         {
-            let error = SqlError::new(format!("column \"{}\" appears twice", twice.name()));
+            let error = SqlError::new(format!("column \"{}\" appears twice", twice.name()))
+                .of(Fault::ColumnTwice);
             return Err(error.hint("rename one of them with AS"));
         }
         Ok(Definition {

@@ -17,7 +17,7 @@ use mainstem_jobs::{Body, Host, Job, JobError, Relay, Status};
 use mainstem_protocol::Str;
 use mainstem_registry::Registry;
 use mainstem_rows::schema::{Format, TopicSchema};
-use mainstem_syntax::error::SqlError;
+use mainstem_syntax::error::{Fault, SqlError};
 use mainstem_syntax::limits::SPAN_DAYS_MAX;
 use mainstem_syntax::statement::{Name, Options, span};
 use mainstem_views::body::ViewBody;
@@ -155,7 +155,10 @@ impl View {
         topics: Arc<BTreeMap<String, TopicSchema>>,
     ) -> Result<Self, SqlError> {
         let target = topics.get(&into.text).map(TopicSchema::stored);
-        let missing = || SqlError::new(format!("there is no source or table \"{}\"", into.text));
+        let missing = || {
+            SqlError::new(format!("there is no source or table \"{}\"", into.text))
+                .of(Fault::NoTable)
+        };
         let target = target.ok_or_else(|| missing().at(into.place))?;
         let query = insert::aligned(query, &target, &topics)?;
         let view = Self::writing_to(

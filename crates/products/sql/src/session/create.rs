@@ -1,5 +1,6 @@
 //! `CREATE`: turns each kind of statement into a definition, and words its outcome.
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use datafusion::sql::sqlparser::ast;
@@ -49,10 +50,12 @@ impl Session {
             ));
         }
         let exists = cluster.find_topic(topic).await?.is_some();
-        let note = if exists {
-            ""
-        } else {
-            ", which doesn't exist yet"
+        let note = match exists {
+            true => String::new(),
+            false if schema.is_table() => format!(
+                ", which doesn't exist yet\nINSERT creates it compacted; before another producer writes, run: mainstem topic create {topic} --set cleanup.policy=compact"
+            ),
+            false => ", which doesn't exist yet".to_owned(),
         };
         let registry = self.registry();
         let loss = retention::will_lose((&cluster, &registry), &name.text, &schema, exists);
@@ -222,10 +225,11 @@ impl Session {
             .find(|found| found.name == topic && self.may_refill);
         let refills_from = found.map(|topic| topic.id);
         let is_lone = self.connected().await?.cluster.is_lone();
-        let may_repeat = AtomicBool::new(false);
+        let (may_repeat, caution) = (AtomicBool::new(false), OnceLock::new());
         let new = |draft: Draft<'_>| {
             let (mut definition, sink) = draft.sink(name, &from, options.clone())?;
             may_repeat.store(sink.guarantee() == Guarantee::AtLeastOnce, Relaxed);
+            caution.get_or_init(|| sink.caution());
             definition.refills_from.clone_from(&refills_from);
             let near = |file| Site::id_above(file).or((!is_lone).then(String::new));
             definition.near = definition.file.as_deref().and_then(near);
@@ -235,6 +239,7 @@ impl Session {
             .create(name, (&statement, Inputs::Name(&from)), same, new)
             .await?;
         let started = self.started(name, created).await?;
+        self.warnings.extend(caution.into_inner().flatten());
         let notes = [
             (hide_sure_passwords(&statement) != statement).then_some(STORED_PASSWORD),
             may_repeat.into_inner().then_some(REPEATED_ROWS),

@@ -157,6 +157,22 @@ impl Session {
         Ok(types.collect())
     }
 
+    /// Waits until a materialized view has processed what its inputs have now.
+    pub fn refresh<'a>(&'a mut self, view: &'a Name) -> LocalBoxFuture<'a, Result<(), SqlError>> {
+        Box::pin(async move {
+            let catalog = self.catalog().await?;
+            let found = catalog
+                .get(&view.text)
+                .ok_or_else(|| super::missing(view, &catalog))?;
+            if found.kind != Kind::View {
+                let error = SqlError::new(format!("{} is a {}", view.text, found.kind));
+                return Err(error.of(mainstem_syntax::error::Fault::WrongKind));
+            }
+            self.checked.clear();
+            self.wait_for(&catalog.origins([view.text.clone()])).await
+        })
+    }
+
     /// A planner without tables. It has the functions and the memory limits of all queries.
     pub fn planner() -> Result<SessionContext, SqlError> {
         Ok(mainstem_dialect::planner::planner_with(

@@ -6,7 +6,7 @@ use mainstem_access::Rights;
 use mainstem_client::{ClientError, Cluster};
 use mainstem_exec::topics::wait_until_visible;
 use mainstem_jobs::Job;
-use mainstem_syntax::error::SqlError;
+use mainstem_syntax::error::{Fault, SqlError};
 use mainstem_syntax::statement::{Kind, Name};
 
 use super::jobs::STOP;
@@ -27,10 +27,15 @@ impl Session {
         let all = self.connected().await?.definitions.catalog().await?;
         let catalog = visible(&self.rights, all.clone());
         catalog.check_readable(&name.text)?;
+        let mut own_topic = None;
         match catalog.get(&name.text) {
             Some(found) if found.kind == kind => {}
+            Some(found) if kind == Kind::Table && found.own_topic.is_some() => {
+                own_topic = self.own_topic(&name.text, &all).await?;
+            }
             Some(found) => {
                 return Err(SqlError::new(format!("{} is a {}", name.text, found.kind))
+                    .of(Fault::WrongKind)
                     .hint(format!("DROP {} {}", found.kind, name.text))
                     .at(name.place));
             }
@@ -67,6 +72,10 @@ impl Session {
                 self.mark_leftover(text, topic).await?;
             }
             lines.push(format!("dropped {text}"));
+        }
+        if let Some(topic) = own_topic {
+            traces::delete_topic(&self.user().await?, &topic).await?;
+            lines.push(format!("deleted topic {topic}"));
         }
         Ok(Outcome::Done(lines.join("\n")))
     }
@@ -211,5 +220,7 @@ fn check_removable(
         return Err(SqlError { message, ..error });
     }
     let kind = shown.get(reader).map_or(Kind::View, |reader| reader.kind);
-    Err(SqlError::new(format!("{reader} uses {name}")).hint(format!("first: DROP {kind} {reader}")))
+    Err(SqlError::new(format!("{reader} uses {name}"))
+        .of(Fault::HasUsers)
+        .hint(format!("first: DROP {kind} {reader}")))
 }

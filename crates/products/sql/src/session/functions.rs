@@ -2,7 +2,7 @@
 
 use mainstem_dialect::planner::planner;
 use mainstem_rows::schema::identifier;
-use mainstem_syntax::error::SqlError;
+use mainstem_syntax::error::{Fault, SqlError};
 use mainstem_syntax::statement::{Function, Name, generated, same_text};
 use serde_json::Value;
 
@@ -82,7 +82,9 @@ impl Session {
     ) -> Result<Outcome, SqlError> {
         let (shown, rights) = (self.catalog().await?, self.rights.clone());
         let Some(old) = shown.asides.get(&key(name)) else {
-            let error = SqlError::new(format!("there is no function {}", name.text)).at(name.place);
+            let error = SqlError::new(format!("there is no function {}", name.text))
+                .of(Fault::NoFunction)
+                .at(name.place);
             return match if_exists {
                 true => Ok(Outcome::Done(format!("{} doesn't exist", name.text))),
                 false => Err(error.hint("SHOW FUNCTIONS lists them")),

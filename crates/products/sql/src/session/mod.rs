@@ -11,6 +11,7 @@ mod flink;
 mod functions;
 mod hiding;
 mod jobs;
+mod keyless;
 mod lakes;
 mod lookup;
 mod output;
@@ -52,7 +53,7 @@ use futures::future::LocalBoxFuture;
 use mainstem_exec::result::Rows;
 use mainstem_exec::secret::hide_passwords;
 use mainstem_exec::topics::places;
-use mainstem_syntax::error::SqlError;
+use mainstem_syntax::error::{Fault, SqlError};
 use mainstem_syntax::planner_error::explain;
 use mainstem_syntax::statement::{Kind, Name, Parsed, Statement, normal};
 use mainstem_syntax::walk;
@@ -101,6 +102,10 @@ pub struct Session {
     /// Where queries may read lakes.
     readable: Files,
     connected: Option<Connected>,
+    /// See [`Self::user`].
+    user: Option<Cluster>,
+    /// What the last statement has inserted into. Drivers send thousands of rows one by one.
+    inserting: Option<write::Inserting>,
     /// The views and sinks that this session has created or found unchanged.
     jobs: BTreeSet<String>,
     worker: Option<Worker>,
@@ -131,6 +136,8 @@ impl Session {
             directory,
             readable: Files::Anywhere,
             connected: None,
+            user: None,
+            inserting: None,
             jobs: BTreeSet::new(),
             worker: None,
             has_indexes: false,
@@ -165,6 +172,9 @@ impl Session {
     pub fn run(&mut self, parsed: Parsed) -> LocalBoxFuture<'_, Result<Outcome, SqlError>> {
         Box::pin(async move {
             self.warnings.clear();
+            if !matches!(parsed.statement, Statement::InsertValues { .. }) {
+                self.inserting = None;
+            }
             if let Statement::Query(query) = &parsed.statement
                 && let Some(rows) = self.look_up(query).await?
             {
@@ -346,7 +356,9 @@ impl Session {
 
 /// For statements that work with anything.
 fn missing(name: &Name, catalog: &Catalog) -> SqlError {
-    let error = SqlError::new(format!("there is no \"{}\"", name.text)).at(name.place);
+    let error = SqlError::new(format!("there is no \"{}\"", name.text))
+        .of(Fault::NoTable)
+        .at(name.place);
     let names = catalog.in_order().into_iter().map(|(name, _)| name);
     match mainstem_stdx::nearest(&name.text, names) {
         Some(meant) => error.hint(format!("did you mean \"{meant}\"?")),

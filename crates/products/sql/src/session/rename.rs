@@ -1,4 +1,5 @@
-//! `ALTER ... RENAME TO`. Plain views follow the name. A materialized view takes its state along, and a topic that has its name.
+//! `ALTER ... RENAME TO`. Plain views follow the name, and so do materialized views that of a plain one.
+//! A materialized view takes its state along, and a topic that has its name.
 
 use std::collections::BTreeMap;
 
@@ -144,6 +145,8 @@ fn renamed(
     };
     check_free(to, &new, all)?;
     let mut readers = Vec::new();
+    // The layout of a job's state has the names in its plan.
+    let has_jobs = (all.readers(name).iter()).any(|it| all.get(it).is_some_and(Definition::is_job));
     for (reader, found) in all
         .readers(name)
         .into_iter()
@@ -156,8 +159,9 @@ fn renamed(
                 identifier(reader)
             ))
         };
-        if found.kind != Kind::PlainView || found.next.is_some() {
-            return Err(refuse("only a plain VIEW can follow a RENAME"));
+        let is_expanded = (found.kind, old.kind) == (Kind::View, Kind::PlainView);
+        if !(found.kind == Kind::PlainView || is_expanded) || found.next.is_some() {
+            return Err(refuse("only a plain VIEW can follow this RENAME"));
         }
         let follow = |names: &[String]| {
             Vec::from_iter(
@@ -167,7 +171,8 @@ fn renamed(
             )
         };
         let follower = Definition {
-            statement: with_input(&found.statement, name, to).map_err(|it| refuse(&it.message))?,
+            statement: with_input(&found.statement, (name, to), has_jobs)
+                .map_err(|it| refuse(&it.message))?,
             reads: follow(&found.reads),
             views: follow(&found.views),
             ..found.clone()

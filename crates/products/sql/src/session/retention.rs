@@ -25,13 +25,8 @@ pub(super) async fn will_lose(
     exists: bool,
 ) -> Result<Vec<String>, SqlError> {
     let topic = &rows.topic;
-    if !rows.is_table() {
+    if !rows.is_table() || !exists {
         return Ok(Vec::new());
-    }
-    if !exists {
-        return Ok(vec![format!(
-            "{name} will lose rows if topic {topic} deletes old records, as topics do by default\n  create it first: mainstem topic create {topic} --set cleanup.policy=compact"
-        )]);
     }
     let Cleanup { expiry, compacts } = Cleanup::of(cluster, topic).await?;
     let loss = format!("{name} will lose rows");

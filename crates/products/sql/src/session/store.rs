@@ -4,7 +4,7 @@ use std::sync::OnceLock;
 
 use mainstem_access::Rights;
 use mainstem_dialect::meaning::cautions;
-use mainstem_syntax::error::SqlError;
+use mainstem_syntax::error::{Fault, SqlError};
 use mainstem_syntax::statement::{Kind, Name};
 
 use super::Session;
@@ -152,7 +152,10 @@ fn exists(
             if !matches!(old.kind, Kind::Sink | Kind::Insert) {
                 hint += ", or write CREATE OR REPLACE";
             }
-            Err(SqlError::new(message).hint(hint).at(name.place))
+            Err(SqlError::new(message)
+                .of(Fault::TableExists)
+                .hint(hint)
+                .at(name.place))
         }
         None if all.get(&name.text).is_some() => {
             let taken = Refusal::Taken {

@@ -10,7 +10,7 @@ use mainstem_access::Operation;
 use mainstem_dialect::computed::parse;
 use mainstem_rows::scalar::Number;
 use mainstem_rows::schema::{Column, ColumnType, Format, TopicSchema, identifier, quoted};
-use mainstem_syntax::error::SqlError;
+use mainstem_syntax::error::{Fault, SqlError};
 use mainstem_syntax::statement::{Kind, Name, Statement, generated, kind_of, normal, relations};
 use mainstem_syntax::walk;
 use mainstem_views::decode::Decoder;
@@ -266,7 +266,8 @@ fn check_spelling(name: &Name, topics: &[String], catalog: &Catalog) -> Result<(
     if ending.is_some_and(|ending| FILES.contains(&ending.as_str())) {
         let error = SqlError::new(format!(
             "there is no topic \"{text}\", and SQL doesn't read files"
-        ));
+        ))
+        .of(Fault::NoTable);
         return Err(error
             .hint("load the file into a topic first: mainstem produce TOPIC FILE")
             .at(name.place));
@@ -278,7 +279,8 @@ fn check_spelling(name: &Name, topics: &[String], catalog: &Catalog) -> Result<(
         .find(|topic| topic.eq_ignore_ascii_case(text));
     match meant.or_else(|| mainstem_stdx::nearest(text, declared.chain(topics))) {
         Some(meant) if catalog.get(meant).is_none() => {
-            let error = SqlError::new(format!("there is no source or table \"{text}\""));
+            let error =
+                SqlError::new(format!("there is no source or table \"{text}\"")).of(Fault::NoTable);
             Err(error
                 .hint(format!("did you mean \"{meant}\"?"))
                 .at(name.place))

@@ -9,7 +9,7 @@ use datafusion::sql::sqlparser::ast::{
 };
 use mainstem_rows::encode::Cells;
 use mainstem_rows::schema::TopicSchema;
-use mainstem_syntax::error::SqlError;
+use mainstem_syntax::error::{Fault, SqlError};
 use mainstem_syntax::statement::{Name, generated};
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -102,7 +102,7 @@ impl Values {
                 names.join(", "),
                 values.len()
             );
-            return Err(SqlError::new(message));
+            return Err(SqlError::new(message).of(Fault::Syntax));
         }
         let mut fields = Vec::new();
         for ((name, wanted), value) in columns.iter().zip(values) {
@@ -170,7 +170,10 @@ pub(crate) fn fields(object: &[u8]) -> Vec<(String, &str)> {
 }
 
 /// The columns that the values are for.
-fn columns(target: &TopicSchema, names: &[Name]) -> Result<Vec<(String, DataType)>, SqlError> {
+pub(super) fn columns(
+    target: &TopicSchema,
+    names: &[Name],
+) -> Result<Vec<(String, DataType)>, SqlError> {
     let all: Vec<_> = target
         .columns
         .iter()
@@ -180,13 +183,16 @@ fn columns(target: &TopicSchema, names: &[Name]) -> Result<Vec<(String, DataType
     for Name { text, place } in names {
         let Some(found) = all.iter().find(|(name, _)| name == text) else {
             let names: Vec<&str> = all.iter().map(|(name, _)| name.as_str()).collect();
-            let error = SqlError::new(format!("there is no column \"{text}\" to insert into"));
+            let error = SqlError::new(format!("there is no column \"{text}\" to insert into"))
+                .of(Fault::NoColumn);
             return Err(error
                 .hint(format!("columns: {}", names.join(", ")))
                 .at(*place));
         };
         if chosen.contains(found) {
-            return Err(SqlError::new(format!("column \"{text}\" appears twice")).at(*place));
+            return Err(SqlError::new(format!("column \"{text}\" appears twice"))
+                .of(Fault::ColumnTwice)
+                .at(*place));
         }
         chosen.push(found.clone());
     }

@@ -3,24 +3,33 @@
 mod placement;
 mod target;
 
+use std::time::Instant;
+
 use datafusion::arrow::array::{AsArray, RecordBatch};
-use datafusion::arrow::datatypes::Int32Type;
+use datafusion::arrow::datatypes::{DataType, Int32Type};
 use datafusion::sql::sqlparser::ast;
 use futures::StreamExt;
-use mainstem_client::{Cluster, NewRecord, Producer, ProducerOptions, Record, when};
+use futures::future::LocalBoxFuture;
+use mainstem_client::{NewRecord, Producer, ProducerOptions, Record, when};
 use mainstem_protocol::Str;
 use mainstem_rows::schema::{Format, TopicSchema};
-use mainstem_syntax::error::SqlError;
+use mainstem_syntax::error::{Fault, SqlError};
 use mainstem_syntax::statement::Name;
-use mainstem_views::decode::Decoder;
+use mainstem_views::decode::{Cause, Decoder};
 use mainstem_views::limits::BATCH_BYTES;
 use mainstem_views::registry::sql_error;
 
 use super::output::create_output;
 use super::{Outcome, Session, retention};
-use crate::limits::DELETED_ROWS_MAX;
-use crate::session::values::{Values, row_as_json};
-use target::KeyForm;
+use crate::limits::{DELETED_ROWS_MAX, INSERT_TARGET_AGE};
+use crate::session::values::{self, Values, row_as_json};
+use target::{KeyForm, Target};
+
+pub(super) struct Inserting {
+    name: String,
+    since: Instant,
+    target: Target,
+}
 
 struct Outgoing {
     partition: Option<i32>,
@@ -40,8 +49,19 @@ impl Session {
         columns: &[Name],
         rows: &ast::Query,
     ) -> Result<Outcome, SqlError> {
-        let mut target = self.target(into).await?;
-        self.warnings.append(&mut target.hiding);
+        let known = self
+            .inserting
+            .take()
+            .filter(|it| it.name == into.text && it.since.elapsed() < INSERT_TARGET_AGE);
+        let mut inserting = match known {
+            Some(known) => known,
+            None => Inserting {
+                name: into.text.clone(),
+                since: Instant::now(),
+                target: self.target(into).await?,
+            },
+        };
+        let target = &mut inserting.target;
         let values = Values::new(&target.rows, columns, rows)?;
         let mut computed = String::new();
         if let Some(query) = values.query()? {
@@ -57,12 +77,50 @@ impl Session {
             }
             self.warnings.extend(found.all_warnings());
         }
+        let outcome = self
+            .insert_objects((into, columns), target, values.fill(&computed))
+            .await?;
+        // The first record can decide the form of later ones.
+        self.inserting = Some(inserting).filter(|it| it.target.newest.is_some());
+        Ok(outcome)
+    }
+
+    /// The columns that rows for a source or table have, or else the named ones. Fails if the user may not write there.
+    pub fn copied_columns<'a>(
+        &'a mut self,
+        into: &'a Name,
+        named: &'a [Name],
+    ) -> LocalBoxFuture<'a, Result<Vec<(String, DataType)>, SqlError>> {
+        Box::pin(async move { values::columns(&self.target(into).await?.rows, named) })
+    }
+
+    /// Inserts JSON objects with these columns. Returns their number.
+    pub fn copy<'a>(
+        &'a mut self,
+        place: (&'a Name, &'a [Name]),
+        objects: Vec<String>,
+    ) -> LocalBoxFuture<'a, Result<usize, SqlError>> {
+        Box::pin(async move {
+            self.checked.clear();
+            let mut target = self.target(place.0).await?;
+            self.insert_objects(place, &mut target, objects).await?;
+            Ok(self.changed_rows)
+        })
+    }
+
+    async fn insert_objects(
+        &mut self,
+        (into, columns): (&Name, &[Name]),
+        target: &mut Target,
+        objects: Vec<String>,
+    ) -> Result<Outcome, SqlError> {
+        self.warnings.append(&mut target.hiding);
         if !target.rows.is_table() && target.newest.as_ref().is_some_and(|it| it.key.is_some()) {
             let warning = "the topic's records have keys, but only rows of a TABLE get one";
             self.warnings.push(warning.to_owned());
         }
-        let batch = self.decode(&target.declared, columns, values.fill(&computed))?;
-        self.learn_keys(&mut target).await?;
+        let batch = self.decode(&target.declared, columns, objects)?;
+        self.learn_keys(target).await?;
         let mut records = Vec::new();
         for row in 0..batch.num_rows() {
             let key = target
@@ -76,8 +134,7 @@ impl Session {
                 value: Some(value),
             });
         }
-        self.place(&into.text, &target, &batch, &mut records)
-            .await?;
+        self.place(&into.text, target, &batch, &mut records).await?;
         if target.foreign.is_some() {
             self.check_encoded(&target.rows, &records, &batch).await?;
         }
@@ -187,8 +244,16 @@ impl Session {
         });
         for (object, number) in objects.into_iter().zip(1..) {
             let record = record(&rows.topic, object.into_bytes());
-            let unfit =
-                |cause| SqlError::new(format!("row {number}: {cause}")).hint("nothing is inserted");
+            let unfit = |cause| {
+                let fault = if matches!(cause, Cause::Missing { .. }) {
+                    Fault::Null
+                } else {
+                    Fault::Text
+                };
+                SqlError::new(format!("row {number}: {cause}"))
+                    .of(fault)
+                    .hint("nothing is inserted")
+            };
             decoder.push(&record).map_err(unfit)?;
         }
         let is_given = |at: &usize| {
@@ -205,7 +270,7 @@ impl Session {
 
     /// Returns when the records are committed, with their count in words.
     async fn send(&mut self, rows: &TopicSchema, records: &[Outgoing]) -> Result<String, SqlError> {
-        let user = Cluster::connect(self.options.with_rights(&self.rights)).await?;
+        let user = self.user().await?;
         if user.find_topic(&rows.topic).await?.is_none() {
             create_output(&user, rows).await?;
         } else if !rows.is_table() && retention::compacts(&user, &rows.topic).await? {

@@ -16,7 +16,7 @@ use super::input::Input;
 use super::options::{Options, option_value};
 use super::type_names::column_type;
 use super::{Function, Name, Parsed, Statement, WatermarkClause};
-use crate::error::{Place, SqlError};
+use crate::error::{Fault, Place, SqlError};
 use crate::limits::COMPUTED_COLUMNS_MAX;
 
 /// What a source or table declares in parentheses.
@@ -190,6 +190,7 @@ fn declaration(
     if is_table && key.is_empty() {
         let hint = "for example: CREATE TABLE t (id BIGINT PRIMARY KEY, ...); a topic without a key is a SOURCE";
         return Err(SqlError::new("a TABLE needs a PRIMARY KEY")
+            .of(Fault::NeedsKey)
             .hint(hint)
             .at(name.place));
     }
@@ -266,8 +267,11 @@ fn set_primary_key(schema: &mut TopicSchema, key: Vec<Name>) -> Result<(), SqlEr
         }
         let mut columns = schema.columns.iter_mut().enumerate();
         let found = columns.find(|(_, column)| column.name == name.text);
-        let unknown =
-            || SqlError::new(format!("there is no column \"{}\"", name.text)).at(name.place);
+        let unknown = || {
+            SqlError::new(format!("there is no column \"{}\"", name.text))
+                .of(Fault::NoColumn)
+                .at(name.place)
+        };
         let (at, column) = found.ok_or_else(unknown)?;
         column.nullable = false;
         schema.primary_key.push(at);
@@ -414,7 +418,7 @@ impl List {
         } else {
             return Ok(());
         };
-        Err(SqlError::new(message).at(*place))
+        Err(SqlError::new(message).of(Fault::ColumnTwice).at(*place))
     }
 
     fn add_computed(&mut self, name: Name, text: String) -> Result<(), SqlError> {

@@ -7,7 +7,7 @@ use sqlparser::tokenizer::{Span, Token, TokenWithSpan, Tokenizer};
 
 use super::dialect::Mainstem;
 use super::{Emit, Modifiers, Name, operators, size, windows};
-use crate::error::{Place, SqlError};
+use crate::error::{Fault, Place, SqlError};
 use crate::limits::{DEPTH_MAX, OPERATORS_MAX, QUERY_PARTS_MAX, TABLES_MAX};
 
 pub(super) const TOO_DEEP: &str = "the statement is nested too deeply";
@@ -206,7 +206,8 @@ impl<'a> Input<'a> {
         let name = self.name()?;
         if self.is_next(".") {
             let hint = "public is the only schema; a name with a point needs double quotes";
-            let error = SqlError::new(format!("there is no schema \"{}\"", name.text));
+            let error =
+                SqlError::new(format!("there is no schema \"{}\"", name.text)).of(Fault::NoSchema);
             return Err(error.hint(hint).at(name.place));
         }
         Ok(name)

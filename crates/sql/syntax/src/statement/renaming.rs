@@ -37,19 +37,25 @@ pub fn with_name(text: &str, name: &str, topic: Option<&str>) -> Result<String, 
     Ok(edited(text, edits))
 }
 
-/// A `CREATE VIEW` statement that reads `new` where it read `old`.
-pub fn with_input(text: &str, old: &str, new: &str) -> Result<String, SqlError> {
+/// The statement of a view that reads `new` where it read `old`. With `keeps_alias`, its plan has the same names as before.
+pub fn with_input(
+    text: &str,
+    (old, new): (&str, &str),
+    keeps_alias: bool,
+) -> Result<String, SqlError> {
     let read = |text: &str| {
         let mut input = Input::new(text, &Mainstem::Lenient)?;
         match statement(&mut input, |_, _| Ok(()))? {
-            Statement::CreatePlainView { query, .. } => Ok(uses(&query)),
+            Statement::CreatePlainView { query, .. } | Statement::CreateView { query, .. } => {
+                Ok(uses(&query))
+            }
             _ => Err(SqlError::new("this isn't a VIEW")),
         }
     };
     let before = read(text)?;
     // Its columns may be qualified with the old name.
     let qualifies = text.to_lowercase().replace('"', "");
-    let qualifies = qualifies.contains(&format!("{}.", old.to_lowercase()));
+    let qualifies = keeps_alias || qualifies.contains(&format!("{}.", old.to_lowercase()));
     let edits = before.iter().filter(|it| it.name == old).map(|it| {
         let alias = (qualifies && !it.has_alias).then(|| format!(" AS {}", identifier(old)));
         (it.span, identifier(new) + &alias.unwrap_or_default())
@@ -104,10 +110,10 @@ mod tests {
                 "WITH a AS (SELECT * FROM b) SELECT * FROM a",
             ),
         ] {
-            let found = with_input(&format!("CREATE VIEW v AS {query}"), "a", "b");
+            let found = with_input(&format!("CREATE VIEW v AS {query}"), ("a", "b"), false);
             assert_eq!(found.unwrap(), format!("CREATE VIEW v AS {wanted}"));
         }
         let hidden = "CREATE VIEW v AS WITH b AS (SELECT 1) SELECT * FROM a";
-        assert!(with_input(hidden, "a", "b").is_err());
+        assert!(with_input(hidden, ("a", "b"), false).is_err());
     }
 }

@@ -51,6 +51,20 @@ pub(super) fn delete(input: &mut Input<'_>) -> Result<Statement, SqlError> {
         "SELECT *, _key, _partition FROM {}",
         quoted(&from.text)
     ))?;
+    let has_alias =
+        input.take("AS") || !(input.is_next("WHERE") || input.is_next(";") || input.is_at_end());
+    if has_alias {
+        // Otherwise a misspelled WHERE would be an alias, and the statement would delete all rows.
+        let alias = input.name()?;
+        if !input.is_next("WHERE") {
+            return Err(input.unexpected("WHERE after the alias").at(alias.place));
+        }
+        rows = generated(&format!(
+            "SELECT *, _key, _partition FROM {} AS {}",
+            quoted(&from.text),
+            quoted(&alias.text)
+        ))?;
+    }
     if input.take("WHERE")
         && let SetExpr::Select(select) = rows.body.as_mut()
     {

@@ -20,6 +20,9 @@ const FAR_AHEAD: std::ops::Range<i64> = 193_579 * DAY..2_567_655 * DAY;
 /// Digits such as 202601311200, of the years 1900 to 2100, land in 1976 as milliseconds.
 const TO_THE_MINUTE: std::ops::Range<i64> = 190_001_010_000_000..210_001_010_000_000;
 
+/// The times that the node itself writes for OpenTelemetry's logs. Nobody has chosen their nanoseconds.
+const LOG_TIMES: [&str; 2] = ["time", "observed_time"];
+
 /// What the records so far have shown.
 #[derive(Debug)]
 pub(super) struct Doubts {
@@ -123,7 +126,10 @@ impl Doubts {
             ));
         }
         for loss in Loss::ALL {
-            let columns = names(&self.has_lost[loss as usize], true);
+            let mut columns = names(&self.has_lost[loss as usize], true);
+            if loss == Loss::Nanoseconds && is_of_logs(topic) {
+                columns.retain(|name| !LOG_TIMES.contains(name));
+            }
             if !columns.is_empty() && (is_guessed || !loss.is_intended()) {
                 doubts.push(loss.warning(&list(&columns), &topic.topic));
             }
@@ -167,6 +173,11 @@ impl Doubts {
         let mut pairs = self.unused.iter().zip(&all);
         Some(pairs.find(|(_, letters)| *letters == found)?.0)
     }
+}
+
+fn is_of_logs(topic: &TopicSchema) -> bool {
+    let has = |name: &&str| topic.columns.iter().any(|column| column.name == *name);
+    topic.topic == "otel_logs" || LOG_TIMES.iter().all(has)
 }
 
 /// The unit of a topic's times, and what to do if its numbers have another one.

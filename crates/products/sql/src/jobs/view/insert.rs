@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use datafusion::sql::sqlparser::ast::{Query, SelectItem};
 use mainstem_rows::schema::{Column, Format, TopicSchema};
-use mainstem_syntax::error::SqlError;
+use mainstem_syntax::error::{Fault, SqlError};
 use mainstem_syntax::statement::{Name, with_names};
 
 use crate::plan::result_columns::columns_over;
@@ -73,6 +73,7 @@ pub(super) fn fit(result: &TopicSchema, target: &TopicSchema) -> Result<Vec<usiz
                 let names: Vec<&str> = names.collect();
                 return Err(
                     SqlError::new(format!("there is no column \"{name}\" to insert into"))
+                        .of(Fault::NoColumn)
                         .hint(format!("name each column with AS: {}", names.join(", "))),
                 );
             }

@@ -3,11 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use mainstem_client::{ClientError, Cluster, ConfigChange, NewTopic};
+use crate::{ClientError, Cluster, ConfigChange, NewTopic};
 use mainstem_protocol::ErrorCode;
 use serde::{Deserialize, Serialize};
-
-use crate::topics;
 
 /// How long a node may still show the deleted topic, and how often to check.
 const LAG_MAX: Duration = Duration::from_secs(5);
@@ -16,6 +14,7 @@ const LAG_CHECK: Duration = Duration::from_millis(10);
 /// A renewal can be stored and repeated. It deletes only the topic that it was planned for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Renewal {
+    /// The topic's name.
     pub topic: String,
     id: String,
     partitions: usize,
@@ -41,6 +40,13 @@ impl Renewal {
             partitions: old.partitions.len(),
             configs: own.chain(changed.iter().cloned()).collect(),
         }))
+    }
+
+    /// Leaves out a setting that describes the old records.
+    #[must_use]
+    pub fn without(mut self, setting: &str) -> Self {
+        self.configs.remove(setting);
+        self
     }
 
     /// `user` deletes and creates the topic.
@@ -79,6 +85,18 @@ impl Renewal {
                 .alter_topic(&self.topic, &Vec::from_iter(changes))
                 .await?;
         }
-        topics::find(cluster, &self.topic).await.map(drop)
+        // On Apache Kafka, brokers learn about a new topic a moment after its creation is confirmed.
+        while cluster.find_topic(&self.topic).await?.is_none() {
+            if began.elapsed() > 2 * LAG_MAX {
+                let what = format!("topic {}", self.topic);
+                return Err(ClientError::refused(
+                    what,
+                    ErrorCode::UnknownTopicOrPartition,
+                    None,
+                ));
+            }
+            tokio::time::sleep(LAG_CHECK).await;
+        }
+        Ok(())
     }
 }

@@ -1,0 +1,54 @@
+//! Runs the statements that change definitions or rows.
+
+use mainstem_sql::{Outcome, Parsed, Statement};
+
+use super::Connection;
+use crate::error::Result;
+use crate::limits::FILL_TIME_MAX;
+
+impl Connection<'_> {
+    /// Returns the statement's tag.
+    pub(super) async fn change(&mut self, parsed: Parsed, is_keyless: bool) -> Result<String> {
+        self.check_writable()?;
+        let (tag, has_count) = match &parsed.statement {
+            Statement::InsertValues { .. } => ("INSERT 0".to_owned(), true),
+            Statement::Delete { .. } => ("DELETE".to_owned(), true),
+            Statement::Drop { kind, .. } => (format!("DROP {kind}"), false),
+            Statement::DropFunction { .. } => ("DROP FUNCTION".to_owned(), false),
+            Statement::Rename { kind, .. } => (format!("ALTER {kind}"), false),
+            Statement::Cancel(_) => ("CANCEL".to_owned(), false),
+            Statement::Control(control, _) => (format!("{control:?}").to_uppercase(), false),
+            Statement::CreateTopic { schema, .. } if is_keyless || schema.is_table() => {
+                ("CREATE TABLE".to_owned(), false)
+            }
+            Statement::CreatePlainView { .. } => ("CREATE VIEW".to_owned(), false),
+            _ => ("CREATE".to_owned(), false),
+        };
+        let view = match &parsed.statement {
+            Statement::CreateView { name, .. } => Some(name.clone()),
+            _ => None,
+        };
+        let outcome = match is_keyless {
+            true => self.session.create_keyless(parsed).await?,
+            false => self.session.run(parsed).await?,
+        };
+        self.note_change()?;
+        self.output.warn(self.session.take_warnings())?;
+        // As in PostgreSQL, the next statement finds the view's rows. The view exists either way, so this can't fail.
+        if let Some(view) = view {
+            let cause = match tokio::time::timeout(FILL_TIME_MAX, self.session.refresh(&view)).await
+            {
+                Ok(filled) => filled.err().map(|it| it.message),
+                Err(_) => Some("REFRESH MATERIALIZED VIEW waits for them".to_owned()),
+            };
+            self.output.warn(
+                cause.map(|it| format!("{} doesn't have all its rows yet: {it}", view.text)),
+            )?;
+        }
+        match outcome {
+            _ if has_count => Ok(format!("{tag} {}", self.session.changed_rows())),
+            Outcome::Done(message) => self.output.notice(&message).map(|()| tag),
+            _ => Ok(tag),
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! Tables without a key, as pandas and other tools of PostgreSQL create them. Each is a source with a topic of its own, which keeps its rows forever.
+//!
+//! Invariant: `DROP TABLE` deletes only the very topic that `CREATE TABLE` has made.
+
+use futures::future::LocalBoxFuture;
+use mainstem_access::Operation;
+use mainstem_client::{Cluster, NewTopic};
+use mainstem_exec::topics;
+use mainstem_syntax::error::{Fault, SqlError};
+use mainstem_syntax::statement::{Parsed, Statement};
+
+use super::{Outcome, Session};
+use crate::catalog::definitions::{Catalog, Change, Definition};
+use crate::catalog::permission::require_topic;
+
+impl Session {
+    /// `source` is the table's statement as a `CREATE SOURCE`.
+    pub fn create_keyless(
+        &mut self,
+        source: Parsed,
+    ) -> LocalBoxFuture<'_, Result<Outcome, SqlError>> {
+        Box::pin(async move {
+            let Statement::CreateTopic { name, schema } = source.statement.clone() else {
+                return self.run(source).await;
+            };
+            let exists = |what: String| SqlError::new(what).of(Fault::TableExists).at(name.place);
+            if self.catalog().await?.get(&name.text).is_some() {
+                return match source.modifiers.if_not_exists {
+                    true => self.run(source).await,
+                    false => Err(exists(format!("\"{}\" exists already", name.text))),
+                };
+            }
+            let (user, topic) = (self.user().await?, &schema.topic);
+            require_topic(&self.rights, Operation::Create, topic)?;
+            if user.find_topic(topic).await?.is_some() {
+                let hint =
+                    "to describe that topic, give the TABLE a PRIMARY KEY, or write CREATE SOURCE";
+                return Err(exists(format!("topic {topic} exists already")).hint(hint));
+            }
+            let outcome = self.run(source).await?;
+            let forever = [
+                ("cleanup.policy", "delete"),
+                ("retention.ms", "-1"),
+                ("retention.bytes", "-1"),
+            ];
+            let new = NewTopic::with_one_partition(topic, forever);
+            user.create_topic(&new, false).await?;
+            let own_topic = Some(topics::find(&user, topic).await?.id);
+            let decide = async |all: &Catalog| -> Result<Vec<Change>, SqlError> {
+                let old = all
+                    .get(&name.text)
+                    .filter(|it| it.schema.as_ref() == Some(&schema));
+                let new = old.map(|it| Definition {
+                    own_topic: own_topic.clone(),
+                    ..it.clone()
+                });
+                Ok(Vec::from_iter(new.map(|it| (name.text.clone(), Some(it)))))
+            };
+            self.connected().await?.definitions.change(decide).await?;
+            Ok(match outcome {
+                Outcome::Done(_) => Outcome::Done(format!(
+                    "created {} with its topic, which DROP TABLE deletes",
+                    name.text
+                )),
+                other => other,
+            })
+        })
+    }
+
+    /// The topic that goes with this table. Fails if the user may not delete it, or if another definition describes it.
+    pub(super) async fn own_topic(
+        &mut self,
+        name: &str,
+        all: &Catalog,
+    ) -> Result<Option<String>, SqlError> {
+        let (Some(found), Some(topic)) = (all.get(name), all.topic_of(name)) else {
+            return Ok(None);
+        };
+        let now = self.connected().await?.cluster.find_topic(topic).await?;
+        if now.is_none_or(|it| found.own_topic != Some(it.id)) {
+            return Ok(None);
+        }
+        require_topic(&self.rights, Operation::Delete, topic)?;
+        match all.over(topic).any(|(other, _)| other != name) {
+            true => Err(
+                SqlError::new(format!("another definition uses topic {topic}"))
+                    .of(Fault::HasUsers)
+                    .hint("DROP SOURCE keeps the topic"),
+            ),
+            false => Ok(Some(topic.to_owned())),
+        }
+    }
+
+    /// A client with the user's rights.
+    pub(super) async fn user(&mut self) -> Result<Cluster, SqlError> {
+        if self.user.is_none() {
+            self.user = Some(Cluster::connect(self.options.with_rights(&self.rights)).await?);
+        }
+        Ok(self.user.clone().expect("it is connected"))
+    }
+}

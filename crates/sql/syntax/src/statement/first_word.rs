@@ -1,0 +1,194 @@
+//! Chooses a statement by its first word, and parses the short ones.
+
+use sqlparser::keywords::Keyword;
+
+use super::computed::AddColumns;
+use super::input::Input;
+use super::{Control, Kind, Statement, create, writes};
+use crate::error::SqlError;
+
+/// Statements by their first word, to suggest one if a word is misspelled.
+const FIRST_WORDS: [&str; 14] = [
+    "CREATE", "INSERT", "SELECT", "SHOW", "DESCRIBE", "EXPLAIN", "PAUSE", "RESUME", "RESTART",
+    "DROP", "WITH", "DELETE", "ALTER", "CANCEL",
+];
+
+pub(super) fn statement(input: &mut Input<'_>, add: AddColumns) -> Result<Statement, SqlError> {
+    if input.take("CREATE") {
+        return create::create(input, add);
+    }
+    if input.is_next("SELECT")
+        || input.is_next("WITH")
+        || input.is_next("VALUES")
+        || input.is_next("(")
+    {
+        return Ok(Statement::Query(input.select()?));
+    }
+    if input.take("SHOW") {
+        return show(input);
+    }
+    if input.take("DESCRIBE") {
+        return Ok(Statement::Describe(input.table_name()?));
+    }
+    if input.take("INSERT") {
+        return writes::insert(input);
+    }
+    if input.take("DELETE") {
+        return writes::delete(input);
+    }
+    if input.take("EXPLAIN") {
+        return explain(input, add);
+    }
+    let controls = [
+        ("PAUSE", Control::Pause),
+        ("RESUME", Control::Resume),
+        ("RESTART", Control::Restart),
+    ];
+    for (word, control) in controls {
+        if input.take(word) {
+            return Ok(Statement::Control(control, input.table_name()?));
+        }
+    }
+    if input.take("CANCEL") {
+        return Ok(Statement::Cancel(input.table_name()?));
+    }
+    if input.take("DROP") {
+        return drop(input);
+    }
+    if input.is_next("ALTER") {
+        return alter(input);
+    }
+    Err(unknown(input))
+}
+
+fn drop(input: &mut Input<'_>) -> Result<Statement, SqlError> {
+    let kind = (!input.take("FUNCTION")).then(|| kind(input)).transpose()?;
+    let if_exists = input.parser.parse_keywords(&[Keyword::IF, Keyword::EXISTS]);
+    let name = input.table_name()?;
+    let Some(kind) = kind else {
+        // A name has one function, so its parameters say nothing.
+        if input.is_next("(") {
+            input.rest_from(None);
+        }
+        return Ok(Statement::DropFunction { name, if_exists });
+    };
+    Ok(Statement::Drop {
+        kind,
+        name,
+        if_exists,
+        cascades: !input.take("RESTRICT") && input.take("CASCADE"),
+    })
+}
+
+fn alter(input: &mut Input<'_>) -> Result<Statement, SqlError> {
+    let other = SqlError::new("ALTER can only RENAME TO another name")
+        .hint("use CREATE OR REPLACE")
+        .at(input.place());
+    input.expect("ALTER")?;
+    let kind = kind(input).map_err(|_| other.clone())?;
+    let if_exists = input.parser.parse_keywords(&[Keyword::IF, Keyword::EXISTS]);
+    let name = input.table_name()?;
+    if !input.parser.parse_keywords(&[Keyword::RENAME, Keyword::TO]) {
+        return Err(other);
+    }
+    Ok(Statement::Rename {
+        kind,
+        name,
+        to: input.defined_name()?,
+        if_exists,
+    })
+}
+
+fn explain(input: &mut Input<'_>, add: AddColumns) -> Result<Statement, SqlError> {
+    let place = input.place();
+    if !input.take("CREATE") {
+        return Ok(Statement::Explain(input.query()?));
+    }
+    match create::create(input, add)? {
+        Statement::CreateView {
+            name,
+            query,
+            options,
+        } => Ok(Statement::ExplainView {
+            name,
+            query,
+            options,
+        }),
+        _ => Err(SqlError::new("EXPLAIN takes a SELECT or a CREATE MATERIALIZED VIEW").at(place)),
+    }
+}
+
+fn show(input: &mut Input<'_>) -> Result<Statement, SqlError> {
+    if input.take("TABLES") {
+        return Ok(Statement::ShowTables);
+    }
+    if input.take("TOPICS") {
+        return Ok(Statement::ShowTopics);
+    }
+    if input.take("JOBS") {
+        return Ok(Statement::ShowJobs);
+    }
+    if input.take("FUNCTIONS") {
+        return Ok(Statement::ShowFunctions);
+    }
+    if input.take("CREATE") {
+        // People also name the kind, as in other databases.
+        let kinds = ["SOURCE", "TABLE", "MATERIALIZED", "VIEW", "INSERT", "SINK"];
+        for kind in kinds {
+            input.take(kind);
+        }
+        return Ok(Statement::ShowCreate(input.table_name()?));
+    }
+    let error = input.unexpected("TABLES, TOPICS, JOBS, FUNCTIONS or CREATE");
+    Err(error.hint("SHOW TABLES also lists sources and views, SHOW JOBS lists sinks, and DESCRIBE lists columns"))
+}
+
+pub(super) fn kind(input: &mut Input<'_>) -> Result<Kind, SqlError> {
+    if input.take("MATERIALIZED") {
+        input.expect("VIEW")?;
+        return Ok(Kind::View);
+    }
+    let kinds = [
+        Kind::Source,
+        Kind::Table,
+        Kind::PlainView,
+        Kind::Insert,
+        Kind::Sink,
+    ]
+    .into_iter();
+    let mut found = kinds.filter(|kind| input.take(&kind.to_string()));
+    let found = found.next();
+    found.ok_or_else(|| input.unexpected("SOURCE, TABLE, VIEW, MATERIALIZED VIEW, INSERT or SINK"))
+}
+
+/// The error for an unknown first word. It suggests the word that was probably meant.
+fn unknown(input: &Input<'_>) -> SqlError {
+    let word = input.next_text().to_uppercase();
+    let place = input.place();
+    if let Some(instead) = instead_of(&word) {
+        let error = SqlError::new(format!("{word} isn't supported yet"));
+        return error.hint(instead).at(place);
+    }
+    let error = SqlError::new(format!(
+        "a statement can't start with \"{}\"",
+        input.next_text()
+    ));
+    // A guess must not lead anybody to a statement that destroys.
+    let meant = mainstem_stdx::nearest(&word, FIRST_WORDS);
+    let error = match meant.filter(|it| !matches!(*it, "DROP" | "DELETE")) {
+        Some(meant) => error.hint(format!("did you mean {meant}?")),
+        None => error.hint(format!("statements start with {}", FIRST_WORDS.join(", "))),
+    };
+    error.at(place)
+}
+
+/// What to do without a statement of other databases.
+fn instead_of(word: &str) -> Option<&'static str> {
+    Some(match word {
+        "COPY" => {
+            "read a file: mainstem produce TOPIC FILE   ·   write one: mainstem sql --format csv"
+        }
+        "UPDATE" | "MERGE" => "to replace a row of a TABLE, INSERT one with its key",
+        _ => return None,
+    })
+}
