@@ -282,7 +282,8 @@ fn sql_type(sent: &Type) -> Option<DataType> {
         Type::BYTEA => DataType::Bytea,
         Type::DATE => DataType::Date,
         Type::TIME => DataType::Time(None, TimezoneInfo::None),
-        Type::TIMESTAMP | Type::TIMESTAMPTZ => DataType::Timestamp(Some(6), TimezoneInfo::None),
+        Type::TIMESTAMP => DataType::Timestamp(Some(6), TimezoneInfo::None),
+        Type::TIMESTAMPTZ => DataType::Timestamp(Some(6), TimezoneInfo::Tz),
         Type::INTERVAL => DataType::Interval {
             fields: None,
             precision: None,

@@ -1,12 +1,10 @@
 //! Splits a request into statements, and decides what runs each: the connection, the catalog or the session.
 
-use std::borrow::Cow;
 use std::ops::Range;
 use std::rc::Rc;
 
 use datafusion::sql::sqlparser::ast::Query;
 use datafusion::sql::sqlparser::dialect::GenericDialect;
-use datafusion::sql::sqlparser::parser::Parser;
 use datafusion::sql::sqlparser::tokenizer::{Token, Tokenizer};
 use mainstem_sql::{Fault, Parsed, Statement, parse_postgres};
 
@@ -15,7 +13,7 @@ use crate::copy::Copy;
 use crate::cursor::{Declare, Fetch};
 use crate::error::{PsqlError, Result};
 use crate::words::Words;
-use crate::{catalog, names, parameters, values};
+use crate::{catalog, names};
 
 /// The text of a request, and the byte at which one of its statements starts.
 #[derive(Clone, Default)]
@@ -155,37 +153,6 @@ pub(crate) fn split(text: &str) -> Vec<Range<usize>> {
     }
     ranges.extend(start.map(|start| start..text.len()));
     ranges
-}
-
-/// Our dialect has no `int[]`. So `$1::int[]` becomes `$1` and spaces, and its type joins those that the client has declared.
-pub(crate) fn lift_array_casts<'a>(text: &'a str, declared: &mut Vec<i32>) -> Cow<'a, str> {
-    let mut lifted = Cow::Borrowed(text);
-    let tokens = text.contains("[]").then(|| tokens(text)).flatten();
-    for five in tokens.unwrap_or_default().windows(5) {
-        if let [
-            (_, Token::Placeholder(name)),
-            (start, Token::DoubleColon),
-            (_, word),
-            (_, Token::LBracket),
-            (end, Token::RBracket),
-        ] = five
-            && let Some(at) = parameters::index_of(name)
-            && let Ok(element) = Parser::new(&GenericDialect {})
-                .with_tokens(vec![word.clone()])
-                .parse_data_type()
-        {
-            declared.resize(declared.len().max(at + 1), 0);
-            if declared[at] == 0 {
-                declared[at] = values::array_of(&parameters::type_of(&element))
-                    .oid()
-                    .cast_signed();
-            }
-            lifted
-                .to_mut()
-                .replace_range(*start..=*end, &" ".repeat(end + 1 - start));
-        }
-    }
-    lifted
 }
 
 /// Each token with its first byte, without white space and comments.

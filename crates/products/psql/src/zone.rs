@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use crate::pending::zone_offset;
+use mainstem_sql::zone_offset;
 
 /// `None` is UTC.
 #[derive(Clone, Default)]

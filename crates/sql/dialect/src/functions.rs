@@ -32,8 +32,10 @@ pub(crate) fn offered() -> SessionStateBuilder {
         .with_relation_planners(vec![
             Arc::new(nested::Unnester),
             Arc::new(crate::meaning::ColumnAliases),
+            Arc::new(crate::meaning::Series(None)),
         ])
         .with_expr_planners(vec![
+            Arc::new(crate::meaning::Operators),
             Arc::new(nested::Accessor),
             Arc::new(core::planner::CoreFunctionPlanner::default()),
             Arc::new(datetime::planner::DatetimeFunctionPlanner),

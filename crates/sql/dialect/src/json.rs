@@ -127,18 +127,28 @@ pub(crate) fn paths(texts: &StringArray, paths: &ArrayRef, as_text: bool) -> Res
     Ok(Arc::new(parts.collect::<Result<StringArray>>()?))
 }
 
-/// The elements of JSON arrays. Fails for any other text but `null`, whose row would vanish unnoticed.
+/// The elements of JSON arrays.
 pub(crate) fn lists(texts: &StringArray, as_text: bool) -> Result<ListArray> {
     let mut lists = ListBuilder::new(StringBuilder::new());
     for json in texts {
-        let json = json.unwrap_or("null");
-        let Ok(all) = serde_json::from_str::<Option<Vec<&RawValue>>>(json) else {
-            let start: String = json.chars().take(EXAMPLE_CHARS_MAX).collect();
-            return exec_err!("this text isn't a JSON array: {start:?}");
-        };
-        lists.append_option(all.map(|all| all.into_iter().map(|it| shown(as_text, Some(it)))));
+        append_list(&mut lists, json, as_text)?;
     }
     Ok(lists.finish())
+}
+
+/// Fails for any text but an array or `null`, because its row would vanish unnoticed.
+pub(crate) fn append_list(
+    lists: &mut ListBuilder<StringBuilder>,
+    json: Option<&str>,
+    as_text: bool,
+) -> Result<()> {
+    let json = json.unwrap_or("null");
+    let Ok(all) = serde_json::from_str::<Option<Vec<&RawValue>>>(json) else {
+        let start: String = json.chars().take(EXAMPLE_CHARS_MAX).collect();
+        return exec_err!("this text isn't a JSON array: {start:?}");
+    };
+    lists.append_option(all.map(|all| all.into_iter().map(|it| shown(as_text, Some(it)))));
+    Ok(())
 }
 
 pub(crate) fn field<'a>(json: &'a str, name: &str) -> Option<&'a RawValue> {

@@ -17,4 +17,4 @@ pub mod planner;
 mod time_pattern;
 pub mod tree;
 pub mod window;
-mod zone;
+pub mod zone;

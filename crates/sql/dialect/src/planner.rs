@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use datafusion::arrow::array::timezone::Tz;
 use datafusion::common::Result;
 use datafusion::execution::runtime_env::RuntimeEnv;
 use datafusion::logical_expr::LogicalPlan;
@@ -59,11 +60,21 @@ pub fn planner_with(memory: Arc<RuntimeEnv>) -> SessionContext {
     context
 }
 
-/// Plans a query over the tables of a context.
+/// Plans a query over the tables of a context. It computes in UTC.
 pub async fn frame(context: &SessionContext, query: &ast::Query) -> Result<DataFrame> {
+    Ok(frame_in(context, query, None).await?.0)
+}
+
+/// The same in the time zone of a session. Also returns a warning for each function that ignores the zone.
+pub async fn frame_in(
+    context: &SessionContext,
+    query: &ast::Query,
+    zone: Option<Tz>,
+) -> Result<(DataFrame, Vec<String>)> {
     let state = context.state();
-    let meant = meaning::guarded(meaning::plan(&state, query, Edition::PostgreSql));
-    frame_of(context, meant.await.map_err(refusal)??.plan)
+    let meant = meaning::guarded(meaning::plan_in(&state, query, Edition::PostgreSql, zone));
+    let meant = meant.await.map_err(refusal)??;
+    Ok((frame_of(context, meant.plan)?, meant.warnings))
 }
 
 /// `SELECT ... INTO` plans a table in memory, which no pool would limit.

@@ -323,9 +323,9 @@ fn unfit_call(message: &str) -> Option<&str> {
     Some(rest.split_once("'. ")?.0)
 }
 
-/// Explains a function of another dialect. The planner suggests the nearest spelling, such as `ln` for `len`.
+/// Explains a function of another dialect. The planner suggests the nearest spelling, however far it is, such as `ln` for `len`.
 fn foreign_function(message: &str) -> Option<SqlError> {
-    let (name, _) = message
+    let (name, guess) = message
         .strip_prefix("Invalid function '")?
         .split_once('\'')?;
     let hint = match name {
@@ -343,7 +343,9 @@ fn foreign_function(message: &str) -> Option<SqlError> {
         "tumble_proctime" => "use window_time of TUMBLE(t, DESCRIPTOR(time), size), or PROCTIME()",
         "current_watermark" => "a view puts late records into its topic late.NAME by itself",
         "sha1" | "sha2" | "sha512" | "digest" => "use sha256(text) or md5(text)",
-        _ => return None,
+        "time_bucket" => "use date_bin(INTERVAL '5 minutes', time)",
+        _ if mainstem_stdx::nearest(name, guess.split('\'').nth(1)).is_some() => return None,
+        _ => return Some(shortened(&format!("Invalid function '{name}'"))),
     };
     Some(SqlError::new(format!("there is no function {name}")).hint(hint))
 }

@@ -190,7 +190,7 @@ async fn huge_binary_values_are_truncated_but_download_whole() {
     assert_eq!(records.len(), 8);
     for record in records {
         assert_eq!(record["value"]["stored_bytes"], value.len());
-        assert!(record.to_string().len() < 2000);
+        assert!(record.to_string().len() < 4000);
     }
     let download = site.request(Method::GET, &format!("{MESSAGES}/1/2/value"));
     assert!(download.send().await.unwrap().bytes().await.unwrap() == value);

@@ -13,7 +13,7 @@ use crate::error::{PsqlError, Result, check_limit};
 use crate::limits::{PORTALS_MAX, PREPARED_BYTES_MAX, PREPARED_MAX};
 use crate::parameters::{self, Parameter};
 use crate::request::{Fields, Formats};
-use crate::statement::{Action, Source, lift_array_casts, split};
+use crate::statement::{Action, Source, split};
 use crate::values::read::{Value, read};
 use crate::values::{array_of, type_of};
 
@@ -70,8 +70,7 @@ impl Prepared {
 
 impl Connection<'_> {
     pub(super) fn parse(&mut self, mut fields: Fields<'_>) -> Result<()> {
-        let (name, text, mut declared) =
-            (fields.text()?, fields.text()?, fields.list(Fields::int)?);
+        let (name, text, declared) = (fields.text()?, fields.text()?, fields.list(Fields::int)?);
         if name.is_empty() {
             self.prepared.remove(name);
         } else if self.prepared.contains_key(name) {
@@ -85,8 +84,7 @@ impl Connection<'_> {
             [] => Action::Empty,
             [range] => {
                 self.source.start = range.start;
-                self.recent
-                    .parse(&lift_array_casts(&text[range.clone()], &mut declared))?
+                self.recent.parse(&text[range.clone()])?
             }
             _ => {
                 return Err(PsqlError::Unsupported(

@@ -178,6 +178,7 @@ impl Connection<'_> {
         if self.transaction.is_none() {
             self.settings.reset_mode();
         }
+        self.session.time_zone = self.settings.zone().0.as_deref().map(str::to_owned);
         match &portal.action {
             Action::Fetch(fetch) if !fetch.is_move => {
                 let (columns, own) = self.cursor_columns(&fetch.name).await?;

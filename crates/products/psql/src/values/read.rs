@@ -79,42 +79,6 @@ fn array(element: &Type, fields: &mut Fields<'_>) -> Option<Vec<Value>> {
 
 /// The elements of an array with one dimension, such as `{1,NULL,"a \"b\""}`.
 pub(crate) fn elements(text: &str) -> Option<Vec<Value>> {
-    let mut rest = text
-        .trim_ascii()
-        .strip_prefix('{')?
-        .strip_suffix('}')?
-        .trim_ascii();
-    let mut values = Vec::new();
-    while !rest.is_empty() {
-        if !values.is_empty() {
-            rest = rest.strip_prefix(',')?.trim_ascii_start();
-        }
-        let (value, after) = match rest.strip_prefix('"') {
-            Some(inner) => unquote(inner)?,
-            None => {
-                let (word, after) =
-                    rest.split_at(rest.find([',', '{', '}', '"', '\\']).unwrap_or(rest.len()));
-                match word.trim_ascii() {
-                    "" => return None,
-                    word if word.eq_ignore_ascii_case("null") => (Value::Null, after),
-                    word => (Value::Text(word.to_owned()), after),
-                }
-            }
-        };
-        values.push(value);
-        rest = after.trim_ascii_start();
-    }
-    Some(values)
-}
-
-/// The text up to the closing quote, and what follows that.
-fn unquote(text: &str) -> Option<(Value, &str)> {
-    let (mut characters, mut value) = (text.chars(), String::new());
-    loop {
-        match characters.next()? {
-            '"' => return Some((Value::Text(value), characters.as_str())),
-            '\\' => value.push(characters.next()?),
-            other => value.push(other),
-        }
-    }
+    let all = mainstem_sql::array_elements(text)?.into_iter();
+    Some(all.map(|it| it.map_or(Value::Null, Value::Text)).collect())
 }

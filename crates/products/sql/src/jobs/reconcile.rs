@@ -145,7 +145,7 @@ impl Comparison {
                 &view.topics,
                 Vec::new(),
                 user,
-                (Arc::new(()), false),
+                (Arc::new(()), false, None),
                 &UNPINNED,
             );
             Box::pin(async { rows.await.map_err(Error::fatal) }) as _

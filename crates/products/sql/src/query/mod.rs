@@ -7,6 +7,7 @@ pub(crate) mod plain_lookup;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use datafusion::arrow::array::timezone::Tz;
 use datafusion::catalog::TableProvider;
 use datafusion::catalog::streaming::StreamingTable;
 use datafusion::common::Result;
@@ -24,7 +25,7 @@ use mainstem_access::Rights;
 use mainstem_client::ClusterOptions;
 use mainstem_dialect::meaning::digits;
 use mainstem_dialect::memory::{self, Budget};
-use mainstem_dialect::planner::{frame, planner_with};
+use mainstem_dialect::planner::{frame_in, planner_with};
 use mainstem_dialect::tree::{PlanTree, Tree};
 use mainstem_dialect::window;
 use mainstem_exec::history::{Batches, History};
@@ -48,7 +49,7 @@ pub(crate) async fn start(
     topics: &BTreeMap<String, TopicSchema>,
     lakes: Vec<(String, LakeTable)>,
     (cluster, rights): (&ClusterOptions, &Rights),
-    (lease, has_indexes): (Lease, bool),
+    (lease, has_indexes, zone): (Lease, bool, Option<Tz>),
     ids: &BTreeMap<String, String>,
 ) -> Result<Rows> {
     let broken = Arc::new(Broken::default());
@@ -94,7 +95,7 @@ pub(crate) async fn start(
     if with_system_columns {
         hide_system_columns(&mut query);
     }
-    let frame = frame(&context, &query).await?;
+    let (frame, warnings) = frame_in(&context, &query, zone).await?;
     let schema = Arc::new(frame.schema().as_arrow().clone());
     let has_flat_input = !mainstem_dialect::nested::reads_nested(frame.logical_plan())?;
     let noted = broken.clone();
@@ -112,6 +113,7 @@ pub(crate) async fn start(
     });
     let batches = Box::pin(RecordBatchStreamAdapter::new(schema, named));
     Ok(Rows {
+        warnings,
         scanned,
         has_flat_input,
         ..Rows::new(batches, broken)
@@ -195,7 +197,7 @@ mod tests {
                         &topics,
                         Vec::new(),
                         user,
-                        (Arc::new(()), false),
+                        (Arc::new(()), false, None),
                         &ids,
                     );
                     return rows.await.expect(sql);
@@ -257,7 +259,7 @@ mod tests {
             &topics,
             Vec::new(),
             user,
-            (Arc::new(lease), false),
+            (Arc::new(lease), false, None),
             &ids,
         );
         let mut rows = rows.await.unwrap();

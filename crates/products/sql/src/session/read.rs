@@ -7,6 +7,7 @@ use datafusion::sql::sqlparser::ast;
 use mainstem_access::{AuditAction, Operation};
 use mainstem_client::when;
 use mainstem_dialect::meaning::cautions;
+use mainstem_dialect::zone::session_zone;
 use mainstem_exec::changes;
 use mainstem_exec::result::Rows;
 use mainstem_jobs::redrive::{Owner, waiting};
@@ -38,6 +39,14 @@ impl Session {
             warnings.extend(retention::has_lost(sources, name, rows, is_declared).await?);
         }
         Ok(warnings)
+    }
+
+    /// The warning for something that computes in UTC, unless the session does too.
+    pub(super) fn ignored_zone(&self, what: &str) -> Option<String> {
+        session_zone(self.time_zone.as_deref()).ok()??;
+        Some(format!(
+            "{what} computes in UTC, not in the session's time zone; for local times, write AT TIME ZONE"
+        ))
     }
 
     pub(super) async fn query(&mut self, query: Box<ast::Query>) -> Result<Rows, SqlError> {
@@ -77,18 +86,28 @@ impl Session {
         topics.retain(|_, rows| allows_topic(&self.rights, Operation::Read, &rows.topic));
         let lakes = lakes::open(&catalog, &query, &self.rights, &self.readable).await?;
         let user = (&self.options, &self.rights);
-        let lease = self.lease.clone();
+        let (lease, zone) = (self.lease.clone(), session_zone(self.time_zone.as_deref())?);
         let rows = match Emit::of(&query) {
             Some(_) => {
+                warnings.extend(self.ignored_zone("EMIT CHANGES"));
                 let plan = |tap| crate::plan::tapped_view(&query, &topics, tap);
                 changes::start(&plan, Emit::limit(&query), user, lease)
             }
             None => {
-                query::start(query, &topics, lakes, user, (lease, self.has_indexes), &ids).await
+                query::start(
+                    query,
+                    &topics,
+                    lakes,
+                    user,
+                    (lease, self.has_indexes, zone),
+                    &ids,
+                )
+                .await
             }
         };
         let names: Vec<&str> = topics.keys().map(String::as_str).collect();
-        let rows = rows.map_err(|error| explain(&error, &names))?;
+        let mut rows = rows.map_err(|error| explain(&error, &names))?;
+        warnings.append(&mut rows.warnings);
         Ok(Some(Rows { warnings, ..rows }))
     }
 

@@ -1,14 +1,18 @@
 //! Turns the rows of `INSERT ... VALUES` into JSON objects, so that they follow the same rules as any record. Pure.
 
 use datafusion::arrow::array::RecordBatch;
+use datafusion::arrow::array::timezone::Tz;
 use datafusion::arrow::compute::cast;
 use datafusion::arrow::datatypes::{DataType, TimeUnit};
 use datafusion::arrow::error::ArrowError;
 use datafusion::sql::sqlparser::ast::{
     self, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, SetExpr, UnaryOperator,
 };
+use mainstem_dialect::nested::array_elements;
+use mainstem_dialect::zone::{in_utc, session_zone};
 use mainstem_rows::encode::Cells;
-use mainstem_rows::schema::TopicSchema;
+use mainstem_rows::schema::{TopicSchema, named};
+use mainstem_rows::shape::{element_type, map_parts};
 use mainstem_syntax::error::{Fault, SqlError};
 use mainstem_syntax::statement::{Name, generated};
 use serde_json::Value;
@@ -141,6 +145,53 @@ impl Values {
     }
 }
 
+/// Takes each time without an offset in these rows for one in the session's zone. The decoder would take it for UTC.
+pub(crate) fn in_zone(
+    rows: Vec<String>,
+    target: &TopicSchema,
+    zone: Option<&str>,
+) -> Result<Vec<String>, SqlError> {
+    let Some(zone) = session_zone(zone)? else {
+        return Ok(rows);
+    };
+    let row = DataType::Struct(target.arrow().fields().clone());
+    rows.iter().map(|it| with_utc(it, &row, zone)).collect()
+}
+
+fn with_utc(json: &str, wanted: &DataType, zone: Tz) -> Result<String, SqlError> {
+    let member = |(name, value): (String, &str)| {
+        let own = match wanted {
+            DataType::Struct(all) => {
+                named(&all[..], &name, |it| it.name()).map(|it| it.data_type())
+            }
+            _ => map_parts(wanted).map(|(_, values)| values),
+        };
+        let value = with_utc(value, own.unwrap_or(&DataType::Null), zone)?;
+        Ok(format!("{}:{value}", Value::from(name)))
+    };
+    Ok(match (wanted, json.trim_start().as_bytes().first()) {
+        (DataType::Timestamp(..), Some(b'"')) => {
+            let text: String = serde_json::from_str(json).unwrap_or_default();
+            in_utc(&text, zone)?.map_or_else(|| json.to_owned(), |it| format!("\"{it}\""))
+        }
+        (DataType::List(item), Some(b'[')) => {
+            let all: Vec<&RawValue> = serde_json::from_str(json).unwrap_or_default();
+            let all = all
+                .iter()
+                .map(|it| with_utc(it.get(), item.data_type(), zone));
+            format!("[{}]", all.collect::<Result<Vec<_>, _>>()?.join(","))
+        }
+        (DataType::List(_) | DataType::Struct(_), Some(b'{')) => {
+            let all = fields(json.as_bytes()).into_iter().map(member);
+            format!(
+                "{{{}}}",
+                all.collect::<Result<Vec<_>, SqlError>>()?.join(",")
+            )
+        }
+        _ => json.to_owned(),
+    })
+}
+
 /// The computed row. `now()` has nanoseconds, which aren't worth a warning about lost digits.
 pub(crate) fn row_as_json(batch: &RecordBatch) -> Result<String, ArrowError> {
     let mut columns = Vec::new();
@@ -199,7 +250,7 @@ pub(super) fn columns(
     Ok(if names.is_empty() { all } else { chosen })
 }
 
-/// A text for a nested column counts as JSON.
+/// A text for a nested column counts as JSON, unless it is an array such as `'{1,2}'`.
 fn constant(expr: &Expr, wanted: &DataType) -> Option<String> {
     let valid = |json: String| {
         serde_json::from_str::<&RawValue>(&json)
@@ -211,7 +262,14 @@ fn constant(expr: &Expr, wanted: &DataType) -> Option<String> {
             ast::Value::Null => Some("null".to_owned()),
             ast::Value::Boolean(value) => Some(value.to_string()),
             ast::Value::Number(digits, _) => valid(digits.clone()),
-            ast::Value::SingleQuotedString(text) if wanted.is_nested() => valid(text.clone()),
+            ast::Value::SingleQuotedString(text) if wanted.is_nested() => {
+                let is_array = element_type(wanted).is_some() && map_parts(wanted).is_none();
+                let elements = is_array.then(|| array_elements(text)).flatten();
+                elements.map_or_else(
+                    || valid(text.clone()),
+                    |it| Some(Value::from(it).to_string()),
+                )
+            }
             ast::Value::SingleQuotedString(text) => Some(Value::from(&**text).to_string()),
             _ => None,
         },

@@ -22,7 +22,7 @@ use mainstem_views::registry::sql_error;
 use super::output::create_output;
 use super::{Outcome, Session, retention};
 use crate::limits::{DELETED_ROWS_MAX, INSERT_TARGET_AGE};
-use crate::session::values::{self, Values, row_as_json};
+use crate::session::values::{self, Values, in_zone, row_as_json};
 use target::{KeyForm, Target};
 
 pub(super) struct Inserting {
@@ -119,6 +119,7 @@ impl Session {
             let warning = "the topic's records have keys, but only rows of a TABLE get one";
             self.warnings.push(warning.to_owned());
         }
+        let objects = in_zone(objects, &target.rows, self.time_zone.as_deref())?;
         let batch = self.decode(&target.declared, columns, objects)?;
         self.learn_keys(target).await?;
         let mut records = Vec::new();

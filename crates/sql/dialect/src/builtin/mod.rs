@@ -1,4 +1,4 @@
-//! The functions of Flink that DataFusion lacks, and the patterns of times in Java and PostgreSQL.
+//! The functions of Flink and PostgreSQL that DataFusion lacks, and the patterns of times in Java and PostgreSQL.
 //!
 //! Each function is a row of a table, and computes one value. [`function`] runs it over columns, and the decoder runs it for computed columns.
 //! Invariant: DataFusion's functions keep their meaning for every call that they accept.
@@ -8,6 +8,7 @@ mod json;
 mod json_syntax;
 mod memo;
 mod pattern;
+mod postgres;
 mod regexes;
 mod syntax;
 mod text;
@@ -28,6 +29,7 @@ pub use function::called;
 pub(crate) use function::{functions, gives_nested};
 pub use memo::Memo;
 pub(crate) use syntax::respell;
+pub(crate) use times::add_months;
 
 /// `None` is NULL.
 type Computed<'a> = Result<Option<Value<'a>>>;
@@ -59,8 +61,12 @@ enum Parameter {
     JsonPath,
     Zone,
     Pattern(pattern::Usage),
-    /// Any number of texts. Only they can be NULL without making the result NULL.
+    /// A value that isn't nested, as its text.
+    Printed,
+    /// Any number of texts. Only a function with such a rest can get NULL without returning it.
     Rest,
+    /// The same for [`Self::Printed`].
+    PrintedRest,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -81,8 +87,10 @@ struct Arguments<'a>(&'a [Value<'a>]);
 
 /// True for a name that queries can call, although the planner has no such function: it is respelled before.
 pub fn is_spelling(name: &str) -> bool {
-    const NAMES: &str = "array ceiling cumulate descriptor endswith every generate_series hop if listagg map mod proctime range regexp row \
-        row_to_json session startswith timestampadd timestampdiff to_jsonb truncate tumble unix_timestamp unnest variance";
+    const NAMES: &str = "array array_to_json array_to_string ceiling clock_timestamp cumulate date descriptor endswith every gen_random_uuid \
+        generate_series hop if listagg localtimestamp make_interval map mod proctime quote_nullable range regexp row row_to_json session \
+        startswith statement_timestamp timestampadd timestampdiff timezone to_jsonb transaction_timestamp truncate tumble unix_timestamp unnest \
+        variance";
     const STARTS: [&str; 8] = [
         "json_",
         "jsonb_",
@@ -97,9 +105,16 @@ pub fn is_spelling(name: &str) -> bool {
 }
 
 fn all() -> impl Iterator<Item = &'static Builtin> {
-    [times::ALL, text::ALL, regexes::ALL, json::ALL, urls::ALL]
-        .into_iter()
-        .flatten()
+    [
+        times::ALL,
+        text::ALL,
+        regexes::ALL,
+        json::ALL,
+        urls::ALL,
+        postgres::ALL,
+    ]
+    .into_iter()
+    .flatten()
 }
 
 const fn builtin(
@@ -123,12 +138,15 @@ impl Builtin {
     }
 
     fn has_rest(&self) -> bool {
-        self.parameters.last() == Some(&Parameter::Rest)
+        matches!(
+            self.parameters.last(),
+            Some(Parameter::Rest | Parameter::PrintedRest)
+        )
     }
 
     /// The types to which the arguments are cast. `None` if they don't fit.
     fn casts(&self, given: &[DataType]) -> Option<Vec<DataType>> {
-        let rest = self.has_rest().then_some(&Parameter::Rest);
+        let rest = self.parameters.last().filter(|_| self.has_rest());
         let casts = given
             .iter()
             .enumerate()
@@ -167,6 +185,7 @@ impl Parameter {
                 mainstem_rows::shape::element_type(given).is_some_and(DataType::is_string),
                 Returns::Texts.column_type(),
             ),
+            Self::Printed | Self::PrintedRest => (!given.is_nested(), ColumnType::Text),
             _ => (given.is_string(), ColumnType::Text),
         };
         (fits || given.is_null()).then(|| wanted.arrow())

@@ -9,6 +9,7 @@ use jiff::civil::DateTime;
 use mainstem_syntax::error::SqlError;
 
 use crate::limits::TIME_PATTERN_BYTES_MAX;
+use crate::zone::print_offset;
 
 const MONTHS: [&str; 12] = [
     "January",
@@ -200,7 +201,8 @@ impl Pattern {
             .any(|item| matches!(item, Item::Number(Field::Minute, _)))
     }
 
-    pub(super) fn print(&self, time: DateTime) -> String {
+    /// `offset` is how far `time` is ahead of UTC, in microseconds.
+    pub(super) fn print(&self, time: DateTime, offset: i64) -> String {
         let (mut text, mut digits) = (
             String::with_capacity(4 * self.items.len()),
             itoa::Buffer::new(),
@@ -219,7 +221,16 @@ impl Pattern {
                 // The leading 1 keeps the zeros.
                 Item::Fraction(width) => text
                     .push_str(&digits.format(1_000_000_000 + time.subsec_nanosecond())[1..=*width]),
-                Item::Offset(none) => text.push_str(none),
+                Item::Offset(none) if offset == 0 => text.push_str(none),
+                Item::Offset(none) => {
+                    let short = print_offset(offset);
+                    let long = format!("{short}:00")[.."+00:00".len()].to_owned();
+                    text.push_str(&match *none {
+                        "+00" => short,
+                        "+0000" => long.replace(':', ""),
+                        _ => long,
+                    });
+                }
             }
         }
         text

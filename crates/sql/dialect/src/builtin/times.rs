@@ -1,4 +1,4 @@
-//! Parts of times, arithmetic in units of the calendar, and times as texts and numbers. Flink's session time zone is always UTC here.
+//! Parts of times, arithmetic in units of the calendar, and times as texts and numbers. They are in UTC, unless a call names a zone.
 
 use datafusion::arrow::array::timezone::Tz;
 use datafusion::common::{DataFusionError, Result, exec_datafusion_err, exec_err};
@@ -87,35 +87,32 @@ pub(super) const ALL: &[Builtin] = &[
     builtin("ceil_time", &[Text, Time], Returns::Timestamp, ceil),
     builtin(
         "java_date_format",
-        &[Time, Pattern(PrintJava)],
+        &[Time, Pattern(PrintJava), Zone],
         Returns::Text,
-        |it, memo| print(it.whole(0), it.text(1), PrintJava, memo),
-    ),
+        |it, memo| print(it.whole(0), it, PrintJava, memo),
+    )
+    .optional(1),
     builtin(
         "postgresql_to_char",
-        &[Time, Pattern(PrintPostgres)],
+        &[Time, Pattern(PrintPostgres), Zone],
         Returns::Text,
-        |it, memo| print(it.whole(0), it.text(1), PrintPostgres, memo),
-    ),
+        |it, memo| print(it.whole(0), it, PrintPostgres, memo),
+    )
+    .optional(1),
     builtin(
         "java_from_unixtime",
-        &[Whole, Pattern(PrintJava)],
+        &[Whole, Pattern(PrintJava), Zone],
         Returns::Text,
-        |it, memo| {
-            print(
-                it.whole(0).saturating_mul(SECOND),
-                it.text(1),
-                PrintJava,
-                memo,
-            )
-        },
-    ),
+        |it, memo| print(it.whole(0).saturating_mul(SECOND), it, PrintJava, memo),
+    )
+    .optional(1),
     builtin(
         "text_to_timestamp",
-        &[Text, Pattern(Read)],
+        &[Text, Pattern(Read), Zone],
         Returns::Timestamp,
         |it, memo| Ok(read(it, memo)?.map(Value::Timestamp)),
-    ),
+    )
+    .optional(1),
     builtin(
         "text_to_date",
         &[Text, Pattern(Read)],
@@ -124,11 +121,11 @@ pub(super) const ALL: &[Builtin] = &[
     ),
     builtin(
         "unix_timestamp",
-        &[Text, Pattern(Read)],
+        &[Text, Pattern(Read), Zone],
         Returns::BigInt,
         |it, memo| Ok(read(it, memo)?.map(|time| Value::BigInt(time.div_euclid(SECOND)))),
     )
-    .optional(1),
+    .optional(2),
     builtin(
         "to_timestamp_ltz",
         &[Whole, Whole],
@@ -228,6 +225,10 @@ impl Unit {
     }
 }
 
+pub(crate) fn add_months(time: i64, count: i64) -> Result<i64> {
+    Unit::Months(1).add(time, count)
+}
+
 fn out_of_range() -> DataFusionError {
     exec_datafusion_err!("a time is out of range: before the year 1 or after 9999")
 }
@@ -282,10 +283,12 @@ fn ceil<'a>(it: Arguments<'a>, _: &mut Memo) -> Computed<'a> {
     Ok(like_last(it, unit.add(floor, i64::from(floor < time))?))
 }
 
-fn print(time: i64, pattern: &str, usage: Usage, memo: &mut Memo) -> Computed<'static> {
-    Ok(Some(text_value(
-        memo.pattern(pattern, usage)?.print(civil(time)?),
-    )))
+/// The second argument is the pattern, and a third one the zone.
+fn print(time: i64, it: Arguments<'_>, usage: Usage, memo: &mut Memo) -> Computed<'static> {
+    let zone = it.optional_text(2).map(zone).transpose().map_err(refusal)?;
+    let local = zone.map_or(Ok(time), |zone| Conversion::ToLocal.in_any_year(time, zone))?;
+    let pattern = memo.pattern(it.text(1), usage)?;
+    Ok(Some(text_value(pattern.print(civil(local)?, local - time))))
 }
 
 /// Takes a text, and perhaps a pattern and a zone.
@@ -319,9 +322,8 @@ fn convert<'a>(it: Arguments<'a>, memo: &mut Memo) -> Computed<'a> {
     let Some(instant) = pattern.read(it.text(0), Some(from?))? else {
         return Ok(None);
     };
-    Ok(Some(text_value(pattern.print(civil(
-        Conversion::ToLocal.convert(instant, to?)?,
-    )?))))
+    let local = civil(Conversion::ToLocal.convert(instant, to?)?)?;
+    Ok(Some(text_value(pattern.print(local, 0))))
 }
 
 /// In Java, `GMT+08:00` and `GMT+8` are east of Greenwich.

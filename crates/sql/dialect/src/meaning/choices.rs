@@ -13,6 +13,8 @@ use datafusion::logical_expr::{
 };
 use datafusion::prelude::SessionContext;
 
+use super::quoted::is_plain_array;
+
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Choice {
     usual: Arc<ScalarUDF>,
@@ -29,7 +31,9 @@ pub(super) fn install(context: &SessionContext) {
 impl ScalarUDFImpl for Choice {
     fn coerce_types(&self, types: &[DataType]) -> Result<Vec<DataType>> {
         self.usual.coerce_types(types).or_else(|error| {
-            let can_be_quoted = |it: &&DataType| it.is_temporal() || **it == DataType::Boolean;
+            let can_be_quoted = |it: &&DataType| {
+                it.is_temporal() || **it == DataType::Boolean || is_plain_array(it)
+            };
             let own = types.iter().find(can_be_quoted).ok_or(error)?;
             let types = types.iter().map(|it| if it.is_string() { own } else { it });
             self.usual.coerce_types(&Vec::from_iter(types.cloned()))

@@ -28,7 +28,7 @@ use super::refusal;
 use super::rewrite::{Effect, type_of};
 use super::times::TIMESTAMP;
 
-const INTERVAL: DataType = DataType::Interval(IntervalUnit::MonthDayNano);
+pub(super) const INTERVAL: DataType = DataType::Interval(IntervalUnit::MonthDayNano);
 const TIME: DataType = DataType::Time64(TimeUnit::Nanosecond);
 const RANK: DataType = DataType::Decimal128(38, 0);
 const DAY_NANOS: i64 = mainstem_rows::limits::DAY * 1000;
@@ -59,15 +59,15 @@ pub fn respelled_length(expr: &Expr) -> Option<&Expr> {
     }
 }
 
-fn is_interval(data_type: &DataType) -> bool {
+pub(super) fn is_interval(data_type: &DataType) -> bool {
     matches!(data_type, DataType::Interval(_))
 }
 
-fn is_duration(data_type: &DataType) -> bool {
+pub(super) fn is_duration(data_type: &DataType) -> bool {
     matches!(data_type, DataType::Duration(_))
 }
 
-fn in_days(value: Expr) -> Expr {
+pub(super) fn in_days(value: Expr) -> Expr {
     Length::InDays.call(vec![value], INTERVAL)
 }
 
@@ -96,7 +96,7 @@ fn order(sorts: &[SortExpr], schema: &DFSchema) -> Vec<SortExpr> {
     sorts.iter().map(by_key).collect()
 }
 
-fn constant(value: &Expr) -> Option<IntervalMonthDayNano> {
+pub(super) fn constant(value: &Expr) -> Option<IntervalMonthDayNano> {
     let value = match value {
         Expr::Cast(written) => &written.expr,
         _ => value,
@@ -187,7 +187,7 @@ pub(super) fn is_shifted(value: &Expr, schema: &DFSchema) -> bool {
 }
 
 /// True if the expression shows that its interval has no hours.
-fn has_whole_days(interval: &Expr) -> bool {
+pub(super) fn has_whole_days(interval: &Expr) -> bool {
     match interval {
         Expr::Negative(inner) => has_whole_days(inner),
         Expr::BinaryExpr(sum) => has_whole_days(&sum.left) && has_whole_days(&sum.right),

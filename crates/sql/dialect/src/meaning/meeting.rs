@@ -17,9 +17,10 @@ use crate::tree::Tree;
 type Conversion = fn(&Expr, &DataType, &Meeting) -> Option<(Expr, Effect)>;
 
 /// The first one that applies counts.
-const CONVERSIONS: [Conversion; 8] = [
+const CONVERSIONS: [Conversion; 9] = [
     doubles::prefer,
     quoted::number,
+    quoted::other,
     quoted::day,
     quoted::time,
     times::finer,
@@ -46,6 +47,8 @@ pub(super) struct Meeting {
     pub(super) has_shifted_date: bool,
     /// True if a value is a text with a time of day.
     pub(super) has_clock: bool,
+    /// True for a function that turns all its values into texts, as `nvl` does.
+    pub(super) gives_text: bool,
 }
 
 impl Meeting {
@@ -71,12 +74,14 @@ pub(super) fn convert(expr: &Expr, schema: &DFSchema) -> Result<Option<(Expr, Ef
     let Some(role) = role_of(expr) else {
         return Ok(None);
     };
+    let gives_text = role == Role::Chosen && type_of(expr, schema).is_string();
     let mut meetings = [role, Role::Chosen].map(|role| Meeting {
         role,
         types: BTreeSet::new(),
         has_words: false,
         has_shifted_date: false,
         has_clock: false,
+        gives_text,
     });
     let mut types = Vec::new();
     expr.walk_children(|child| {
@@ -112,7 +117,7 @@ pub(super) fn convert(expr: &Expr, schema: &DFSchema) -> Result<Option<(Expr, Ef
     Ok(Some((converted?.data, effect)))
 }
 
-fn role_of(expr: &Expr) -> Option<Role> {
+pub(super) fn role_of(expr: &Expr) -> Option<Role> {
     use Operator::{Eq, Gt, GtEq, IsDistinctFrom, IsNotDistinctFrom, Lt, LtEq, NotEq};
     match expr {
         Expr::BinaryExpr(binary) => match binary.op {
@@ -128,7 +133,7 @@ fn role_of(expr: &Expr) -> Option<Role> {
 }
 
 /// True for a child that is a result of a CASE. Those don't meet the values that it tests.
-fn is_result(expr: &Expr, at: usize) -> bool {
+pub(super) fn is_result(expr: &Expr, at: usize) -> bool {
     let Expr::Case(case) = expr else {
         return false;
     };

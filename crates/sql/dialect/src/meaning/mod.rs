@@ -16,24 +16,32 @@ mod intervals;
 mod kernel;
 mod lateral;
 mod meeting;
+mod operators;
 mod precedence;
 mod quoted;
 mod regexes;
 mod relations;
 mod rewrite;
 mod rows;
+mod series;
+mod shifts;
+mod spellings;
 mod subqueries;
 mod syntax;
 mod text;
 mod times;
+mod untyped;
 mod using;
 mod widths;
 mod windows;
+mod zoned;
 mod zones;
 
 use std::collections::BTreeSet;
 use std::panic::AssertUnwindSafe;
 
+use datafusion::arrow::array::timezone::Tz;
+use datafusion::arrow::datatypes::DataType;
 use datafusion::common::Result;
 use datafusion::execution::SessionState;
 use datafusion::logical_expr::LogicalPlan;
@@ -54,7 +62,9 @@ pub use doubles::NORMAL;
 pub(crate) use filters::physical_rules;
 pub use intervals::respelled_length;
 pub use kernel::Kernel;
+pub(crate) use operators::Operators;
 pub use precedence::regroup_all;
+pub(crate) use series::Series;
 
 /// The rules by which a query computes. A stored view keeps its edition, because it takes rows back by computing them again.
 ///
@@ -78,6 +88,8 @@ pub struct Meant {
     pub plan: LogicalPlan,
     /// True if ordinary values can give another result than with [`Edition::DataFusion`].
     pub is_corrected: bool,
+    /// Where the query ignores the time zone of its session.
+    pub warnings: Vec<String>,
 }
 
 /// Adds the functions that DataFusion lacks.
@@ -85,9 +97,20 @@ pub(crate) fn install(context: &SessionContext) {
     choices::install(context);
     zones::install(context);
     context.register_udf(doubles::sign());
+    context.register_udf(text::TypeName.function(1, DataType::Utf8));
 }
 
+/// Plans a query that computes in UTC.
 pub async fn plan(state: &SessionState, query: &ast::Query, edition: Edition) -> Result<Meant> {
+    plan_in(state, query, edition, None).await
+}
+
+pub(crate) async fn plan_in(
+    state: &SessionState,
+    query: &ast::Query,
+    edition: Edition,
+    zone: Option<Tz>,
+) -> Result<Meant> {
     let mut corrected = Box::new(query.clone());
     if edition != Edition::DataFusion {
         syntax::correct(&mut corrected).map_err(refusal)?;
@@ -98,19 +121,33 @@ pub async fn plan(state: &SessionState, query: &ast::Query, edition: Edition) ->
     crate::nested::prepare(&mut corrected).map_err(refusal)?;
     if edition != Edition::DataFusion {
         aliases::move_into_queries(&mut corrected).map_err(refusal)?;
+        untyped::correct(state, &mut corrected);
     }
-    let statement = Statement::Statement(Box::new(ast::Statement::Query(corrected)));
-    let written = state.statement_to_plan(statement).await;
+    let marking = zone.map(|zone| zoned::prepare(state, &mut corrected, zone));
+    let marking = marking.transpose()?;
+    let planner = marking.as_deref().unwrap_or(state);
+    let statement = |query| Statement::Statement(Box::new(ast::Statement::Query(query)));
+    let renamed = series::with_column_names(&corrected);
+    let mut written = planner.statement_to_plan(statement(corrected)).await;
+    // Only as a second try, because the new name could hide a column of another table.
+    if let (Err(_), Some(renamed)) = (&written, renamed) {
+        written = planner.statement_to_plan(statement(renamed)).await;
+    }
     let written = written.map_err(|error| with_written_call(error, query))?;
     let written = lateral::rank(crate::window::lower(state, written)?)?;
+    let (plan, warnings) = match zone {
+        Some(zone) => zoned::correct(written.clone(), zone)?,
+        None => (written.clone(), Vec::new()),
+    };
     let (plan, is_rewritten) = match edition {
-        Edition::DataFusion => (written.clone(), false),
-        Edition::PostgreSql | Edition::Incremental => rewrite::correct(written.clone())?,
+        Edition::DataFusion => (plan, false),
+        Edition::PostgreSql | Edition::Incremental => rewrite::correct(plan)?,
     };
     Ok(Meant {
         written,
         plan,
         is_corrected: is_respelled || is_rewritten,
+        warnings,
     })
 }
 

@@ -1,4 +1,4 @@
-//! Texts that stand for a number or a time. DataFusion rounds such a number to the digits of the other side, and reads few spellings of a time.
+//! Texts that stand for a number, a time, a truth value or an array. DataFusion rounds such a number to the digits of the other side, and reads few spellings of a time.
 //! For a DATE, it takes the day in UTC instead of the one that is written.
 
 use std::sync::Arc;
@@ -10,6 +10,7 @@ use datafusion::arrow::datatypes::{DataType, TimeUnit};
 use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::{Cast, Expr, TryCast, cast, lit};
 use mainstem_rows::scalar::{Number, day_of_time, timestamp};
+use mainstem_rows::shape::element_type;
 
 use super::kernel::Kernel;
 use super::meeting::{Meeting, Role};
@@ -30,8 +31,8 @@ const OFFSETS: [(&str, &str); 4] = [
 
 /// Converts text to a time or a date. It adds the spellings of a column to those of DataFusion.
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct Parsed {
-    is_try: bool,
+pub(super) struct Parsed {
+    pub(super) is_try: bool,
 }
 
 pub(super) fn text_of(expr: &Expr) -> Option<&str> {
@@ -86,6 +87,40 @@ pub(super) fn number(value: &Expr, own: &DataType, meeting: &Meeting) -> Option<
         }
         _ => None,
     }
+}
+
+/// A quoted number in arithmetic. It keeps its digits.
+pub(super) fn operand(constant: &Expr, other: &DataType) -> Expr {
+    match decimal(constant).filter(|_| !other.is_floating()) {
+        Some((whole, ..=18, 0)) if other.is_integer() => {
+            lit(ScalarValue::Int64(whole.try_into().ok()))
+        }
+        Some((exact, precision, scale)) => {
+            lit(ScalarValue::Decimal128(Some(exact), precision, scale))
+        }
+        None => cast(constant.clone(), other.clone()),
+    }
+}
+
+/// A text beside a truth value or an array.
+pub(super) fn beside(text: &Expr, other: &DataType) -> Option<Expr> {
+    if *other == DataType::Boolean {
+        let truth = text.as_literal().and_then(|it| it.cast_to(other).ok());
+        return Some(truth.map_or_else(|| cast(text.clone(), other.clone()), lit));
+    }
+    is_plain_array(other).then(|| cast(crate::nested::parsed(text.clone()), other.clone()))
+}
+
+pub(super) fn is_plain_array(data_type: &DataType) -> bool {
+    element_type(data_type).is_some_and(|it| !it.is_nested())
+}
+
+pub(super) fn other(value: &Expr, own: &DataType, meeting: &Meeting) -> Option<(Expr, Effect)> {
+    // Arrow would make a column of text the only element of an array.
+    let is_chosen = own.is_string() && meeting.role == Role::Chosen && meeting.has(is_plain_array);
+    let is_untyped = !meeting.gives_text && (is_chosen || text_of(value).is_some());
+    let mut others = meeting.types.iter().filter(|_| is_untyped);
+    Some((others.find_map(|it| beside(value, it))?, Effect::Allows))
 }
 
 /// DataFusion would count nanoseconds, which end in 2262.

@@ -1,4 +1,4 @@
-//! Set operations. `EXCEPT ALL` and `INTERSECT ALL` count copies, a DECIMAL that meets a DOUBLE becomes one, and a quoted number is a number.
+//! Set operations. `EXCEPT ALL` and `INTERSECT ALL` count copies, a DECIMAL that meets a DOUBLE becomes one, and a quoted constant takes the type of its column.
 
 use std::sync::Arc;
 
@@ -13,13 +13,13 @@ use mainstem_syntax::error::SqlError;
 
 use super::formula::scale_of;
 use super::intervals::key;
-use super::quoted::type_of_number;
+use super::quoted::{beside, is_plain_array, text_of, type_of_number};
 use super::refusal;
 use super::rewrite::type_of;
 
 pub(super) fn correct(node: &LogicalPlan) -> Result<Option<LogicalPlan>> {
     match node {
-        LogicalPlan::Union(union) => union_of_numbers(union),
+        LogicalPlan::Union(union) => typed_union(union),
         LogicalPlan::Join(join) => match join_of_doubles(join) {
             Some(join) if counts_copies(&join) => with_copies(&join).map(Some),
             Some(join) => Ok(Some(LogicalPlan::Join(join))),
@@ -47,7 +47,7 @@ fn types(plan: &LogicalPlan) -> impl Iterator<Item = &DataType> {
     plan.schema().fields().iter().map(|field| field.data_type())
 }
 
-fn union_of_numbers(union: &Union) -> Result<Option<LogicalPlan>> {
+fn typed_union(union: &Union) -> Result<Option<LogicalPlan>> {
     // For each column, whether a part has a number there, and whether one has a DOUBLE.
     let mut kinds = vec![(false, false); union.schema.fields().len()];
     for part in &union.inputs {
@@ -56,6 +56,13 @@ fn union_of_numbers(union: &Union) -> Result<Option<LogicalPlan>> {
             *has_double |= found.is_floating();
         }
     }
+    let other_type = |column: usize| {
+        let mut all = union
+            .inputs
+            .iter()
+            .filter_map(|part| types(part).nth(column));
+        all.find(|it| **it == DataType::Boolean || is_plain_array(it))
+    };
     let mut corrected = None;
     for (at, part) in union.inputs.iter().enumerate() {
         let wanted = types(part)
@@ -65,6 +72,10 @@ fn union_of_numbers(union: &Union) -> Result<Option<LogicalPlan>> {
                 let quoted = match (&**part, kind) {
                     (LogicalPlan::Projection(part), (true, _)) => {
                         type_of_number(&part.expr[column].clone().unalias())
+                    }
+                    (LogicalPlan::Projection(part), _) if found.is_string() => {
+                        let is_quoted = text_of(&part.expr[column].clone().unalias()).is_some();
+                        other_type(column).filter(|_| is_quoted).cloned()
                     }
                     _ => None,
                 };
@@ -84,9 +95,9 @@ fn union_of_numbers(union: &Union) -> Result<Option<LogicalPlan>> {
             .map(|((table, field), wanted)| {
                 let column = Expr::from((table, field));
                 match wanted {
-                    Some(wanted) => {
-                        cast(column, wanted).alias_qualified(table.cloned(), field.name())
-                    }
+                    Some(wanted) => beside(&column, &wanted)
+                        .unwrap_or_else(|| cast(column, wanted))
+                        .alias_qualified(table.cloned(), field.name()),
                     None => column,
                 }
             });

@@ -84,26 +84,34 @@ pub(super) fn type_of(expr: &Expr, schema: &DFSchema) -> DataType {
     expr.get_type(schema).unwrap_or(DataType::Null)
 }
 
+/// Rewrites each expression of a node after its parts. The columns keep their names.
+pub(super) fn rewrite_all(
+    node: LogicalPlan,
+    each: &mut dyn FnMut(Expr, &DFSchema) -> Result<Transformed<Expr>>,
+) -> Result<LogicalPlan> {
+    let (names, schema) = (NamePreserver::new(&node), merge_schema(&node.inputs()));
+    let has_fixed_types = matches!(node, LogicalPlan::Values(_));
+    let mut rewrite = |expr: Expr| {
+        let name = names.save(&expr);
+        let fixed = has_fixed_types.then(|| type_of(&expr, &schema));
+        let expr = expr.rewrite_up(|expr| each(expr, &schema))?;
+        match (expr.transformed, fixed) {
+            (false, _) => Ok(expr),
+            (true, Some(fixed)) => expr.map_data(|expr| expr.cast_to(&fixed, &schema)),
+            (true, None) => Ok(expr.update_data(|expr| name.restore(expr))),
+        }
+    };
+    let mapped = node.rewrite_expressions(|expr| match expr {
+        // Each expression of a CUBE or ROLLUP is a column with its own name.
+        Expr::GroupingSet(_) => expr.rewrite_children(&mut rewrite),
+        _ => rewrite(expr),
+    });
+    Ok(mapped?.data)
+}
+
 impl Rewriter {
     fn node(&mut self, mut node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
-        let (names, schema) = (NamePreserver::new(&node), merge_schema(&node.inputs()));
-        let has_fixed_types = matches!(node, LogicalPlan::Values(_));
-        let mut rewrite = |expr: Expr| {
-            let name = names.save(&expr);
-            let fixed = has_fixed_types.then(|| type_of(&expr, &schema));
-            let expr = expr.rewrite_up(|expr| self.expression(expr, &schema))?;
-            match (expr.transformed, fixed) {
-                (false, _) => Ok(expr),
-                (true, Some(fixed)) => expr.map_data(|expr| expr.cast_to(&fixed, &schema)),
-                (true, None) => Ok(expr.update_data(|expr| name.restore(expr))),
-            }
-        };
-        let mapped = node.rewrite_expressions(|expr| match expr {
-            // Each expression of a CUBE or ROLLUP is a column with its own name.
-            Expr::GroupingSet(_) => expr.rewrite_children(&mut rewrite),
-            _ => rewrite(expr),
-        });
-        node = mapped?.data;
+        node = rewrite_all(node, &mut |expr, schema| self.expression(expr, schema))?;
         // A rule sees only the top of what the one before returns, and the last one can put a join below a projection.
         for rule in [
             subqueries::correct,

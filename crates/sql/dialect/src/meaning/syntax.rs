@@ -12,7 +12,7 @@ use mainstem_syntax::walk;
 
 use super::precedence::regroup;
 use super::rows::{Expander, too_large};
-use super::{ignored, using, zones};
+use super::{ignored, spellings, using, zones};
 
 /// The most digits of a DECIMAL.
 const PRECISION: i64 = 38;
@@ -47,6 +47,14 @@ impl VisitorMut for Corrector {
     }
 
     fn pre_visit_table_factor(&mut self, table: &mut TableFactor) -> ControlFlow<SqlError> {
+        if let TableFactor::Table {
+            name,
+            args: Some(_),
+            ..
+        } = table
+        {
+            spellings::drop_schema(name);
+        }
         ignored::check_table(table)
     }
 
@@ -109,6 +117,7 @@ fn hide_casts(body: &mut SetExpr) {
 }
 
 fn respell(expr: &mut Expr) -> Result<(), SqlError> {
+    spellings::respell(expr)?;
     crate::builtin::respell(expr)?;
     let double = |expr: Expr| cast(expr, DataType::DoublePrecision);
     *expr = match expr {

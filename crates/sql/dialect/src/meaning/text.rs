@@ -7,6 +7,7 @@ use datafusion::arrow::compute::cast;
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::{DFSchema, Result, exec_err};
 use datafusion::logical_expr::{self as logical, Case, Expr, lit};
+use mainstem_rows::shape::element_type;
 
 use super::kernel::Kernel;
 use super::quoted::text_of;
@@ -20,6 +21,10 @@ enum Search {
     Similar { escape: char },
     Replaced,
 }
+
+/// The function `pg_typeof`.
+#[derive(Debug, PartialEq, Eq, Hash)]
+pub(super) struct TypeName;
 
 #[allow(clippy::unnecessary_wraps, reason = "all rules have the same type")]
 pub(super) fn correct(expr: &Expr, schema: &DFSchema) -> Result<Option<Expr>> {
@@ -44,7 +49,7 @@ pub(super) fn correct(expr: &Expr, schema: &DFSchema) -> Result<Option<Expr>> {
                 let bits = logical::cast(number.clone(), DataType::Int64) & lit(0xFFFF_FFFF_i64);
                 Some(call.func.call(vec![bits]))
             }
-            ("concat" | "concat_ws", parts) if parts.iter().any(is_boolean) => {
+            ("concat" | "concat_ws" | "format", parts) if parts.iter().any(is_boolean) => {
                 let parts = parts.iter().map(|part| match is_boolean(part) {
                     true => letter(part.clone()),
                     false => part.clone(),
@@ -106,5 +111,36 @@ impl Kernel for Search {
         let texts = texts.as_string::<i32>().iter();
         let texts = texts.map(|text| text.map(convert).transpose());
         Ok(Arc::new(texts.collect::<Result<StringArray>>()?))
+    }
+}
+
+impl Kernel for TypeName {
+    fn name(&self) -> &'static str {
+        "pg_typeof"
+    }
+
+    fn apply(&self, columns: &[ArrayRef], _: &DataType) -> Result<ArrayRef> {
+        let own = columns[0].data_type();
+        let element = element_type(own).filter(|it| !it.is_nested());
+        let name = match element.unwrap_or(own) {
+            DataType::Null => "unknown",
+            DataType::Boolean => "boolean",
+            DataType::Int8 | DataType::Int16 => "smallint",
+            DataType::Int32 => "integer",
+            DataType::Float32 => "real",
+            DataType::Float64 => "double precision",
+            DataType::Decimal128(..) => "numeric",
+            DataType::Binary => "bytea",
+            DataType::Date32 => "date",
+            DataType::Time32(_) | DataType::Time64(_) => "time without time zone",
+            DataType::Timestamp(..) => "timestamp with time zone",
+            DataType::Interval(_) | DataType::Duration(_) => "interval",
+            other if other.is_integer() => "bigint",
+            other if other.is_nested() => "json",
+            _ => "text",
+        };
+        let name = format!("{name}{}", element.map_or("", |_| "[]"));
+        let names = std::iter::repeat_n(name, columns[0].len());
+        Ok(Arc::new(StringArray::from_iter_values(names)))
     }
 }

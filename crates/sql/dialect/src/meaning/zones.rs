@@ -94,7 +94,7 @@ impl Kernel for Conversion {
         }
     }
 
-    fn apply(&self, columns: &[ArrayRef], _: &DataType) -> Result<ArrayRef> {
+    fn apply(&self, columns: &[ArrayRef], result: &DataType) -> Result<ArrayRef> {
         if columns[0].data_type().is_numeric() {
             return exec_err!("AT TIME ZONE needs a time; convert a number with to_timestamp");
         }
@@ -116,8 +116,7 @@ impl Kernel for Conversion {
             };
             self.convert(time, zone).map(Some)
         });
-        Ok(Arc::new(
-            rows.collect::<Result<TimestampMicrosecondArray>>()?,
-        ))
+        let times = rows.collect::<Result<TimestampMicrosecondArray>>()?;
+        Ok(Arc::new(times.with_data_type(result.clone())))
     }
 }

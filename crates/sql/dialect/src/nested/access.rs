@@ -11,6 +11,7 @@ use datafusion::sql::sqlparser::ast::BinaryOperator;
 use mainstem_rows::shape::map_parts;
 
 use super::kernels::Comparison;
+use super::lists::{self, is_literal, parsed};
 use super::operation::{Operation, field, place};
 
 /// Plans fields, subscripts, `ARRAY[...]`, and the operators that [`super::syntax`] writes.
@@ -74,6 +75,9 @@ impl ExprPlanner for Accessor {
                 let as_text = op == BinaryOperator::HashLongArrow;
                 return planned(Operation::JsonPath { as_text }.call([json(left), right]));
             }
+            BinaryOperator::Custom(name) if name == super::syntax::AS_ARRAY => {
+                return planned(if is_nested(&left) { left } else { parsed(left) });
+            }
             BinaryOperator::Custom(name) if name == "unnest" => {
                 return match left.get_type(schema)? {
                     map if map_parts(&map).is_some() => {
@@ -92,7 +96,11 @@ impl ExprPlanner for Accessor {
                 let all = as_list(right, schema)?;
                 return planned(Operation::Quantified(comparison(name)?).call([left, all]));
             }
-            _ => {}
+            _ => {
+                if let Some(call) = lists::operator(&left, &op, &right, schema) {
+                    return planned(call);
+                }
+            }
         }
         Ok(PlannerResult::Original(RawBinaryExpr { op, left, right }))
     }
@@ -125,10 +133,11 @@ pub fn field_of_row<'a>(expr: &'a Expr, schema: &DFSchema) -> Option<(&'a Expr, 
     }
 }
 
-/// Reads a text as a JSON array.
+/// Reads a text as a JSON array, or a constant such as `'{1,2}'`.
 pub(super) fn as_list(value: Expr, schema: &DFSchema) -> Result<Expr> {
     let found = value.get_type(schema)?;
     Ok(match found.is_string() || found.is_null() {
+        true if is_literal(&value) => parsed(value),
         true => Operation::JsonElements { as_text: true }.call([value]),
         false => value,
     })

@@ -175,15 +175,18 @@ pub(super) fn to_json(values: &ArrayRef) -> Result<ArrayRef> {
 }
 
 /// A slice still has the elements of the other rows, which must not fail its cast.
-fn compacted(lists: &ListArray) -> Result<ArrayRef> {
+pub(super) fn compacted(lists: &ListArray) -> Result<ArrayRef> {
     pick(lists, (0..lists.len()).map(Some))
 }
 
-fn present(lists: &ListArray, row: usize) -> Option<Range<usize>> {
+pub(super) fn present(lists: &ListArray, row: usize) -> Option<Range<usize>> {
     lists.is_valid(row).then(|| elements(lists, row))
 }
 
-fn pick(values: &dyn Array, places: impl Iterator<Item = Option<usize>>) -> Result<ArrayRef> {
+pub(super) fn pick(
+    values: &dyn Array,
+    places: impl Iterator<Item = Option<usize>>,
+) -> Result<ArrayRef> {
     let places: UInt64Array = places.map(|at| at.map(|at| at as u64)).collect();
     if values.is_empty() {
         return Ok(datafusion::arrow::array::new_null_array(
@@ -194,7 +197,7 @@ fn pick(values: &dyn Array, places: impl Iterator<Item = Option<usize>>) -> Resu
     Ok(take(values, &places, None)?)
 }
 
-fn convert(values: &ArrayRef, to: &DataType) -> Result<ArrayRef> {
+pub(super) fn convert(values: &ArrayRef, to: &DataType) -> Result<ArrayRef> {
     let options = CastOptions {
         safe: false,
         ..CastOptions::default()

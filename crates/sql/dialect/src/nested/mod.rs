@@ -3,6 +3,8 @@
 mod access;
 mod built;
 mod kernels;
+mod lists;
+mod literal;
 mod operation;
 mod syntax;
 mod unnest;
@@ -10,6 +12,8 @@ mod unnest;
 pub use access::field_of_row;
 pub(crate) use access::{Accessor, correct_cast};
 pub use built::reads_nested;
+pub(crate) use lists::parsed;
+pub use literal::array_elements;
 pub(crate) use operation::functions;
 pub use syntax::prepare;
 pub(crate) use unnest::Unnester;

@@ -15,6 +15,7 @@ use mainstem_rows::schema::{named, type_name};
 use mainstem_rows::shape::{element_type, map_parts};
 
 use super::kernels::{self, Comparison};
+use super::lists::ListFunction;
 use crate::json;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -29,6 +30,7 @@ pub(super) enum Operation {
     Quantified(Comparison),
     /// Has the name that the user calls it by.
     Length(&'static str),
+    List(ListFunction),
     Keys,
     Values,
     ToJson,
@@ -64,6 +66,7 @@ pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     ];
     let others = [Operation::Keys, Operation::Values, Operation::ToJson];
     let all = lengths.map(Operation::Length).into_iter().chain(others);
+    let all = all.chain(ListFunction::NAMED.map(Operation::List));
     all.map(|it| Arc::new(it.function())).collect()
 }
 
@@ -112,6 +115,7 @@ impl Operation {
             (Self::Length(_), [of]) => {
                 (is_text(of) || element_type(of).is_some()).then_some(DataType::Int64)
             }
+            (Self::List(function), all) => function.result(all),
             (Self::Keys, [map]) => Some(list(map_parts(map)?.0)),
             (Self::Values, [map]) => Some(list(map_parts(map)?.1)),
             (Self::ToJson, [_]) => Some(DataType::Utf8),
@@ -144,6 +148,7 @@ impl Operation {
             (Self::Quantified(comparison), _) => comparison.apply(first, columns[1].as_list()),
             (Self::Length(_), DataType::List(_)) => Ok(kernels::lengths(first.as_list())),
             (Self::Length(_), _) => Ok(kernels::lengths(&json::lists(text()?.as_string(), false)?)),
+            (Self::List(function), _) => function.apply(columns),
             (Self::Keys, _) => kernels::entries(first.as_list(), 0),
             (Self::Values, _) => kernels::entries(first.as_list(), 1),
             (Self::ToJson, _) => kernels::to_json(first),
@@ -197,6 +202,7 @@ impl ScalarUDFImpl for Function {
             Operation::Quantified(Comparison { is_all: true, .. }) => "ALL",
             Operation::Quantified(_) => "ANY",
             Operation::Length(name) => name,
+            Operation::List(function) => function.name(),
             Operation::Keys => "map_keys",
             Operation::Values => "map_values",
             Operation::ToJson => "to_json",

@@ -7,14 +7,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow::{self, Break, Continue};
 
 use datafusion::sql::sqlparser::ast::{
-    AccessExpr, BinaryOperator, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, Join,
-    JoinConstraint, JoinOperator, ObjectName, Query, Select, SelectItem, TableAlias,
-    TableAliasColumnDef, TableFactor, TableFunctionArgs, TableWithJoins, Value, VisitorMut,
+    AccessExpr, ArrayElemTypeDef, BinaryOperator, DataType, Expr, FunctionArg, FunctionArgExpr,
+    FunctionArguments, Ident, Join, JoinConstraint, JoinOperator, ObjectName, Query, Select,
+    SelectItem, TableAlias, TableAliasColumnDef, TableFactor, TableFunctionArgs, TableWithJoins,
+    Value, VisitorMut,
 };
 use mainstem_rows::limits::NESTING_MAX;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::{names_column, normal};
 use mainstem_syntax::walk;
+
+/// The operator that reads a text as an array before a cast to `type[]`. A cast to `ARRAY<type>` makes the text the only element.
+pub(super) const AS_ARRAY: &str = "AS ARRAY";
 
 struct Preparer {
     /// The names of the tables so far. Any other name before a point is a column.
@@ -95,6 +99,11 @@ impl VisitorMut for Preparer {
                     right: Box::new(take(right)),
                 }));
             }
+            Expr::Cast {
+                expr: value,
+                data_type: DataType::Array(ArrayElemTypeDef::SquareBracket(..)),
+                ..
+            } => **value = unary(take(value), AS_ARRAY.to_owned()),
             Expr::Function(call) => {
                 if let FunctionArguments::List(list) = &mut call.args
                     && let Some(all) = elements(&call.name, &mut list.args)
@@ -273,11 +282,15 @@ fn elements(function: &ObjectName, arguments: &mut [FunctionArg]) -> Option<Expr
     let [FunctionArg::Unnamed(FunctionArgExpr::Expr(only))] = arguments else {
         return None;
     };
-    gives_rows(&function).then(|| Expr::BinaryOp {
-        left: Box::new(take(only)),
-        op: BinaryOperator::Custom(function),
+    gives_rows(&function).then(|| unary(take(only), function))
+}
+
+fn unary(value: Expr, operator: String) -> Expr {
+    Expr::BinaryOp {
+        left: Box::new(value),
+        op: BinaryOperator::Custom(operator),
         right: Box::new(Expr::value(Value::Null)),
-    })
+    }
 }
 
 /// Turns `a CROSS JOIN UNNEST(x) JOIN b` into `(a CROSS JOIN UNNEST(x)) JOIN b`.

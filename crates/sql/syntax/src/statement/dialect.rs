@@ -3,8 +3,8 @@
 use std::any::TypeId;
 
 use sqlparser::ast::{
-    BinaryOperator, Expr, FunctionArg, FunctionArgExpr, FunctionArgOperator,
-    FunctionArgumentClause, FunctionArguments, JsonNullClause,
+    ArrayElemTypeDef, BinaryOperator, CastKind, DataType, Expr, FunctionArg, FunctionArgExpr,
+    FunctionArgOperator, FunctionArgumentClause, FunctionArguments, JsonNullClause,
 };
 use sqlparser::dialect::{Dialect, GenericDialect, Precedence};
 use sqlparser::keywords::Keyword;
@@ -62,6 +62,15 @@ impl Dialect for Mainstem {
         if is_object && parser.peek_nth_token_ref(1).token == Token::LParen {
             return Some(json_object(parser));
         }
+        let casts = [
+            (Keyword::CAST, CastKind::Cast),
+            (Keyword::TRY_CAST, CastKind::TryCast),
+        ];
+        for (keyword, kind) in casts {
+            if parser.parse_keyword_with_tokens(keyword, &[Token::LParen]) {
+                return Some(cast(parser, kind));
+            }
+        }
         let is_name = parser.peek_keyword(Keyword::USER)
             && parser.peek_nth_token_ref(1).token != Token::LParen;
         is_name.then(|| parser.parse_identifier().map(Expr::Identifier))
@@ -74,6 +83,16 @@ impl Dialect for Mainstem {
         left: &Expr,
         precedence: u8,
     ) -> Option<Result<Expr, ParserError>> {
+        if let Expr::Cast {
+            kind: CastKind::DoubleColon,
+            expr,
+            data_type,
+            ..
+        } = left
+            && let Some(array) = array_of(data_type, parser)
+        {
+            return Some(Ok(cast_of(CastKind::DoubleColon, (**expr).clone(), array)));
+        }
         parser.consume_token(&Token::Sharp).then(|| {
             Ok(Expr::BinaryOp {
                 left: Box::new(left.clone()),
@@ -105,6 +124,38 @@ impl Dialect for Mainstem {
         supports_window_clause_named_window_reference,
         supports_window_function_null_treatment_arg,
     );
+}
+
+/// Continues after `CAST(`.
+fn cast(parser: &mut Parser, kind: CastKind) -> Result<Expr, ParserError> {
+    let value = parser.parse_expr()?;
+    parser.expect_keyword_is(Keyword::AS)?;
+    let written = parser.parse_data_type()?;
+    let data_type = array_of(&written, parser).unwrap_or(written);
+    parser.expect_token(&Token::RParen)?;
+    Ok(cast_of(kind, value, data_type))
+}
+
+fn cast_of(kind: CastKind, value: Expr, data_type: DataType) -> Expr {
+    Expr::Cast {
+        kind,
+        expr: Box::new(value),
+        data_type,
+        array: false,
+        format: None,
+    }
+}
+
+/// Takes one `[]` after a type. The parser's own option would let a cast ask for a huge array, and read `a[1] "b"` as a constant.
+fn array_of(element: &DataType, parser: &mut Parser) -> Option<DataType> {
+    let is_array = !matches!(element, DataType::Array(_))
+        && parser.consume_tokens(&[Token::LBracket, Token::RBracket]);
+    is_array.then(|| {
+        DataType::Array(ArrayElemTypeDef::SquareBracket(
+            element.clone().into(),
+            None,
+        ))
+    })
 }
 
 /// `JSON_OBJECT([KEY] 'a' VALUE 1, ... [ABSENT ON NULL])`. The parser's own option for this reads every argument of every call twice.

@@ -4,11 +4,12 @@ use std::ops::ControlFlow;
 
 use mainstem_rows::limits::NESTING_MAX;
 use mainstem_rows::schema::{ColumnType, TypeError};
-use sqlparser::ast::{DataType, ExactNumberInfo, Expr, Query, TimezoneInfo};
+use sqlparser::ast::{ArrayElemTypeDef, DataType, ExactNumberInfo, Expr, Query, TimezoneInfo};
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 
-use super::input::Input;
+use super::dialect::Mainstem;
+use super::input::{Input, normal};
 use crate::error::SqlError;
 use crate::walk;
 
@@ -82,7 +83,7 @@ fn plain(input: &mut Input<'_>) -> Result<ColumnType, SqlError> {
     }
     let parsed = input.parser.parse_data_type();
     let parsed = parsed.map_err(|_| input.unexpected("a type such as BIGINT"))?;
-    // A record has an array as JSON. The dialect leaves this syntax out, so that no CAST can ask for a huge array.
+    // A record has an array as JSON. A release offered `INT[]` as a name of TEXT, so only a cast makes an ARRAY of it.
     if input.is_next("[") {
         while input.take("[") {
             input.expect("]")?;
@@ -158,6 +159,15 @@ pub(super) fn rename_in_casts(query: &mut Query) {
 
 fn rename(written: &mut DataType) {
     use DataType as Sql;
+    if let Some(plain) = without_schema(written) {
+        *written = plain;
+    }
+    if let Sql::Array(ArrayElemTypeDef::SquareBracket(element, _)) = written {
+        if let Sql::Float(ExactNumberInfo::None) = **element {
+            **element = Sql::DoublePrecision;
+        }
+        return rename(element);
+    }
     *written = match &*written {
         Sql::Character(length) => Sql::Char(*length),
         Sql::CharVarying(length) | Sql::CharacterVarying(length) => Sql::Varchar(*length),
@@ -175,4 +185,28 @@ fn rename(written: &mut DataType) {
         },
         _ => return,
     };
+}
+
+/// The type that drivers write as `pg_catalog.int8` or `"int8"`.
+fn without_schema(written: &DataType) -> Option<DataType> {
+    let DataType::Custom(name, digits) = written else {
+        return None;
+    };
+    let parts = name.0.iter().filter_map(|it| it.as_ident());
+    let name = Vec::from_iter(parts.cloned().map(normal)).join(".");
+    let name = name.strip_prefix("pg_catalog.").unwrap_or(&name);
+    // Quotes could hide a type of any depth.
+    let is_plain = |it: &str| it.bytes().all(|it| it.is_ascii_alphanumeric());
+    if !is_plain(name) || digits.len() > 2 || !digits.iter().all(|it| is_plain(it)) {
+        return None;
+    }
+    let text = match digits.is_empty() {
+        true => name.to_owned(),
+        false => format!("{name}({})", digits.join(",")),
+    };
+    let mut parser = Parser::new(&Mainstem::Lenient).try_with_sql(&text).ok()?;
+    parser
+        .parse_data_type()
+        .ok()
+        .filter(|it| meaning(it).is_some())
 }
