@@ -4,6 +4,7 @@ With `TWIN=postgres`, a second PostgreSQL takes the node's place. That tests the
 """
 
 import os
+import re
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -62,7 +63,8 @@ def reference(_role: str) -> Reference:
 def load(server: Reference | Candidate) -> None:
     source = "SOURCE" if isinstance(server, Candidate) else "TABLE"
     with psycopg.connect(url(server.port), autocommit=True) as connection:
-        connection.execute(TABLES)
+        # In a declaration, `BIGINT[]` is another name for TEXT.
+        connection.execute(re.sub(r"([A-Z][A-Z ]+)\[\]", r"ARRAY<\1>", TABLES) if isinstance(server, Candidate) else TABLES)
         connection.execute(f"INSERT INTO events VALUES {', '.join(map(event, range(EVENTS)))}")
         connection.execute(f"CREATE {source} clicks (page TEXT, ms BIGINT)")
         connection.execute("INSERT INTO clicks VALUES ('home', 12), ('home', 30), ('cart', 7)")
