@@ -94,7 +94,10 @@ fn planned(left: &Expr, op: Operator, right: &Expr, schema: &DFSchema) -> Option
 /// What a quoted constant means beside a value of another type.
 fn typed(constant: &Expr, op: Operator, other: &DataType) -> Option<Expr> {
     if !op.is_numerical_operators() {
-        return quoted::beside(constant, other);
+        return match is_interval(other) || is_duration(other) {
+            true => Some(cast(constant.clone(), INTERVAL)),
+            false => quoted::beside(constant, other),
+        };
     }
     let is_time = || text_of(constant).and_then(timestamp).is_some();
     let wanted = match (other, op) {

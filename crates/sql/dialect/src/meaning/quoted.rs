@@ -80,6 +80,11 @@ pub(super) fn number(value: &Expr, own: &DataType, meeting: &Meeting) -> Option<
             let finer = DataType::Decimal128(PRECISION, finer);
             Some((cast(value.clone(), finer), Effect::Corrects))
         }
+        // Arrow reads no spaces around a whole number.
+        (Some((_, _, 0)), _) if widest.is_integer() && text_of(value)?.contains(' ') => {
+            let is_compared = meeting.role == Role::Compared && !meeting.has_words;
+            is_compared.then(|| (operand(value, widest), Effect::Allows))
+        }
         // A CASE would return all of its numbers as text.
         (Some(_), _) if meeting.role == Role::Chosen => {
             let number = value.as_literal()?.cast_to(widest).ok()?;

@@ -59,6 +59,8 @@ impl Effect {
 struct Rewriter {
     /// See [`super::Meant::is_corrected`].
     is_corrected: bool,
+    /// See [`has_quoted_result`].
+    has_quoted_result: bool,
     /// The DOUBLE columns that aggregates have computed so far.
     aggregated: BTreeSet<Column>,
 }
@@ -73,9 +75,20 @@ pub(super) fn correct(plan: LogicalPlan) -> Result<(LogicalPlan, bool)> {
         is_corrected: plan.transformed,
         ..Rewriter::default()
     };
-    let plan = plan
+    let mut plan = plan
         .data
         .rewrite_up_with_subqueries(|node| rewriter.node(node))?;
+    // A pass of its own, because the rules must see the types that they saw when a view was stored.
+    if rewriter.has_quoted_result {
+        let mut coerce = |expr: Expr, schema: &DFSchema| match has_quoted_result(&expr, schema) {
+            true => TypeCoercionRewriter::new(schema).f_up(expr),
+            false => Ok(Transformed::no(expr)),
+        };
+        plan = plan.data.rewrite_up_with_subqueries(|node| {
+            let node = rewrite_all(node, &mut coerce)?;
+            node.recompute_schema().map(Transformed::yes)
+        })?;
+    }
     Ok((doubles::plain_result(plan.data)?, rewriter.is_corrected))
 }
 
@@ -143,6 +156,7 @@ impl Rewriter {
         if has_mixed_results(&expr, schema) {
             (expr, is_changed) = (TypeCoercionRewriter::new(schema).f_up(expr)?.data, true);
         }
+        self.has_quoted_result |= has_quoted_result(&expr, schema);
         let is_aggregated = matches!(&expr, Expr::Column(name) if self.aggregated.contains(name));
         if is_aggregated || doubles::is_computed(&expr, schema) {
             let data_type = type_of(&expr, schema);
@@ -161,4 +175,14 @@ fn has_mixed_results(expr: &Expr, schema: &DFSchema) -> bool {
     let types = results.chain(&case.else_expr).map(|it| type_of(it, schema));
     let types: BTreeSet<DataType> = types.filter(DataType::is_numeric).collect();
     types.len() > 1
+}
+
+/// True for a CASE that claims to be a text, because its first result is a quoted date.
+fn has_quoted_result(expr: &Expr, schema: &DFSchema) -> bool {
+    let Expr::Case(case) = expr else {
+        return false;
+    };
+    let results = case.when_then_expr.iter().map(|(_, result)| result);
+    let mut types = results.chain(&case.else_expr).map(|it| type_of(it, schema));
+    type_of(expr, schema).is_string() && types.any(|it| it.is_temporal())
 }

@@ -5,6 +5,7 @@ use std::ops::ControlFlow::{self, Break, Continue};
 
 use datafusion::arrow::array::timezone::Tz;
 use datafusion::arrow::datatypes::{DataType, TimeUnit};
+use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, Result, TableReference};
 use datafusion::logical_expr::planner::{
     PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning,
@@ -18,9 +19,10 @@ use mainstem_syntax::statement::normal;
 use mainstem_syntax::walk;
 
 use super::intervals::{INTERVAL, is_interval};
-use super::quoted::{is_number, text_of};
+use super::quoted::{self, is_number, text_of};
 use super::rewrite::type_of;
 use super::zoned::{Kind, LOCAL_MARK, Zoned};
+use crate::tree::Tree;
 
 const SERIES: &str = "generate_series";
 
@@ -64,6 +66,16 @@ fn planned(all: &[FunctionArg], context: &mut dyn RelationPlannerContext) -> Opt
 
 fn nanoseconds(zone: Option<&str>) -> DataType {
     DataType::Timestamp(TimeUnit::Nanosecond, zone.map(Into::into))
+}
+
+/// The arguments are computed before the corrections run, and DataFusion reads few spellings of a time.
+fn with_all_spellings(time: Expr) -> Result<Expr> {
+    let corrected = time.rewrite_up(|part| {
+        let own = type_of(&part, &DFSchema::empty());
+        let corrected = quoted::correct(&part, &DFSchema::empty())?;
+        Ok(corrected.map_or(Transformed::no(part), |it| Transformed::yes(cast(it, own))))
+    });
+    Ok(corrected?.data)
 }
 
 impl Series {
@@ -111,7 +123,11 @@ impl Series {
                 found if found.is_numeric() => it,
                 _ => cast(it, nanoseconds(None)),
             };
-            return Ok(bounds.map(time).into());
+            return bounds
+                .map(time)
+                .into_iter()
+                .map(with_all_spellings)
+                .collect();
         };
         let mut zoned = Zoned::new(zone);
         for bound in &mut bounds {
@@ -120,7 +136,8 @@ impl Series {
         let kinds = bounds.iter().map(|it| Kind::of(it, &schema));
         let marked = |it: Expr| cast(it, nanoseconds(Some(LOCAL_MARK)));
         if kinds.max() == Some(Kind::Local) {
-            return Ok(bounds.map(marked).into());
+            let local = |it: &Expr| marked(zoned.as_kind(it, Kind::Local, &schema));
+            return Ok(bounds.iter().map(local).collect());
         }
         let in_zone = nanoseconds(Some(named.insert(zone.to_string()).as_str()));
         // Arrow keeps the instant only in a cast from one zone to another.

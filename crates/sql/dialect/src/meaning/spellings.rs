@@ -38,6 +38,18 @@ pub(super) fn respell(expr: &mut Expr) -> Result<(), SqlError> {
                 access_chain: vec![AccessExpr::Subscript(Subscript::Index { index })],
             };
         }
+        Expr::BinaryOp { op, .. } => {
+            if let BinaryOperator::PGCustomBinaryOperator(parts) = op
+                && let Some(plain) = operator(&parts.join("."))
+            {
+                *op = plain;
+            }
+        }
+        Expr::Value(constant) => {
+            if let Value::UnicodeStringLiteral(text) = &mut constant.value {
+                constant.value = Value::SingleQuotedString(std::mem::take(text));
+            }
+        }
         Expr::Function(function) => {
             drop_schema(&mut function.name);
             if let Some(other) = replacement(function)? {
@@ -47,6 +59,23 @@ pub(super) fn respell(expr: &mut Expr) -> Result<(), SqlError> {
         _ => {}
     }
     Ok(())
+}
+
+/// The comparison that a tool writes as `OPERATOR(pg_catalog.=)`.
+fn operator(name: &str) -> Option<BinaryOperator> {
+    use BinaryOperator as Binary;
+    let name = name.strip_prefix("pg_catalog.").unwrap_or(name);
+    let all = [
+        Binary::Eq,
+        Binary::NotEq,
+        Binary::Lt,
+        Binary::LtEq,
+        Binary::Gt,
+        Binary::GtEq,
+        Binary::PGRegexMatch,
+        Binary::PGRegexNotMatch,
+    ];
+    all.into_iter().find(|it| it.to_string() == name)
 }
 
 /// Turns `pg_catalog.f` into `f`.
@@ -99,6 +128,11 @@ fn replacement(function: &mut Function) -> Result<Option<Expr>, SqlError> {
             let rest = rest.iter().copied().cloned();
             call("array_join", [array].into_iter().chain(rest).collect())
         }
+        (name, &[json, ref steps @ ..])
+            if name.starts_with("json") && name.contains("_extract_path") =>
+        {
+            json_path(json, steps, name.ends_with("_text"))?
+        }
         (name, arguments) => {
             let new = match (name, arguments.len()) {
                 ("array_length", 2) => "array_upper",
@@ -112,6 +146,26 @@ fn replacement(function: &mut Function) -> Result<Option<Expr>, SqlError> {
         }
     };
     Ok(Some(other))
+}
+
+/// `json_extract_path` as `#>`, or as `#>>`.
+fn json_path(json: &Expr, steps: &[&Expr], as_text: bool) -> Result<Expr, SqlError> {
+    let is_plain = |step: &&str| !step.is_empty() && step.trim() == *step && !step.contains(',');
+    let steps = steps.iter().map(|it| constant(it).filter(is_plain));
+    let Some(steps) = steps.collect::<Option<Vec<_>>>() else {
+        let error =
+            SqlError::new("the steps of json_extract_path must be constants without commas");
+        return Err(error.hint("use -> for each step"));
+    };
+    Ok(Expr::Nested(Box::new(Expr::BinaryOp {
+        left: json.clone().into(),
+        op: if as_text {
+            BinaryOperator::HashLongArrow
+        } else {
+            BinaryOperator::HashArrow
+        },
+        right: text(&format!("{{{}}}", steps.join(","))).into(),
+    })))
 }
 
 /// The sum of the arguments of `make_interval`, each times its unit.

@@ -104,7 +104,10 @@ impl VisitorMut for Typer<'_> {
                 let places = [substring_from, substring_for].into_iter().flatten();
                 places.for_each(|it| to_number(it));
             }
-            Expr::Function(call) => self.arguments(call),
+            Expr::Function(call) => {
+                call.filter.iter_mut().for_each(|it| to_truth(it));
+                self.arguments(call);
+            }
             _ => {}
         }
         Continue(())

@@ -190,6 +190,19 @@ impl Zoned {
     }
 
     fn expression(&mut self, expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
+        // Both parts of a recursive query must keep the same type.
+        let nanoseconds = DataType::Timestamp(TimeUnit::Nanosecond, None);
+        let is_fine = type_of(&expr, schema) == nanoseconds;
+        let converted = self.replaced(expr, schema)?;
+        Ok(
+            converted.update_data(|it| match is_fine && type_of(&it, schema) == TIMESTAMP {
+                true => cast(it, nanoseconds),
+                false => it,
+            }),
+        )
+    }
+
+    fn replaced(&mut self, expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
         let converted = match &expr {
             Expr::Cast(Cast { expr: value, field }) => {
                 let to = field.data_type();
@@ -343,7 +356,7 @@ impl Zoned {
         Some(shift.call(vec![value.clone()], shaped(own, leaf)))
     }
 
-    fn as_kind(&self, value: &Expr, wanted: Kind, schema: &DFSchema) -> Expr {
+    pub(super) fn as_kind(&self, value: &Expr, wanted: Kind, schema: &DFSchema) -> Expr {
         let converted = self.converted(value, &type_of(value, schema), wanted, false);
         converted.unwrap_or_else(|| value.clone())
     }
