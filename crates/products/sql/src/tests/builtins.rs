@@ -4,7 +4,8 @@ use bytes::Bytes;
 use datafusion::arrow::array::RecordBatch;
 use mainstem_client::Record;
 use mainstem_dialect::now::run_now;
-use mainstem_dialect::planner::{frame, planner};
+use mainstem_dialect::planner::{frame_in, planner};
+use mainstem_dialect::zone::{session_zone, zone_name, zone_offset};
 use mainstem_rows::encode::Cells;
 use mainstem_rows::scalar::timestamp;
 use mainstem_syntax::planner_error::explain;
@@ -45,21 +46,49 @@ fn check(cases: &str, compute: impl Fn(&str) -> Result<Value, String>) {
     assert!(wrong.is_empty(), "{wrong}");
 }
 
-#[test]
-fn functions_give_the_recorded_results() {
-    let context = planner();
-    let cases = [
-        include_str!("../../testdata/flink-functions.txt"),
-        include_str!("../../testdata/time-patterns.txt"),
-    ];
-    check(&cases.concat(), |expression| {
+fn check_queries(cases: &str, zone: Option<&str>) {
+    let (context, zone) = (planner(), session_zone(zone).unwrap());
+    check(cases, |expression| {
         let query =
             generated(&format!("SELECT {expression} AS v")).map_err(|error| error.message)?;
-        let batches = run_now(async { frame(&context, &query).await?.collect().await });
+        let batches = run_now(async { frame_in(&context, &query, zone).await?.0.collect().await });
         Ok(last_value(
             &batches.map_err(|error| explain(&error, &[]).message)?[0],
         ))
     });
+}
+
+#[test]
+fn functions_give_the_recorded_results() {
+    let cases = [
+        include_str!("../../testdata/flink-functions.txt"),
+        include_str!("../../testdata/time-patterns.txt"),
+        include_str!("../../testdata/postgresql.txt"),
+    ];
+    check_queries(&cases.concat(), None);
+}
+
+#[test]
+fn queries_compute_in_the_zone_of_their_session() {
+    let cases = include_str!("../../testdata/time-zone.txt");
+    check_queries(cases, Some("America/Denver"));
+}
+
+#[test]
+fn names_of_zones_give_their_offsets() {
+    for (name, minutes) in [
+        ("UTC", Some(0)),
+        ("asia/tokyo", Some(540)),
+        ("GMT-02:00", Some(120)),
+        ("<-07>+07", Some(-420)),
+        ("<+05:30>-05:30", Some(330)),
+        ("+02:00", None),
+        ("Mars/Olympus", None),
+    ] {
+        let found = zone_offset(name, 0).ok().map(|it| it / 60_000_000);
+        assert_eq!(found, minutes, "{name}");
+    }
+    assert_eq!(zone_name("america/new_york").unwrap(), "America/New_York");
 }
 
 #[test]
