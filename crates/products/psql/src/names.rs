@@ -4,13 +4,15 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
-    AccessExpr, Distinct, Expr, Ident, ObjectName, OrderByKind, Query, Select, SelectItem, SetExpr,
-    VisitorMut,
+    AccessExpr, ArrayElemTypeDef, DataType, Distinct, Expr, Ident, ObjectName, OrderByKind, Query,
+    Select, SelectItem, SetExpr, TableFactor, TrimWhereField, Visit, VisitorMut,
 };
 use mainstem_sql::walk;
+use pgwire::api::Type;
 
 use crate::limits::COLUMNS_MAX;
-use crate::syntax::{normal, part, take};
+use crate::parameters::type_of;
+use crate::syntax::{column_name, expr_of, normal, part, take};
 
 /// The planner needs unique names. What follows this character makes a name unique, and isn't sent.
 const MARK: char = '\u{1f}';
@@ -23,7 +25,46 @@ pub(crate) fn shown(name: &str) -> &str {
 }
 
 pub(crate) fn name_result(query: &mut Query) {
-    name_body(&mut query.body);
+    // A query may use the planner's name for a subquery's column, such as `"count(*)"`.
+    let is_planners = |name: &String| name.contains(['(', '.', ':']);
+    if !columns_in(&*query).iter().any(is_planners) {
+        name_subqueries(query);
+    }
+    name_query(query, &mut |select| name_columns(select, false));
+}
+
+/// Lets a query read `count` from `(SELECT count(*) ...)`.
+pub(crate) fn name_subqueries(query: &mut Query) {
+    let _ = walk::visit_mut(query, &mut Subqueries);
+}
+
+struct Subqueries;
+
+impl VisitorMut for Subqueries {
+    type Break = ();
+
+    fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
+        for cte in query.with.iter_mut().flat_map(|with| &mut with.cte_tables) {
+            name_subquery(&mut cte.query);
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_table_factor(&mut self, table: &mut TableFactor) -> ControlFlow<()> {
+        if let TableFactor::Derived { subquery, .. } = table {
+            name_subquery(subquery);
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+fn name_subquery(query: &mut Query) {
+    let sorted = columns_in(&query.order_by);
+    name_query(query, &mut |select| name_computed(select, &sorted));
+}
+
+fn name_query(query: &mut Query, name: &mut dyn FnMut(&mut Select)) {
+    name_body(&mut query.body, name);
     if let SetExpr::Select(select) = &*query.body
         && let Some(OrderByKind::Expressions(keys)) = query.order_by.as_mut().map(|it| &mut it.kind)
     {
@@ -50,15 +91,64 @@ fn alias_for<'a>(key: &Expr, select: &'a Select) -> Option<&'a Ident> {
     })
 }
 
-fn name_body(body: &mut SetExpr) {
+fn name_body(body: &mut SetExpr, name: &mut dyn FnMut(&mut Select)) {
     match body {
-        SetExpr::Select(select) => name_columns(select, false),
-        SetExpr::Query(query) => name_result(query),
+        SetExpr::Select(select) => name(select),
+        SetExpr::Query(query) => name_query(query, name),
         SetExpr::SetOperation { left, right, .. } => {
-            name_body(left);
-            name_body(right);
+            name_body(left, name);
+            name_body(right, name);
         }
         _ => {}
+    }
+}
+
+fn columns_in(clause: &impl Visit) -> BTreeSet<String> {
+    let mut names = BTreeSet::new();
+    let _ = walk::expressions(clause, |expr| {
+        names.extend(column_name(expr));
+        ControlFlow::<()>::Continue(())
+    });
+    names
+}
+
+/// Names a subquery's computed columns. A name stays invisible if it could hide another column.
+fn name_computed(select: &mut Select, sorted: &BTreeSet<String>) {
+    let given = |item: &SelectItem| match item {
+        SelectItem::ExprWithAlias { alias, .. } => Some(normal(alias)),
+        other => column_name(expr_of(other)?),
+    };
+    let has_wildcard = select.projection.iter().any(|it| expr_of(it).is_none());
+    let mut taken = BTreeSet::from_iter(select.projection.iter().filter_map(given));
+    taken.extend(columns_in(&select.group_by));
+    taken.extend(columns_in(&select.having));
+    taken.extend(columns_in(&select.distinct));
+    let mut seen = BTreeSet::new();
+    for (at, item) in select.projection.iter_mut().enumerate() {
+        let (name, is_visible, expr) = match (given(item), &mut *item) {
+            (Some(name), _) if seen.insert(name.clone()) => continue,
+            (
+                Some(name),
+                SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. },
+            ) => (name, false, expr),
+            // The dialect names the fields of rows.
+            (None, SelectItem::UnnamedExpr(Expr::CompoundFieldAccess { .. })) => continue,
+            (None, SelectItem::UnnamedExpr(expr)) => {
+                let name = name_of(expr);
+                let hides_key = sorted.contains(&name) && !matches!(expr, Expr::Function(_));
+                let is_visible = !has_wildcard && !hides_key && taken.insert(name.clone());
+                (name, is_visible, expr)
+            }
+            _ => continue,
+        };
+        let name = match is_visible {
+            true => name,
+            false => format!("{name}{MARK}{at}"),
+        };
+        *item = SelectItem::ExprWithAlias {
+            expr: take(expr),
+            alias: Ident::with_quote('"', name),
+        };
     }
 }
 
@@ -77,8 +167,12 @@ pub(crate) fn name_columns(select: &mut Select, are_visible: bool) {
             SelectItem::ExprWithAlias { expr, alias } => (normal(alias), true, false, expr),
             SelectItem::UnnamedExpr(expr) => {
                 let is_column = matches!(expr, Expr::Identifier(_) | Expr::CompoundIdentifier(_));
-                let is_cast = matches!(expr, Expr::Cast { .. });
-                (name_of(expr), is_column, has_wildcard || is_cast, expr)
+                // These take the name of a column.
+                let borrows = matches!(
+                    expr,
+                    Expr::Cast { .. } | Expr::Case { .. } | Expr::Subquery(_)
+                );
+                (name_of(expr), is_column, has_wildcard || borrows, expr)
             }
             _ => continue,
         };
@@ -95,20 +189,78 @@ pub(crate) fn name_columns(select: &mut Select, are_visible: bool) {
 }
 
 pub(crate) fn name_of(expr: &Expr) -> String {
-    match expr {
-        Expr::Identifier(ident) => normal(ident),
-        Expr::CompoundIdentifier(parts) => parts.last().map(normal).unwrap_or_default(),
-        Expr::CompoundFieldAccess { root, access_chain } => match access_chain.last() {
-            Some(AccessExpr::Dot(field)) => name_of(field),
-            _ => name_of(root),
-        },
-        Expr::Function(function) => part(&function.name, 0),
-        Expr::Nested(expr) | Expr::Cast { expr, .. } => name_of(expr),
-        Expr::Array(_) => "array".to_owned(),
+    strong_name(expr).unwrap_or_else(|| match expr {
+        Expr::Nested(expr) | Expr::Collate { expr, .. } => name_of(expr),
+        Expr::Cast { data_type, .. } => type_name(data_type),
+        Expr::TypedString(constant) => type_name(&constant.data_type),
+        Expr::Interval(_) => "interval".to_owned(),
         Expr::Case { .. } => "case".to_owned(),
-        Expr::Exists { .. } => "exists".to_owned(),
-        Expr::Extract { .. } => "extract".to_owned(),
         _ => "?column?".to_owned(),
+    })
+}
+
+/// A name that a cast or a `CASE` around the expression keeps.
+fn strong_name(expr: &Expr) -> Option<String> {
+    let name = match expr {
+        Expr::CompoundFieldAccess { root, access_chain } => {
+            let field = access_chain.iter().rev().find_map(|access| match access {
+                AccessExpr::Dot(field) => Some(field),
+                AccessExpr::Subscript(_) => None,
+            });
+            return strong_name(field.unwrap_or(root));
+        }
+        Expr::Function(function) => return Some(part(&function.name, 0)),
+        Expr::Nested(expr) | Expr::Cast { expr, .. } | Expr::Collate { expr, .. } => {
+            return strong_name(expr);
+        }
+        Expr::Case { else_result, .. } => return strong_name(else_result.as_deref()?),
+        Expr::Subquery(query) => return first_name(&query.body),
+        Expr::Array(_) => "array",
+        Expr::AtTimeZone { .. } => "timezone",
+        Expr::Ceil { .. } => "ceil",
+        Expr::Exists { negated: false, .. } => "exists",
+        Expr::Extract { .. } => "extract",
+        Expr::Floor { .. } => "floor",
+        Expr::Overlay { .. } => "overlay",
+        Expr::Position { .. } => "position",
+        Expr::Substring {
+            shorthand: true, ..
+        } => "substr",
+        Expr::Substring { .. } => "substring",
+        Expr::Trim { trim_where, .. } => match trim_where {
+            Some(TrimWhereField::Leading) => "ltrim",
+            Some(TrimWhereField::Trailing) => "rtrim",
+            _ => "btrim",
+        },
+        Expr::Tuple(_) => "row",
+        other => return column_name(other),
+    };
+    Some(name.to_owned())
+}
+
+fn first_name(body: &SetExpr) -> Option<String> {
+    match body {
+        SetExpr::Select(select) => match select.projection.first()? {
+            SelectItem::ExprWithAlias { alias, .. } => Some(normal(alias)),
+            other => Some(name_of(expr_of(other)?)),
+        },
+        SetExpr::Query(query) => first_name(&query.body),
+        SetExpr::SetOperation { left, .. } => first_name(left),
+        _ => None,
+    }
+}
+
+/// As in `pg_type`. An array has the name of its elements.
+fn type_name(written: &DataType) -> String {
+    match written {
+        DataType::Array(ArrayElemTypeDef::SquareBracket(element, _)) => type_name(element),
+        DataType::Custom(name, _) => part(name, 0),
+        DataType::Varchar(_) | DataType::CharacterVarying(_) => "varchar".to_owned(),
+        DataType::Char(_) | DataType::Character(_) => "bpchar".to_owned(),
+        other => match type_of(other) {
+            Type::TEXT => other.to_string().to_lowercase(),
+            known => known.name().to_owned(),
+        },
     }
 }
 

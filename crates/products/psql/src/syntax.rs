@@ -2,7 +2,7 @@
 
 use datafusion::sql::sqlparser::ast::{
     BinaryOperator, CastKind, DataType, Expr, Function, FunctionArg, FunctionArgExpr,
-    FunctionArgumentList, FunctionArguments, Ident, ObjectName, Value,
+    FunctionArgumentList, FunctionArguments, Ident, ObjectName, SelectItem, UnaryOperator, Value,
 };
 
 pub(crate) fn null() -> Expr {
@@ -15,6 +15,28 @@ pub(crate) fn quoted(text: &str) -> Expr {
 
 pub(crate) fn truth(is_true: bool) -> Expr {
     Expr::value(Value::Boolean(is_true))
+}
+
+pub(crate) fn number(value: u32) -> Expr {
+    Expr::value(Value::Number(value.to_string(), false))
+}
+
+pub(crate) fn binary(left: Expr, op: BinaryOperator, right: Expr) -> Expr {
+    Expr::BinaryOp {
+        left: Box::new(left),
+        op,
+        right: Box::new(right),
+    }
+}
+
+pub(crate) fn negated_if(is_negated: bool, condition: Expr) -> Expr {
+    match is_negated {
+        true => Expr::UnaryOp {
+            op: UnaryOperator::Not,
+            expr: Box::new(condition),
+        },
+        false => condition,
+    }
 }
 
 pub(crate) fn cast(expr: Expr, data_type: DataType) -> Expr {
@@ -55,6 +77,55 @@ pub(crate) fn value_of(expr: &Expr) -> Option<&Value> {
     match expr {
         Expr::Value(value) => Some(&value.value),
         Expr::Nested(inner) => value_of(inner),
+        _ => None,
+    }
+}
+
+/// The text of a number or of a quoted constant, also inside casts. A bound parameter has one.
+pub(crate) fn constant(expr: &Expr) -> Option<&str> {
+    match expr {
+        Expr::Nested(expr) | Expr::Cast { expr, .. } => constant(expr),
+        other => match value_of(other)? {
+            Value::Number(text, _)
+            | Value::SingleQuotedString(text)
+            | Value::EscapedStringLiteral(text) => Some(text),
+            _ => None,
+        },
+    }
+}
+
+/// The name of a plain column, without its table.
+pub(crate) fn column_name(expr: &Expr) -> Option<String> {
+    match expr {
+        Expr::Identifier(name) => Some(normal(name)),
+        Expr::CompoundIdentifier(parts) => parts.last().map(normal),
+        _ => None,
+    }
+}
+
+/// The arguments that have no name.
+pub(crate) fn arguments(function: &Function) -> Vec<&Expr> {
+    let FunctionArguments::List(list) = &function.args else {
+        return Vec::new();
+    };
+    let plain = list.args.iter().filter_map(|argument| match argument {
+        FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Some(expr),
+        _ => None,
+    });
+    plain.collect()
+}
+
+/// `None` for a wildcard.
+pub(crate) fn expr_of(item: &SelectItem) -> Option<&Expr> {
+    match item {
+        SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } => Some(expr),
+        _ => None,
+    }
+}
+
+pub(crate) fn expr_of_mut(item: &mut SelectItem) -> Option<&mut Expr> {
+    match item {
+        SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } => Some(expr),
         _ => None,
     }
 }
