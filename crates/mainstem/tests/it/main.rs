@@ -67,6 +67,7 @@ mod promises;
 mod prompts;
 mod providers;
 mod psql;
+mod psql_catalog;
 mod records;
 mod saved_files;
 #[cfg(feature = "products")]

@@ -4,93 +4,76 @@
 
 mod builtin;
 mod empty;
+mod function;
 mod functions;
+mod general;
+mod ids;
+mod mentions;
 mod relations;
 mod rewrite;
+mod settings;
+mod shapes;
 mod tables;
 
-use std::collections::BTreeSet;
-use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use datafusion::sql::sqlparser::ast::{self, Expr, Query};
+use datafusion::sql::sqlparser::ast::Query;
 use mainstem_sql::{Rows, Session};
 
-use crate::error::Result;
+use crate::error::{PsqlError, Result};
 use crate::settings::Settings;
-use crate::syntax::{part, value_of};
-use mainstem_sql::walk;
+use mentions::Mentions;
 use relations::Relations;
+
+pub(crate) use functions::note_start;
+pub(crate) use mentions::is_asked;
+pub(crate) use settings::{default_setting, set_calls};
+
+/// A row of `pg_cursors`.
+pub(crate) struct OpenCursor {
+    pub(crate) name: String,
+    pub(crate) is_holdable: bool,
+    pub(crate) is_binary: bool,
+}
 
 /// What the catalog of one query shows.
 struct Facts {
     relations: Relations,
     settings: Settings,
     process_id: i32,
-}
-
-/// True if a query reads the catalog, or reads no table and calls one of the catalog's functions.
-pub(crate) fn is_asked(query: &Query) -> bool {
-    let stop_if = |is_found| {
-        if is_found {
-            ControlFlow::Break(())
-        } else {
-            ControlFlow::Continue(())
-        }
-    };
-    let mut has_tables = false;
-    let table = walk::relations(query, |name| {
-        has_tables = true;
-        stop_if(tables::is_named(name))
-    });
-    let is_ours = |expr: &Expr| match expr {
-        Expr::Function(it) => {
-            part(&it.name, 1) == "pg_catalog" || functions::is_about_catalog(&part(&it.name, 0))
-        }
-        Expr::Identifier(it) => rewrite::is_bare_function(it),
-        Expr::Cast { data_type, .. } => rewrite::type_name(data_type).starts_with("reg"),
-        _ => false,
-    };
-    table.is_break()
-        || (!has_tables && walk::expressions(query, |it| stop_if(is_ours(it))).is_break())
+    cursors: Vec<OpenCursor>,
 }
 
 pub(crate) async fn query(
     session: &mut Session,
     settings: &Settings,
     process_id: i32,
+    cursors: Vec<OpenCursor>,
     mut query: Box<Query>,
 ) -> Result<Rows> {
-    rewrite::for_planner(&mut query);
-    let (mut named, mut constants) = (BTreeSet::new(), BTreeSet::new());
-    let _ = walk::relations(&query, |name| {
-        named.insert(part(name, 0));
-        ControlFlow::<()>::Continue(())
-    });
-    let _ = walk::expressions(&query, |expr| {
-        if let Some(ast::Value::Number(text, _) | ast::Value::SingleQuotedString(text)) =
-            value_of(expr)
-        {
-            constants.insert(text.replace('\\', ""));
-        }
-        ControlFlow::<()>::Continue(())
-    });
+    let mut warnings = Vec::from_iter(settings::check(&query, settings)?);
     let mut relations = Relations::list(session).await?;
-    let warnings = match named.iter().any(|name| tables::has_columns(name)) {
-        true => relations.add_columns(session, &constants).await,
-        false => Vec::new(),
-    };
+    let mut required = mentions::required_tables(&query).into_iter();
+    if let Some(name) = required.find(|name| ids::table_named(&relations, name).is_none()) {
+        return Err(PsqlError::NoTable(name));
+    }
+    rewrite::for_planner(&mut query);
+    let mentions = Mentions::of(&query);
+    if mentions.tables.iter().any(|name| tables::has_columns(name)) {
+        warnings.extend(relations.add_columns(session, &mentions.constants).await);
+    }
     let facts = Arc::new(Facts {
         relations,
         settings: settings.clone(),
         process_id,
+        cursors,
     });
     let planner = Session::planner()?;
-    functions::install(&planner, &facts);
-    tables::install(&planner, &facts, &named)
+    functions::install(&planner, &facts, &mentions.functions);
+    tables::install(&planner, &facts, &mentions)
         .await
         .map_err(|error| session.explain(&error))?;
-    let mut rows = session.query_in(&planner, query).await?;
+    let mut rows = session.query_in(&planner, &query).await?;
     rows.warnings = warnings;
     Ok(rows)
 }

@@ -99,6 +99,8 @@ pub(crate) enum PsqlError {
     ColumnsChanged,
     #[error("there is no setting \"{0}\"")]
     NoSetting(String),
+    #[error("there is no source or table \"{0}\"")]
+    NoTable(String),
     #[error("{name} can't be \"{value}\"")]
     Setting { name: String, value: String },
     #[error(transparent)]
@@ -189,6 +191,7 @@ impl PsqlError {
             Self::NoParameter(_) => "42P02",
             Self::Parameter { .. } => "22P02",
             Self::NoSetting(_) => "42704",
+            Self::NoTable(_) => "42P01",
             Self::Setting { .. } => "22023",
             Self::Arrow(_) => "22000",
             Self::Wire(_) => "XX000",

@@ -15,7 +15,7 @@ use crate::limits::{BOUND_BYTES_MAX, BOUND_VALUES_MAX};
 use crate::settings::boolean;
 use crate::syntax::{cast, in_list, membership, null, quoted, take, truth, value_of};
 use crate::values::read::{Value, elements};
-use crate::values::{array_of, element_of, numeric, time};
+use crate::values::{array_of, element_of, named, numeric, time};
 
 /// What a query's syntax tells about one parameter.
 #[derive(Clone, Default)]
@@ -308,7 +308,7 @@ pub(crate) fn type_of(written: &DataType) -> Type {
         Sql::Timestamp(_, TimezoneInfo::None | TimezoneInfo::WithoutTimeZone) => Type::TIMESTAMP,
         Sql::Timestamp(..) => Type::TIMESTAMPTZ,
         Sql::Interval { .. } => Type::INTERVAL,
-        Sql::Custom(name, _) if crate::syntax::part(name, 0) == "oid" => Type::OID,
+        Sql::Custom(name, _) => named(&crate::syntax::part(name, 0)).unwrap_or(Type::TEXT),
         Sql::Array(
             ArrayElemTypeDef::SquareBracket(inner, _) | ArrayElemTypeDef::AngleBracket(inner),
         ) => array_of(&type_of(inner)),

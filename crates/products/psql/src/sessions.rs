@@ -21,6 +21,7 @@ pub struct Sessions {
 
 impl Sessions {
     pub fn new(cluster: ClusterOptions, files: Files, node: Arc<Parent>) -> Self {
+        crate::catalog::note_start();
         Self {
             options: SessionOptions {
                 cluster,

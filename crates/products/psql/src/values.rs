@@ -101,17 +101,26 @@ pub(crate) fn modifier(data_type: &DataType) -> i32 {
     }
 }
 
+/// One of our types, by its name in `pg_type`.
+pub(crate) fn named(name: &str) -> Option<Type> {
+    Some(TYPES.iter().find(|it| it.0.name() == name)?.0.clone())
+}
+
 /// As PostgreSQL's `format_type`.
 pub(crate) fn name(sent: &Type, modifier: i32) -> String {
-    match element_of(sent) {
-        Some(element) => format!("{}[]", name(&element, modifier)),
-        None if *sent == Type::NUMERIC && modifier >= 4 => {
-            format!("numeric({},{})", modifier >> 16, (modifier - 4) & 0xffff)
+    let element = sent.name().strip_prefix('_');
+    let plain = match (element.unwrap_or(sent.name()), modifier) {
+        ("numeric", 4..) => format!("numeric({},{})", modifier >> 16, (modifier - 4) & 0xffff),
+        ("varchar", 4..) => format!("character varying({})", modifier - 4),
+        ("bpchar", 4..) => format!("character({})", modifier - 4),
+        ("bpchar", _) => "character".to_owned(),
+        ("char", _) => "\"char\"".to_owned(),
+        ("timetz", _) => "time with time zone".to_owned(),
+        ("varbit", _) => "bit varying".to_owned(),
+        (name, _) => {
+            let found = TYPES.iter().find(|it| it.0.name() == name);
+            found.map_or(name, |it| it.2).to_owned()
         }
-        None => TYPES
-            .iter()
-            .find(|it| it.0 == *sent)
-            .map_or(sent.name(), |it| it.2)
-            .to_owned(),
-    }
+    };
+    plain + element.map_or("", |_| "[]")
 }

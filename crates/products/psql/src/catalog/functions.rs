@@ -1,241 +1,220 @@
-//! The catalog's functions. Tools pass ids as numbers or as text, so each function takes and returns JSON values, row by row.
+//! The functions that describe the node, the connection and the user's objects. Where we don't know the answer, it is NULL.
 
-use std::fmt;
-use std::hash::{Hash, Hasher};
-use std::sync::Arc;
+use std::collections::BTreeSet;
+use std::sync::{Arc, LazyLock};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use datafusion::arrow::array::{RecordBatch, new_empty_array};
-use datafusion::arrow::datatypes::{DataType, Field};
-use datafusion::arrow::json::ReaderBuilder;
-use datafusion::common::{Result, exec_datafusion_err, exec_err};
-use datafusion::logical_expr::{
-    ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, TypeSignature,
-    Volatility,
-};
+use datafusion::arrow::array::timezone::Tz;
+use datafusion::arrow::datatypes::TimestampSecondType;
+use datafusion::arrow::temporal_conversions::{SECONDS_IN_DAY, as_datetime_with_timezone};
 use datafusion::prelude::SessionContext;
-use mainstem_sql::{Cells, Relation, identifier};
+use mainstem_sql::Relation;
 use pgwire::api::Type;
 use serde_json::{Value, json};
 
-use super::Facts;
-use crate::limits::FUNCTION_BYTES_MAX;
+use super::builtin::Builtin;
+use super::function::{self, Body, Definition, number};
+use super::ids::{PROCEDURES, id_of, name_of, quote, type_with};
+use super::{Facts, general, settings};
 use crate::settings::SERVER_VERSION;
 use crate::values;
-use Returns::{Boolean, Int, Ints, Numbered, Text, Texts};
 
-#[derive(Clone, Copy)]
-enum Returns {
-    Boolean,
-    Int,
-    Ints,
-    /// Elements `x` with their numbers `n`.
-    Numbered,
-    Text,
-    Texts,
-}
+static STARTED: LazyLock<Duration> = LazyLock::new(now);
 
-/// It gets an array of arguments. `None` is NULL.
-type Body = fn(&Facts, &Value) -> Option<Value>;
-
-const SCHEMAS: [(i32, &str); 3] = [
-    (11, "pg_catalog"),
-    (2200, "public"),
-    (13_000, "information_schema"),
-];
-
-/// Ordinary queries have functions of these names, too.
-const GENERAL: [&str; 2] = ["array_to_string", "array_upper"];
-
-/// Names, separated by spaces, and what they compute.
-const FUNCTIONS: &[(&str, Returns, Body)] = &[
-    ("version", Text, |_, _| {
+static FUNCTIONS: &[Definition] = &[
+    ("version", Type::TEXT, |_, _| {
         Some(format!("PostgreSQL {SERVER_VERSION}").into())
     }),
-    ("current_database current_catalog", Text, |facts, _| {
-        Some(json!(facts.settings.database))
-    }),
+    (
+        "current_database current_catalog",
+        Type::TEXT,
+        |facts, _| Some(json!(facts.settings.database)),
+    ),
     (
         "current_user current_role session_user user getpgusername pg_get_userbyid",
-        Text,
+        Type::TEXT,
         |facts, _| Some(json!(facts.settings.user)),
     ),
-    ("current_schema", Text, |_, _| Some(json!("public"))),
-    ("current_schemas", Texts, |_, it| {
-        Some(if it[0] == true {
-            json!(["pg_catalog", "public"])
-        } else {
-            json!(["public"])
+    ("current_schema", Type::TEXT, |_, _| Some(json!("public"))),
+    ("current_schemas", Type::TEXT_ARRAY, |_, it| {
+        Some(match it[0] == true {
+            true => json!(["pg_catalog", "public"]),
+            false => json!(["public"]),
         })
     }),
-    ("current_setting", Text, |facts, it| {
-        Some(json!(
-            facts.settings.values.get(&it[0].as_str()?.to_lowercase())?
-        ))
+    ("current_setting", Type::TEXT, |facts, it| {
+        Some(settings::value(&facts.settings, it[0].as_str()?)?.into())
     }),
-    ("pg_backend_pid", Int, |facts, _| {
+    // The connection applies it: see `set_calls`.
+    ("set_config", Type::TEXT, |_, it| {
+        Some(it[1].as_str()?.into())
+    }),
+    ("pg_backend_pid", Type::INT4, |facts, _| {
         Some(json!(facts.process_id))
     }),
-    ("pg_encoding_to_char", Text, |_, _| Some(json!("UTF8"))),
+    ("pg_postmaster_start_time", Type::TIMESTAMPTZ, |_, _| {
+        Some(i64::try_from(STARTED.as_micros()).ok()?.into())
+    }),
     (
-        "pg_table_is_visible pg_type_is_visible pg_function_is_visible pg_collation_is_visible",
-        Boolean,
-        |_, _| Some(json!(true)),
+        "pg_encoding_to_char pg_client_encoding getdatabaseencoding",
+        Type::TEXT,
+        |_, _| Some(json!("UTF8")),
     ),
-    // The catalog hides what the user has no right to. Each statement checks the exact right.
+    ("pg_char_to_encoding", Type::INT4, |_, it| {
+        it[0]
+            .as_str()?
+            .eq_ignore_ascii_case("utf8")
+            .then(|| json!(6))
+    }),
+    ("pg_table_is_visible", Type::BOOL, |facts, it| {
+        let builtin = Builtin::with_id(id_of(facts, &it[0], "regclass")?);
+        Some(builtin.is_none_or(|it| it.schema() == "pg_catalog").into())
+    }),
     (
-        "has_table_privilege has_any_column_privilege has_schema_privilege has_database_privilege",
-        Boolean,
-        |_, _| Some(json!(true)),
-    ),
-    (
-        "pg_is_in_recovery pg_is_other_temp_schema",
-        Boolean,
+        "pg_is_in_recovery pg_is_other_temp_schema pg_jit_available row_security_active pg_relation_is_publishable",
+        Type::BOOL,
         |_, _| Some(json!(false)),
     ),
-    ("pg_my_temp_schema", Int, |_, _| Some(json!(0))),
-    (
-        "obj_description col_description shobj_description pg_get_expr pg_get_partkeydef pg_get_serial_sequence",
-        Text,
-        |_, _| None,
-    ),
-    (
-        "pg_advisory_unlock_all pg_get_function_result pg_get_function_arguments",
-        Text,
-        |_, _| None,
-    ),
-    (
-        "pg_table_size pg_relation_size pg_total_relation_size pg_database_size",
-        Int,
-        |_, _| None,
-    ),
-    ("pg_size_pretty", Text, |_, it| {
-        Some(format!("{} bytes", it[0].as_i64()?).into())
+    ("pg_my_temp_schema pg_trigger_depth", Type::INT4, |_, _| {
+        Some(json!(0))
     }),
-    ("format_type", Text, |_, it| {
+    ("pg_tablespace_location", Type::TEXT, |_, _| Some(json!(""))),
+    ("pg_advisory_unlock_all", Type::TEXT, |_, _| None),
+    ("_pg_char_max_length", Type::INT4, |_, _| None),
+    ("pg_size_pretty", Type::TEXT, pretty_size),
+    ("format_type", Type::TEXT, |_, it| {
         Some(values::name(&type_with(&it[0])?, number(&it[1]).unwrap_or(-1)).into())
     }),
-    ("quote_ident", Text, |_, it| {
-        Some(identifier(it[0].as_str()?).into())
+    ("quote_ident", Type::TEXT, |_, it| {
+        Some(quote(it[0].as_str()?).into())
     }),
-    ("pg_get_viewdef", Text, |facts, it| {
-        Some(json!(
-            facts.relations.0.get(&table_id(facts, &it[0])?)?.query()?
-        ))
+    ("pg_get_viewdef", Type::TEXT, |facts, it| {
+        let id = id_of(facts, &it[0], "regclass")?;
+        Some(facts.relations.0.get(&id)?.query()?.into())
     }),
-    ("pg_get_constraintdef", Text, |facts, it| {
+    ("pg_get_constraintdef", Type::TEXT, |facts, it| {
         Some(format!("PRIMARY KEY ({})", key(facts, &it[0])?.1.join(", ")).into())
     }),
-    ("pg_get_indexdef", Text, index_definition),
-    ("to_regclass", Int, |facts, it| {
-        Some(table_id(facts, &it[0])?.into())
+    ("pg_get_indexdef", Type::TEXT, index_definition),
+    ("to_regclass", Type::INT4, |facts, it| {
+        Some(id_of(facts, &it[0], "regclass")?.into())
     }),
-    ("to_regtype", Int, type_id),
-    ("to_regnamespace", Int, |_, it| {
-        Some(SCHEMAS.iter().find(|(_, name)| it[0] == *name)?.0.into())
+    ("to_regtype", Type::INT4, |facts, it| {
+        Some(id_of(facts, &it[0], "regtype")?.into())
     }),
-    ("array_to_string", Text, joined),
-    ("array_upper", Int, |_, it| {
-        Some(it[0].as_array()?.len().into())
+    ("to_regnamespace", Type::INT4, |facts, it| {
+        Some(id_of(facts, &it[0], "regnamespace")?.into())
     }),
-    // Only `rewrite.rs` and `tables.sql` call the others in this form.
-    ("like_escape", Text, with_backslashes),
-    ("pg_name_of", Text, name_of),
-    ("pg_has_element", Boolean, |_, it| {
-        Some(it[0].as_array()?.contains(&it[1]).into())
+    ("to_regrole", Type::INT4, |facts, it| {
+        Some(id_of(facts, &it[0], "regrole")?.into())
     }),
-    ("pg_zeros", Ints, |_, it| {
-        Some(vec![0; it[0].as_array()?.len()].into())
+    ("to_regproc to_regprocedure", Type::INT4, |facts, it| {
+        Some(id_of(facts, &it[0], "regproc")?.into())
     }),
-    ("generate_subscripts", Ints, |_, it| {
-        Some((1..=it[0].as_array()?.len()).collect())
+    // Only `rewrite.rs` and `tables.sql` call the others.
+    ("pg_name_of", Type::TEXT, |facts, it| {
+        Some(name_of(facts, &it[0], it[1].as_str()?)?.into())
     }),
-    ("_pg_expandarray", Numbered, |_, it| {
-        Some(
-            it[0]
-                .as_array()?
-                .iter()
-                .zip(1..)
-                .map(|(x, n)| json!({"x": x, "n": n}))
-                .collect(),
-        )
+    ("pg_type_names", Type::TEXT_ARRAY, |facts, it| {
+        let name = |id: &Value| name_of(facts, id, "regtype");
+        Some(match &it[0] {
+            Value::String(ids) => ids.split_whitespace().map(|id| name(&id.into())).collect(),
+            ids => ids.as_array()?.iter().map(name).collect(),
+        })
     }),
+    ("pg_in_unit", Type::TEXT, |_, it| {
+        Some(settings::in_unit(it[0].as_str()?, it[1].as_str()?)?.into())
+    }),
+    ("pg_zone_offset", Type::INT8, zone_offset),
 ];
 
-pub(super) fn is_about_catalog(name: &str) -> bool {
-    !GENERAL.contains(&name)
-        && FUNCTIONS
-            .iter()
-            .any(|it| it.0.split(' ').any(|it| it == name))
+/// The other functions of `pg_proc` that only report, by parts of their names.
+const FAMILIES: [(&str, Body); 2] = [
+    // The catalog hides what the user has no right to. Each statement checks the exact right.
+    ("_privilege pg_has_role _is_visible", |_, _| {
+        Some(json!(true))
+    }),
+    (
+        "pg_get_ pg_stat_get_ _size description pg_describe_object inet_client_ inet_server_ pg_last_ pg_current_ txid_current \
+         current_query _has_property pg_relation_file pg_filenode_ _is_updatable pg_partition_root pg_conf_load_time \
+         pg_sequence_last_value _blocking_pids pg_collation_for pg_collation_actual_version pg_column_compression",
+        |_, _| None,
+    ),
+];
+
+/// Starts the clock of `pg_postmaster_start_time`.
+pub(crate) fn note_start() {
+    LazyLock::force(&STARTED);
 }
 
-pub(super) fn install(planner: &SessionContext, facts: &Arc<Facts>) {
-    let any = vec![TypeSignature::Nullary, TypeSignature::VariadicAny];
-    let signature = Signature::one_of(any, Volatility::Stable);
-    for &(names, returns, body) in FUNCTIONS {
-        for name in names.split(' ') {
-            let function = Function {
-                name,
-                returns,
-                body,
-                signature: signature.clone(),
-                facts: facts.clone(),
-            };
-            planner.register_udf(ScalarUDF::new_from_impl(function));
+pub(super) fn is_about_catalog(name: &str) -> bool {
+    matches!(name, "generate_subscripts" | "_pg_expandarray")
+        || defined(FUNCTIONS, name).is_some()
+        || in_family(name).is_some()
+}
+
+/// True for one of our functions that return one value.
+pub(super) fn is_scalar(name: &str) -> bool {
+    find(name).is_some()
+}
+
+pub(super) fn install(planner: &SessionContext, facts: &Arc<Facts>, called: &BTreeSet<String>) {
+    let mut names = BTreeSet::from_iter(called.iter().map(String::as_str));
+    // `tables.sql` calls some of these.
+    for (all, ..) in FUNCTIONS.iter().chain(general::FUNCTIONS) {
+        names.extend(all.split(' '));
+    }
+    for name in names {
+        if let Some((returns, body)) = find(name) {
+            planner.register_udf(function::new(name, returns, body, facts));
         }
     }
 }
 
-fn number(value: &Value) -> Option<i32> {
-    value
-        .as_i64()
-        .or_else(|| value.as_str()?.parse().ok())?
-        .try_into()
-        .ok()
+fn find(name: &str) -> Option<(&'static Type, Body)> {
+    defined(FUNCTIONS, name)
+        .or_else(|| defined(general::FUNCTIONS, name))
+        .or_else(|| in_family(name))
 }
 
-fn type_with(id: &Value) -> Option<Type> {
-    Type::from_oid(number(id)?.cast_unsigned())
+fn defined(all: &'static [Definition], name: &str) -> Option<(&'static Type, Body)> {
+    let (_, returns, body) = all.iter().find(|it| it.0.split(' ').any(|it| it == name))?;
+    Some((returns, *body))
 }
 
-fn type_id(_: &Facts, arguments: &Value) -> Option<Value> {
-    let is_meant = |it: &Type| arguments[0] == it.name() || arguments[0] == values::name(it, -1);
-    let found =
-        type_with(&arguments[0]).or_else(|| (0..10_000).filter_map(Type::from_oid).find(is_meant));
-    Some(found?.oid().into())
+fn in_family(name: &str) -> Option<(&'static Type, Body)> {
+    let is_member = |parts: &str| parts.split(' ').any(|part| name.contains(part));
+    let (_, body) = FAMILIES.into_iter().find(|it| is_member(it.0))?;
+    Some((PROCEDURES.get(name)?.returns.as_ref()?, body))
 }
 
-/// From an id, or from a name as SQL spells it.
-fn table_id(facts: &Facts, written: &Value) -> Option<i32> {
-    number(written).or_else(|| {
-        let name = written
-            .as_str()?
-            .trim_start_matches("public.")
-            .trim_start_matches("\"public\".");
-        let name = match name.strip_prefix('"') {
-            Some(rest) => rest.strip_suffix('"')?.replace("\"\"", "\""),
-            None => name.to_lowercase(),
-        };
-        Some(*facts.relations.0.iter().find(|(_, it)| it.name == name)?.0)
-    })
+fn now() -> Duration {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH);
+    since.unwrap_or_default()
 }
 
-fn name_of(facts: &Facts, arguments: &Value) -> Option<Value> {
-    let id = number(&arguments[0])?;
-    let name = facts
-        .relations
-        .0
-        .get(&id)
-        .map(|it| identifier(&it.name))
-        .or_else(|| Some(SCHEMAS.iter().find(|it| it.0 == id)?.1.to_owned()))
-        .or_else(|| Some(values::name(&type_with(&arguments[0])?, -1)));
-    Some(name.unwrap_or_else(|| id.to_string()).into())
+/// How many seconds a zone's clocks are ahead of UTC, some days from now.
+fn zone_offset(_: &Facts, arguments: &Value) -> Option<Value> {
+    let zone: Tz = arguments[0].as_str()?.parse().ok()?;
+    let at = now().as_secs().cast_signed() + i64::from(number(&arguments[1])?) * SECONDS_IN_DAY;
+    let time = as_datetime_with_timezone::<TimestampSecondType>(at, zone)?;
+    Some((time.naive_local().and_utc().timestamp() - at).into())
+}
+
+fn pretty_size(_: &Facts, arguments: &Value) -> Option<Value> {
+    let mut size = arguments[0].as_f64()?;
+    let mut units = ["bytes", "kB", "MB", "GB", "TB", "PB"].as_slice();
+    while size.abs().round() >= 10_240.0 && units.len() > 1 {
+        (size, units) = (size / 1024.0, &units[1..]);
+    }
+    Some(format!("{} {}", size.round(), units[0]).into())
 }
 
 /// The table and the columns of a primary key.
 fn key<'a>(facts: &'a Facts, id: &Value) -> Option<(&'a Relation, Vec<String>)> {
     let table = facts.relations.0.get(&number(id)?.checked_sub(1)?)?;
     let columns = table.key.iter().filter_map(|at| table.columns.get(*at));
-    Some((table, columns.map(|it| identifier(it.name())).collect()))
+    Some((table, columns.map(|it| quote(it.name())).collect()))
 }
 
 fn index_definition(facts: &Facts, arguments: &Value) -> Option<Value> {
@@ -243,136 +222,9 @@ fn index_definition(facts: &Facts, arguments: &Value) -> Option<Value> {
     if let Some(place @ 1..) = number(&arguments[1]) {
         return Some(json!(columns.get(place as usize - 1)?));
     }
-    let (index, table) = (
-        identifier(&format!("{}_pkey", table.name)),
-        identifier(&table.name),
-    );
-    Some(
-        format!(
-            "CREATE UNIQUE INDEX {index} ON {table} USING btree ({})",
-            columns.join(", ")
-        )
-        .into(),
-    )
-}
-
-/// Respells a pattern of `LIKE` that has another escape character.
-fn with_backslashes(_: &Facts, arguments: &Value) -> Option<Value> {
-    let (mut rest, escape) = (arguments[0].as_str()?.chars(), arguments[1].as_str()?);
-    let mut pattern = String::new();
-    while let Some(next) = rest.next() {
-        match next {
-            _ if escape.starts_with(next) => pattern.extend(['\\', rest.next()?]),
-            '\\' => pattern.extend([next, next]),
-            _ => pattern.push(next),
-        }
-    }
-    Some(pattern.into())
-}
-
-/// It stops above the limit, which the caller then reports.
-fn joined(_: &Facts, arguments: &Value) -> Option<Value> {
-    let mut text = String::new();
-    for (at, element) in arguments[0]
-        .as_array()?
-        .iter()
-        .filter(|it| !it.is_null())
-        .enumerate()
-    {
-        if text.len() <= FUNCTION_BYTES_MAX {
-            text += if at > 0 { arguments[1].as_str()? } else { "" };
-            text += &element
-                .as_str()
-                .map_or_else(|| element.to_string(), str::to_owned);
-        }
-    }
-    Some(text.into())
-}
-
-struct Function {
-    name: &'static str,
-    returns: Returns,
-    body: Body,
-    signature: Signature,
-    facts: Arc<Facts>,
-}
-
-impl ScalarUDFImpl for Function {
-    fn name(&self) -> &str {
-        self.name
-    }
-
-    fn signature(&self) -> &Signature {
-        &self.signature
-    }
-
-    fn return_type(&self, _: &[DataType]) -> Result<DataType> {
-        let int = |name| Field::new(name, DataType::Int32, true);
-        Ok(match self.returns {
-            Boolean => DataType::Boolean,
-            Int => DataType::Int32,
-            Ints => DataType::new_list(DataType::Int32, true),
-            Numbered => DataType::new_list(DataType::Struct(vec![int("x"), int("n")].into()), true),
-            Text => DataType::Utf8,
-            Texts => DataType::new_list(DataType::Utf8, true),
-        })
-    }
-
-    fn invoke_with_args(&self, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        let (mut results, mut bytes) = (Vec::new(), 0);
-        for row in 0..call.number_rows {
-            let arguments = call.args.iter().map(|it| cell(it, row, &mut bytes));
-            let result = (self.body)(&self.facts, &arguments.collect::<Result<Value>>()?);
-            let result = result.unwrap_or_default();
-            count(&mut bytes, result.to_string().len())?;
-            results.push(result);
-        }
-        let returns = self.return_type(&[])?;
-        let mut decoder =
-            ReaderBuilder::new_with_field(Field::new("", returns.clone(), true)).build_decoder()?;
-        decoder.serialize(&results)?;
-        let column = decoder.flush()?.map(|batch| batch.column(0).clone());
-        Ok(column.unwrap_or_else(|| new_empty_array(&returns)).into())
-    }
-}
-
-fn cell(column: &ColumnarValue, row: usize, bytes: &mut usize) -> Result<Value> {
-    let cell = match column {
-        ColumnarValue::Array(values) => values.slice(row, 1),
-        ColumnarValue::Scalar(value) => value.to_array()?,
-    };
-    let batch = RecordBatch::try_from_iter_with_nullable([("cell", cell, true)])?;
-    count(bytes, mainstem_sql::batch_bytes(&batch))?;
-    let object = serde_json::from_str::<Value>(&Cells::new(&batch)?.json(0)?);
-    Ok(object.map_err(|error| exec_datafusion_err!("{error}"))?["cell"].take())
-}
-
-fn count(bytes: &mut usize, more: usize) -> Result<()> {
-    *bytes += more;
-    match *bytes <= FUNCTION_BYTES_MAX {
-        true => Ok(()),
-        false => exec_err!(
-            "a function of the catalog takes and returns at most {FUNCTION_BYTES_MAX} bytes at once"
-        ),
-    }
-}
-
-impl fmt::Debug for Function {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str(self.name)
-    }
-}
-
-impl PartialEq for Function {
-    fn eq(&self, other: &Self) -> bool {
-        self.name == other.name
-    }
-}
-
-impl Eq for Function {}
-
-impl Hash for Function {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.name.hash(state);
-    }
+    let is_pretty = arguments[2] == true;
+    let schema = if is_pretty { "" } else { "public." };
+    let (index, table) = (quote(&format!("{}_pkey", table.name)), quote(&table.name));
+    let columns = columns.join(", ");
+    Some(format!("CREATE UNIQUE INDEX {index} ON {schema}{table} USING btree ({columns})").into())
 }

@@ -1,4 +1,4 @@
-//! The user's sources, tables, views and topics under PostgreSQL's object ids, as the two tables that `tables.sql` reads.
+//! The user's sources, tables, views and topics under PostgreSQL's object ids, as the tables that `tables.sql` reads.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
@@ -10,7 +10,11 @@ use datafusion::arrow::array::{
 use datafusion::arrow::datatypes::Int16Type;
 use datafusion::arrow::error::ArrowError;
 use mainstem_sql::{Kind, Relation, Session, SqlError};
+use pgwire::api::Type;
 
+use super::builtin::Builtin;
+use super::ids::schema_id;
+use super::mentions::Mentions;
 use crate::values;
 
 /// Lower ids are PostgreSQL's own.
@@ -18,6 +22,23 @@ const FIRST_ID: i32 = 16_384;
 
 /// An id comes from the name, so all connections and nodes agree on it. It is even. The next one is that of the primary key.
 pub(super) struct Relations(pub(super) BTreeMap<i32, Relation>);
+
+/// A relation of the user or of the catalog.
+struct Table<'a> {
+    id: i32,
+    schema: &'static str,
+    name: &'a str,
+    kind: &'static str,
+    columns: Vec<Column<'a>>,
+    key: &'a [usize],
+}
+
+struct Column<'a> {
+    name: &'a str,
+    declared: Type,
+    modifier: i32,
+    may_be_null: bool,
+}
 
 impl Relations {
     pub(super) async fn list(session: &mut Session) -> Result<Self, SqlError> {
@@ -56,68 +77,138 @@ impl Relations {
         warnings
     }
 
-    pub(super) fn tables(&self) -> Result<RecordBatch, ArrowError> {
-        let all = || self.0.values();
-        let kind = |relation: &Relation| match relation.kind {
-            None => "f",
-            Some(Kind::View) => "m",
-            Some(Kind::PlainView) => "v",
-            Some(_) => "r",
-        };
+    pub(super) fn id_of(&self, name: &str) -> Option<i32> {
+        Some(*self.0.iter().find(|(_, it)| it.name == name)?.0)
+    }
+
+    pub(super) fn tables(&self, mentions: &Mentions) -> Result<RecordBatch, ArrowError> {
+        let listed = self.listed(mentions);
+        let all = || listed.iter();
         let keys = all().map(|it| Some(it.key.iter().map(|at| i16::try_from(at + 1).ok())));
+        let keys: ArrayRef = Arc::new(ListArray::from_iter_primitive::<Int16Type, _, _>(keys));
+        let schema_ids = all().map(|it| schema_id(it.schema).expect("it is one of ours"));
         RecordBatch::try_from_iter([
-            ("id", numbers(self.0.keys().copied())),
-            ("name", texts(all().map(|it| &it.name))),
-            ("kind", texts(all().map(kind))),
+            ("id", numbers(all().map(|it| it.id))),
+            ("nsp", texts(all().map(|it| it.schema))),
+            ("nsp_id", numbers(schema_ids)),
+            ("name", texts(all().map(|it| it.name))),
+            ("kind", texts(all().map(|it| it.kind))),
             ("width", numbers(all().map(|it| it.columns.len() as i32))),
             ("key_width", numbers(all().map(|it| it.key.len() as i32))),
-            (
-                "key_columns",
-                Arc::new(ListArray::from_iter_primitive::<Int16Type, _, _>(keys)) as ArrayRef,
-            ),
+            ("key_columns", keys),
         ])
     }
 
-    pub(super) fn columns(&self) -> Result<RecordBatch, ArrowError> {
-        let mut columns = Vec::new();
-        for (id, relation) in &self.0 {
-            for (at, field) in relation.columns.iter().enumerate() {
-                let in_key = relation
-                    .key
-                    .iter()
-                    .position(|it| *it == at)
-                    .map_or(0, |it| it as i32 + 1);
-                columns.push((*id, &relation.name, at as i32 + 1, in_key, field));
-            }
-        }
-        let fields = || columns.iter().map(|it| it.4);
-        let types = || fields().map(|it| values::type_of(it.data_type()));
-        let nullable: BooleanArray = fields().map(|it| Some(it.is_nullable())).collect();
+    pub(super) fn columns(&self, mentions: &Mentions) -> Result<RecordBatch, ArrowError> {
+        let listed = self.listed(mentions);
+        let places = || {
+            let tables = listed.iter();
+            tables.flat_map(|table| (0..table.columns.len()).map(move |at| (table, at)))
+        };
+        let tables = || places().map(|(table, _)| table);
+        let all = || listed.iter().flat_map(|table| &table.columns);
+        let types = || all().map(|it| &it.declared);
+        let key_places = places().map(|(table, at)| {
+            let found = table.key.iter().position(|it| *it == at);
+            found.map_or(0, |it| it as i32 + 1)
+        });
+        let sizes = types().map(|it| values::size(it).into());
         RecordBatch::try_from_iter([
-            ("table_id", numbers(columns.iter().map(|it| it.0))),
-            ("table_name", texts(columns.iter().map(|it| it.1))),
-            ("place", numbers(columns.iter().map(|it| it.2))),
-            ("key_place", numbers(columns.iter().map(|it| it.3))),
-            ("name", texts(fields().map(|it| it.name()))),
+            ("table_id", numbers(tables().map(|it| it.id))),
+            ("nsp", texts(tables().map(|it| it.schema))),
+            ("table_name", texts(tables().map(|it| it.name))),
+            ("place", numbers(places().map(|(_, at)| at as i32 + 1))),
+            ("key_place", numbers(key_places)),
+            ("name", texts(all().map(|it| it.name))),
             ("type_id", numbers(types().map(|it| it.oid().cast_signed()))),
-            ("type_name", texts(types().map(|it| it.name().to_owned()))),
-            (
-                "type_size",
-                numbers(types().map(|it| values::size(&it).into())),
-            ),
-            (
-                "modifier",
-                numbers(fields().map(|it| values::modifier(it.data_type()))),
-            ),
-            ("may_be_null", Arc::new(nullable) as ArrayRef),
+            ("type_name", texts(types().map(Type::name))),
+            ("sql_type", texts(types().map(|it| values::name(it, -1)))),
+            ("type_size", numbers(sizes)),
+            ("modifier", numbers(all().map(|it| it.modifier))),
+            ("may_be_null", flags(all().map(|it| it.may_be_null))),
         ])
     }
+
+    /// Pairs each view with itself, and with each input that the user may see.
+    pub(super) fn inputs(&self) -> Result<RecordBatch, ArrowError> {
+        let mut pairs = Vec::new();
+        for (id, view) in &self.0 {
+            if let Some(names) = view.inputs() {
+                let inputs = names.iter().filter_map(|name| self.id_of(name));
+                pairs.extend(inputs.chain([*id]).map(|input| (*id, input)));
+            }
+        }
+        let name = |id: i32| &self.0[&id].name;
+        RecordBatch::try_from_iter([
+            ("id", numbers(pairs.iter().map(|it| it.0))),
+            ("name", texts(pairs.iter().map(|it| name(it.0)))),
+            ("input_id", numbers(pairs.iter().map(|it| it.1))),
+            ("input_name", texts(pairs.iter().map(|it| name(it.1)))),
+        ])
+    }
+
+    fn listed(&self, mentions: &Mentions) -> Vec<Table<'_>> {
+        let topics_are_tables = mentions.takes_topics_for_tables();
+        let own = self.0.iter().map(|(id, relation)| {
+            let columns = relation.columns.iter().map(|field| Column {
+                name: field.name(),
+                declared: values::type_of(field.data_type()),
+                modifier: values::modifier(field.data_type()),
+                may_be_null: field.is_nullable(),
+            });
+            Table {
+                id: *id,
+                schema: "public",
+                name: &relation.name,
+                kind: match relation.kind {
+                    None if !topics_are_tables => "f",
+                    Some(Kind::View) => "m",
+                    Some(Kind::PlainView) => "v",
+                    _ => "r",
+                },
+                columns: columns.collect(),
+                key: &relation.key,
+            }
+        });
+        let mut all = Vec::from_iter(own);
+        if mentions.includes_catalog() {
+            for builtin in Builtin::all() {
+                all.push(Table::of(builtin));
+            }
+        }
+        all
+    }
+}
+
+impl Table<'_> {
+    fn of(builtin: &Builtin) -> Self {
+        let columns = builtin.columns.iter().filter(|it| !it.is_extra);
+        let columns = columns.map(|it| Column {
+            name: it.name,
+            declared: it.declared.clone(),
+            modifier: -1,
+            may_be_null: true,
+        });
+        Self {
+            id: builtin.id,
+            schema: builtin.schema(),
+            name: builtin.name,
+            kind: builtin.kind,
+            columns: columns.collect(),
+            key: &[],
+        }
+    }
+}
+
+pub(super) fn flags(values: impl Iterator<Item = bool>) -> ArrayRef {
+    Arc::new(values.map(Some).collect::<BooleanArray>())
 }
 
 fn numbers(values: impl Iterator<Item = i32>) -> ArrayRef {
-    Arc::new(Int32Array::from_iter_values(values))
+    Arc::new(Int32Array::from(Vec::from_iter(values)))
 }
 
 pub(super) fn texts(values: impl Iterator<Item = impl AsRef<str>>) -> ArrayRef {
-    Arc::new(StringArray::from_iter_values(values))
+    // Arrow needs the number of values in advance.
+    Arc::new(StringArray::from_iter_values(Vec::from_iter(values)))
 }

@@ -1,31 +1,56 @@
 //! Respells the PostgreSQL of catalog queries for DataFusion.
 //!
+//! A `regclass` and its relatives are ids that print as names. Here, they are ids, and become names where a result or a text needs them.
+//! A column of the type `regproc` has names, and they become ids where they are compared.
+//!
 //! Invariant: no expression is copied, so the parser's limits still hold afterwards.
 
 use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
-    AccessExpr, BinaryOperator, DataType, Expr, Function, FunctionArg, FunctionArgExpr,
-    FunctionArguments, Ident, ObjectName, Query, Select, SelectItem, SetExpr, Subscript,
-    UnaryOperator, Value, VisitorMut,
+    AccessExpr, ArrayElemTypeDef, BinaryOperator, DataType, Expr, Function, FunctionArg,
+    FunctionArgExpr, FunctionArguments, Ident, ObjectName, Query, Select, SelectItem, Subscript,
+    TableFactor, Value, VisitorMut,
 };
+use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
+use datafusion::sql::sqlparser::parser::Parser;
 use mainstem_sql::walk;
+use pgwire::api::Type;
 
-use super::{empty, tables};
-use crate::names::{name_columns, name_of};
+use super::builtin::special_type;
+use super::{empty, shapes, tables};
+use crate::names::{name_columns, name_of, name_subqueries};
 use crate::syntax::{
-    call, cast, in_list, membership, normal, null, part, quoted, take, truth, value_of,
+    arguments, binary, call, column_name, constant, expr_of_mut, in_list, membership, negated_if,
+    normal, null, number, part, quoted, take, truth, value_of,
 };
 use crate::values::read::{self, elements};
 
 pub(super) fn for_planner(query: &mut Query) {
-    let _ = walk::visit_mut(query, &mut Rewriter);
+    name_subqueries(query);
+    let _ = walk::visit_mut(query, &mut Rewriter { depth: 0 });
 }
 
-struct Rewriter;
+struct Rewriter {
+    /// 1 in the outermost query.
+    depth: usize,
+}
 
 impl VisitorMut for Rewriter {
     type Break = ();
+
+    fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
+        self.depth += 1;
+        shapes::name_recursive_columns(query);
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_table_factor(&mut self, table: &mut TableFactor) -> ControlFlow<()> {
+        if let Some(new) = shapes::function_in_from(table) {
+            *table = new;
+        }
+        ControlFlow::Continue(())
+    }
 
     fn pre_visit_relation(&mut self, name: &mut ObjectName) -> ControlFlow<()> {
         if tables::is_named(name) {
@@ -35,7 +60,9 @@ impl VisitorMut for Rewriter {
     }
 
     fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
-        name_columns(select, true);
+        if self.depth == 1 {
+            name_columns(select, true);
+        }
         // The expression is about to change, and its name must not.
         for item in &mut select.projection {
             if let SelectItem::UnnamedExpr(Expr::Identifier(name)) = item
@@ -47,18 +74,30 @@ impl VisitorMut for Rewriter {
                 };
             }
         }
+        empty::prune_cases(select);
+        shapes::join_subqueries(select);
         ControlFlow::Continue(())
     }
 
     fn post_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
         empty::prune(select);
+        for expr in select.projection.iter_mut().filter_map(expr_of_mut) {
+            // A subquery's constant is most likely compared with an id.
+            let is_constant = matches!(expr, Expr::Function(it) if arguments(it).into_iter().all(|it| constant(it).is_some()));
+            if self.depth == 1 || !is_constant {
+                print(expr);
+            }
+        }
+        shapes::tests_as_values(&mut select.projection);
         ControlFlow::Continue(())
     }
 
     fn post_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
+        self.depth -= 1;
         if empty::is_pruned(query) {
             query.order_by = None;
         }
+        shapes::tests_as_values(&mut query.order_by);
         ControlFlow::Continue(())
     }
 
@@ -71,7 +110,8 @@ impl VisitorMut for Rewriter {
 }
 
 pub(super) fn is_bare_function(name: &Ident) -> bool {
-    name.quote_style.is_none() && matches!(normal(name).as_str(), "current_schema" | "current_role")
+    let names = ["current_schema", "current_role", "user"];
+    name.quote_style.is_none() && names.iter().any(|it| name.value.eq_ignore_ascii_case(it))
 }
 
 /// Without its schema.
@@ -104,7 +144,8 @@ fn respelled(expr: &mut Expr) -> Option<Expr> {
             **pattern = call("like_escape", vec![take(pattern), escape]);
         }
         Expr::Collate { expr, .. } => return Some(take(expr)),
-        Expr::BinaryOp { op, .. } => *op = operator(op)?,
+        Expr::BinaryOp { left, op, right } => return operation(left, op, right),
+        Expr::InList { expr, list, .. } => align(expr, list.first()?),
         Expr::Cast {
             expr, data_type, ..
         } => return converted(expr, data_type),
@@ -139,8 +180,7 @@ fn respelled(expr: &mut Expr) -> Option<Expr> {
             return empty::is_pruned(subquery).then(|| truth(*negated));
         }
         Expr::Subquery(query) if empty::is_pruned(query) => return Some(null()),
-        // DataFusion plans a correlated subquery only if it aggregates.
-        Expr::Subquery(query) => aggregate(query, "max")?,
+        Expr::Subquery(query) => shapes::one_value(query),
         _ => {}
     }
     None
@@ -148,127 +188,173 @@ fn respelled(expr: &mut Expr) -> Option<Expr> {
 
 /// In PostgreSQL, the arrays of `pg_index` start at 0.
 fn count_from_one(array: &Expr, index: &mut Expr) {
-    if ["indkey", "indoption", "indclass"]
+    if ["indkey", "indoption", "indclass", "indcollation"]
         .iter()
         .any(|it| name_of(array).ends_with(it))
     {
-        let one = Expr::value(Value::Number("1".to_owned(), false));
-        *index = Expr::BinaryOp {
-            left: Box::new(take(index)),
-            op: BinaryOperator::Plus,
-            right: Box::new(one),
-        };
+        *index = binary(take(index), BinaryOperator::Plus, number(1));
     }
 }
 
 /// `a = ANY(b)` and `a <> ALL(b)`.
 fn member(expr: &mut Expr) -> Option<Expr> {
     let (left, right, negated) = membership(expr)?;
-    let constant = |value: read::Value| match value {
+    let element = |value: read::Value| match value {
         read::Value::Text(text) => quoted(&text),
         _ => null(),
     };
-    let list = match right {
-        Expr::Array(array) => std::mem::take(&mut array.elem),
-        Expr::Value(it) => elements(&it.value.clone().into_string()?)?
-            .into_iter()
-            .map(constant)
-            .collect(),
-        _ => {
-            let has = call("pg_has_element", vec![take(right), take(left)]);
-            return Some(if negated {
-                Expr::UnaryOp {
-                    op: UnaryOperator::Not,
-                    expr: Box::new(has),
-                }
-            } else {
-                has
-            });
+    let list = match (constant(right).and_then(elements), right) {
+        (Some(all), _) => all.into_iter().map(element).collect(),
+        (_, Expr::Array(array)) => std::mem::take(&mut array.elem),
+        (_, Expr::Value(_)) => return None,
+        (_, array) => {
+            let has = call("pg_has_element", vec![take(array), take(left)]);
+            return Some(negated_if(negated, has));
         }
     };
     Some(in_list(take(left), list, negated))
 }
 
-fn operator(written: &BinaryOperator) -> Option<BinaryOperator> {
-    let BinaryOperator::PGCustomBinaryOperator(parts) = written else {
-        return None;
-    };
-    Some(match parts.last()?.as_str() {
-        "~" => BinaryOperator::PGRegexMatch,
-        "!~" => BinaryOperator::PGRegexNotMatch,
-        "=" => BinaryOperator::Eq,
-        _ => return None,
-    })
-}
-
-/// A `regclass` is an id that prints as a name. Here, a constant becomes the id, and a column the name.
-fn converted(expr: &mut Expr, target: &DataType) -> Option<Expr> {
-    let name = type_name(target);
-    Some(match name.as_str() {
-        "regclass" | "regtype" | "regnamespace" if is_constant(expr) => {
-            call(&format!("to_{name}"), vec![take(expr)])
-        }
-        "regclass" | "regtype" | "regnamespace" => call("pg_name_of", vec![take(expr)]),
-        "regproc" => call(
-            "replace",
-            vec![take(expr), quoted("pg_catalog."), quoted("")],
-        ),
-        "text" if name_of(expr).starts_with("to_reg") => call("pg_name_of", vec![take(expr)]),
-        "text" | "name" | "char" | "bpchar" | "varchar" => cast(take(expr), DataType::Text),
-        "oid" | "int8" => cast(take(expr), DataType::BigInt(None)),
-        "int2" | "int4" => cast(take(expr), DataType::Int(None)),
-        _ if matches!(target, DataType::Array(_)) => take(expr),
-        _ => return None,
-    })
-}
-
-fn is_constant(expr: &Expr) -> bool {
-    match expr {
-        Expr::Cast { expr, .. } => is_constant(expr),
-        other => value_of(other).is_some(),
+fn operation(left: &mut Expr, op: &mut BinaryOperator, right: &mut Expr) -> Option<Expr> {
+    use BinaryOperator::{Eq, Gt, Lt, NotEq, StringConcat};
+    if let BinaryOperator::PGCustomBinaryOperator(parts) = op {
+        *op = match parts.last()?.as_str() {
+            "~" => BinaryOperator::PGRegexMatch,
+            "!~" => BinaryOperator::PGRegexNotMatch,
+            "=" => Eq,
+            "<>" => NotEq,
+            "||" => StringConcat,
+            _ => return None,
+        };
     }
+    match op {
+        Eq | NotEq | Gt | Lt => {
+            align(left, right);
+            align(right, left);
+        }
+        StringConcat if declared(left).is_some_and(|it| *it != Type::REGPROC) => {
+            return Some(call("pg_concat", vec![take(left), take(right)]));
+        }
+        StringConcat => {
+            print(left);
+            print(right);
+        }
+        _ => {}
+    }
+    None
+}
+
+/// Makes a value a name if it is compared with a quoted name, and an id otherwise.
+fn align(value: &mut Expr, other: &Expr) {
+    match constant(other).is_some_and(|it| it.parse::<u32>().is_err()) {
+        true => print(value),
+        false => identify(value),
+    }
+}
+
+fn identify(expr: &mut Expr) {
+    if declared(expr) == Some(&Type::REGPROC) {
+        *expr = call("to_regproc", vec![take(expr)]);
+    }
+}
+
+/// Turns the id that a call such as `to_regclass` returns into its name.
+fn print(expr: &mut Expr) {
+    match expr {
+        Expr::Nested(inner) => print(inner),
+        Expr::Case {
+            conditions,
+            else_result,
+            ..
+        } => {
+            let results = conditions.iter_mut().map(|it| &mut it.result);
+            results.chain(else_result.as_deref_mut()).for_each(print);
+        }
+        Expr::Function(function) => {
+            let name = part(&function.name, 0);
+            if let Some(kind) = name.strip_prefix("to_").filter(|it| it.starts_with("reg")) {
+                *expr = call("pg_name_of", vec![take(expr), quoted(kind)]);
+            }
+        }
+        _ => {}
+    }
+}
+
+fn declared(expr: &Expr) -> Option<&'static Type> {
+    special_type(&column_name(expr)?)
+}
+
+fn converted(expr: &mut Expr, target: &mut DataType) -> Option<Expr> {
+    if let DataType::Array(ArrayElemTypeDef::SquareBracket(element, _)) = target {
+        if constant(expr).is_some() {
+            **element = plain_type(element)?;
+            return None;
+        }
+        return Some(match type_name(element).as_str() {
+            "regtype" if !matches!(expr, Expr::Array(_)) => call("pg_type_names", vec![take(expr)]),
+            _ => take(expr),
+        });
+    }
+    let name = type_name(target);
+    if name.starts_with("reg") {
+        return Some(call(&format!("to_{name}"), vec![take(expr)]));
+    }
+    if let Some(plain) = plain_type(target) {
+        *target = plain;
+    }
+    match (target, declared(expr)) {
+        (DataType::Text, Some(&Type::INT2_VECTOR | &Type::OID_VECTOR)) => {
+            return Some(call("array_to_string", vec![take(expr), quoted(" ")]));
+        }
+        (DataType::Text | DataType::Varchar(_), _) => print(expr),
+        _ => identify(expr),
+    }
+    None
+}
+
+/// Our type for one that only PostgreSQL has, or that is written with its schema.
+fn plain_type(written: &DataType) -> Option<DataType> {
+    Some(match type_name(written).as_str() {
+        "text" | "name" | "char" | "bpchar" | "varchar" | "character varying" | "aclitem"
+        | "sql_identifier" | "character_data" | "yes_or_no" => DataType::Text,
+        "oid" | "xid" | "int8" => DataType::BigInt(None),
+        "int2" | "int4" | "cardinal_number" => DataType::Int(None),
+        name if matches!(written, DataType::Custom(_, modifiers) if modifiers.is_empty())
+            && name.bytes().all(|it| it.is_ascii_alphanumeric()) =>
+        {
+            let parser = Parser::new(&PostgreSqlDialect {}).try_with_sql(name);
+            parser.ok()?.parse_data_type().ok()?
+        }
+        _ => return None,
+    })
 }
 
 fn function(function: &mut Function) -> Option<Expr> {
     let name = part(&function.name, 0);
     function.name = vec![Ident::new(&name)].into();
-    match (name.as_str(), &mut function.args) {
-        ("array", FunctionArguments::Subquery(query)) if empty::is_pruned(query) => {
-            Some(quoted("{}"))
+    let list = match &mut function.args {
+        FunctionArguments::Subquery(query) if name == "array" => {
+            return Some(match empty::is_pruned(query) {
+                true => quoted("{}"),
+                false => shapes::as_array(query),
+            });
         }
-        ("array", FunctionArguments::Subquery(query)) => {
-            aggregate(query, "array_agg").map(|()| Expr::Subquery(query.clone()))
-        }
-        // These return a row for each element.
-        ("generate_subscripts" | "_pg_expandarray", FunctionArguments::List(list)) => {
-            match list.args.first_mut()? {
-                FunctionArg::Unnamed(FunctionArgExpr::Expr(array)) => {
-                    Some(call("unnest", vec![call(&name, vec![take(array)])]))
-                }
-                _ => None,
-            }
-        }
+        FunctionArguments::List(list) => list,
+        _ => return None,
+    };
+    let mut arguments = list.args.iter_mut().filter_map(|argument| match argument {
+        FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Some(expr),
         _ => None,
-    }
-}
-
-/// Wraps the only column of a plain query.
-fn aggregate(query: &mut Query, function: &str) -> Option<()> {
-    let SetExpr::Select(select) = &mut *query.body else {
-        return None;
+    });
+    let elements = match name.as_str() {
+        "generate_subscripts" => "pg_subscripts",
+        "_pg_expandarray" => "pg_numbered",
+        "format" | "concat" | "concat_ws" | "array_agg" | "string_agg" => {
+            arguments.for_each(print);
+            return None;
+        }
+        _ => return None,
     };
-    if query.limit_clause.is_some()
-        || query.order_by.is_some()
-        || select.distinct.is_some()
-        || empty::aggregates(select)
-    {
-        return None;
-    }
-    let [SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. }] =
-        &mut select.projection[..]
-    else {
-        return None;
-    };
-    *expr = call(function, vec![take(expr)]);
-    Some(())
+    let array = take(arguments.next()?);
+    Some(call("unnest", vec![call(elements, vec![array])]))
 }

@@ -1,9 +1,10 @@
-//! The catalog's tables. `tables.sql` has those that describe this node. The others are PostgreSQL's own, with or without rows.
+//! The catalog's tables. `tables.sql` has the rows that describe this node. The others are PostgreSQL's own, or there are none.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, LazyLock};
 
 use datafusion::arrow::array::RecordBatch;
+use datafusion::arrow::error::ArrowError;
 use datafusion::common::{Result, TableReference};
 use datafusion::prelude::SessionContext;
 use datafusion::sql::sqlparser::ast::ObjectName;
@@ -11,63 +12,87 @@ use mainstem_sql::Session;
 
 use super::Facts;
 use super::builtin::{Builtin, KEYWORDS};
-use super::relations::texts;
+use super::mentions::Mentions;
+use super::relations::{flags, texts};
 use crate::syntax::part;
+
+type Input = fn(&Facts, &Mentions) -> Result<RecordBatch, ArrowError>;
+
+/// The tables that `tables.sql` reads.
+const INPUTS: [(&str, Input); 7] = [
+    ("own_tables", |facts, it| facts.relations.tables(it)),
+    ("own_columns", |facts, it| facts.relations.columns(it)),
+    ("own_inputs", |facts, _| facts.relations.inputs()),
+    ("own_settings", |facts, _| {
+        let all = &facts.settings.values;
+        RecordBatch::try_from_iter([("key", texts(all.keys())), ("given", texts(all.values()))])
+    }),
+    ("own_cursors", |facts, _| {
+        let all = || facts.cursors.iter();
+        RecordBatch::try_from_iter([
+            ("name", texts(all().map(|it| &it.name))),
+            ("is_holdable", flags(all().map(|it| it.is_holdable))),
+            ("is_binary", flags(all().map(|it| it.is_binary))),
+        ])
+    }),
+    ("exported_settings", |_, _| {
+        Ok(Builtin::exported("pg_settings").rows().clone())
+    }),
+    ("exported_zones", |_, _| {
+        Ok(Builtin::exported("pg_timezone_names").rows().clone())
+    }),
+];
+
+/// The queries of `tables.sql`.
+static DEFINITIONS: LazyLock<BTreeMap<&str, &str>> = LazyLock::new(|| {
+    let statements = include_str!("tables.sql").split("\nCREATE VIEW ").skip(1);
+    let views = statements.filter_map(|it| it.split(';').next()?.split_once(" AS\n"));
+    views
+        .flat_map(|(names, query)| names.split(", ").map(move |name| (name, query)))
+        .collect()
+});
 
 /// True if a name is that of a table or a table function of the catalog.
 pub(super) fn is_named(written: &ObjectName) -> bool {
     let (schema, name) = (part(written, 1), part(written, 0));
     match schema.as_str() {
         "pg_catalog" | "information_schema" => true,
-        "" => name.starts_with("pg_") && (builtin(&name).is_some() || definition(&name).is_some()),
+        "" => name.starts_with("pg_") && Builtin::named(&name).is_some(),
         _ => false,
     }
 }
 
 /// True for the tables about what Mainstem doesn't have, such as triggers.
 pub(super) fn is_empty(name: &str) -> bool {
-    builtin(name).is_some_and(|table| !table.has_rows()) && definition(name).is_none()
+    Builtin::named(name).is_some_and(|table| !table.has_rows()) && !DEFINITIONS.contains_key(name)
 }
 
 pub(super) fn has_columns(name: &str) -> bool {
-    definition(name).is_some_and(|query| query.contains("own_columns"))
-}
-
-fn builtin(name: &str) -> Option<&'static Builtin> {
-    Builtin::named(name).filter(|_| name != KEYWORDS)
-}
-
-fn definition(name: &str) -> Option<&'static str> {
-    let (_, rest) = include_str!("tables.sql").split_once(&format!("CREATE VIEW {name} AS"))?;
-    rest.split(';').next()
+    let query = DEFINITIONS.get(name);
+    query.is_some_and(|query| query.contains("own_columns"))
 }
 
 pub(super) async fn install(
     planner: &SessionContext,
     facts: &Facts,
-    named: &BTreeSet<String>,
+    mentions: &Mentions,
 ) -> Result<()> {
-    if named.is_empty() {
-        return Ok(());
-    }
-    let settings = &facts.settings.values;
-    let settings = [
-        ("name", texts(settings.keys())),
-        ("setting", texts(settings.values())),
-    ];
-    planner.register_batch("own_settings", RecordBatch::try_from_iter(settings)?)?;
-    planner.register_batch("own_tables", facts.relations.tables()?)?;
-    planner.register_batch("own_columns", facts.relations.columns()?)?;
-    let exported = |name| Builtin::named(name).expect("it was exported");
-    planner.register_table("exported_types", exported("pg_type").table()?)?;
-    planner.register_udtf(KEYWORDS, Arc::new(exported(KEYWORDS)));
-    for name in named {
-        let table = match (definition(name), builtin(name)) {
-            (Some(query), _) => Session::table_in(planner, query).await?,
-            (None, Some(table)) => table.table()?,
-            (None, None) => continue,
+    planner.register_udtf(KEYWORDS, Arc::new(Builtin::exported(KEYWORDS)));
+    let mut inputs = BTreeSet::new();
+    for builtin in mentions.tables.iter().filter_map(|it| Builtin::named(it)) {
+        let rows = match DEFINITIONS.get(builtin.name) {
+            Some(query) => {
+                for (name, rows) in INPUTS {
+                    if query.contains(name) && inputs.insert(name) {
+                        planner.register_batch(name, rows(facts, mentions)?)?;
+                    }
+                }
+                Session::rows_in(planner, query).await?
+            }
+            None => vec![builtin.rows().clone()],
         };
-        planner.register_table(TableReference::bare(name.as_str()), table)?;
+        let table = builtin.table(&rows, &mentions.columns)?;
+        planner.register_table(TableReference::bare(builtin.name), table)?;
     }
     Ok(())
 }

@@ -230,8 +230,8 @@ impl Connection<'_> {
         }
         match action {
             Action::Catalog(query) => {
-                let rows =
-                    catalog::query(&mut self.session, &self.settings, self.seat.key.0, query);
+                let (id, cursors) = (self.seat.key.0, Vec::new());
+                let rows = catalog::query(&mut self.session, &self.settings, id, cursors, query);
                 Ok(Cursor::of_rows(Box::pin(rows).await?, zone))
             }
             Action::Session(parsed) => {

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::{DataType, Field, Fields};
-use datafusion::catalog::TableProvider;
 use datafusion::common::DataFusionError;
 use datafusion::datasource::empty::EmptyTable;
 use datafusion::logical_expr::LogicalPlan;
-use datafusion::prelude::{DataFrame, SQLOptions, SessionContext};
+use datafusion::prelude::{SQLOptions, SessionContext};
 use datafusion::sql::parser;
 use datafusion::sql::sqlparser::ast;
 use futures::future::LocalBoxFuture;
@@ -41,9 +41,19 @@ pub struct Relation {
 impl Relation {
     /// The query of a view.
     pub fn query(&self) -> Option<String> {
+        Some(self.parsed()?.to_string())
+    }
+
+    /// The names that a view reads.
+    pub fn inputs(&self) -> Option<Vec<String>> {
+        let names = relations(&*self.parsed()?).into_iter();
+        Some(names.map(|it| it.text).collect())
+    }
+
+    fn parsed(&self) -> Option<Box<ast::Query>> {
         match parse(&self.statement).ok()?.pop()?.statement {
             Statement::CreateView { query, .. } | Statement::CreatePlainView { query, .. } => {
-                Some(query.to_string())
+                Some(query)
             }
             _ => None,
         }
@@ -180,22 +190,24 @@ impl Session {
         ))
     }
 
-    /// The result of a query over the tables of a [`Self::planner`], as a table in memory.
-    pub fn table_in<'a>(
+    /// The result of a query over the tables of a [`Self::planner`], all at once.
+    pub fn rows_in<'a>(
         planner: &'a SessionContext,
         query: &'a str,
-    ) -> LocalBoxFuture<'a, Result<Arc<dyn TableProvider>, DataFusionError>> {
-        Box::pin(async move { Ok(planner.sql(query).await?.cache().await?.into_view()) })
+    ) -> LocalBoxFuture<'a, Result<Vec<RecordBatch>, DataFusionError>> {
+        Box::pin(async move { planner.sql(query).await?.collect().await })
     }
 
     /// Runs a query over the tables that the caller has put into a [`Self::planner`].
     pub fn query_in<'a>(
         &'a self,
         planner: &'a SessionContext,
-        query: Box<ast::Query>,
+        query: &'a ast::Query,
     ) -> LocalBoxFuture<'a, Result<Rows, SqlError>> {
         Box::pin(async move {
-            let frame = DataFrame::new(planner.state(), plan(planner, query).await?);
+            let frame = mainstem_dialect::planner::frame(planner, query).await;
+            let frame = frame.map_err(failed)?;
+            only_reads(frame.logical_plan())?;
             let schema = frame.schema().inner().clone();
             let work = async move |batches: &Batches| {
                 query::send_all(frame, batches, &Broken::default()).await
@@ -211,11 +223,14 @@ async fn plan(planner: &SessionContext, query: Box<ast::Query>) -> Result<Logica
     let plan = meaning::guarded(planner.state().statement_to_plan(statement))
         .await?
         .map_err(failed)?;
-    let only_reads = SQLOptions::new()
+    only_reads(&plan).map(|()| plan)
+}
+
+fn only_reads(plan: &LogicalPlan) -> Result<(), SqlError> {
+    let options = SQLOptions::new()
         .with_allow_ddl(false)
         .with_allow_dml(false);
-    only_reads.verify_plan(&plan).map_err(failed)?;
-    Ok(plan)
+    options.verify_plan(plan).map_err(failed)
 }
 
 fn failed(error: DataFusionError) -> SqlError {
