@@ -74,6 +74,6 @@ pub(crate) async fn query(
         .await
         .map_err(|error| session.explain(&error))?;
     let mut rows = session.query_in(&planner, &query).await?;
-    rows.warnings = warnings;
+    rows.warnings.extend(warnings);
     Ok(rows)
 }

@@ -192,7 +192,9 @@ impl TableFunctionImpl for &'static Builtin {
 /// The declared type of the catalog's columns of this name, if it is an array, a vector or a `regproc`.
 pub(super) fn special_type(column: &str) -> Option<&'static Type> {
     static SPECIAL: LazyLock<BTreeMap<&str, &Type>> = LazyLock::new(|| {
-        let columns = Builtin::all().flat_map(|it| &it.columns);
+        // The columns of views have common names, such as `database`.
+        let tables = Builtin::all().filter(|it| it.kind == "r");
+        let columns = tables.flat_map(|it| &it.columns);
         let special =
             columns.filter(|it| it.declared == Type::REGPROC || it.arrow_type().is_nested());
         special.map(|it| (it.name, &it.declared)).collect()

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::builtin::Builtin;
 use super::function::{self, Body, Definition, number};
-use super::ids::{PROCEDURES, id_of, name_of, quote, type_with};
+use super::ids::{PROCEDURES, id_of, name_of, name_parts, quote, type_with};
 use super::{Facts, general, settings};
 use crate::settings::SERVER_VERSION;
 use crate::values;
@@ -85,8 +85,8 @@ static FUNCTIONS: &[Definition] = &[
     ("format_type", Type::TEXT, |_, it| {
         Some(values::name(&type_with(&it[0])?, number(&it[1]).unwrap_or(-1)).into())
     }),
-    ("quote_ident", Type::TEXT, |_, it| {
-        Some(quote(it[0].as_str()?).into())
+    ("parse_ident", Type::TEXT_ARRAY, |_, it| {
+        Some(name_parts(it[0].as_str()?)?.into())
     }),
     ("pg_get_viewdef", Type::TEXT, |facts, it| {
         let id = id_of(facts, &it[0], "regclass")?;
@@ -153,9 +153,9 @@ pub(super) fn is_about_catalog(name: &str) -> bool {
         || in_family(name).is_some()
 }
 
-/// True for one of our functions that return one value.
+/// True for one of PostgreSQL's functions that return one value.
 pub(super) fn is_scalar(name: &str) -> bool {
-    find(name).is_some()
+    PROCEDURES.get(name).is_some_and(|it| it.returns.is_some())
 }
 
 pub(super) fn install(planner: &SessionContext, facts: &Arc<Facts>, called: &BTreeSet<String>) {

@@ -61,10 +61,16 @@ impl Mentions {
 
 /// True if a query reads the catalog, or reads no table and calls one of the catalog's functions.
 pub(crate) fn is_asked(query: &Query) -> bool {
+    let mut tables = Tables::default();
+    if walk::visit(query, &mut tables).is_break() {
+        return true;
+    }
     let is_ours = |expr: &Expr| match expr {
         Expr::Function(it) => {
             part(&it.name, 1) == "pg_catalog" || functions::is_about_catalog(&part(&it.name, 0))
         }
+        // In our dialect, it can name the column of a subquery.
+        Expr::Identifier(it) if it.value.eq_ignore_ascii_case("user") && tables.has_from => false,
         Expr::Identifier(it) => rewrite::is_bare_function(it),
         Expr::Cast {
             data_type: DataType::Custom(name, _),
@@ -73,9 +79,7 @@ pub(crate) fn is_asked(query: &Query) -> bool {
         Expr::Cast { data_type, .. } => rewrite::type_name(data_type).starts_with("reg"),
         _ => false,
     };
-    let mut tables = Tables { has_others: false };
-    walk::visit(query, &mut tables).is_break()
-        || (!tables.has_others && walk::expressions(query, |it| stop_if(is_ours(it))).is_break())
+    !tables.has_others && walk::expressions(query, |it| stop_if(is_ours(it))).is_break()
 }
 
 /// The names in constants such as `'orders'::regclass`. PostgreSQL refuses a query if one is unknown.
@@ -96,7 +100,9 @@ pub(super) fn required_tables(query: &Query) -> Vec<String> {
 }
 
 /// Stops at a table or a function of the catalog.
+#[derive(Default)]
 struct Tables {
+    has_from: bool,
     has_others: bool,
 }
 
@@ -104,6 +110,7 @@ impl Visitor for Tables {
     type Break = ();
 
     fn pre_visit_table_factor(&mut self, table: &TableFactor) -> ControlFlow<()> {
+        self.has_from = true;
         let TableFactor::Table { name, args, .. } = table else {
             return Continue(());
         };

@@ -6,15 +6,15 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow::{self, Break, Continue};
 
 use datafusion::sql::sqlparser::ast::{
-    BinaryOperator, DataType, Expr, FunctionArg, FunctionArgExpr, GroupByExpr, Ident, Join,
-    JoinConstraint, JoinOperator, Query, Select, SelectItem, SetExpr, TableAlias,
-    TableAliasColumnDef, TableFactor, VisitMut, VisitorMut,
+    BinaryOperator, Expr, FunctionArg, FunctionArgExpr, GroupByExpr, Ident, Join, JoinConstraint,
+    JoinOperator, Query, Select, SelectItem, SetExpr, TableAlias, TableAliasColumnDef, TableFactor,
+    VisitMut, VisitorMut,
 };
 use mainstem_sql::{parse_postgres, walk};
 
 use super::{empty, functions};
 use crate::syntax::{
-    binary, call, cast, column_name, expr_of_mut, negated_if, normal, number, part, take, truth,
+    binary, call, column_name, expr_of_mut, negated_if, normal, number, part, take, truth,
 };
 
 /// Names the columns of `WITH RECURSIVE t (a, b)` in its first part. The repeated part finds them only there.
@@ -54,22 +54,12 @@ pub(super) fn function_in_from(table: &mut TableFactor) -> Option<TableFactor> {
                 FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Some(expr),
                 _ => None,
             });
-            (part(name, 0), plain.collect::<Option<_>>()?, alias)
+            (part(name, 0), plain.collect::<Option<Vec<_>>>()?, alias)
         }
         _ => return None,
     };
     match name.as_str() {
         "unnest" => name_column(alias, &name),
-        "generate_series" => {
-            for bound in arguments {
-                if matches!(bound, Expr::Function(it) if part(&it.name, 0).starts_with("array_")) {
-                    *bound = cast(take(bound), DataType::BigInt(None));
-                }
-            }
-            if alias.is_some() {
-                name_column(alias, &name);
-            }
-        }
         "generate_subscripts" => {
             name_column(alias, &name);
             let array = take(arguments.into_iter().next()?);

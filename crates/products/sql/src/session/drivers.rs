@@ -205,15 +205,18 @@ impl Session {
         query: &'a ast::Query,
     ) -> LocalBoxFuture<'a, Result<Rows, SqlError>> {
         Box::pin(async move {
-            let frame = mainstem_dialect::planner::frame(planner, query).await;
-            let frame = frame.map_err(failed)?;
+            let zone = mainstem_dialect::zone::session_zone(self.time_zone.as_deref())?;
+            let planned = mainstem_dialect::planner::frame_in(planner, query, zone).await;
+            let (frame, warnings) = planned.map_err(failed)?;
             only_reads(frame.logical_plan())?;
             let schema = frame.schema().inner().clone();
             let work = async move |batches: &Batches| {
                 query::send_all(frame, batches, &Broken::default()).await
             };
             let batches = mainstem_exec::result::on_own_thread(schema, self.lease.clone(), work);
-            Ok(Rows::new(batches.map_err(failed)?, Arc::default()))
+            let mut rows = Rows::new(batches.map_err(failed)?, Arc::default());
+            rows.warnings = warnings;
+            Ok(rows)
         })
     }
 }
