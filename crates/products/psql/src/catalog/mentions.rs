@@ -57,6 +57,11 @@ impl Mentions {
         let has = |kind| self.constants.contains(kind);
         has("r") && has("p") && !has("f")
     }
+
+    /// True if the query looks for materialized views by their kind. Metabase would find their columns again in `information_schema`.
+    pub(super) fn finds_materialized_views(&self) -> bool {
+        self.constants.contains("m") && self.columns.contains("relkind")
+    }
 }
 
 /// True if a query reads the catalog, or reads no table and calls one of the catalog's functions.

@@ -112,6 +112,8 @@ impl Relations {
             let found = table.key.iter().position(|it| *it == at);
             found.map_or(0, |it| it as i32 + 1)
         });
+        let are_found = mentions.finds_materialized_views();
+        let repeated = tables().map(|it| are_found && it.kind == "m");
         let sizes = types().map(|it| values::size(it).into());
         RecordBatch::try_from_iter([
             ("table_id", numbers(tables().map(|it| it.id))),
@@ -125,6 +127,7 @@ impl Relations {
             ("sql_type", texts(types().map(|it| values::name(it, -1)))),
             ("type_size", numbers(sizes)),
             ("modifier", numbers(all().map(|it| it.modifier))),
+            ("is_repeated", flags(repeated)),
             ("may_be_null", flags(all().map(|it| it.may_be_null))),
         ])
     }

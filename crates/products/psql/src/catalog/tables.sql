@@ -166,7 +166,7 @@ SELECT current_database() AS table_catalog, nsp AS table_schema, table_name, nam
     CASE type_name WHEN 'timestamptz' THEN 6 WHEN 'date' THEN 0 END AS datetime_precision,
     current_database() AS udt_catalog, 'pg_catalog' AS udt_schema, type_name AS udt_name, place AS dtd_identifier,
     'NO' AS is_self_referencing, 'NO' AS is_identity, 'NO' AS identity_cycle, 'NEVER' AS is_generated, 'NO' AS is_updatable
-FROM own_columns;
+FROM own_columns WHERE NOT is_repeated;
 
 CREATE VIEW table_constraints AS
 SELECT current_database() AS constraint_catalog, nsp AS constraint_schema, name || '_pkey' AS constraint_name,
