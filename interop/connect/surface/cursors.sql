@@ -24,7 +24,7 @@ DECLARE Other INSENSITIVE CURSOR FOR WITH r AS (SELECT relname FROM pg_class WHE
 FETCH 1 FROM "A b"
 FETCH 1 FROM OTHER
 FETCH FORWARD ALL FROM "A b"
-SELECT name, is_holdable, is_binary FROM pg_cursors ORDER BY name --! accepted
+SELECT name, is_holdable, is_binary FROM pg_cursors ORDER BY name
 CLOSE ALL
 FETCH other
 ROLLBACK

@@ -56,8 +56,8 @@ fn errors_say_what_to_do() {
         docs.starts_with("topic\tretention.bytes\tlong\t-1\tMaximum size"),
         "{docs}"
     );
-    assert_eq!(node.must("config docs").out.lines().count(), 445);
-    assert_eq!(node.must("config docs --topic").out.lines().count(), 46);
+    assert_eq!(node.must("config docs").out.lines().count(), 446);
+    assert_eq!(node.must("config docs --topic").out.lines().count(), 47);
     check(&node, "topic delete orders", 2, "0 records", "--yes");
     check(&node, "topic alter orders", 2, "nothing to change", "--set");
     let usage = node.run("consume orders --offset 1 --from-beginning");

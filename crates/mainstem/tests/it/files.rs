@@ -10,7 +10,7 @@ fn a_late_mistake_sends_nothing_or_says_how_to_continue() {
     let [good, bad] = ["a.csv", "b.csv"].map(|name| files.path().join(name).display().to_string());
     let numbers: String = (1..=10_005).map(|n| format!("{n}\n")).collect();
     std::fs::write(&good, "n\n0\n").unwrap();
-    std::fs::write(&bad, format!("n\n{numbers}NA\n")).unwrap();
+    std::fs::write(&bad, format!("n\n{numbers}?x\n")).unwrap();
     let refused = |words: &str, parts: &[&str]| {
         let done = node.run(&format!("produce t {good} {words}"));
         assert_eq!(done.code, Some(1), "{done:?}");
@@ -19,7 +19,7 @@ fn a_late_mistake_sends_nothing_or_says_how_to_continue() {
     refused("missing.csv", &["missing.csv: No such file"]);
     refused(
         &bad,
-        &["b.csv: line 10007", "no record was sent", "--null NA"],
+        &["b.csv: line 10007", "no record was sent", "--text n"],
     );
     assert_eq!(
         node.run_with(&["produce", "t", "--format", "json"], "{")
@@ -30,7 +30,7 @@ fn a_late_mistake_sends_nothing_or_says_how_to_continue() {
 
     refused(&format!("{bad} --no-check"), &["--skip-records 10006"]);
     node.must(&format!(
-        "produce t {good} {bad} --null NA --skip-records 10006"
+        "produce t {good} {bad} --null ?x --skip-records 10006"
     ));
     let values = format!("0\n{numbers}null");
     let wanted = values.lines().map(|n| format!("{{\"n\":{n}}}"));
@@ -105,61 +105,19 @@ fn the_types_of_a_file_reach_sql() {
     };
     let prices = parquet("SELECT CAST(column1 AS DECIMAL(12,2)) AS p FROM (VALUES (0.1), (0.2))");
     let late = String::from_iter((0..12_000).map(|n| if n == 6001 { "2.5\n" } else { "1\n" }));
+    let late = format!("n\n{late}");
     let excel = b"Day,Paid,Name,Mass\r\n1/31/2026,TRUE,M\xfcller,NA\r\n9/1/2025,false,\x80,37\r\n";
-    for (topic, (name, bytes), options, message, (columns, wanted)) in [
-        (
-            "a",
-            ("a.parquet", &prices[..]),
-            "",
-            "p DECIMAL(12,2)",
-            ("sum(p)", "0.30"),
-        ),
-        (
-            "b",
-            ("b/Day=2026-01-31/n=7/0.parquet", &prices),
-            "",
-            "n BIGINT",
-            ("max(day), sum(n)", "2026-01-31\t14"),
-        ),
-        (
-            "c",
-            ("c.csv", excel),
-            "",
-            "Windows-1252",
-            (
-                "max(day), count(*) FILTER (WHERE paid), min(name), max(name), max(mass)",
-                "2026-01-31\t1\tMüller\t€\t37",
-            ),
-        ),
-        (
-            "d",
-            ("d.csv", b"day\n3/4/2026\n"),
-            "",
-            "add --dates mdy",
-            ("day", "3/4/2026"),
-        ),
-        (
-            "d",
-            ("d.csv", b"day\n3/4/2026\n"),
-            " --dates dmy --replace",
-            "day first",
-            ("day", "2026-04-03"),
-        ),
-        (
-            "e",
-            ("e.csv", format!("n\n{late}").as_bytes()),
-            "",
-            "for 7 days",
-            ("count(*), sum(n)", "12000\t12001.5"),
-        ),
-        (
-            "f",
-            ("f.json", br#"{"a":[1],"b":{"c":[{"n":1},{"n":2}]}}"#),
-            " --rows b.c",
-            "n BIGINT",
-            ("sum(n)", "3"),
-        ),
-    ] {
+    #[rustfmt::skip]
+    let cases = [
+        ("a", "a.parquet", &prices[..], "", "p DECIMAL(12,2)", "sum(p)", "0.30"),
+        ("b", "b/Day=2026-01-31/n=7/0.parquet", &prices, "", "n BIGINT", "max(day), sum(n)", "2026-01-31\t14"),
+        ("c", "c.csv", excel, "", "Windows-1252", "max(day), count(*) FILTER (WHERE paid), min(name), max(name), max(mass)", "2026-01-31\t1\tMüller\t€\t37"),
+        ("d", "d.csv", b"day\n3/4/2026\n", "", "add --dates mdy", "day", "3/4/2026"),
+        ("d", "d.csv", b"day\n3/4/2026\n", " --dates dmy --replace", "day first", "day", "2026-04-03"),
+        ("e", "e.csv", late.as_bytes(), "", "for 7 days", "count(*), sum(n)", "12000\t12001.5"),
+        ("f", "f.json", br#"{"a":[1],"b":{"c":[{"n":1},{"n":2}]}}"#, " --rows b.c", "n BIGINT", "sum(n)", "3"),
+    ];
+    for (topic, name, bytes, options, message, columns, wanted) in cases {
         let file = files.path().join(name);
         std::fs::create_dir_all(file.parent().unwrap()).unwrap();
         std::fs::write(file, bytes).unwrap();

@@ -64,7 +64,7 @@ impl Client {
 
     pub(crate) fn log_in(node: &Node) -> Self {
         let mut client = Self::open(node, b"\0\x03\0\0user\0anybody\0\0");
-        assert!(client.responses(b'Z').ends_with("K ZI"));
+        assert!(client.responses(b'Z').ends_with("K S S S ZI"));
         client
     }
 

@@ -106,7 +106,7 @@ fn only_produce_creates_a_topic_and_reports_it() {
     let node = Node::start(dir.path());
     assert_eq!(node.run("consume t --until-end").code, Some(1));
     assert_eq!(topics(&node), "");
-    let created = "topic t did not exist, so it was created with 1 partition\n1 record sent to t\n";
+    let created = "topic t did not exist, so it was created with 1 partition\nit keeps records for 7 days; to keep them forever: mainstem topic alter t --retention forever\n1 record sent to t\n";
     assert_eq!(produce(&node, "t", "a\n").err, created);
     assert_eq!(produce(&node, "t", "a\n").err, "1 record sent to t\n");
     drop(node);

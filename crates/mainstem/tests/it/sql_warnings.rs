@@ -74,11 +74,7 @@ fn the_command_in_the_warning_keeps_a_tables_rows() {
         ("b", "--retention forever"),
     ] {
         let table = format!("CREATE TABLE {topic} (id INT PRIMARY KEY)");
-        let found = warnings(&node, &table);
-        assert!(
-            found.contains(&format!("mainstem topic create {topic}")),
-            "{found}"
-        );
+        assert_eq!(warnings(&node, &table), "");
         node.run_with(&["produce", topic, "--key-separator", "|"], "1|{\"id\":1}");
         let (found, command) = (
             warnings(&node, &table),

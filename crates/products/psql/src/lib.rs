@@ -15,7 +15,6 @@ mod names;
 mod options;
 mod output;
 mod parameters;
-mod pending;
 mod recent;
 mod relay;
 mod request;

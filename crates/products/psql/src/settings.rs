@@ -152,16 +152,6 @@ impl Settings {
                 .map(|it| it.as_str().into()),
         )
     }
-
-    /// The name as PostgreSQL spells it, and the value.
-    pub(crate) fn shown<'a>(&'a self, name: &'a str) -> Result<(&'a str, &'a str)> {
-        let (spelled, default) = crate::pending::default_setting(name).unzip();
-        let value = self.values.get(name).map(String::as_str).or(default);
-        Ok((
-            spelled.unwrap_or(name),
-            value.ok_or_else(|| PsqlError::NoSetting(name.to_owned()))?,
-        ))
-    }
 }
 
 fn unknown_zone(wanted: &str, kept: &str) -> String {

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use mainstem_sql::zone_offset;
+use mainstem_sql::{zone_name, zone_offset};
 
 /// `None` is UTC.
 #[derive(Clone, Default)]
@@ -28,7 +28,7 @@ impl Zone {
             Some(hours) => format!("Etc/GMT{hours:+}"),
             None => value.to_owned(),
         };
-        zone_offset(&name, 0).ok().map(|_| name)
+        zone_name(&name).ok()
     }
 
     /// How far its clocks are ahead of UTC at an instant, in microseconds.

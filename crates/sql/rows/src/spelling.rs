@@ -4,8 +4,6 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::scalar::value::Scalar;
-
 const MONTHS: [&str; 12] = [
     "january",
     "february",
@@ -53,21 +51,6 @@ pub enum Order {
 impl Spelling {
     pub fn is_plain(&self) -> bool {
         self.nulls.is_empty() && self.order.is_none()
-    }
-
-    /// The field in the form that a conversion reads.
-    pub fn read<'a>(&self, field: Scalar<'a>) -> Scalar<'a> {
-        match (&field, self.order) {
-            (Scalar::Text(text) | Scalar::Number(text), _)
-                if self.nulls.iter().any(|it| it == text.trim()) =>
-            {
-                Scalar::Null
-            }
-            (Scalar::Text(text), Some(order)) => order
-                .iso(text)
-                .map_or(field, |iso| Scalar::Text(iso.into())),
-            _ => field,
-        }
     }
 }
 

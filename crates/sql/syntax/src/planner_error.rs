@@ -347,5 +347,9 @@ fn foreign_function(message: &str) -> Option<SqlError> {
         _ if mainstem_stdx::nearest(name, guess.split('\'').nth(1)).is_some() => return None,
         _ => return Some(shortened(&format!("Invalid function '{name}'"))),
     };
-    Some(SqlError::new(format!("there is no function {name}")).hint(hint))
+    Some(
+        SqlError::new(format!("there is no function {name}"))
+            .of(Fault::NoFunction)
+            .hint(hint),
+    )
 }

@@ -21,7 +21,6 @@ use crate::guard::listeners::OpenListener;
 use crate::guard::logins::UsedCredential;
 use crate::guard::quota::Usage;
 use crate::guard::response_budget::ResponseBudget;
-use crate::handlers::fetch::Tails;
 use crate::node::Node;
 use crate::observe::metrics::{Account, CoreCounters};
 use crate::observe::telemetry::Origin;
@@ -219,3 +218,7 @@ mod tests {
         assert!(response.await);
     }
 }
+
+/// The partitions that a connection has read to their end, by topic id and index, each with the offset that was next.
+pub(crate) type Tails =
+    std::sync::Mutex<std::collections::HashMap<(mainstem_protocol::Uuid, i32), i64>>;

@@ -24,7 +24,6 @@ use crate::replica::partition::Isolation;
 use crate::runtime::clock::random_bytes;
 use crate::runtime::wakeups::FetchWait;
 pub(super) use delivery::Delivery;
-pub(crate) use delivery::Tails;
 use read::{Found, available, failed, read_all};
 pub(super) use read::{is_missing, read_batches, turn};
 use response::{build, failure, push};

@@ -38,7 +38,7 @@ mod describe_user_scram_credentials;
 mod dispatch;
 mod elect_leaders;
 mod end_txn;
-pub(crate) mod fetch;
+mod fetch;
 mod find_coordinator;
 mod get_telemetry_subscriptions;
 mod heartbeat;

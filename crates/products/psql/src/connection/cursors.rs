@@ -4,6 +4,7 @@ use datafusion::arrow::datatypes::SchemaRef;
 
 use super::Connection;
 use super::portal::{Life, Portal};
+use crate::catalog::OpenCursor;
 use crate::cursor::{Declare, Fetch};
 use crate::error::{PsqlError, Result, check_limit};
 use crate::limits::PORTALS_MAX;
@@ -68,6 +69,17 @@ impl Connection<'_> {
         }
         self.portals.insert(name, portal);
         Ok(count)
+    }
+
+    /// The rows of `pg_cursors`.
+    pub(super) fn cursors(&self) -> Vec<OpenCursor> {
+        let declared = self.portals.iter().filter(|it| it.1.life != Life::Result);
+        let cursors = declared.map(|(name, portal)| OpenCursor {
+            name: name.clone(),
+            is_holdable: portal.life != Life::Transaction,
+            is_binary: portal.formats.is_binary(0),
+        });
+        cursors.collect()
     }
 
     /// Closes the portals of a transaction that has ended.

@@ -196,7 +196,7 @@ impl Connection<'_> {
         if portal.action.has_rows() {
             let action = std::mem::replace(&mut portal.action, Action::Empty);
             let calls = match &action {
-                Action::Catalog(query) => crate::pending::set_calls(query),
+                Action::Catalog(query) => catalog::set_calls(query),
                 _ => Vec::new(),
             };
             let cursor = self.start(action).await?;
@@ -230,7 +230,7 @@ impl Connection<'_> {
         }
         match action {
             Action::Catalog(query) => {
-                let (id, cursors) = (self.seat.key.0, Vec::new());
+                let (id, cursors) = (self.seat.key.0, self.cursors());
                 let rows = catalog::query(&mut self.session, &self.settings, id, cursors, query);
                 Ok(Cursor::of_rows(Box::pin(rows).await?, zone))
             }
@@ -246,8 +246,16 @@ impl Connection<'_> {
                 }
             }
             Action::Command(Command::Show(name)) => {
-                let (name, value) = self.settings.shown(&name)?;
-                let mut cursor = Cursor::of_listing(&[name], &[vec![value.into()]])?;
+                let (spelled, default) = catalog::default_setting(&name).unzip();
+                let value = self
+                    .settings
+                    .values
+                    .get(&name)
+                    .map(String::as_str)
+                    .or(default);
+                let value = value.ok_or_else(|| PsqlError::NoSetting(name.clone()))?;
+                let mut cursor =
+                    Cursor::of_listing(&[spelled.unwrap_or(&name)], &[vec![value.into()]])?;
                 cursor.is_setting = true;
                 Ok(cursor)
             }

@@ -1,18 +1,19 @@
 //! Runs a job whose inputs have guessed columns. At a record that needs wider ones, the job waits until they are.
 
-use std::path::PathBuf;
-
 use futures::future::LocalBoxFuture;
 use mainstem_client::ClusterOptions;
 use mainstem_jobs::{JobError, Status};
-use mainstem_rows::schema::identifier;
-use mainstem_syntax::error::Unavailable;
+use mainstem_rows::schema::{TopicSchema, identifier};
+use mainstem_syntax::error::{SqlError, Unavailable};
 use mainstem_views::decode::Outgrowth;
 
-use crate::Session;
 use crate::catalog::definitions::next::Role;
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::limits::WIDENING_RETRY;
+
+/// Gives a source with the first columns the second ones. That is the work of a session.
+pub(crate) type Widen =
+    fn(ClusterOptions, &(TopicSchema, TopicSchema)) -> LocalBoxFuture<'_, Result<(), SqlError>>;
 
 /// What a job does at such a record.
 pub(crate) enum Growth {
@@ -20,18 +21,23 @@ pub(crate) enum Growth {
     None,
     /// It is a next version for wider columns already. So it fails, and the replacement starts again with the new record.
     Fails,
-    Widens(Box<ClusterOptions>),
+    Widens(Box<ClusterOptions>, Widen),
 }
 
 impl Growth {
-    pub(crate) fn of(job: &Definition, catalog: &Catalog, cluster: &ClusterOptions) -> Self {
+    pub(crate) fn of(
+        job: &Definition,
+        catalog: &Catalog,
+        cluster: &ClusterOptions,
+        widen: Widen,
+    ) -> Self {
         let is_guessed = |name: &String| catalog.get(name).is_some_and(|it| it.is_inferred);
         let next = |view: &str| catalog.get(view)?.next.as_ref();
         match &job.role {
             Some(Role::Builds(view)) if next(view).is_some_and(|it| is_guessed(&it.root.0)) => {
                 Self::Fails
             }
-            None if job.reads.iter().any(is_guessed) => Self::Widens(cluster.clone().into()),
+            None if job.reads.iter().any(is_guessed) => Self::Widens(cluster.clone().into(), widen),
             _ => Self::None,
         }
     }
@@ -42,10 +48,10 @@ impl Growth {
         status: &Status,
         start: &dyn Fn(Option<Outgrowth>) -> LocalBoxFuture<'a, Result<(), JobError>>,
     ) -> Result<(), JobError> {
-        let cluster = match self {
+        let (cluster, widen) = match self {
             Self::None => return start(None).await,
             Self::Fails => return start(Some(Outgrowth::default())).await,
-            Self::Widens(cluster) => *cluster,
+            Self::Widens(cluster, widen) => (*cluster, widen),
         };
         loop {
             let outgrowth = Outgrowth::default();
@@ -62,9 +68,7 @@ impl Growth {
             status.interrupt(format!(
                 "waiting until {source} has wider columns: {changes}"
             ));
-            let mut session = Session::new(cluster.clone(), PathBuf::new());
-            session.may_work = false;
-            let widened = status.unless_stopped(Box::pin(session.widen(both))).await;
+            let widened = status.unless_stopped(widen(cluster.clone(), both)).await;
             if let Some(Err(error)) = widened
                 && error.cluster != Some(Unavailable::Unreachable)
             {

@@ -2,7 +2,7 @@
 
 pub(crate) mod abilities;
 pub(crate) mod flink;
-mod growing;
+pub(crate) mod growing;
 pub(crate) mod owners;
 pub(crate) mod reconcile;
 pub(crate) mod report;

@@ -27,6 +27,7 @@ pub use self::states::StateDisk;
 use crate::catalog::definitions::{Catalog, DEFINITIONS};
 use crate::jobs::abilities::{self, Abilities};
 use crate::jobs::flink::FlinkOptions;
+use crate::jobs::growing::Widen;
 use crate::jobs::owners::Owners;
 use crate::jobs::report::{Report, Reporter};
 
@@ -116,9 +117,9 @@ pub struct Worker {
 }
 
 impl Worker {
-    pub fn start(options: WorkerOptions) -> std::io::Result<Self> {
-        let thread = ServiceThread::spawn("jobs", Priority::Normal, async |stop| {
-            let _ = Sql::worker(options).run_until(stop).await; // dropping the sender is the signal
+    pub(crate) fn start_with(options: WorkerOptions, widen: Widen) -> std::io::Result<Self> {
+        let thread = ServiceThread::spawn("jobs", Priority::Normal, async move |stop| {
+            let _ = Sql::worker(options, widen).run_until(stop).await; // dropping the sender is the signal
             Ok(())
         })?;
         Ok(Self { _thread: thread })
@@ -128,8 +129,8 @@ impl Worker {
 struct Sql(Rc<Context>);
 
 impl Sql {
-    fn worker(options: WorkerOptions) -> worker::Worker<Self> {
-        let context = Rc::new(Context::new(options));
+    fn worker(options: WorkerOptions, widen: Widen) -> worker::Worker<Self> {
+        let context = Rc::new(Context::new(options, widen));
         let options = &context.options;
         let abilities = Abilities {
             files: options.files.clone(),

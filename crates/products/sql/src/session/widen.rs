@@ -3,6 +3,7 @@
 //! See `docs/adr/0055-types-from-files.md`.
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::time::Instant;
 
 use mainstem_client::{Cluster, OffsetSpec};
@@ -20,14 +21,25 @@ use super::undeclared::Inferred;
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::define::proposal::for_rows;
 use crate::define::rebuild::{self, Readers, Step};
+use crate::jobs::worker::{Worker, WorkerOptions};
 use crate::limits::{WIDENING_RETRY, WIDENING_WAIT_MAX};
+
+impl Worker {
+    /// Starts a worker in a thread of its own.
+    pub fn start(options: WorkerOptions) -> std::io::Result<Self> {
+        Self::start_with(options, |cluster, both| {
+            Box::pin(async move {
+                let mut session = Session::new(cluster, PathBuf::new());
+                session.may_work = false;
+                session.widen(both).await
+            })
+        })
+    }
+}
 
 impl Session {
     /// Returns once the source no longer has the `narrow` columns. Several jobs may ask at once.
-    pub(crate) async fn widen(
-        &mut self,
-        (narrow, wide): &(TopicSchema, TopicSchema),
-    ) -> Result<(), SqlError> {
+    async fn widen(&mut self, (narrow, wide): &(TopicSchema, TopicSchema)) -> Result<(), SqlError> {
         let (name, began) = (&narrow.topic, Instant::now());
         let cluster = self.connected().await?.cluster.clone();
         let mut failed: Option<(String, SqlError)> = None;

@@ -21,9 +21,14 @@ type Rule = Arc<dyn PhysicalOptimizerRule + Send + Sync>;
 #[derive(Debug)]
 struct FiltersFirst(Rule);
 
+/// The rule that protects the final sort. It doesn't look below the node that runs scalar subqueries, and a later rule would remove that sort.
+#[derive(Debug)]
+struct BelowSubqueries(Rule);
+
 pub(crate) fn physical_rules() -> Vec<Rule> {
     let guarded = |rule: Rule| match rule.name() {
         "ProjectionPushdown" => Arc::new(FiltersFirst(rule)) as Rule,
+        "OutputRequirements" => Arc::new(BelowSubqueries(rule)),
         _ => rule,
     };
     let rules = PhysicalOptimizer::new().rules.into_iter();
@@ -48,6 +53,30 @@ impl PhysicalOptimizerRule for FiltersFirst {
             true => Ok(plan),
             false => self.0.optimize(plan, config),
         }
+    }
+
+    fn name(&self) -> &str {
+        self.0.name()
+    }
+
+    fn schema_check(&self) -> bool {
+        self.0.schema_check()
+    }
+}
+
+impl PhysicalOptimizerRule for BelowSubqueries {
+    fn optimize(
+        &self,
+        plan: Arc<dyn ExecutionPlan>,
+        config: &ConfigOptions,
+    ) -> Result<Arc<dyn ExecutionPlan>> {
+        if plan.name() != "ScalarSubqueryExec" {
+            return self.0.optimize(plan, config);
+        }
+        let children = plan.children().into_iter();
+        let children = children.map(|it| self.optimize(it.clone(), config));
+        let children = children.collect::<Result<_>>()?;
+        plan.with_new_children(children)
     }
 
     fn name(&self) -> &str {

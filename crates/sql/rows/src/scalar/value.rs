@@ -12,6 +12,7 @@ use super::number::Number;
 use super::time;
 use crate::limits::DAY;
 use crate::schema::{ColumnType, TimestampUnit};
+use crate::spelling::Spelling;
 
 /// The years 1 to 9999, which every system can show.
 pub const TIMES: std::ops::Range<i64> = -719_162 * DAY..2_932_897 * DAY;
@@ -26,6 +27,23 @@ pub enum Scalar<'a> {
     Text(Cow<'a, str>),
     /// A JSON object or array as written.
     Nested(&'a str),
+}
+
+impl Spelling {
+    /// The field in the form that a conversion reads.
+    pub fn read<'a>(&self, field: Scalar<'a>) -> Scalar<'a> {
+        match (&field, self.order) {
+            (Scalar::Text(text) | Scalar::Number(text), _)
+                if self.nulls.iter().any(|it| it == text.trim()) =>
+            {
+                Scalar::Null
+            }
+            (Scalar::Text(text), Some(order)) => order
+                .iso(text)
+                .map_or(field, |iso| Scalar::Text(iso.into())),
+            _ => field,
+        }
+    }
 }
 
 /// The value of a column.

@@ -174,14 +174,15 @@ fn exports_and_spreadsheets_give_the_same_rows() {
 fn a_doubtful_column_gets_a_warning() {
     for (arguments, input, values, warning) in [
         (
-            "",
+            // Otherwise the survey tells SQL of the marks.
+            "--decimal-comma",
             "n\n9\nNA\n",
             &[r#"{"n":"9"}"#, r#"{"n":"NA"}"#][..],
             "except \"NA\", so it is text: add --null NA",
         ),
         (
-            "",
-            "a,b\n9,1\n\\N,\\N\n",
+            "--decimal-comma",
+            "a;b\n9;1\n\\N;\\N\n",
             &[r#"{"a":"9","b":"1"}"#, r#"{"a":"\\N","b":"\\N"}"#],
             "columns \"a\", \"b\" hold",
         ),
@@ -278,13 +279,14 @@ fn a_doubtful_header_or_delimiter_gets_a_warning() {
 #[test]
 fn rows_after_the_first_ones_get_advice_too() {
     let first = format!("a,b\n{}", "1,\n".repeat(crate::limits::SAMPLE_ROWS));
-    let done = outcome("--format csv", format!("{first}1,5\nNA,6\n").as_bytes());
-    assert!(
-        done.warnings[0].ends_with("add --number b"),
-        "{:?}",
-        done.warnings
+    let done = outcome(
+        "--format csv",
+        format!("{first}1,5\nNA,6\nx,7\n").as_bytes(),
     );
-    assert!(done.error.unwrap().1.contains("add --null NA"));
+    let warns = |part| done.warnings.iter().any(|it| it.contains(part));
+    assert_eq!(warns("add --number b"), cfg!(not(feature = "products")));
+    assert!(warns("is sent as null"), "{:?}", done.warnings);
+    assert!(done.error.unwrap().1.contains("--text a"));
 }
 
 #[test]
@@ -322,7 +324,11 @@ fn a_broken_table_is_refused_before_its_first_record() {
     ] {
         check_refused("--format csv", input, cause);
     }
-    check_refused("--format csv", b"a\r1\r\xe4\r", "line 3 is not UTF-8");
+    check_refused(
+        "--format csv",
+        b"a\r\xc3\xa4\r\xe4\r",
+        "line 3 is not UTF-8",
+    );
 }
 
 #[test]

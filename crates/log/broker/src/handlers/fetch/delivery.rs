@@ -1,21 +1,16 @@
 //! Counts what a response delivers. A fetch may read several times before it responds, so reads aren't counted.
 
-use std::collections::HashMap;
 use std::ops::Range;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
-use mainstem_protocol::Uuid;
 use mainstem_stdx::lock;
 
 use crate::handlers::context::RequestContext;
+use crate::handlers::context::Tails;
 use crate::limits::TAILS_MAX;
 use crate::observe::metrics::{Volume, is_observer};
 use crate::replica::partition::{FetchedBatches, Isolation, Partition};
 use crate::runtime::clock::age_of;
-
-/// The partitions that a connection has read to their end, by topic id and index, each with the offset that was next.
-#[derive(Debug, Default)]
-pub(crate) struct Tails(Mutex<HashMap<(Uuid, i32), i64>>);
 
 /// What a response has of one partition.
 #[derive(Debug)]
@@ -53,7 +48,7 @@ impl Delivery {
             return;
         }
         let place = (self.partition.topic_id, self.partition.index);
-        let mut tails = lock(&tails.0);
+        let mut tails = lock(tails);
         if tails.len() > TAILS_MAX {
             tails.clear();
         }

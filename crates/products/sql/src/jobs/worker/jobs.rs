@@ -22,7 +22,7 @@ use super::{WorkerOptions, homes};
 use crate::catalog::definitions::next::Role;
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::jobs::flink::{NOT_CONNECTED, Supervisor};
-use crate::jobs::growing::Growth;
+use crate::jobs::growing::{Growth, Widen};
 use crate::jobs::reconcile::{Comparison, sharer};
 use crate::jobs::report::{JobState, Report};
 use crate::jobs::subject::Subject;
@@ -31,6 +31,7 @@ use crate::jobs::switch;
 /// What the jobs of one worker share.
 pub(super) struct Context {
     pub(super) options: WorkerOptions,
+    widen: Widen,
     pub(super) host: Host,
     pub(super) site: Site,
     /// One for all jobs, because it has connections and a copy of every schema.
@@ -88,7 +89,7 @@ impl Run {
 }
 
 impl Context {
-    pub(super) fn new(options: WorkerOptions) -> Self {
+    pub(super) fn new(options: WorkerOptions, widen: Widen) -> Self {
         let site = options.site.clone();
         Self {
             host: Host::new(options.cluster.clone(), options.topics.clone()),
@@ -96,6 +97,7 @@ impl Context {
             registry: Registry::new(options.cluster.clone()),
             states: States::new(&options),
             record_memory: memory::for_records(),
+            widen,
             options,
         }
     }
@@ -347,7 +349,7 @@ fn spawn(
             status.set_space(space);
         }
     };
-    let growth = Growth::of(definition, catalog, &context.options.cluster);
+    let growth = Growth::of(definition, catalog, &context.options.cluster, context.widen);
     let started = match subject {
         Subject::View(view) => launch.start(name, move |status| async move {
             limit(&status);
