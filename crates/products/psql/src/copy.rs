@@ -7,8 +7,7 @@ use mainstem_sql::{Name, quoted};
 
 use crate::error::{PsqlError, Result};
 use crate::settings::boolean;
-use crate::statement::Action;
-use crate::words::Words;
+use crate::words::{ParseQuery, Words};
 
 /// What binary data starts with: a signature, flags, and the length of an extension.
 pub(crate) const SIGNATURE: &[u8; 19] = b"PGCOPY\n\xff\r\n\0\0\0\0\0\0\0\0\0";
@@ -23,8 +22,8 @@ const ESCAPES: [(u8, u8); 6] = [
 ];
 
 #[derive(Clone)]
-pub(crate) enum Copy {
-    To(Action, Layout),
+pub(crate) enum Copy<Q> {
+    To(Q, Layout),
     From(Name, Vec<Name>, Layout),
 }
 
@@ -47,12 +46,12 @@ pub(crate) struct Layout {
     forced: Vec<(String, String)>,
 }
 
-impl Copy {
+impl<Q> Copy<Q> {
     /// Continues after `COPY`.
-    pub(crate) fn parse(mut words: Words<'_>) -> Result<Self> {
+    pub(crate) fn parse(mut words: Words<'_>, parse: ParseQuery<Q>) -> Result<Self> {
         let other_end = PsqlError::Unsupported("COPY with a file or a program (use psql's \\copy)");
         if words.take("(") {
-            let query = Action::parse_query(&mut words)?;
+            let query = parse(&mut words)?;
             words.expect(")").and_then(|()| words.expect("TO"))?;
             return match words.take("stdout") {
                 true => Ok(Self::To(query, Layout::parse(words)?)),
@@ -80,7 +79,10 @@ impl Copy {
             list.as_deref().unwrap_or("*"),
             quoted(&table.text)
         );
-        Ok(Self::To(Action::parse(&query)?, Layout::parse(words)?))
+        Ok(Self::To(
+            parse(&mut Words::new(&query))?,
+            Layout::parse(words)?,
+        ))
     }
 }
 

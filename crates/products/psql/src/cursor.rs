@@ -1,16 +1,15 @@
 //! Parses `DECLARE`, `FETCH` and `MOVE`.
 
 use crate::error::{PsqlError, Result};
-use crate::statement::Action;
-use crate::words::Words;
+use crate::words::{ParseQuery, Words};
 
 #[derive(Clone)]
-pub(crate) struct Declare {
+pub(crate) struct Declare<Q> {
     pub(crate) name: String,
     pub(crate) is_binary: bool,
     /// True if it outlasts its transaction.
     pub(crate) is_held: bool,
-    pub(crate) query: Action,
+    pub(crate) query: Q,
 }
 
 #[derive(Clone)]
@@ -21,9 +20,9 @@ pub(crate) struct Fetch {
     pub(crate) is_move: bool,
 }
 
-impl Declare {
+impl<Q> Declare<Q> {
     /// Continues after `DECLARE`.
-    pub(crate) fn parse(mut words: Words<'_>) -> Result<Self> {
+    pub(crate) fn parse(mut words: Words<'_>, parse: ParseQuery<Q>) -> Result<Self> {
         let (name, mut is_binary) = (words.name()?, false);
         while !words.take("cursor") {
             is_binary |= words.is("binary");
@@ -37,7 +36,7 @@ impl Declare {
             words.expect("HOLD")?;
         }
         words.expect("FOR")?;
-        let query = Action::parse_query(&mut words)?;
+        let query = parse(&mut words)?;
         words.end()?;
         Ok(Self {
             name,

@@ -4,15 +4,14 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use datafusion::sql::sqlparser::ast::Query;
-use datafusion::sql::sqlparser::dialect::GenericDialect;
-use datafusion::sql::sqlparser::tokenizer::{Token, Tokenizer};
+use datafusion::sql::sqlparser::tokenizer::Token;
 use mainstem_sql::{Fault, Parsed, Statement, parse_postgres};
 
 use crate::command::{self, Command};
 use crate::copy::Copy;
 use crate::cursor::{Declare, Fetch};
 use crate::error::{PsqlError, Result};
-use crate::words::Words;
+use crate::words::{Words, tokens};
 use crate::{catalog, names};
 
 /// The text of a request, and the byte at which one of its statements starts.
@@ -30,9 +29,9 @@ pub(crate) enum Action {
     Session(Box<Parsed>),
     /// `CREATE TABLE` without a key, as a `CREATE SOURCE`.
     Keyless(Box<Parsed>),
-    Declare(Box<Declare>),
+    Declare(Box<Declare<Self>>),
     Fetch(Fetch),
-    Copy(Box<Copy>),
+    Copy(Box<Copy<Self>>),
 }
 
 impl Action {
@@ -49,15 +48,16 @@ impl Action {
             words
         };
         match first_word.as_str() {
-            "declare" => Ok(Self::Declare(Declare::parse(rest())?.into())),
+            "declare" => Ok(Self::Declare(
+                Declare::parse(rest(), Self::parse_query)?.into(),
+            )),
             "fetch" | "move" => Fetch::parse(rest(), first_word == "move").map(Self::Fetch),
-            "copy" => Ok(Self::Copy(Copy::parse(rest())?.into())),
+            "copy" => Ok(Self::Copy(Copy::parse(rest(), Self::parse_query)?.into())),
             _ => Self::parse_sql(text),
         }
     }
 
-    /// Parses the query inside another statement.
-    pub(crate) fn parse_query(words: &mut Words<'_>) -> Result<Self> {
+    fn parse_query(words: &mut Words<'_>) -> Result<Self> {
         let other = words.unexpected("a query");
         Some(Self::parse_sql(&words.query())?)
             .filter(Self::has_rows)
@@ -153,28 +153,4 @@ pub(crate) fn split(text: &str) -> Vec<Range<usize>> {
     }
     ranges.extend(start.map(|start| start..text.len()));
     ranges
-}
-
-/// Each token with its first byte, without white space and comments.
-pub(crate) fn tokens(text: &str) -> Option<Vec<(usize, Token)>> {
-    let mut tokens = Tokenizer::new(&GenericDialect {}, text)
-        .tokenize_with_location()
-        .ok()?;
-    tokens.retain(|it| !matches!(it.token, Token::Whitespace(_)));
-    let mut places = text
-        .char_indices()
-        .scan((1_u64, 1_u64), |next, (byte, character)| {
-            let place = *next;
-            *next = if character == '\n' {
-                (place.0 + 1, 1)
-            } else {
-                (place.0, place.1 + 1)
-            };
-            Some((place, byte))
-        });
-    let placed = tokens.into_iter().map(|it| {
-        let wanted = (it.span.start.line, it.span.start.column);
-        Some((places.find(|(place, _)| *place >= wanted)?.1, it.token))
-    });
-    placed.collect()
 }

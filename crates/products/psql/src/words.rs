@@ -1,10 +1,10 @@
 //! Reads the tokens of a statement that the connection runs itself.
 
-use datafusion::sql::sqlparser::tokenizer::Token;
+use datafusion::sql::sqlparser::dialect::GenericDialect;
+use datafusion::sql::sqlparser::tokenizer::{Token, Tokenizer};
 use mainstem_sql::Name;
 
 use crate::error::{PsqlError, Result};
-use crate::statement::tokens;
 
 pub(crate) struct Words<'a> {
     text: &'a str,
@@ -123,3 +123,30 @@ impl<'a> Words<'a> {
         String::from_iter(before) + &self.text[start..self.place()]
     }
 }
+
+/// Each token with its first byte, without white space and comments.
+pub(crate) fn tokens(text: &str) -> Option<Vec<(usize, Token)>> {
+    let mut tokens = Tokenizer::new(&GenericDialect {}, text)
+        .tokenize_with_location()
+        .ok()?;
+    tokens.retain(|it| !matches!(it.token, Token::Whitespace(_)));
+    let mut places = text
+        .char_indices()
+        .scan((1_u64, 1_u64), |next, (byte, character)| {
+            let place = *next;
+            *next = if character == '\n' {
+                (place.0 + 1, 1)
+            } else {
+                (place.0, place.1 + 1)
+            };
+            Some((place, byte))
+        });
+    let placed = tokens.into_iter().map(|it| {
+        let wanted = (it.span.start.line, it.span.start.column);
+        Some((places.find(|(place, _)| *place >= wanted)?.1, it.token))
+    });
+    placed.collect()
+}
+
+/// Parses the query inside another statement.
+pub(crate) type ParseQuery<Q> = fn(&mut Words<'_>) -> Result<Q>;

@@ -187,6 +187,10 @@ impl<R: 'static> Staged<R> {
     }
 }
 
+/// The partitions that a connection has read to their end, by topic id and index, each with the offset that was next.
+pub(crate) type Tails =
+    std::sync::Mutex<std::collections::HashMap<(mainstem_protocol::Uuid, i32), i64>>;
+
 #[cfg(test)]
 mod tests {
     //! The order and the progress of responses.
@@ -218,7 +222,3 @@ mod tests {
         assert!(response.await);
     }
 }
-
-/// The partitions that a connection has read to their end, by topic id and index, each with the offset that was next.
-pub(crate) type Tails =
-    std::sync::Mutex<std::collections::HashMap<(mainstem_protocol::Uuid, i32), i64>>;

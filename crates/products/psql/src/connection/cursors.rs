@@ -9,9 +9,10 @@ use crate::cursor::{Declare, Fetch};
 use crate::error::{PsqlError, Result, check_limit};
 use crate::limits::PORTALS_MAX;
 use crate::request::Formats;
+use crate::statement::Action;
 
 impl Connection<'_> {
-    pub(super) async fn declare(&mut self, cursor: Declare) -> Result<()> {
+    pub(super) async fn declare(&mut self, cursor: Declare<Action>) -> Result<()> {
         if !cursor.is_held && self.transaction.is_none() {
             return Err(PsqlError::NeedsTransaction("a cursor without WITH HOLD"));
         }
