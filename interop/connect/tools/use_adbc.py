@@ -19,7 +19,8 @@ def objects() -> Any:
     with dbapi.connect(URL) as connection:
         [catalog] = connection.adbc_get_objects(catalog_filter="mainstem", db_schema_filter="public").read_all().to_pylist()
     return {
-        it["table_name"]: [it["table_type"], [column["column_name"] for column in it["table_columns"]], it["table_constraints"]]
+        # A node also shows the key of a materialized view.
+        it["table_name"]: [it["table_type"], [column["column_name"] for column in it["table_columns"]], it["table_type"] == "table" and it["table_constraints"]]
         for it in catalog["catalog_db_schemas"][0]["db_schema_tables"]
     }
 

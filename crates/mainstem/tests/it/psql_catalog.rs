@@ -17,6 +17,8 @@ const CASES: &[(&str, &str)] = &[
     ("SELECT relnamespace::regnamespace FROM pg_class WHERE relname = 'pg_class'", "T Dpg_catalog C"),
     ("SELECT count(colllocale) FROM pg_collation", "T D0 C"),
     ("SELECT indexdef FROM pg_indexes WHERE tablename = 't'", "T DCREATE UNIQUE INDEX t_pkey ON public.t USING btree (id) C"),
+    // ADBC
+    (r#"SELECT '"public" . "t"'::regclass"#, "T Dt C"),
     // dbt
     (
         "SELECT ev_class::regclass || '<' || refobjid::regclass FROM pg_depend JOIN pg_rewrite r ON r.oid = objid

@@ -57,6 +57,7 @@ pub(crate) async fn query(
     if let Some(name) = required.find(|name| ids::table_named(&relations, name).is_none()) {
         return Err(PsqlError::NoTable(name));
     }
+    shapes::order_columns(&mut query);
     rewrite::for_planner(&mut query);
     let mentions = Mentions::of(&query);
     if mentions.tables.iter().any(|name| tables::has_columns(name)) {

@@ -5,6 +5,7 @@ SET application_name = 'DBeaver 24.2.4 - Main'
 
 SELECT current_schema(),session_user
 
+--! names
 SHOW search_path
 
 --! columns datname datallowconn datistemplate encoding

@@ -152,6 +152,7 @@ pub(super) fn name_parts(written: &str) -> Option<Vec<String>> {
             '"' if is_quoted && rest.next_if_eq(&'"').is_some() => part.push(next),
             '"' => is_quoted = !is_quoted,
             _ if is_quoted => part.push(next),
+            ' ' if part.is_empty() || matches!(rest.peek(), Some(' ' | '.')) => {}
             '.' if part.is_empty() => return None,
             '.' => parts.push(String::new()),
             _ => part.push(next.to_ascii_lowercase()),

@@ -38,6 +38,21 @@ pub(super) fn name_recursive_columns(query: &mut Query) {
     }
 }
 
+/// Sorts an unsorted list of columns by their numbers. PostgreSQL's index does that by chance, and ADBC depends on it.
+pub(super) fn order_columns(query: &mut Query) {
+    let (SetExpr::Select(select), None) = (&*query.body, &query.order_by) else {
+        return;
+    };
+    // A wildcard would shift the position.
+    let mut plain = select.projection.iter().map_while(|item| match item {
+        SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } => Some(expr),
+        _ => None,
+    });
+    let place = plain.position(|expr| column_name(expr).is_some_and(|it| it == "attnum"));
+    let sorted = place.and_then(|at| parse_postgres(&format!("SELECT 1 ORDER BY {}", at + 1)));
+    query.order_by = sorted.and_then(|it| it.order_by);
+}
+
 /// Any function may stand in `FROM`, and its column has the name of its alias.
 pub(super) fn function_in_from(table: &mut TableFactor) -> Option<TableFactor> {
     let (name, arguments, alias) = match table {
