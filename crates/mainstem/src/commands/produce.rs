@@ -47,7 +47,7 @@ pub(crate) async fn run(global: &Global, command: &ProduceCommand) -> Result<(),
     if has_warned && count > 0 && !options.replace {
         say(
             global,
-            "to load them again with other options, add --replace; without it, the topic has them twice",
+            "loading them again would double them; --replace first deletes ALL records of the topic, also those of other files",
         );
     }
     Ok(())
