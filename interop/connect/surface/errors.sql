@@ -22,7 +22,7 @@ SELECT 1, 2 UNION SELECT 1
 SELECT $1
 SHOW nope
 SET nope = 1 --! accepted
-SELECT current_setting('nope')
+SELECT current_setting('nope') --! accepted
 SET statement_timeout = 'soon'
 SET server_version = '1' --! accepted
 DEALLOCATE nope
@@ -42,7 +42,7 @@ SELECT id FROM events WHERE row_number() OVER () = 1
 SELECT id FROM events WHERE id
 SELECT ok + 1 FROM events
 SELECT id FROM events WHERE day = ok
-SELECT id FROM events UNION SELECT day FROM events
+SELECT id FROM events UNION SELECT day FROM events --! accepted
 SELECT day::boolean FROM events
 
 -- Values
@@ -55,7 +55,7 @@ SELECT 'a'::numeric
 SELECT 'a'::boolean
 SELECT 'a'::date
 SELECT 'a'::interval
-SELECT '2024-02-30'::date
+SELECT '2024-02-30'::date --! refused 22007
 SELECT 3000000000::int
 SELECT 9223372036854775807 + id FROM events
 SELECT 1000::numeric(3,1)
@@ -73,8 +73,8 @@ INSERT INTO events (id) VALUES (100, 2)
 INSERT INTO events (city) VALUES ('no key')
 INSERT INTO events (id) VALUES (NULL)
 INSERT INTO events (id, n) VALUES (100, 'a')
-INSERT INTO events (id, n) VALUES (100, 3000000000)
-INSERT INTO events (id, amount) VALUES (100, 123456789012)
+INSERT INTO events (id, n) VALUES (100, 3000000000) --! refused 22P02
+INSERT INTO events (id, amount) VALUES (100, 123456789012) --! refused 22P02
 INSERT INTO sales (city) VALUES ('a')
 DELETE FROM nope WHERE id = 1
 CREATE TABLE events (id BIGINT PRIMARY KEY)

@@ -40,7 +40,7 @@ SET SESSION CHARACTERISTICS AS TRANSACTION READ ONLY
 SHOW transaction_read_only
 INSERT INTO readings (id) VALUES (18)
 
-SELECT set_config('default_transaction_read_only', 'yes', false)
+SELECT set_config('default_transaction_read_only', 'yes', false) --! accepted
 SHOW transaction_read_only
 INSERT INTO readings (id) VALUES (19)
 

@@ -43,7 +43,7 @@ SHOW application_name
 SHOW statement_timeout
 
 -- The names of columns
-SELECT (SELECT count(*) FROM events), EXISTS (SELECT 1), CASE WHEN true THEN 1 END, ARRAY[1], 1::bigint, true, -1
+SELECT (SELECT count(*) FROM events), EXISTS (SELECT 1), CASE WHEN true THEN 1 END, ARRAY[1], 1::bigint, true, -1 --! refused 0A000
 SELECT "count", "max" FROM (SELECT count(*), max(x) FROM events) s
 WITH s AS (SELECT lower(city), id::text FROM events WHERE id = 1) SELECT * FROM s
 SELECT CASE WHEN ok THEN 0 ELSE id END, trim(city), substring(city FROM 2), extract(year FROM at), (id) FROM events WHERE id = 1
