@@ -3,7 +3,6 @@
 use bytes::Bytes;
 use datafusion::arrow::array::RecordBatch;
 use mainstem_client::Record;
-use mainstem_dialect::now::run_now;
 use mainstem_dialect::planner::{frame_in, planner};
 use mainstem_dialect::zone::{session_zone, zone_name, zone_offset};
 use mainstem_rows::encode::Cells;
@@ -48,10 +47,15 @@ fn check(cases: &str, compute: impl Fn(&str) -> Result<Value, String>) {
 
 fn check_queries(cases: &str, zone: Option<&str>) {
     let (context, zone) = (planner(), session_zone(zone).unwrap());
+    // A subquery spawns tasks.
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .build()
+        .unwrap();
     check(cases, |expression| {
         let query =
             generated(&format!("SELECT {expression} AS v")).map_err(|error| error.message)?;
-        let batches = run_now(async { frame_in(&context, &query, zone).await?.0.collect().await });
+        let batches =
+            runtime.block_on(async { frame_in(&context, &query, zone).await?.0.collect().await });
         Ok(last_value(
             &batches.map_err(|error| explain(&error, &[]).message)?[0],
         ))
