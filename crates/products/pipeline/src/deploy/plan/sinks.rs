@@ -46,7 +46,8 @@ impl Planner<'_> {
                 ),
                 format!("keep the name, or {NEW_TABLE}"),
             );
-        } else if !before.has_room_for(after) {
+        } else if !before.has_room_for(after) || before.changed_types(after).next().is_some() {
+            // A new sink doesn't know which columns the old one has made, so it widens none.
             self.plan.object(
                 Risk::Conflict,
                 format!("the table of {name} has another key or other column types"),
