@@ -39,9 +39,8 @@ struct Rewriter {
 impl VisitorMut for Rewriter {
     type Break = ();
 
-    fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
+    fn pre_visit_query(&mut self, _: &mut Query) -> ControlFlow<()> {
         self.depth += 1;
-        shapes::name_recursive_columns(query);
         ControlFlow::Continue(())
     }
 

@@ -17,27 +17,6 @@ use crate::syntax::{
     binary, call, column_name, expr_of_mut, negated_if, normal, number, part, take, truth,
 };
 
-/// Names the columns of `WITH RECURSIVE t (a, b)` in its first part. The repeated part finds them only there.
-pub(super) fn name_recursive_columns(query: &mut Query) {
-    let recursive = query.with.iter_mut().filter(|with| with.recursive);
-    for cte in recursive.flat_map(|with| &mut with.cte_tables) {
-        let mut first = &mut *cte.query.body;
-        while let SetExpr::SetOperation { left, .. } = first {
-            first = left;
-        }
-        let SetExpr::Select(select) = first else {
-            continue;
-        };
-        for (item, column) in select.projection.iter_mut().zip(&cte.alias.columns) {
-            let Some(expr) = expr_of_mut(item) else { break };
-            *item = SelectItem::ExprWithAlias {
-                expr: take(expr),
-                alias: column.name.clone(),
-            };
-        }
-    }
-}
-
 /// Sorts an unsorted list of columns by their numbers. PostgreSQL's index does that by chance, and ADBC depends on it.
 pub(super) fn order_columns(query: &mut Query) {
     let (SetExpr::Select(select), None) = (&*query.body, &query.order_by) else {

@@ -7,9 +7,9 @@ use datafusion::logical_expr::planner::{
     PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning,
 };
 use datafusion::logical_expr::{Expr, LogicalPlanBuilder};
-use datafusion::sql::sqlparser::ast::{Query, TableFactor, VisitorMut};
+use datafusion::sql::sqlparser::ast::{Ident, Query, SetExpr, TableFactor, VisitorMut};
 use mainstem_syntax::error::SqlError;
-use mainstem_syntax::statement::{Name, normal, with_names};
+use mainstem_syntax::statement::{Name, enclose, normal, with_names};
 use mainstem_syntax::walk;
 
 #[derive(Debug)]
@@ -69,8 +69,7 @@ impl VisitorMut for Mover {
     type Break = SqlError;
 
     fn post_visit_query(&mut self, query: &mut Query) -> ControlFlow<SqlError> {
-        // The repeated part of a recursive query reads these names.
-        let Some(with) = query.with.as_mut().filter(|with| !with.recursive) else {
+        let Some(with) = &mut query.with else {
             return ControlFlow::Continue(());
         };
         for mut cte in std::mem::take(&mut with.cte_tables) {
@@ -78,10 +77,35 @@ impl VisitorMut for Mover {
                 text: normal(it.name),
                 place: None,
             });
-            cte.query = with_names(cte.query, &Vec::from_iter(names))
-                .map_or_else(ControlFlow::Break, ControlFlow::Continue)?;
+            let names = Vec::from_iter(names);
+            cte.query = match &mut *cte.query.body {
+                // The repeated part gets its names from the first one. Without a subquery there, DataFusion would also drop the
+                // columns that only the repeated part reads.
+                SetExpr::SetOperation { left, right, .. }
+                    if with.recursive && reads(right, &cte.alias.name) =>
+                {
+                    enclose(left, &names).map(|()| cte.query)
+                }
+                _ => with_names(cte.query, &names),
+            }
+            .map_or_else(ControlFlow::Break, ControlFlow::Continue)?;
             with.cte_tables.push(cte);
         }
         ControlFlow::Continue(())
     }
+}
+
+fn reads(part: &SetExpr, table: &Ident) -> bool {
+    let table = normal(table.clone());
+    let found = walk::relations(part, |name| match &name.0[..] {
+        [only]
+            if only
+                .as_ident()
+                .is_some_and(|it| normal(it.clone()) == table) =>
+        {
+            ControlFlow::Break(())
+        }
+        _ => ControlFlow::Continue(()),
+    });
+    found.is_break()
 }

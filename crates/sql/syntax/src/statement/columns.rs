@@ -18,13 +18,29 @@ pub fn with_names(query: Box<ast::Query>, names: &[Name]) -> Result<Box<ast::Que
     if names.is_empty() || Emit::of(&query).is_some() {
         return Ok(query);
     }
-    let names = Vec::from_iter(names.iter().map(|name| quoted(&name.text))).join(", ");
-    let mut outer = generated(&format!(
-        "SELECT * FROM (SELECT 1) AS {} ({names})",
-        quoted(RENAMED)
-    ))?;
+    let mut outer = around(names)?;
     *renamed(&mut outer).expect("the text has this subquery") = *query;
     Ok(outer)
+}
+
+/// Moves a part of a UNION into a subquery, which gives it the names, if there are any.
+pub fn enclose(part: &mut Box<ast::SetExpr>, names: &[Name]) -> Result<(), SqlError> {
+    let mut outer = around(names)?;
+    let inner = renamed(&mut outer).expect("the text has this subquery");
+    std::mem::swap(&mut inner.body, part);
+    *part = outer.body;
+    Ok(())
+}
+
+fn around(names: &[Name]) -> Result<Box<ast::Query>, SqlError> {
+    let list = match Vec::from_iter(names.iter().map(|name| quoted(&name.text))).join(", ") {
+        list if names.is_empty() => list,
+        list => format!("({list})"),
+    };
+    generated(&format!(
+        "SELECT * FROM (SELECT 1) AS {} {list}",
+        quoted(RENAMED)
+    ))
 }
 
 fn renamed(outer: &mut ast::Query) -> Option<&mut ast::Query> {

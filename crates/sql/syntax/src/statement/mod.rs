@@ -33,7 +33,7 @@ use sqlparser::keywords::Keyword;
 
 use crate::error::{Place, SqlError};
 pub use capitals::fold_capitals;
-pub use columns::{hide_system_columns, names_column, names_system_column, with_names};
+pub use columns::{enclose, hide_system_columns, names_column, names_system_column, with_names};
 use computed::AddColumns;
 pub use computed::Computed;
 pub use connector::SERVERS_OPTION;
