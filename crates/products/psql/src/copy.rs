@@ -2,7 +2,10 @@
 
 pub(crate) mod read;
 
+use std::borrow::Cow;
+
 use bytes::{BufMut, BytesMut};
+use encoding_rs::WINDOWS_1252;
 use mainstem_sql::{Name, quoted};
 
 use crate::error::{PsqlError, Result};
@@ -21,6 +24,8 @@ const ESCAPES: [(u8, u8); 6] = [
     (11, b'v'),
 ];
 
+type Decode = fn(&[u8]) -> Cow<'_, str>;
+
 #[derive(Clone)]
 pub(crate) enum Copy<Q> {
     To(Q, Layout),
@@ -38,6 +43,8 @@ pub(crate) enum Format {
 pub(crate) struct Layout {
     pub(crate) format: Format,
     pub(crate) has_header: bool,
+    /// `None` for UTF-8. The others have one byte for each character.
+    decode: Option<Decode>,
     delimiter: u8,
     null: String,
     quote: u8,
@@ -54,7 +61,7 @@ impl<Q> Copy<Q> {
             let query = parse(&mut words)?;
             words.expect(")").and_then(|()| words.expect("TO"))?;
             return match words.take("stdout") {
-                true => Ok(Self::To(query, Layout::parse(words)?)),
+                true => Self::to(query, words),
                 false => Err(other_end),
             };
         }
@@ -79,10 +86,17 @@ impl<Q> Copy<Q> {
             list.as_deref().unwrap_or("*"),
             quoted(&table.text)
         );
-        Ok(Self::To(
-            parse(&mut Words::new(&query))?,
-            Layout::parse(words)?,
-        ))
+        Self::to(parse(&mut Words::new(&query))?, words)
+    }
+
+    fn to(query: Q, options: Words<'_>) -> Result<Self> {
+        let layout = Layout::parse(options)?;
+        match layout.decode {
+            Some(_) => Err(PsqlError::Unsupported(
+                "COPY TO in another encoding than UTF8",
+            )),
+            None => Ok(Self::To(query, layout)),
+        }
     }
 }
 
@@ -121,6 +135,7 @@ impl Layout {
     fn parse(words: Words<'_>) -> Result<Self> {
         let (mut format, mut has_header, mut forced) = (Format::Text, false, Vec::new());
         let (mut delimiter, mut null, mut quote, mut escape) = (None, None, None, None);
+        let mut decode: Option<Decode> = None;
         for (name, value) in options(words)? {
             let refused = || PsqlError::Setting {
                 name: name.clone(),
@@ -144,6 +159,12 @@ impl Layout {
                 ("null", _) => null = Some(value),
                 ("force_quote" | "force_null" | "force_not_null", _) => forced.push((name, value)),
                 ("freeze", _) | ("encoding", "utf8" | "utf-8" | "utf_8") => {}
+                ("encoding", "latin1" | "iso-8859-1" | "iso_8859_1") => {
+                    decode = Some(encoding_rs::mem::decode_latin1)
+                }
+                ("encoding", "win1252" | "windows-1252") => {
+                    decode = Some(|it| WINDOWS_1252.decode_without_bom_handling(it).0)
+                }
                 ("format" | "encoding", _) => return Err(refused()),
                 _ => return Err(PsqlError::CopyOption(name)),
             }
@@ -168,6 +189,7 @@ impl Layout {
         Ok(Self {
             format,
             has_header,
+            decode: decode.filter(|_| format != Format::Binary),
             delimiter,
             null,
             quote,

@@ -62,6 +62,8 @@ pub(crate) enum PsqlError {
     CopyOption(String),
     #[error("row {row} of the COPY {cause}")]
     CopyData { row: usize, cause: &'static str },
+    #[error("row {0} of the COPY isn't valid UTF-8; for a file from Excel, add ENCODING 'WIN1252'")]
+    CopyEncoding(usize),
     #[error("the client has ended the COPY: {0}")]
     CopyFailed(String),
     #[error("the first {rows} rows of the COPY are stored; after them: {cause}")]
@@ -183,7 +185,7 @@ impl PsqlError {
             Self::Cancelled | Self::Timeout | Self::CopyFailed(_) => "57014",
             Self::ReadOnly => "25006",
             Self::Unsupported(_) | Self::ColumnsChanged | Self::NotUndone => "0A000",
-            Self::Encoding | Self::Nul => "22021",
+            Self::Encoding | Self::CopyEncoding(_) | Self::Nul => "22021",
             Self::TimeRange => "22008",
             Self::NoStatement(_) => "26000",
             Self::StatementExists(_) => "42P05",

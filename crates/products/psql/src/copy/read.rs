@@ -45,8 +45,10 @@ impl Reader {
     }
 
     pub(crate) fn push(&mut self, data: &[u8]) {
-        if !self.has_ended {
-            self.buffer.extend_from_slice(data);
+        match self.layout.decode {
+            _ if self.has_ended => {}
+            Some(decode) => self.buffer.extend_from_slice(decode(data).as_bytes()),
+            None => self.buffer.extend_from_slice(data),
         }
     }
 
@@ -183,7 +185,8 @@ impl Reader {
             });
             let is_null = (start[..length] == *null && !is_forced("force_not_null"))
                 || (cell == null && is_forced("force_null"));
-            let text = String::from_utf8(cell).map_err(|_| PsqlError::Encoding)?;
+            let text =
+                String::from_utf8(cell).map_err(|_| PsqlError::CopyEncoding(self.rows + 1))?;
             values.push(if is_null {
                 Value::Null
             } else {
