@@ -139,6 +139,10 @@ impl From<ClientError> for SqlError {
         Self {
             cluster: Some(cluster),
             hint: is_missing.then(|| "list the topics: mainstem topic list".to_owned()),
+            fault: match is_missing {
+                true => Fault::NoTable,
+                false => Fault::Other,
+            },
             ..Self::new(error.to_string())
         }
     }

@@ -7,6 +7,7 @@ use datafusion_common::DataFusionError;
 use datafusion_common::{Column, Location, SchemaError, Span};
 use mainstem_client::ClientError;
 use mainstem_rows::schema::type_name;
+use mainstem_rows::spelling::Order;
 
 use crate::error::{Fault, Place, SqlError};
 use crate::limits::CAUSE_BYTES_MAX;
@@ -282,7 +283,18 @@ pub fn with_written_call(error: DataFusionError, query: &sqlparser::ast::Query) 
 fn failed_cast(message: &str) -> SqlError {
     match message.rsplit_once("' to value of ") {
         Some((value, to)) if to.ends_with(" type") => {
-            shortened(&format!("{value}' to value of {}", with_sql_types(to))).hint("TRY_CAST gives NULL for such a text; if it means no value, declare the topic WITH (null = '...')")
+            let text = value.split_once('\'').map_or("", |it| it.1);
+            let is_date =
+                to.starts_with("Date") && Order::ALL.iter().any(|it| it.iso(text).is_some());
+            let hint = match is_date {
+                true => {
+                    "write a date as '2026-01-31', or name its form: to_date('1/31/2026', 'MM/DD/YYYY')"
+                }
+                false => {
+                    "TRY_CAST gives NULL for such a text; if it means no value, declare the topic WITH (null = '...')"
+                }
+            };
+            shortened(&format!("{value}' to value of {}", with_sql_types(to))).hint(hint)
         }
         _ => shortened(message),
     }

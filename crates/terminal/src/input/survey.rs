@@ -20,7 +20,12 @@ pub(super) enum Kind {
 pub(super) enum Obstacle<'a> {
     Markers(BTreeSet<&'a str>),
     DecimalComma(&'a str),
-    Cell { line: u64, cell: &'a str },
+    /// All its text is numbers as a spreadsheet shows them.
+    Formatted(&'a str),
+    Cell {
+        line: u64,
+        cell: &'a str,
+    },
 }
 
 /// `cells` are the trimmed cells that aren't null, with their lines.
@@ -53,9 +58,8 @@ pub(super) fn survey<'a>(
         }
         // Digits with a leading zero, or too many of them, are identifiers.
         _ if others.iter().any(|(_, cell)| is_digits(cell)) => None,
-        _ if numbers >= others.len() || others.iter().all(|(_, cell)| is_formatted(cell)) => {
-            Some(Obstacle::Cell { line, cell })
-        }
+        _ if others.iter().all(|(_, cell)| is_formatted(cell)) => Some(Obstacle::Formatted(cell)),
+        _ if numbers >= others.len() => Some(Obstacle::Cell { line, cell }),
         _ => None,
     };
     (Kind::Text, obstacle)
@@ -78,6 +82,7 @@ impl Obstacle<'_> {
             [_] => (format!("column {list} holds"), "so it is text"),
             _ => (format!("columns {list} hold"), "so they are text"),
         };
+        let text = Vec::from_iter(names.iter().map(|name| option("--text", name))).join(" ");
         match self {
             Self::Markers(markers) => {
                 let options = markers.iter().map(|marker| option("--null", marker));
@@ -93,9 +98,12 @@ impl Obstacle<'_> {
                     shown(cell)
                 )
             }
+            Self::Formatted(cell) => format!(
+                "{subject} formatted numbers, such as {}, {result}: save them without a format, or add {text} and convert them in SQL: \
+                 CAST(translate(column, '$€£¥%, ', '') AS DECIMAL(18,2))",
+                shown(cell)
+            ),
             Self::Cell { line, cell } => {
-                let text = names.iter().map(|name| option("--text", name));
-                let text = Vec::from_iter(text).join(" ");
                 format!(
                     "{subject} numbers, but line {line} has {}, {result}: correct such cells, or add {text}",
                     shown(cell)

@@ -16,6 +16,7 @@ use crate::options::{InputFormat, ProduceOptions};
 
 /// Western words have fewer letters in a row that aren't ASCII. Cyrillic and Asian words have more.
 const FOREIGN_RUN: usize = 4;
+const WORD_LETTERS_MAX: usize = 20;
 
 /// It is set once the encoding has been guessed.
 type Warning = Rc<Cell<Option<String>>>;
@@ -33,6 +34,8 @@ struct Western<'a> {
     input: BufReader<Input<'a>>,
     verdict: Verdict,
     ready: Cursor<Vec<u8>>,
+    /// The last bytes of ASCII, so that the warning's sample starts with a whole word.
+    before: Vec<u8>,
     warning: Warning,
 }
 
@@ -57,6 +60,7 @@ pub(super) fn decoded<'a>(
         input: BufReader::with_capacity(READ_BYTES, input),
         verdict,
         ready: Cursor::default(),
+        before: Vec::new(),
         warning: warning.clone(),
     };
     (Box::new(western), warning)
@@ -85,9 +89,11 @@ impl Western<'_> {
             .into_owned();
         if self.verdict == Verdict::Open {
             self.verdict = Verdict::Guessed;
+            let word = self.before.rsplit(|it| !it.is_ascii_alphabetic()).next();
+            let word = String::from_utf8_lossy(word.unwrap_or_default());
             self.warning.set(Some(format!(
                 "the text isn't UTF-8, so it is read as Windows-1252: {}; if that looks right, add --encoding windows-1252, or else convert it with iconv",
-                shown(text.trim_end())
+                shown(&(word + text.trim_end()))
             )));
         }
         Ok(text.into_bytes())
@@ -103,7 +109,12 @@ impl Read for Western<'_> {
             let next = self.input.fill_buf()?;
             let plain = Encoding::ascii_valid_up_to(next);
             if plain > 0 || next.is_empty() {
-                return (&mut self.input).take(plain as u64).read(buffer);
+                let count = (&mut self.input).take(plain as u64).read(buffer)?;
+                let last = &buffer[count.saturating_sub(WORD_LETTERS_MAX)..count];
+                self.before.extend_from_slice(last);
+                self.before
+                    .drain(..self.before.len().saturating_sub(WORD_LETTERS_MAX));
+                return Ok(count);
             }
             self.ready = Cursor::new(self.convert()?);
         }

@@ -95,7 +95,19 @@ impl Columns {
     }
 
     pub(super) fn warnings(&self) -> Vec<String> {
-        let doubts = self.survey.doubts().filter(|_| self.records > 0);
+        let (before, now) = (
+            Survey::parse(self.stored.as_deref().unwrap_or_default()),
+            self.survey.fields(),
+        );
+        let mut lost = before.fields();
+        lost.retain(|old| {
+            let is_text = |it: &Guessed| it.column_type == ColumnType::Text;
+            !is_text(old) && now.iter().any(|it| it.field == old.field && is_text(it))
+        });
+        let doubts = self
+            .survey
+            .doubts()
+            .filter(|(field, _)| self.records > 0 && lost.iter().all(|it| it.field != *field));
         let warnings = doubts.map(|(field, doubt)| match doubt {
             Doubt::Ambiguous(date, orders) => {
                 let options = orders.iter().map(|it| format!("--dates {} for {}", it.name().to_lowercase(), first(*it)));
@@ -109,7 +121,15 @@ impl Columns {
                 String::from_iter(cell.chars().take(40))
             ),
         });
-        warnings.collect()
+        let losses = lost.iter().map(|it| {
+            let note = note(it).map(|it| format!(" ({it})")).unwrap_or_default();
+            format!(
+                "column {:?} is {}{note} in the topic, but some of these cells aren't. So queries now get TEXT for all its rows, and views \
+                 get dead letters: correct such cells, add --null for them, or choose another topic",
+                it.field, it.column_type
+            )
+        });
+        warnings.chain(losses).collect()
     }
 
     /// The topic's new property. Fails with the cause if the survey doesn't fit into one.

@@ -211,7 +211,12 @@ fn a_doubtful_column_gets_a_warning() {
             &[r#"{"a":"x","b":"7,05"}"#],
             "add --decimal-comma",
         ),
-        ("", "n\n$9\n", &[r#"{"n":"$9"}"#], "line 2 has \"$9\""),
+        (
+            "",
+            "n\n$9\n",
+            &[r#"{"n":"$9"}"#],
+            "formatted numbers, such as \"$9\"",
+        ),
         (
             "",
             "a;b\nx;1,234\n",
