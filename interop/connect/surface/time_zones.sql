@@ -15,7 +15,7 @@ SELECT TIMESTAMPTZ '2024-01-01 00:00+00' AS t --! accepted
 SET TIME ZONE 'GMT-02:00' --! accepted
 SELECT TIMESTAMPTZ '2024-01-01 00:00+00' AS t --! accepted
 SET TIME ZONE 'Etc/UTC' --! accepted
-SET TIME ZONE 'Mars/Olympus' --! accepted
+SET TIME ZONE 'Mars/Olympus'
 SET TIME ZONE DEFAULT
 SET TIME ZONE 'Asia/Tokyo'
 SET TIME ZONE LOCAL
