@@ -160,10 +160,10 @@ impl Layout {
                 ("force_quote" | "force_null" | "force_not_null", _) => forced.push((name, value)),
                 ("freeze", _) | ("encoding", "utf8" | "utf-8" | "utf_8") => {}
                 ("encoding", "latin1" | "iso-8859-1" | "iso_8859_1") => {
-                    decode = Some(encoding_rs::mem::decode_latin1)
+                    decode = Some(encoding_rs::mem::decode_latin1);
                 }
                 ("encoding", "win1252" | "windows-1252") => {
-                    decode = Some(|it| WINDOWS_1252.decode_without_bom_handling(it).0)
+                    decode = Some(|it| WINDOWS_1252.decode_without_bom_handling(it).0);
                 }
                 ("format" | "encoding", _) => return Err(refused()),
                 _ => return Err(PsqlError::CopyOption(name)),

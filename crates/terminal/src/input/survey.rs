@@ -58,8 +58,15 @@ pub(super) fn survey<'a>(
         }
         // Digits with a leading zero, or too many of them, are identifiers.
         _ if others.iter().any(|(_, cell)| is_digits(cell)) => None,
-        _ if others.iter().all(|(_, cell)| is_formatted(cell)) => Some(Obstacle::Formatted(cell)),
-        _ if numbers >= others.len() => Some(Obstacle::Cell { line, cell }),
+        _ if others
+            .iter()
+            .all(|(_, cell)| is_formatted(cell) && !may_have_decimal_comma(cell)) =>
+        {
+            Some(Obstacle::Formatted(cell))
+        }
+        _ if numbers >= others.len() || others.iter().all(|(_, cell)| is_formatted(cell)) => {
+            Some(Obstacle::Cell { line, cell })
+        }
         _ => None,
     };
     (Kind::Text, obstacle)
@@ -69,6 +76,12 @@ pub(super) fn survey<'a>(
 fn is_formatted(cell: &str) -> bool {
     let bare = cell.replace([',', '$', '€', '£', '¥', '%'], "");
     bare.len() < cell.len() && number(bare.trim(), false).is_some()
+}
+
+/// True for `1,234` and `€1,50`. Dropping that comma could multiply the number.
+fn may_have_decimal_comma(cell: &str) -> bool {
+    cell.rsplit_once(',')
+        .is_some_and(|(_, rest)| !rest.contains('.'))
 }
 
 impl Obstacle<'_> {
