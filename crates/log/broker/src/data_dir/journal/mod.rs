@@ -88,6 +88,7 @@ impl Driver {
                 None => thread::park(),
             }
             work.bytes = self.journal.take_appended_bytes();
+            work.size = self.journal.size_bytes();
             pace.note(work, self.sync.undurable_bytes() > 0, Instant::now());
             self.journal.set_paused(pace.is_paused());
         }

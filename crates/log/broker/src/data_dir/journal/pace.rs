@@ -19,6 +19,8 @@ pub(super) struct Work {
     pub(super) busy: Duration,
     /// A share is what one log has in one group.
     pub(super) shares: u64,
+    /// The size of the journal's files.
+    pub(super) size: u64,
 }
 
 pub(super) struct Pace {
@@ -27,6 +29,7 @@ pub(super) struct Pace {
     tick: Work,
     /// The bytes and the length of the ticks in which producers waited for the disk.
     window: (u64, Duration),
+    size: u64,
 }
 
 #[derive(Clone, Copy)]
@@ -50,6 +53,7 @@ impl Pace {
             tick_began: now,
             tick: Work::default(),
             window: Default::default(),
+            size: 0,
         }
     }
 
@@ -75,7 +79,10 @@ impl Pace {
                 tick.busy > length / 2 && tick.bytes >= JOURNAL_SHARE_BYTES_MIN * tick.shares
             }
         };
-        if is_strained {
+        // Filling new files with zeros slows the disk down. Against that, any pause would seem to gain.
+        if std::mem::replace(&mut self.size, work.size) != work.size && !self.is_paused() {
+            self.window = Default::default();
+        } else if is_strained {
             self.window = (self.window.0 + tick.bytes, self.window.1 + length);
         }
         if self.window.1 >= self.mode.window() {
@@ -127,9 +134,9 @@ mod tests {
 
     #[test]
     fn the_journal_pauses_only_while_that_is_clearly_faster() {
-        // MB/s with the journal and without, KiB per share, how busy the writer is, and the share of the time in pauses.
+        // MB/s with the journal and without, KiB per share, how busy the writer is, and the share of the time in pauses. At first, it grows.
         for (case, rates, kib, busy_percent, paused_percent) in [
-            ("bandwidth is the limit", [62, 125], 48, 100, 98),
+            ("bandwidth is the limit", [62, 125], 48, 100, 97),
             ("syncs are the limit", [300, 150], 48, 100, 4),
             ("the producers are the limit", [50, 50], 48, 80, 4),
             ("the disk has time to spare", [20, 40], 48, 30, 0),
@@ -137,15 +144,20 @@ mod tests {
         ] {
             let mut now = Instant::now();
             let (mut pace, mut paused) = (Pace::new(now), 0);
-            for _ in 0..10_000 {
+            for tick in 0..10_000 {
                 now += JOURNAL_TICK;
                 let bytes = rates[usize::from(pace.is_paused())] * 100_000;
+                let bytes = match tick < 100 && !pace.is_paused() {
+                    true => bytes / 4,
+                    false => bytes,
+                };
                 let (busy, shares) = (JOURNAL_TICK * busy_percent / 100, bytes / (kib << 10));
                 pace.note(
                     Work {
                         bytes,
                         busy,
                         shares,
+                        size: tick.min(100),
                     },
                     true,
                     now,
