@@ -97,7 +97,7 @@ pub const DISK_LOOK_MIN: Duration = Duration::from_millis(100);
 pub const DISK_FULL_WARNING: Duration = Duration::from_secs(60);
 /// Threads that sync logs. As many open and close them.
 pub const SYNC_THREADS: usize = 8;
-/// A start with more logs syncs the whole file system, although that also waits for the data of other programs.
+/// A start or a stop with more logs syncs the whole file system, although that also waits for the data of other programs.
 pub const LOGS_SYNCED_SINGLY_MAX: usize = 1_000;
 /// Files of the journal. Each has this share of `journal.bytes`, and one of the [`DESCRIPTORS_KEPT`].
 pub const JOURNAL_FILES_MAX: usize = 32;

@@ -14,6 +14,7 @@
 
 mod append;
 mod checkpoint;
+mod close;
 mod compact;
 mod config;
 mod cuts;

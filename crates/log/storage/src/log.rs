@@ -14,10 +14,10 @@ use std::sync::{Arc, Weak};
 use mainstem_protocol::ErrorCode;
 
 use crate::LogConfig;
-use crate::disk::{Disk, is_disk_full, is_no_descriptor, write_small};
+use crate::disk::{Disk, is_disk_full, is_no_descriptor};
 use crate::expiry::Expiry;
 use crate::journal::Link;
-use crate::leader_epochs::{self, LeaderEpochs};
+use crate::leader_epochs::LeaderEpochs;
 use crate::mark::Mark;
 use crate::producers::{Landmarks, ProducerEntry, Producers};
 use crate::segments::Segments;
@@ -278,25 +278,5 @@ impl Log {
     pub fn expire_producers(&mut self, now_ms: i64) {
         self.producers
             .expire(now_ms.saturating_sub(self.config.producer_id_expiration_ms));
-    }
-
-    /// Closes the log cleanly: writes the indexes and a producer snapshot, and syncs everything.
-    pub fn close(&mut self) -> Result<(), LogError> {
-        self.check_online()?;
-        self.close_inner()
-            .map_err(|error| self.fail(Failure::Sync, &error))
-    }
-
-    fn close_inner(&mut self) -> io::Result<()> {
-        let aborted = self.store_aborted()?;
-        self.segments.sync_all(aborted)?;
-        if let Some(lines) = self.epochs.take_unsaved() {
-            leader_epochs::store(&*self.disk, &self.dir, &lines)?;
-        }
-        let snapshot = self.producers.snapshot();
-        // This also syncs all other names.
-        write_small(&*self.disk, &self.segments.snapshot_path(), &snapshot)?;
-        self.on_flushed(self.end_mark());
-        Ok(())
     }
 }

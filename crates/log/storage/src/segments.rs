@@ -326,10 +326,15 @@ impl Segments {
         self.unsynced.include(taken);
     }
 
+    /// Writes the indexes of the active segment, which gets no more batches.
+    pub(crate) fn store_indexes(&mut self) -> io::Result<()> {
+        self.undo_roll()?;
+        self.active.store_indexes()
+    }
+
     /// Stores the indexes and syncs all files, but no names. `aborted` is the active segment's `.txnindex` file, if it has one.
     pub(crate) fn sync_all(&mut self, aborted: Option<Arc<dyn DiskFile>>) -> io::Result<()> {
-        self.undo_roll()?;
-        self.active.store_indexes()?;
+        self.store_indexes()?;
         self.active.tailed().want_tail(None);
         let files = self.active.files().into_iter();
         files

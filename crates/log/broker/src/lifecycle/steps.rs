@@ -25,7 +25,7 @@ use crate::control::controller::{MetadataLog, SnapshotLimits};
 use crate::data_dir::log_dirs::{DataDirError, LogDirs, folder_of};
 use crate::guard::audit::{Audit, audit_topic};
 use crate::guard::connection_limits::Connections;
-use crate::limits::{AUDIT_STOP, SYNC_THREADS};
+use crate::limits::{AUDIT_STOP, LOGS_SYNCED_SINGLY_MAX, SYNC_THREADS};
 use crate::node::Node;
 use crate::replica::fetch_sessions::FetchSessions;
 use crate::runtime::clock::random_uuid;
@@ -171,19 +171,31 @@ pub(super) fn open_partitions(
 
 /// Closes every log, several at a time, and removes the journal. Returns false if the next start must recover.
 pub(super) fn close_partitions(node: &Node) -> Result<bool, DataDirError> {
-    let Ok(closed) = in_parallel(SYNC_THREADS, node.partitions.all().iter(), |partition| {
-        let closed = partition.close().inspect_err(|error| {
-            tracing::error!(topic = %partition.topic, error = error.to_string(), "can't close a log cleanly; the next start scans it");
+    let (all, mut is_clean) = (node.partitions.all(), true);
+    let sync = || node.log_dirs.disk.sync_everything(&node.log_dirs.dir);
+    // A log alone needs five syncs. The first shared one shows whether the file system has it.
+    let shares_sync = all.len() > LOGS_SYNCED_SINGLY_MAX && sync().is_ok();
+    // A written file needs a descriptor until it is synced.
+    for some in all.chunks(LOGS_SYNCED_SINGLY_MAX) {
+        let Ok(closed) = in_parallel(SYNC_THREADS, some.iter(), |partition| {
+            let closed = partition.close(shares_sync).inspect_err(|error| {
+                tracing::error!(topic = %partition.topic, error = error.to_string(), "can't close a log cleanly; the next start scans it");
+            });
+            Ok::<_, Infallible>(closed.is_ok())
         });
-        Ok::<_, Infallible>(closed.is_ok())
-    });
+        is_clean &= !closed.contains(&false);
+        if shares_sync && let Err(error) = sync() {
+            tracing::error!(%error, "can't sync the closed logs; the next start scans them");
+            is_clean = false;
+        }
+    }
     let removed = node
         .sync
         .journal
         .as_ref()
         .map_or(Ok(true), |it| it.remove());
     let is_removed = removed.map_err(|cause| node.log_dirs.error(cause))?;
-    Ok(is_removed && !closed.contains(&false))
+    Ok(is_removed && is_clean)
 }
 
 /// `None` if HTTP is off, or if its port is taken and it is optional.

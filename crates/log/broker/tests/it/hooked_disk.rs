@@ -24,6 +24,11 @@ pub(crate) trait Hooks: Debug + Send + Sync {
     fn is_cached(&self, _path: &Path) -> bool {
         true
     }
+
+    /// Stands in for a sync of the whole file system, which would wait for other tests.
+    fn sync_everything(&self) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
 }
 
 #[derive(Debug)]
@@ -106,6 +111,10 @@ impl Disk for HookedDisk {
 
     fn remove_dir(&self, path: &Path) -> io::Result<()> {
         RealDisk.remove_dir(path)
+    }
+
+    fn sync_everything(&self, _path: &Path) -> io::Result<()> {
+        self.0.sync_everything()
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {

@@ -43,6 +43,7 @@ mod kafka_directory;
 mod kafka_transactions;
 mod login_messages;
 mod logins;
+mod many_logs;
 mod metrics;
 #[path = "../../../../kafka/protocol/tests/it/mutate.rs"]
 mod mutate;

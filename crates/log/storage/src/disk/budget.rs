@@ -479,7 +479,15 @@ impl Disk for BudgetDisk {
     }
 
     fn sync_everything(&self, path: &Path) -> io::Result<()> {
-        self.table.disk.sync_everything(path)
+        let open = Vec::from_iter(lock(&self.table.clock).iter().filter_map(Weak::upgrade));
+        let began = Vec::from_iter(open.iter().map(|it| lock(&it.state).writes));
+        self.table.disk.sync_everything(path)?;
+        // Otherwise each of them would be synced again before it is closed.
+        for (shared, began) in open.iter().zip(began) {
+            let mut state = lock(&shared.state);
+            state.synced = state.synced.max(began);
+        }
+        Ok(())
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {

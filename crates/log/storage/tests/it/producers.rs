@@ -103,3 +103,34 @@ fn producer_snapshots_of_clean_stops_do_not_pile_up() {
     assert!(snapshots.count() <= log.segment_count());
     assert!(is_repeated(&mut log, 57));
 }
+
+#[test]
+fn a_close_without_syncs_loses_nothing() {
+    for (seed, end) in (0..200).zip((1..25).cycle()) {
+        let disk = MemDisk::new();
+        let (mut log, _) = open(Arc::new(disk.clone()), small(), OpenMode::default()).unwrap();
+        sync(&mut log).unwrap();
+        for sequence in 0..end {
+            append(&mut log, produced(0, sequence), NOW_MS).unwrap();
+        }
+        // The other logs aren't flushed.
+        if seed % 5 > 0 {
+            sync(&mut log).unwrap();
+        }
+        log.close_unsynced().unwrap();
+        for (disk, clean) in [(disk.crash(seed), false), (disk, true)] {
+            let mode = OpenMode {
+                clean,
+                recovery_point: log.flushed_end(),
+                ..OpenMode::default()
+            };
+            let (mut after, repair) = open(Arc::new(disk), small(), mode).unwrap();
+            assert_eq!(
+                (super::contents(&after), repair),
+                (super::contents(&log), None),
+                "{seed}"
+            );
+            assert!(is_repeated(&mut after, end - 1), "{seed}");
+        }
+    }
+}

@@ -374,13 +374,16 @@ impl Partition {
         self.queue.wakeups.wake(woken);
     }
 
-    /// Closes the log at a clean shutdown.
-    pub(crate) fn close(&self) -> Result<(), PartitionError> {
+    /// Closes the log at a clean shutdown. `shares_sync` is true if a sync of the whole file system follows.
+    pub(crate) fn close(&self, shares_sync: bool) -> Result<(), PartitionError> {
         let _repair_ends = self.files.write().unwrap_or_else(PoisonError::into_inner);
         self.with(|state| {
             // A fetcher's blocking thread may outlive its runtime, and must not change a closed log.
             state.local.stop_following();
-            Ok(state.local.log.close()?)
+            match shares_sync {
+                true => Ok(state.local.log.close_unsynced()?),
+                false => Ok(state.local.log.close()?),
+            }
         })
     }
 }
