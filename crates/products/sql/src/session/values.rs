@@ -67,6 +67,9 @@ impl Values {
             ));
             return Err(error.hint("use several statements"));
         }
+        if self.computed.is_empty() {
+            return Ok(None);
+        }
         let mut query = generated("SELECT 1")?;
         if let SetExpr::Select(select) = query.body.as_mut() {
             let item = |(at, expr)| ast::SelectItem::ExprWithAlias {
@@ -81,7 +84,7 @@ impl Values {
                 .map(item)
                 .collect();
         }
-        Ok((!self.computed.is_empty()).then_some(query))
+        Ok(Some(query))
     }
 
     /// `computed` is the row of that query, as JSON.

@@ -121,7 +121,9 @@ impl Session {
         }
         let objects = in_zone(objects, &target.rows, self.time_zone.as_deref())?;
         let batch = self.decode(&target.declared, columns, objects)?;
-        self.learn_keys(target).await?;
+        if target.producer.is_none() {
+            self.learn_keys(target).await?;
+        }
         let mut records = Vec::new();
         for row in 0..batch.num_rows() {
             let key = target
@@ -139,7 +141,7 @@ impl Session {
         if target.foreign.is_some() {
             self.check_encoded(&target.rows, &records, &batch).await?;
         }
-        let count = self.send(&target.rows, &records).await?;
+        let count = self.send(target, &records).await?;
         self.audit("sql.insert", &into.text, None, Some(&count));
         Ok(Outcome::Done(format!(
             "inserted {count} into {}",
@@ -198,7 +200,7 @@ impl Session {
             }
         }
         self.warnings.extend(found.all_warnings());
-        let count = self.send(&target.rows, &records).await?;
+        let count = self.send(&mut target, &records).await?;
         self.audit("sql.delete", &from.text, Some(&count), None);
         Ok(Outcome::Done(format!("deleted {count} from {}", from.text)))
     }
@@ -270,11 +272,19 @@ impl Session {
     }
 
     /// Returns when the records are committed, with their count in words.
-    async fn send(&mut self, rows: &TopicSchema, records: &[Outgoing]) -> Result<String, SqlError> {
-        let user = self.user().await?;
+    async fn send(
+        &mut self,
+        target: &mut Target,
+        records: &[Outgoing],
+    ) -> Result<String, SqlError> {
+        let (user, rows) = (self.user().await?, &target.rows);
         if user.find_topic(&rows.topic).await?.is_none() {
             create_output(&user, rows).await?;
-        } else if !rows.is_table() && retention::compacts(&user, &rows.topic).await? {
+            target.producer = None;
+        } else if !rows.is_table()
+            && target.producer.is_none()
+            && retention::compacts(&user, &rows.topic).await?
+        {
             let message = format!(
                 "topic {} is compacted, so its records need keys",
                 rows.topic
@@ -285,7 +295,10 @@ impl Session {
             stop_at_failure: true,
             ..ProducerOptions::default()
         };
-        let (producer, topic) = (Producer::new(&user, options), Str::from(&rows.topic));
+        let producer = target
+            .producer
+            .get_or_insert_with(|| Producer::new(&user, options));
+        let topic = Str::from(&rows.topic);
         let (mut deliveries, mut unsent) = (Vec::new(), None);
         for Outgoing {
             partition,

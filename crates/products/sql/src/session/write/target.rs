@@ -3,7 +3,7 @@
 //! Invariant: a row of a TABLE gets the record key that the topic's other writers give it. With another one, it could land in another partition.
 
 use datafusion::arrow::array::RecordBatch;
-use mainstem_client::Record;
+use mainstem_client::{Producer, Record};
 use mainstem_registry::Latest;
 use mainstem_rows::encode::Cells;
 use mainstem_rows::schema::{Format, TopicSchema, named};
@@ -39,6 +39,8 @@ pub(super) struct Target {
     pub(super) key: KeyForm,
     /// The warning if its name hides a topic.
     pub(super) hiding: Vec<String>,
+    /// Set once rows were sent. The keys and the topic are then known to fit.
+    pub(super) producer: Option<Producer>,
 }
 
 /// How a record key shows the primary key.
@@ -105,6 +107,7 @@ impl Session {
             partitions,
             spellings,
             avro: None,
+            producer: None,
             foreign,
             key,
             // The warnings of an inferred source are about reading it.
