@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
-/// Pieces of the input that may wait for the producer.
-pub(crate) const WAITING_PIECES: usize = 4_096;
-/// Bytes of these pieces. A larger piece waits alone.
+/// Pieces of the input that pass to the producer together.
+pub(crate) const GROUP_PIECES: usize = 1_024;
+/// Groups that may wait for the producer.
+pub(crate) const WAITING_GROUPS: usize = 8;
+/// Bytes of these groups. A larger group waits alone.
 pub(crate) const WAITING_BYTES: usize = 32 * 1024 * 1024;
 /// The largest line of the input. Nodes accept no larger requests (`socket.request.max.bytes`).
 pub(crate) const LINE_BYTES_MAX: usize = 100 * 1024 * 1024;

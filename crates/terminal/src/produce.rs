@@ -8,6 +8,7 @@ mod encoder;
 mod folder;
 #[cfg(feature = "products")]
 pub mod printed;
+mod queue;
 mod size;
 mod source;
 pub mod topic;
@@ -20,7 +21,7 @@ use mainstem_client::{ClientError, Cluster, Deliveries, NewRecord, Producer, Pro
 use mainstem_protocol::compress::Codec;
 use mainstem_protocol::{ErrorCode, Str};
 
-use crate::input::{Converter, Output, Piece, SplitError, rows_advice};
+use crate::input::{Converter, Output, Piece};
 use crate::limits::SAMPLE_WAIT;
 use crate::mistake::Mistake;
 use crate::options::{CodecName, InputFormat, ProduceOptions};
@@ -145,9 +146,13 @@ impl<'a> Sender<'a> {
         let mut out = Output::default();
         let (mut waiting_since, mut has_ended) = (None, false);
         while !has_ended {
+            let next = match pieces.ready() {
+                Some(piece) => Ok(Some(Ok(piece))),
+                None => tokio::time::timeout(PAUSE, pieces.next()).await,
+            };
             // After an error, the pieces that wait aren't sent: the user can correct a small CSV file and send all of it again.
-            match tokio::time::timeout(PAUSE, pieces.recv()).await {
-                Ok(Some(Ok((piece, _room)))) => {
+            match next {
+                Ok(Some(Ok(piece))) => {
                     if let Piece::Format {
                         format,
                         is_guess: true,
@@ -160,16 +165,7 @@ impl<'a> Sender<'a> {
                     }
                     converter.take(piece, &mut out)?;
                 }
-                Ok(Some(Err(SplitError::TooLong { line }))) => {
-                    return Err(self.limit.too_large(line, None));
-                }
-                Ok(Some(Err(SplitError::HasRows { line, path }))) => {
-                    return Err(self
-                        .limit
-                        .too_large(line, None)
-                        .or_else(&rows_advice(&path)));
-                }
-                Ok(Some(Err(SplitError::Failed(failure)))) => return Err(failure),
+                Ok(Some(Err(error))) => return Err(self.limit.mistake(error)),
                 Ok(None) => {
                     converter.settle(true, &mut out)?;
                     has_ended = true;

@@ -6,7 +6,7 @@ use mainstem_protocol::batch::{BatchBuilder, BatchOptions};
 use mainstem_protocol::compress::Codec;
 
 use super::codec;
-use crate::input::InputRecord;
+use crate::input::{InputRecord, SplitError, rows_advice};
 use crate::limits::LINE_BYTES_MAX;
 use crate::mistake::Mistake;
 use crate::options::ProduceOptions;
@@ -87,8 +87,18 @@ impl SizeLimit {
         Ok(())
     }
 
+    pub(super) fn mistake(&self, error: SplitError) -> Mistake {
+        match error {
+            SplitError::TooLong { line } => self.too_large(line, None),
+            SplitError::HasRows { line, path } => {
+                self.too_large(line, None).or_else(&rows_advice(&path))
+            }
+            SplitError::Failed(failure) => failure,
+        }
+    }
+
     /// `size` is `None` if the line wasn't read to its end.
-    pub(super) fn too_large(&self, line: u64, size: Option<usize>) -> Mistake {
+    fn too_large(&self, line: u64, size: Option<usize>) -> Mistake {
         let number = |bytes: usize| thousands(i64::try_from(bytes).unwrap_or(i64::MAX));
         let topic = &self.topic;
         let limit = number(self.batch_bytes);

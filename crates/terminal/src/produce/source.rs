@@ -4,13 +4,13 @@ use std::fs::File;
 use std::io::{self, IsTerminal, Seek};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Once};
+use std::sync::Once;
 
 use indicatif::{ProgressBar, ProgressStyle};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
-use crate::input::{Origin, Piece, SplitError, split};
-use crate::limits::{INPUT_STACK_BYTES, WAITING_BYTES, WAITING_PIECES};
+use super::queue::{self, Outbox, Pieces};
+use crate::input::{Origin, SplitError, split};
+use crate::limits::INPUT_STACK_BYTES;
 use crate::mistake::Mistake;
 use crate::options::ProduceOptions;
 use crate::streams::stderr_is_terminal;
@@ -18,9 +18,6 @@ use crate::streams::warn;
 use crate::words::quoted;
 
 const THREAD: &str = "input";
-
-/// A piece of the input with its share of the memory for pieces, or the reason why the input ended.
-type Waiting = Result<(Piece, OwnedSemaphorePermit), SplitError>;
 
 #[derive(Clone, Default)]
 pub struct Source {
@@ -114,28 +111,17 @@ impl Source {
         options: &ProduceOptions,
         limit: usize,
         bar: &ProgressBar,
-    ) -> io::Result<mpsc::Receiver<Waiting>> {
-        let (sender, receiver) = mpsc::channel(WAITING_PIECES);
-        let room = Arc::new(Semaphore::new(WAITING_BYTES));
-        let runtime = tokio::runtime::Handle::current();
+    ) -> io::Result<Pieces> {
+        let (outbox, pieces) = queue::new();
         let (source, options, bar) = (self.clone(), options.clone(), bar.clone());
         let thread = std::thread::Builder::new()
             .name(THREAD.to_owned())
             .stack_size(INPUT_STACK_BYTES);
         thread.spawn(move || {
-            let take = |piece: Piece| {
-                let bytes = u32::try_from(piece.len().min(WAITING_BYTES)).unwrap_or(u32::MAX);
-                let permit = match room.clone().try_acquire_many_owned(bytes) {
-                    Ok(permit) => Ok(permit),
-                    Err(_) => runtime.block_on(room.clone().acquire_many_owned(bytes)),
-                };
-                permit.is_ok_and(|permit| sender.blocking_send(Ok((piece, permit))).is_ok())
-            };
-            if let Err(error) = without_panic(|| source.split(&options, limit, &bar, take)) {
-                let _ = sender.blocking_send(Err(error)); // the producer may have failed already
-            }
+            let result = without_panic(|| source.split(&options, limit, &bar, &outbox));
+            outbox.end(result);
         })?;
-        Ok(receiver)
+        Ok(pieces)
     }
 
     fn split(
@@ -143,8 +129,9 @@ impl Source {
         options: &ProduceOptions,
         limit: usize,
         bar: &ProgressBar,
-        take: impl FnMut(Piece) -> bool,
+        outbox: &Outbox,
     ) -> Result<(), SplitError> {
+        let take = |piece| outbox.take(piece);
         let (before, size) = (bar.position(), self.size.unwrap_or(0));
         let on_progress = |done: u64, all: u64| {
             bar.set_position(before + (size as f64 * (done as f64 / all as f64).min(1.0)) as u64);
@@ -157,7 +144,13 @@ impl Source {
             folders: self.folders.as_deref(),
         };
         let Some(path) = &self.path else {
-            return split(options, limit, io::stdin(), origin, take);
+            return split(
+                options,
+                limit,
+                outbox.before_reads(io::stdin()),
+                origin,
+                take,
+            );
         };
         let mut opened = File::open(path)?;
         if self.is_file() {
@@ -167,7 +160,7 @@ impl Source {
         split(
             options,
             limit,
-            bar.wrap_read(&opened),
+            outbox.before_reads(bar.wrap_read(&opened)),
             Origin { file, ..origin },
             take,
         )

@@ -174,7 +174,7 @@ impl Survey {
 
 impl Found {
     fn add(&mut self, json: &str, order: Option<Order>) {
-        if self.guess == Guess::Plain(ColumnType::Text) {
+        if self.guess.surely_holds(json) {
             return;
         }
         let is_lenient = self.strings != Strings::Plain && json.starts_with('"');

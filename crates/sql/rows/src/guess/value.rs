@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::json;
 use crate::limits::{GUESSED_FIELDS_MAX, NESTING_MAX};
-use crate::scalar::Number;
 use crate::scalar::value::{Scalar, convert};
+use crate::scalar::{Number, time};
 use crate::schema::{ColumnType, TimestampUnit};
 
 /// The type that holds the values so far.
@@ -55,6 +55,27 @@ impl Guess {
         };
         if !fits {
             *self = Self::Plain(ColumnType::Text);
+        }
+    }
+
+    /// A shortcut for the usual values. If it is true, adding the value changes nothing.
+    pub(super) fn surely_holds(&self, json: &str) -> bool {
+        // A DOUBLE keeps so many digits.
+        const SHORT: usize = 15;
+        let is_short = |signs: &[u8]| {
+            json.len() <= SHORT
+                && json
+                    .bytes()
+                    .all(|it| it.is_ascii_digit() || signs.contains(&it))
+        };
+        match (self, json.as_bytes()) {
+            (Self::Plain(ColumnType::Text), _) => true,
+            (Self::Plain(ColumnType::BigInt), _) => is_short(b"-"),
+            (Self::Plain(ColumnType::Double), _) => is_short(b"-."),
+            (Self::Plain(ColumnType::Timestamp), [b'"', text @ .., b'"']) => {
+                time::usual(text).is_some()
+            }
+            _ => false,
         }
     }
 
