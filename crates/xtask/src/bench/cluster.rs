@@ -65,6 +65,9 @@ pub(super) fn run(beside: &Beside) -> Result<Run> {
     }
     for _ in 0..run.rounds {
         for (what, outage) in OUTAGES {
+            if run.skips(what) {
+                continue;
+            }
             for node in &mut run.nodes {
                 let name = node.contender.name;
                 eprintln!("{what}: {name}");

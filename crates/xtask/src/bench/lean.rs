@@ -59,6 +59,12 @@ pub struct Outcome {
     pub latencies: Vec<Duration>,
 }
 
+impl Outcome {
+    pub fn megabytes_per_second(&self) -> f64 {
+        self.bytes as f64 / 1e6 / self.seconds
+    }
+}
+
 /// Logs in on a new connection.
 pub type Login = fn(&mut Connection) -> Result<()>;
 

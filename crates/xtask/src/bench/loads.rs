@@ -65,13 +65,47 @@ pub fn lean(
     if let Some(syncs) = usage.syncs {
         report.note((into, "syncs per GB"), name, syncs / gigabytes);
     }
-    let rate = gigabytes * 1000.0 / outcome.seconds;
-    report.note_rate((into, "MB/s on the clock"), name, rate);
+    report.note_rate(
+        (into, "MB/s on the clock"),
+        name,
+        outcome.megabytes_per_second(),
+    );
     if let Some(out) = out {
         let (usage, outcome) = node.measure(|| lean::fetch(load, outcome.bytes))?;
         note_cpu(report, node, out, usage, outcome.bytes as f64 / GIGA);
     }
     Ok(())
+}
+
+/// Produces `bytes` twice, and counts the second time. The first fills the page cache, which would hide the disk. `limit` is the disk's MB/s.
+pub fn sustained(
+    (node, report): (&mut Node, &mut Report),
+    what: &str,
+    shape: Shape,
+    (bytes, limit): (f64, f64),
+) -> Result<()> {
+    node.delete_topics(0)?;
+    let (topic, bootstrap) = (
+        node.create_topic(shape.partitions, &[])?,
+        node.system.bootstrap(),
+    );
+    let load = lean::Load {
+        target: (&bootstrap).into(),
+        topic: &topic,
+        shape,
+        requests: shape.requests(bytes),
+    };
+    lean::wait_until_led(&bootstrap, &topic, shape.partitions)?;
+    node.wait_for_disk()?;
+    lean::produce(load)?;
+    let (name, rate) = (
+        node.contender.name,
+        lean::produce(load)?.megabytes_per_second(),
+    );
+    report.note_rate((what, "MB/s on the clock"), name, rate);
+    report.note_rate((what, "share of the disk's limit"), name, rate / limit);
+    node.delete_topics(0)?;
+    node.wait_for_disk()
 }
 
 /// Produces `bytes` while a consumer reads them.
@@ -101,7 +135,7 @@ pub fn followed((node, report): (&mut Node, &mut Report), what: &str, bytes: f64
     })?;
     let gigabytes = outcome.bytes as f64 / GIGA;
     note_cpu(report, node, what, usage, gigabytes);
-    let rate = gigabytes * 1000.0 / outcome.seconds;
+    let rate = outcome.megabytes_per_second();
     report.note_rate((what, "MB/s on the clock"), node.contender.name, rate);
     Ok(())
 }

@@ -21,6 +21,7 @@ pub mod lean;
 mod load;
 mod loads;
 mod lookups;
+mod machine;
 mod node;
 mod partitions;
 mod process;
@@ -39,6 +40,7 @@ use anyhow::{Context, Result};
 
 use crate::interop::{TempDir, Which};
 use loads::{LARGE, MEDIUM, Records, SINGLE};
+use machine::Machine;
 use node::{Contender, Node};
 use report::Report;
 
@@ -109,7 +111,7 @@ struct Beside {
     /// Compare with another build of Mainstem, too; may be repeated.
     #[arg(long = "binary", value_name = "NAME=PATH", value_parser = other_build)]
     binaries: Vec<(String, PathBuf)>,
-    /// Run only the loads whose names contain this text. Apache Kafka warms up in the first load.
+    /// Run only the loads whose names contain this text. Apache Kafka warms up longest in the first load.
     #[arg(long, value_name = "TEXT")]
     load: Option<String>,
     /// Leave out Apache's load tools.
@@ -151,15 +153,19 @@ const CONTENDERS: &[Contender] = &[
 
 /// How long idle nodes are measured.
 const IDLE: Duration = Duration::from_secs(5);
-/// Rounds of 1 GB that Apache Kafka's JIT compiler needs to settle.
+/// Rounds of 1 GB that Apache Kafka's JIT compiler needs to settle. While it still gets cheaper, it gets up to as many more.
 const WARM_UP_ROUNDS: usize = 15;
 const EXTRA_ROUNDS: usize = 5;
 /// Memory that stays free for nodes, clients and the page cache.
 const FREE_MIB: f64 = 10.0 * 1024.0;
 
+/// One round of a load on one node.
+type Turn<'a> = &'a dyn Fn((&mut Node, &mut Report)) -> Result<()>;
+
 struct Run {
     nodes: Vec<Node>,
     report: Report,
+    machine: Machine,
     rounds: usize,
     extra_rounds: usize,
     quick: bool,
@@ -177,6 +183,7 @@ pub fn run(options: &Options) -> Result<()> {
             run = Run::start(beside, CONTENDERS)?;
             run.start_and_rest()?;
             run.lean_loads()?;
+            run.sustained_loads()?;
             if !beside.lean {
                 run.apache_loads()?;
             }
@@ -203,15 +210,25 @@ pub fn run(options: &Options) -> Result<()> {
         Bench::Stalls(beside) => run = stalls::run(beside)?,
         Bench::Instructions(options) => return instructions::run(options),
         Bench::Builds(options) => run = builds::run(options)?,
-        Bench::Connect(options) => return connect::run(options),
-        Bench::Lookups(options) => return lookups::run(options),
-        Bench::Console(options) => return console::run(options),
-        Bench::Idle(options) => return idle::run(options),
-        Bench::Sql(options) => return sql::run(options),
+        Bench::Connect(options) => return with_limits(connect::run(options)),
+        Bench::Lookups(options) => return with_limits(lookups::run(options)),
+        Bench::Console(options) => return with_limits(console::run(options)),
+        Bench::Idle(options) => return with_limits(idle::run(options)),
+        Bench::Sql(options) => return with_limits(sql::run(options)),
     }
+    run.machine.sample()?;
     run.print_table();
     let mut nodes = run.nodes.into_iter();
     nodes.try_for_each(|node| node.system.stop())
+}
+
+/// Prints the machine's limits below the table of a benchmark that has ended.
+fn with_limits(ended: Result<()>) -> Result<()> {
+    ended?;
+    let mut machine = Machine::new()?;
+    (0..3).try_for_each(|_| machine.sample().map(drop))?;
+    println!("{}", machine.table());
+    Ok(())
 }
 
 fn other_build(text: &str) -> Result<(String, PathBuf)> {
@@ -286,6 +303,7 @@ impl Run {
         Ok(Self {
             nodes,
             report: Report::new(rounds),
+            machine: Machine::new()?,
             rounds,
             extra_rounds: beside.extra_rounds,
             quick: beside.quick,
@@ -295,24 +313,41 @@ impl Run {
         })
     }
 
-    /// Runs a load in turns until the last three rounds of each contender agree in the first row of `what`. The report keeps the
-    /// last rounds.
+    /// Runs a load without counting it: once, and on Apache Kafka at least `least` times and until it no longer gets cheaper.
+    fn warm_up(&mut self, least: usize, what: &str, turn: Turn<'_>) -> Result<()> {
+        for node in &mut self.nodes {
+            let (mut seen, is_kafka) = (Report::new(6), node.contender.which == Which::Kafka);
+            for round in 1.. {
+                eprintln!("{what}, {} warms up, round {round}", node.contender.name);
+                turn((node, &mut seen))?;
+                if !is_kafka || (round >= least && seen.is_flat(what)) {
+                    break;
+                }
+                if round >= least + WARM_UP_ROUNDS {
+                    eprintln!("{what}: Apache Kafka still gets cheaper");
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Warms up, and runs a load in turns until the last three rounds of each contender agree in the first row of `what`. The report
+    /// keeps the last rounds.
     fn by_turns(
         &mut self,
-        least: usize,
+        warm_up_rounds: usize,
         what: &str,
         turn: impl Fn((&mut Node, &mut Report)) -> Result<()>,
     ) -> Result<()> {
         if self.skips(what) {
             return Ok(());
         }
-        let (least, most) = match self.quick {
-            true => (1, 1),
-            false => (
-                least.max(self.rounds),
-                least.max(self.rounds) + self.extra_rounds,
-            ),
-        };
+        let (least, mut most) = (self.rounds, self.rounds);
+        if !self.quick {
+            self.warm_up(warm_up_rounds, what, &turn)?;
+            most += self.extra_rounds;
+        }
         for round in 1..=most {
             eprintln!("{what}, round {round}");
             let mut nodes: Vec<&mut Node> = self.nodes.iter_mut().collect();
@@ -340,7 +375,7 @@ impl Run {
     /// Prints everything measured so far, so that an interrupted run isn't lost.
     fn print_table(&self) {
         let names: Vec<_> = self.nodes.iter().map(|node| node.contender.name).collect();
-        println!("{}", self.report.table(&names));
+        println!("{}\n{}", self.report.table(&names), self.machine.table());
     }
 
     /// Bytes per round; fewer for a quick run.
@@ -385,6 +420,28 @@ impl Run {
         let reference = self.nodes.last_mut().context("no contender was chosen")?;
         let rate = 0.3 * loads::peak(reference, fewer)?;
         self.by_turns(0, what, |on| loads::paced(on, what, rate, fewer / 4.0))
+    }
+
+    /// Apache Kafka is warm from the same batches in bursts.
+    fn sustained_loads(&mut self) -> Result<()> {
+        let bytes = self.bytes(machine::dirty_bytes_max()?);
+        for (what, shape) in [
+            ("128 KiB batches, sustained", LARGE),
+            ("16 KiB batches, sustained", MEDIUM),
+        ] {
+            if self.skips(what) {
+                continue;
+            }
+            for round in 1..=self.rounds {
+                eprintln!("{what}, round {round}");
+                let limit = self.machine.sample()?;
+                for node in &mut self.nodes {
+                    loads::sustained((node, &mut self.report), what, shape, (bytes, limit))?;
+                }
+            }
+            self.print_table();
+        }
+        Ok(())
     }
 
     fn apache_loads(&mut self) -> Result<()> {

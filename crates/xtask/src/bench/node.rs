@@ -188,8 +188,9 @@ impl Node {
         self.topics.clear();
     }
 
-    fn delete_old_topics(&mut self) -> Result<()> {
-        while self.topics.len() > TOPICS_KEPT {
+    /// Deletes all but the `kept` newest topics.
+    pub fn delete_topics(&mut self, kept: usize) -> Result<()> {
+        while self.topics.len() > kept {
             if let Some(oldest) = self.topics.pop_front() {
                 self.topic_command(&["delete", &oldest, "--yes"])?;
             }
@@ -207,7 +208,7 @@ impl Node {
         let syncs = self.syncs()?;
         let threads = process::kernel_threads()?;
         let cpu = self.cpu_time()?;
-        self.delete_old_topics()?;
+        self.delete_topics(TOPICS_KEPT)?;
         let result = work()?;
         let cpu_after = self.cpu_time()?;
         self.wait_for_disk()?;

@@ -149,6 +149,24 @@ impl Report {
         })
     }
 
+    /// True if the last three figures of each contender are at most a twentieth better than the three before. Looks at the same row.
+    pub fn is_flat(&self, what: &str) -> bool {
+        let row = self.rows.iter().find(|row| row.what == what);
+        row.is_some_and(|row| {
+            row.figures.values().all(|figures| {
+                let values = Vec::from_iter(figures.iter().map(|it| it.value));
+                let mut medians = values.rchunks_exact(3).filter_map(spread).map(|it| it.1);
+                medians
+                    .next()
+                    .zip(medians.next())
+                    .is_some_and(|(last, before)| match row.more_is_better {
+                        true => last <= before * 1.05,
+                        false => last >= before * 0.95,
+                    })
+            })
+        })
+    }
+
     /// The geometric mean of a contender's medians in this unit.
     pub fn geometric_mean(&self, unit: &str, contender: &str) -> f64 {
         let rows = self.rows.iter().filter(|row| row.unit == unit);
@@ -255,5 +273,17 @@ mod tests {
             assert_eq!(report.is_steady("in"), is_steady, "{value}");
         }
         assert!(!report.is_steady("out"));
+    }
+
+    #[test]
+    fn a_row_is_flat_once_it_stops_improving() {
+        let mut report = Report::new(6);
+        // Neighbours differ by less than a tenth, long before the end.
+        let costs = [3.0, 2.8, 2.6, 2.4, 2.2, 2.0, 2.0, 2.1, 2.0, 2.0];
+        let flat = costs.map(|cost| {
+            report.note(("in", "CPU-s"), "theirs", cost);
+            report.is_flat("in")
+        });
+        assert_eq!(flat.iter().position(|it| *it), Some(9));
     }
 }
