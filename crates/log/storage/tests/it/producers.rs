@@ -109,6 +109,7 @@ fn a_close_without_syncs_loses_nothing() {
     for (seed, end) in (0..200).zip((1..25).cycle()) {
         let disk = MemDisk::new();
         let (mut log, _) = open(Arc::new(disk.clone()), small(), OpenMode::default()).unwrap();
+        disk.sync_dir(std::path::Path::new("/")).unwrap();
         sync(&mut log).unwrap();
         for sequence in 0..end {
             append(&mut log, produced(0, sequence), NOW_MS).unwrap();
