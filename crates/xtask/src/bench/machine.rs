@@ -25,41 +25,31 @@ const TRIALS: [(usize, i32); 6] = [
     (4096, 1),
     (4096, 4),
 ];
-const TRIAL: Duration = Duration::from_secs(1);
-const SAMPLE: Duration = Duration::from_secs(2);
+const TRIAL: Duration = Duration::from_millis(700);
 #[cfg(target_os = "linux")]
-const RESERVED_BYTES: u64 = 2 << 30;
+const RESERVED_BYTES: u64 = 32 << 20;
 const COPIED_MIB: usize = 2048;
 
 pub(super) struct Machine {
-    dir: TempDir,
-    best: (usize, i32),
     report: Report,
 }
 
 impl Machine {
-    /// Finds the size and the depth of writes that suit the disk best.
-    pub(super) fn new() -> Result<Self> {
-        let (dir, mut best) = (TempDir::new("bench-machine")?, (0.0, TRIALS[0]));
-        for trial in TRIALS {
-            let rate = write(dir.path(), trial, TRIAL)?;
-            if rate > best.0 {
-                best = (rate, trial);
-            }
-        }
-        Ok(Self {
-            dir,
-            best: best.1,
+    pub(super) fn new() -> Self {
+        Self {
             report: Report::new(usize::MAX),
-        })
+        }
     }
 
     /// Measures both limits once more, because a virtual disk changes its speed. Returns the disk's MB/s.
     pub(super) fn sample(&mut self) -> Result<f64> {
-        let (kib, depth) = self.best;
-        let disk = write(self.dir.path(), self.best, SAMPLE)?;
-        let what = format!("durable writes of {kib} KiB, {depth} at a time");
-        self.report.note_rate((&what, "MB/s"), NAME, disk);
+        let (dir, mut disk) = (TempDir::new("bench-machine")?, 0.0);
+        // A disk may be slow for seconds after a deletion. So each trial runs twice, and all files stay until the end.
+        for (number, trial) in TRIALS.iter().chain(&TRIALS).enumerate() {
+            disk = write(&dir.path().join(number.to_string()), *trial)?.max(disk);
+        }
+        let what = "durable writes at the best size and depth";
+        self.report.note_rate((what, "MB/s"), NAME, disk);
         let before = process::cpu_time(std::process::id())?;
         let copied = copy()?;
         let after = process::cpu_time(std::process::id())?;
@@ -81,36 +71,34 @@ impl Machine {
 }
 
 /// The MB/s of threads that each append to a new file, and sync every write.
-fn write(dir: &Path, (kib, depth): (usize, i32), time: Duration) -> Result<f64> {
+fn write(dir: &Path, (kib, depth): (usize, i32)) -> Result<f64> {
     // A host may skip zeros, or compress a pattern.
     let mut memory = vec![0; kib * 1024 + PAGE_BYTES];
     File::open("/dev/urandom")?.read_exact(&mut memory)?;
     let block = &memory[memory.as_ptr().addr().wrapping_neg() % PAGE_BYTES..][..kib * 1024];
-    let end = Instant::now() + time;
+    std::fs::create_dir(dir)?;
+    let end = Instant::now() + TRIAL;
     let written = on_each(depth, |at| {
         let (file, mut outcome) = (File::create(dir.join(at.to_string()))?, Outcome::default());
-        #[cfg(target_os = "linux")]
-        {
-            use rustix::fs::{FallocateFlags, OFlags, fallocate, fcntl_setfl};
-            // A node asks for the same, and also goes on without.
-            let _ = fcntl_setfl(&file, OFlags::DIRECT);
-            let _ = fallocate(
-                &file,
-                FallocateFlags::KEEP_SIZE,
-                0,
-                RESERVED_BYTES / u64::from(depth.unsigned_abs()),
-            );
-        }
         while Instant::now() < end {
+            #[cfg(target_os = "linux")]
+            if outcome.bytes.is_multiple_of(RESERVED_BYTES) {
+                use rustix::fs::{FallocateFlags, OFlags, fallocate, fcntl_setfl};
+                // A node asks for the same, and also goes on without.
+                let _ = fcntl_setfl(&file, OFlags::DIRECT);
+                let _ = fallocate(
+                    &file,
+                    FallocateFlags::KEEP_SIZE,
+                    outcome.bytes,
+                    RESERVED_BYTES,
+                );
+            }
             file.write_all_at(block, outcome.bytes)?;
             file.sync_data()?;
             outcome.bytes += block.len() as u64;
         }
         Ok(outcome)
     })?;
-    (0..depth).try_for_each(|at| std::fs::remove_file(dir.join(at.to_string())))?;
-    // The next writes mustn't wait while the disk discards these.
-    File::open(dir)?.sync_all()?;
     Ok(written.megabytes_per_second())
 }
 

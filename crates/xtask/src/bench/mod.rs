@@ -225,8 +225,8 @@ pub fn run(options: &Options) -> Result<()> {
 /// Prints the machine's limits below the table of a benchmark that has ended.
 fn with_limits(ended: Result<()>) -> Result<()> {
     ended?;
-    let mut machine = Machine::new()?;
-    (0..3).try_for_each(|_| machine.sample().map(drop))?;
+    let mut machine = Machine::new();
+    machine.sample()?;
     println!("{}", machine.table());
     Ok(())
 }
@@ -303,7 +303,7 @@ impl Run {
         Ok(Self {
             nodes,
             report: Report::new(rounds),
-            machine: Machine::new()?,
+            machine: Machine::new(),
             rounds,
             extra_rounds: beside.extra_rounds,
             quick: beside.quick,
@@ -422,7 +422,6 @@ impl Run {
         self.by_turns(0, what, |on| loads::paced(on, what, rate, fewer / 4.0))
     }
 
-    /// Apache Kafka is warm from the same batches in bursts.
     fn sustained_loads(&mut self) -> Result<()> {
         let bytes = self.bytes(machine::dirty_bytes_max()?);
         for (what, shape) in [
@@ -431,6 +430,9 @@ impl Run {
         ] {
             if self.skips(what) {
                 continue;
+            }
+            if !self.quick {
+                self.warm_up(0, what, &|on| loads::lean(on, (what, None), shape, 1e9))?;
             }
             for round in 1..=self.rounds {
                 eprintln!("{what}, round {round}");
