@@ -75,3 +75,19 @@ fn the_catalog_answers_as_postgresql_does() {
         assert_eq!(ask(query), format!("{expected} ZI"), "{query}");
     }
 }
+
+#[test]
+fn the_catalog_has_the_types_that_a_query_gets() {
+    let [data, files] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let (node, file) = (Node::start(data.path()), files.path().join("a.csv"));
+    let mut client = Client::log_in(&node);
+    let types = "SELECT udt_name FROM information_schema.columns WHERE table_schema = 'public' AND table_name < 'v' ORDER BY ordinal_position";
+    for (rows, expected) in [("n\n1\n", "Dint8"), ("n,more\n2.5,x\n", "Dfloat8 Dtext")] {
+        std::fs::write(&file, rows).unwrap();
+        node.must(&format!("produce loaded {}", file.display()));
+        client.send(b"Q", format!("{types}\0").as_bytes());
+        assert_eq!(client.responses(b'Z'), format!("T {expected} C ZI"));
+        let view = node.run_with(&["sql"], "CREATE VIEW v AS SELECT n FROM loaded");
+        assert_eq!(view.code, Some(0), "{view:?}");
+    }
+}

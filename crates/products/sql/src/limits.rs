@@ -59,3 +59,6 @@ pub(crate) const WIDENING_WAIT_MAX: Duration = Duration::from_secs(60);
 pub(crate) const WIDENING_RETRY: Duration = Duration::from_secs(1);
 /// How long consecutive `INSERT`s share what the first has found out about their table.
 pub(crate) const INSERT_TARGET_AGE: Duration = Duration::from_secs(1);
+/// A catalog lists so many loaded files with their columns, and looks for them among so many topics. Each costs a sample.
+pub const BROWSED_FILES_MAX: usize = 50;
+pub const BROWSED_TOPICS_MAX: usize = 1000;

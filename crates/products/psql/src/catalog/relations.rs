@@ -54,7 +54,7 @@ impl Relations {
         Ok(Self(all))
     }
 
-    /// Finds the columns that no definition stores, and returns warnings. That reads records of an undeclared topic, so the query must name it.
+    /// Finds the columns that nobody has declared, and returns warnings. That reads records, so the query must name a topic that isn't a loaded file.
     pub(super) async fn add_columns(
         &mut self,
         session: &mut Session,
@@ -64,9 +64,15 @@ impl Relations {
         for (id, relation) in &mut self.0 {
             let is_named =
                 constants.contains(&relation.name) || constants.contains(&id.to_string());
-            if relation.columns.is_empty() && (relation.kind.is_some() || is_named) {
+            let is_lacking = relation.columns.is_empty() && (relation.kind.is_some() || is_named);
+            // DuckDB reads the bytes of a result by the types in the catalog, so stale ones give it wrong values.
+            if is_lacking || relation.is_guessed {
                 match session.columns(&relation.name).await {
-                    Ok(schema) => relation.columns = schema.fields().clone(),
+                    Ok(schema) => {
+                        let place = |at: &usize| schema.index_of(relation.columns[*at].name()).ok();
+                        relation.key = relation.key.iter().filter_map(place).collect();
+                        relation.columns = schema.fields().clone();
+                    }
                     Err(error) => warnings.push(format!(
                         "the columns of {} are unknown: {error}",
                         relation.name
@@ -164,7 +170,7 @@ impl Relations {
                 schema: "public",
                 name: &relation.name,
                 kind: match relation.kind {
-                    None if !topics_are_tables => "f",
+                    None if !topics_are_tables && !relation.is_guessed => "f",
                     Some(Kind::View) => "m",
                     Some(Kind::PlainView) => "v",
                     _ => "r",

@@ -12,6 +12,7 @@ use datafusion::prelude::{SQLOptions, SessionContext};
 use datafusion::sql::parser;
 use datafusion::sql::sqlparser::ast;
 use futures::future::LocalBoxFuture;
+use mainstem_access::own_names::COLUMNS_PROPERTY;
 use mainstem_dialect::computed::parse;
 use mainstem_dialect::{meaning, memory};
 use mainstem_exec::history::Batches;
@@ -24,6 +25,7 @@ use mainstem_views::broken::Broken;
 
 use super::Session;
 use super::undeclared::Resolved;
+use crate::limits::{BROWSED_FILES_MAX, BROWSED_TOPICS_MAX};
 use crate::query;
 
 /// Something that the user can query.
@@ -33,6 +35,8 @@ pub struct Relation {
     pub kind: Option<Kind>,
     /// Empty if no definition stores them. Then [`Session::columns`] finds them.
     pub columns: Fields,
+    /// True for a loaded file, and for a source with guessed columns. Only [`Session::columns`] has those that a query gets.
+    pub is_guessed: bool,
     /// The primary key, as indexes into the columns.
     pub key: Vec<usize>,
     statement: String,
@@ -65,6 +69,7 @@ impl Session {
     pub fn browse(&mut self) -> LocalBoxFuture<'_, Result<Vec<Relation>, SqlError>> {
         Box::pin(async move {
             let (names, catalog) = (self.relations().await?, self.catalog().await?);
+            let files = self.loaded_files(&names).await?;
             let field = |it: &Column| Field::new(&it.name, it.column_type.arrow(), it.nullable);
             let relation = |(name, kind): (String, Option<Kind>)| {
                 let found = catalog.get(&name);
@@ -75,6 +80,7 @@ impl Session {
                         .filter(|it| !it.has_hidden_key)
                         .map(|it| it.primary_key.clone())
                         .unwrap_or_default(),
+                    is_guessed: found.map_or_else(|| files.contains(&name), |it| it.is_inferred),
                     statement: found.map(|it| it.statement.clone()).unwrap_or_default(),
                     name,
                     kind,
@@ -82,6 +88,29 @@ impl Session {
             };
             Ok(names.into_iter().map(relation).collect())
         })
+    }
+
+    /// The undeclared topics whose columns `produce` has stored.
+    async fn loaded_files(
+        &mut self,
+        all: &[(String, Option<Kind>)],
+    ) -> Result<Vec<String>, SqlError> {
+        let topics = all.iter().filter(|(_, kind)| kind.is_none());
+        let topics = Vec::from_iter(topics.map(|(name, _)| &**name).take(BROWSED_TOPICS_MAX));
+        if topics.is_empty() {
+            return Ok(Vec::new());
+        }
+        let mut found = self
+            .connected()
+            .await?
+            .cluster
+            .topic_configs(&topics)
+            .await?;
+        found.retain(|_, properties| {
+            let columns = properties.iter().find(|it| it.name == COLUMNS_PROPERTY);
+            columns.is_some_and(|it| it.value.as_ref().is_some_and(|it| !it.is_empty()))
+        });
+        Ok(found.into_keys().take(BROWSED_FILES_MAX).collect())
     }
 
     /// The types that follow from a statement, by names such as `$1`. A query with a mistake has none, and fails when it runs.
