@@ -115,7 +115,7 @@ fn the_types_of_a_file_reach_sql() {
         ("d", "d.csv", b"day\n3/4/2026\n", "", "add --dates mdy", "day", "3/4/2026"),
         ("d", "d.csv", b"day\n3/4/2026\n", " --dates dmy --replace", "day first", "day", "2026-04-03"),
         ("d", "d.csv", b"day\n1/31/2026\n", "", "is DATE (day first) in the topic", "min(day)", "1/31/2026"),
-        ("g", "g.csv", b"p\n\"$1,234.50\"\n", "", "translate(column, '$€£¥%, ', '')", "CAST(translate(p, '$€£¥%, ', '') AS DECIMAL(18,2))", "1234.50"),
+        ("g", "g.csv", b"P\n\"$1,234.50\"\n($5.00)\n", "", "translate(\"p\", '()$€£¥%, ', '-')", "sum(CAST(translate(p, '()$€£¥%, ', '-') AS DECIMAL(18,2)))", "1229.50"),
         ("e", "e.csv", late.as_bytes(), "", "for 7 days", "count(*), sum(n)", "12000\t12001.5"),
         ("f", "f.json", br#"{"a":[1],"b":{"c":[{"n":1},{"n":2}]}}"#, " --rows b.c", "n BIGINT", "sum(n)", "3"),
     ];

@@ -72,9 +72,12 @@ pub(super) fn survey<'a>(
     (Kind::Text, obstacle)
 }
 
-/// True for a number as a spreadsheet shows it: `1,234.5`, `$12` or `7 %`.
+/// True for a number as a spreadsheet shows it: `1,234.5`, `$12`, `7 %`, or the negative `($5.00)`.
 fn is_formatted(cell: &str) -> bool {
-    let bare = cell.replace([',', '$', '€', '£', '¥', '%'], "");
+    let inner = cell.strip_prefix('(').and_then(|it| it.strip_suffix(')'));
+    let bare = inner
+        .unwrap_or(cell)
+        .replace([',', '$', '€', '£', '¥', '%'], "");
     bare.len() < cell.len() && number(bare.trim(), false).is_some()
 }
 
@@ -113,8 +116,12 @@ impl Obstacle<'_> {
             }
             Self::Formatted(cell) => format!(
                 "{subject} formatted numbers, such as {}, {result}: save them without a format, or add {text} and convert them in SQL: \
-                 CAST(translate(column, '$€£¥%, ', '') AS DECIMAL(18,2))",
-                shown(cell)
+                 CAST(translate({:?}, '()$€£¥%, ', '-') AS DECIMAL(18,2))",
+                shown(cell),
+                names
+                    .first()
+                    .map(|it| it.to_ascii_lowercase())
+                    .unwrap_or_default()
             ),
             Self::Cell { line, cell } => {
                 format!(
