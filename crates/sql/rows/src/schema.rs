@@ -261,6 +261,14 @@ impl TopicSchema {
         key(self) == key(new) && changed.all(|(old, new)| old.column_type.widens_to(new))
     }
 
+    /// The name, the type and the spelling of each column, as a statement has them.
+    pub fn declarations(&self) -> Vec<String> {
+        Vec::from_iter(self.columns.iter().map(|it| {
+            let spelling = self.spellings.get(&it.name).cloned().unwrap_or_default();
+            format!("{} {}{spelling}", identifier(&it.name), it.column_type)
+        }))
+    }
+
     /// The columns that have another type in `new`, each with that type.
     pub fn changed_types<'a>(
         &'a self,

@@ -97,11 +97,7 @@ pub(crate) fn for_changes(
 
 /// For rows that [`for_values`] or [`for_changes`] has found in JSON, under the name of their topic.
 pub(crate) fn for_rows(rows: &TopicSchema) -> String {
-    let columns = rows.columns.iter().map(|it| {
-        let spelling = rows.spellings.get(&it.name).cloned().unwrap_or_default();
-        format!("{} {}{spelling}", identifier(&it.name), it.column_type)
-    });
-    let (name, columns) = (&rows.topic, Vec::from_iter(columns).join(", "));
+    let (name, columns) = (&rows.topic, rows.declarations().join(", "));
     let key = rows
         .primary_key
         .iter()

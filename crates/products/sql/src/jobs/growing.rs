@@ -3,7 +3,7 @@
 use futures::future::LocalBoxFuture;
 use mainstem_client::ClusterOptions;
 use mainstem_jobs::{JobError, Status};
-use mainstem_rows::schema::{TopicSchema, identifier};
+use mainstem_rows::schema::{ColumnType, TopicSchema, identifier};
 use mainstem_syntax::error::{SqlError, Unavailable};
 use mainstem_views::decode::Outgrowth;
 
@@ -59,12 +59,7 @@ impl Growth {
             let Some(both @ (narrow, wide)) = outgrowth.get().filter(|_| ended.is_err()) else {
                 return ended;
             };
-            let changes = narrow.changed_types(wide);
-            let changes = changes.map(|(old, new)| format!("{} {new}", identifier(&old.name)));
-            let (source, changes) = (
-                identifier(&narrow.topic),
-                Vec::from_iter(changes).join(", "),
-            );
+            let (source, changes) = (identifier(&narrow.topic), changes(narrow, wide));
             status.interrupt(format!(
                 "waiting until {source} has wider columns: {changes}"
             ));
@@ -72,8 +67,16 @@ impl Growth {
             if let Some(Err(error)) = widened
                 && error.cluster != Some(Unavailable::Unreachable)
             {
+                let has_dates = narrow
+                    .changed_types(wide)
+                    .any(|(it, _)| it.column_type == ColumnType::Date);
+                let or_cut = if has_dates {
+                    ", or lose their time of day"
+                } else {
+                    ""
+                };
                 status.warn(format!(
-                    "records that need {changes} are dead letters; {source} can't get that by itself, because {}; to change it: CREATE OR REPLACE SOURCE",
+                    "records that need {changes} are dead letters{or_cut}; {source} can't get that by itself, because {}; to change it: CREATE OR REPLACE SOURCE",
                     error.message
                 ));
                 status.recover();
@@ -85,4 +88,11 @@ impl Growth {
                 .await;
         }
     }
+}
+
+/// The declarations of the columns that differ.
+fn changes(narrow: &TopicSchema, wide: &TopicSchema) -> String {
+    let (old, mut new) = (narrow.declarations(), wide.declarations());
+    new.retain(|it| !old.contains(it));
+    new.join(", ")
 }

@@ -15,7 +15,7 @@ use mainstem_syntax::statement::{
 };
 use mainstem_views::registry::derive;
 
-use super::undeclared::Inputs;
+use super::undeclared::{Inputs, with_later_columns};
 use super::{Outcome, Session, check_inputs, retention};
 use crate::catalog::definitions::{Catalog, Change, Definition};
 use crate::catalog::permission::{Refusal, check_drop, check_rows, require_admin, visible};
@@ -144,7 +144,10 @@ impl Session {
         let same = |old: &Definition| same_text(&old.statement, &statement);
         let new = |draft: Draft<'_>| {
             check_inputs(&query, draft.catalog)?;
-            let (definition, query) = draft.view(name, query.clone(), options.clone())?;
+            let catalog = draft.catalog;
+            let planned = draft.view(name, query.clone(), options.clone());
+            let (definition, query) =
+                planned.map_err(|error| with_later_columns(error, &query, catalog))?;
             Ok((definition, Some(query)))
         };
         let created = self

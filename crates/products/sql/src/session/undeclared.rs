@@ -257,6 +257,31 @@ pub(super) fn left_out(name: &str, catalog: &Catalog) -> Option<String> {
     ))
 }
 
+/// Explains that a view can miss a column which a query finds.
+pub(super) fn with_later_columns(
+    error: SqlError,
+    query: &ast::Query,
+    catalog: &Catalog,
+) -> SqlError {
+    let is_stored = |it: &Name| {
+        let mut all = catalog.in_order().into_iter();
+        catalog.get(&it.text).is_some_and(|it| it.is_inferred)
+            && all.any(|(_, user)| user.uses().any(|used| *used == it.text))
+    };
+    let input = relations(query).into_iter().find(is_stored);
+    let Some(input) = input.filter(|_| error.fault == Fault::NoColumn) else {
+        return error;
+    };
+    let (input, first) = (
+        identifier(&input.text),
+        error.hint.as_ref().map(|it| format!("{it}; ")),
+    );
+    error.hint(format!(
+        "{}{input} keeps the columns that it had for its first view or sink; to add one, see SHOW CREATE {input}, and use CREATE OR REPLACE SOURCE",
+        first.unwrap_or_default()
+    ))
+}
+
 /// Fails if an unknown name looks like a file or like a topic.
 fn check_spelling(name: &Name, topics: &[String], catalog: &Catalog) -> Result<(), SqlError> {
     let text = &name.text;

@@ -46,8 +46,10 @@ impl Session {
         loop {
             let all = self.connected().await?.definitions.catalog().await?;
             let old = all.get(name).and_then(|it| Some((it, it.schema.clone()?)));
-            let Some((old, mut rows)) = old.filter(|(_, it)| it.changed_types(narrow).count() == 0)
-            else {
+            let is_narrow = |it: &TopicSchema| {
+                it.changed_types(narrow).count() == 0 && it.spellings == narrow.spellings
+            };
+            let Some((old, mut rows)) = old.filter(|(_, it)| is_narrow(it)) else {
                 return Ok(());
             };
             if let Some(next) = &old.next {
@@ -63,6 +65,7 @@ impl Session {
                     for (column, wider) in rows.columns.iter_mut().zip(&wide.columns) {
                         column.column_type = wider.column_type.clone();
                     }
+                    rows.spellings.clone_from(&wide.spellings);
                     // A refusal comes before the whole topic is read.
                     plan(&cluster, (old, &rows), &all).await?;
                     cover(&cluster, &mut rows, narrow).await?;

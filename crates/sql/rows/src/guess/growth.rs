@@ -2,16 +2,20 @@
 //!
 //! Invariant: a type only becomes one that [holds it](ColumnType::widens_to), and never TEXT. So a broken record can't spoil a column.
 
+use mainstem_stdx::text::is_marker;
+
 use super::value::{decimal, fits, narrowest, wider};
 use crate::json;
+use crate::limits::NULL_MARKS_MAX;
+use crate::scalar::time;
 use crate::scalar::value::Scalar;
-use crate::schema::{ColumnType, TopicSchema};
+use crate::schema::{Column, ColumnType, Format, TopicSchema};
 use crate::spelling::Spelling;
 
 /// The largest integer that a DOUBLE keeps, with all below it.
 const EXACT_MAX: u64 = 1 << f64::MANTISSA_DIGITS;
 
-/// Widens the columns for the fields of a JSON object. Returns true if one has changed.
+/// Widens the columns for the fields of a JSON object, and adds their marks for NULL. Returns true if one has changed.
 pub fn grow(rows: &mut TopicSchema, object: &[u8]) -> bool {
     let mut has_grown = false;
     for (name, raw) in fields(object) {
@@ -19,9 +23,28 @@ pub fn grow(rows: &mut TopicSchema, object: &[u8]) -> bool {
         if let Some(column) = columns.find(|it| it.name.eq_ignore_ascii_case(&name)) {
             let spelling = rows.spellings.get(&column.name);
             has_grown |= grow_type(&mut column.column_type, raw.get(), spelling);
+            if let Some(mark) = null_mark(column, raw.get()).filter(|_| rows.format == Format::Json)
+            {
+                let known = &mut rows.spellings.entry(column.name.clone()).or_default().nulls;
+                if known.len() < NULL_MARKS_MAX && !known.contains(&mark) {
+                    known.push(mark);
+                    has_grown = true;
+                }
+            }
         }
     }
     has_grown
+}
+
+/// The text of a field that doesn't fit its column, and evidently stands for NULL.
+fn null_mark(column: &Column, raw: &str) -> Option<String> {
+    let text = raw.starts_with('"').then(|| json::text(raw))??;
+    let text = text.trim();
+    let is_mark = (text.is_empty() || is_marker(text))
+        && column.nullable
+        && !column.column_type.arrow().is_nested()
+        && !fits(&Scalar::Text(text.into()), &column.column_type);
+    is_mark.then(|| text.to_owned())
 }
 
 /// The fields of a JSON object that have an integer which a DOUBLE may round.
@@ -71,6 +94,9 @@ fn grow_type(known: &mut ColumnType, raw: &str, spelling: Option<&Spelling>) -> 
 
 fn holding(known: &ColumnType, value: Scalar<'_>) -> ColumnType {
     let own = match (known, &value) {
+        (ColumnType::Date, Scalar::Text(text)) if time::is_more_than_date(text) => {
+            Some(ColumnType::Timestamp)
+        }
         _ if fits(&value, known) => return known.clone(),
         (ColumnType::Decimal(..), Scalar::Number(text) | Scalar::Text(text)) => {
             Some(decimal(text.trim()))

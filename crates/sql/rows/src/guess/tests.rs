@@ -142,6 +142,8 @@ fn a_type_grows_only_into_one_that_holds_it() {
         (BigInt, "1e400", "BIGINT"),
         (Decimal(4, 2), "123.456", "DECIMAL(6,3)"),
         (Date, "\"2026-01-31T10:00:00Z\"", "TIMESTAMP"),
+        (Date, "\"2026-01-31 10:00\"", "TIMESTAMP"),
+        (Date, "\"2026-01-31 00:00\"", "DATE"),
         (
             Row(vec![("b".into(), Array(BigInt.into()))]),
             "{\"b\":[1,0.5]}",

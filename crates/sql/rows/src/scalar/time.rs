@@ -58,6 +58,14 @@ pub fn date(text: &str) -> Option<i32> {
     (text.parse::<Date>().is_ok() || is_midnight()).then_some(day)
 }
 
+/// True for a time of which [`date`] keeps only the day.
+pub fn is_more_than_date(text: &str) -> bool {
+    text.len() > "2026-01-31".len()
+        && date(text)
+            .zip(timestamp(text))
+            .is_some_and(|(day, time)| time != i64::from(day) * DAY)
+}
+
 /// Days since 1970 of the day that a valid time names, whatever its offset is.
 pub fn day_of_time(text: &str) -> Option<i32> {
     timestamp(text)?;

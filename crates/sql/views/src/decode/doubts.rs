@@ -66,6 +66,10 @@ impl Doubts {
         self.is_seen[column]
     }
 
+    pub(super) fn has_loss(&self, loss: Loss) -> bool {
+        self.has_lost[loss as usize].contains(&true)
+    }
+
     pub(super) fn knows_loss(&self, column: usize, loss: Loss) -> bool {
         self.has_lost[loss as usize][column]
     }

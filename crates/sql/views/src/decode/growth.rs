@@ -30,7 +30,7 @@ pub fn guessed_row(format: Format, record: &Record) -> Option<&[u8]> {
 }
 
 impl Decoder {
-    /// Called for a record with a field that doesn't fit its column.
+    /// Called for a record with a field that may not fit its column.
     #[cold]
     pub(super) fn note_misfit(&self, record: &Record) {
         if let Some(outgrowth) = &self.outgrowth

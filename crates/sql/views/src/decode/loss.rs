@@ -5,6 +5,7 @@ use mainstem_schema::avro::TimeUnit;
 
 use super::meaning::Meaning;
 use super::number::Number;
+use super::time;
 use super::value::{Scalar, Value};
 
 /// A DOUBLE keeps every number with so many digits.
@@ -23,20 +24,23 @@ pub(super) enum Loss {
     Order,
     /// An object has fields that its ROW lacks.
     Fields,
+    /// A DATE drops the time of day.
+    Hours,
 }
 
 impl Loss {
-    pub(super) const ALL: [Self; 5] = [
+    pub(super) const ALL: [Self; 6] = [
         Self::Digits,
         Self::Zeros,
         Self::Nanoseconds,
         Self::Order,
         Self::Fields,
+        Self::Hours,
     ];
 
     /// True if somebody who declares the column wants that.
     pub(super) fn is_intended(self) -> bool {
-        matches!(self, Self::Order | Self::Fields)
+        matches!(self, Self::Order | Self::Fields | Self::Hours)
     }
 
     /// Compares a field with the value that it became.
@@ -65,6 +69,7 @@ impl Loss {
             {
                 Some(Self::Zeros)
             }
+            (Value::Date(_), None) => time::is_more_than_date(text).then_some(Self::Hours),
             (Value::Double(double), _) => is_rounded(text, *double).then_some(Self::Digits),
             (Value::Timestamp(_), Some(Meaning::Timestamp(TimeUnit::Nanos)))
             | (Value::Text(_), Some(Meaning::Time(TimeUnit::Nanos)))
@@ -80,6 +85,7 @@ impl Loss {
     pub(super) fn warning(self, columns: &str, topic: &str) -> String {
         let (what, remedy) = match self {
             Self::Digits => ("digits that a DOUBLE can't hold", "DECIMAL or TEXT"),
+            Self::Hours => ("their time of day", "TIMESTAMP"),
             Self::Zeros => ("the zeros at their start", "TEXT"),
             Self::Nanoseconds => ("digits finer than a microsecond", "TEXT or BIGINT"),
             Self::Order | Self::Fields => {

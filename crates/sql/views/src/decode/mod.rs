@@ -200,11 +200,11 @@ impl Decoder {
     ///
     /// Most records add one row. An event that changes the primary key adds two, and a tombstone that repeats its event may add none.
     pub fn push(&mut self, record: &Record) -> Result<(), Cause> {
-        let pushed = match self.push_directly(record) {
-            Some(pushed) => pushed,
-            None => self.push_plainly(record),
-        };
-        if let Err(Cause::Type { .. }) = pushed {
+        if let Some(pushed) = self.push_directly(record) {
+            return pushed;
+        }
+        let pushed = self.push_plainly(record);
+        if matches!(pushed, Err(Cause::Type { .. })) || self.doubts.has_loss(loss::Loss::Hours) {
             self.note_misfit(record);
         }
         pushed
