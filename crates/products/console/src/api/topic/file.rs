@@ -34,6 +34,12 @@ struct FileOptions {
     delimiter: Option<String>,
     skip_lines: Option<u32>,
     encoding: Option<String>,
+    columns: Option<String>,
+    no_quotes: Option<bool>,
+    /// Commas separate several.
+    text: Option<String>,
+    /// Commas separate several.
+    null: Option<String>,
 }
 
 /// `check` changes nothing. `replace` deletes the topic's records first.
@@ -238,7 +244,13 @@ impl Reader {
             ("delimiter", options.delimiter.as_deref()),
             ("skip-lines", skipped.as_deref()),
             ("encoding", options.encoding.as_deref()),
+            ("columns", options.columns.as_deref()),
         ];
+        let lists = [("text", &options.text), ("null", &options.null)];
+        let repeated = lists.into_iter().flat_map(|(name, list)| {
+            let values = list.iter().flat_map(|it| it.split(','));
+            values.map(move |it| format!("--{name}={}", it.trim()))
+        });
         // This is the running program even after an upgrade has replaced its file.
         let mut child = Command::new("/proc/self/exe")
             .arg0("mainstem")
@@ -249,6 +261,8 @@ impl Reader {
                     .filter_map(|(name, value)| Some(format!("--{name}={}", (*value)?))),
             )
             .args((options.decimal_comma == Some(true)).then_some("--decimal-comma"))
+            .args((options.no_quotes == Some(true)).then_some("--no-quotes"))
+            .args(repeated)
             .current_dir(folder.path())
             .env_clear()
             .env("TMPDIR", folder.path())

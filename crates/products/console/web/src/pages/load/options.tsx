@@ -22,7 +22,11 @@ export function OptionFields({ options, onChange }: { options: Options; onChange
       <TextField {...field("delimiter")} placeholder="detected, or ; or \t" />
       <TextField {...field("skip_lines")} placeholder="0" />
       <TextField {...field("rows")} placeholder="an array in a JSON object" />
+      <TextField {...field("text")} placeholder="columns, such as zip,phone" />
+      <TextField {...field("null")} placeholder="cells, such as n/a,#DIV/0!" />
+      <TextField {...field("columns")} placeholder="names, if there is no header" />
       <Checkbox {...field("decimal_comma")} />
+      <Checkbox {...field("no_quotes")} />
     </div>
   );
 }

@@ -8,7 +8,20 @@ const FILE_BYTES_MAX = 256 << 20;
 const PAUSE_MS = 400;
 
 /** The options of `mainstem produce` that the server's warnings name. */
-export const NO_OPTIONS = { dates: "", encoding: "", delimiter: "", skip_lines: "", rows: "", decimal_comma: false };
+export const NO_OPTIONS = {
+  dates: "",
+  encoding: "",
+  delimiter: "",
+  skip_lines: "",
+  rows: "",
+  text: "",
+  null: "",
+  columns: "",
+  decimal_comma: false,
+  no_quotes: false,
+};
+/** The command takes each item of these lists as an option of its own. */
+const REPEATED = ["text", "null"];
 
 export type Options = typeof NO_OPTIONS;
 export type Action = "check" | "add" | "replace";
@@ -28,9 +41,11 @@ const urlOf = ({ file, topic, options }: Upload, action: Action) =>
   });
 
 export function commandOf({ file, topic, options }: Upload, action: Action) {
-  const flags = Object.entries(options).flatMap(([name, value]) =>
-    value ? [`--${name.replace("_", "-")}`, value !== true && value] : [],
-  );
+  const flags = Object.entries(options).flatMap(([name, value]) => {
+    const flag = `--${name.replace("_", "-")}`;
+    if (typeof value !== "string" || !value) return value ? [flag] : [];
+    return REPEATED.includes(name) ? value.split(",").map((item) => `${flag}=${item.trim()}`) : [flag, value];
+  });
   return mainstem("produce", [topic || "TOPIC", file.name], [...flags, action === "replace" && "--replace"]);
 }
 

@@ -29,6 +29,8 @@ test("the defaults are a time or a name, and the last measure", () => {
     ["region day #n #total", days.slice(1), NOTHING, "day/total/"],
     ["region day #n #total", days, { x: "region", ys: ["total", "n", "gone"], split: "" }, "region/n+total/"],
     ["region day #n #total", days, { x: "gone", ys: ["n"], split: "n" }, "day/total/region"],
+    ["region #total #year", [["north", "7", "2026"]], NOTHING, "year/total/"],
+    ["region day #total #year", days, NOTHING, "day/total/region"],
     ["#n #n", [["1", "2"]], NOTHING, "n/n (2)/"],
     ["#n", [["1"]], NOTHING, undefined],
     ["a b", [["x", "y"]], NOTHING, undefined],

@@ -21,6 +21,8 @@ const DATE = /^\d{4}-\d\d-\d\d$/;
 const TIMESTAMP = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(Z|[+-]\d\d:\d\d)?$/;
 /** Ids and system columns make poor defaults. */
 const TECHNICAL = /^_|(^|_)id$/i;
+/** These numbers are places on an axis, and no measures. */
+const CALENDAR = /^(year|quarter|month|week|day|hour)$/i;
 
 export const isTime = ({ kind }: Field) => kind === "date" || kind === "timestamp";
 
@@ -57,13 +59,14 @@ export function planOf(
   const candidates = fields.filter(hasMeasure);
   const given = candidates.find((field) => field.name === wanted.x);
   const plain = candidates.filter(({ name }) => !name.startsWith("_"));
-  const x = given ?? plain.find(isTime) ?? plain.find(({ kind }) => kind === "text") ?? candidates[0];
+  const time = plain.find(isTime) ?? plain.find(({ name }) => CALENDAR.test(name));
+  const x = given ?? time ?? plain.find(({ kind }) => kind === "text") ?? candidates[0];
   if (!x) return undefined;
   const split = given ? named(wanted.split) : splitFor(x, plain, rows);
   const numbers = fields.filter((field) => field.kind === "number" && field !== x);
   const chosen = given ? numbers.filter(({ name }) => wanted.ys.includes(name)) : [];
   // Aggregates usually come last.
-  const likeliest = numbers.filter(({ name }) => !TECHNICAL.test(name)).slice(-1);
+  const likeliest = numbers.filter(({ name }) => !TECHNICAL.test(name) && !CALENDAR.test(name)).slice(-1);
   const ys = [chosen, likeliest].find((list) => list.length > 0) ?? numbers.slice(0, 1);
   return { x, ys, split: split === x ? undefined : split };
 }
