@@ -10,13 +10,14 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use mainstem_stdx::in_parallel;
+
 use crate::append::AppendError;
 use crate::disk::{Disk, PAGE_BYTES};
 use crate::journal::format::{self, Entry, LogId};
 use crate::journal::manifest::{self, Manifest};
 use crate::limits::{JOURNAL_FILE_BYTES_MAX, JOURNAL_GROUP_BYTES_MAX, SCAN_BYTES};
 use crate::log::Log;
-use crate::parallel::in_parallel;
 use crate::recovery::{OpenError, Repair};
 use crate::scan::{read_exact, to_usize};
 use crate::validate::ValidBatch;

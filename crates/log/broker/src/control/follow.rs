@@ -12,7 +12,8 @@ use mainstem_metadata::health::{self, Event};
 use mainstem_metadata::{Changed, ConfigResource, MetadataImage, Topic};
 use mainstem_protocol::Uuid;
 use mainstem_replication::Assignment;
-use mainstem_storage::{Repair, in_parallel};
+use mainstem_stdx::in_parallel;
+use mainstem_storage::Repair;
 
 use crate::config::{Properties, effective, log_config, warn_of_idle_values};
 use crate::data_dir::housekeeping::Housekeeping;

@@ -15,7 +15,8 @@ use mainstem_metadata::control::{
 use mainstem_metadata::{Changed, Endpoint, MetadataImage};
 use mainstem_protocol::Uuid;
 use mainstem_protocol::messages::MetadataRecord;
-use mainstem_storage::{Repair, in_parallel};
+use mainstem_stdx::in_parallel;
+use mainstem_storage::Repair;
 use mainstem_web::Gate;
 
 use super::parts::{applier, audit_writer, metrics_page};
