@@ -21,7 +21,7 @@ use mainstem_client::{ClientError, Cluster, Deliveries, NewRecord, Producer, Pro
 use mainstem_protocol::compress::Codec;
 use mainstem_protocol::{ErrorCode, Str};
 
-use crate::input::{Converter, Output, Piece};
+use crate::input::{Converter, InputRecord, Output, Piece};
 use crate::limits::SAMPLE_WAIT;
 use crate::mistake::Mistake;
 use crate::options::{CodecName, InputFormat, ProduceOptions};
@@ -35,8 +35,6 @@ pub use source::{Source, progress};
 
 /// After this time without input, errors are reported, so that users who type see them at once.
 const PAUSE: Duration = Duration::from_millis(20);
-/// The progress bar gets a new count after this many records, and after each pause.
-const COUNT_STEP: u64 = 1_000;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Pass {
@@ -146,34 +144,21 @@ impl<'a> Sender<'a> {
         let mut out = Output::default();
         let (mut waiting_since, mut has_ended) = (None, false);
         while !has_ended {
-            let next = match pieces.ready() {
-                Some(piece) => Ok(Some(Ok(piece))),
-                None => tokio::time::timeout(PAUSE, pieces.next()).await,
-            };
+            let mut taken = Ok(());
             // After an error, the pieces that wait aren't sent: the user can correct a small CSV file and send all of it again.
-            match next {
-                Ok(Some(Ok(piece))) => {
-                    if let Piece::Format {
-                        format,
-                        is_guess: true,
-                    } = piece
-                        && pass != Pass::SendChecked
-                    {
-                        let text =
-                            format!("read as {}; --format chooses another format", format.name());
-                        self.progress.suspend(|| (self.say)(&source.about(&text)));
-                    }
-                    converter.take(piece, &mut out)?;
+            match tokio::time::timeout(PAUSE, pieces.next()).await {
+                Ok(Some(Ok(group))) => {
+                    taken = self.convert(group, (source, pass), converter, &mut out);
                 }
                 Ok(Some(Err(error))) => return Err(self.limit.mistake(error)),
                 Ok(None) => {
                     converter.settle(true, &mut out)?;
                     has_ended = true;
                 }
-                Err(_) => self.show_count(),
+                Err(_) => {}
             }
             // The types of a file's columns don't depend on the speed of its disk.
-            if converter.is_waiting() && !source.is_file() {
+            if taken.is_ok() && converter.is_waiting() && !source.is_file() {
                 let since = *waiting_since.get_or_insert_with(Instant::now);
                 if since.elapsed() >= SAMPLE_WAIT {
                     converter.settle(false, &mut out)?;
@@ -189,10 +174,39 @@ impl<'a> Sender<'a> {
             self.send(&mut out, converter.input, pass).await?;
             let stored = self.deliveries.check();
             stored.map_err(|error| self.failure(error.into()))?;
+            taken?;
         }
         Ok(())
     }
 
+    /// After an error, `out` has what the pieces before it have given.
+    fn convert(
+        &self,
+        group: Vec<Piece>,
+        (source, pass): (&Source, Pass),
+        converter: &mut Converter<'_>,
+        out: &mut Output,
+    ) -> Result<(), Mistake> {
+        for piece in group {
+            if let Piece::Format {
+                format,
+                is_guess: true,
+            } = piece
+                && pass != Pass::SendChecked
+            {
+                let text = format!("read as {}; --format chooses another format", format.name());
+                self.progress.suspend(|| (self.say)(&source.about(&text)));
+            }
+            let (records, warnings) = (out.records.len(), out.warnings.len());
+            converter.take(piece, out).inspect_err(|_| {
+                out.records.truncate(records);
+                out.warnings.truncate(warnings);
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Sends the records before the first that is refused.
     #[cfg_attr(
         not(feature = "products"),
         expect(unused_variables, reason = "only schemas need the format")
@@ -203,38 +217,47 @@ impl<'a> Sender<'a> {
         format: InputFormat,
         pass: Pass,
     ) -> Result<(), Mistake> {
-        for record in out.records.drain(..) {
+        let mut ready = Vec::with_capacity(out.records.len());
+        let checked = out.records.drain(..).try_for_each(|record| {
             if self.done < self.skipped() {
                 self.done += 1;
-                continue;
+                return Ok(());
             }
             #[cfg(feature = "products")]
             let record = self.encoder.encode(record, format)?;
             self.limit.check(&record, &self.headers)?;
-            if pass != Pass::Check {
-                if self.producer.is_none() {
-                    Box::pin(self.open_topic()).await?;
-                }
-                let record = NewRecord {
-                    partition: self.options.partition,
-                    headers: &self.headers,
-                    ..NewRecord::new(&self.topic, record.key.as_deref(), record.value.as_deref())
-                };
-                let sent = self
-                    .producer
-                    .as_ref()
-                    .expect("the topic is open")
-                    .send(record)
-                    .await;
-                let delivery = sent.map_err(|error| self.failure(error.into()))?;
-                self.deliveries.push(delivery);
-            }
-            self.done += 1;
-            if self.done.is_multiple_of(COUNT_STEP) {
-                self.show_count();
-            }
+            ready.push(record);
+            Ok(())
+        });
+        self.done += ready.len() as u64;
+        if pass != Pass::Check && !ready.is_empty() {
+            self.hand_over(&ready).await?;
         }
-        Ok(())
+        self.show_count();
+        checked
+    }
+
+    async fn hand_over(&mut self, records: &[InputRecord]) -> Result<(), Mistake> {
+        if self.producer.is_none() {
+            Box::pin(self.open_topic()).await?;
+            // Only now is the limit of a new topic known.
+            records
+                .iter()
+                .try_for_each(|it| self.limit.check(it, &self.headers))?;
+        }
+        let blank = NewRecord {
+            partition: self.options.partition,
+            headers: &self.headers,
+            ..NewRecord::new(&self.topic, None, None)
+        };
+        let records = Vec::from_iter(records.iter().map(|it| NewRecord {
+            key: it.key.as_deref(),
+            value: it.value.as_deref(),
+            ..blank
+        }));
+        let producer = self.producer.as_ref().expect("the topic is open");
+        let sent = producer.send_all(&records, &mut self.deliveries).await;
+        sent.map_err(|error| self.failure(error.into()))
     }
 
     async fn open_topic(&mut self) -> Result<(), Mistake> {

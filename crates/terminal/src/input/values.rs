@@ -5,6 +5,8 @@
 //!
 //! Invariant: only one value is in memory, and only white space is removed from its text.
 
+#[cfg(feature = "products")]
+use mainstem_schema::scanner::{Expected, Scanner};
 use serde::de::IgnoredAny;
 
 use super::pieces::{Piece, SplitError, Take, not_utf8};
@@ -78,7 +80,7 @@ impl Values<'_> {
             true => str::from_utf8(self.window.rest()[..end].trim_ascii_end()).ok(),
             false => None,
         };
-        let text = text.filter(|text| serde_json::from_str::<IgnoredAny>(text).is_ok());
+        let text = text.filter(|text| is_json(text));
         let text = text.map(str::to_owned);
         if text.is_some() {
             self.window.advance(end);
@@ -233,6 +235,15 @@ impl Values<'_> {
         let start = self.window.line;
         not_json(start + line_ends(before), column, cause, start)
     }
+}
+
+fn is_json(text: &str) -> bool {
+    // The scanner is faster, but refuses very deep values.
+    #[cfg(feature = "products")]
+    if Scanner::<Expected>::whole(text.as_bytes(), Scanner::skip).is_ok() {
+        return true;
+    }
+    serde_json::from_str::<IgnoredAny>(text).is_ok()
 }
 
 /// `start` is the line where the value starts.

@@ -67,10 +67,12 @@ async fn read(options: &ProduceOptions, source: &Source, take: Take<'_>) -> Resu
         |line, hint| Mistake::with_hint(format!("line {line} has more than 1 MB"), hint);
     let other_way = || "load it with mainstem produce".to_owned();
     loop {
-        let (piece, mut out) = (pieces.next().await, Output::default());
-        let has_ended = piece.is_none();
-        match piece {
-            Some(Ok(piece)) => converter.take(piece, &mut out)?,
+        let (group, mut out) = (pieces.next().await, Output::default());
+        let has_ended = group.is_none();
+        match group {
+            Some(Ok(group)) => group
+                .into_iter()
+                .try_for_each(|piece| converter.take(piece, &mut out))?,
             Some(Err(SplitError::TooLong { line })) => return Err(too_large(line, other_way())),
             Some(Err(SplitError::HasRows { line, path })) => {
                 return Err(too_large(line, rows_advice(&path)));

@@ -28,7 +28,7 @@ pub(super) fn new() -> (Outbox, Pieces) {
         outbox,
         Pieces {
             receiver,
-            group: None,
+            room: None,
         },
     )
 }
@@ -66,7 +66,8 @@ impl Outbox {
     }
 
     fn flush(&self) {
-        let (group, bytes) = (self.group.take(), self.bytes.take().min(WAITING_BYTES));
+        let group = self.group.replace_with(|it| Vec::with_capacity(it.len()));
+        let bytes = self.bytes.take().min(WAITING_BYTES);
         let room = (self.room.clone()).acquire_many_owned(u32::try_from(bytes).unwrap_or(u32::MAX));
         if !group.is_empty()
             && let Ok(room) = self.runtime.block_on(room)
@@ -88,27 +89,17 @@ impl<R: Read> Read for Flushing<'_, R> {
 /// The end of the sending task.
 pub(super) struct Pieces {
     receiver: mpsc::Receiver<Group>,
-    group: Option<(std::vec::IntoIter<Piece>, OwnedSemaphorePermit)>,
+    /// That of the last group.
+    room: Option<OwnedSemaphorePermit>,
 }
 
 impl Pieces {
-    /// The next piece, if that needs no waiting.
-    pub(super) fn ready(&mut self) -> Option<Piece> {
-        self.group.as_mut()?.0.next()
-    }
-
-    /// `None` after the end of the input. Cancel-safe.
-    pub(super) async fn next(&mut self) -> Option<Result<Piece, SplitError>> {
-        loop {
-            if let Some(piece) = self.ready() {
-                return Some(Ok(piece));
-            }
-            // The next group may need its room.
-            self.group = None;
-            match self.receiver.recv().await? {
-                Ok((group, room)) => self.group = Some((group.into_iter(), room)),
-                Err(error) => return Some(Err(error)),
-            }
-        }
+    /// The next group. `None` after the end of the input. Cancel-safe.
+    pub(super) async fn next(&mut self) -> Option<Result<Vec<Piece>, SplitError>> {
+        self.room = None;
+        Some(self.receiver.recv().await?.map(|(group, room)| {
+            self.room = Some(room);
+            group
+        }))
     }
 }

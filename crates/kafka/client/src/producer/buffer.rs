@@ -223,13 +223,14 @@ impl Buffer {
         Ok((delivery, is_news))
     }
 
-    /// Like [`Self::append`] for each record. `room` is for all of them.
+    /// Like [`Self::append`] for each record. `room` is for all of them. `taken` gets a delivery for each batch, and the number of its new records.
     pub(super) fn append_run<'a>(
         &mut self,
         place: &Place,
         records: impl Iterator<Item = &'a NewRecord<'a>>,
         mut room: OwnedSemaphorePermit,
         now: Instant,
+        taken: &mut dyn FnMut(Delivery, u64),
     ) -> Result<bool, SendError> {
         // Records that are larger than the whole buffer have less room than they take.
         let mut share = |bytes: usize| {
@@ -238,21 +239,26 @@ impl Buffer {
         };
         let (mut records, mut is_news) = (records.peekable(), false);
         while let Some(first) = records.next() {
-            is_news |= self.append(place, first, share(first.size_max()), now)?.1;
+            let (delivery, has_changed) =
+                self.append(place, first, share(first.size_max()), now)?;
+            is_news |= has_changed;
             let Some(batch) = self
                 .lanes
                 .get_mut(place)
                 .and_then(|lane| lane.open.as_mut())
             else {
+                taken(delivery, 1);
                 continue;
             };
+            let mut count = 1;
             let (builder, limit, mut bytes) = (&mut batch.builder, self.options.batch_bytes, 0);
             while let Some(record) =
                 records.next_if(|next| builder.size_estimate() + next.size_max() <= limit)
             {
                 builder.append(record.timestamp, record.key, record.value, record.headers);
-                bytes += record.size_max();
+                (bytes, count) = (bytes + record.size_max(), count + 1);
             }
+            taken(delivery, count);
             batch.room.merge(share(bytes));
         }
         Ok(is_news)

@@ -146,11 +146,16 @@ pub struct Deliveries {
 impl Deliveries {
     /// Adds a delivery.
     pub fn push(&mut self, delivery: Delivery) {
+        self.push_run(delivery, 1);
+    }
+
+    /// Adds so many records of the delivery's batch.
+    pub(super) fn push_run(&mut self, delivery: Delivery, count: u64) {
         let number = delivery.outcome.number;
         match self.open.get_mut(&number) {
-            Some((_, records)) => *records += 1,
+            Some((_, records)) => *records += count,
             None => {
-                self.open.insert(number, (delivery, 1));
+                self.open.insert(number, (delivery, count));
             }
         }
     }

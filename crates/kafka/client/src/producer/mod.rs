@@ -98,6 +98,7 @@ impl<'a> NewRecord<'a> {
     }
 
     /// The most bytes that the record takes in a batch: its data, and the lengths before each part.
+    #[inline]
     fn size_max(&self) -> usize {
         const BEFORE_RECORD: usize = 28;
         const BEFORE_HEADER: usize = 10;
@@ -250,6 +251,25 @@ impl Producer {
         Ok(delivery)
     }
 
+    /// Like [`Self::send`] for each record, at a fraction of the cost. After an error or a cancel, `deliveries` has those that were taken.
+    pub async fn send_all(
+        &self,
+        mut records: &[NewRecord<'_>],
+        deliveries: &mut Deliveries,
+    ) -> Result<(), SendError> {
+        while let Some(first) = records.first() {
+            let routed = self.route(&mut records).await?;
+            for run in routed.chunk_by(|one, other| one.0 == other.0) {
+                let place = (first.topic.clone(), run[0].0);
+                self.send_run(&place, run, &mut |delivery, count| {
+                    deliveries.push_run(delivery, count);
+                })
+                .await?;
+            }
+        }
+        Ok(())
+    }
+
     /// Sends records to a partition at once, as one batch: all are stored or none. The delivery is that of the first.
     pub async fn send_batch(
         &self,
@@ -297,11 +317,12 @@ impl Producer {
         Ok(run)
     }
 
-    /// Like [`Self::send`] for records of one partition, without their deliveries.
+    /// Like [`Self::send`] for records of one partition. `taken` gets a delivery for each batch, and the number of its new records.
     pub(crate) async fn send_run(
         &self,
         place: &(Str, i32),
         run: &[Routed<'_, '_>],
+        taken: &mut (dyn FnMut(Delivery, u64) + Send),
     ) -> Result<(), SendError> {
         let shared = &self.handle.0;
         let bytes = run.iter().map(|(_, record)| record.size_max()).sum();
@@ -309,7 +330,7 @@ impl Producer {
         let records = run.iter().map(|(_, record)| *record);
         if shared
             .buffer()
-            .append_run(place, records, room, Instant::now())?
+            .append_run(place, records, room, Instant::now(), taken)?
         {
             shared.wake.notify_one();
         }

@@ -243,7 +243,7 @@ impl TransactionalWriter {
                     self.add_partition(first.topic, partition).await?;
                 }
                 self.producer
-                    .send_run(&(first.topic.clone(), partition), run)
+                    .send_run(&(first.topic.clone(), partition), run, &mut |_, _| ())
                     .await?;
                 self.has_begun = true;
             }

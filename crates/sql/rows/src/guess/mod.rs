@@ -7,6 +7,7 @@ mod growth;
 mod tests;
 mod value;
 
+use mainstem_schema::scanner::{Expected, Scanner};
 use mainstem_stdx::text::is_marker;
 use serde::{Deserialize, Serialize};
 
@@ -119,6 +120,9 @@ impl Survey {
 
     /// Adds a value, unless it isn't an object. `order` is that of its dates, if the user has named it.
     pub fn add(&mut self, value: &[u8], strings: Strings, order: Option<Order>) {
+        if self.surely_holds(value, strings) {
+            return;
+        }
         let fields = str::from_utf8(value)
             .ok()
             .and_then(|it| json::fields(it).ok());
@@ -127,6 +131,22 @@ impl Survey {
                 found.add(raw.get(), order);
             }
         }
+    }
+
+    /// A shortcut for an object with the known fields in their order, and usual values. If it is true, adding it changes nothing.
+    fn surely_holds(&self, object: &[u8], strings: Strings) -> bool {
+        let mut known = self.0.iter();
+        let read = Scanner::new(object).members(|json| {
+            let holds = known.next().is_some_and(|it| {
+                (strings == Strings::Plain || strings == it.strings)
+                    && json.accept_name(&it.name)
+                    && json
+                        .skip()
+                        .is_ok_and(|value| it.guess.surely_holds(value.trim_ascii_start()))
+            });
+            holds.then_some(()).ok_or(Expected("a usual field"))
+        });
+        read.is_ok()
     }
 
     /// Most records have their fields in the same order, so `place` is tried first.
@@ -174,7 +194,7 @@ impl Survey {
 
 impl Found {
     fn add(&mut self, json: &str, order: Option<Order>) {
-        if self.guess.surely_holds(json) {
+        if self.guess.surely_holds(json.as_bytes()) {
             return;
         }
         let is_lenient = self.strings != Strings::Plain && json.starts_with('"');

@@ -59,17 +59,19 @@ impl Guess {
     }
 
     /// A shortcut for the usual values. If it is true, adding the value changes nothing.
-    pub(super) fn surely_holds(&self, json: &str) -> bool {
+    pub(super) fn surely_holds(&self, json: &[u8]) -> bool {
         // A DOUBLE keeps so many digits.
         const SHORT: usize = 15;
         let is_short = |signs: &[u8]| {
             json.len() <= SHORT
                 && json
-                    .bytes()
-                    .all(|it| it.is_ascii_digit() || signs.contains(&it))
+                    .iter()
+                    .all(|it| it.is_ascii_digit() || signs.contains(it))
         };
-        match (self, json.as_bytes()) {
-            (Self::Plain(ColumnType::Text), _) => true,
+        match (self, json) {
+            (Self::Plain(ColumnType::Text), _)
+            | (_, b"null")
+            | (Self::Plain(ColumnType::Boolean), b"true" | b"false") => true,
             (Self::Plain(ColumnType::BigInt), _) => is_short(b"-"),
             (Self::Plain(ColumnType::Double), _) => is_short(b"-."),
             (Self::Plain(ColumnType::Timestamp), [b'"', text @ .., b'"']) => {
