@@ -35,6 +35,8 @@ const EXCHANGES: &[(&[u8], &str)] = &[
     (b"Pa\0SELECT price FROM t WHERE id = $1\0\0\0|DSa\0|S", "1 t T ZI"),
     (b"B\0a\0\0\0\0\x01\0\0\0\x011\0\0|E\0\0\0\0\0|S", "2 D-0.50 C ZI"),
     (b"B\0a\0\0\x01\0\x01\0\x01\0\0\0\x04\0\0\0\x01\0\0|E\0\0\0\0\0|S", "2 D-0.50 C ZI"),
+    // A key without a row, and NULL.
+    (b"B\0a\0\0\0\0\x01\0\0\0\x019\0\0|E\0\0\0\0\0|B\0a\0\0\0\0\x01\xff\xff\xff\xff\0\0|E\0\0\0\0\0|S", "2 C 2 C ZI"),
     // An integer of one byte, and no parameter. The Execute is skipped.
     (b"B\0a\0\0\x01\0\x01\0\x01\0\0\0\x01\x01\0\0|E\0\0\0\0\0|S", "E22P02 ZI"),
     (b"B\0a\0\0\0\0\0\0\0|E\0\0\0\0\0|S", "E08P01 ZI"),
@@ -172,4 +174,37 @@ async fn a_cancel_ends_its_tls_session_properly() {
     stream.write_all(&request).await.unwrap();
     stream.flush().await.unwrap();
     assert_eq!(stream.read_to_end(&mut Vec::new()).await.unwrap(), 0);
+}
+
+/// Parentheses send a value through the planner.
+#[test]
+fn a_cast_in_an_insert_gives_what_the_planner_computes() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    let mut client = Client::log_in(&node);
+    let mut ask = |query: &str| {
+        client.send(b"Q", format!("{query}\0").as_bytes());
+        client.responses(b'Z')
+    };
+    ask(
+        "SET TimeZone = 'Asia/Tokyo'; CREATE TABLE t (id INT PRIMARY KEY, n BIGINT, x TEXT, f DOUBLE, m DECIMAL(9,3), d DATE, at TIMESTAMP)",
+    );
+    assert_eq!(ask("INSERT INTO t (id) VALUES (0), (1)"), "C ZI");
+    #[rustfmt::skip]
+    let cases = [
+        ("n", "SMALLINT", "'-32768'|'32768'|'+07'|NULL"),
+        ("x", "BIGINT", "'-0'|'9223372036854775808'"),
+        ("f", "DOUBLE PRECISION", "'0.1'|'-0'|'1e300'|'NaN'|'1e999'"),
+        ("m", "DECIMAL(4,2)", "'-12.50'|'0.05'|'1.005'|'123.00'|'1.e1'"),
+        ("d", "DATE", "'2026-01-31'|'2026-02-30'"),
+        ("at", "TIMESTAMPTZ(6)", "'2026-01-31 12:00:00.5+00'|'2026-01-31 12:00:00-03:30'|'2026-01-31 12:00:00'|'2026-01-31 12:00:00.1234567+00'"),
+    ];
+    for (column, cast, values) in cases {
+        for value in values.split('|').map(|it| format!("CAST({it} AS {cast})")) {
+            let [direct, planned] = [(0, value.clone()), (1, format!("({value})"))].map(|(id, value)| {
+                ask(&format!("INSERT INTO t (id, {column}) VALUES ({id}, {value}); SELECT {column} FROM t WHERE id = {id}"))
+            });
+            assert_eq!(direct, planned, "{value}");
+        }
+    }
 }

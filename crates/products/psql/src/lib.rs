@@ -11,6 +11,7 @@ mod copy;
 mod cursor;
 mod error;
 mod limits;
+mod lookup;
 mod names;
 mod options;
 mod output;

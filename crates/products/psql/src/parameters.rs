@@ -247,7 +247,7 @@ fn replaces_cast(sent: &Type, target: &DataType) -> bool {
     }
 }
 
-fn scalar(wanted: &Type, text: &str) -> Option<Expr> {
+pub(crate) fn scalar(wanted: &Type, text: &str) -> Option<Expr> {
     Some(match *wanted {
         Type::BOOL => truth(boolean(text)?),
         Type::NUMERIC => {

@@ -11,6 +11,7 @@ use crate::command::{self, Command};
 use crate::copy::Copy;
 use crate::cursor::{Declare, Fetch};
 use crate::error::{PsqlError, Result};
+use crate::lookup::Bound;
 use crate::words::{Words, tokens};
 use crate::{catalog, names};
 
@@ -27,6 +28,7 @@ pub(crate) enum Action {
     Command(Command),
     Catalog(Box<Query>),
     Session(Box<Parsed>),
+    Lookup(Rc<Bound>),
     /// `CREATE TABLE` without a key, as a `CREATE SOURCE`.
     Keyless(Box<Parsed>),
     Declare(Box<Declare<Self>>),
@@ -110,7 +112,7 @@ impl Action {
     /// Such a statement changes nothing, so it may run to tell its columns.
     pub(crate) fn has_rows(&self) -> bool {
         match self {
-            Self::Catalog(_) | Self::Command(Command::Show(_)) => true,
+            Self::Catalog(_) | Self::Lookup(_) | Self::Command(Command::Show(_)) => true,
             Self::Session(parsed) => parsed.statement.is_read(),
             _ => false,
         }

@@ -33,6 +33,7 @@ pub use mainstem_dialect::nested::array_elements;
 pub use mainstem_dialect::tree;
 pub use mainstem_dialect::zone::{zone_name, zone_offset};
 pub use mainstem_exec::export;
+pub use mainstem_exec::plain_lookup::{Constant, PlainLookup};
 pub use mainstem_exec::result::{Lease, Rows};
 pub use mainstem_exec::scanned::Scanned;
 pub use mainstem_exec::secret::{database_of, hide_passwords};

@@ -10,6 +10,7 @@ pub mod history;
 pub mod index;
 pub mod lake_rows;
 pub mod limits;
+pub mod plain_lookup;
 pub mod reader;
 pub mod result;
 pub mod scanned;

@@ -1,5 +1,7 @@
 //! The messages of the extended protocol. A statement is parsed once, and planned only when it runs, unless the client needs its types before.
 
+use std::rc::Rc;
+
 use datafusion::sql::sqlparser::ast::{self, Expr, LimitClause};
 use mainstem_sql::Session;
 use pgwire::api::Type;
@@ -11,6 +13,7 @@ use super::portal::{Portal, Promised, types_of};
 use crate::cursor::Fetch;
 use crate::error::{PsqlError, Result, check_limit};
 use crate::limits::{PORTALS_MAX, PREPARED_BYTES_MAX, PREPARED_MAX};
+use crate::lookup::Lookup;
 use crate::parameters::{self, Parameter};
 use crate::request::{Fields, Formats};
 use crate::statement::{Action, Source, split};
@@ -21,6 +24,7 @@ const STATEMENT: [u8; 1] = *b"S";
 
 pub(super) struct Prepared {
     action: Action,
+    lookup: Option<Rc<Lookup>>,
     source: Source,
     parameters: Vec<Parameter>,
     promised: Promised,
@@ -108,6 +112,10 @@ impl Connection<'_> {
             )?;
         }
         let prepared = Prepared {
+            lookup: match &action {
+                Action::Session(parsed) => Lookup::of(parsed),
+                _ => None,
+            },
             action,
             source: self.source.clone(),
             parameters,
@@ -154,7 +162,11 @@ impl Connection<'_> {
                     }),
                 },
             );
-        let action = prepared.with(&values.collect::<Result<Vec<_>>>()?)?;
+        let values = values.collect::<Result<Vec<_>>>()?;
+        let action = match &prepared.lookup {
+            Some(lookup) if Lookup::takes(&values) => Action::Lookup(lookup.bind(values).into()),
+            _ => prepared.with(&values)?,
+        };
         let mut portal = Portal::new(action, self.source.clone(), Formats::read(&mut fields)?);
         portal.promised = Some(prepared.promised.clone());
         self.portals

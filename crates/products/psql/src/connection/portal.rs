@@ -218,7 +218,7 @@ impl Connection<'_> {
         Ok(portal.result.as_ref().map(|it| it.schema.clone()))
     }
 
-    pub(super) async fn start(&mut self, action: Action) -> Result<Cursor> {
+    pub(super) async fn start(&mut self, mut action: Action) -> Result<Cursor> {
         check_limit(
             "running queries",
             Arc::strong_count(&self.session.lease),
@@ -227,6 +227,12 @@ impl Connection<'_> {
         let zone = self.settings.zone();
         if let Some(transaction) = &mut self.transaction {
             transaction.has_queried |= !matches!(action, Action::Command(_));
+        }
+        if let Action::Lookup(lookup) = &action {
+            match lookup.run(&self.session)? {
+                Some(rows) => return Ok(Cursor::of_rows(rows, zone)),
+                None => action = Action::Session(lookup.statement()?),
+            }
         }
         match action {
             Action::Catalog(query) => {

@@ -2,7 +2,6 @@
 
 pub(crate) mod indexed_table;
 pub(crate) mod lake;
-pub(crate) mod plain_lookup;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -3,17 +3,16 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::sql::sqlparser::ast;
 use mainstem_access::Operation;
 use mainstem_exec::index::Index;
+use mainstem_exec::plain_lookup::{Constant, PlainLookup};
 use mainstem_exec::result::Rows;
 use mainstem_syntax::error::SqlError;
 
 use super::Session;
 use crate::catalog::permission::require_topic;
 use crate::limits::LOOKUP_CHECK;
-use crate::query::plain_lookup::PlainLookup;
 
 /// An index that had all committed records, of a name that still had this definition.
 pub(super) struct Checked {
@@ -28,33 +27,48 @@ impl Session {
         let Some(lookup) = PlainLookup::of(query).filter(|_| self.has_indexes) else {
             return Ok(None);
         };
-        let is_fresh = |it: &Checked| !self.waits && it.at.elapsed() < LOOKUP_CHECK;
-        if !self.checked.get(&lookup.table).is_some_and(is_fresh) {
+        if self.fresh(&lookup).is_none() {
             let Some(checked) = Box::pin(self.check_index(&lookup)).await? else {
                 return Ok(None);
             };
             self.checked.insert(lookup.table.clone(), checked);
         }
-        let Checked {
-            index, warnings, ..
-        } = &self.checked[&lookup.table];
-        require_topic(&self.rights, Operation::Read, &index.schema().topic)?;
-        Ok(lookup.run(index).map(|batch| {
-            let batches =
-                RecordBatchStreamAdapter::new(batch.schema(), futures::stream::iter([Ok(batch)]));
-            Rows {
-                warnings: warnings.clone(),
-                ..Rows::new(Box::pin(batches), index.broken.clone())
-            }
-        }))
+        self.read_index(&self.checked[&lookup.table], &lookup, &[])
     }
 
-    async fn check_index(&mut self, lookup: &PlainLookup<'_>) -> Result<Option<Checked>, SqlError> {
+    /// Runs a look-up without its statement, if that needs no request. Otherwise it returns `None`, and the caller runs the statement.
+    pub fn look_up_again(
+        &self,
+        lookup: &PlainLookup,
+        parameters: &[Constant],
+    ) -> Result<Option<Rows>, SqlError> {
+        match self.fresh(lookup) {
+            Some(checked) => self.read_index(checked, lookup, parameters),
+            None => Ok(None),
+        }
+    }
+
+    fn fresh(&self, lookup: &PlainLookup) -> Option<&Checked> {
+        let checked = self.checked.get(&lookup.table);
+        checked.filter(|it| !self.waits && it.at.elapsed() < LOOKUP_CHECK)
+    }
+
+    fn read_index(
+        &self,
+        checked: &Checked,
+        lookup: &PlainLookup,
+        parameters: &[Constant],
+    ) -> Result<Option<Rows>, SqlError> {
+        require_topic(&self.rights, Operation::Read, &checked.index.schema().topic)?;
+        Ok(lookup.run(&checked.index, parameters, &checked.warnings))
+    }
+
+    async fn check_index(&mut self, lookup: &PlainLookup) -> Result<Option<Checked>, SqlError> {
         let (at, catalog) = (Instant::now(), self.catalog().await?);
         let topics = catalog.topics();
         let Some(schema) = topics
             .get(&lookup.table)
-            .filter(|it| lookup.key(it).is_some())
+            .filter(|it| lookup.key(it, &[]).is_some())
         else {
             return Ok(None);
         };

@@ -1,12 +1,14 @@
 //! Turns the rows of `INSERT ... VALUES` into JSON objects, so that they follow the same rules as any record. Pure.
 
+mod casts;
+
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::array::timezone::Tz;
 use datafusion::arrow::compute::cast;
 use datafusion::arrow::datatypes::{DataType, TimeUnit};
 use datafusion::arrow::error::ArrowError;
 use datafusion::sql::sqlparser::ast::{
-    self, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, SetExpr, UnaryOperator,
+    self, CastKind, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, SetExpr, UnaryOperator,
 };
 use mainstem_dialect::nested::array_elements;
 use mainstem_dialect::zone::{in_utc, session_zone};
@@ -279,7 +281,17 @@ fn constant(expr: &Expr, wanted: &DataType) -> Option<String> {
         Expr::UnaryOp {
             op: UnaryOperator::Minus,
             expr,
-        } => valid(format!("-{}", constant(expr, wanted)?)),
+        } if !matches!(**expr, Expr::Cast { .. }) => valid(format!("-{}", constant(expr, wanted)?)),
+        Expr::Cast {
+            kind: CastKind::Cast | CastKind::DoubleColon,
+            expr,
+            data_type,
+            array: false,
+            format: None,
+        } => match &**expr {
+            Expr::Value(value) => casts::unchanged(&value.value, data_type, wanted),
+            _ => None,
+        },
         Expr::Identifier(word) if word.to_string().eq_ignore_ascii_case("default") => {
             Some("null".to_owned())
         }

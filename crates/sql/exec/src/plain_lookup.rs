@@ -7,25 +7,60 @@ use std::sync::Arc;
 
 use datafusion::arrow::array::{ArrayRef, Int64Array, RecordBatch, StringArray};
 use datafusion::arrow::datatypes::{Field, Schema};
+use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::sql::sqlparser::ast::{
     BinaryOperator, CastKind, DataType, Expr, GroupByExpr, Query, Select, SelectFlavor, SelectItem,
     TableFactor, UnaryOperator, Value, WildcardAdditionalOptions,
 };
-use mainstem_exec::index::{Index, Key};
 use mainstem_rows::codec::RowWriter;
-use mainstem_rows::schema::{Column, ColumnType, TopicSchema};
+use mainstem_rows::schema::{ColumnType, TopicSchema};
 use mainstem_syntax::statement::normal;
 
-pub(crate) struct PlainLookup<'a> {
-    pub(crate) table: String,
-    /// The name that may stand before a column.
-    qualifier: String,
-    items: &'a [SelectItem],
-    condition: &'a Expr,
+use crate::index::{Index, Key};
+use crate::result::Rows;
+
+pub struct PlainLookup {
+    pub table: String,
+    /// Each column, with its name in the result. `None` for `*`.
+    items: Option<Vec<(String, String)>>,
+    equalities: Vec<(String, Operand)>,
 }
 
-impl<'a> PlainLookup<'a> {
-    pub(crate) fn of(query: &'a Query) -> Option<Self> {
+enum Operand {
+    Constant(Constant),
+    /// `$1` has the index 0.
+    Parameter(usize),
+}
+
+/// What a value means for a column of texts, and for one of integers.
+pub struct Constant {
+    text: Option<String>,
+    integer: Option<i64>,
+}
+
+impl Constant {
+    pub fn of(expr: &Expr) -> Self {
+        Self {
+            text: text(expr).map(str::to_owned),
+            integer: integer::<i64>(expr),
+        }
+    }
+
+    fn column(&self, column_type: &ColumnType) -> Option<ArrayRef> {
+        let number = match column_type {
+            ColumnType::Text => {
+                return Some(Arc::new(StringArray::from(vec![self.text.as_deref()?])));
+            }
+            ColumnType::Int => self.integer.filter(|it| i32::try_from(*it).is_ok())?,
+            ColumnType::BigInt => self.integer?,
+            _ => return None,
+        };
+        Some(Arc::new(Int64Array::from(vec![number])))
+    }
+}
+
+impl PlainLookup {
+    pub fn of(query: &Query) -> Option<Self> {
         let select = plain_select(query)?;
         let [from] = &select.from[..] else {
             return None;
@@ -58,34 +93,61 @@ impl<'a> PlainLookup<'a> {
             return None;
         }
         let table = name.0[0].as_ident()?;
+        let qualifier = normal(alias.as_ref().map_or(table, |it| &it.name).clone());
+        let mut equalities = Vec::new();
+        add_equalities(select.selection.as_ref()?, &qualifier, &mut equalities)?;
+        let items = match &select.projection[..] {
+            [SelectItem::Wildcard(options)] if *options == WildcardAdditionalOptions::default() => {
+                None
+            }
+            items => Some(named(items, &qualifier)?),
+        };
         Some(Self {
             table: normal(table.clone()),
-            qualifier: normal(alias.as_ref().map_or(table, |it| &it.name).clone()),
-            items: &select.projection,
-            condition: select.selection.as_ref()?,
+            items,
+            equalities,
         })
     }
 
     /// `None` unless the condition is exactly a primary key of integers and texts.
-    pub(crate) fn key(&self, schema: &TopicSchema) -> Option<Key> {
-        let mut pairs = Vec::new();
-        self.equalities(self.condition, schema, &mut pairs)?;
-        if pairs.len() != schema.primary_key.len() {
+    pub fn key(&self, schema: &TopicSchema, parameters: &[Constant]) -> Option<Key> {
+        if self.equalities.len() != schema.primary_key.len() {
             return None;
         }
         let values = schema.primary_key.iter().map(|at| {
-            let (_, value) = pairs.iter().find(|(column, _)| column == at)?;
-            constant(value, &schema.columns[*at])
+            let column = schema.shown().get(*at)?;
+            let constant = match &self
+                .equalities
+                .iter()
+                .find(|(name, _)| *name == column.name)?
+                .1
+            {
+                Operand::Constant(constant) => constant,
+                Operand::Parameter(at) => parameters.get(*at)?,
+            };
+            constant.column(&column.column_type)
         });
         let (values, mut key) = (values.collect::<Option<Vec<_>>>()?, Key::new());
         RowWriter::new(&values).ok()?.write(0, &mut key);
         Some(key)
     }
 
-    pub(crate) fn run(&self, index: &Index) -> Option<RecordBatch> {
+    pub fn run(&self, index: &Index, parameters: &[Constant], warnings: &[String]) -> Option<Rows> {
         let schema = index.schema();
-        let selected = self.selected(schema)?;
-        let row = index.get(&self.key(schema)?).ok()??;
+        let place = |name: &String| schema.shown().iter().position(|it| it.name == *name);
+        let selected: Vec<_> = match &self.items {
+            Some(items) => items
+                .iter()
+                .map(|(column, name)| Some((place(column)?, name)))
+                .collect::<Option<_>>()?,
+            None => schema
+                .columns
+                .iter()
+                .map(|it| &it.name)
+                .enumerate()
+                .collect(),
+        };
+        let row = index.get(&self.key(schema, parameters)?).ok()??;
         let columns = selected.into_iter().map(|(at, name)| {
             let field = Field::new(
                 name,
@@ -95,64 +157,77 @@ impl<'a> PlainLookup<'a> {
             (field, row[at].clone())
         });
         let (fields, columns): (Vec<_>, Vec<_>) = columns.unzip();
-        RecordBatch::try_new(Arc::new(Schema::new(fields)), columns).ok()
+        let batch = RecordBatch::try_new(Arc::new(Schema::new(fields)), columns).ok()?;
+        let batches =
+            RecordBatchStreamAdapter::new(batch.schema(), futures::stream::iter([Ok(batch)]));
+        Some(Rows {
+            warnings: warnings.to_vec(),
+            ..Rows::new(Box::pin(batches), index.broken.clone())
+        })
     }
+}
 
-    /// The index and the name of each column of the result.
-    fn selected(&self, schema: &TopicSchema) -> Option<Vec<(usize, String)>> {
-        let named = |at: usize| (at, schema.columns[at].name.clone());
-        let mut selected = Vec::new();
-        for item in self.items {
-            match item {
-                SelectItem::UnnamedExpr(expr) => selected.push(named(self.column(expr, schema)?)),
-                SelectItem::ExprWithAlias { expr, alias } => {
-                    selected.push((self.column(expr, schema)?, normal(alias.clone())));
-                }
-                SelectItem::Wildcard(options)
-                    if self.items.len() == 1
-                        && *options == WildcardAdditionalOptions::default() =>
-                {
-                    selected.extend((0..schema.columns.len()).map(named));
-                }
-                _ => return None,
-            }
+/// The column of each item, and its name in the result.
+fn named(items: &[SelectItem], qualifier: &str) -> Option<Vec<(String, String)>> {
+    let items = items.iter().map(|item| match item {
+        SelectItem::UnnamedExpr(expr) => column(expr, qualifier).map(|it| (it.clone(), it)),
+        SelectItem::ExprWithAlias { expr, alias } => {
+            Some((column(expr, qualifier)?, normal(alias.clone())))
         }
-        let names = BTreeSet::from_iter(selected.iter().map(|(_, name)| name));
-        (names.len() == selected.len()).then_some(selected)
-    }
+        _ => None,
+    });
+    let items = items.collect::<Option<Vec<_>>>()?;
+    let names = BTreeSet::from_iter(items.iter().map(|(_, name)| name));
+    (names.len() == items.len()).then_some(items)
+}
 
-    fn column(&self, expr: &Expr, schema: &TopicSchema) -> Option<usize> {
-        let name = match expr {
-            Expr::Identifier(name) => name,
-            Expr::CompoundIdentifier(parts) => match &parts[..] {
-                [table, name] if normal(table.clone()) == self.qualifier => name,
-                _ => return None,
-            },
+/// `qualifier` is the name that may stand before it.
+fn column(expr: &Expr, qualifier: &str) -> Option<String> {
+    let name = match expr {
+        Expr::Identifier(name) => name,
+        Expr::CompoundIdentifier(parts) => match &parts[..] {
+            [table, name] if normal(table.clone()) == qualifier => name,
             _ => return None,
-        };
-        let name = normal(name.clone());
-        schema.shown().iter().position(|column| column.name == name)
-    }
+        },
+        _ => return None,
+    };
+    Some(normal(name.clone()))
+}
 
-    fn equalities(
-        &self,
-        condition: &'a Expr,
-        schema: &TopicSchema,
-        pairs: &mut Vec<(usize, &'a Expr)>,
-    ) -> Option<()> {
-        match condition {
-            Expr::Nested(inner) => self.equalities(inner, schema, pairs)?,
-            Expr::BinaryOp { left, op, right } if *op == BinaryOperator::And => {
-                self.equalities(left, schema, pairs)?;
-                self.equalities(right, schema, pairs)?;
-            }
-            Expr::BinaryOp { left, op, right } if *op == BinaryOperator::Eq => {
-                pairs.push((self.column(left, schema)?, &**right));
-            }
-            _ => return None,
+fn add_equalities(
+    condition: &Expr,
+    qualifier: &str,
+    pairs: &mut Vec<(String, Operand)>,
+) -> Option<()> {
+    match condition {
+        Expr::Nested(inner) => add_equalities(inner, qualifier, pairs)?,
+        Expr::BinaryOp {
+            left,
+            op: BinaryOperator::And,
+            right,
+        } => {
+            add_equalities(left, qualifier, pairs)?;
+            add_equalities(right, qualifier, pairs)?;
         }
-        Some(())
+        Expr::BinaryOp {
+            left,
+            op: BinaryOperator::Eq,
+            right,
+        } => pairs.push((column(left, qualifier)?, operand(right)?)),
+        _ => return None,
     }
+    Some(())
+}
+
+fn operand(expr: &Expr) -> Option<Operand> {
+    if let Expr::Value(constant) = expr
+        && let Value::Placeholder(name) = &constant.value
+    {
+        let number: usize = name.strip_prefix('$')?.parse().ok()?;
+        return number.checked_sub(1).map(Operand::Parameter);
+    }
+    let constant = Constant::of(expr);
+    (constant.text.is_some() || constant.integer.is_some()).then_some(Operand::Constant(constant))
 }
 
 /// The patterns name every field, so that a new clause of the parser can't be ignored here.
@@ -205,16 +280,6 @@ fn plain_select(query: &Query) -> Option<&Select> {
         + (groups.len() + modifiers.len() + cluster_by.len() + distribute_by.len())
         + (sort_by.len() + named_window.len());
     (clauses == 0).then_some(select)
-}
-
-fn constant(expr: &Expr, column: &Column) -> Option<ArrayRef> {
-    let number = match column.column_type {
-        ColumnType::Text => return Some(Arc::new(StringArray::from(vec![text(expr)?]))),
-        ColumnType::Int => integer::<i32>(expr)?,
-        ColumnType::BigInt => integer::<i64>(expr)?,
-        _ => return None,
-    };
-    Some(Arc::new(Int64Array::from(vec![number])))
 }
 
 fn text(expr: &Expr) -> Option<&str> {
