@@ -63,7 +63,7 @@ const KINDS: [[&str; 4]; 13] = [
         r#""string""#,
         "string",
         "TEXT BIGINT DOUBLE",
-        r####""#" "0#" "" "é😀" "a\"\n\u00e#" "~###""####,
+        r####""#" "0#" "" "é😀" "a\"\n\u00e#" "~###" "__debezium_unavailable_value""####,
     ],
     [
         r#"{"type":"enum","name":"E@","symbols":["A","B"]}"#,
@@ -203,6 +203,40 @@ fn object(dice: &mut Dice, fields: &[(&str, [&str; 4])]) -> String {
         .collect()
 }
 
+/// Puts a row into a change event if the format has them, and then into an envelope if there is a schema.
+fn wrapped(
+    dice: &mut Dice,
+    fields: &[(&str, [&str; 4])],
+    format: Format,
+    schema: Option<&str>,
+) -> String {
+    let mut json = object(dice, fields);
+    if format == Format::Debezium {
+        let before = [object(dice, fields), json.clone(), "null".to_owned()];
+        let (before, op) = (
+            pick(dice, &before),
+            word(dice, "c c c c c r r r r u u u u u d t"),
+        );
+        let odd = dice.is_one_in(20).then(|| {
+            word(
+                dice,
+                r#","op":"d" ,"after":null ,"payload":{} ,"schema":{} ,"#,
+            )
+        });
+        json = format!(
+            r#"{{"before":{before},"after":{json},"source":{{"ts_ms":1}},"op":"{op}"{}}}"#,
+            odd.unwrap_or_default()
+        );
+    }
+    match schema {
+        Some(schema) => {
+            let more = if dice.is_one_in(20) { r#","b":{}"# } else { "" };
+            format!(r#"{{"schema":{schema},"payload":{json}{more}}}"#)
+        }
+        None => json,
+    }
+}
+
 fn load(writers: &[(SchemaType, String)]) -> Vec<Arc<Schema>> {
     writers
         .iter()
@@ -210,7 +244,16 @@ fn load(writers: &[(SchemaType, String)]) -> Vec<Arc<Schema>> {
         .collect()
 }
 
-fn case(dice: &mut Dice, format: Format) -> Case {
+fn case(dice: &mut Dice, format: Format, has_envelopes: bool) -> Case {
+    let inline = [(); 2].map(|()| {
+        has_envelopes.then(|| {
+            let name = word(
+                dice,
+                "None None None Date MicroTimestamp MicroTime ZonedTimestamp",
+            );
+            format!(r#"{{"fields":[{{"field":"b","name":"io.debezium.time.{name}"}}]}}"#)
+        })
+    });
     let kinds = NAMES.map(|_| *pick(dice, &KINDS));
     let fields = Vec::from_iter(NAMES.into_iter().zip(kinds));
     let versions = [&fields[..], &fields[1..]];
@@ -219,7 +262,7 @@ fn case(dice: &mut Dice, format: Format) -> Case {
     let schemas = load(&writers);
     let record = |offset| {
         let version = usize::from(dice.is_one_in(8));
-        let json = object(dice, versions[version]);
+        let json = wrapped(dice, versions[version], format, inline[version].as_deref());
         let value = match schemas.get(version) {
             Some(schema) => {
                 let mut bytes = Vec::new();
@@ -233,7 +276,8 @@ fn case(dice: &mut Dice, format: Format) -> Case {
                 }
                 bytes.into()
             }
-            None if dice.is_one_in(4) => damaged(
+            None if has_envelopes && dice.is_one_in(8) => damaged(dice, &json),
+            None if !has_envelopes && dice.is_one_in(4) => damaged(
                 dice,
                 &format!(r#"{{"p":0,"q":0,"r":0,"s":0,{}"#, &json[1..]),
             ),
@@ -305,25 +349,32 @@ fn compare(case: &Case) -> usize {
 }
 
 /// A case counts as accepted if most of it takes the fast path, so the test fails if that path is never taken.
-fn check(format: Format, rounds: u64) {
+fn check(format: Format, has_envelopes: bool, rounds: u64) {
     drive(
         rounds,
-        |dice| case(dice, format),
+        |dice| case(dice, format, has_envelopes),
         |case| 2 * compare(case) > case.records.len(),
     );
 }
 
 #[test]
 fn both_paths_agree_on_json() {
-    check(Format::Json, 300);
+    check(Format::Json, false, 300);
+}
+
+#[test]
+fn both_paths_agree_on_envelopes_and_change_events() {
+    check(Format::Json, true, 150);
+    check(Format::Debezium, false, 150);
+    check(Format::Debezium, true, 150);
 }
 
 #[test]
 fn both_paths_agree_on_avro() {
-    check(Format::AVRO, 200);
+    check(Format::AVRO, false, 200);
 }
 
 #[test]
 fn both_paths_agree_on_protobuf() {
-    check(Format::Registry(SchemaType::Protobuf), 60);
+    check(Format::Registry(SchemaType::Protobuf), false, 60);
 }

@@ -54,10 +54,14 @@ struct Event<'a> {
 
 pub(super) fn is_unsent(scalar: &Scalar<'_>) -> bool {
     match scalar {
-        Scalar::Text(text) => UNSENT.contains(&&**text),
-        Scalar::Nested(json) => UNSENT.contains(json),
+        Scalar::Text(text) => is_placeholder(text),
+        Scalar::Nested(json) => is_placeholder(json),
         _ => false,
     }
+}
+
+pub(super) fn is_placeholder(text: &str) -> bool {
+    UNSENT.contains(&text)
 }
 
 /// `source.ts_ms` of an event: when the database made the change.

@@ -2,6 +2,7 @@
 //!
 //! For a record that is broken, or that would raise a new doubt, it gives up, and the plain path decides. `fuzz/paths.rs` compares the two.
 
+mod event;
 mod object;
 
 use std::borrow::Cow;
@@ -13,7 +14,7 @@ use mainstem_schema::{Cell, Schema};
 use super::doubts::Doubts;
 use super::mapping::Mapping;
 use super::value::{self, Scalar, Value};
-use super::{Cause, Decoder, Part, Row, envelope, field, json, stand_in, time};
+use super::{Cause, Decoder, Part, Row, debezium, envelope, field, json, stand_in, time};
 use crate::limits::{EXPECTED_FIELDS_MAX, EXPECTED_NAME_BYTES_MAX};
 use mainstem_rows::limits::DAY;
 use mainstem_rows::scalar::ColumnBuilder;
@@ -56,6 +57,8 @@ struct Reading<'r> {
     doubts: &'r Doubts,
     builders: &'r [ColumnBuilder],
     record: &'r Record,
+    /// True in an envelope or a change event, where a text can stand for a value that wasn't sent.
+    is_wrapped: bool,
 }
 
 impl Decoder {
@@ -72,12 +75,14 @@ impl Decoder {
             doubts: &self.doubts,
             builders: &self.builders,
             record,
+            is_wrapped: false,
         };
         match self.schema.format {
             Format::Json if !envelope::is_possible(value.bytes) => {
                 let row = reading.json(value.bytes)?;
                 Some(self.accept(row, record))
             }
+            Format::Json | Format::Debezium => self.push_wrapped(value.bytes, record),
             Format::Registry(_) => {
                 let ((writer, mapping), payload) = self.writers.find(value)?;
                 let writer = writer.clone();
@@ -88,12 +93,18 @@ impl Decoder {
         }
     }
 
-    fn accept(&mut self, mut row: Row<'_>, record: &Record) -> Result<(), Cause> {
+    fn accept(&mut self, row: Row<'_>, record: &Record) -> Result<(), Cause> {
         self.add(&row, record)?;
         self.bytes += record.size();
-        row.clear();
-        // This collects in place, so it changes only the lifetime.
-        self.direct.spare = row.into_iter().map(|_| Value::Null).collect();
+        // This collects in place, so it only empties the cells and changes the lifetime.
+        let cells = row.into_iter().map(|value| {
+            // Most values own nothing, and dropping them would cost a call.
+            if !matches!(value, Value::Text(Cow::Owned(_)) | Value::Nested(_)) {
+                std::mem::forget(value);
+            }
+            Value::Null
+        });
+        self.direct.spare = cells.collect();
         Ok(())
     }
 
@@ -130,7 +141,9 @@ impl Reading<'_> {
         direct.is_filled.clear();
         direct.is_filled.resize(columns, false);
         let mut row = std::mem::take(&mut direct.spare);
-        row.resize_with(columns, || Value::Null);
+        if row.is_empty() {
+            row.resize_with(columns, || Value::Null);
+        }
         row
     }
 
@@ -175,7 +188,9 @@ impl Reading<'_> {
         let column_type = &self.topic.columns[at].column_type;
         let quick = match (&cell, column_type) {
             (&Cell::Decimal(digits, scale), _) if is_literal => self.number(at, digits, scale),
-            (&Cell::Text(Cow::Borrowed(text)), ColumnType::Text) if is_literal => {
+            (&Cell::Text(Cow::Borrowed(text)), ColumnType::Text)
+                if is_literal && !(self.is_wrapped && debezium::is_placeholder(text)) =>
+            {
                 Some(Value::Text(text.into()))
             }
             (Cell::Text(text), ColumnType::Timestamp) if is_literal => {
@@ -199,25 +214,16 @@ impl Reading<'_> {
 
     #[inline(always)]
     fn number(&self, at: usize, digits: i64, scale: u32) -> Option<Value<'static>> {
-        let at_scale = |wanted: i32| {
-            let missing = usize::try_from(wanted - scale.cast_signed()).ok()?;
-            digits.checked_mul(*TENS.get(missing)?)
-        };
         match self.topic.columns[at].column_type {
             ColumnType::BigInt if scale == 0 => Some(Value::BigInt(digits)),
             ColumnType::Int if scale == 0 => digits.try_into().ok().map(Value::Int),
-            ColumnType::Decimal(precision, scale) => {
-                let value = at_scale(scale.into())?;
-                let limit = TENS.get(usize::from(precision));
-                let fits = limit.is_none_or(|limit| value.unsigned_abs() < limit.unsigned_abs());
-                fits.then_some(Value::Decimal(value.into()))
-            }
+            ColumnType::Decimal(precision, wanted) => decimal((digits, scale), precision, wanted),
             // Both operands are exact, so the quotient is the nearest DOUBLE.
             ColumnType::Double if digits.unsigned_abs() < 10_u64.pow(f64::DIGITS) => Some(
                 Value::Double(digits as f64 / *TENS.get(scale as usize)? as f64),
             ),
             ColumnType::Timestamp => {
-                let micros = at_scale(self.topic.time_unit.scale())?;
+                let micros = at_scale((digits, scale), self.topic.time_unit.scale())?;
                 value::instant(micros).filter(|_| self.doubts.knows_count(at, micros))
             }
             _ => None,
@@ -260,6 +266,22 @@ impl Reading<'_> {
         }
         Some(row)
     }
+}
+
+#[inline(always)]
+fn at_scale((digits, scale): (i64, u32), wanted: i32) -> Option<i64> {
+    let missing = usize::try_from(wanted - scale.cast_signed()).ok()?;
+    digits.checked_mul(*TENS.get(missing)?)
+}
+
+#[inline(always)]
+fn decimal(number: (i64, u32), precision: u8, scale: i8) -> Option<Value<'static>> {
+    let value = at_scale(number, scale.into())?;
+    let limit = TENS.get(usize::from(precision));
+    if limit.is_some_and(|limit| value.unsigned_abs() >= limit.unsigned_abs()) {
+        return None;
+    }
+    Some(Value::Decimal(value.into()))
 }
 
 /// A date or a time of Avro or Protobuf, in a column of the same type.

@@ -53,6 +53,15 @@ pub(super) fn is_declared(topic: &TopicSchema) -> bool {
 pub(super) struct InlineSchemas(Vec<(String, Mapping)>);
 
 impl InlineSchemas {
+    /// Opens an envelope that has a known schema, and Connect's own spelling. The caller must check that the payload is one value.
+    pub(super) fn open_known<'a>(&self, bytes: &'a [u8]) -> Option<(&'a [u8], &Mapping)> {
+        let inside = bytes.strip_prefix(br#"{"schema":"#)?.strip_suffix(b"}")?;
+        self.0.iter().find_map(|(schema, mapping)| {
+            let rest = inside.strip_prefix(schema.as_bytes())?;
+            Some((rest.strip_prefix(br#","payload":"#)?, mapping))
+        })
+    }
+
     pub(super) fn mapping(&mut self, topic: &TopicSchema, schema: &str) -> Result<Mapping, Cause> {
         if let Some((_, mapping)) = self.0.iter().find(|(text, _)| text == schema) {
             return Ok(mapping.clone());

@@ -64,7 +64,7 @@ pub(super) fn row<'a>(
 }
 
 /// Follows the declared key through change events.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Follower {
     /// The fields of the record key, if they don't include the declared key.
     other_key: Option<Vec<String>>,
@@ -85,6 +85,11 @@ impl Follower {
     /// True if the database has another key than the TABLE.
     pub(super) fn has_other_key(&self) -> bool {
         self.other_key.is_some()
+    }
+
+    /// True once it is known that the database has the key of the TABLE. No event then depends on an earlier one.
+    pub(super) fn has_same_key(&self) -> bool {
+        self.is_known && self.other_key.is_none()
     }
 
     /// Compares a record key, as JSON or text, with the declared key.

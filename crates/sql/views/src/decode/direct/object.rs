@@ -5,7 +5,7 @@ use mainstem_rows::schema::ColumnType;
 use mainstem_schema::Cell;
 use mainstem_schema::scanner::{Expected, Scanner, plain_length};
 
-use super::{Field, Reading};
+use super::{Field, Reading, decimal};
 use crate::decode::Row;
 
 /// What a field's usual values need.
@@ -17,6 +17,7 @@ pub(super) enum Shortcut {
     UnreadText,
     Text,
     BigInt,
+    Decimal(u8, i8),
     Timestamp,
 }
 
@@ -89,6 +90,8 @@ impl Reading<'_> {
             _ if self.topic.has_null_marks() || self.mapping.origins()[at].meaning.is_some() => {
                 Shortcut::None
             }
+            (ColumnType::Text, _) if self.is_wrapped => Shortcut::None,
+            (&ColumnType::Decimal(precision, scale), _) => Shortcut::Decimal(precision, scale),
             (ColumnType::Text, ColumnBuilder::Unread(..)) => Shortcut::UnreadText,
             (ColumnType::Text, _) => Shortcut::Text,
             (ColumnType::BigInt, _) => Shortcut::BigInt,
@@ -123,6 +126,7 @@ impl Reading<'_> {
         };
         if let ColumnType::Row(fields) = &self.topic.columns[at].column_type
             && !self.topic.has_null_marks()
+            && !self.is_wrapped
             && let Some(value) = flat_row(fields, &mut json)
         {
             self.claim(at)?;
@@ -150,6 +154,15 @@ impl Shortcut {
                 fill(Value::BigInt(json.accept_decimal(|digits, scale| {
                     (scale == 0).then_some(digits)
                 })?));
+                Some(json.rest())
+            }
+            Self::Decimal(precision, wanted) => {
+                let mut json = Scanner::<Expected>::new(text);
+                fill(
+                    json.accept_decimal(|digits, scale| {
+                        decimal((digits, scale), precision, wanted)
+                    })?,
+                );
                 Some(json.rest())
             }
             Self::UnreadText => Some(plain_text(text)?.1),
