@@ -5,8 +5,9 @@
 use std::sync::Arc;
 
 use crate::disk::{Disk, DiskError, StateSpace};
-use crate::packed::PackedMap;
+use crate::packed::{Change, PackedMap};
 use crate::small::SmallBytes;
+use crate::threads::Threads;
 
 #[derive(Debug, Default)]
 pub(crate) struct Committed {
@@ -65,6 +66,19 @@ impl Committed {
         }
         if let Some(disk) = &mut self.disk {
             disk.set(key, value);
+        }
+    }
+
+    /// The same for keys in ascending order.
+    pub(crate) fn set_sorted(&mut self, changes: &[Change<'_>], threads: Threads) {
+        let is_loaded =
+            |(key, _): &Change<'_>| self.missing.as_ref().is_none_or(|missing| *key < missing);
+        let loaded = &changes[..changes.partition_point(is_loaded)];
+        self.memory.set_sorted(loaded, threads);
+        if let Some(disk) = &mut self.disk {
+            changes
+                .iter()
+                .for_each(|(key, value)| disk.set(key, *value));
         }
     }
 

@@ -10,6 +10,10 @@ pub const SCARCE_STEP_BYTES: usize = 2 * 1024 * 1024;
 pub const OUTPUT_BYTES: usize = 64 * 1024 * 1024;
 /// Output of a step with a single record. If there is more, the job fails.
 pub const RECORD_OUTPUT_BYTES: usize = 256 * 1024 * 1024;
+/// Threads that share one step.
+pub const STEP_THREADS_MAX: usize = 8;
+/// Records, rows or keys that one of them takes at a time. That is about a millisecond of work, which pays for a thread's start.
+pub const PIECE_ROWS: usize = 4096;
 /// How long records are gathered for one step.
 pub const STEP_TIME: Duration = Duration::from_millis(100);
 /// The shortest time between two commits.

@@ -103,6 +103,15 @@ impl Output {
         }
     }
 
+    /// Adds what was written to another output, and what was rejected there.
+    pub fn append(&mut self, other: Self) {
+        other
+            .records
+            .into_iter()
+            .for_each(|record| self.write(record));
+        self.rejected.extend(other.rejected);
+    }
+
     /// Reports a problem that doesn't stop the job.
     pub fn warn(&mut self, problem: String) {
         self.warnings.push(problem);

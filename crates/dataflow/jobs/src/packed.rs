@@ -5,11 +5,13 @@
 //!
 //! Invariant: each page is indexed by a lower bound of its keys, and no indexed page is empty.
 
+mod sorted;
+
+use std::cell::Cell;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 use std::ops::Range;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use crate::small::SmallBytes;
 
@@ -17,6 +19,15 @@ use crate::small::SmallBytes;
 const PAGE_BYTES: usize = 2048;
 /// An estimate of the memory that a page takes in the tree.
 const PAGE_OVERHEAD: usize = 128;
+const CACHE_LINE_BYTES: usize = 64;
+
+thread_local! {
+    /// The pages that this thread has found last, in any map. A step visits its keys in order, and a join does so on two sides.
+    static RECENT: Cell<[usize; 2]> = const { Cell::new([0; 2]) };
+}
+
+/// A key and its new value. `None` removes it.
+pub(crate) type Change<'a> = (&'a SmallBytes, Option<&'a [u8]>);
 
 /// An ordered map of bytes.
 #[derive(Debug, Default)]
@@ -25,8 +36,6 @@ pub(crate) struct PackedMap {
     pages: Vec<Page>,
     /// The pages that aren't in the index.
     free: Vec<usize>,
-    /// The page that was found last. A step visits its keys in order, so the next one is often there too.
-    recent: AtomicUsize,
     memory: usize,
 }
 
@@ -97,6 +106,13 @@ impl PackedMap {
         let page = &mut self.pages[at];
         self.memory -= page.memory();
         page.remove(key);
+        self.keep_or_free(at, key);
+        self.drop_free_pages();
+    }
+
+    /// Counts the memory of a page, or frees it if it is empty. `key` belongs to it.
+    fn keep_or_free(&mut self, at: usize, key: &SmallBytes) {
+        let page = &mut self.pages[at];
         if !page.slots.is_empty() {
             self.memory += page.memory();
         } else if let Some((bound, _)) = self.index.range(..=key).next_back() {
@@ -104,13 +120,13 @@ impl PackedMap {
             self.index.remove(&bound.clone());
             *page = Page::default();
             self.free.push(at);
-            if self.free.len() > self.index.len() {
-                self.drop_free_pages();
-            }
         }
     }
 
     fn drop_free_pages(&mut self) {
+        if self.free.len() <= self.index.len() {
+            return;
+        }
         let mut old = std::mem::take(&mut self.pages);
         for at in self.index.values_mut() {
             self.pages.push(std::mem::take(&mut old[*at]));
@@ -132,12 +148,17 @@ impl PackedMap {
 
     /// The only page that can contain a key.
     fn page_of(&self, key: &SmallBytes) -> Option<usize> {
-        let recent = self.recent.load(Relaxed);
-        if self.pages.get(recent).is_some_and(|page| page.spans(key)) {
-            return Some(recent);
+        let [last, other] = RECENT.get();
+        let spans = |at: usize| self.pages.get(at).is_some_and(|page| page.spans(key));
+        if spans(last) {
+            return Some(last);
         }
-        let (_, &at) = self.index.range(..=key).next_back()?;
-        self.recent.store(at, Relaxed);
+        let mut at = other;
+        if !spans(other) {
+            at = *self.index.range(..=key).next_back()?.1;
+            self.pages[at].warm();
+        }
+        RECENT.set([at, last]);
         Some(at)
     }
 }
@@ -159,6 +180,18 @@ struct Slot {
 impl Page {
     fn memory(&self) -> usize {
         PAGE_OVERHEAD + self.bytes.capacity() + self.slots.capacity() * size_of::<Slot>()
+    }
+
+    /// Loads all cache lines at once. A binary search would wait for one after the other.
+    fn warm(&self) {
+        let bytes = &self.bytes[..self.bytes.len().min(PAGE_BYTES)];
+        let slots = self
+            .slots
+            .iter()
+            .step_by(CACHE_LINE_BYTES / size_of::<Slot>());
+        let seen = slots.fold(0, |seen, it| seen | it.key);
+        let lines = bytes.iter().step_by(CACHE_LINE_BYTES);
+        std::hint::black_box(lines.fold(seen, |seen, it| seen | u32::from(*it)));
     }
 
     fn search(&self, key: &SmallBytes) -> Result<usize, usize> {
@@ -282,12 +315,14 @@ fn position(at: usize) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::threads::Threads;
 
     /// Changes keys in the given order, and compares with a plain map after each round.
     fn check(numbers: impl Iterator<Item = usize> + Clone) {
-        let mut packed = PackedMap::default();
+        let (mut packed, mut shared) = (PackedMap::default(), PackedMap::default());
         let mut plain = BTreeMap::new();
         for round in 0..6 {
+            let mut changes = BTreeMap::new();
             for number in numbers.clone() {
                 // Keys of several lengths, including the empty one.
                 let key = format!("{number:04}");
@@ -304,18 +339,40 @@ mod tests {
                     packed.set(&SmallBytes::new(key), Some(&key.repeat(times)));
                     plain.insert(key.to_vec(), key.repeat(times));
                 }
+                changes.insert(SmallBytes::new(key), plain.get(key).cloned());
                 assert_eq!(
                     packed.get(&SmallBytes::new(key)),
                     plain.get(key).map(Vec::as_slice)
                 );
             }
+            // Each half skips many pages.
+            for half in 0..2 {
+                let part = changes
+                    .iter()
+                    .enumerate()
+                    .filter(|(at, _)| at / 900 % 2 == half);
+                let part = Vec::from_iter(part.map(|(_, (key, value))| (key, value.as_deref())));
+                shared.set_sorted(
+                    &part,
+                    Threads {
+                        count: 3,
+                        piece: 50,
+                    },
+                );
+            }
+            assert!(shared.scan(b"").eq(packed.scan(b"")), "{round}");
+            assert!(
+                changes
+                    .iter()
+                    .all(|(key, value)| shared.get(key) == value.as_deref())
+            );
             for prefix in ["", "0", "05", "123", "1999", "3", "!"].map(str::as_bytes) {
                 let expected = plain.iter().map(|(key, value)| (&key[..], &value[..]));
                 let expected = expected.filter(|(key, _)| key.starts_with(prefix));
                 assert!(packed.scan(prefix).eq(expected), "{round} {prefix:?}");
             }
         }
-        assert_eq!(packed.memory(), 0);
+        assert_eq!((packed.memory(), shared.memory()), (0, 0));
     }
 
     #[test]

@@ -21,6 +21,7 @@ use crate::session::Session;
 use crate::share::Reserved;
 use crate::status::Status;
 use crate::task::{self, Claimed, Work};
+use crate::threads::Threads;
 
 /// Runs a job until it is finished or stopped, or fails for good. `body` makes a new body for each start.
 pub async fn run<L: Log, B: Body>(
@@ -252,6 +253,7 @@ impl<B: Body> Work for Query<B> {
         mut intake: Intake<'_>,
     ) -> Result<(), JobError> {
         let (status, mut settling) = (session.status, Settling::default());
+        session.ledger.state.threads = Threads::of_machine();
         let mut fillers = Fillers::new(log, session, self.body.fillers());
         status.set_filling(!session.inputs.have_caught_up());
         loop {

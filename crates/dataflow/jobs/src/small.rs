@@ -35,7 +35,7 @@ impl SmallBytes {
     }
 
     /// Compares the first `length` of `bytes` with these. Having the bytes after them saves a copy.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn order_of(&self, bytes: &[u8], length: usize) -> Ordering {
         for (at, word) in bytes.as_chunks().0.iter().take(2).enumerate() {
             let beyond = u64::MAX.unbounded_shr(8 * length.saturating_sub(8 * at).min(8) as u32);

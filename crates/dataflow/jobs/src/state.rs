@@ -13,6 +13,7 @@ use bytes::Bytes;
 use crate::committed::Committed;
 use crate::overlay::overlay;
 use crate::small::SmallBytes;
+use crate::threads::Threads;
 
 /// An ordered map with the changes of the current step on top.
 #[derive(Debug, Default)]
@@ -20,6 +21,8 @@ pub struct State {
     pub(crate) committed: Committed,
     /// `None` removes a key.
     changes: BTreeMap<SmallBytes, Option<SmallBytes>>,
+    /// Those that share the work of a large step.
+    pub threads: Threads,
 }
 
 impl State {
@@ -66,6 +69,34 @@ impl State {
                 }
                 before
             }
+        }
+    }
+
+    /// Like [`Self::set`] for each entry. It is quickest for sorted keys.
+    pub fn set_all(&mut self, entries: Vec<(SmallBytes, Option<SmallBytes>)>) {
+        self.committed.release();
+        // Merging two trees passes over both.
+        match entries.len() > self.changes.len() / 4 {
+            true => self.changes.append(&mut BTreeMap::from_iter(entries)),
+            false => self.changes.extend(entries),
+        }
+    }
+
+    /// False if reads go to the disk. What they find takes memory until the next change.
+    pub fn is_in_memory(&self) -> bool {
+        self.committed.is_in_memory()
+    }
+
+    /// The threads that may read it. From disk, only the job's own does.
+    pub fn readers(&self) -> Threads {
+        let count = if self.is_in_memory() {
+            self.threads.count
+        } else {
+            1
+        };
+        Threads {
+            count,
+            ..self.threads
         }
     }
 
@@ -122,9 +153,10 @@ impl State {
 
     /// Ends a step whose transaction is committed.
     pub fn commit(&mut self) {
-        for (key, changed) in std::mem::take(&mut self.changes) {
-            self.committed.set(&key, changed.as_deref());
-        }
+        let changes = std::mem::take(&mut self.changes);
+        let changes = changes.iter().map(|(key, value)| (key, value.as_deref()));
+        self.committed
+            .set_sorted(&Vec::from_iter(changes), self.threads);
     }
 
     /// Ends a step whose transaction is aborted.

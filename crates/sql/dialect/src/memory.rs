@@ -36,7 +36,7 @@ pub use optimize::optimize;
 pub use patterns::is_call_check;
 pub(crate) use patterns::is_regex;
 pub use slices::slice_patterns;
-pub use work::{cancel_when, check_cancelled, is_search};
+pub use work::{cancel_alike, cancel_when, check_cancelled, is_search};
 
 use crate::limits::{
     BATCH_MEMORY_PERCENT, BATCH_ROWS, INDEX_MEMORY_PERCENT, JOIN_ROWS, QUERY_MEMORY_PERCENT,

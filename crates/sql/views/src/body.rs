@@ -429,7 +429,7 @@ impl Body for ViewBody {
     ) -> Result<(), BodyError> {
         self.is_from_start |= state.get(&LAYOUT).is_none();
         self.check_layout(state)?;
-        let inputs = self.decode(records, clock, output)?;
+        let inputs = self.decode(records, state.threads, clock, output)?;
         let clocks = self.advance(records, clock);
         // Readers reject an event time that is long after the timestamp of its record.
         let time = match self.pipeline.uses_wall_clock() {
@@ -440,7 +440,7 @@ impl Body for ViewBody {
         self.lost_digits = digits::take_warning().or(self.lost_digits);
         output.doubt = self.doubt();
         if let (Some(changes), None) = (&stepped.changes, &self.tap) {
-            self.write(changes, records, time, output)?;
+            self.write(changes, (records, time), state.threads, output)?;
         }
         if stepped.is_unfinished {
             output.ask_for_step();

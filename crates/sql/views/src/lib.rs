@@ -7,6 +7,7 @@ pub mod broken;
 pub mod decode;
 pub mod latest;
 pub mod limits;
+mod pieces;
 pub mod pipeline;
 pub mod planned;
 pub mod registry;

@@ -159,7 +159,13 @@ impl Pipeline {
         state: &mut State,
     ) -> Result<Stepped, StepError> {
         let (may_spread, resumed) = (!self.uses_time() && !self.ticks(), unfinished(state));
+        let mut threads = state.threads;
+        // Rows get their processing time in the order in which they are computed.
+        if self.processing.is_some() {
+            threads.count = 1;
+        }
         let mut flow = Flow {
+            threads,
             may_spread,
             state,
             relations: Vec::new(),

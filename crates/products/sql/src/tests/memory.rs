@@ -413,8 +413,10 @@ fn an_error_does_not_keep_the_huge_value_that_it_quotes() {
 #[test]
 fn a_cancelled_plan_ends_at_its_next_batch() {
     let cancelled = || {
-        let batches = std::cell::Cell::new(0);
-        mainstem_dialect::memory::cancel_when(move || batches.replace(batches.get() + 1) > 3);
+        let batches = std::sync::atomic::AtomicUsize::new(0);
+        mainstem_dialect::memory::cancel_when(move || {
+            batches.fetch_add(1, std::sync::atomic::Ordering::Relaxed) > 3
+        });
         let runtime = tokio::runtime::Builder::new_current_thread().build();
         runtime
             .unwrap()

@@ -3,5 +3,6 @@
 mod builtins;
 mod memory;
 mod statements;
+mod threads;
 pub(crate) mod views;
 pub(crate) mod windows;

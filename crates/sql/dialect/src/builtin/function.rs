@@ -22,7 +22,8 @@ struct Function {
     name: &'static str,
     signature: Signature,
     /// Each query and view has its own.
-    memo: Mutex<Memo>,
+    /// One for each thread that calls it at the same time.
+    memos: Mutex<Vec<Memo>>,
 }
 
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
@@ -30,7 +31,7 @@ pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     let function = |name| Function {
         name,
         signature: Signature::variadic_any(Volatility::Immutable),
-        memo: Mutex::default(),
+        memos: Mutex::default(),
     };
     names
         .into_iter()
@@ -99,7 +100,10 @@ impl ScalarUDFImpl for Function {
             .map(|(it, wanted)| it.cast_to(wanted, None)?.into_array(1));
         let columns = columns.collect::<Result<Vec<_>>>()?;
         let mut results = ColumnBuilder::new(&builtin.result.column_type());
-        let (mut arguments, mut memo) = (vec![Value::Null; columns.len()], lock(&self.memo));
+        let (mut arguments, mut memo) = (
+            vec![Value::Null; columns.len()],
+            lock(&self.memos).pop().unwrap_or_default(),
+        );
         for row in 0..call.number_rows {
             for ((argument, column), given) in arguments.iter_mut().zip(&columns).zip(&call.args) {
                 if row == 0 || matches!(given, ColumnarValue::Array(_)) {
@@ -108,6 +112,7 @@ impl ScalarUDFImpl for Function {
             }
             results.push(&builtin.call(&arguments, &mut memo)?);
         }
+        lock(&self.memos).push(memo);
         Ok(ColumnarValue::Array(results.finish()?))
     }
 }

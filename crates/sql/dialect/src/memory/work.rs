@@ -21,12 +21,18 @@ const VECTOR_BYTES: u64 = 32;
 thread_local! {
     /// Comparisons that the calls for this batch may still make.
     pub(super) static ALLOWANCE: Cell<u64> = const { Cell::new(COMPARISONS_MAX) };
-    static IS_CANCELLED: RefCell<Option<Box<dyn Fn() -> bool>>> = const { RefCell::new(None) };
+    static IS_CANCELLED: RefCell<Option<Arc<dyn Fn() -> bool + Send + Sync>>> = const { RefCell::new(None) };
 }
 
 /// Makes all plans on this thread fail at their next batch, once `is_cancelled` says so.
-pub fn cancel_when(is_cancelled: impl Fn() -> bool + 'static) {
-    IS_CANCELLED.set(Some(Box::new(is_cancelled)));
+pub fn cancel_when(is_cancelled: impl Fn() -> bool + Send + Sync + 'static) {
+    IS_CANCELLED.set(Some(Arc::new(is_cancelled)));
+}
+
+/// A thread that calls the result is cancelled together with this one.
+pub fn cancel_alike() -> impl Fn() + Sync {
+    let own = IS_CANCELLED.with_borrow(Clone::clone);
+    move || IS_CANCELLED.set(own.clone())
 }
 
 pub fn check_cancelled() -> Result<()> {

@@ -172,3 +172,17 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_column_of_integers_has_the_bytes_of_wide_ones() {
+    let edges = (0..64).map(|bits| 1_i64 << bits);
+    let all = Vec::from_iter(edges.flat_map(|it| [it, !it, it.wrapping_sub(1), it.wrapping_neg()]));
+    let column: ArrayRef = Arc::new(Int64Array::from(all.clone()));
+    let writer = RowWriter::new([&column]).unwrap();
+    for (row, value) in all.into_iter().enumerate() {
+        let (mut found, mut wide) = (Vec::new(), Vec::new());
+        writer.write(row, &mut found);
+        super::write_integer(value.into(), &mut wide);
+        assert_eq!(found, wide, "{value}");
+    }
+}

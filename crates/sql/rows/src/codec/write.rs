@@ -59,9 +59,7 @@ impl Values {
             Self::Boolean(values) if values.is_valid(row) => {
                 out.push(if values.value(row) { TRUE } else { FALSE });
             }
-            Self::Integer(values) if values.is_valid(row) => {
-                write_integer(i128::from(values.value(row)), out);
-            }
+            Self::Integer(values) if values.is_valid(row) => write_short(values.value(row), out),
             Self::Unsigned(values) if values.is_valid(row) => {
                 write_integer(i128::from(values.value(row)), out);
             }
@@ -116,9 +114,30 @@ impl RowWriter {
     /// Appends a row.
     pub fn write(&self, row: usize, out: &mut Vec<u8>) {
         for column in &self.columns {
-            column.write(row, out);
+            match column {
+                // Most keys are integers and times. The general case is too large to be inlined.
+                Values::Integer(values) if values.is_valid(row) => {
+                    write_short(values.value(row), out);
+                }
+                other => other.write(row, out),
+            }
         }
     }
+}
+
+/// Gives the bytes of [`write_integer`], with half of its work.
+#[inline(always)]
+fn write_short(value: i64, out: &mut Vec<u8>) {
+    let tag = 8 - ((value ^ (value >> 63)).leading_zeros() / 8) as u8;
+    let mut bytes = [if value < 0 {
+        MINUS_ONE - tag
+    } else {
+        ZERO + tag
+    }; 9];
+    bytes[1..].copy_from_slice(&value.unbounded_shl(64 - 8 * u32::from(tag)).to_be_bytes());
+    let end = out.len() + 1 + usize::from(tag);
+    out.extend_from_slice(&bytes);
+    out.truncate(end);
 }
 
 #[inline]

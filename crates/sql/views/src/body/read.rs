@@ -1,8 +1,10 @@
 //! The input of a step: the rows of its records, and their time.
 
+use std::collections::BTreeMap;
+
 use datafusion::arrow::error::ArrowError;
 use mainstem_client::Record;
-use mainstem_jobs::{Clock, Output};
+use mainstem_jobs::{Clock, Output, Threads};
 
 use super::ViewBody;
 use crate::stage::{Decoded, Time};
@@ -12,54 +14,51 @@ impl ViewBody {
     pub(super) fn decode(
         &mut self,
         records: &[Record],
+        threads: Threads,
         clock: &mut Clock,
         output: &mut Output,
     ) -> Result<Vec<Decoded>, ArrowError> {
-        self.origins.iter_mut().for_each(Vec::clear);
-        let uses_time = self.pipeline.uses_time();
-        let mut by_record = Vec::with_capacity(if uses_time { records.len() } else { 0 });
-        for (at, record) in records.iter().enumerate() {
-            let watermark = self.push(at, record, output);
-            if uses_time {
-                by_record.push(watermark.map_or(Clock::START, |own| clock.observe(record, own)));
+        // A record that several sources read has the lowest of their watermarks.
+        let mut lowest = vec![
+            None;
+            if self.pipeline.uses_time() {
+                records.len()
+            } else {
+                0
             }
-        }
-        let sources = self.decoders.iter_mut().zip(&self.origins);
-        let decoded = sources.map(|((_, decoder), origins)| {
-            let changes = decoder.finish()?;
-            let watermarks = origins.iter().map_while(|at| by_record.get(*at).copied());
-            Ok(Decoded {
-                rows: changes.rows,
-                deleted: changes.deleted,
-                watermarks: watermarks.collect(),
-            })
-        });
-        decoded.collect()
-    }
-
-    /// Adds a record to every source over its topic. Returns the lowest of their watermarks for it.
-    fn push(&mut self, at: usize, record: &Record, output: &mut Output) -> Option<i64> {
-        let (mut cause, mut watermark) = (None, None);
+        ];
+        let (mut read, mut broken) = (Vec::new(), BTreeMap::new());
         let sources = self.decoders.iter_mut().zip(&self.pipeline.sources);
-        for (((topic, decoder), source), origins) in sources.zip(&mut self.origins) {
-            if *topic != record.topic {
-                continue;
-            }
-            match decoder.push(record) {
-                Ok(()) => {
-                    origins.resize(decoder.rows(), at);
-                    watermark = watermark
-                        .into_iter()
-                        .chain(decoder.watermark().filter(|_| source.is_timed))
-                        .min();
+        for (((_, decoder), source), origins) in sources.zip(&mut self.origins) {
+            let (changes, fates) = decoder.read_all(records, threads, &|| source.decoder())?;
+            if source.is_timed && !lowest.is_empty() {
+                for (at, own) in fates.watermarks {
+                    lowest[at] = Some(own.min(lowest[at].unwrap_or(own)));
                 }
-                Err(broken) => cause = Some(broken),
             }
+            *origins = fates.origins;
+            broken.extend(fates.broken);
+            read.push(changes);
         }
-        if let Some(cause) = cause {
-            output.reject(record, cause);
+        for (at, cause) in broken {
+            output.reject(&records[at], cause);
         }
-        watermark
+        let observe = |(own, record): (Option<i64>, _)| {
+            own.map_or(Clock::START, |own| clock.observe(record, own))
+        };
+        let by_record = Vec::from_iter(lowest.into_iter().zip(records).map(observe));
+        let decoded = read
+            .into_iter()
+            .zip(&self.origins)
+            .map(|(changes, origins)| {
+                let watermarks = origins.iter().map_while(|at| by_record.get(*at).copied());
+                Decoded {
+                    rows: changes.rows,
+                    deleted: changes.deleted,
+                    watermarks: watermarks.collect(),
+                }
+            });
+        Ok(decoded.collect())
     }
 
     /// Why the result may be wrong. Columns that the view doesn't use don't count.

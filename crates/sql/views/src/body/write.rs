@@ -1,78 +1,142 @@
 //! The output of a step: the changed rows as records.
 
+use std::ops::Range;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
 use bytes::{Bytes, BytesMut};
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::error::ArrowError;
-use datafusion::common::HashSet;
+use datafusion::common::HashMap;
 use mainstem_client::Record;
-use mainstem_jobs::{Output, OutputRecord};
+use mainstem_jobs::{Output, OutputRecord, Threads};
+use mainstem_protocol::Str;
 use mainstem_rows::encode::Cells;
 
 use super::{BodyError, ViewBody};
 use crate::limits::OUTPUT_BUFFER_BYTES;
-use crate::registry::avro_record;
+use crate::pieces::{Room, joined};
+use crate::registry::{AvroIds, avro_record};
 use crate::stage::{Changes, Tickets};
+
+/// The added rows of a step, as all threads see them.
+struct Added<'a> {
+    topic: &'a str,
+    rows: RecordBatch,
+    keys: RecordBatch,
+    avro: Option<AvroIds>,
+    /// See [`ViewBody::by_record`].
+    order: Vec<(Option<usize>, usize)>,
+    records: &'a [Record],
+    timestamp: i64,
+    /// The keys of the removed rows, and whether an added row has each.
+    old_keys: HashMap<&'a [u8], AtomicBool>,
+}
+
+impl Added<'_> {
+    /// Stops if the room runs out. The pieces then have more than it holds.
+    fn write(&self, piece: Range<usize>, room: &Room) -> Result<Output, ArrowError> {
+        // Threads would fight over the count of references to one name.
+        let (topic, mut output) = (Str::copy_from(self.topic), Output::with_room(usize::MAX));
+        let mut key = encoder(&self.keys, self.avro.and_then(|ids| ids.key))?;
+        let mut value = encoder(&self.rows, self.avro.map(|ids| ids.value))?;
+        let mut counted = output.room();
+        output.reserve(piece.len());
+        for at in piece {
+            if counted - output.room() > OUTPUT_BUFFER_BYTES {
+                if room.take(counted - output.room()).is_none() {
+                    break;
+                }
+                counted = output.room();
+            }
+            let (record, row) = self.order.get(at).copied().unwrap_or((None, at));
+            let key = (self.keys.num_columns() > 0).then(|| key(row).unwrap_or_default());
+            match value(row) {
+                Ok(value) => {
+                    if let Some(is_added) = self.old_keys.get(key.as_deref().unwrap_or_default()) {
+                        is_added.store(true, Relaxed);
+                    }
+                    let from = record.and_then(|at| self.records.get(at));
+                    output.write(OutputRecord {
+                        topic: topic.clone(),
+                        partition: from.map(|record| record.partition),
+                        timestamp: from.map_or(self.timestamp, |record| record.timestamp),
+                        key,
+                        value: Some(value),
+                    });
+                }
+                // Such as a timestamp in the year 300,000.
+                Err(cause) => output.reject_row(key.unwrap_or_default(), cause),
+            }
+        }
+        Ok(output)
+    }
+}
 
 impl ViewBody {
     pub(super) fn write(
         &self,
         changes: &Changes,
-        records: &[Record],
-        timestamp: i64,
+        (records, timestamp): (&[Record], i64),
+        threads: Threads,
         output: &mut Output,
     ) -> Result<(), BodyError> {
         let named = |rows: &RecordBatch| {
             let visible = rows.columns().iter().take(self.columns.fields().len());
             RecordBatch::try_new(self.columns.clone(), visible.cloned().collect())
         };
-        let (added, removed) = (named(&changes.added)?, named(&changes.removed)?);
-        let room = output.room();
-        let write = |output: &mut Output,
-                     from: Option<&Record>,
-                     key: Option<Bytes>,
-                     value: Option<Bytes>| {
-            output.write(OutputRecord {
-                topic: self.topic.clone(),
-                partition: from.map(|record| record.partition),
-                timestamp: from.map_or(timestamp, |record| record.timestamp),
-                key,
-                value,
-            });
-            match output.is_full() {
-                true => Err(BodyError::TooLarge { room }),
-                false => Ok(()),
-            }
+        let (rows, removed) = (
+            named(&changes.added)?,
+            named(&changes.removed)?.project(&self.key)?,
+        );
+        let (avro, room) = (self.avro, output.room());
+        let old_keys = threads.try_map(threads.pieces(removed.num_rows()), |piece| {
+            // A key that can't be encoded was never written.
+            encoder(&removed, avro.and_then(|ids| ids.key))
+                .map(|key| Vec::from_iter(piece.flat_map(key)))
+        });
+        let old_keys = joined(old_keys?);
+        let added = Added {
+            topic: &self.topic,
+            keys: rows.project(&self.key)?,
+            rows,
+            avro,
+            order: self.by_record(&changes.added),
+            records,
+            timestamp,
+            old_keys: old_keys
+                .iter()
+                .map(|key| (&key[..], AtomicBool::new(false)))
+                .collect(),
         };
-        let (old_keys, new_keys) = (removed.project(&self.key)?, added.project(&self.key)?);
-        let key_id = self.avro.and_then(|ids| ids.key);
-        let (old_key, mut new_key) = (encoder(&old_keys, key_id)?, encoder(&new_keys, key_id)?);
-        // A key that can't be encoded was never written.
-        let old_keys: Vec<_> = (0..removed.num_rows()).flat_map(old_key).collect();
-        let mut deleted: HashSet<&[u8]> = old_keys.iter().map(|key| &key[..]).collect();
-        let mut value = encoder(&added, self.avro.map(|ids| ids.value))?;
-        let order = self.by_record(&changes.added);
-        output.reserve(added.num_rows());
-        for at in 0..added.num_rows() {
-            let (record, row) = order.get(at).copied().unwrap_or((None, at));
-            let key = (!self.key.is_empty()).then(|| new_key(row).unwrap_or_default());
-            match value(row) {
-                Ok(value) => {
-                    if !deleted.is_empty() {
-                        deleted.remove(key.as_deref().unwrap_or_default());
-                    }
-                    write(
-                        output,
-                        record.and_then(|at| records.get(at)),
-                        key,
-                        Some(value),
-                    )?;
-                }
-                // Such as a timestamp in the year 300,000.
-                Err(cause) => output.reject_row(key.unwrap_or_default(), cause),
+        let (count, shared) = (added.rows.num_rows(), Room::new(room));
+        let pieces = threads.try_map(threads.pieces(count), |piece| match shared.take(0) {
+            Some(()) => added.write(piece, &shared),
+            None => Ok(Output::default()),
+        })?;
+        output.reserve(count);
+        pieces.into_iter().for_each(|piece| output.append(piece));
+        if added
+            .old_keys
+            .values()
+            .any(|is_added| !is_added.load(Relaxed))
+        {
+            for key in old_keys
+                .iter()
+                .filter(|key| !added.old_keys[&key[..]].load(Relaxed))
+            {
+                output.write(OutputRecord {
+                    topic: self.topic.clone(),
+                    partition: None,
+                    timestamp,
+                    key: Some(key.clone()),
+                    value: None,
+                });
             }
         }
-        let mut deleted = old_keys.iter().filter(|key| deleted.contains(&key[..]));
-        deleted.try_for_each(|key| write(output, None, Some(key.clone()), None))
+        match output.is_full() {
+            true => Err(BodyError::TooLarge { room }),
+            false => Ok(()),
+        }
     }
 
     /// If the view keeps partitions: the index of each row's record, and the row. Sorted, because a union or lookup can reorder rows.

@@ -24,7 +24,7 @@ const TO_THE_MINUTE: std::ops::Range<i64> = 190_001_010_000_000..210_001_010_000
 const LOG_TIMES: [&str; 2] = ["time", "observed_time"];
 
 /// What the records so far have shown.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Doubts {
     /// For each column, whether a record had its field.
     is_seen: Vec<bool>,
@@ -46,6 +46,25 @@ impl Doubts {
             has_lost: Loss::ALL.map(|_| vec![false; columns]),
             sampled: 0,
             unused: BTreeSet::new(),
+        }
+    }
+
+    /// Adds what a copy has found in other records.
+    pub(super) fn include(&mut self, other: Self) {
+        let own = [&mut self.is_seen, &mut self.is_unlikely]
+            .into_iter()
+            .chain(&mut self.has_lost);
+        let others = [other.is_seen, other.is_unlikely]
+            .into_iter()
+            .chain(other.has_lost);
+        own.flatten()
+            .zip(others.flatten())
+            .for_each(|(own, other)| *own |= other);
+        self.sampled = self.sampled.max(other.sampled);
+        for name in other.unused {
+            if self.unused.len() < GUESSED_COLUMNS_MAX {
+                self.unused.insert(name);
+            }
         }
     }
 

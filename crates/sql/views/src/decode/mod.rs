@@ -16,13 +16,14 @@ mod loss;
 mod mapping;
 mod meaning;
 mod nested;
+mod parallel;
 mod plain;
 mod record_keys;
 mod writers;
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::{Schema, SchemaRef};
@@ -76,6 +77,8 @@ pub struct Decoder {
     doubts: Doubts,
     follower: Follower,
     watch: KeyWatch,
+    /// The decoders of other threads, while those don't use them.
+    helpers: Mutex<Vec<Self>>,
     /// Room for a key and a value as JSON.
     buffers: [Vec<u8>; 2],
     watermark: Option<i64>,
@@ -118,6 +121,7 @@ impl Decoder {
             doubts: Doubts::new(schema.columns.len()),
             follower: Follower::default(),
             watch: KeyWatch::default(),
+            helpers: Mutex::default(),
             buffers: Default::default(),
             schema,
             computer,

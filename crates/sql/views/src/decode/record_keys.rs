@@ -1,8 +1,10 @@
 //! How the record keys of a TABLE relate to its primary key. They decide the partition of a record, what compaction keeps, and what a deletion names.
 
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::hash::{BuildHasher, Hash, Hasher};
+use std::sync::Arc;
 
 use datafusion::common::HashMap;
+use datafusion::common::hash_utils::RandomState;
 use mainstem_rows::schema::TopicSchema;
 
 use super::keys;
@@ -68,13 +70,13 @@ fn find_number(text: &str, key: &[u8], number: i64) -> Option<std::ops::Range<us
 }
 
 /// Looks for signs that the records of a row aren't applied as their writer meant.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct KeyWatch {
     compared: usize,
     has_other_keys: bool,
     has_tombstones: bool,
     /// The partitions of the first primary keys, by their hashes.
-    partitions: HashMap<u64, i32>,
+    partitions: Arc<HashMap<u64, i32>>,
     is_split: bool,
 }
 
@@ -95,11 +97,27 @@ impl KeyWatch {
 
     /// Notes a row that is written or deleted.
     pub(super) fn note_row(&mut self, topic: &TopicSchema, row: &[Value<'_>], partition: i32) {
-        let key = hash(topic, row);
+        self.note_place(hash(topic, row), partition);
+    }
+
+    /// Adds what a copy has found in other records.
+    pub(super) fn include(&mut self, other: &Self) {
+        self.compared = self.compared.max(other.compared);
+        self.has_other_keys |= other.has_other_keys;
+        self.has_tombstones |= other.has_tombstones;
+        self.is_split |= other.is_split;
+        if !Arc::ptr_eq(&self.partitions, &other.partitions) {
+            for (key, partition) in other.partitions.iter() {
+                self.note_place(*key, *partition);
+            }
+        }
+    }
+
+    fn note_place(&mut self, key: u64, partition: i32) {
         match self.partitions.get(&key) {
             Some(known) => self.is_split |= *known != partition,
             None if self.partitions.len() < WATCHED_KEYS_MAX => {
-                self.partitions.insert(key, partition);
+                Arc::make_mut(&mut self.partitions).insert(key, partition);
             }
             None => {}
         }
@@ -128,7 +146,7 @@ fn hash(topic: &TopicSchema, row: &[Value<'_>]) -> u64 {
 }
 
 fn hash_all(values: &mut dyn Iterator<Item = &Value<'_>>) -> u64 {
-    let mut hasher = DefaultHasher::new();
+    let mut hasher = RandomState::with_seed(0).build_hasher();
     for value in values {
         match value {
             Value::Nested(parts) => hasher.write_u64(hash_all(&mut parts.iter())),

@@ -54,7 +54,7 @@ impl<'a> Part<'a> {
 
 type Writer = (Arc<Schema>, Mapping);
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Writers(BTreeMap<SchemaId, Writer>);
 
 impl Writers {

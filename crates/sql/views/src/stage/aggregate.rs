@@ -1,6 +1,7 @@
 //! Aggregates whose groups can have many rows. The state has partial results, not the rows.
 
 mod arguments;
+mod grouping;
 mod partial;
 mod running;
 mod settling;
@@ -10,13 +11,14 @@ use bytes::Bytes;
 use datafusion::arrow::array::{Array, RecordBatch};
 use datafusion::arrow::compute::SortOptions;
 use datafusion::arrow::datatypes::SchemaRef;
-use datafusion::common::HashMap;
 use mainstem_jobs::{SmallBytes, State};
 
 use super::store::{PREFIX, prefix};
 use super::total::{Function, Total};
 use super::{Changes, Failed, Flow, Place, StepError};
+use crate::pieces::joined;
 use arguments::{Argument, Rows};
+use grouping::Grouping;
 use mainstem_rows::codec::{self, ColumnReader, Corrupt, Kind, RowWriter};
 use mainstem_rows::encode::Cells;
 pub(super) use partial::Adder;
@@ -192,43 +194,31 @@ impl Aggregate {
         state: &mut State,
     ) -> Result<Vec<(SmallBytes, Group)>, StepError> {
         let changes = changes.map(|changes| [(&changes.removed, -1), (&changes.added, 1)]);
-        let (mut bytes, mut ends, mut batches) = (Vec::new(), vec![0], Vec::new());
+        let mut batches = Vec::new();
         for (rows, weight) in changes.into_iter().flatten() {
-            let read = self.read(rows)?;
-            ends.extend((0..rows.num_rows()).map(|row| {
-                bytes.extend_from_slice(&prefix(self.store));
-                read.keys.write(row, &mut bytes);
-                bytes.len()
-            }));
-            batches.push((read, rows.num_rows(), weight));
+            batches.push((self.read(rows)?, rows.num_rows(), weight));
         }
-        // The number of each key, and that number for each row.
-        let (only, mut numbers) = (prefix(self.store), HashMap::new());
+        let writers = Vec::from_iter(batches.iter().map(|(read, rows, _)| (&read.keys, *rows)));
+        let (start, threads) = (prefix(self.store), state.threads);
+        let Grouping { mut keys, of_rows } = Grouping::new(&start, &writers, threads);
         // Without GROUP BY there is a row from the beginning: count(*) is 0.
-        if self.groups.is_empty() && state.get(&only).is_none() {
-            numbers.insert(&only[..], 0);
+        if self.groups.is_empty() && keys.is_empty() && state.get(&start).is_none() {
+            keys.push(SmallBytes::new(&start));
         }
-        let of_rows = Vec::from_iter(ends.windows(2).map(|ends| {
-            let next = numbers.len();
-            *numbers.entry(&bytes[ends[0]..ends[1]]).or_insert(next)
-        }));
-        // In the order of the keys, neighbours share a page in memory or a block on disk.
-        let mut keys = Vec::from_iter(
-            numbers
-                .into_iter()
-                .map(|(key, number)| (SmallBytes::new(key), number)),
-        );
-        keys.sort_unstable_by(|one, other| one.0.cmp(&other.0));
-        let (mut groups, mut places) = (Vec::with_capacity(keys.len()), vec![0; keys.len()]);
-        for (key, number) in keys {
-            places[number] = groups.len();
-            let group = self.group(state.get(&key))?;
-            groups.push((key, group));
-        }
+        let readers = state.readers().with_one_piece_each(keys.len());
+        let loaded = readers.try_map(keys.chunks_mut(readers.piece), |keys| {
+            let mut groups = Vec::with_capacity(keys.len());
+            for key in keys {
+                let group = self.group(state.get(key))?;
+                groups.push((std::mem::take(key), group));
+            }
+            Ok::<_, Corrupt>(groups)
+        });
+        let mut groups = joined(loaded?);
         let mut of_rows = of_rows.into_iter();
         for (read, rows, weight) in batches {
             for (row, number) in (0..rows).zip(&mut of_rows) {
-                self.add(&read, row, weight, &mut groups[places[number]].1, state)?;
+                self.add(&read, row, weight, &mut groups[number].1, state)?;
             }
         }
         Ok(groups)

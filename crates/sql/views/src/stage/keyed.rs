@@ -5,26 +5,26 @@
 //! order is PENDING again.
 
 pub(super) mod spread;
+mod work;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use datafusion::arrow::array::RecordBatch;
-use datafusion::arrow::compute::concat_batches;
 use datafusion::arrow::datatypes::{Field, Schema, SchemaRef};
 use datafusion::arrow::error::ArrowError;
-use mainstem_dialect::limits::{BATCH_ROWS, VIEW_MEMORY};
+use mainstem_dialect::limits::BATCH_ROWS;
 use mainstem_jobs::State;
 use mainstem_rows::codec::{ColumnReader, Corrupt, Kind};
 use mainstem_rows::encode::Cells;
-use mainstem_syntax::planner_error::explain;
 
 use super::difference::Difference;
-use super::run::{Runner, is_exhausted, size};
+use super::run::Runner;
 use super::store::{PREFIX, RowReader, Store, Touched};
-use super::{Changes, Failed, Flow, Place, StepError};
+use super::{Changes, Flow, StepError};
 use crate::limits::KEY_ROWS;
 use spread::unfinished;
+use work::Work;
 
 /// Where the rows of an input are stored.
 pub(crate) enum Rows {
@@ -91,6 +91,19 @@ impl KeyedInput {
     pub fn owning(self, store: Store) -> Self {
         let rows = Rows::Own(store);
         Self { rows, ..self }
+    }
+
+    /// A copy for another thread, which only reads.
+    fn fork(&self) -> Result<Self, ArrowError> {
+        Ok(Self {
+            rows: Rows::Shared,
+            key: self.key.clone(),
+            kinds: self.kinds.clone(),
+            before: self.before.fork()?,
+            now: self.now.fork()?,
+            entry: self.entry.clone(),
+            ..*self
+        })
     }
 
     /// Stores the changes of the relation, unless it does so itself.
@@ -255,12 +268,6 @@ pub struct Keyed {
     reported: usize,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Side {
-    Before,
-    Now,
-}
-
 impl Keyed {
     /// `one_by_one` is for plans whose result depends on the order of equal rows, which varies if several keys are sorted together.
     pub fn new(
@@ -311,156 +318,25 @@ impl Keyed {
             true => self.spread(&keys, flow.relations.len(), flow.state),
             false => BTreeMap::new(),
         };
-        let mut run = Run {
+        let work = Work {
             spread,
-            stage: self,
             keys: &keys,
             touched: &touched,
             state: flow.state,
-            known: BTreeSet::new(),
-            failed: Vec::new(),
-            largest: (0, 0),
+            difference: &self.difference,
+            keys_max: self.keys_max,
         };
-        let (mut parts, mut bytes) = (Vec::new(), 0);
-        let mut from = 0;
-        while from < keys.keys.len() {
-            let all = from..keys.keys.len().min(from + run.stage.keys_max);
-            let (read, before, now) = run.gather(all)?;
-            let range = from..from + read;
-            let before = run.result(Side::Before, before, range.clone(), VIEW_MEMORY)?;
-            let now = run.result(Side::Now, now, range, VIEW_MEMORY)?;
-            let part = run.stage.difference.between(before, now)?;
-            bytes += part.bytes();
-            flow.check_room(bytes)?;
-            parts.push(part);
-            from += read;
-        }
-        let (key, rows) = run.largest;
-        if rows >= run.stage.reported {
+        let computed = work.compute(&mut self.inputs, &self.runner, flow.threads, flow.room)?;
+        let (key, rows) = computed.largest;
+        if rows >= self.reported {
             // The next report comes when a key has twice as many.
-            run.stage.reported = 2 * rows;
-            let key = run.show(key)?;
+            self.reported = 2 * rows;
+            let key = work.show(&self.inputs, key)?;
             flow.warnings.push(format!(
                 "the key {key} has more than {rows} rows, and each change computes all of them again"
             ));
         }
-        let failed = run.failed;
-        flow.failed.extend(failed);
-        Ok(Changes::concat(self.runner.schema(), &parts)?)
-    }
-}
-
-/// One step of the stage.
-struct Run<'a> {
-    stage: &'a mut Keyed,
-    /// The keys whose change is [spread](spread), each with its large input.
-    spread: BTreeMap<usize, usize>,
-    keys: &'a Keys<'a>,
-    touched: &'a [&'a [Touched]],
-    state: &'a State,
-    /// Keys that couldn't be computed before this step either. They were reported then.
-    known: BTreeSet<usize>,
-    failed: Vec<Failed>,
-    /// The key for which the most unchanged rows were read, and their number.
-    largest: (usize, usize),
-}
-
-type Gathered = (usize, Vec<RecordBatch>, Vec<RecordBatch>);
-
-impl Run<'_> {
-    /// Reads the rows of the first keys of a range, before and now. Stops at a limit, so that a step needs little memory.
-    fn gather(&mut self, keys: Range<usize>) -> Result<Gathered, StepError> {
-        let inputs = &mut self.stage.inputs;
-        let count = inputs.len();
-        let mut read = 0;
-        for at in keys {
-            let mut unchanged = 0;
-            let entries = &self.keys.entries[at * count..(at + 1) * count];
-            let is_alone = entries.iter().filter(|entries| !entries.is_empty()).count() == 1;
-            let (key, large) = (self.keys.keys[at], self.spread.get(&at).copied());
-            for (number, input) in inputs.iter_mut().enumerate() {
-                let touched = &self.touched[number][entries[number].clone()];
-                match large {
-                    Some(large) if entries[large].is_empty() => {}
-                    Some(large) if large != number => input.gather_old(key, self.state)?,
-                    _ => {
-                        unchanged +=
-                            input.gather(key, touched, is_alone || large.is_some(), self.state)?;
-                    }
-                }
-            }
-            read += 1;
-            if unchanged > self.largest.1 {
-                self.largest = (at, unchanged);
-            }
-            if inputs
-                .iter()
-                .any(|input| input.now.rows() >= 4 * BATCH_ROWS)
-            {
-                break;
-            }
-        }
-        let before = inputs.iter_mut().map(|input| input.before.finish());
-        let before = before.collect::<Result<_, _>>()?;
-        let now = inputs.iter_mut().map(|input| input.now.finish());
-        Ok((read, before, now.collect::<Result<_, _>>()?))
-    }
-
-    /// Runs the plan. One bad row fails a whole run in DataFusion, so a failed run is halved until the key of the bad row is alone. A key that
-    /// can't be computed has no rows. The halves together must fit into `room`.
-    fn result(
-        &mut self,
-        side: Side,
-        inputs: Vec<RecordBatch>,
-        keys: Range<usize>,
-        mut room: usize,
-    ) -> Result<RecordBatch, StepError> {
-        let empty = RecordBatch::new_empty(self.stage.runner.schema().clone());
-        // Without rows there is no result, because every group has a key.
-        if inputs.iter().all(|batch| batch.num_rows() == 0) {
-            return Ok(empty);
-        }
-        let error = match self.stage.runner.run(inputs) {
-            Ok(rows) => return Ok(rows),
-            Err(error) => error,
-        };
-        if keys.len() <= 1 {
-            if is_exhausted(&error) {
-                return Err(StepError::Key {
-                    key: self.show(keys.start)?,
-                    cause: explain(&error, &[]).message,
-                });
-            }
-            if side == Side::Before {
-                self.known.insert(keys.start);
-            } else if !self.known.contains(&keys.start) {
-                let cause = explain(&error, &[]).message;
-                let place = Place::Key(self.show(keys.start)?);
-                self.failed.push(Failed { place, cause });
-            }
-            return Ok(empty);
-        }
-        let middle = keys.start + keys.len() / 2;
-        let mut parts = Vec::new();
-        for half in [keys.start..middle, middle..keys.end] {
-            let mut from = half.start;
-            while from < half.end {
-                let (read, before, now) = self.gather(from..half.end)?;
-                let inputs = if side == Side::Now { now } else { before };
-                let part = self.result(side, inputs, from..from + read, room)?;
-                let left = room.checked_sub(size(&part));
-                room = left.ok_or(StepError::TooLarge { room: VIEW_MEMORY })?;
-                parts.push(part);
-                from += read;
-            }
-        }
-        Ok(concat_batches(self.stage.runner.schema(), &parts)?)
-    }
-
-    /// A key as a JSON object.
-    fn show(&self, key: usize) -> Result<String, StepError> {
-        let bytes = self.keys.keys.get(key).copied().unwrap_or_default();
-        let first = self.stage.inputs.first();
-        first.map_or_else(|| Ok(String::new()), |input| input.show(bytes))
+        flow.failed.extend(computed.failed);
+        Ok(Changes::concat(self.runner.schema(), &computed.parts)?)
     }
 }

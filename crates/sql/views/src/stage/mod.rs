@@ -36,7 +36,7 @@ mod windowed;
 use datafusion::arrow::array::{BooleanArray, RecordBatch, TimestampMicrosecondArray};
 use datafusion::arrow::error::ArrowError;
 use datafusion::error::DataFusionError;
-use mainstem_jobs::State;
+use mainstem_jobs::{State, Threads};
 use mainstem_rows::codec::Corrupt;
 
 pub use aggregate::{Aggregate, Call, Running, Settling, Sliding};
@@ -157,6 +157,8 @@ pub struct Relation {
 /// A step on its way through the stages.
 pub struct Flow<'a> {
     pub state: &'a mut State,
+    /// Those that may run plans.
+    pub(crate) threads: Threads,
     /// The topics, then the results of the stages so far.
     pub relations: Vec<Relation>,
     /// For each topic, the event times of its rows, if it has a watermark.

@@ -3,11 +3,13 @@
 use std::ops::Range;
 
 use datafusion::arrow::array::RecordBatch;
+use mainstem_jobs::Threads;
 use mainstem_syntax::planner_error::explain;
 
 use super::run::{Runner, size};
 use super::{Changes, Failed, Flow, Place, StepError};
 use crate::limits::RESULT_BYTES;
+use crate::pieces::{Room, evaluate};
 
 pub struct Unkeyed {
     /// The relation that each leaf reads, and its columns there.
@@ -34,29 +36,18 @@ impl Unkeyed {
             };
             // A removed row that can't be computed never had a result.
             let removed = changes.removed.project(columns)?;
-            let removed = self.run(
-                leaf,
-                &removed,
-                0..removed.num_rows(),
-                &mut room,
-                &mut |_, _| (),
-            )?;
+            let removed = self.run_all(leaf, &removed, flow.threads, &mut room, &mut |_, _| ())?;
             let added = changes.added.project(columns)?;
             if self.copies > 1 {
                 flow.check_room(size(&added).saturating_mul(self.copies))?;
             }
             let failed = &mut flow.failed;
-            let added = self.run(
-                leaf,
-                &added,
-                0..added.num_rows(),
-                &mut room,
-                &mut |row, cause| {
+            let added =
+                self.run_all(leaf, &added, flow.threads, &mut room, &mut |row, cause| {
                     let relation = *relation;
                     let place = Place::Row { relation, row };
                     failed.push(Failed { place, cause });
-                },
-            )?;
+                })?;
             parts.extend(removed.into_iter().map(|rows| self.part(Some(rows), None)));
             parts.extend(added.into_iter().map(|rows| self.part(None, Some(rows))));
         }
@@ -69,6 +60,42 @@ impl Unkeyed {
             removed: removed.unwrap_or_else(none),
             added: added.unwrap_or_else(none),
         }
+    }
+
+    fn leaves(&self, leaf: usize, rows: &RecordBatch, range: Range<usize>) -> Vec<RecordBatch> {
+        let schemas = self.runner.inputs().enumerate();
+        Vec::from_iter(schemas.map(|(at, schema)| match at == leaf {
+            true => rows.slice(range.start, range.len()),
+            false => RecordBatch::new_empty(schema.clone()),
+        }))
+    }
+
+    /// Lets the threads try all rows of one input. If that fails for any reason, this thread computes them alone.
+    fn run_all(
+        &self,
+        leaf: usize,
+        rows: &RecordBatch,
+        threads: Threads,
+        room: &mut usize,
+        failed: &mut dyn FnMut(usize, String),
+    ) -> Result<Vec<RecordBatch>, StepError> {
+        if threads.share(rows.num_rows()) {
+            // Each run has a fixed cost, and rows cost about the same.
+            let (threads, shared) = (
+                threads.with_one_piece_each(rows.num_rows()),
+                Room::new(*room),
+            );
+            let tried = evaluate(threads, rows.num_rows(), |piece| {
+                let runner = self.runner.fork(threads.count).ok()?;
+                let found = runner.run(self.leaves(leaf, rows, piece)).ok()?;
+                shared.take(size(&found)).map(|()| found)
+            });
+            if let Some(all) = tried.into_iter().collect::<Option<Vec<_>>>() {
+                *room -= all.iter().map(size).sum::<usize>();
+                return Ok(all);
+            }
+        }
+        self.run(leaf, rows, 0..rows.num_rows(), room, failed)
     }
 
     /// Runs the plan over some rows of one input. One bad row fails a whole run, so a failed run is halved until the bad row is alone.
@@ -84,15 +111,7 @@ impl Unkeyed {
         if range.is_empty() {
             return Ok(Vec::new());
         }
-        let inputs = self
-            .runner
-            .inputs()
-            .enumerate()
-            .map(|(at, schema)| match at == leaf {
-                true => rows.slice(range.start, range.len()),
-                false => RecordBatch::new_empty(schema.clone()),
-            });
-        match self.runner.run(inputs.collect()) {
+        match self.runner.run(self.leaves(leaf, rows, range.clone())) {
             Ok(found) => {
                 let left = room.checked_sub(size(&found));
                 *room = left.ok_or(StepError::TooLarge { room: RESULT_BYTES })?;

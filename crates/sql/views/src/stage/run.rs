@@ -1,11 +1,12 @@
 //! Runs a DataFusion plan over batches.
 
 use std::sync::{Arc, Mutex};
+use std::thread::{ThreadId, current};
 
 use datafusion::arrow::array::{Array, RecordBatch, RecordBatchOptions};
 use datafusion::arrow::compute::concat_batches;
 use datafusion::arrow::datatypes::SchemaRef;
-use datafusion::common::{Result, resources_err};
+use datafusion::common::{Result, internal_err, resources_err};
 use datafusion::error::DataFusionError;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_plan::execution_plan::reset_plan_states;
@@ -37,21 +38,23 @@ pub(super) fn size(batch: &RecordBatch) -> usize {
     columns.sum()
 }
 
-/// A leaf of a plan. Each run reads its current batch.
+/// A leaf of a plan. Each run reads the batch of its thread.
 #[derive(Debug)]
 pub struct Leaf {
     schema: SchemaRef,
-    batch: Mutex<RecordBatch>,
+    batches: Mutex<Vec<(ThreadId, RecordBatch)>>,
 }
 
 impl Leaf {
     pub fn new(schema: SchemaRef) -> Arc<Self> {
-        let batch = Mutex::new(RecordBatch::new_empty(schema.clone()));
-        Arc::new(Self { schema, batch })
+        let batches = Mutex::default();
+        Arc::new(Self { schema, batches })
     }
 
-    fn set(&self, batch: RecordBatch) {
-        *lock(&self.batch) = batch;
+    fn set(&self, batch: Option<RecordBatch>) {
+        let (own, mut batches) = (current().id(), lock(&self.batches));
+        batches.retain(|(thread, _)| *thread != own);
+        batches.extend(batch.map(|it| (own, it)));
     }
 }
 
@@ -61,8 +64,12 @@ impl PartitionStream for Leaf {
     }
 
     fn execute(&self, _: Arc<TaskContext>) -> SendableRecordBatchStream {
-        let batch = lock(&self.batch);
-        let batches = futures::stream::iter([Ok(batch.clone())]);
+        let (own, batches) = (current().id(), lock(&self.batches));
+        let batch = match batches.iter().find(|(thread, _)| *thread == own) {
+            Some((_, batch)) => Ok(batch.clone()),
+            None => internal_err!("a plan has left the thread that has its rows"),
+        };
+        let batches = futures::stream::iter([batch]);
         Box::pin(RecordBatchStreamAdapter::new(self.schema.clone(), batches))
     }
 }
@@ -70,6 +77,10 @@ impl PartitionStream for Leaf {
 /// A plan with its leaves.
 pub struct Runner {
     plan: Arc<dyn ExecutionPlan>,
+    /// The same without its meters, which serve one run at a time.
+    bare: Arc<dyn ExecutionPlan>,
+    /// Bytes of the result of one run.
+    room: usize,
     leaves: Vec<Arc<Leaf>>,
     task: Arc<TaskContext>,
     /// The columns of the result. All can be null.
@@ -84,10 +95,26 @@ impl Runner {
         schema: SchemaRef,
     ) -> Result<Self> {
         Ok(Self {
-            plan: Budget::of_view(task.memory_pool().clone()).meter(plan)?,
+            plan: Budget::of_view(task.memory_pool().clone()).meter(plan.clone())?,
+            bare: plan,
+            room: RESULT_BYTES,
             leaves,
             task,
             schema,
+        })
+    }
+
+    /// A runner for one of several threads. They share the memory of this one, so a run that fails there may pass here.
+    pub(super) fn fork(&self, threads: usize) -> Result<Self> {
+        let fork = Self::new(
+            self.bare.clone(),
+            self.leaves.clone(),
+            self.task.clone(),
+            self.schema.clone(),
+        )?;
+        Ok(Self {
+            room: self.room / threads,
+            ..fork
         })
     }
 
@@ -105,12 +132,12 @@ impl Runner {
         // A stage halves a failed run, so after a stop there are many more.
         check_cancelled()?;
         for (leaf, batch) in self.leaves.iter().zip(inputs) {
-            leaf.set(batch);
+            leaf.set(Some(batch));
         }
         let result = self.collect();
         // No limit counts what a view holds between its steps, except for its state.
         for leaf in &self.leaves {
-            leaf.set(RecordBatch::new_empty(leaf.schema.clone()));
+            leaf.set(None);
         }
         result
     }
@@ -124,8 +151,8 @@ impl Runner {
             let mut rows = plan.execute(partition, self.task.clone())?;
             while let Some(batch) = run_now(rows.next()).transpose()? {
                 bytes += size(&batch);
-                if bytes > RESULT_BYTES {
-                    return resources_err!("the result has more than {} MB", RESULT_BYTES >> 20);
+                if bytes > self.room {
+                    return resources_err!("the result has more than {} MB", self.room >> 20);
                 }
                 batches.push(batch);
             }

@@ -10,6 +10,7 @@ use mainstem_jobs::{SmallBytes, State};
 use mainstem_rows::codec::{self, ColumnReader, Corrupt, Kind, RowWriter};
 
 use super::{Changes, StepError};
+use crate::pieces::joined;
 
 /// The bytes before the row in an entry's key: the version of the codec, and the number of the store.
 pub(crate) const PREFIX: usize = 3;
@@ -21,7 +22,7 @@ pub(super) fn prefix(store: u16) -> [u8; PREFIX] {
 }
 
 /// An entry that changed in this step.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Touched {
     pub key: SmallBytes,
     pub before: Option<SmallBytes>,
@@ -111,14 +112,19 @@ impl Store {
     ) -> Result<Vec<Touched>, StepError> {
         let keys = self.writer(rows, &self.key)?;
         let values = self.writer(rows, &self.value)?;
-        let mut buffer = Vec::new();
-        let entries = (0..rows.num_rows()).map(|row| {
-            let key = self.key(&keys, row, &mut buffer);
-            let value = (!deleted.value(row)).then(|| value(&values, row, &mut buffer));
-            (key, value)
+        let threads = state.threads.with_one_piece_each(rows.num_rows());
+        let sorted = threads.map(threads.pieces(rows.num_rows()), |piece| {
+            let mut buffer = Vec::new();
+            let mut entries = Vec::from_iter(piece.map(|row| {
+                let key = self.key(&keys, row, &mut buffer);
+                let value = (!deleted.value(row)).then(|| value(&values, row, &mut buffer));
+                (key, value)
+            }));
+            // The later sort then only merges the pieces.
+            sort(&mut entries);
+            entries
         });
-        let entries = entries.collect();
-        Ok(settle(state, entries))
+        Ok(settle(state, joined(sorted)))
     }
 
     /// Applies changes. Returns the changed entries, in the order of their keys.
@@ -173,10 +179,8 @@ impl Store {
     pub fn reader(&self, columns: &[usize]) -> Result<RowReader, ArrowError> {
         let fields = columns.iter().map(|at| self.schema.field(*at).clone());
         let schema = SchemaRef::new(Schema::new(fields.collect::<Vec<_>>()));
-        let readers = schema.fields().iter();
-        let readers = readers.map(|field| ColumnReader::new(field.data_type()));
         Ok(RowReader {
-            readers: readers.collect::<Result<_, _>>()?,
+            readers: readers(&schema)?,
             schema,
             key: self.parts(&self.key, columns)?,
             value: self.parts(&self.value, columns)?,
@@ -248,23 +252,51 @@ fn count(value: &[u8]) -> Result<i64, Corrupt> {
         .map_err(|_| Corrupt)
 }
 
-/// Changes entries of the state. If a key appears several times, its last entry counts.
-fn settle(state: &mut State, mut entries: Vec<(SmallBytes, Option<SmallBytes>)>) -> Vec<Touched> {
+/// A key, and its value unless it is removed.
+type Entry = (SmallBytes, Option<SmallBytes>);
+
+fn sort(entries: &mut [Entry]) {
     entries.sort_by(|(one, _), (other, _)| one.cmp(other));
-    let mut touched = Vec::with_capacity(entries.len());
-    let mut entries = entries.into_iter().peekable();
-    while let Some((key, now)) = entries.next() {
-        if entries.peek().is_some_and(|(next, _)| *next == key) {
-            continue;
+}
+
+/// Changes entries of the state. If a key appears several times, its last entry counts.
+fn settle(state: &mut State, mut entries: Vec<Entry>) -> Vec<Touched> {
+    sort(&mut entries);
+    entries.dedup_by(|later, kept| {
+        let is_same = later.0 == kept.0;
+        if is_same {
+            kept.1 = later.1.take();
         }
-        let before = state.replace(key.clone(), now.clone());
-        if before != now {
-            touched.push(Touched { key, before, now });
-        }
+        is_same
+    });
+    if !state.is_in_memory() {
+        let touched = entries.into_iter().map(|(key, now)| {
+            let before = state.replace(key.clone(), now.clone());
+            Touched { key, before, now }
+        });
+        return touched.filter(|it| it.before != it.now).collect();
     }
+    let (threads, mut touched) = (state.threads, vec![Touched::default(); entries.len()]);
+    let pieces = entries
+        .chunks(threads.piece)
+        .zip(touched.chunks_mut(threads.piece));
+    let are_new = threads.map(pieces, |(entries, touched)| {
+        for ((key, now), touched) in entries.iter().cloned().zip(&mut *touched) {
+            let before = state.get(&key).map(SmallBytes::new);
+            *touched = Touched { key, before, now };
+        }
+        touched.iter().all(|it| it.before != it.now)
+    });
+    if are_new.contains(&false) {
+        let mut are_new = touched.iter().map(|it| it.before != it.now);
+        entries.retain(|_| are_new.next() == Some(true));
+        touched.retain(|it| it.before != it.now);
+    }
+    state.set_all(entries);
     touched
 }
 
+#[derive(Clone)]
 enum Part {
     /// The index of the reader.
     Read(usize),
@@ -281,7 +313,26 @@ pub struct RowReader {
     rows: usize,
 }
 
+fn readers(schema: &Schema) -> Result<Vec<ColumnReader>, ArrowError> {
+    let fields = schema.fields().iter();
+    fields
+        .map(|field| ColumnReader::new(field.data_type()))
+        .collect()
+}
+
 impl RowReader {
+    /// An empty reader of the same columns.
+    pub(super) fn fork(&self) -> Result<Self, ArrowError> {
+        Ok(Self {
+            schema: self.schema.clone(),
+            readers: readers(&self.schema)?,
+            key: self.key.clone(),
+            value: self.value.clone(),
+            is_counted: self.is_counted,
+            rows: 0,
+        })
+    }
+
     /// Adds the row of an entry, unless it has none.
     pub fn push(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), Corrupt> {
         let Some(value) = value else {

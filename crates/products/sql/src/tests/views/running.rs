@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use mainstem_client::Record;
-use mainstem_jobs::{Body, Clock, Output, Rejected, State};
+use mainstem_jobs::{Clock, Output, Rejected, State};
 use mainstem_rows::schema::TopicSchema;
 use mainstem_views::body::ViewBody;
 
 use super::view;
+use crate::tests::threads;
 
 /// A view with its state and everything that it wrote.
 pub(super) struct Running {
@@ -45,29 +46,9 @@ impl Running {
 
     /// Returns the keys and values that the step wrote.
     pub(super) fn step(&mut self, records: &[Record]) -> Vec<(String, Option<String>)> {
-        // The first transaction fails, so it must leave no trace.
-        let mut lost = Output::default();
-        self.body
-            .step(
-                records,
-                &mut Clock::at(self.now),
-                &mut self.state,
-                &mut lost,
-            )
-            .expect("computes");
-        self.state.abort();
+        let (clock, room) = (&mut Clock::at(self.now), Output::default().room());
+        let [lost, output] = threads::step(&mut self.body, records, clock, &mut self.state, room);
         self.warnings.extend_from_slice(lost.warnings());
-        let mut output = Output::default();
-        self.body
-            .step(
-                records,
-                &mut Clock::at(self.now),
-                &mut self.state,
-                &mut output,
-            )
-            .expect("computes");
-        self.state.commit();
-        assert_eq!(output.records(), lost.records());
         let text = |bytes: &Bytes| String::from_utf8(bytes.to_vec()).expect("JSON");
         let mut written = Vec::new();
         for record in output.records() {

@@ -6,7 +6,7 @@ use datafusion::sql::sqlparser::ast;
 use mainstem_client::Record;
 use mainstem_dialect::computed::parse;
 use mainstem_dialect::meaning::Edition;
-use mainstem_jobs::{Body, Clock, Output, State};
+use mainstem_jobs::{Clock, State};
 use mainstem_rows::encode::Cells;
 use mainstem_rows::schema::TopicSchema;
 use mainstem_stdx::Dice;
@@ -17,6 +17,7 @@ use mainstem_views::decode::Decoder;
 
 use crate::plan;
 use crate::plan::Rules;
+use crate::tests::threads;
 
 /// `seen` is the watermark of the partition before the event, so a batch query can tell which rows are late.
 pub(super) const TOPICS: &str = "
@@ -186,11 +187,13 @@ impl Running {
 
     /// Runs a step, and those that it asks for. Returns their number.
     pub(super) fn step(&mut self, records: &[Record]) -> usize {
-        let mut output = Output::with_room(self.room);
-        self.body
-            .step(records, &mut self.clock, &mut self.state, &mut output)
-            .unwrap();
-        self.state.commit();
+        let [_, output] = threads::step(
+            &mut self.body,
+            records,
+            &mut self.clock,
+            &mut self.state,
+            self.room,
+        );
         assert_eq!(output.rejected(), []);
         self.late
             .extend(output.late().iter().map(|record| record.offset));
