@@ -1,14 +1,16 @@
-"""`cargo xtask bench lookups`: pgbench looks up rows by key, in a view and in the same table of PostgreSQL."""
+"""`cargo xtask bench lookups`: pgbench looks up rows by key, in a view and in the same table of PostgreSQL. Then it inserts single rows."""
 
 import os
 import statistics
 import subprocess
 import sys
 import time
+from itertools import product
 from pathlib import Path
 
 import psycopg
 from harness import DIR, MAINSTEM, RANDOM, Postgres, Server, check, free_port
+from measure import children, family_cpu_seconds
 
 ROWS, ROUNDS, SECONDS = map(int, sys.argv[1:])
 CLIENTS = 4
@@ -20,34 +22,17 @@ VIEW = """CREATE TABLE orders (id BIGINT PRIMARY KEY, customer BIGINT, status TE
     SELECT id FROM big_orders WHERE false"""
 
 
-def children(process: int) -> list[int]:
-    return [int(child) for listed in Path(f"/proc/{process}/task").glob("*/children") for child in listed.read_text().split()]
-
-
-def cpu_seconds(process: int) -> float:
-    """Includes its children, because PostgreSQL has one for each connection, and a node runs SQL in them."""
-    while True:
-        try:
-            running = children(process)
-            fields = Path(f"/proc/{process}/stat").read_text().rpartition(")")[2].split()
-            return sum(map(int, fields[11:15])) / os.sysconf("SC_CLK_TCK") + sum(map(cpu_seconds, running))
-        except (FileNotFoundError, ProcessLookupError):
-            # A child has ended meanwhile, and its time has moved to its parent.
-            if not Path(f"/proc/{process}").exists():
-                raise
-
-
 def resident_mib(server: Server) -> float:
     family = [server.process.pid, *children(server.process.pid)]
     return sum(int(Path(f"/proc/{process}/status").read_text().split("RssAnon:")[1].split()[0]) for process in family) / 1024
 
 
-def measure(server: Server, url: str, mode: str) -> tuple[float, float, float, float]:
-    """Look-ups per second, the server's CPU for each in µs, and the median and p99 in ms."""
-    used = cpu_seconds(server.process.pid)
-    options = ["-n", "-f", "lookup.sql", "-M", mode, "-c", str(CLIENTS), "-T", str(SECONDS), "--log"]
+def measure(server: Server, url: str, script: str, mode: str) -> tuple[float, float, float, float]:
+    """Statements per second, the server's CPU for each in µs, and the median and p99 in ms."""
+    used = family_cpu_seconds(server.process.pid)
+    options = ["-n", "-f", f"{script}.sql", "-M", mode, "-c", str(CLIENTS), "-T", str(SECONDS), "--log"]
     subprocess.run(["pgbench", *options, url], cwd=DIR, check=True, stdout=subprocess.DEVNULL)
-    used = cpu_seconds(server.process.pid) - used
+    used = family_cpu_seconds(server.process.pid) - used
     [log] = DIR.glob("pgbench_log.*")
     times = sorted(int(line.split()[2]) / 1000 for line in log.read_text().splitlines())
     log.unlink()
@@ -80,14 +65,17 @@ def main() -> None:
         print(f"the first look-up built the index in {time.monotonic() - began:.1f} s; the node grew by {resident_mib(node) - memory:.0f} MiB")
         keys = [0, 1, ROWS, *RANDOM.choices(range(ROWS), k=1000)]
         check("both give the same rows", *([side.execute(QUERY + "%s", [key]).fetchall() for key in keys] for side in (view, table)))
+        for side in (view, table):
+            side.execute("CREATE TABLE added (id BIGINT PRIMARY KEY, n INT, note TEXT)")
+    (DIR / "insert.sql").write_text(f"\\set id random(1, {2**62})\nINSERT INTO added VALUES (:id, :client_id, 'new');\n")
     (DIR / "lookup.sql").write_text(f"\\set id random(1, {ROWS})\n{QUERY}:id;\n")
     print("| server | mode | per second | CPU, µs | median, ms | p99, ms |\n|---|---|--:|--:|--:|--:|")
-    for mode in ["simple", "prepared"]:
+    for script, mode in product(["lookup", "insert"], ["simple", "prepared"]):
         # The first round warms up.
-        rounds = [(measure(node, url, mode), measure(postgres, postgres.url(), mode)) for _ in range(ROUNDS + 1)][1:]
+        rounds = [(measure(node, url, script, mode), measure(postgres, postgres.url(), script, mode)) for _ in range(ROUNDS + 1)][1:]
         for name, figures in zip(["Mainstem", "PostgreSQL"], zip(*rounds)):
             rate, cpu, median, p99 = map(statistics.median, zip(*figures))
-            print(f"| {name} | {mode} | {rate:,.0f} | {cpu:.0f} | {median:.2f} | {p99:.2f} |", flush=True)
+            print(f"| {name} | {script}, {mode} | {rate:,.0f} | {cpu:.0f} | {median:.2f} | {p99:.2f} |", flush=True)
 
 
 main()

@@ -53,6 +53,23 @@ def cpu_seconds(worker: Server) -> float:
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
+def children(process: int) -> list[int]:
+    return [int(child) for listed in Path(f"/proc/{process}/task").glob("*/children") for child in listed.read_text().split()]
+
+
+def family_cpu_seconds(process: int) -> float:
+    """Includes its children, because PostgreSQL has one for each connection, and a node runs SQL in them."""
+    while True:
+        try:
+            running = children(process)
+            fields = Path(f"/proc/{process}/stat").read_text().rpartition(")")[2].split()
+            return sum(map(int, fields[11:15])) / os.sysconf("SC_CLK_TCK") + sum(map(family_cpu_seconds, running))
+        except (FileNotFoundError, ProcessLookupError):
+            # A child has ended meanwhile, and its time has moved to its parent.
+            if not Path(f"/proc/{process}").exists():
+                raise
+
+
 def peak_mib(worker: Server) -> float:
     return int(Path(f"/proc/{worker.process.pid}/status").read_text().split("VmHWM:")[1].split()[0]) / 1024
 

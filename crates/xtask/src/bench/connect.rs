@@ -7,7 +7,7 @@ use anyhow::Result;
 use crate::interop::{Profile, binary, must};
 
 /// Each has a script `bench_NAME.py` with workers of its own, so that their peak memory is that of one connector.
-const SEPARATE: [&str; 3] = ["iceberg", "mysql", "reconcile"];
+const SEPARATE: [&str; 4] = ["iceberg", "mysql", "pipeline", "reconcile"];
 
 /// Options of `cargo xtask bench connect`.
 #[derive(Debug, clap::Args)]
@@ -21,7 +21,7 @@ pub(super) struct Options {
     /// Measure only the file sink.
     #[arg(long)]
     only_file: bool,
-    /// Measure only this connector beside its counterpart, or only `mainstem reconcile`.
+    /// Measure only this connector beside its counterpart, only the pipeline through a view, or only `mainstem reconcile`.
     #[arg(long, value_parser = SEPARATE, conflicts_with = "only_file")]
     only: Option<String>,
     /// Measure this build of Mainstem instead of building one.

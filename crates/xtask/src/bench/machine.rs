@@ -46,8 +46,12 @@ impl Machine {
         let (dir, mut disk) = (TempDir::new("bench-machine")?, 0.0);
         // A disk may be slow for seconds after a deletion. So each trial runs twice, and all files stay until the end.
         for (number, trial) in TRIALS.iter().chain(&TRIALS).enumerate() {
-            disk = write(&dir.path().join(number.to_string()), *trial)?.max(disk);
+            disk = write(&dir.path().join(number.to_string()), *trial, true)?.max(disk);
         }
+        // Apache Kafka writes so. A disk with a cache takes more than it can make durable.
+        let unsynced = write(&dir.path().join("unsynced"), (1024, 4), false)?;
+        self.report
+            .note_rate(("direct writes without syncs", "MB/s"), NAME, unsynced);
         let what = "durable writes at the best size and depth";
         self.report.note_rate((what, "MB/s"), NAME, disk);
         let before = process::cpu_time(std::process::id())?;
@@ -70,8 +74,8 @@ impl Machine {
     }
 }
 
-/// The MB/s of threads that each append to a new file, and sync every write.
-fn write(dir: &Path, (kib, depth): (usize, i32)) -> Result<f64> {
+/// The MB/s of threads that each append to a new file. If it `is_durable`, they sync every write.
+fn write(dir: &Path, (kib, depth): (usize, i32), is_durable: bool) -> Result<f64> {
     // A host may skip zeros, or compress a pattern.
     let mut memory = vec![0; kib * 1024 + PAGE_BYTES];
     File::open("/dev/urandom")?.read_exact(&mut memory)?;
@@ -94,7 +98,9 @@ fn write(dir: &Path, (kib, depth): (usize, i32)) -> Result<f64> {
                 );
             }
             file.write_all_at(block, outcome.bytes)?;
-            file.sync_data()?;
+            if is_durable {
+                file.sync_data()?;
+            }
             outcome.bytes += block.len() as u64;
         }
         Ok(outcome)

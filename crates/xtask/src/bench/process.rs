@@ -52,7 +52,7 @@ fn children(parent: u32) -> Result<Vec<u32>> {
 }
 
 /// Measures a process and each child. A child can end meanwhile.
-fn of_family<T>(
+pub fn of_family<T>(
     process: u32,
     measure: impl Fn(u32) -> Result<T>,
 ) -> Result<impl Iterator<Item = T>> {

@@ -2,6 +2,7 @@
 //! queries cost producers.
 
 mod auctions;
+mod cores;
 mod delay;
 mod disk;
 mod duckdb;
@@ -69,7 +70,9 @@ pub(super) enum Case {
     TimeJoin,
     /// Queries in the style of Nexmark, beside Flink.
     Auctions,
-    /// The filter, beside DuckDB on one thread from file to file.
+    /// The first four on all cores, beside one core.
+    Cores,
+    /// The filter and `produce`, beside DuckDB on one thread from file to file.
     Duckdb,
     /// The delay of a view, and how long producers wait during queries.
     Latency,
@@ -132,6 +135,9 @@ pub fn run(options: &Options) -> Result<()> {
         let warm_up = if options.quick { 0 } else { options.warm_up };
         flink::measure(&mut bench, &queries, warm_up + rounds)?;
         bench.report = Report::new(rounds);
+    }
+    if has(Case::Cores) {
+        cores::measure(&bench, rounds)?;
     }
     if has(Case::Duckdb) {
         duckdb::measure(&bench, rounds)?;

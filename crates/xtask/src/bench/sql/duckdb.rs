@@ -1,11 +1,14 @@
-//! The filter as a view from topic to topic, beside DuckDB on one thread from a file of the same JSON to another.
+//! The filter as a view from topic to topic, beside DuckDB on one thread from a file of the same JSON to another. `produce` of that file is
+//! compared with the same run of DuckDB.
 
+use std::path::Path;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 
 use super::queries::QUERIES;
 use super::{Bench, Case, MAINSTEM};
+use crate::bench::process::commands_cpu_time;
 use crate::bench::report::Report;
 use crate::interop::python_with;
 
@@ -37,12 +40,15 @@ pub(super) fn measure(bench: &Bench, rounds: usize) -> Result<()> {
         let done = duckdb.output()?;
         ensure!(done.status.success(), "DuckDB failed");
         let theirs: f64 = String::from_utf8(done.stdout)?.trim().parse()?;
-        for (contender, cpu) in [(MAINSTEM, ours), (DUCKDB, theirs)] {
-            report.note_rate(
-                (query.name, "events per CPU-s"),
-                contender,
-                bench.orders() as f64 / cpu,
-            );
+        let loading = time_produce(bench, &input)?;
+        for (what, ours) in [(query.name, ours), ("produce, without the node", loading)] {
+            for (contender, cpu) in [(MAINSTEM, ours), (DUCKDB, theirs)] {
+                report.note_rate(
+                    (what, "events per CPU-s"),
+                    contender,
+                    bench.orders() as f64 / cpu,
+                );
+            }
         }
         if round == rounds {
             let [ours, theirs] = [values(&result)?, std::fs::read_to_string(&output)?]
@@ -56,4 +62,17 @@ pub(super) fn measure(bench: &Bench, rounds: usize) -> Result<()> {
     }
     println!("{}", report.table(&[MAINSTEM, DUCKDB]));
     Ok(())
+}
+
+/// The CPU seconds of the command, which checks the file, surveys its columns and sends it.
+fn time_produce(bench: &Bench, file: &Path) -> Result<f64> {
+    let before = commands_cpu_time()?;
+    bench
+        .mainstem
+        .run(&["produce", "loaded", &file.to_string_lossy()])?;
+    let after = commands_cpu_time()?;
+    bench
+        .mainstem
+        .run(&["topic", "delete", "loaded", "--yes"])?;
+    Ok((after.user - before.user) + (after.system - before.system))
 }
