@@ -8,7 +8,16 @@ import time
 from statistics import median
 
 from capture import is_streaming, source
-from harness import DIR, MAINSTEM, Clients, ConnectApi, Postgres, Server, free_port, wait
+from harness import (
+    DIR,
+    MAINSTEM,
+    Clients,
+    ConnectApi,
+    Postgres,
+    Server,
+    free_port,
+    wait,
+)
 from measure import family_cpu_seconds
 
 ROWS, ROUNDS = map(int, sys.argv[1:3])

@@ -21,8 +21,7 @@ use super::{Builtin, Memo, all};
 struct Function {
     name: &'static str,
     signature: Signature,
-    /// Each query and view has its own.
-    /// One for each thread that calls it at the same time.
+    /// Each query and view has its own: one for each thread that calls it at the same time.
     memos: Mutex<Vec<Memo>>,
 }
 
