@@ -58,7 +58,7 @@ pub fn date(text: &str) -> Option<i32> {
     (text.parse::<Date>().is_ok() || is_midnight()).then_some(day)
 }
 
-/// True for a time of which [`date`] keeps only the day.
+/// True if [`date`] would drop a time of day.
 pub fn is_more_than_date(text: &str) -> bool {
     text.len() > "2026-01-31".len()
         && date(text)
