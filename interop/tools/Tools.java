@@ -1,6 +1,8 @@
 // Runs Apache Kafka's command line tools in one JVM, following transcript.txt. Prints their output as CHECK lines, which
 // `cargo xtask interop tools` compares with the transcript.
 
+import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.SerializationFeature;
 import java.io.ByteArrayInputStream;
 import java.io.ByteArrayOutputStream;
 import java.io.DataInputStream;
@@ -269,7 +271,7 @@ public class Tools {
         List<String> lines = new ArrayList<>();
         for (String line : running.printed.replace(folder + "/", "").split("\n")) {
             // A column is as wide as its widest cell, which may have been replaced. So collapse the spaces.
-            String same = always.same(line).replaceAll(" {2,}", "  ").stripTrailing();
+            String same = always.same(withSortedFields(line)).replaceAll(" {2,}", "  ").stripTrailing();
             if (!same.isBlank() && always.dropped.stream().noneMatch(rule -> rule.matcher(line).find())) {
                 lines.add(same);
             }
@@ -277,6 +279,15 @@ public class Tools {
         lines = rules.applied(lines);
         lines.add("status " + running.status);
         return lines;
+    }
+
+    /** The verifiable tools print the fields of an event in the order of reflection, which differs between runs of a JVM. */
+    private static String withSortedFields(String line) throws IOException {
+        if (!line.startsWith("{\"timestamp\":")) {
+            return line;
+        }
+        ObjectMapper json = new ObjectMapper().enable(SerializationFeature.ORDER_MAP_ENTRIES_BY_KEYS);
+        return json.writeValueAsString(json.readValue(line, Object.class));
     }
 
     /** This tool sends in a separate thread and prints its summary when the JVM ends. So wait for the records and run its shutdown hooks. */

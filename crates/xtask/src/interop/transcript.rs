@@ -108,7 +108,8 @@ impl Transcript {
                 wanted.len()
             );
         }
-        let mut wrong = 0;
+        // The error holds the differences, because other programs go on printing until it is shown.
+        let (mut wrong, mut shown) = (0, String::new());
         for (step, (_, printed)) in self.steps.iter().zip(&answers) {
             let wanted: Vec<&str> = step
                 .printed
@@ -121,20 +122,18 @@ impl Transcript {
             }
             wrong += 1;
             if wrong <= SHOWN {
-                eprintln!("{}", step.command);
-                for line in differences(&wanted, printed, Which::Kafka, which) {
-                    match line.whose {
-                        Whose::Both => eprintln!("    {}", line.text),
-                        Whose::One(_) if line.reason == "left" => {
-                            eprintln!("  transcript: {}", line.text);
-                        }
-                        Whose::One(_) => eprintln!("  {which:?}: {}", line.text),
-                    }
+                shown += &format!("\n{}", step.command);
+                let lines = differences(&wanted, printed, Which::Kafka, which);
+                for line in lines.iter().filter(|it| it.whose != Whose::Both) {
+                    shown += &match &*line.reason {
+                        "left" => format!("\n  transcript: {}", line.text),
+                        _ => format!("\n  {which:?}: {}", line.text),
+                    };
                 }
             }
         }
         if wrong > 0 {
-            bail!("the output of {which:?} differs from the transcript in {wrong} commands");
+            bail!("the output of {which:?} differs from the transcript in {wrong} commands{shown}");
         }
         self.check_reasons()
     }
@@ -287,7 +286,14 @@ mod tests {
         transcript.check(Which::Mainstem, &theirs).unwrap_err();
         transcript.check(Which::Kafka, &theirs[..4]).unwrap_err();
         let status = lines("$ A --x\n  same\n  ours\n  status 0\n$ B\n  status 0");
-        transcript.check(Which::Mainstem, &status).unwrap_err();
+        let error = transcript
+            .check(Which::Mainstem, &status)
+            .unwrap_err()
+            .to_string();
+        assert!(
+            error.ends_with("\n$ B\n  transcript: status 1\n  Mainstem: status 0"),
+            "{error}"
+        );
     }
 
     #[test]
