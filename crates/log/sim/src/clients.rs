@@ -95,7 +95,15 @@ pub(crate) fn append_plain(log: &mut Log, epoch: i32, schedule: &mut Schedule) -
     for _ in 0..=schedule.below(3) {
         builder.append(0, None, Some(&schedule.number().to_be_bytes()), &[]);
     }
-    let appended = log.append_as_leader(&validate(builder, log)?, epoch, 0);
+    let batch = validate(builder, log)?;
+    if let Some(successor) = log.begin_roll_for(&batch, 0).map_err(Stop::disk)? {
+        successor.prepare(0);
+        // The client may leave meanwhile, so anything can happen before the roll ends.
+        if schedule.below(2) == 0 {
+            return Ok(());
+        }
+    }
+    let appended = log.append_as_leader(&batch, epoch, 0);
     appended.map(drop).map_err(Stop::disk)
 }
 

@@ -11,6 +11,7 @@ use crate::log::{Failure, Log, LogError};
 use crate::marker::Marker;
 use crate::producers::{ProducerError, SequenceCheck};
 use crate::scan::to_u64;
+use crate::successor::Successor;
 use crate::validate::ValidBatch;
 use crate::verification::{TransactionStart, Verification};
 
@@ -77,6 +78,27 @@ impl Log {
             append_time_ms: batch.append_time_ms,
             duplicate: false,
         })
+    }
+
+    /// Begins a roll if [`Self::append_as_leader`] would need one for this batch. Prepare the result without the lock, and then append.
+    pub fn begin_roll_for(
+        &mut self,
+        batch: &ValidBatch,
+        now_ms: i64,
+    ) -> Result<Option<Arc<Successor>>, AppendError> {
+        let mut header = batch.header;
+        header.base_offset = self.log_end();
+        if !self.segments.must_roll_for(&header, &self.config, now_ms)
+            || self.find_duplicate(batch)?.is_some()
+        {
+            return Ok(None);
+        }
+        if self.segments.successor().is_none() {
+            self.store_aborted()
+                .and_then(|aborted| self.segments.begin_roll(self.producers.snapshot(), aborted))
+                .map_err(|error| self.handle_io_error(&error))?;
+        }
+        Ok(self.segments.successor())
     }
 
     /// Appends a fetched batch byte for byte. The state of producers and transactions follows without being checked.
@@ -185,7 +207,8 @@ impl Log {
         now_ms: i64,
     ) -> io::Result<()> {
         let must_jump = self.segments.must_jump_for(header);
-        if must_jump || self.segments.must_roll_for(header, &self.config, now_ms) {
+        let must_roll = self.segments.must_roll_for(header, &self.config, now_ms);
+        if must_jump || (must_roll && !self.segments.complete_roll()) {
             let aborted = self.store_aborted()?;
             let producers = self.producers.snapshot();
             match must_jump {

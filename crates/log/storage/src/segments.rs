@@ -16,6 +16,7 @@ use crate::LogConfig;
 use crate::disk::{Disk, DiskFile, remove_if_there};
 use crate::gap;
 use crate::segment::{Segment, file_name, parse_name, remove_files};
+use crate::successor::{Files, Successor};
 use crate::unsynced::Unsynced;
 
 #[derive(Debug)]
@@ -26,9 +27,10 @@ pub(crate) struct Segments {
     active: Segment,
     end: i64,
     unsynced: Unsynced,
-    /// True while a roll is incomplete. Some files of the new segment may exist already, because the process ran out of
-    /// descriptors half-way.
+    /// True while a roll is incomplete. Some files of the new segment may exist already, because they are prepared, or the
+    /// process ran out of descriptors half-way.
     roll_begun: bool,
+    successor: Option<Arc<Successor>>,
     /// Together with a segment's base offset, it decides the segment's share of `segment.jitter.ms`.
     jitter_seed: u32,
 }
@@ -51,6 +53,7 @@ impl Segments {
             end,
             unsynced,
             roll_begun: false,
+            successor: None,
         }
     }
 
@@ -160,34 +163,71 @@ impl Segments {
         aborted: Option<Arc<dyn DiskFile>>,
         now_ms: i64,
     ) -> io::Result<()> {
+        self.store_active(aborted)?;
+        self.start_segment(producers, now_ms)
+    }
+
+    fn store_active(&mut self, aborted: Option<Arc<dyn DiskFile>>) -> io::Result<()> {
         self.roll_begun = true;
         self.active.store_indexes()?;
         self.unsynced.add_files(aborted);
-        self.start_segment(producers, now_ms)
+        Ok(())
+    }
+
+    /// The first half of [`Self::roll`]. It leaves the new files to the [`Self::successor`].
+    pub(crate) fn begin_roll(
+        &mut self,
+        producers: Vec<u8>,
+        aborted: Option<Arc<dyn DiskFile>>,
+    ) -> io::Result<()> {
+        self.store_active(aborted)?;
+        let (disk, dir) = (self.disk.clone(), self.dir.clone());
+        self.successor = Some(Arc::new(Successor::new(disk, dir, self.end, producers)));
+        Ok(())
+    }
+
+    pub(crate) fn successor(&self) -> Option<Arc<Successor>> {
+        self.successor.clone()
+    }
+
+    /// The second half. It does nothing, and returns false, unless the files are prepared.
+    pub(crate) fn complete_roll(&mut self) -> bool {
+        let files = self.take_prepared();
+        files
+            .map(|it| self.activate(it.segment, Some(it.snapshot)))
+            .is_some()
+    }
+
+    fn take_prepared(&mut self) -> Option<Files> {
+        self.successor.take()?.take()
     }
 
     /// Starts a segment without storing the indexes of the previous one, which must be removed soon.
     pub(crate) fn start_segment(&mut self, producers: &[u8], now_ms: i64) -> io::Result<()> {
+        self.take_prepared();
         self.roll_begun = true;
-        let file = self.disk.open(&self.snapshot_path(), true)?;
-        file.set_length(0)?;
-        file.write_at(0, producers, &[])?;
-        self.start_bare_segment(now_ms)?;
-        self.unsynced.add_files([file]);
+        let files = Files::create(&*self.disk, &self.dir, self.end, producers, now_ms)?;
+        self.activate(files.segment, Some(files.snapshot));
         Ok(())
     }
 
     /// Like [`Self::start_segment`], but without a producer snapshot. This takes disk space only for the file names.
     pub(crate) fn start_bare_segment(&mut self, now_ms: i64) -> io::Result<()> {
+        self.take_prepared();
         self.roll_begun = true;
         let segment = Segment::create(&*self.disk, &self.dir, self.end, now_ms)?;
+        self.activate(segment, None);
+        Ok(())
+    }
+
+    fn activate(&mut self, segment: Segment, snapshot: Option<Arc<dyn DiskFile>>) {
         let mut closed = std::mem::replace(&mut self.active, segment);
-        self.unsynced.add_files(closed.files());
+        self.unsynced
+            .add_files(closed.files().into_iter().chain(snapshot));
         self.unsynced.note_names();
         closed.close();
         self.closed.push(closed);
         self.roll_begun = false;
-        Ok(())
     }
 
     /// Removes what a write to a full disk left: the files of an incomplete new segment, and the torn end of the active one.
@@ -197,6 +237,7 @@ impl Segments {
     }
 
     fn undo_roll(&mut self) -> io::Result<()> {
+        self.take_prepared();
         if self.roll_begun {
             remove_files(&*self.disk, &self.dir, self.end)?;
             remove_if_there(&*self.disk, &self.snapshot_path())?;

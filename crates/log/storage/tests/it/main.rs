@@ -19,6 +19,7 @@ mod log;
 mod mutate;
 mod mutations;
 mod producers;
+mod rolls;
 #[allow(dead_code, reason = "the tests of the codec use all of it")]
 #[path = "../../../../kafka/protocol/tests/it/sample.rs"]
 mod sample;
@@ -51,6 +52,14 @@ fn batch(tag: u64, count: u64, timestamp: i64) -> Bytes {
 fn append(log: &mut Log, bytes: Bytes, now_ms: i64) -> Result<i64, String> {
     let valid =
         validate_produced(bytes, log.config(), now_ms).map_err(|error| error.to_string())?;
+    // So every test of crashes and full disks meets both kinds of roll.
+    if log.segment_count() % 2 == 1
+        && let Some(successor) = log
+            .begin_roll_for(&valid, now_ms)
+            .map_err(|error| error.to_string())?
+    {
+        successor.prepare(now_ms);
+    }
     log.append_as_leader(&valid, 0, now_ms)
         .map(|appended| appended.first)
         .map_err(|error| error.to_string())

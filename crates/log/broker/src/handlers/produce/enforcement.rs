@@ -64,7 +64,7 @@ pub(super) async fn append_checked(
             }
         }
     };
-    Ok(partition.append(&batch, now_ms())?)
+    Ok(partition.append_after_roll(&batch, now_ms()).await?)
 }
 
 /// Many clients drop the message of a response, so the log may be the only place that shows the reason.

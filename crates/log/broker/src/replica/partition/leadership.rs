@@ -3,6 +3,7 @@
 //! Invariant: every method checks the epoch under the partition's lock. So nothing is appended, acknowledged or reported for an epoch that is
 //! over, even if this node leads the partition again.
 
+use std::convert::Infallible;
 use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -10,7 +11,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use mainstem_protocol::ErrorCode;
-use mainstem_storage::{AppendError, Appended, ValidBatch, validate_internal};
+use mainstem_storage::{AppendError, Appended, Log, ValidBatch, validate_internal};
 
 use super::waits::wake_parked;
 use super::{Conditions, Lack, Offsets, Partition, PartitionError, State, offsets_of};
@@ -119,9 +120,20 @@ impl Leadership {
         batch: &ValidBatch,
         now_ms: i64,
     ) -> Result<(Appended, i64), PartitionError> {
-        let mut woken = Woken::default();
+        let Ok(appended) = self.append_unless(batch, now_ms, |_| Ok(None::<Infallible>))?;
+        Ok(appended)
+    }
+
+    /// Appends nothing if `hindrance` finds something under the lock, and returns that instead.
+    pub(super) fn append_unless<T>(
+        &self,
+        batch: &ValidBatch,
+        now_ms: i64,
+        hindrance: impl FnOnce(&mut Log) -> Result<Option<T>, AppendError>,
+    ) -> Result<Result<(Appended, i64), T>, PartitionError> {
+        let (mut woken, mut enqueue) = (Woken::default(), false);
         let _watched = self.queue.watch.begin();
-        let (appended, log_start, enqueue) = self.with(|state| {
+        let outcome = self.with(|state| {
             let epoch = state
                 .local
                 .admit(self.waits_for_all)
@@ -129,17 +141,22 @@ impl Leadership {
                     ErrorCode::NotEnoughReplicas => PartitionError::NotEnoughReplicas,
                     _ => PartitionError::NotLeader,
                 })?;
-            let ready = match self.waits_for_all {
-                true => Ok(()),
-                false => state.local.log.end_tail().map_err(AppendError::from),
+            let failed = |error: AppendError| {
+                let error = PartitionError::from(error);
+                self.log_failure(&error);
+                error
             };
-            let appended = ready
-                .and_then(|()| state.local.log.append_as_leader(batch, epoch, now_ms))
-                .map_err(PartitionError::from)
-                .inspect_err(|error| self.log_failure(error))?;
+            let log = &mut state.local.log;
+            if !self.waits_for_all {
+                log.end_tail().map_err(|error| failed(error.into()))?;
+            }
+            if let Some(found) = hindrance(log).map_err(failed)? {
+                return Ok(Err(found));
+            }
+            let appended = log.append_as_leader(batch, epoch, now_ms).map_err(failed)?;
             let log_start = state.local.log.log_start();
             if appended.duplicate {
-                return Ok((appended, log_start, false));
+                return Ok(Ok((appended, log_start)));
             }
             if !batch.is_marker() {
                 let offsets = appended.first..appended.last + 1;
@@ -147,13 +164,14 @@ impl Leadership {
             }
             self.advance(state, &mut woken);
             wake_parked(state, &mut woken);
-            Ok((appended, log_start, self.on_appended(state)))
+            enqueue = self.on_appended(state);
+            Ok(Ok((appended, log_start)))
         })?;
         if enqueue {
             self.queue.push(self.partition.clone());
         }
         self.queue.wakeups.wake(woken);
-        Ok((appended, log_start))
+        Ok(outcome)
     }
 
     /// Moves the log start offset (DeleteRecords); -1 means the high watermark. Returns the new log start offset.

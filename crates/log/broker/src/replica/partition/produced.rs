@@ -1,6 +1,7 @@
 //! Validates batches from clients and reports which records were rejected (KIP-467).
 
 use std::fmt;
+use std::sync::PoisonError;
 
 use bytes::Bytes;
 use mainstem_protocol::batch::{BadRecords, BatchRejection, RecordFault};
@@ -14,6 +15,7 @@ use super::{Leadership, PartitionError};
 use crate::limits::{CORE_UNPACK_BYTES, CORE_VALIDATION_BYTES};
 use crate::runtime::clock::now_ms;
 use crate::runtime::offload::Offload;
+use crate::runtime::tasks::spawn_blocking;
 
 impl Leadership {
     /// Validates and appends a batch from a client. `verification` says whether a transactional batch may begin a transaction here.
@@ -25,7 +27,37 @@ impl Leadership {
     ) -> Result<(Appended, i64), PartitionError> {
         let now_ms = now_ms();
         let batch = self.validate(records, now_ms, unpacking).await?;
-        self.append(&batch.verified(verification), now_ms)
+        self.append_after_roll(&batch.verified(verification), now_ms)
+            .await
+    }
+
+    /// Like [`Self::append`], but a blocking thread creates the files of a new segment. Meanwhile the core and the partition serve others.
+    pub(crate) async fn append_after_roll(
+        &self,
+        batch: &ValidBatch,
+        now_ms: i64,
+    ) -> Result<(Appended, i64), PartitionError> {
+        let successor =
+            match self.append_unless(batch, now_ms, |log| log.begin_roll_for(batch, now_ms))? {
+                Ok(appended) => return Ok(appended),
+                Err(successor) => successor,
+            };
+        let partition = self.clone();
+        let prepare = move || {
+            // After a deletion, the names may belong to a new topic.
+            let _deletion_waits = partition
+                .files
+                .read()
+                .unwrap_or_else(PoisonError::into_inner);
+            let _watched = partition.queue.watch.begin();
+            if !partition.lock().removed {
+                successor.prepare(now_ms);
+            }
+        };
+        spawn_blocking(prepare)
+            .await
+            .map_err(|_| PartitionError::Offline)?;
+        self.append(batch, now_ms)
     }
 
     /// Validates most batches on the core. Large batches that need decompression or compression would block it, so they go to a blocking thread.
