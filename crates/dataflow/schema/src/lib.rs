@@ -159,22 +159,18 @@ impl Schema {
         dispatch!(self, schema => schema.to_json(payload, out))
     }
 
-    /// Visits the members of the object that [`Self::to_json`] would print, without printing it.
+    /// Visits the members of the object that [`Self::to_json`] would print, without printing it. A nested member comes as JSON, unless it `is_opened`.
     ///
     /// `None` if `visit` gives up, or if the payload is invalid, very large, JSON, or no record. Then [`Self::to_json`] has the answer.
     pub fn cells<'a>(
         &'a self,
         payload: &'a [u8],
+        is_opened: impl Fn(&str) -> bool,
         mut visit: impl FnMut(&str, Cell<'a>) -> Option<()>,
     ) -> Option<()> {
-        let mut room = limits::CELLS_BYTES_MAX;
-        let mut visit = |name: &str, cell: Cell<'a>| {
-            room = room.checked_sub(name.len() + cell.size())?;
-            visit(name, cell)
-        };
         match self {
-            Self::Avro(schema) => avro::cells(schema, payload, &mut visit),
-            Self::Protobuf(schema) => protobuf::cells(schema, payload, &mut visit),
+            Self::Avro(schema) => avro::cells(schema, payload, &is_opened, &mut visit),
+            Self::Protobuf(schema) => protobuf::cells(schema, payload, &is_opened, &mut visit),
             Self::Json(_) => None,
         }
     }

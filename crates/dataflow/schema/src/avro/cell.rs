@@ -6,9 +6,32 @@ use std::borrow::Cow;
 use serde_json::Value;
 
 use super::{Logical, format_decimal};
+use crate::limits::CELLS_BYTES_MAX;
 use crate::scanner::{Expected, Scanner};
 
 pub(crate) type Visit<'v, 'a> = &'v mut dyn FnMut(&str, Cell<'a>) -> Option<()>;
+
+/// The memory that the further cells of a payload may take.
+pub(crate) struct Room(usize);
+
+impl Room {
+    pub(crate) fn new() -> Self {
+        Self(CELLS_BYTES_MAX)
+    }
+
+    /// Pays for a cell and its name, but not for its parts.
+    #[inline]
+    pub(crate) fn admit<'a>(&mut self, name: &str, cell: Cell<'a>) -> Option<Cell<'a>> {
+        let text = match &cell {
+            Cell::Text(text) | Cell::Json(text) => text.len(),
+            _ => 0,
+        };
+        self.0 = self
+            .0
+            .checked_sub(name.len() + size_of::<Cell<'_>>() + text)?;
+        Some(cell)
+    }
+}
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Cell<'a> {
@@ -21,7 +44,10 @@ pub enum Cell<'a> {
     /// A count of days or of a unit of time.
     Time(Logical, i64),
     Text(Cow<'a, str>),
-    /// Any other value, such as an array.
+    /// A record or a map of a binary format.
+    Object(Box<[(&'a str, Self)]>),
+    Array(Box<[Self]>),
+    /// Any other value.
     Json(Cow<'a, str>),
 }
 
@@ -40,7 +66,7 @@ impl<'a> Cell<'a> {
     }
 
     /// A decimal from its two's complement, if it is small enough.
-    pub(crate) fn decimal(unscaled: &[u8], scale: u32) -> Option<Self> {
+    pub fn decimal(unscaled: &[u8], scale: u32) -> Option<Self> {
         let (first, rest) = unscaled.split_first()?;
         let digits = rest
             .iter()
@@ -57,6 +83,20 @@ impl<'a> Cell<'a> {
     pub fn into_json(self) -> Cow<'a, str> {
         let value = match self {
             Self::Json(json) => return json,
+            Self::Array(items) => {
+                let items = Vec::from_iter(items.into_iter().map(Self::into_json));
+                return format!("[{}]", items.join(",")).into();
+            }
+            Self::Object(members) => {
+                let member = |(name, cell): (&str, Self)| {
+                    format!("{}:{}", Value::from(name), cell.into_json())
+                };
+                return format!(
+                    "{{{}}}",
+                    Vec::from_iter(members.into_iter().map(member)).join(",")
+                )
+                .into();
+            }
             Self::Null => return "null".into(),
             Self::Decimal(number, 0) => return number.to_string().into(),
             Self::Decimal(digits, scale) => {
@@ -72,14 +112,5 @@ impl<'a> Cell<'a> {
             Self::Text(text) => Value::from(text),
         };
         value.to_string().into()
-    }
-
-    /// About the memory that it takes.
-    #[inline]
-    pub(crate) fn size(&self) -> usize {
-        match self {
-            Self::Text(text) | Self::Json(text) => size_of::<Self>() + text.len(),
-            _ => size_of::<Self>(),
-        }
     }
 }

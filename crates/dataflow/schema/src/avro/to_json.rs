@@ -5,7 +5,7 @@ use serde::Serialize;
 use uuid::Uuid;
 
 use super::binary::{BinaryError, Reader};
-use super::cell::{Cell, Visit};
+use super::cell::{Cell, Room, Visit};
 use super::logical::format_decimal;
 use super::{Kind, Logical, Record, Schema, TypeId};
 use crate::Violation;
@@ -57,19 +57,83 @@ pub fn name_of_float(number: f64) -> Option<&'static str> {
 }
 
 /// See [`crate::Schema::cells`].
-pub(crate) fn cells<'a>(schema: &'a Schema, payload: &'a [u8], visit: Visit<'_, 'a>) -> Option<()> {
+pub(crate) fn cells<'a>(
+    schema: &'a Schema,
+    payload: &'a [u8],
+    is_opened: &dyn Fn(&str) -> bool,
+    visit: Visit<'_, 'a>,
+) -> Option<()> {
     let Kind::Record(record) = &schema[schema.root].kind else {
         return None;
     };
-    let mut reader = Reader::new(payload);
+    let (mut reader, mut room) = (Reader::new(payload), Room::new());
     reader.count_values(record.fields.len(), 0).ok()?;
     for field in &record.fields {
-        visit(&field.name, cell(schema, field.type_id, &mut reader)?)?;
+        let id = branch(schema, field.type_id, &mut reader)?;
+        let found = match schema[id].kind {
+            Kind::Record(_) | Kind::Array(_) | Kind::Map(_) if is_opened(&field.name) => {
+                opened(schema, id, &mut reader, 1, &mut room)?
+            }
+            _ => cell(schema, id, &mut reader, 1)?,
+        };
+        visit(&field.name, room.admit(&field.name, found)?)?;
     }
     reader.finish().ok()
 }
 
-fn cell<'a>(schema: &'a Schema, id: TypeId, reader: &mut Reader<'a>) -> Option<Cell<'a>> {
+#[inline]
+fn branch(schema: &Schema, id: TypeId, reader: &mut Reader) -> Option<TypeId> {
+    match &schema[id].kind {
+        Kind::Union(all) => reader.choice(all).ok().copied(),
+        _ => Some(id),
+    }
+}
+
+/// Like [`cell`], but the parts of a nested value are cells too.
+fn opened<'a>(
+    schema: &'a Schema,
+    id: TypeId,
+    reader: &mut Reader<'a>,
+    depth: usize,
+    room: &mut Room,
+) -> Option<Cell<'a>> {
+    let mut part = |name: &'a str, id: TypeId, reader: &mut Reader<'a>| {
+        let id = branch(schema, id, reader)?;
+        let found = opened(schema, id, reader, depth + 1, room)?;
+        Some((name, room.admit(name, found)?))
+    };
+    let mut parts = Vec::new();
+    match &schema[id].kind {
+        Kind::Record(record) => {
+            reader.count_values(record.fields.len(), depth).ok()?;
+            parts.reserve_exact(record.fields.len());
+            for field in &record.fields {
+                parts.push(part(&field.name, field.type_id, reader)?);
+            }
+        }
+        kind @ (Kind::Array(inner) | Kind::Map(inner)) => {
+            let is_map = matches!(kind, Kind::Map(_));
+            let read = reader.items(depth, |reader, _| {
+                let name = if is_map { reader.string()? } else { "" };
+                parts.push(part(name, *inner, reader).ok_or(BinaryError::TooLarge)?);
+                Ok(())
+            });
+            read.ok()?;
+            if !is_map {
+                return Some(Cell::Array(parts.into_iter().map(|it| it.1).collect()));
+            }
+        }
+        _ => return cell(schema, id, reader, depth),
+    }
+    Some(Cell::Object(parts.into()))
+}
+
+fn cell<'a>(
+    schema: &'a Schema,
+    id: TypeId,
+    reader: &mut Reader<'a>,
+    depth: usize,
+) -> Option<Cell<'a>> {
     let (this, mut json) = (&schema[id], Vec::new());
     let mut converter = Converter {
         schema,
@@ -87,7 +151,6 @@ fn cell<'a>(schema: &'a Schema, id: TypeId, reader: &mut Reader<'a>) -> Option<C
         (Kind::Long, _) => return reader.long().ok().map(integer),
         (Kind::String, _) => return Some(Cell::Text(reader.string().ok()?.into())),
         (Kind::Enum(all), _) => return Some(Cell::Text(reader.choice(&all.symbols).ok()?.into())),
-        (Kind::Union(all), _) => return cell(schema, *reader.choice(all).ok()?, reader),
         (Kind::Double, _) => match reader.double().ok()? {
             number if number.is_finite() => return Some(Cell::Double(number)),
             number => converter.float(number),
@@ -102,7 +165,7 @@ fn cell<'a>(schema: &'a Schema, id: TypeId, reader: &mut Reader<'a>) -> Option<C
                 small => return small,
             }
         }
-        _ => converter.value(id, reader, 1).ok()?,
+        _ => converter.value(id, reader, depth).ok()?,
     }
     Cell::printed(json)
 }

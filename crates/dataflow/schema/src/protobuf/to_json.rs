@@ -10,7 +10,7 @@ use serde::Serialize;
 use super::model::{Field, MessageId, Role, Type};
 use super::{Schema, Value};
 use crate::Violation;
-use crate::avro::cell::{Cell, Visit};
+use crate::avro::cell::{Cell, Room, Visit};
 use crate::avro::logical::format_decimal;
 use crate::avro::{Logical, TimeUnit};
 use crate::limits::{PROTOBUF_DECIMAL_DIGITS_MAX, PROTOBUF_JSON_BYTES_MAX};
@@ -46,11 +46,17 @@ pub(super) fn write(
 }
 
 /// See [`crate::Schema::cells`].
-pub(crate) fn cells<'a>(schema: &'a Schema, payload: &'a [u8], visit: Visit<'_, 'a>) -> Option<()> {
+pub(crate) fn cells<'a>(
+    schema: &'a Schema,
+    payload: &'a [u8],
+    is_opened: &dyn Fn(&str) -> bool,
+    visit: Visit<'_, 'a>,
+) -> Option<()> {
     let (id, message) = schema.decode(payload).ok()?;
     if schema[id].role != Role::Plain {
         return None;
     }
+    let mut room = Room::new();
     for (index, field) in schema[id].fields.iter().enumerate() {
         let value = message.get(index);
         let printed = || {
@@ -63,9 +69,41 @@ pub(crate) fn cells<'a>(schema: &'a Schema, payload: &'a [u8], visit: Visit<'_, 
             .field(field, value);
             Cell::printed(json)
         };
-        visit(&field.name, cell(schema, field, value).or_else(printed)?)?;
+        let nested = || is_opened(&field.name).then(|| opened(schema, field, value, &mut room))?;
+        let found = cell(schema, field, value)
+            .or_else(nested)
+            .or_else(printed)?;
+        visit(&field.name, room.admit(&field.name, found)?)?;
     }
     Some(())
+}
+
+/// Like [`cell`], but also for messages and repeated fields.
+fn opened<'a>(
+    schema: &'a Schema,
+    field: &Field,
+    value: &Value<'a>,
+    room: &mut Room,
+) -> Option<Cell<'a>> {
+    let mut part = |name: &str, field: &Field, value: &Value<'a>| {
+        let found = opened(schema, field, value, room)?;
+        room.admit(name, found)
+    };
+    match (value.or_implied(field), field.kind) {
+        (_, Type::Message(id)) if schema[id].role == Role::MapEntry => None,
+        (Value::List(items), _) => items
+            .iter()
+            .map(|item| part("", field, item))
+            .collect::<Option<_>>()
+            .map(Cell::Array),
+        (Value::Message(_), Type::Message(id)) if schema[id].role == Role::Plain => {
+            let fields = schema[id].fields.iter().enumerate();
+            let members =
+                fields.map(|(at, it)| Some((&*it.name, part(&it.name, it, value.get(at))?)));
+            members.collect::<Option<_>>().map(Cell::Object)
+        }
+        _ => cell(schema, field, value),
+    }
 }
 
 /// `None` if the value must be printed.

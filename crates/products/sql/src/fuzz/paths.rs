@@ -16,7 +16,37 @@ use super::records::damaged;
 use super::{below, drive, pick, shuffle};
 
 /// A field's type in Avro and in Protobuf, the types of columns for it, and its values. `#` is any digit, and `~` a space.
-const KINDS: [[&str; 4]; 13] = [
+const KINDS: [[&str; 4]; 18] = [
+    [
+        r#"{"type":"record","name":"N@","fields":[{"name":"x","type":["null","long"]},{"name":"y","type":{"type":"array","items":"string"}}]}"#,
+        "N",
+        "ROW<x~INT,y~ARRAY<TEXT>> ROW<x~DOUBLE,y~TEXT> ROW<x~BIGINT> ROW<y~ARRAY<TEXT>,x~INT> ROW<z~INT,y~ARRAY<TEXT>> MAP<TEXT,TEXT>",
+        r##"{"x":#,"y":[]} {"x":214748364#,"y":["#","\n"]} {"x":null,"y":["__debezium_unavailable_value"]} {"x":#,"y":null}"##,
+    ],
+    [
+        r#"{"type":"map","values":["null","double"]}"#,
+        "map<string,double>",
+        "MAP<TEXT,DOUBLE> MAP<INT,DOUBLE> MAP<TEXT,DECIMAL(4,2)> ROW<x~DOUBLE>",
+        r##"{} {"x":#.#} {"1#":#,"#":-0.0,"#":null} {"\u00e#":1e#,"x":"NaN"}"##,
+    ],
+    [
+        r#"{"type":"array","items":"string"}"#,
+        "repeated string",
+        "ARRAY<TEXT> ARRAY<TEXT> ARRAY<TIMESTAMP>",
+        r#"[] ["2026-01-3#T00:00:00Z"] ["","é#"] ["b68a35a7-17ad-35b3-af2a-ae46edb4545a"] [null] [#]"#,
+    ],
+    [
+        r#"{"type":"long","connect.name":"io.debezium.time.NanoTimestamp"}"#,
+        "int64",
+        "TIMESTAMP TIMESTAMP BIGINT",
+        "0 -1### 1##############000 17#################",
+    ],
+    [
+        r#""bytes""#,
+        "bytes",
+        "DECIMAL(4,2) DECIMAL(30,3) DECIMAL(9,1)",
+        r#""Aw==" "/#8=" "A###" "f#########8=" "A###########" "Ax==" """#,
+    ],
     [
         r#""string""#,
         "string",
@@ -92,12 +122,14 @@ const KINDS: [[&str; 4]; 13] = [
     [
         r#"{"type":"array","items":"long"}"#,
         "repeated int64",
-        "TEXT",
-        r#"[] [#,~1#] [0#] {"a":[null]} [#,]"#,
+        "TEXT ARRAY<INT> ARRAY<DOUBLE> ARRAY<TIMESTAMP>",
+        r#"[] [#,~1#] [0#] {"a":[null]} [#,] [95,95,100,101,98,101,122,105,117,109,95,117,110,97,118,97,105,108,97,98,108,101,95,118,97,108,117,101]"#,
     ],
 ];
 const TIMES: &str = r#""20##-0#-2#T1#:5#:0#Z" "19##-02-29~2#:00:00.###" "196#-12-31T23:59:59.######Z" "2026-01-3#T00:#0:#0.#" "000#-01-01T00:00:00Z"
     "9999-12-3#T23:59:59Z" "2026-01-01T00:00:00.00000###Z" "2026-01-01T00:00:00+0#:00" "2026-01-01T00:00:00.Z""#;
+const EVENT: &str = r#"{"type":"record","name":"Envelope","fields":[{"name":"before","type":["null",@]},{"name":"after","type":["null","R"]},
+    {"name":"source","type":{"type":"map","values":"long"}},{"name":"op","type":"string"}]}"#;
 /// A header can stand in for the last one.
 const NAMES: [&str; 3] = ["a", "b", "ce_x"];
 
@@ -125,7 +157,7 @@ fn topic(dice: &mut Dice, kinds: [[&str; 4]; 3]) -> TopicSchema {
             "SOURCE",
             ", WATERMARK FOR a AS a - INTERVAL '1' DAY".to_owned(),
         ),
-        0 if a == "TEXT" => ("TABLE", ", PRIMARY KEY (a)".to_owned()),
+        0 | 1 | 5 if !a.contains('<') && a != "DOUBLE" => ("TABLE", ", PRIMARY KEY (a)".to_owned()),
         2 => ("SOURCE", format!(", b {b} NOT NULL")),
         3 | 4 => ("SOURCE", String::new()),
         _ => ("SOURCE", format!(", b {b}")),
@@ -171,7 +203,9 @@ fn writer(format: SchemaType, fields: &[(&str, [&str; 4])]) -> String {
         .zip(1..)
         .map(|((name, kind), at)| format!("{} {name} = {at};", kind[1]));
     let fields = String::from_iter(fields);
-    format!("syntax = 'proto3'; {imports} message M {{ {fields} }} enum E {{ A = 0; B = 1; }}")
+    format!(
+        "syntax = 'proto3'; {imports} message M {{ {fields} }} message N {{ int64 x = 1; repeated string y = 2; }} enum E {{ A = 0; B = 1; }}"
+    )
 }
 
 fn object(dice: &mut Dice, fields: &[(&str, [&str; 4])]) -> String {
@@ -211,11 +245,11 @@ fn wrapped(
     schema: Option<&str>,
 ) -> String {
     let mut json = object(dice, fields);
-    if format == Format::Debezium {
+    if format.is_debezium() {
         let before = [object(dice, fields), json.clone(), "null".to_owned()];
         let (before, op) = (
             pick(dice, &before),
-            word(dice, "c c c c c r r r r u u u u u d t"),
+            word(dice, "c c c c c r r r r u u u u u d d d t"),
         );
         let odd = dice.is_one_in(20).then(|| {
             word(
@@ -237,6 +271,38 @@ fn wrapped(
     }
 }
 
+/// The schemas of two versions of the value, and that of the key.
+fn writers(
+    format: Format,
+    [first, second]: [&[(&str, [&str; 4])]; 2],
+) -> Vec<(SchemaType, String)> {
+    let Some(kind) = format.schema_type() else {
+        return Vec::new();
+    };
+    let value = |fields| match format.is_debezium() {
+        true => EVENT.replace('@', &writer(kind, fields)),
+        false => writer(kind, fields),
+    };
+    [value(first), value(second), writer(kind, &first[..1])]
+        .map(|it| (kind, it))
+        .into()
+}
+
+fn key(
+    dice: &mut Dice,
+    fields: &[(&str, [&str; 4])],
+    schema: Option<&Arc<Schema>>,
+    inline: Option<&str>,
+) -> Bytes {
+    let (json, mut bytes) = (wrapped(dice, fields, Format::Json, inline), Vec::new());
+    wire::write_header(3, &mut bytes);
+    match schema {
+        _ if dice.is_one_in(6) => "1".into(),
+        Some(it) if it.encode_json(json.as_bytes(), &mut bytes).is_ok() => bytes.into(),
+        _ => json.into(),
+    }
+}
+
 fn load(writers: &[(SchemaType, String)]) -> Vec<Arc<Schema>> {
     writers
         .iter()
@@ -249,16 +315,15 @@ fn case(dice: &mut Dice, format: Format, has_envelopes: bool) -> Case {
         has_envelopes.then(|| {
             let name = word(
                 dice,
-                "None None None Date MicroTimestamp MicroTime ZonedTimestamp",
+                "None None None Date MicroTimestamp MicroTime ZonedTimestamp Decimal",
             );
-            format!(r#"{{"fields":[{{"field":"b","name":"io.debezium.time.{name}"}}]}}"#)
+            format!(r#"{{"fields":[{{"field":"b","name":"io.debezium.time.{name}","parameters":{{"scale":"2"}}}}]}}"#)
         })
     });
     let kinds = NAMES.map(|_| *pick(dice, &KINDS));
     let fields = Vec::from_iter(NAMES.into_iter().zip(kinds));
     let versions = [&fields[..], &fields[1..]];
-    let writers = versions.map(|fields| format.schema_type().map(|it| (it, writer(it, fields))));
-    let writers = Vec::from_iter(writers.into_iter().flatten());
+    let writers = writers(format, versions);
     let schemas = load(&writers);
     let record = |offset| {
         let version = usize::from(dice.is_one_in(8));
@@ -288,8 +353,13 @@ fn case(dice: &mut Dice, format: Format, has_envelopes: bool) -> Case {
             partition: dice.below(2).cast_signed(),
             offset,
             timestamp: 3_000_000_000_000,
-            key: Some("1".into()),
-            value: Some(value).filter(|_| !dice.is_one_in(30)),
+            key: Some(key(
+                dice,
+                &fields[..1],
+                schemas.get(2),
+                inline[0].as_deref(),
+            )),
+            value: Some(value).filter(|_| !dice.is_one_in(15)),
             headers: Vec::from_iter(
                 dice.is_one_in(4)
                     .then(|| ("ce_x".into(), Some("01".into()))),
@@ -372,6 +442,7 @@ fn both_paths_agree_on_envelopes_and_change_events() {
 #[test]
 fn both_paths_agree_on_avro() {
     check(Format::AVRO, false, 200);
+    check(Format::DebeziumAvro, false, 200);
 }
 
 #[test]

@@ -9,7 +9,7 @@ use serde_json::value::RawValue;
 
 use super::Cause;
 use super::json::Fields;
-use super::value::Scalar;
+use super::value::{Scalar, Value};
 
 /// The forms of the placeholder for a value that the database didn't send: as text, bytes, map, and arrays of texts, UUIDs and numbers.
 const UNSENT: [&str; 6] = [
@@ -62,6 +62,16 @@ pub(super) fn is_unsent(scalar: &Scalar<'_>) -> bool {
 
 pub(super) fn is_placeholder(text: &str) -> bool {
     UNSENT.contains(&text)
+}
+
+/// The same for the items of an array. The form with numbers has one for each letter.
+pub(super) fn may_be_placeholder(items: &[Value<'_>]) -> bool {
+    match items {
+        [Value::Text(only)] => UNSENT
+            .iter()
+            .any(|it| it.get(2..it.len() - 2) == Some(only)),
+        _ => items.len() == UNSENT[0].len(),
+    }
 }
 
 /// `source.ts_ms` of an event: when the database made the change.

@@ -3,33 +3,25 @@
 //! For a record that is broken, or that would raise a new doubt, it gives up, and the plain path decides. `fuzz/paths.rs` compares the two.
 
 mod event;
+mod key;
+mod nested;
 mod object;
+mod simple;
 
 use std::borrow::Cow;
 
 use mainstem_client::Record;
-use mainstem_schema::avro::{Logical, TimeUnit};
 use mainstem_schema::{Cell, Schema};
 
 use super::doubts::Doubts;
 use super::mapping::Mapping;
 use super::value::{self, Scalar, Value};
-use super::{Cause, Decoder, Part, Row, debezium, envelope, field, json, stand_in, time};
+use super::{Cause, Decoder, Part, Row, envelope, field, json, stand_in};
 use crate::limits::{EXPECTED_FIELDS_MAX, EXPECTED_NAME_BYTES_MAX};
-use mainstem_rows::limits::DAY;
 use mainstem_rows::scalar::ColumnBuilder;
 use mainstem_rows::schema::{ColumnType, Format, TopicSchema};
 use object::{Shortcut, Spelling};
-
-/// The powers of ten that the scale of a cell can need.
-const TENS: [i64; 19] = {
-    let (mut all, mut at) = ([1; 19], 1);
-    while at < all.len() {
-        all[at] = all[at - 1] * 10;
-        at += 1;
-    }
-    all
-};
+use simple::{at_scale, simple};
 
 /// What stays from one record to the next.
 #[derive(Debug, Default)]
@@ -67,7 +59,9 @@ impl Decoder {
         if self.doubts.wants_sample() || self.wants_key(record) {
             return None;
         }
-        let value = Part::value(record)?;
+        let Some(value) = Part::value(record) else {
+            return self.push_tombstone(record).map(Ok);
+        };
         let reading = Reading {
             direct: &mut self.direct,
             topic: &self.schema,
@@ -78,6 +72,7 @@ impl Decoder {
             is_wrapped: false,
         };
         match self.schema.format {
+            Format::DebeziumAvro => self.push_binary_event(value, record),
             Format::Json if !envelope::is_possible(value.bytes) => {
                 let row = reading.json(value.bytes)?;
                 Some(self.accept(row, record))
@@ -118,13 +113,40 @@ impl Decoder {
 impl Reading<'_> {
     fn binary<'a>(mut self, writer: &'a Schema, payload: &'a [u8]) -> Option<Row<'a>> {
         let (mut row, mut positions) = (self.start(), 0..);
-        writer.cells(payload, |name, cell| {
-            match self.column(positions.next()?, name)? {
-                Some(column) => self.fill(&mut row, column, cell),
-                None => Some(()),
-            }
+        let mapping = self.mapping;
+        // A TEXT column takes the JSON.
+        let is_opened = |name: &str| {
+            mapping
+                .names()
+                .like(name)
+                .all(|(_, at)| mapping.origins()[*at].parts.is_some())
+        };
+        writer.cells(payload, is_opened, |name, cell| {
+            self.take(&mut row, positions.next()?, name, cell)
         })?;
         self.finish(row)
+    }
+
+    fn members<'a>(mut self, members: Box<[(&str, Cell<'a>)]>) -> Option<Row<'a>> {
+        let mut row = self.start();
+        for (position, (name, cell)) in members.into_iter().enumerate() {
+            self.take(&mut row, position, name, cell)?;
+        }
+        self.finish(row)
+    }
+
+    #[inline]
+    fn take<'a>(
+        &mut self,
+        row: &mut Row<'a>,
+        position: usize,
+        name: &str,
+        cell: Cell<'a>,
+    ) -> Option<()> {
+        match self.column(position, name)? {
+            Some(column) => self.fill(row, column, cell),
+            None => Some(()),
+        }
     }
 
     #[inline]
@@ -183,51 +205,27 @@ impl Reading<'_> {
     #[inline(always)]
     fn fill<'a>(&mut self, row: &mut Row<'a>, at: usize, cell: Cell<'a>) -> Option<()> {
         self.claim(at)?;
-        let has_no_marker = !self.topic.has_null_marks();
-        let is_literal = has_no_marker && self.mapping.origins()[at].meaning.is_none();
-        let column_type = &self.topic.columns[at].column_type;
-        let quick = match (&cell, column_type) {
-            (&Cell::Decimal(digits, scale), _) if is_literal => self.number(at, digits, scale),
-            (&Cell::Text(Cow::Borrowed(text)), ColumnType::Text)
-                if is_literal && !(self.is_wrapped && debezium::is_placeholder(text)) =>
-            {
-                Some(Value::Text(text.into()))
+        let (origin, column_type) = (
+            &self.mapping.origins()[at],
+            &self.topic.columns[at].column_type,
+        );
+        let quick = match (&cell, column_type, origin.meaning) {
+            (Cell::Null, ..) if self.topic.columns[at].nullable && !origin.has_stand_in() => {
+                Some(Value::Null)
             }
-            (Cell::Text(text), ColumnType::Timestamp) if is_literal => {
-                time::usual(text.as_bytes()).map(Value::Timestamp)
+            _ if self.topic.has_null_marks() => None,
+            (&Cell::Decimal(digits, scale), ColumnType::Timestamp, None) => {
+                let micros = at_scale((digits, scale), self.topic.time_unit.scale());
+                micros.and_then(|it| value::instant(it).filter(|_| self.doubts.knows_count(at, it)))
             }
-            (&Cell::Boolean(truth), ColumnType::Boolean) => Some(Value::Boolean(truth)),
-            (&Cell::Double(number), ColumnType::Double) if is_literal => {
-                Some(Value::Double(number + 0.0))
-            }
-            (&Cell::Time(logical, count), _) if has_no_marker => {
-                counted(logical, count, column_type)
-            }
-            _ => None,
+            (Cell::Object(_) | Cell::Array(_), ..) => nested::of_cell(&cell, origin, column_type),
+            _ => simple(&cell, origin.meaning, column_type),
         };
         row[at] = match quick {
             Some(value) => value,
             None => self.convert(at, cell)?,
         };
         Some(())
-    }
-
-    #[inline(always)]
-    fn number(&self, at: usize, digits: i64, scale: u32) -> Option<Value<'static>> {
-        match self.topic.columns[at].column_type {
-            ColumnType::BigInt if scale == 0 => Some(Value::BigInt(digits)),
-            ColumnType::Int if scale == 0 => digits.try_into().ok().map(Value::Int),
-            ColumnType::Decimal(precision, wanted) => decimal((digits, scale), precision, wanted),
-            // Both operands are exact, so the quotient is the nearest DOUBLE.
-            ColumnType::Double if digits.unsigned_abs() < 10_u64.pow(f64::DIGITS) => Some(
-                Value::Double(digits as f64 / *TENS.get(scale as usize)? as f64),
-            ),
-            ColumnType::Timestamp => {
-                let micros = at_scale((digits, scale), self.topic.time_unit.scale())?;
-                value::instant(micros).filter(|_| self.doubts.knows_count(at, micros))
-            }
-            _ => None,
-        }
     }
 
     /// Converts one cell by the rules of the plain path.
@@ -265,42 +263,5 @@ impl Reading<'_> {
             }
         }
         Some(row)
-    }
-}
-
-#[inline(always)]
-fn at_scale((digits, scale): (i64, u32), wanted: i32) -> Option<i64> {
-    let missing = usize::try_from(wanted - scale.cast_signed()).ok()?;
-    digits.checked_mul(*TENS.get(missing)?)
-}
-
-#[inline(always)]
-fn decimal(number: (i64, u32), precision: u8, scale: i8) -> Option<Value<'static>> {
-    let value = at_scale(number, scale.into())?;
-    let limit = TENS.get(usize::from(precision));
-    if limit.is_some_and(|limit| value.unsigned_abs() >= limit.unsigned_abs()) {
-        return None;
-    }
-    Some(Value::Decimal(value.into()))
-}
-
-/// A date or a time of Avro or Protobuf, in a column of the same type.
-fn counted(logical: Logical, count: i64, column_type: &ColumnType) -> Option<Value<'static>> {
-    match (logical, column_type) {
-        (Logical::Date, ColumnType::Date) => {
-            value::instant(count.checked_mul(DAY)?)?;
-            count.try_into().ok().map(Value::Date)
-        }
-        (Logical::Timestamp(unit) | Logical::LocalTimestamp(unit), ColumnType::Timestamp) => {
-            let micros = match unit {
-                TimeUnit::Millis => count.checked_mul(1000)?,
-                TimeUnit::Micros => count,
-                TimeUnit::Nanos => (count % 1000 == 0).then_some(count / 1000)?,
-            };
-            // Without a text form, the unit of the topic can apply.
-            jiff::Timestamp::from_microsecond(micros).ok()?;
-            value::instant(micros)
-        }
-        _ => None,
     }
 }

@@ -53,6 +53,10 @@ pub(super) struct Origin {
 }
 
 impl Origin {
+    pub(super) fn has_stand_in(&self) -> bool {
+        self.header.is_some() || self.default.is_some()
+    }
+
     fn by_name(column: &Column) -> Self {
         Self {
             field: column.name.clone(),

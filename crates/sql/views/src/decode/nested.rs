@@ -21,7 +21,7 @@ pub(super) struct Parts {
     columns: Vec<Column>,
     mapping: Mapping,
     /// The values that Arrow stores for each element, even for a NULL.
-    width: usize,
+    pub(super) width: usize,
     /// See [`ColumnType::parts`].
     count: usize,
 }
@@ -76,6 +76,10 @@ impl Parts {
             columns,
             mapping: origins.into_iter().collect(),
         })
+    }
+
+    pub(super) fn origins(&self) -> &[Origin] {
+        self.mapping.origins()
     }
 
     /// `None` if the field has another shape than the column.

@@ -73,17 +73,21 @@ impl Decoder {
             self.compute(values, record)?;
         }
         if let Some(values) = deleted {
-            self.watch_row(&values, record);
-            let committed = self.committed(record);
-            self.append(&values, committed.as_ref().unwrap_or(record));
-            self.deleted.push(true);
-            self.computer.iter_mut().for_each(|it| it.append(true));
+            self.delete(&values, record);
         }
         if let Some(values) = added {
             self.add(&values, record)?;
         }
         self.bytes += record.size();
         Ok(())
+    }
+
+    pub(super) fn delete(&mut self, key: &[Value<'_>], record: &Record) {
+        self.watch_row(key, record);
+        let committed = self.committed(record);
+        self.append(key, committed.as_ref().unwrap_or(record));
+        self.deleted.push(true);
+        self.computer.iter_mut().for_each(|it| it.append(true));
     }
 
     /// The event of a deletion, with the time at which the database made it. Otherwise the connector's lag would decide when a version ends.

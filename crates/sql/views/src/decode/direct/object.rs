@@ -5,7 +5,8 @@ use mainstem_rows::schema::ColumnType;
 use mainstem_schema::Cell;
 use mainstem_schema::scanner::{Expected, Scanner, plain_length};
 
-use super::{Field, Reading, decimal};
+use super::simple::decimal;
+use super::{Field, Reading, nested};
 use crate::decode::Row;
 
 /// What a field's usual values need.
@@ -124,16 +125,17 @@ impl Reading<'_> {
         let Some(at) = column else {
             return json.skip().ok().map(|_| json.rest());
         };
-        if let ColumnType::Row(fields) = &self.topic.columns[at].column_type
+        let origin = &self.mapping.origins()[at];
+        if origin.parts.is_some()
             && !self.topic.has_null_marks()
-            && !self.is_wrapped
-            && let Some(value) = flat_row(fields, &mut json)
+            && let Some((value, rest)) =
+                nested::of_json(text, origin, &self.topic.columns[at].column_type)
         {
             self.claim(at)?;
             row[at] = value;
-        } else {
-            self.fill(row, at, Cell::scan(&mut json)?)?;
+            return Some(rest);
         }
+        self.fill(row, at, Cell::scan(&mut json)?)?;
         Some(json.rest())
     }
 }
@@ -193,36 +195,4 @@ fn trimmed(text: &[u8]) -> &[u8] {
     let mut json = Scanner::<Expected>::new(text);
     json.peek();
     json.rest()
-}
-
-/// Reads a ROW whose fields come in their declared order and need no conversion. Otherwise it reads nothing.
-#[inline(never)]
-fn flat_row<'a>(
-    fields: &[(String, ColumnType)],
-    json: &mut Scanner<'a, Expected>,
-) -> Option<Value<'a>> {
-    json.peek().filter(|first| *first == b'{')?;
-    let text = json.rest();
-    let (mut ahead, mut values) = (Scanner::new(text), Vec::with_capacity(fields.len()));
-    let field = |at: usize, json: &mut Scanner<'a, Expected>| {
-        let (_, column_type) = fields.get(at).filter(|(name, _)| json.accept_name(name))?;
-        match (Cell::scan(json)?, column_type) {
-            (Cell::Null, _) => Some(Value::Null),
-            (Cell::Boolean(truth), ColumnType::Boolean) => Some(Value::Boolean(truth)),
-            (Cell::Decimal(number, 0), ColumnType::BigInt) => Some(Value::BigInt(number)),
-            (Cell::Decimal(number, 0), ColumnType::Int) => number.try_into().ok().map(Value::Int),
-            (Cell::Text(text), ColumnType::Text) => Some(Value::Text(text)),
-            (Cell::Text(text), ColumnType::Timestamp) => {
-                time::usual(text.as_bytes()).map(Value::Timestamp)
-            }
-            _ => None,
-        }
-    };
-    let read = ahead.members(|json| {
-        values.push(field(values.len(), json).ok_or(Expected("a declared field"))?);
-        Ok(())
-    });
-    let is_whole = read.is_ok() && values.len() == fields.len();
-    (is_whole && json.accept(&text[..text.len() - ahead.rest().len()]))
-        .then(|| Value::Nested(values.into()))
 }

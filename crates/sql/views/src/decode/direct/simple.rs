@@ -1,0 +1,112 @@
+//! The conversions of a cell that lose nothing, and depend on no option of its topic.
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use mainstem_rows::limits::DAY;
+use mainstem_rows::scalar::{Value, time, value};
+use mainstem_rows::schema::ColumnType;
+use mainstem_schema::Cell;
+use mainstem_schema::avro::{Logical, TimeUnit};
+
+use crate::decode::{Meaning, debezium};
+
+/// The powers of ten that the scale of a cell can need.
+const TENS: [i64; 19] = {
+    let (mut all, mut at) = ([1; 19], 1);
+    while at < all.len() {
+        all[at] = all[at - 1] * 10;
+        at += 1;
+    }
+    all
+};
+
+/// `None` if the cell needs the rules of the plain path. So do all cells of a topic with marks for NULL.
+#[inline(always)]
+pub(super) fn simple<'a>(
+    cell: &Cell<'a>,
+    meaning: Option<Meaning>,
+    column_type: &ColumnType,
+) -> Option<Value<'a>> {
+    match (cell, column_type, meaning) {
+        (&Cell::Decimal(digits, scale), _, None) => number(digits, scale, column_type),
+        (Cell::Text(text), ColumnType::Text, None) if !debezium::is_placeholder(text) => {
+            Some(Value::Text(text.clone()))
+        }
+        (Cell::Text(text), ColumnType::Timestamp, None | Some(Meaning::ZonedTimestamp)) => {
+            time::usual(text.as_bytes()).map(Value::Timestamp)
+        }
+        (&Cell::Boolean(truth), ColumnType::Boolean, _) => Some(Value::Boolean(truth)),
+        (&Cell::Double(number), ColumnType::Double, None) => Some(Value::Double(number + 0.0)),
+        (&Cell::Time(logical, count), ..) => counted(logical, count, column_type),
+        (&Cell::Decimal(days, 0), _, Some(Meaning::Date)) => {
+            counted(Logical::Date, days, column_type)
+        }
+        (&Cell::Decimal(count, 0), _, Some(Meaning::Timestamp(unit))) => {
+            counted(Logical::Timestamp(unit), count, column_type)
+        }
+        (Cell::Text(text), ColumnType::Decimal(..), Some(Meaning::Decimal(scale))) => {
+            encoded(text, scale, column_type)
+        }
+        _ => None,
+    }
+}
+
+#[inline(always)]
+fn number(digits: i64, scale: u32, column_type: &ColumnType) -> Option<Value<'static>> {
+    match *column_type {
+        ColumnType::BigInt if scale == 0 => Some(Value::BigInt(digits)),
+        ColumnType::Int if scale == 0 => digits.try_into().ok().map(Value::Int),
+        ColumnType::Decimal(precision, wanted) => decimal((digits, scale), precision, wanted),
+        // Both operands are exact, so the quotient is the nearest DOUBLE.
+        ColumnType::Double if digits.unsigned_abs() < 10_u64.pow(f64::DIGITS) => Some(
+            Value::Double(digits as f64 / *TENS.get(scale as usize)? as f64),
+        ),
+        _ => None,
+    }
+}
+
+/// Connect's decimal: the unscaled value in Base64.
+fn encoded(text: &str, scale: i32, column_type: &ColumnType) -> Option<Value<'static>> {
+    let mut bytes = [0; 9];
+    let length = BASE64_STANDARD.decode_slice(text, &mut bytes).ok()?;
+    match Cell::decimal(&bytes[..length], scale.try_into().ok()?)? {
+        Cell::Decimal(digits, scale) => number(digits, scale, column_type),
+        _ => None,
+    }
+}
+
+#[inline(always)]
+pub(super) fn at_scale((digits, scale): (i64, u32), wanted: i32) -> Option<i64> {
+    let missing = usize::try_from(wanted - scale.cast_signed()).ok()?;
+    digits.checked_mul(*TENS.get(missing)?)
+}
+
+#[inline(always)]
+pub(super) fn decimal(number: (i64, u32), precision: u8, scale: i8) -> Option<Value<'static>> {
+    let value = at_scale(number, scale.into())?;
+    let limit = TENS.get(usize::from(precision));
+    if limit.is_some_and(|limit| value.unsigned_abs() >= limit.unsigned_abs()) {
+        return None;
+    }
+    Some(Value::Decimal(value.into()))
+}
+
+/// A date or a time of Avro or Protobuf, in a column of the same type.
+fn counted(logical: Logical, count: i64, column_type: &ColumnType) -> Option<Value<'static>> {
+    match (logical, column_type) {
+        (Logical::Date, ColumnType::Date) => {
+            value::instant(count.checked_mul(DAY)?)?;
+            count.try_into().ok().map(Value::Date)
+        }
+        (Logical::Timestamp(unit) | Logical::LocalTimestamp(unit), ColumnType::Timestamp) => {
+            let micros = match unit {
+                TimeUnit::Millis => count.checked_mul(1000)?,
+                TimeUnit::Micros => count,
+                TimeUnit::Nanos => (count % 1000 == 0).then_some(count / 1000)?,
+            };
+            // Without a text form, the unit of the topic can apply.
+            jiff::Timestamp::from_microsecond(micros).ok()?;
+            value::instant(micros)
+        }
+        _ => None,
+    }
+}
