@@ -39,6 +39,7 @@ pub struct Output {
     pub doubt: Option<String>,
     /// Bytes that may still be written.
     room: usize,
+    written: usize,
     is_full: bool,
     asks_for_step: bool,
 }
@@ -68,6 +69,7 @@ impl Output {
             warnings: Vec::new(),
             doubt: None,
             room: bytes,
+            written: 0,
             is_full: false,
             asks_for_step: false,
         }
@@ -96,7 +98,7 @@ impl Output {
         let size = size_of::<OutputRecord>() + length(&record.key) + length(&record.value);
         match self.room.checked_sub(size) {
             Some(room) if !self.is_full => {
-                self.room = room;
+                (self.room, self.written) = (room, self.written + size);
                 self.records.push(record);
             }
             _ => self.is_full = true,
@@ -105,10 +107,13 @@ impl Output {
 
     /// Adds what was written to another output, and what was rejected there.
     pub fn append(&mut self, other: Self) {
-        other
-            .records
-            .into_iter()
-            .for_each(|record| self.write(record));
+        match self.room.checked_sub(other.written) {
+            Some(room) if !self.is_full => {
+                (self.room, self.written) = (room, self.written + other.written);
+                self.records.extend(other.records);
+            }
+            _ => self.is_full = true,
+        }
         self.rejected.extend(other.rejected);
     }
 

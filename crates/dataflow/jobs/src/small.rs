@@ -37,12 +37,20 @@ impl SmallBytes {
     /// Compares the first `length` of `bytes` with these. Having the bytes after them saves a copy.
     #[inline(always)]
     pub(crate) fn order_of(&self, bytes: &[u8], length: usize) -> Ordering {
-        for (at, word) in bytes.as_chunks().0.iter().take(2).enumerate() {
-            let beyond = u64::MAX.unbounded_shr(8 * length.saturating_sub(8 * at).min(8) as u32);
-            let word = u64::from_be_bytes(*word) & !beyond;
+        let Some(head) = bytes.first_chunk::<{ INLINE + 1 }>() else {
+            return bytes[..length].cmp(self);
+        };
+        for (at, word) in head.as_chunks().0.iter().enumerate() {
+            let beyond =
+                u64::MAX.unbounded_shr(8 * length.min(INLINE).saturating_sub(8 * at) as u32);
+            let last_byte = if at == 2 { length.min(INLINE + 1) } else { 0 };
+            let word = (u64::from_be_bytes(*word) & !beyond) | last_byte as u64;
             if word != self.word(at) {
                 return word.cmp(&self.word(at));
             }
+        }
+        if length <= INLINE {
+            return Ordering::Equal;
         }
         bytes[..length].cmp(self)
     }
@@ -106,7 +114,7 @@ mod tests {
         }
         for one in &all {
             assert_eq!(*SmallBytes::new(one), **one);
-            let followed = [one, &[7; 5][..]].concat();
+            let followed = [one, &[7; 20][..]].concat();
             for other in &all {
                 let small = SmallBytes::new(other);
                 assert_eq!(SmallBytes::new(one).cmp(&small), one.cmp(other));

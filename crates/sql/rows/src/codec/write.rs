@@ -111,6 +111,15 @@ impl RowWriter {
         }
     }
 
+    /// The columns, if all are integers or times without nulls.
+    pub fn integers(&self) -> Option<Vec<&[i64]>> {
+        let columns = self.columns.iter().map(|column| match column {
+            Values::Integer(values) if values.null_count() == 0 => Some(&values.values()[..]),
+            _ => None,
+        });
+        columns.collect()
+    }
+
     /// Appends a row.
     pub fn write(&self, row: usize, out: &mut Vec<u8>) {
         for column in &self.columns {
@@ -188,7 +197,12 @@ pub fn with_time(before: &[u8], time: i64, after: &[u8]) -> Vec<u8> {
 fn text(value: &[u8], out: &mut Vec<u8>) {
     out.push(PRESENT);
     let mut rest = value;
-    while let Some(zero) = memchr::memchr(0, rest) {
+    // Most texts in keys are too short to pay for a call.
+    let find = |rest: &[u8]| match rest.len() {
+        ..16 => rest.iter().position(|it| *it == 0),
+        _ => memchr::memchr(0, rest),
+    };
+    while let Some(zero) = find(rest) {
         out.extend_from_slice(&rest[..=zero]);
         out.push(ESCAPED);
         rest = &rest[zero + 1..];

@@ -1,5 +1,6 @@
 //! Aggregates whose groups can have many rows. The state has partial results, not the rows.
 
+mod adding;
 mod arguments;
 mod grouping;
 mod partial;
@@ -8,7 +9,7 @@ mod settling;
 mod sliding;
 
 use bytes::Bytes;
-use datafusion::arrow::array::{Array, RecordBatch};
+use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::compute::SortOptions;
 use datafusion::arrow::datatypes::SchemaRef;
 use mainstem_jobs::{SmallBytes, State};
@@ -17,7 +18,7 @@ use super::store::{PREFIX, prefix};
 use super::total::{Function, Total};
 use super::{Changes, Failed, Flow, Place, StepError};
 use crate::pieces::joined;
-use arguments::{Argument, Rows};
+use arguments::Rows;
 use grouping::Grouping;
 use mainstem_rows::codec::{self, ColumnReader, Corrupt, Kind, RowWriter};
 use mainstem_rows::encode::Cells;
@@ -159,9 +160,12 @@ impl Aggregate {
         changes: Option<&Changes>,
         state: &mut State,
     ) -> Result<(), StepError> {
-        for (key, group) in self.changed(changes, state)? {
-            state.set(&key, Some(&group.written()));
-        }
+        let groups = self.changed(changes, state)?.into_iter();
+        state.set_all(
+            groups
+                .map(|(key, group)| (key, Some(SmallBytes::new(&group.written()))))
+                .collect(),
+        );
         Ok(())
     }
 
@@ -215,11 +219,11 @@ impl Aggregate {
             Ok::<_, Corrupt>(groups)
         });
         let mut groups = joined(loaded?);
-        let mut of_rows = of_rows.into_iter();
-        for (read, rows, weight) in batches {
-            for (row, number) in (0..rows).zip(&mut of_rows) {
-                self.add(&read, row, weight, &mut groups[number].1, state)?;
-            }
+        let mut rest = &of_rows[..];
+        for (read, rows, weight) in batches.into_iter().filter(|it| it.1 > 0) {
+            let numbers;
+            (numbers, rest) = rest.split_at(rows);
+            self.add_all(&read, numbers, weight, &mut groups, state)?;
         }
         Ok(groups)
     }
@@ -241,88 +245,6 @@ impl Aggregate {
             Total::new(call.function, Kind::of(result.data_type()))
         });
         totals.collect()
-    }
-
-    fn add(
-        &self,
-        rows: &Rows,
-        row: usize,
-        weight: i64,
-        group: &mut Group,
-        state: &mut State,
-    ) -> Result<(), StepError> {
-        group.rows += weight;
-        for (at, (argument, filter)) in rows.arguments.iter().enumerate() {
-            let weight = match filter {
-                Some(factors) if factors.is_null(row) || factors.value(row) == 0 => continue,
-                Some(factors) => weight * i64::from(factors.value(row)),
-                None => weight,
-            };
-            match (&mut group.totals[at], argument) {
-                (Total::Count(count), Argument::Any) => *count += weight,
-                (Total::Count(count), Argument::Present(column)) if column.is_valid(row) => {
-                    *count += weight;
-                }
-                (Total::Exact { count, sum }, Argument::Exact(values)) => {
-                    if let Some(value) = values[row] {
-                        *count += weight;
-                        sum.add(value, weight);
-                    }
-                }
-                (Total::Real { count, sum }, Argument::Real(values)) => {
-                    if let Some(value) = values[row] {
-                        *count += weight;
-                        sum.add(value, weight);
-                    }
-                }
-                (Total::Moments(moments), Argument::Real(values)) => {
-                    values[row]
-                        .into_iter()
-                        .for_each(|it| moments.add(it, weight));
-                }
-                (Total::Histogram(counts), Argument::Real(values)) => {
-                    values[row]
-                        .into_iter()
-                        .for_each(|it| counts.add(it, weight));
-                }
-                (Total::Picked(picked), Argument::Sorted(sorted)) => {
-                    sorted.offer(row, picked, &mut rows.scratch());
-                }
-                (Total::Sketch(sketch), Argument::Ordered(values, column))
-                    if column.is_valid(row) =>
-                {
-                    let mut value = rows.scratch();
-                    values.write(row, &mut value);
-                    sketch.add(&value);
-                }
-                (Total::Best(best), Argument::Ordered(values, column)) if column.is_valid(row) => {
-                    let mut value = rows.scratch();
-                    self.calls[at].write_ranked(values, row, &mut value);
-                    if !self.is_append_only {
-                        let mut entry = self.values(rows, row, at);
-                        entry.extend_from_slice(&value);
-                        count(state, entry, weight)?;
-                    }
-                    if weight < 0 {
-                        if best.as_ref() == Some(&*value) {
-                            group.stale.push(at);
-                        }
-                    } else if best.as_ref().is_none_or(|best| *value < *best) {
-                        best.get_or_insert_default().clone_from(&value);
-                    }
-                }
-                _ => {}
-            }
-        }
-        Ok(())
-    }
-
-    /// The start of the entries that have the values of a group for `min` or `max`.
-    fn values(&self, rows: &Rows, row: usize, call: usize) -> Vec<u8> {
-        let mut entry = prefix(self.store + 1).to_vec();
-        rows.keys.write(row, &mut entry);
-        codec::write_integer(call as i128, &mut entry);
-        entry
     }
 
     fn load(&self, stored: Option<&[u8]>) -> Result<(i64, Vec<Total>), Corrupt> {
@@ -428,23 +350,6 @@ impl Aggregate {
 fn read(readers: &mut [ColumnReader], mut bytes: &[u8]) -> Result<(), Corrupt> {
     for reader in readers {
         bytes = reader.read(bytes)?;
-    }
-    Ok(())
-}
-
-/// Changes the count of an entry.
-fn count(state: &mut State, entry: Vec<u8>, weight: i64) -> Result<(), Corrupt> {
-    let before = match state.get(&entry) {
-        Some(value) => codec::read_integer(value)?.0,
-        None => 0,
-    };
-    let mut value = Vec::new();
-    match before + i128::from(weight) {
-        0 => state.remove(entry.into()),
-        now => {
-            codec::write_integer(now, &mut value);
-            state.put(entry.into(), value.into());
-        }
     }
     Ok(())
 }

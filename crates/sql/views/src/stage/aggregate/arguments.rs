@@ -21,6 +21,15 @@ pub(super) enum Argument {
     Sorted(Sorted),
 }
 
+impl Argument {
+    pub(super) fn counts_every_row(&self) -> bool {
+        match self {
+            Self::Present(column) => column.null_count() == 0,
+            other => matches!(other, Self::Any),
+        }
+    }
+}
+
 /// Values with the columns that sort them.
 pub(super) struct Sorted {
     values: RowWriter,

@@ -48,27 +48,94 @@ fn number(
     writer: &RowWriter,
     rows: Range<usize>,
 ) -> (Vec<(SmallBytes, usize)>, Vec<usize>) {
+    let (mut keys, mut key) = (Vec::new(), prefix.to_vec());
+    let mut add_key = |row: usize| {
+        key.truncate(prefix.len());
+        writer.write(row, &mut key);
+        keys.push((SmallBytes::new(&key), keys.len()));
+        keys.len() - 1
+    };
+    let of_rows = match packed(writer, &rows) {
+        Some(words) => {
+            let (mut numbers, rows) = (HashMap::new(), rows.zip(words));
+            Vec::from_iter(
+                rows.map(|(row, word)| *numbers.entry(word).or_insert_with(|| add_key(row))),
+            )
+        }
+        None => by_bytes(writer, rows, &mut add_key),
+    };
+    sort(&mut keys);
+    (keys, of_rows)
+}
+
+/// Each key as one number, if its columns are integers or times that lie close enough together.
+fn packed(writer: &RowWriter, rows: &Range<usize>) -> Option<Vec<u128>> {
+    let (columns, mut free_bits) = (writer.integers()?, u128::BITS);
+    let mut words = vec![0; rows.len()];
+    for column in columns {
+        let values = &column[rows.clone()];
+        let (least, most) = values
+            .iter()
+            .fold((i64::MAX, i64::MIN), |(least, most), it| {
+                (least.min(*it), most.max(*it))
+            });
+        let bits = u64::BITS - most.abs_diff(least).leading_zeros();
+        free_bits = free_bits.checked_sub(bits)?;
+        for (word, value) in words.iter_mut().zip(values) {
+            *word = (*word << bits) | u128::from(value.abs_diff(least));
+        }
+    }
+    Some(words)
+}
+
+fn by_bytes(
+    writer: &RowWriter,
+    rows: Range<usize>,
+    add_key: &mut dyn FnMut(usize) -> usize,
+) -> Vec<usize> {
     let (mut bytes, mut ends) = (Vec::new(), vec![0]);
-    ends.extend(rows.map(|row| {
+    ends.extend(rows.clone().map(|row| {
         writer.write(row, &mut bytes);
         bytes.len()
     }));
-    let (mut numbers, mut keys, mut key) = (HashMap::new(), Vec::new(), prefix.to_vec());
-    let of_rows = Vec::from_iter(ends.windows(2).map(|ends| {
+    let mut numbers = HashMap::new();
+    Vec::from_iter(rows.zip(ends.windows(2)).map(|(row, ends)| {
         *numbers
             .entry(&bytes[ends[0]..ends[1]])
-            .or_insert_with_key(|columns| {
-                key.truncate(prefix.len());
-                key.extend_from_slice(columns);
-                keys.push((SmallBytes::new(&key), keys.len()));
-                keys.len() - 1
-            })
-    }));
-    sort(&mut keys);
-    (keys, of_rows)
+            .or_insert_with(|| add_key(row))
+    }))
 }
 
 /// This sort only merges what is sorted already.
 fn sort(keys: &mut [(SmallBytes, usize)]) {
     keys.sort_by(|one, other| one.0.cmp(&other.0));
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use datafusion::arrow::array::{ArrayRef, Int64Array};
+
+    use super::*;
+
+    #[test]
+    fn each_row_gets_its_own_key_however_far_the_values_lie_apart() {
+        let ranges = [[5; 3], [-1, 0, 1], [0, 1, 1 << 62], [i64::MIN, 0, i64::MAX]];
+        for case in 0..64 {
+            let columns = [0, 1, 2].map(|at| {
+                let values =
+                    (0..54).map(|row| ranges[(case >> (2 * at)) % 4][row / 3_usize.pow(at) % 3]);
+                Arc::new(Int64Array::from_iter_values(values)) as ArrayRef
+            });
+            let writer = RowWriter::new(&columns).unwrap();
+            let found = Grouping::new(b"", &[(&writer, 54)], Threads::default());
+            assert!(found.keys.is_sorted_by(|one, next| one < next));
+            for row in 0..54 {
+                let mut key = Vec::new();
+                writer.write(row, &mut key);
+                assert_eq!(*found.keys[found.of_rows[row]], key, "{case} {row}");
+            }
+        }
+    }
 }

@@ -7,7 +7,9 @@ use datafusion::arrow::array::{Array, RecordBatch};
 use mainstem_jobs::State;
 use mainstem_rows::codec::{self, Corrupt};
 
-use super::{Aggregate, Argument, count};
+use super::Aggregate;
+use super::adding::count;
+use super::arguments::Argument;
 use crate::stage::expiry::{read_part, write_part};
 use crate::stage::store::{PREFIX, prefix};
 use crate::stage::{Changes, Flow, StepError, Tickets, Timers};
