@@ -1,7 +1,12 @@
 //! JSON's syntax. Unlike serde_json, the scanner can jump over known text, and it returns numbers with all their digits.
 
+mod tokens;
+
 use std::borrow::Cow;
 use std::marker::PhantomData;
+
+pub use tokens::plain_length;
+use tokens::{ONES, number_length, special, take_digits};
 
 /// The error of a reader, and the rules in which readers differ.
 pub trait Dialect {
@@ -97,6 +102,9 @@ impl<'a, E: Dialect> Scanner<'a, E> {
     /// Skips white space, and returns the byte after it.
     #[inline]
     pub fn peek(&mut self) -> Option<u8> {
+        if let [first @ b'!'..=u8::MAX, ..] = self.rest {
+            return Some(*first);
+        }
         while let [b' ' | b'\t' | b'\r' | b'\n', rest @ ..] = self.rest {
             self.rest = rest;
         }
@@ -308,74 +316,4 @@ impl<'a, E: Dialect> Scanner<'a, E> {
         }
         self.string().map(drop)
     }
-}
-
-const ONES: u64 = u64::MAX / 0xff;
-
-/// Sets the high bit of each byte that is below the limit. A borrow can mark later bytes too, but never an earlier one.
-#[inline]
-fn below(word: u64, limit: u64) -> u64 {
-    word.wrapping_sub(ONES * limit) & !word & (ONES << 7)
-}
-
-/// Marks quotes, backslashes and control characters.
-#[inline]
-fn special(word: u64) -> u64 {
-    let equal = |byte: u8| below(word ^ (ONES * u64::from(byte)), 1);
-    equal(b'"') | equal(b'\\') | below(word, 0x20)
-}
-
-/// The number of bytes before the first quote, backslash, control character or character of four bytes.
-#[inline]
-pub fn plain_length(bytes: &[u8]) -> usize {
-    let (words, tail) = bytes.as_chunks::<8>();
-    for (index, word) in words.iter().enumerate() {
-        let word = u64::from_le_bytes(*word);
-        let marks = special(word) | below(!word, 0x10);
-        if marks != 0 {
-            return index * 8 + marks.trailing_zeros() as usize / 8;
-        }
-    }
-    let special = tail
-        .iter()
-        .position(|byte| matches!(byte, b'"' | b'\\' | ..0x20 | 0xf0..));
-    words.len() * 8 + special.unwrap_or(tail.len())
-}
-
-#[inline]
-fn number_length(text: &[u8], has_leading_zeros: bool) -> Option<usize> {
-    let after_digits = |start: usize| {
-        let count = text
-            .get(start..)?
-            .iter()
-            .take_while(|byte| byte.is_ascii_digit())
-            .count();
-        (count > 0).then_some(start + count)
-    };
-    let start = usize::from(text.first() == Some(&b'-'));
-    let mut end = after_digits(start)?;
-    if !has_leading_zeros && text[start] == b'0' && end > start + 1 {
-        return None;
-    }
-    if text.get(end) == Some(&b'.') {
-        end = after_digits(end + 1)?;
-    }
-    match text[end..] {
-        [b'e' | b'E', b'+' | b'-', ..] => after_digits(end + 2),
-        [b'e' | b'E', ..] => after_digits(end + 1),
-        _ => Some(end),
-    }
-}
-
-/// Appends the first digits of a text to a number. Returns their count, unless that is 0.
-#[inline]
-fn take_digits(text: &mut &[u8], number: &mut i64) -> Option<usize> {
-    let before = text.len();
-    while let [digit @ b'0'..=b'9', rest @ ..] = *text {
-        *number = number
-            .wrapping_mul(10)
-            .wrapping_add(i64::from(digit - b'0'));
-        *text = rest;
-    }
-    (text.len() < before).then(|| before - text.len())
 }

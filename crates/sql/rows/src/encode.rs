@@ -1,7 +1,5 @@
 //! Writes rows as JSON text, with all digits.
 
-use std::ops::Range;
-
 use arrow::array::{Array, ArrayRef, AsArray, ListArray, RecordBatch, StringArray, StringBuilder};
 use arrow::buffer::NullBuffer;
 use arrow::datatypes::{
@@ -317,19 +315,22 @@ fn check_length(row: &str) -> Result<(), ArrowError> {
 fn timestamp(micros: i64, out: &mut String) -> Option<()> {
     let time = Offset::UTC.to_datetime(jiff::Timestamp::from_microsecond(micros).ok()?);
     let (mut text, fraction) = (*b"\"0000-00-00T00:00:00.000000", micros % 1_000_000);
-    let mut put = |digits: Range<usize>, mut number: i64| {
-        for digit in text[digits].iter_mut().rev() {
-            *digit += (number % 10) as u8;
-            number /= 10;
-        }
+    let (year, fraction) = (u32::from(time.year().unsigned_abs()), fraction as u32);
+    let small = |part: i8| u32::from(part.unsigned_abs());
+    let mut put = |at: usize, pair: u32| {
+        text[at] += (pair / 10) as u8;
+        text[at + 1] += (pair % 10) as u8;
     };
-    put(1..5, time.year().into());
-    put(6..8, time.month().into());
-    put(9..11, time.day().into());
-    put(12..14, time.hour().into());
-    put(15..17, time.minute().into());
-    put(18..20, time.second().into());
-    put(21..27, fraction);
+    put(1, year / 100);
+    put(3, year % 100);
+    put(6, small(time.month()));
+    put(9, small(time.day()));
+    put(12, small(time.hour()));
+    put(15, small(time.minute()));
+    put(18, small(time.second()));
+    put(21, fraction / 10_000);
+    put(23, fraction / 100 % 100);
+    put(25, fraction % 100);
     let length = match fraction {
         0 => 20,
         _ if fraction % 1000 == 0 => 24,

@@ -160,7 +160,10 @@ pub fn schemaless(json: &mut Scanner) -> Result {
         Some(b'"') => Ok(Value::String(json.string()?.into_owned())),
         Some(b't' | b'f') => json.boolean().map(Value::Boolean),
         _ if json.accept(b"null") => Ok(Value::Null),
-        _ => json.number("a value", number::read),
+        _ => match json.accept_decimal(|digits, scale| (scale == 0).then_some(digits)) {
+            Some(whole) => Ok(Value::Int(whole)),
+            None => json.number("a value", number::read),
+        },
     }
 }
 

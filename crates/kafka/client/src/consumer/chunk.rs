@@ -155,7 +155,15 @@ impl Chunk {
                 let (codec, limit_bytes) = (header.attributes.codec()?, bytes_max);
                 return Err(CompressError::TooLarge { codec, limit_bytes }.into());
             }
-            let headers = record.headers.iter();
+            let mut headers = Vec::new();
+            if !record.headers.is_empty() {
+                headers.extend(
+                    record
+                        .headers
+                        .iter()
+                        .map(|it| (share(it.key), it.value.map(share))),
+                );
+            }
             found.push(Record {
                 topic: self.place.0.clone(),
                 partition: self.place.1,
@@ -163,9 +171,7 @@ impl Chunk {
                 timestamp: record.timestamp,
                 key: record.key.map(share),
                 value: record.value.map(share),
-                headers: headers
-                    .map(|header| (share(header.key), header.value.map(share)))
-                    .collect(),
+                headers,
             });
         }
         Ok(())

@@ -68,9 +68,12 @@ fn sized(slice: Option<&[u8]>) -> i64 {
     slice.map_or(-1, |slice| i64::try_from(slice.len()).unwrap_or(i64::MAX))
 }
 
+#[inline(always)]
 fn put_slice(out: &mut Vec<u8>, slice: Option<&[u8]>) {
     varint::put(out, sized(slice));
-    out.extend_from_slice(slice.unwrap_or_default());
+    if let Some(slice) = slice {
+        out.extend_from_slice(slice);
+    }
 }
 
 fn slice_size(slice: Option<&[u8]>) -> usize {

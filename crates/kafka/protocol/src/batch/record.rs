@@ -68,6 +68,7 @@ impl<'a> Headers<'a> {
     }
 }
 
+#[inline(always)]
 fn read_slice<'a>(bytes: &'a [u8], position: &mut usize) -> Option<Option<&'a [u8]>> {
     let length = varint::read::<32>(bytes, position)?;
     if length < 0 {

@@ -1,6 +1,7 @@
 //! Zigzag varints, as records use them.
 
 /// Appends a zigzag varint.
+#[inline]
 pub(super) fn put(out: &mut Vec<u8>, value: i64) {
     let mut bits = ((value << 1) ^ (value >> 63)).cast_unsigned();
     while bits >= 0x80 {
@@ -18,12 +19,17 @@ pub(super) fn size(value: i64) -> usize {
 
 /// Reads a zigzag varint of at most `BITS` bits at `position`. `None` if it is cut off or too long. Extra bits are ignored, as in
 /// Java.
-#[inline]
+#[inline(always)]
 pub(super) fn read<const BITS: u32>(bytes: &[u8], position: &mut usize) -> Option<i64> {
     let first = *bytes.get(*position)?;
     if first & 0x80 == 0 {
         *position += 1;
         return Some(unfold(u64::from(first)));
+    }
+    // Most lengths and deltas have two bytes.
+    if let Some(&second @ ..0x80) = bytes.get(*position + 1) {
+        *position += 2;
+        return Some(unfold(u64::from(first & 0x7f) | u64::from(second) << 7));
     }
     read_long::<BITS>(bytes, position)
 }

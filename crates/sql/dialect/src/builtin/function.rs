@@ -11,7 +11,8 @@ use datafusion::logical_expr::{
     ColumnarValue, Expr, ExprSchemable, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
     Volatility,
 };
-use mainstem_rows::scalar::{ColumnBuilder, Value};
+use mainstem_rows::scalar::ColumnBuilder;
+use mainstem_rows::scalar::loops::map_rows;
 use mainstem_rows::schema::type_name;
 use mainstem_stdx::lock;
 
@@ -99,19 +100,21 @@ impl ScalarUDFImpl for Function {
             .map(|(it, wanted)| it.cast_to(wanted, None)?.into_array(1));
         let columns = columns.collect::<Result<Vec<_>>>()?;
         let mut results = ColumnBuilder::new(&builtin.result.column_type());
-        let (mut arguments, mut memo) = (
-            vec![Value::Null; columns.len()],
-            lock(&self.memos).pop().unwrap_or_default(),
-        );
-        for row in 0..call.number_rows {
-            for ((argument, column), given) in arguments.iter_mut().zip(&columns).zip(&call.args) {
-                if row == 0 || matches!(given, ColumnarValue::Array(_)) {
-                    *argument = Value::at(column.as_ref(), row);
+        let (mut memo, mut outcome) = (lock(&self.memos).pop().unwrap_or_default(), Ok(()));
+        map_rows(
+            &columns,
+            call.number_rows,
+            &mut results,
+            &mut |arguments| match builtin.call(arguments, &mut memo) {
+                Ok(result) => Some(result),
+                Err(error) => {
+                    outcome = Err(error);
+                    None
                 }
-            }
-            results.push(&builtin.call(&arguments, &mut memo)?);
-        }
+            },
+        );
         lock(&self.memos).push(memo);
+        outcome?;
         Ok(ColumnarValue::Array(results.finish()?))
     }
 }

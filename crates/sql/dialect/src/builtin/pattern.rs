@@ -48,6 +48,8 @@ pub(super) struct Pattern {
     items: Vec<Item>,
     is_java: bool,
     starts_as_iso: bool,
+    /// The last second and offset that were printed, with their text. The times of a stream lie close together.
+    pub(super) last: Option<(i64, i64, String)>,
 }
 
 #[derive(Debug, PartialEq)]
@@ -119,6 +121,7 @@ impl Pattern {
                 items,
                 is_java,
                 starts_as_iso,
+                last: None,
             }
             .checked(usage)
         };
@@ -142,6 +145,10 @@ impl Pattern {
             ))
             .hint(hint)
         })
+    }
+
+    pub(super) fn has_fraction(&self) -> bool {
+        self.items.iter().any(|it| matches!(it, Item::Fraction(_)))
     }
 
     fn has(&self, fields: &[Field]) -> bool {

@@ -4,6 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use datafusion::common::exec_datafusion_err;
 use mainstem_rows::scalar::Value;
+use mainstem_rows::scalar::loops::nth_part;
 
 use super::Parameter::{Text, Texts, Whole};
 use super::{Arguments, Builtin, Computed, Memo, Returns, builtin, limited, text_value};
@@ -61,12 +62,7 @@ fn part<'a>(text: &'a str, separator: &str, index: i64) -> Option<Value<'a>> {
     let index = usize::try_from(index).ok().filter(|_| !text.is_empty())?;
     let part = match separator.as_bytes() {
         [] => text.split(char::is_whitespace).nth(index),
-        // The parts are usually short, so a plain loop beats the setup of a search.
-        [byte] => {
-            let mut lengths = text.as_bytes().split(|it| it == byte).map(<[u8]>::len);
-            let start: usize = lengths.by_ref().take(index).map(|length| length + 1).sum();
-            text.get(start..start + lengths.next()?)
-        }
+        [byte] => nth_part(text, *byte, index),
         _ => text.split(separator).nth(index),
     };
     part.map(text_value)

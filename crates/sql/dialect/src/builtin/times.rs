@@ -288,7 +288,18 @@ fn print(time: i64, it: Arguments<'_>, usage: Usage, memo: &mut Memo) -> Compute
     let zone = it.optional_text(2).map(zone).transpose().map_err(refusal)?;
     let local = zone.map_or(Ok(time), |zone| Conversion::ToLocal.in_any_year(time, zone))?;
     let pattern = memo.pattern(it.text(1), usage)?;
-    Ok(Some(text_value(pattern.print(civil(local)?, local - time))))
+    let (second, offset) = (local.div_euclid(SECOND), local - time);
+    if let Some((last_second, last_offset, text)) = &pattern.last
+        && *last_second == second
+        && *last_offset == offset
+    {
+        return Ok(Some(text_value(text.clone())));
+    }
+    let text = pattern.print(civil(local)?, offset);
+    if !pattern.has_fraction() {
+        pattern.last = Some((second, offset, text.clone()));
+    }
+    Ok(Some(text_value(text)))
 }
 
 /// Takes a text, and perhaps a pattern and a zone.

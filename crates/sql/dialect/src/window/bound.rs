@@ -13,6 +13,7 @@ use datafusion::logical_expr::{
     ColumnarValue, Expr, LogicalPlan, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
     Volatility,
 };
+use mainstem_rows::scalar::loops::push_series;
 use mainstem_rows::schema::ColumnType;
 use mainstem_syntax::span::show;
 
@@ -108,9 +109,12 @@ impl Bound {
             Shape::Cumulating => 0..(size - (own - self.windows.floor(own, size))) / slide,
             Shape::Fixed | Shape::Session => 1 - size / slide..1,
         };
-        let all = |own: i64| hops(own).map(move |hop| own.saturating_add(hop * slide));
-        let starts: Vec<i64> = own.values().iter().copied().flat_map(all).collect();
-        let offsets = OffsetBuffer::from_lengths(own.values().iter().map(|own| hops(*own).count()));
+        let mut starts = Vec::new();
+        let offsets = OffsetBuffer::from_lengths(own.values().iter().map(|own| {
+            let before = starts.len();
+            push_series(*own, slide, hops(*own), &mut starts);
+            starts.len() - before
+        }));
         let field = Arc::new(Field::new_list_field(own.data_type().clone(), true));
         Ok(Arc::new(ListArray::try_new(
             field,

@@ -1,6 +1,7 @@
 //! Single values: how they are read from text, and how they go into and out of columns. The decoder and the functions share them.
 
 pub(crate) mod column;
+pub mod loops;
 pub mod number;
 pub mod time;
 pub mod value;

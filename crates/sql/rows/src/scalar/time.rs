@@ -7,8 +7,6 @@ use jiff::fmt::temporal::Pieces;
 
 use crate::limits::DAY;
 
-const EPOCH: Date = Date::constant(1970, 1, 1);
-
 /// Microseconds since 1970. Text without an offset or a zone is in UTC.
 pub fn timestamp(text: &str) -> Option<i64> {
     let text = text.trim();
@@ -32,7 +30,7 @@ pub fn usual(text: &[u8]) -> Option<i64> {
     let (hour @ ..24, minute @ ..60, second @ ..60) = (pair(11)?, pair(14)?, pair(17)?) else {
         return None;
     };
-    let seconds = date.duration_since(EPOCH).as_secs()
+    let seconds = i64::from(days(date)) * 86_400
         + i64::from(hour) * 3600
         + i64::from(minute) * 60
         + i64::from(second);
@@ -50,10 +48,10 @@ pub fn usual(text: &[u8]) -> Option<i64> {
 pub fn date(text: &str) -> Option<i32> {
     let text = text.trim();
     if let Ok(date) = text.parse() {
-        return days(date);
+        return Some(days(date));
     }
     let text = with_iso_date(text)?;
-    let day = days(text.get(..10)?.parse().ok()?)?;
+    let day = days(text.get(..10)?.parse().ok()?);
     let is_midnight = || timestamp(&text) == Some(i64::from(day) * DAY);
     (text.parse::<Date>().is_ok() || is_midnight()).then_some(day)
 }
@@ -69,7 +67,11 @@ pub fn is_more_than_date(text: &str) -> bool {
 /// Days since 1970 of the day that a valid time names, whatever its offset is.
 pub fn day_of_time(text: &str) -> Option<i32> {
     timestamp(text)?;
-    days(with_iso_date(text.trim())?.get(..10)?.parse().ok()?)
+    with_iso_date(text.trim())?
+        .get(..10)?
+        .parse()
+        .ok()
+        .map(days)
 }
 
 fn iso(text: &str) -> Option<i64> {
@@ -87,7 +89,7 @@ fn iso(text: &str) -> Option<i64> {
     let minutes = i64::from(time.hour()) * 60 + i64::from(time.minute());
     let seconds = minutes * 60 + i64::from(time.second()) - i64::from(offset);
     let micros = seconds * 1_000_000 + i64::from(time.subsec_nanosecond()) / 1000;
-    Some(i64::from(days(pieces.date())?) * DAY + micros)
+    Some(i64::from(days(pieces.date())) * DAY + micros)
 }
 
 /// A time with a zone as `CAST` reads it: ` UTC`, ` +01:00` or ` Europe/Rome`. `CET` in July has two meanings, so abbreviations are refused.
@@ -113,6 +115,26 @@ fn with_iso_date(text: &str) -> Option<String> {
     fits.then(|| format!("{year}-{month:0>2}-{day:0>2}{rest}"))
 }
 
-fn days(date: Date) -> Option<i32> {
-    Some(date.since(EPOCH).ok()?.get_days())
+/// Days since 1970. jiff's subtraction costs as much as reading the whole time.
+fn days(date: Date) -> i32 {
+    // Years count from March of -10,000. So they are positive, and a leap day ends its year.
+    let year = i32::from(date.year()) + 10_000 - i32::from(date.month() < 3);
+    let month = (i32::from(date.month()) + 9) % 12;
+    let in_year = (153 * month + 2) / 5 + i32::from(date.day());
+    year * 365 + year / 4 - year / 100 + year / 400 + in_year - 4_371_894
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn days_count_as_in_jiff() {
+        for date in Date::MIN.series(jiff::Span::new().days(97)) {
+            assert_eq!(
+                days(date),
+                date.since(Date::constant(1970, 1, 1)).unwrap().get_days()
+            );
+        }
+    }
 }
