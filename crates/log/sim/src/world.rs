@@ -191,6 +191,12 @@ impl World {
 
     fn heal(&mut self) -> Result<(), Stop> {
         self.calm();
+        // While the controller is frozen, its last metadata makes the cluster look whole.
+        self.wait_for("wake", |it| {
+            it.machines
+                .iter()
+                .all(|one| one.paused_until_ms <= it.shared.schedule.now_ms)
+        })?;
         self.wait_for("heal", |it| {
             it.is_whole() || (it.needs_operator() && it.all_serve())
         })?;
