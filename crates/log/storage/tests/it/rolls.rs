@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use mainstem_storage::disk::MemDisk;
+use mainstem_storage::disk::{Disk, MemDisk};
 use mainstem_storage::{Log, OpenMode, Successor, ValidBatch, validate_produced};
 
 use super::{NOW_MS, batch, contents, open, small, sync};
@@ -17,6 +17,8 @@ fn append(log: &mut Log) {
 
 fn rolling() -> (MemDisk, Log, Arc<Successor>) {
     let disk = MemDisk::new();
+    disk.create_dir("/data".as_ref()).unwrap();
+    disk.sync_dir("/".as_ref()).unwrap();
     let (mut log, _) = open(Arc::new(disk.clone()), small(), OpenMode::default()).unwrap();
     loop {
         match log.begin_roll_for(&valid(), NOW_MS).unwrap() {
@@ -72,4 +74,27 @@ fn a_preparation_harms_nothing_that_comes_before_or_after_it() {
             }
         }
     }
+}
+
+#[test]
+fn a_full_disk_or_a_close_leaves_no_file_of_the_roll() {
+    let has_successor = |disk: &MemDisk, name: &str| {
+        disk.list("/data/orders-0".as_ref())
+            .unwrap()
+            .iter()
+            .any(|it| it.name.ends_with(name) && !it.name.starts_with(&"0".repeat(20)))
+    };
+    let (disk, mut log, successor) = rolling();
+    disk.set_capacity(Some(disk.used()));
+    successor.prepare(NOW_MS);
+    log.append_as_leader(&valid(), 0, NOW_MS).unwrap_err();
+    assert!(!has_successor(&disk, ".snapshot"));
+    disk.set_capacity(None);
+    log.begin_roll_for(&valid(), NOW_MS)
+        .unwrap()
+        .unwrap()
+        .prepare(NOW_MS);
+    assert!(has_successor(&disk, ".log"));
+    log.close().unwrap();
+    assert!(!has_successor(&disk, ".log"));
 }

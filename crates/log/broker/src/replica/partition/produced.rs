@@ -31,7 +31,7 @@ impl Leadership {
             .await
     }
 
-    /// Like [`Self::append`], but a blocking thread creates the files of a new segment. Meanwhile the core and the partition serve others.
+    /// Like [`Self::append`], but a blocking thread creates the files of a new segment. Meanwhile only appends to this partition wait.
     pub(crate) async fn append_after_roll(
         &self,
         batch: &ValidBatch,

@@ -50,11 +50,14 @@ fn opened(
     partition.leadership().expect("a lone replica leads")
 }
 
-fn append(partition: &Leadership, value: &[u8]) {
+fn batch_of(value: &[u8]) -> Bytes {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     builder.append(1, None, Some(value), &[]);
-    let batch: Bytes = builder.build().expect("a batch");
-    let appended = partition.append_internal(batch, Conditions::default());
+    builder.build().expect("a batch")
+}
+
+fn append(partition: &Leadership, value: &[u8]) {
+    let appended = partition.append_internal(batch_of(value), Conditions::default());
     appended.expect("appended");
 }
 
@@ -79,6 +82,35 @@ fn now<T>(future: impl Future<Output = T>) -> Option<T> {
         Poll::Ready(value) => Some(value),
         Poll::Pending => None,
     }
+}
+
+#[test]
+fn a_roll_that_a_deletion_overtakes_creates_no_file() {
+    let (disk, config) = (
+        MemDisk::new(),
+        LogConfig {
+            segment_bytes: 100,
+            ..LogConfig::default()
+        },
+    );
+    let partition = opened(disk.clone(), Durability::Disk, config, OpenMode::default());
+    append(&partition, b"first");
+    let batch = mainstem_storage::validate_internal(batch_of(b"second"), 0).unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .max_blocking_threads(1)
+        .build()
+        .unwrap();
+    let (release, wait) = std::sync::mpsc::channel::<()>();
+    runtime.spawn_blocking(move || wait.recv());
+    runtime.block_on(async {
+        let mut rolling = pin!(partition.append_after_roll(&batch, 0));
+        assert!(now(&mut rolling).is_none());
+        partition.remove();
+        let before = disk.operations();
+        drop(release);
+        rolling.await.unwrap_err();
+        assert_eq!(disk.operations(), before);
+    });
 }
 
 #[test]
