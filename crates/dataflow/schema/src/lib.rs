@@ -159,13 +159,14 @@ impl Schema {
         dispatch!(self, schema => schema.to_json(payload, out))
     }
 
-    /// Visits the members of the object that [`Self::to_json`] would print, without printing it. A nested member comes as JSON, unless it `is_opened`.
+    /// Visits the members of the object that [`Self::to_json`] would print, without printing it. A nested member comes as JSON, unless its path `is_opened`.
+    /// Avro also asks for the fields of such a member.
     ///
     /// `None` if `visit` gives up, or if the payload is invalid, very large, JSON, or no record. Then [`Self::to_json`] has the answer.
     pub fn cells<'a>(
         &'a self,
         payload: &'a [u8],
-        is_opened: impl Fn(&str) -> bool,
+        is_opened: impl Fn(&[&str]) -> bool,
         mut visit: impl FnMut(&str, Cell<'a>) -> Option<()>,
     ) -> Option<()> {
         match self {

@@ -80,22 +80,40 @@ impl<'a> Cell<'a> {
         Some(Self::Json(String::from_utf8(json).ok()?.into()))
     }
 
+    fn write_json(&self, out: &mut Vec<u8>) {
+        const FITS: &str = "a scalar always serializes into a Vec";
+        match self {
+            Self::Array(items) => {
+                out.push(b'[');
+                for (at, item) in items.iter().enumerate() {
+                    out.extend((at > 0).then_some(b','));
+                    item.write_json(out);
+                }
+                out.push(b']');
+            }
+            Self::Object(members) => {
+                out.push(b'{');
+                for (at, (name, cell)) in members.iter().enumerate() {
+                    out.extend((at > 0).then_some(b','));
+                    serde_json::to_writer(&mut *out, name).expect(FITS);
+                    out.push(b':');
+                    cell.write_json(out);
+                }
+                out.push(b'}');
+            }
+            Self::Text(text) => serde_json::to_writer(out, &**text).expect(FITS),
+            Self::Decimal(number, 0) => serde_json::to_writer(out, number).expect(FITS),
+            other => out.extend_from_slice(other.clone().into_json().as_bytes()),
+        }
+    }
+
     pub fn into_json(self) -> Cow<'a, str> {
         let value = match self {
             Self::Json(json) => return json,
-            Self::Array(items) => {
-                let items = Vec::from_iter(items.into_iter().map(Self::into_json));
-                return format!("[{}]", items.join(",")).into();
-            }
-            Self::Object(members) => {
-                let member = |(name, cell): (&str, Self)| {
-                    format!("{}:{}", Value::from(name), cell.into_json())
-                };
-                return format!(
-                    "{{{}}}",
-                    Vec::from_iter(members.into_iter().map(member)).join(",")
-                )
-                .into();
+            Self::Array(_) | Self::Object(_) => {
+                let mut json = Vec::new();
+                self.write_json(&mut json);
+                return String::from_utf8(json).expect("JSON is text").into();
             }
             Self::Null => return "null".into(),
             Self::Decimal(number, 0) => return number.to_string().into(),

@@ -60,7 +60,7 @@ pub fn name_of_float(number: f64) -> Option<&'static str> {
 pub(crate) fn cells<'a>(
     schema: &'a Schema,
     payload: &'a [u8],
-    is_opened: &dyn Fn(&str) -> bool,
+    is_opened: &dyn Fn(&[&str]) -> bool,
     visit: Visit<'_, 'a>,
 ) -> Option<()> {
     let Kind::Record(record) = &schema[schema.root].kind else {
@@ -71,8 +71,10 @@ pub(crate) fn cells<'a>(
     for field in &record.fields {
         let id = branch(schema, field.type_id, &mut reader)?;
         let found = match schema[id].kind {
-            Kind::Record(_) | Kind::Array(_) | Kind::Map(_) if is_opened(&field.name) => {
-                opened(schema, id, &mut reader, 1, &mut room)?
+            Kind::Record(_) | Kind::Array(_) | Kind::Map(_) if is_opened(&[&field.name]) => {
+                opened(schema, id, &mut reader, 1, &mut room, &|name| {
+                    is_opened(&[&field.name, name])
+                })?
             }
             _ => cell(schema, id, &mut reader, 1)?,
         };
@@ -96,10 +98,16 @@ fn opened<'a>(
     reader: &mut Reader<'a>,
     depth: usize,
     room: &mut Room,
+    is_opened: &dyn Fn(&str) -> bool,
 ) -> Option<Cell<'a>> {
     let mut part = |name: &'a str, id: TypeId, reader: &mut Reader<'a>| {
         let id = branch(schema, id, reader)?;
-        let found = opened(schema, id, reader, depth + 1, room)?;
+        let found = match schema[id].kind {
+            Kind::Record(_) | Kind::Array(_) | Kind::Map(_) if is_opened(name) => {
+                opened(schema, id, reader, depth + 1, room, &|_| true)?
+            }
+            _ => cell(schema, id, reader, depth + 1)?,
+        };
         Some((name, room.admit(name, found)?))
     };
     let mut parts = Vec::new();

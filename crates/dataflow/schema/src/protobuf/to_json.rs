@@ -49,7 +49,7 @@ pub(super) fn write(
 pub(crate) fn cells<'a>(
     schema: &'a Schema,
     payload: &'a [u8],
-    is_opened: &dyn Fn(&str) -> bool,
+    is_opened: &dyn Fn(&[&str]) -> bool,
     visit: Visit<'_, 'a>,
 ) -> Option<()> {
     let (id, message) = schema.decode(payload).ok()?;
@@ -69,7 +69,8 @@ pub(crate) fn cells<'a>(
             .field(field, value);
             Cell::printed(json)
         };
-        let nested = || is_opened(&field.name).then(|| opened(schema, field, value, &mut room))?;
+        let nested =
+            || is_opened(&[&field.name]).then(|| opened(schema, field, value, &mut room))?;
         let found = cell(schema, field, value)
             .or_else(nested)
             .or_else(printed)?;

@@ -20,6 +20,7 @@ use super::{Cause, Decoder, Part, Row, envelope, field, json, stand_in};
 use crate::limits::{EXPECTED_FIELDS_MAX, EXPECTED_NAME_BYTES_MAX};
 use mainstem_rows::scalar::ColumnBuilder;
 use mainstem_rows::schema::{ColumnType, Format, TopicSchema};
+use nested::Cells;
 use object::{Shortcut, Spelling};
 use simple::{at_scale, simple};
 
@@ -114,13 +115,7 @@ impl Reading<'_> {
     fn binary<'a>(mut self, writer: &'a Schema, payload: &'a [u8]) -> Option<Row<'a>> {
         let (mut row, mut positions) = (self.start(), 0..);
         let mapping = self.mapping;
-        // A TEXT column takes the JSON.
-        let is_opened = |name: &str| {
-            mapping
-                .names()
-                .like(name)
-                .all(|(_, at)| mapping.origins()[*at].parts.is_some())
-        };
+        let is_opened = |path: &[&str]| !matches!(path, [name] if mapping.needs_json(name));
         writer.cells(payload, is_opened, |name, cell| {
             self.take(&mut row, positions.next()?, name, cell)
         })?;
@@ -218,7 +213,14 @@ impl Reading<'_> {
                 let micros = at_scale((digits, scale), self.topic.time_unit.scale());
                 micros.and_then(|it| value::instant(it).filter(|_| self.doubts.knows_count(at, it)))
             }
-            (Cell::Object(_) | Cell::Array(_), ..) => nested::of_cell(&cell, origin, column_type),
+            (Cell::Object(_) | Cell::Array(_), ..) if origin.parts.is_some() => {
+                let is_known = |loss| self.doubts.knows_loss(at, loss);
+                Cells {
+                    topic: self.topic,
+                    is_known: &is_known,
+                }
+                .value(&cell, origin, &self.topic.columns[at])
+            }
             _ => simple(&cell, origin.meaning, column_type),
         };
         row[at] = match quick {

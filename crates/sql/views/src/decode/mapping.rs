@@ -24,6 +24,13 @@ impl Mapping {
         &self.0.0
     }
 
+    /// True if a nested field fills a column that isn't nested, such as TEXT.
+    pub(super) fn needs_json(&self, field: &str) -> bool {
+        self.names()
+            .like(field)
+            .any(|(_, at)| self.origins()[*at].parts.is_none())
+    }
+
     /// The fields of the origins.
     pub(super) fn names(&self) -> &Names {
         &self.0.1

@@ -18,8 +18,8 @@ use crate::limits::{NESTED_VALUES_MAX, NESTED_VALUES_PER_BYTE, NESTED_VALUES_PER
 #[derive(Debug)]
 pub(super) struct Parts {
     /// Their names are paths, such as `items[].qty`.
-    columns: Vec<Column>,
-    mapping: Mapping,
+    pub(super) columns: Vec<Column>,
+    pub(super) mapping: Mapping,
     /// The values that Arrow stores for each element, even for a NULL.
     pub(super) width: usize,
     /// See [`ColumnType::parts`].
@@ -76,10 +76,6 @@ impl Parts {
             columns,
             mapping: origins.into_iter().collect(),
         })
-    }
-
-    pub(super) fn origins(&self) -> &[Origin] {
-        self.mapping.origins()
     }
 
     /// `None` if the field has another shape than the column.

@@ -58,7 +58,8 @@ impl Decoder {
             }
             Some(())
         };
-        writer.cells(&payload, |_| true, take)?;
+        let is_opened = |path: &[&str]| !matches!(path, [_, name] if mapping.needs_json(name));
+        writer.cells(&payload, is_opened, take)?;
         self.push_event(Event::new(op?.as_bytes(), before, after)?, &mapping, record)
     }
 

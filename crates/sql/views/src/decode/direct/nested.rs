@@ -1,54 +1,95 @@
-//! The fast path for an ARRAY, a ROW or a MAP. It takes simple values, the fields of a ROW in their declared order, and keys that are texts.
+//! The fast path for an ARRAY, a ROW, or a MAP whose keys are texts. In JSON, it expects simple values, and fields in their declared order.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use mainstem_rows::scalar::Value;
-use mainstem_rows::schema::ColumnType;
+use mainstem_rows::schema::{Column, ColumnType, TopicSchema};
 use mainstem_schema::Cell;
 use mainstem_schema::scanner::{Expected, Scanner};
 
 use super::simple::simple;
-use crate::decode::debezium;
+use crate::decode::loss::Loss;
 use crate::decode::mapping::Origin;
+use crate::decode::nested::Parts;
+use crate::decode::{debezium, field, json};
 use crate::limits::{NESTED_VALUES_MAX, NESTED_VALUES_PER_BYTE};
 
-pub(super) fn of_cell<'a>(
-    cell: &Cell<'a>,
-    origin: &Origin,
-    column_type: &ColumnType,
-) -> Option<Value<'a>> {
-    let Some(parts) = &origin.parts else {
-        return leaf(cell, origin, column_type);
-    };
-    let origins = parts.origins();
-    match (cell, column_type) {
-        // The plain path limits the values by the bytes of their JSON. Only the NULL of a wide ROW can exceed that.
-        (Cell::Null, _) => {
-            (parts.width < "null".len() * NESTED_VALUES_PER_BYTE).then_some(Value::Null)
-        }
-        (Cell::Array(items), ColumnType::Array(inner)) => array(
-            items
-                .iter()
-                .map(|it| of_cell(it, &origins[0], inner))
-                .collect::<Option<_>>()?,
-        ),
-        (Cell::Object(members), ColumnType::Row(fields)) if members.len() == fields.len() => {
-            let mut values = Vec::with_capacity(fields.len());
-            for (((name, cell), (own, inner)), origin) in members.iter().zip(fields).zip(origins) {
-                values.push(of_cell(cell, origin, inner).filter(|_| name == own)?);
+/// The plain path limits values by the bytes of their JSON. A `null` pays for so many, and so does the name of a field.
+const PAID_VALUES: usize = 4 * NESTED_VALUES_PER_BYTE;
+
+/// Converts the nested cells of one column.
+pub(super) struct Cells<'r> {
+    pub(super) topic: &'r TopicSchema,
+    /// False for a loss that would raise a new doubt.
+    pub(super) is_known: &'r dyn Fn(Loss) -> bool,
+}
+
+impl Cells<'_> {
+    pub(super) fn value<'a>(
+        &self,
+        cell: &Cell<'a>,
+        origin: &Origin,
+        column: &Column,
+    ) -> Option<Value<'a>> {
+        let Some(parts) = &origin.parts else {
+            return leaf(cell, origin, &column.column_type)
+                .or_else(|| self.convert(cell, origin, column));
+        };
+        let item = |cell| self.part(cell, parts, 0);
+        match (cell, &column.column_type) {
+            (Cell::Null, _) => null(parts),
+            (Cell::Array(items), ColumnType::Array(_)) => {
+                array(items.iter().map(item).collect::<Option<_>>()?)
             }
-            Some(Value::Nested(values.into()))
-        }
-        (Cell::Object(members), ColumnType::Map(keys, inner)) if **keys == ColumnType::Text => {
-            let mut entries = BTreeMap::new();
-            for (key, cell) in members {
-                entries.insert(Cow::Borrowed(*key), of_cell(cell, &origins[0], inner)?);
+            (Cell::Object(members), ColumnType::Row(_)) => self.row(members, parts),
+            (Cell::Object(members), ColumnType::Map(keys, _)) if **keys == ColumnType::Text => {
+                let mut entries = BTreeMap::new();
+                for (key, cell) in members {
+                    entries.insert(Cow::Borrowed(*key), item(cell)?);
+                }
+                Some(map(entries))
             }
-            Some(map(entries))
+            _ => None,
         }
-        _ => None,
     }
+
+    fn part<'a>(&self, cell: &Cell<'a>, parts: &Parts, at: usize) -> Option<Value<'a>> {
+        self.value(cell, &parts.mapping.origins()[at], &parts.columns[at])
+    }
+
+    fn row<'a>(&self, members: &[(&str, Cell<'a>)], parts: &Parts) -> Option<Value<'a>> {
+        let mut values = Vec::from_iter(parts.columns.iter().map(|_| None));
+        for (name, cell) in members {
+            let mut fields = parts.mapping.names().like(name);
+            match (fields.next(), fields.next()) {
+                (Some(&(_, at)), None) if values[at].is_none() => {
+                    values[at] = Some(self.part(cell, parts, at)?);
+                }
+                (None, _) if (self.is_known)(Loss::Fields) && !debezium::is_placeholder(name) => {}
+                _ => return None,
+            }
+        }
+        let missing = || (parts.width < PAID_VALUES * members.len()).then_some(Value::Null);
+        values
+            .into_iter()
+            .map(|it| it.or_else(missing))
+            .collect::<Option<_>>()
+            .map(Value::Nested)
+    }
+
+    /// Converts one part by the rules of the plain path.
+    fn convert(&self, cell: &Cell<'_>, origin: &Origin, column: &Column) -> Option<Value<'static>> {
+        let (text, mut is_known) = (cell.clone().into_json(), true);
+        let note = |loss| is_known &= (self.is_known)(loss);
+        let value =
+            field::value(self.topic, column, origin, json::scalar(&text).ok()?, note).ok()?;
+        is_known.then(|| value.into_owned())
+    }
+}
+
+fn null(parts: &Parts) -> Option<Value<'static>> {
+    (parts.width < PAID_VALUES).then_some(Value::Null)
 }
 
 /// Reads the array or object at the start of `text`. Also returns the text after it.
@@ -94,9 +135,9 @@ fn scan_other<'a>(
     let Some(parts) = &origin.parts else {
         return leaf(&Cell::scan(json)?, origin, column_type);
     };
-    let (origins, mut values) = (parts.origins(), Vec::new());
+    let (origins, mut values) = (parts.mapping.origins(), Vec::new());
     match column_type {
-        _ if json.accept(b"null") => of_cell(&Cell::Null, origin, column_type),
+        _ if json.accept(b"null") => null(parts),
         ColumnType::Array(inner) => {
             let read = json.array(|json| {
                 values.push(scan(json, &origins[0], inner).ok_or(UNUSUAL)?);
