@@ -55,11 +55,15 @@ fn check_payload(schema: &Schema, bytes: &[u8]) {
 fn compare_cells(schema: &Schema, payload: &[u8]) {
     let (mut json, mut members) = (Vec::new(), Vec::new());
     let printed = schema.to_json(payload, &mut json);
-    let read = schema.cells(payload, |name, cell| {
-        let name = Cell::Text(name.into()).into_json();
-        members.push(format!("{name}:{}", cell.into_json()));
-        Some(())
-    });
+    let read = schema.cells(
+        payload,
+        |_| payload.len().is_multiple_of(2),
+        |name, cell| {
+            let name = Cell::Text(name.into()).into_json();
+            members.push(format!("{name}:{}", cell.into_json()));
+            Some(())
+        },
+    );
     if read.is_some() {
         printed.unwrap();
         let object = format!("{{{}}}", members.join(","));
