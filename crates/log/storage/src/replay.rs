@@ -218,6 +218,8 @@ fn write_again(log: &Log) -> io::Result<()> {
             let length = SCAN_BYTES.min(to_usize(segment.size() - position));
             file.write_at(position, &read_exact(&*file, position, length)?, &[])?;
         }
+        // The sync may also have lost the cut of a tail's padding. Recovery would drop the next segment for those zeros.
+        segment.cut_torn_end()?;
     }
     Ok(())
 }

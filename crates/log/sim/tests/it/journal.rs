@@ -385,3 +385,11 @@ fn acknowledged_records_survive_a_power_cut_after_every_step() {
     assert_eq!(failures, 0);
     assert!(restored > 0, "the journal was never needed");
 }
+
+/// In these, the failed sync of a closed segment is followed by `kill -9`, and then by a power cut.
+#[test]
+fn a_failed_sync_does_not_bring_back_the_padding_of_a_tail() {
+    for seed in [397, 689, 893] {
+        run(seed).unwrap();
+    }
+}
