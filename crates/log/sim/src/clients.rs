@@ -98,8 +98,8 @@ pub(crate) fn append_plain(log: &mut Log, epoch: i32, schedule: &mut Schedule) -
     let batch = validate(builder, log)?;
     if let Some(successor) = log.begin_roll_for(&batch, 0).map_err(Stop::disk)? {
         successor.prepare(0);
-        // The client may leave meanwhile, so anything can happen before the roll ends.
-        if schedule.below(2) == 0 {
+        // The client may leave meanwhile, so anything can happen before the roll ends. Later, that would count as a pause.
+        if schedule.below(2) == 0 && schedule.now_ms < crate::limits::FAULTS_MS {
             return Ok(());
         }
     }
