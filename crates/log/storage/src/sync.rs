@@ -45,7 +45,12 @@ impl SyncTicket {
     ///
     /// A full disk may delay the leader epochs. Until they are written, recovery finds them in the batches.
     pub fn sync(&self) -> io::Result<()> {
-        self.unsynced.sync_files()?;
+        self.sync_in_steps(&mut || {})
+    }
+
+    /// The same. A step has at most two syncs, so its time shows whether the disk hangs. A whole ticket can have any number.
+    pub fn sync_in_steps(&self, on_step: &mut dyn FnMut()) -> io::Result<()> {
+        self.unsynced.sync_files(on_step)?;
         if let Some(lines) = &self.epochs {
             match leader_epochs::store(&*self.disk, &self.dir, lines) {
                 Err(error) if is_disk_full(&error) => {
@@ -53,6 +58,7 @@ impl SyncTicket {
                 }
                 stored => stored?,
             }
+            on_step();
         }
         self.unsynced.sync_names(&*self.disk, &self.dir)
     }

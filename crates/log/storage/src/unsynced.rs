@@ -53,8 +53,8 @@ impl Unsynced {
         self.names || self.dir || !self.files.is_empty()
     }
 
-    pub(crate) fn sync_files(&self) -> io::Result<()> {
-        self.files.iter().try_for_each(|file| file.sync())
+    pub(crate) fn sync_files(&self, on_step: &mut dyn FnMut()) -> io::Result<()> {
+        (self.files.iter()).try_for_each(|file| file.sync().map(|()| on_step()))
     }
 
     /// Syncs the names of the log in `dir`. Sync its files first: a name that is durable before its bytes would show an empty file.

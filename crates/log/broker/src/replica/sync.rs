@@ -209,9 +209,7 @@ fn run(queue: &SyncQueue) {
             continue;
         };
         let began = Instant::now();
-        let watched = queue.watch.begin();
         let result = partition.sync(&ticket);
-        drop(watched);
         if let Err(error) = &result
             && error.is_no_descriptor()
             && !queue.stopping.load(Ordering::Acquire)

@@ -98,3 +98,17 @@ fn a_full_disk_or_a_close_leaves_no_file_of_the_roll() {
     log.close().unwrap();
     assert!(!has_successor(&disk, ".log"));
 }
+
+#[test]
+fn the_flush_after_a_roll_shows_progress_after_each_file() {
+    let (disk, mut log, _) = rolling();
+    sync(&mut log);
+    append(&mut log);
+    let mut marks = vec![disk.operations()];
+    let mut on_step = || marks.push(disk.operations());
+    log.sync_ticket().sync_in_steps(&mut on_step).unwrap();
+    marks.push(disk.operations());
+    // On a disk that needs a second for each, they would together look like a hang.
+    let steps = Vec::from_iter(marks.windows(2).map(|it| it[1] - it[0]));
+    assert_eq!(steps, [1; 6]);
+}

@@ -103,10 +103,12 @@ impl Syncable for Partition {
     }
 
     fn sync(&self, ticket: &SyncTicket) -> std::io::Result<()> {
+        let mut watched = self.queue.watch.begin();
+        let mut watch_next = || drop(std::mem::replace(&mut watched, self.queue.watch.begin()));
         let _deletion_waits = self.files.read().unwrap_or_else(PoisonError::into_inner);
         // If the topic was deleted, its file names may belong to a new topic.
         match self.with(|state| Ok(state.local.log.is_current(ticket))) {
-            Ok(true) => ticket.sync(),
+            Ok(true) => ticket.sync_in_steps(&mut watch_next),
             // A repair has done the ticket's work, and its leader epochs are stale.
             Ok(false) => Ok(()),
             Err(error) => Err(std::io::Error::other(error)),
