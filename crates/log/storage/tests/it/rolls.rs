@@ -102,7 +102,7 @@ fn a_full_disk_or_a_close_leaves_no_file_of_the_roll() {
 #[test]
 fn the_flush_after_a_roll_shows_progress_after_each_file() {
     let (disk, mut log, _) = rolling();
-    sync(&mut log);
+    sync(&mut log).unwrap();
     append(&mut log);
     let mut marks = vec![disk.operations()];
     let mut on_step = || marks.push(disk.operations());

@@ -58,11 +58,15 @@ impl Trial<'_> {
         self.repair(self.outcome.strikes.len() - 1)?;
         self.blame(fault, missed.map_or(Ok(()), |it| self.await_knowledge(it)));
         self.await_clients(PATIENCE)?;
-        for partition in leaders {
+        for (partition, before) in leaders {
             let waits = self.steady.since(began.saturating_sub(USUAL));
             let reads = waits.filter(|it| it.is_read && it.partition == partition);
             let epochs = BTreeSet::from_iter(reads.map(|it| it.leader_epoch));
-            if epochs.len() > 1 {
+            // The end of a move raises the epoch too, under the same leader.
+            if epochs.len() > 1
+                && self.partitions(fault.hosts[0], TOPIC)?[partition]["replicas"]
+                    == before["replicas"]
+            {
                 let what = anyhow!("the healthy leader of {TOPIC}-{partition} was deposed");
                 self.blame(
                     fault,
@@ -222,7 +226,7 @@ impl Trial<'_> {
     }
 
     /// The partitions that must keep their leader: the fault gives no reason to fence it.
-    fn spared_leaders(&self, fault: &Fault) -> Result<Vec<usize>> {
+    fn spared_leaders(&self, fault: &Fault) -> Result<Vec<(usize, Value)>> {
         let host = fault.hosts[0];
         let struck = match fault.action {
             Action::Delay | Action::Reset => vec![],
@@ -238,7 +242,11 @@ impl Trial<'_> {
             it["leader"] == it["replicas"][0] && struck.iter().all(|id| it["leader"] != *id)
         };
         let all = self.partitions(host, TOPIC)?;
-        Ok((0..all.len()).filter(|it| is_spared(&all[*it])).collect())
+        Ok(all
+            .into_iter()
+            .enumerate()
+            .filter(|it| is_spared(&it.1))
+            .collect())
     }
 
     fn await_departure(&self, host: Host, ailment: &str) -> Result<()> {
