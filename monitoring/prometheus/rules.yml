@@ -14,6 +14,24 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Node {{ $labels.instance }} is sick or cut off. Its log says why."
+      - alert: BackupLate
+        expr: mainstem_backup_late > 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "The backup is late. Run mainstem backup status."
+      - alert: BackupFailing
+        expr: mainstem_backup_failing > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The backup fails. Run mainstem backup status."
+      - alert: BackupDamaged
+        expr: mainstem_backup_damaged > 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "The bucket has lost objects of the backup. Run mainstem backup status."
       - alert: ReplicasDamaged
         expr: mainstem_damaged_replicas > 0
         for: 5m

@@ -20,6 +20,7 @@ COPY = TARGET / "source"
 TESTS = {
     "cluster": "a_cluster_keeps_its_invariants_and_heals",
     "groups": "groups_and_queues_survive_their_coordinators",
+    "bucket": "bucket::every_kept_point_has_its_records_whatever_the_store_does",
     "journal": "journal::acknowledged_records_survive_a_power_cut_after_every_step",
 }
 SEEDS_PER_PROCESS = 1_000

@@ -2,6 +2,7 @@
 
 #[cfg(feature = "products")]
 mod alert;
+pub(crate) mod backup;
 mod cluster;
 mod complete;
 mod connection;
@@ -257,7 +258,9 @@ pub(crate) enum Command {
     #[cfg(feature = "products")]
     /// Show alerts and their rules, and check rules files.
     Alert(AlertOptions),
-    /// Format and inspect data directories. Needs no node.
+    /// Start a backup, or show how far the backup reaches.
+    Backup(backup::BackupOptions),
+    /// Format, inspect and restore data directories. Needs no node.
     #[command(subcommand)]
     Storage(StorageCommand),
     /// Show what log files contain. Needs no node.
@@ -397,6 +400,10 @@ pub(crate) enum StorageCommand {
         #[arg(long)]
         dry_run: bool,
     },
+    /// Make a data directory from a backup. It starts as a lone node, or as the first node of a cluster.
+    Restore(backup::RestoreOptions),
+    /// Download the history of a stopped lone node's tiered topics, and switch tiering off.
+    Recall(PlaceOptions),
     /// Prepare a data directory for the first start of a node.
     #[command(
         before_help = "Examples:

@@ -188,6 +188,10 @@ impl From<StartError> for Failure {
                 "choose another address: --listen HOST:PORT for Kafka clients, --http HOST:PORT for /metrics, --cluster-listen HOST:PORT for other nodes"
             }
             StartError::Cluster(error) => cluster_hint(error),
+            StartError::NoBucket { .. } => {
+                "name that bucket: --bucket URL   ·   or download the records of a lone node: mainstem storage recall"
+            }
+            StartError::Unfinished { .. } => "run that command again",
             StartError::DataDir(mainstem_broker::DataDirError::Dir(
                 mainstem_broker::LogDirError::Locked { .. },
             )) => "stop that node, or choose another directory: --data-dir DIR",

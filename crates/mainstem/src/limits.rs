@@ -38,3 +38,5 @@ pub(crate) const CLUSTER_LAG: Duration = Duration::from_secs(10);
 pub(crate) const DISCOVERY_TIME: Duration = Duration::from_secs(5);
 #[cfg(feature = "products")]
 pub(crate) const DISCOVERY_GRACE: Duration = Duration::from_millis(300);
+/// How often `backup --wait` asks.
+pub(crate) const BACKUP_LOOK: Duration = Duration::from_millis(100);

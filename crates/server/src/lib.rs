@@ -4,8 +4,10 @@
 //! its data. This crate parses no arguments, prints nothing and handles no signals.
 
 mod catalog;
+mod cloud;
 mod console;
 mod contracts;
+mod drill;
 mod error;
 mod ingest;
 mod limits;
@@ -20,7 +22,9 @@ mod sql;
 mod tables;
 mod worker;
 
+pub use cloud::open_cloud;
 pub use console::LoneConsole;
+pub use drill::pause_for_drill;
 pub use error::PrepareError;
 pub use mainstem_console::openapi;
 pub use mainstem_ingest::Origin;

@@ -154,6 +154,9 @@ impl NodeProducts {
     /// Starts the products. Until they are used, they cost nothing.
     pub fn start(mut self, node: &RunningNode) -> std::io::Result<Running> {
         let worker = self.worker(node);
+        if node.is_drill() {
+            self.alerts.drop_webhooks();
+        }
         // Only now, because the user may have given one of their ports to the node.
         let is_in_cluster = worker.site.is_some();
         let mut warnings = self.sockets.bind_defaults(is_in_cluster);

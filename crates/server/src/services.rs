@@ -191,6 +191,7 @@ impl Sockets {
             },
             gate,
             is_on_node: node.is_some(),
+            is_drill: node.is_some_and(RunningNode::is_drill),
             registry: services.registry_api.clone(),
             topics: worker.topics.clone(),
             set_log_filter: self.options.set_log_filter,

@@ -1,11 +1,11 @@
 //! Which files of this machine connectors and sinks may use.
 //!
-//! Invariant: with logins, they can't reach the node's data, keys or properties. Those would bypass every ACL.
+//! Invariant: with logins, they can't reach the node's data, backup, keys or properties. Those would bypass every ACL.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
-use mainstem_broker::NodeConfig;
+use mainstem_broker::{BUCKET, NodeConfig};
 use mainstem_security::Files;
 use mainstem_security::tls::{CRL_FILE, ClusterKey};
 
@@ -42,6 +42,11 @@ pub(crate) fn of_node(options: &FileOptions, config: &NodeConfig) -> Result<File
     let own = [
         Some(config.data_dir.as_path()),
         options.states.as_deref(),
+        config
+            .properties
+            .given(BUCKET)
+            .and_then(|it| it.strip_prefix("file://"))
+            .map(Path::new),
         config.cluster_key().map(ClusterKey::path),
     ];
     for private in stores

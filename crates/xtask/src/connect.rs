@@ -45,6 +45,8 @@ const MAINSTEM_ONLY: &[&str] = &[
     "lives",
     "replace",
     "stores",
+    "backup",
+    "tier",
     "topic_tables",
     "transforms",
     "types",

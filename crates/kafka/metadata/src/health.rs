@@ -7,7 +7,7 @@ use std::fmt;
 use mainstem_protocol::Str;
 use mainstem_protocol::messages::{ConfigRecord, MetadataRecord};
 
-/// DescribeConfigs returns the two resources of this type. No client can change them.
+/// DescribeConfigs returns the resources of this type. No client can change them.
 pub const RESOURCE_TYPE: i8 = 65;
 /// The resource with the ailment of each node that has one, by node id.
 pub const AILMENTS: &str = "ailments";

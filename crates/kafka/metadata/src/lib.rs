@@ -3,6 +3,7 @@
 //! Everything here is pure: no clock, no I/O, no randomness. Decisions get such inputs as arguments. See
 //! `docs/adr/0004-metadata-image.md`.
 
+pub mod backup;
 pub mod config;
 pub mod control;
 pub mod health;

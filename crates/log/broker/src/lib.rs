@@ -5,8 +5,10 @@
 //!   for work that would block the core.
 //! - The control runtime runs the group shards and HTTP.
 //! - The controller, the housekeeper, and those that sync and compact partitions are plain threads, because they block on the disk.
+//! - With a bucket, one runtime uploads and another one downloads.
 //! - A member of a cluster has more, see `control::cluster`.
 
+mod bucket;
 pub mod config;
 mod control;
 mod data_dir;
@@ -24,8 +26,9 @@ mod replica;
 mod runtime;
 mod tasks;
 
+pub use bucket::{FolderStore, patient};
 pub use config::{
-    ClusterConfig, ClusterConfigError, Durability, Halt, Halted, Listener, ListenerError,
+    BUCKET, ClusterConfig, ClusterConfigError, Durability, Halt, Halted, Listener, ListenerError,
     NodeConfig, Properties, PropertyError, STANDARD_AUTHORIZER, SecurityProtocol,
 };
 pub use control::cluster::{ClusterError, QuorumRecovery};
@@ -36,7 +39,10 @@ pub use guard::contract::{Breach, CatchUp, ContractChecker, RecordCheck};
 pub use guard::listeners::ListenerTlsError;
 pub use guard::logins::OwnLogin;
 pub use handlers::{ApiRange, api_ranges, not_served};
-pub use lifecycle::{RunningNode, StartError, StartReport, flush, start};
+pub use lifecycle::{
+    Restoration, RestoreError, RestoreOptions, RunningNode, StartError, StartReport, flush, recall,
+    start,
+};
 pub use mainstem_metadata::config::cluster::LEAVING;
 pub use mainstem_metadata::config::{
     ConfigError, Contract, PropertyDoc, Scope, Served, TopicTable, markdown, property_docs,

@@ -328,3 +328,8 @@ pub(crate) const QUEUE_LETTER_WAIT: Duration = Duration::from_secs(10);
 pub(crate) const QUEUE_READ_BYTES_FIRST: usize = 2 * 1024 * 1024;
 /// Later reads are at least this large, if the client allows it.
 pub(crate) const QUEUE_READ_BYTES_MIN: usize = 16 * 1024;
+
+/// A backup is never late before this age.
+pub const BACKUP_AGE_MIN: Duration = Duration::from_secs(60);
+/// The partitions that a restore downloads at a time.
+pub const RESTORES_MAX: usize = 8;

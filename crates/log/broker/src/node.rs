@@ -5,18 +5,20 @@
 mod dead_letters;
 mod internal_topics;
 mod share_work;
+mod time_search;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use mainstem_coordinator::group::{GroupType, Refusal};
-use mainstem_metadata::control::{BrokerConfigError, TopicDefaults};
+use mainstem_metadata::control::{BrokerConfigError, TopicDefaults, is_tiered};
 use mainstem_metadata::{ConfigResource, MetadataImage, Topic};
 use mainstem_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse};
 use mainstem_protocol::{ErrorCode, Str};
 use tokio::sync::SetOnce;
 
+use crate::bucket::Bucket;
 use crate::config::{
     GroupConfig, NodeConfig, Properties, check_change, check_group_type, effective,
 };
@@ -55,6 +57,7 @@ pub(crate) struct Node {
     pub(crate) metadata: Arc<ArcSwap<MetadataImage>>,
     pub(crate) partitions: Arc<Partitions>,
     pub(crate) sync: Arc<SyncQueue>,
+    pub(crate) bucket: Option<Arc<Bucket>>,
     /// `None` if ACLs are off.
     pub(crate) authorizer: Option<Arc<Authorizer>>,
     pub(crate) deployment: Deployment,
@@ -161,6 +164,7 @@ impl Node {
     pub(crate) fn topic_defaults(&self) -> TopicDefaults {
         let properties = &self.config.properties;
         TopicDefaults {
+            has_bucket: self.bucket.is_some(),
             partitions: i32::try_from(properties.number("num.partitions")).unwrap_or(1),
             replication_factor: i16::try_from(properties.number("default.replication.factor"))
                 .unwrap_or(1),
@@ -193,7 +197,7 @@ impl Node {
         checked
     }
 
-    /// Checks the new values of a group, a subscription, this broker or all brokers. This reads any keystore that they name.
+    /// Checks the new values of a topic, a group, a subscription, this broker or all brokers. This reads any keystore that they name.
     pub(crate) fn check_change(
         &self,
         image: &MetadataImage,
@@ -201,6 +205,10 @@ impl Node {
         after: &BTreeMap<Str, Str>,
     ) -> Result<(), BrokerConfigError> {
         match resource.resource_type {
+            ConfigResource::TOPIC if is_tiered(after) && self.bucket.is_none() => {
+                return Err(BrokerConfigError::NoBucket);
+            }
+            ConfigResource::TOPIC => return Ok(()),
             ConfigResource::GROUP => {
                 return Ok(self
                     .group_config(image, &resource.name)

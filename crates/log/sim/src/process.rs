@@ -426,6 +426,7 @@ fn create_topic(id: Uuid) -> Input {
             ..CreateTopicsRequest::default()
         };
         let defaults = TopicDefaults {
+            has_bucket: false,
             partitions: PARTITIONS,
             replication_factor: REPLICAS as i16,
         };

@@ -22,6 +22,7 @@ pub mod disk;
 mod expiry;
 mod file_batches;
 mod gap;
+mod heritage;
 mod index;
 pub mod journal;
 mod leader_epochs;

@@ -32,7 +32,8 @@ fn used(path: &str) -> &'static [&'static str] {
         }
         "verify" => &["bootstrap", "json", "quiet"],
         "config docs" | "log" | "log dump" | "storage random-uuid" => &["json"],
-        "storage" | "storage info" | "storage format" => &["json", "quiet"],
+        "storage" | "storage info" | "storage format" | "storage restore" | "storage recall"
+        | "backup list" => &["json", "quiet"],
         "storage recover-quorum" => &["json", "quiet", "yes"],
         "cluster remove" | "topic" | "topic delete" | "group" | "group delete" | "group reset"
         | "txn" | "txn abort" | "user" | "user delete" | "acl" | "acl delete" | "config where"

@@ -17,6 +17,9 @@ pub(crate) struct ServerOptions {
     /// Where the node stores its data [default: ./mainstem-data]
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,
+    /// Back everything up to s3://, gs://, az:// or file://, every five minutes. Tiered topics keep their history there. Give every node the same URL.
+    #[arg(long, value_name = "URL", env = "MAINSTEM_BUCKET")]
+    pub(crate) bucket: Option<String>,
     /// The address for Kafka clients [default: 127.0.0.1:9092]
     #[arg(long, value_name = "HOST:PORT", env = "MAINSTEM_LISTEN")]
     pub(crate) listen: Option<String>,

@@ -87,6 +87,8 @@ pub(crate) enum TopicCommand {
         #[arg(long, value_name = "KEY")]
         unset: Vec<String>,
     },
+    /// Create a topic from the newest backup that has it. Its records get new offsets.
+    Restore(super::backup::TopicRestoreOptions),
     /// Delete a topic and all its records.
     Delete {
         /// The topic.

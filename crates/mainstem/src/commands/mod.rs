@@ -3,6 +3,8 @@
 mod acl;
 #[cfg(feature = "products")]
 mod alert;
+mod backup;
+mod bucket;
 mod cluster;
 mod config;
 #[cfg(feature = "products")]
@@ -99,6 +101,7 @@ pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Failure
         Command::Reconcile(options) => reconcile::run(global, &options).await,
         #[cfg(feature = "products")]
         Command::Redrive(options) => redrive::run(global, &options).await,
+        Command::Backup(options) => backup::run(global, options).await,
         Command::Storage(command) => storage::run(global, command).await,
         Command::Log(command) => log::run(global, command),
         Command::Man { dir } => man::run(global, &dir),

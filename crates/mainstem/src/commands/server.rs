@@ -224,12 +224,15 @@ pub(super) fn data_dir(given: Option<&Path>, properties: &Properties) -> PathBuf
 }
 
 fn configure(options: &ServerOptions) -> Result<NodeConfig, Failure> {
-    let properties = read_properties(options.config.as_deref(), &options.options)?;
+    let mut properties = read_properties(options.config.as_deref(), &options.options)?;
+    let data_dir = data_dir(options.data_dir.as_deref(), &properties);
+    let store = super::bucket::of_node(options.bucket.as_deref(), &mut properties, &data_dir)?;
     let http = options.http.map_or(Some(HTTP.into()), Listen::address);
     let mut config = NodeConfig {
         cluster: None,
         disk: None,
-        data_dir: data_dir(options.data_dir.as_deref(), &properties),
+        store,
+        data_dir,
         listen: options.listen.as_deref().map(host_and_port).transpose()?,
         http,
         http_optional: options.http.is_none(),

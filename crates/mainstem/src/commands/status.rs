@@ -118,6 +118,9 @@ fn with_outages(mut alerts: Vec<Alert>, snapshot: &Snapshot) -> Vec<Alert> {
                 | Metric::DiskFreeBytes
                 | Metric::NodeUp
                 | Metric::NodeSick
+                | Metric::BackupLate
+                | Metric::BackupFailing
+                | Metric::BackupDamaged
                 | Metric::QuorumUp
                 | Metric::OfflinePartitions
                 | Metric::UnderMinIsr

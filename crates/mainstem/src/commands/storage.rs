@@ -1,6 +1,7 @@
-//! `mainstem storage …`: inspects, formats and flushes data directories without a node.
+//! `mainstem storage …`: inspects, formats, flushes and restores data directories without a node.
 
 mod recover;
+mod restore;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -40,6 +41,8 @@ pub(crate) async fn run(global: &Global, command: StorageCommand) -> Result<(), 
         StorageCommand::RecoverQuorum { place, dry_run } => {
             recover::run(global, &formatted(&place)?.0, dry_run).await
         }
+        StorageCommand::Restore(options) => restore::run(global, options).await,
+        StorageCommand::Recall(place) => restore::recall(global, &place, formatted(&place)?).await,
         StorageCommand::Flush(place) => flush(global, &place),
         StorageCommand::Format {
             place,

@@ -1,5 +1,7 @@
 //! `mainstem topic …`
 
+mod restore;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -62,6 +64,7 @@ pub(crate) async fn run(global: &Global, command: TopicCommand) -> Result<(), Fa
             let set = properties(&set, &unset, retention)?;
             alter(global, &cluster, &name, partitions, (set, unset)).await
         }
+        TopicCommand::Restore(options) => restore::run(global, &cluster, &options).await,
         TopicCommand::Delete { name } => delete(global, &cluster, &name).await,
     }
 }

@@ -54,6 +54,7 @@ impl Machine {
             files: files.clone(),
             variables: Variables::Only(Vec::new()),
             gate: mainstem_web::Gate::default(),
+            is_drill: false,
             is_on_node: true,
             registry: None,
             topics: mainstem_sql::TopicWatch::default(),

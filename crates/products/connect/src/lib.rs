@@ -8,6 +8,7 @@
 mod abilities;
 mod connect;
 pub mod docs;
+mod drill;
 mod error;
 mod kept;
 mod limits;
@@ -27,6 +28,7 @@ mod update;
 mod worker;
 
 pub use connect::Connect;
+pub use drill::pause_all;
 pub use kept::{Kept, KeptConnector};
 pub use metrics::TaskMetrics;
 pub use options::ConnectOptions;

@@ -24,6 +24,8 @@ pub struct ConnectOptions {
     pub gate: Gate,
     /// False for a worker beside the cluster. Its gate doesn't know the cluster's users, so it leaves connectors with an owner to the node.
     pub is_on_node: bool,
+    /// True in a restored copy. What a connector holds in another system, such as a replication slot, then belongs to the original.
+    pub is_drill: bool,
     /// The schema registry for converters that name none. They call it with the rights of the connector's owner.
     pub registry: Option<Endpoint>,
     /// On a node, the worker sleeps until the topic of configurations exists.

@@ -113,6 +113,8 @@ pub(crate) struct Task {
     pub(crate) cluster: mainstem_client::ClusterOptions,
     pub(crate) names: Names,
     pub(crate) files: Files,
+    /// See [`crate::ConnectOptions::is_drill`].
+    pub(crate) is_drill: bool,
     pub(crate) status: Arc<Status>,
     pub(crate) notes: Arc<Mutex<Notes>>,
 }

@@ -38,6 +38,8 @@ impl Visible<'_> {
             at_ms: all.at_ms,
             cluster_id: all.cluster_id.clone(),
             nodes: all.nodes.iter().map(node).collect(),
+            // Its problem may name any topic.
+            backup: all.backup.clone().filter(|_| is_admin(self.0)),
             quorum: all.quorum.clone().filter(|_| sees_cluster),
             // An event may name any topic.
             events: (all.events.as_ref().filter(|_| sees_cluster)).map(|it| {

@@ -132,4 +132,8 @@ metrics! {
     QueueRedeliveries "queue_redeliveries" Group PerSecond "Deliveries of a queue's records after their first one.";
     QueueFailures "queue_failures" Group PerSecond "Records that a queue gives up: dead letters, and discarded ones.";
     QueueLettersWaiting "queue_letters_waiting" Group Count "Dead letters of a queue that aren't written yet.";
+    BackupAge "backup_age" Cluster Seconds "The time since the last complete backup, or since the first attempt. Only a cluster with a bucket has it.";
+    BackupLate "backup_late" Cluster Count "1 if that is more than twice backup.interval.ms, and more than a minute, else 0.";
+    BackupFailing "backup_failing" Cluster Count "1 if the last backup, or the last deletion of old objects, has failed, else 0.";
+    BackupDamaged "backup_damaged" Cluster Count "1 if the bucket has lost objects that are still needed, else 0.";
 }

@@ -1,6 +1,7 @@
 //! What the monitor has found in a cluster.
 
 mod applied;
+mod backup;
 mod connector;
 mod flaw;
 mod group;
@@ -12,6 +13,7 @@ mod snapshot;
 mod topic;
 
 pub use applied::{AppliedPipeline, Claim};
+pub use backup::Backup;
 pub use connector::{Connector, ConnectorKind, ConnectorState, ConnectorTask};
 pub use flaw::{Flaws, Reconciled};
 pub use group::{Group, GroupMember, GroupPartition, GroupTopic, Lag, QueueFigures};

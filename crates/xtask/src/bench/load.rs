@@ -182,7 +182,7 @@ fn note_load((node, report): (&mut Node, &mut Report), topic: &str, what: &str) 
 }
 
 /// Size of the log files in a directory.
-fn log_bytes(dir: &Path) -> Result<u64> {
+pub fn log_bytes(dir: &Path) -> Result<u64> {
     let mut bytes = 0;
     for entry in std::fs::read_dir(dir)? {
         let path = entry?.path();

@@ -29,6 +29,7 @@ mod report;
 mod security;
 mod sql;
 mod stalls;
+mod tier;
 mod transactional_wire;
 mod transactions;
 pub mod wire;
@@ -71,6 +72,8 @@ enum Bench {
     Http(Beside),
     /// Compare the slowest requests with bare syncs of the disk.
     Stalls(Beside),
+    /// Uploads to a folder, replays from there, and the time of a restore.
+    Tier(Beside),
     /// Count the instructions of the hot paths, and fail if they have changed. Needs Valgrind.
     Instructions(instructions::Options),
     /// Compare views with Flink SQL on the same node.
@@ -208,6 +211,7 @@ pub fn run(options: &Options) -> Result<()> {
         Bench::Partitions(beside) => run = partitions::run(beside)?,
         Bench::Http(beside) => run = http::run(beside)?,
         Bench::Stalls(beside) => run = stalls::run(beside)?,
+        Bench::Tier(beside) => run = tier::run(beside)?,
         Bench::Instructions(options) => return instructions::run(options),
         Bench::Builds(options) => run = builds::run(options)?,
         Bench::Connect(options) => return with_limits(connect::run(options)),

@@ -12,6 +12,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
 
+use super::bucket;
 use super::client::{Client, tail};
 use super::dice::Dice;
 use super::disk::Disk;
@@ -47,6 +48,7 @@ pub struct Cluster<'a> {
     /// `mainstem cluster remove`, while it runs.
     removal: Option<Client>,
     delay: Client,
+    _store: Option<Client>,
     pub login: Login,
     pub dice: Dice,
 }
@@ -65,6 +67,10 @@ impl<'a> Cluster<'a> {
             outdated: outdated.unwrap_or_default(),
             removal: None,
             delay: network::build(&hosts)?,
+            _store: options
+                .bucket
+                .then(|| bucket::start(options.seed))
+                .transpose()?,
             login: Login::default(),
             dice: Dice(options.seed),
         };
@@ -363,6 +369,9 @@ impl<'a> Cluster<'a> {
         }
         if self.options.demo_rate > 0 {
             server.args(["--files", SHARED]);
+        }
+        if self.options.bucket {
+            server.args(bucket::options().split(' '));
         }
         server.args(PROPERTIES.iter().flat_map(|it| ["-o", it]));
         for (key, value) in &self.options.properties {

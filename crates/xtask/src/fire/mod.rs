@@ -2,6 +2,7 @@
 //!
 //! `schedule` decides what fails, `trial` does it to the `cluster` and judges, and `report` draws the result. All of it runs in a `sandbox`.
 
+mod bucket;
 mod client;
 mod cluster;
 mod dice;
@@ -42,6 +43,9 @@ pub struct Options {
     /// Run the nodes with TLS, logins and a cluster key.
     #[arg(long)]
     secure: bool,
+    /// Back up to a store that hangs, throttles and lies, and tier the probe's topic.
+    #[arg(long, conflicts_with = "upgrade_from")]
+    bucket: bool,
     /// Fail if librdkafka pauses for longer than a fault's limit. A busy machine stretches pauses.
     #[arg(long)]
     strict_pauses: bool,

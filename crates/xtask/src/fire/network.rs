@@ -20,7 +20,7 @@ const REGISTRY_PORT: u16 = 18081;
 pub const DELAY_MS: u32 = 75;
 /// The addresses of all hosts, in a range for documentation (RFC 5737). The router is outside of it.
 const NODES: &str = "192.0.2.0/28";
-const ROUTER: &str = "192.0.2.254";
+pub const ROUTER: &str = "192.0.2.254";
 
 pub fn ip(host: Host) -> Ipv4Addr {
     Ipv4Addr::new(192, 0, 2, host as u8)

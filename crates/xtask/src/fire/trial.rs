@@ -17,7 +17,7 @@ use super::outcome::{Outcome, Strike, longest};
 use super::probe::{self, Pace, Probe};
 use super::schedule::{Action, Fault, Schedule, Step};
 use super::steady::{self, Steady};
-use super::{Options, report};
+use super::{Options, bucket, report};
 use crate::interop::running::wait;
 use samples::Sample;
 
@@ -57,9 +57,10 @@ pub fn run(program: PathBuf, options: &Options) -> Result<Outcome> {
     let mut cluster = Cluster::start(program, options)?;
     cluster.await_health()?;
     let create = format!(
-        "topic create {} --partitions {}",
+        "topic create {} --partitions {} {}",
         probe::TOPIC,
-        probe::PARTITIONS
+        probe::PARTITIONS,
+        if options.bucket { bucket::TIERED } else { "" }
     );
     cluster.client(&create)?.finish()?;
     // Each node leads one partition.
@@ -316,15 +317,31 @@ impl Trial<'_> {
     }
 
     fn read_probe(&mut self) -> Result<()> {
-        let mut lost = self.probe.values();
-        self.outcome.probed = lost.len() as u64;
-        let line = format!("consume {} --from-beginning --until-end", probe::TOPIC);
+        let values = self.probe.values();
+        self.outcome.probed = values.len() as u64;
+        if self.options.bucket {
+            bucket::heal()?;
+            self.cluster.client("backup --wait 4m")?.finish()?;
+            self.cluster
+                .client(&format!(
+                    "topic restore {} --as restored {}",
+                    probe::TOPIC,
+                    bucket::options()
+                ))?
+                .finish()?;
+            self.find_all("restored", values.clone())?;
+        }
+        self.find_all(probe::TOPIC, values)
+    }
+
+    fn find_all(&self, topic: &str, mut lost: Vec<String>) -> Result<()> {
+        let line = format!("consume {topic} --from-beginning --until-end");
         let output = self.cluster.client(&line)?.finish()?;
         let stored: HashSet<_> = output.lines().collect();
         lost.retain(|it| !stored.contains(it.as_str()));
         ensure!(
             lost.is_empty(),
-            "probe: lost, {} times, first {}",
+            "{topic}: lost, {} times, first {}",
             lost.len(),
             lost[0]
         );

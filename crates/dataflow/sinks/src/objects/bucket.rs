@@ -14,7 +14,7 @@ use object_store::{
 
 use super::error::{OptionNames, Refusal, StoreError, find, root_cause};
 use super::location::{Cloud, Location, check_key};
-use super::s3::S3;
+use super::s3::{Checksum, S3};
 use super::settings::{Settings, refuse_encryption};
 use super::transport::Transport;
 use super::{Listed, azure, gcs};
@@ -88,7 +88,7 @@ impl Bucket {
         }
     }
 
-    pub(super) async fn page(&self, directory: &str, page_token: Option<String>) -> Result<Page> {
+    pub async fn page(&self, directory: &str, page_token: Option<String>) -> Result<Page> {
         let options = PaginatedListOptions {
             page_token,
             ..PaginatedListOptions::default()
@@ -123,7 +123,7 @@ impl Bucket {
         }
     }
 
-    pub(super) async fn get(&self, key: &str, range: Option<Range<u64>>) -> Result<Bytes> {
+    pub async fn get(&self, key: &str, range: Option<Range<u64>>) -> Result<Bytes> {
         let (store, path) = self.store(key, None)?;
         let found = store
             .get_opts(&path, GetOptions::default().with_range(range))
@@ -133,15 +133,21 @@ impl Bucket {
     }
 
     pub async fn put(&self, key: &str, body: Bytes, options: PutOptions) -> Result<()> {
-        let (store, path) = self.store(key, Some(&body))?;
+        let (store, path) = self.store(key, Some(Checksum::Md5Of(&body)))?;
         self.explain(
             key,
             store.put_opts(&path, body.into(), options).await.map(drop),
         )
     }
 
+    /// Like [`Self::put`], for a caller that has the body's CRC-32C. An MD5 would cost more CPU time than the upload.
+    pub async fn put_summed(&self, key: &str, body: Bytes, crc: u32) -> Result<()> {
+        let (store, path) = self.store(key, Some(Checksum::Crc32c(crc)))?;
+        self.explain(key, (*store).put(&path, body.into()).await.map(drop))
+    }
+
     /// The object needn't exist.
-    pub(super) async fn delete(&self, key: &str) -> Result<()> {
+    pub async fn delete(&self, key: &str) -> Result<()> {
         let (store, path) = self.store(key, None)?;
         let deleted = match &self.api {
             Api::Azure(azure) => azure.delete(key).await,
@@ -165,7 +171,7 @@ impl Bucket {
         index: usize,
         body: Bytes,
     ) -> Result<PartId> {
-        let (store, path) = self.store(key, Some(&body))?;
+        let (store, path) = self.store(key, Some(Checksum::Md5Of(&body)))?;
         self.explain(key, store.put_part(&path, id, index, body.into()).await)
     }
 
@@ -185,12 +191,12 @@ impl Bucket {
         )
     }
 
-    fn store(&self, key: &str, body: Option<&[u8]>) -> Result<(Arc<dyn Store>, Path)> {
+    fn store(&self, key: &str, checksum: Option<Checksum<'_>>) -> Result<(Arc<dyn Store>, Path)> {
         check_key(key)?;
         let (store, rest): (Arc<dyn Store>, _) = match &self.api {
             Api::S3(s3) => {
                 let (directory, name) = key.split_at(key.rfind('/').map_or(0, |slash| slash + 1));
-                (Arc::new(s3.client(directory, body)?), name)
+                (Arc::new(s3.client(directory, checksum)?), name)
             }
             Api::Gcs(store) => (store.clone(), key),
             Api::Azure(azure) => (azure.store.clone() as Arc<dyn Store>, key),

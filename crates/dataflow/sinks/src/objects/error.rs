@@ -99,6 +99,11 @@ impl StoreError {
         }
     }
 
+    /// True if the bucket exists, and the object doesn't.
+    pub fn is_missing_object(&self) -> bool {
+        matches!(self, Self::Refused { refusal, .. } if refusal.status == 404 && !["NoSuchBucket", "ContainerNotFound"].contains(&refusal.code.as_str()))
+    }
+
     /// The response to HEAD has no body, so an expired token gives only the status.
     pub(super) fn may_be_expiry(&self) -> bool {
         matches!(self, Self::Refused { refusal, .. } if matches!(refusal.status, 400 | 401 | 403))

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use http::{HeaderMap, HeaderValue};
+use http::HeaderMap;
 use md5::{Digest, Md5};
 use object_store::ClientOptions;
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key};
@@ -66,6 +66,13 @@ const MACHINE: &Names = &[
     (Key::MetadataEndpoint, "AWS_EC2_METADATA_SERVICE_ENDPOINT"),
 ];
 
+/// The store rejects a damaged body by it, and Object Lock demands one.
+pub(super) enum Checksum<'a> {
+    /// Every store takes it. The library has only newer ones.
+    Md5Of(&'a [u8]),
+    Crc32c(u32),
+}
+
 pub(super) struct S3 {
     builder: AmazonS3Builder,
     /// With the bucket in its host or path, and without a final slash.
@@ -126,18 +133,20 @@ impl S3 {
     pub(super) fn client(
         &self,
         directory: &str,
-        body: Option<&[u8]>,
+        checksum: Option<Checksum<'_>>,
     ) -> Result<AmazonS3, StoreError> {
         let mut url = format!("{}/{}", self.url, utf8_percent_encode(directory, ESCAPED));
         url.pop();
         let mut headers = HeaderMap::new();
-        if let Some(body) = body {
-            // The store rejects a damaged body, and Object Lock demands a checksum. The library has only newer ones, which some stores refuse.
-            let checksum = HeaderValue::try_from(BASE64_STANDARD.encode(Md5::digest(body)));
-            headers.insert(
-                "content-md5",
-                checksum.expect("Base64 is valid in a header"),
-            );
+        if let Some(checksum) = checksum {
+            let (name, sum) = match checksum {
+                Checksum::Md5Of(body) => ("content-md5", BASE64_STANDARD.encode(Md5::digest(body))),
+                Checksum::Crc32c(crc) => (
+                    "x-amz-checksum-crc32c",
+                    BASE64_STANDARD.encode(crc.to_be_bytes()),
+                ),
+            };
+            headers.insert(name, sum.try_into().expect("Base64 is valid in a header"));
         }
         let options = ClientOptions::new().with_default_headers(headers);
         let builder = self.builder.clone().with_endpoint(url);

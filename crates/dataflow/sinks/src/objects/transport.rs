@@ -15,7 +15,9 @@ use reqwest::Url;
 use tokio::time::{Instant, timeout_at};
 
 use super::error::{Refusal, StoreError, root_cause};
-use super::limits::{BYTES_PER_SECOND_MIN, REQUEST_PATIENCE, RESPONSE_BYTES_MAX, RETRY_PATIENCE};
+use super::limits::{
+    BYTES_PER_SECOND_MIN, PART_BYTES, REQUEST_PATIENCE, RESPONSE_BYTES_MAX, RETRY_PATIENCE,
+};
 use super::location::is_name;
 use crate::limits::CONNECT_PATIENCE;
 
@@ -68,7 +70,11 @@ impl Transport {
         let request = request.map_err(|cause| StoreError::setup(cause.without_url()))?;
         let origin = request.url().origin().ascii_serialization();
         let mut received = before(deadline, &origin, self.client.execute(request)).await?;
-        let mut body = Vec::new();
+        let expected = received
+            .content_length()
+            .unwrap_or(0)
+            .min(PART_BYTES as u64);
+        let mut body = Vec::with_capacity(expected as usize);
         while let Some(chunk) = before(deadline, &origin, received.chunk()).await? {
             if body.len() + chunk.len() > RESPONSE_BYTES_MAX {
                 return Err(StoreError::TooLarge);

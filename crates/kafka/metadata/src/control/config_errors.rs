@@ -22,6 +22,20 @@ pub(super) enum TopicConfigError {
         "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage."
     )]
     RemoteStorage,
+    #[error("A compacted or internal topic can't be tiered. The backup has it all the same.")]
+    TieredPolicy,
+    #[error("local.{name}={local} keeps more than {name}={total}, which limits the whole log.")]
+    LocalRetention {
+        name: &'static str,
+        local: i64,
+        total: i64,
+    },
+    #[error("With remote.log.copy.disable=true, local.{name} must be -2, or equal to {name}.")]
+    CopyDisabled { name: &'static str },
+    #[error(
+        "Switching remote.storage.enable off deletes the records that are only in the bucket. To accept that, also set remote.log.delete.on.disable=true. To keep them, set remote.log.copy.disable=true instead."
+    )]
+    TierKept,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -90,9 +104,11 @@ impl SubscriptionError {
     }
 }
 
-/// Why a broker can't run with new properties: its own, a group's or a subscription's.
+/// Why a broker can't run with new properties: its own, a topic's, a group's or a subscription's.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BrokerConfigError {
+    #[error("{}", TopicConfigError::RemoteStorage)]
+    NoBucket,
     #[error(transparent)]
     Group(#[from] GroupConfigError),
     #[error(transparent)]
@@ -238,7 +254,9 @@ impl From<SubscriptionError> for AlterConfigsError {
 impl AlterConfigsError {
     pub(super) fn code(&self) -> ErrorCode {
         match self {
-            Self::Broker(BrokerConfigError::Group(_)) => ErrorCode::InvalidConfig,
+            Self::Broker(BrokerConfigError::Group(_) | BrokerConfigError::NoBucket) => {
+                ErrorCode::InvalidConfig
+            }
             Self::Broker(BrokerConfigError::Subscription(error)) => error.code(),
             Self::RepeatedResource
             | Self::ResourceType { .. }

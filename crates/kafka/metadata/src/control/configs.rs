@@ -11,7 +11,6 @@ use mainstem_protocol::messages::{
     IncrementalAlterConfigsResponse, MetadataRecord,
 };
 
-use super::Decision;
 use super::client_configs::{SubscriptionCount, check_group_value, check_subscription_value};
 use super::config_errors::{
     AlterConfigsError, BrokerConfigError, SubscriptionError, TopicConfigError,
@@ -19,6 +18,7 @@ use super::config_errors::{
 use super::create_topics::check_topic_name;
 use super::errors::fields;
 use super::min_isr::prepare_min_isr;
+use super::{Decision, tiering};
 use crate::config::group::group_property;
 use crate::config::telemetry::subscription_property;
 use crate::config::{
@@ -157,13 +157,7 @@ pub(super) fn check_together(
     if let Some(table) = TopicTable::of(topic, values) {
         table.check(is_internal(topic))?;
     }
-    let is_remote = values
-        .get("remote.storage.enable")
-        .is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
-    match is_remote {
-        true => Err(TopicConfigError::RemoteStorage),
-        false => Ok(()),
-    }
+    tiering::check(topic, values)
 }
 
 /// Longest name or value in a record.
@@ -173,7 +167,7 @@ const TEXT_BYTES_MAX: usize = 32_767;
 const SET: i8 = 0;
 const DELETE: i8 = 1;
 
-/// Checks the values of a broker, a group or a subscription together, after they were checked one by one. Only the broker can do this, because it depends on
+/// Checks the values of a resource together, after they were checked one by one. Only the broker can do this, because it depends on
 /// the values that it was started with.
 pub type CheckBroker<'a> = &'a dyn Fn(
     &MetadataImage,
@@ -199,7 +193,10 @@ fn check_all(
     }
     match resource.resource_type {
         ConfigResource::TOPIC => {
+            check_broker(image, resource, after)?;
             check_together(&resource.name, after)?;
+            tiering::check_change(&current(image, resource), after)?;
+
             check_topic(image, resource)
         }
         ConfigResource::BROKER => {

@@ -17,6 +17,7 @@ use super::configs::check_together;
 use super::errors::{CreateTopicError, ReplicaError, TopicNameError, fields};
 use super::min_isr::{MIN_ISR, min_isr, parse_min_isr};
 use super::placement::Placer;
+use super::tiering::is_tiered;
 use super::{Decision, MutationQuota};
 use crate::config::{check_topic_value, listed_topic_configs};
 use crate::image::partition_record;
@@ -31,6 +32,8 @@ pub struct TopicDefaults {
     pub partitions: i32,
     /// `default.replication.factor`.
     pub replication_factor: i16,
+    /// Without a bucket, no topic can be tiered.
+    pub has_bucket: bool,
 }
 
 /// Creates topics. Each one succeeds or fails on its own. The valid ones are created together.
@@ -243,7 +246,11 @@ fn check_shape(topic: &CreatableTopic, count: usize) -> Result<(), CreateTopicEr
     Ok(())
 }
 
-fn check_configs(topic: &str, configs: &[CreatableTopicConfig]) -> Result<(), CreateTopicError> {
+fn check_configs(
+    topic: &str,
+    configs: &[CreatableTopicConfig],
+    has_bucket: bool,
+) -> Result<(), CreateTopicError> {
     let without_value = configs.iter().filter(|config| config.value.is_none());
     let names: Vec<_> = without_value
         .map(|config| config.name.to_string())
@@ -259,7 +266,11 @@ fn check_configs(topic: &str, configs: &[CreatableTopicConfig]) -> Result<(), Cr
         let value = config.value.as_ref()?;
         Some((config.name.clone(), value.clone()))
     });
-    Ok(check_together(topic, &given.collect())?)
+    let given = given.collect();
+    if is_tiered(&given) && !has_bucket {
+        return Err(TopicConfigError::RemoteStorage.into());
+    }
+    Ok(check_together(topic, &given)?)
 }
 
 fn plan(
@@ -271,7 +282,7 @@ fn plan(
     let image = names.image;
     check_name(names, &topic.name)?;
     // Report invalid properties first, as Apache Kafka does.
-    check_configs(&topic.name, &topic.configs)?;
+    check_configs(&topic.name, &topic.configs, defaults.has_bucket)?;
     let own = topic.configs.iter().rfind(|config| config.name == MIN_ISR);
     let own = own.and_then(|config| config.value.as_ref());
     let min_isr = own.map_or_else(|| min_isr(image, &topic.name), |value| parse_min_isr(value));

@@ -67,6 +67,10 @@ pub const KRAFT_FEATURE: &str = "kraft.version";
 /// The feature that turns on eligible leader replicas (KIP-966).
 pub const ELR_FEATURE: &str = "eligible.leader.replicas.version";
 
+/// The feature that says that some records may be only in the bucket. It makes other systems and older releases refuse the directory: they
+/// would take its first local offsets for the log starts. No client sees or sets it.
+pub const TIER_FEATURE: &str = "mainstem.tiered.storage";
+
 /// The features that only the members of a cluster support.
 const MEMBER_FEATURES: &[Feature] = &[
     Feature {
@@ -117,7 +121,7 @@ pub struct StoredLevelError {
 pub fn check_stored_level(feature: &str, level: i16) -> Result<(), StoredLevelError> {
     // A lone node keeps the levels of a member's features, so a directory can move here from Apache Kafka and back.
     let known = supported_features(true).find(|row| row.name == feature);
-    let max = known.map_or(0, |row| row.max);
+    let max = known.map_or((feature == TIER_FEATURE).into(), |row| row.max);
     if level <= max {
         return Ok(());
     }

@@ -15,7 +15,7 @@ use mainstem_access::SessionChange;
 use super::Decision;
 use crate::{ConfigResource, MetadataImage};
 
-const RESOURCE_TYPE: i8 = 64;
+pub const RESOURCE_TYPE: i8 = 64;
 const PROPERTY: &str = "session";
 /// The operation that changes a session only if it exists.
 const REPLACE: i8 = 2;

@@ -33,6 +33,7 @@ mod reassign;
 mod refounding;
 mod removal;
 mod sessions;
+mod tiering;
 mod update_features;
 mod users;
 
@@ -58,9 +59,11 @@ pub use events::{Cause, Predecessor, Story, narrate};
 pub use features::{
     ELR_FEATURE, Feature, FirstLevelError, GROUP_FEATURE, KRAFT_FEATURE, METADATA_FEATURE,
     METADATA_VERSION, SHARE_FEATURE, STREAMS_FEATURE, SUPPORTED_FEATURES, StoredLevelError,
-    TRANSACTION_FEATURE, check_first_levels, check_stored_level, first_levels, supported_features,
+    TIER_FEATURE, TRANSACTION_FEATURE, check_first_levels, check_stored_level, first_levels,
+    supported_features,
 };
 pub use heartbeat::{Doubt, Heartbeat, HeartbeatResponse, LogEnd, ReplicaReport, Report};
+pub use http_sessions::RESOURCE_TYPE as SESSIONS_TYPE;
 pub use min_isr::min_isr;
 pub use producer_ids::{allocate_producer_ids, grant_producer_ids};
 pub use quotas::alter_client_quotas;
@@ -68,6 +71,7 @@ pub use reassign::{alter_partition_reassignments, list_partition_reassignments};
 pub use refounding::{growth_records, recovery_records};
 pub use removal::{emptied_nodes, unregister};
 pub use sessions::{SessionTicks, Sessions};
+pub use tiering::{TIERED, is_tiered};
 pub use update_features::update_features;
 pub use users::{UserError, UserOutcomes, alter_users};
 

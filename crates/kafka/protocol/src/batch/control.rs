@@ -24,10 +24,12 @@ pub enum ControlKind {
     KraftVersion = 5,
     /// The voters of the quorum.
     KraftVoters = 6,
+    /// The offsets of its batch were skipped. Apache Kafka doesn't have it, and clients ignore an unknown type.
+    Seal = 0x4d00,
 }
 
 impl ControlKind {
-    const ALL: [Self; 7] = [
+    const ALL: [Self; 8] = [
         Self::Abort,
         Self::Commit,
         Self::LeaderChange,
@@ -35,6 +37,7 @@ impl ControlKind {
         Self::SnapshotFooter,
         Self::KraftVersion,
         Self::KraftVoters,
+        Self::Seal,
     ];
 }
 
@@ -71,6 +74,31 @@ pub fn transaction_marker(
     };
     let [a, b, c, d] = coordinator_epoch.to_be_bytes();
     control_batch(options, kind, timestamp, &[0, 0, a, b, c, d])
+}
+
+/// Builds a batch that spans so many offsets. Its one record has the last of them, so every client moves past it.
+pub fn seal(
+    base_offset: i64,
+    offsets: i32,
+    leader_epoch: i32,
+    timestamp: i64,
+) -> Result<Bytes, BatchError> {
+    let mut builder = BatchBuilder::new(BatchOptions {
+        base_offset,
+        leader_epoch,
+        control: true,
+        ..BatchOptions::default()
+    });
+    let [high, low] = (ControlKind::Seal as i16).to_be_bytes();
+    // Some clients read every control record's value as a marker.
+    builder.append_at(
+        offsets - 1,
+        timestamp,
+        Some(&[0, 0, high, low]),
+        Some(&[0; 6]),
+        &[],
+    );
+    builder.build()
 }
 
 /// The type of a control record; `None` if it is unknown.

@@ -1,6 +1,7 @@
 //! The node's configuration: Kafka's properties from a file and from options, and the settings that follow from them.
 
 mod authorizer;
+mod bucket;
 mod changing;
 mod cluster;
 mod dynamic;
@@ -16,6 +17,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use mainstem_backup::Store;
 use mainstem_metadata::config::{INTERNAL_SEGMENT_BYTES, TOPIC_CONFIGS};
 use mainstem_protocol::Str;
 use mainstem_protocol::batch::TimestampType;
@@ -27,6 +29,8 @@ use crate::observe::pages::Pages;
 
 pub(crate) use authorizer::POLICY_PROPERTIES;
 pub use authorizer::STANDARD_AUTHORIZER;
+pub use bucket::BUCKET;
+pub(crate) use bucket::{BucketConfig, split_retention};
 pub(crate) use changing::{check_change, warn_of_idle_values};
 pub use cluster::{ClusterConfig, ClusterConfigError, Halt, Halted};
 pub(crate) use dynamic::{changed_source, dynamic_configs, effective, note_endpoints};
@@ -57,6 +61,8 @@ pub struct NodeConfig {
     pub listen: Option<(String, u16)>,
     /// The disk with `data_dir`. Tests use a faulty or a small one. `None` is the real disk, with a limit on open files.
     pub disk: Option<Arc<dyn Disk>>,
+    /// The store that [`BUCKET`] names.
+    pub store: Option<Arc<dyn Store>>,
     /// The address for HTTP, or `None` for no HTTP.
     pub http: Option<SocketAddr>,
     /// Start without HTTP if its port is taken.
@@ -81,12 +87,13 @@ impl NodeConfig {
         self.properties.has_authorizer() || listeners.iter().any(Listener::has_logins)
     }
 
-    /// A node for tests, on a free port of the loopback address.
+    /// A node for tests and tools, on a free port of the loopback address.
     pub fn for_tests(data_dir: PathBuf) -> Self {
         Self {
             data_dir,
             listen: Some(("127.0.0.1".to_owned(), 0)),
             disk: None,
+            store: None,
             http: None,
             http_optional: false,
             cluster: None,

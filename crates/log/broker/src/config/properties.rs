@@ -20,8 +20,8 @@ use mainstem_storage::limits::{
 };
 
 use super::{
-    Durability, ListenerError, OidcError, SaslError, SaslSettings, authorizer, listeners, oidc,
-    unsupported,
+    Durability, ListenerError, OidcError, SaslError, SaslSettings, authorizer, bucket, listeners,
+    oidc, unsupported,
 };
 use crate::limits::JOURNAL_FILES_MAX;
 
@@ -194,7 +194,9 @@ impl Properties {
                     choices,
                 }));
             }
-        } else if let Some(checked) = authorizer::check(name, value) {
+        } else if let Some(checked) =
+            authorizer::check(name, value).or_else(|| bucket::check(name, value))
+        {
             checked.map_err(refuse)?;
         } else if matches!(name, "audit.retention.ms" | "audit.retention.bytes") {
             check_type(name, ValueType::Long, value).map_err(refuse)?;

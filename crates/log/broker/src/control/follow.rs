@@ -7,7 +7,10 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use arc_swap::ArcSwap;
+use mainstem_backup::{Shelf, ledger};
+use mainstem_metadata::backup::HEADS_TYPE;
 use mainstem_metadata::config::Contract;
+use mainstem_metadata::control::{TIER_FEATURE, is_tiered};
 use mainstem_metadata::health::{self, Event};
 use mainstem_metadata::{Changed, ConfigResource, MetadataImage, Topic};
 use mainstem_protocol::Uuid;
@@ -15,7 +18,8 @@ use mainstem_replication::Assignment;
 use mainstem_stdx::in_parallel;
 use mainstem_storage::Repair;
 
-use crate::config::{Properties, effective, log_config, warn_of_idle_values};
+use crate::bucket::Bucket;
+use crate::config::{Properties, effective, log_config, split_retention, warn_of_idle_values};
 use crate::data_dir::housekeeping::Housekeeping;
 use crate::data_dir::log_dirs::{DataDirError, LogDirs};
 use crate::deployment::Deployment;
@@ -24,7 +28,7 @@ use crate::guard::connection_limits::Connections;
 use crate::guard::listeners::Listeners;
 use crate::guard::quota::Quotas;
 use crate::limits::SYNC_THREADS;
-use crate::replica::partition::{Partition, Start};
+use crate::replica::partition::{Partition, Start, Tier};
 use crate::replica::partitions::Partitions;
 use crate::replica::sync::SyncQueue;
 
@@ -40,6 +44,7 @@ pub(crate) struct Applier {
     pub(crate) partitions: Arc<Partitions>,
     pub(crate) log_dirs: Arc<LogDirs>,
     pub(crate) sync: Arc<SyncQueue>,
+    pub(crate) bucket: Option<Arc<Bucket>>,
     pub(crate) groups: Arc<GroupCoordinator>,
     pub(crate) share_states: ShareStates,
     pub(crate) transactions: Arc<TransactionCoordinator>,
@@ -241,9 +246,10 @@ impl Applier {
         }
         let mut open = self.partitions.of_topic(topic.id).to_vec();
         let own = image.config(&ConfigResource::topic(&topic.name));
-        let config = log_config(&self.effective(image), own.map(|own| &**own));
-        let contract = own.and_then(|own| Contract::of(&topic.name, own).map(Arc::new));
-        let mut repairs = Vec::new();
+        let properties = self.effective(image);
+        let config = log_config(&properties, own.map(|own| &**own));
+
+        let (mut repairs, known) = (Vec::new(), open.len());
         let logs = in_parallel(SYNC_THREADS, missing.iter(), |index| {
             let (id, journal) = ((topic.id, *index), self.sync.journal.as_ref());
             match (self.log_dirs).open_partition(&topic.name, id, config.clone(), journal) {
@@ -272,9 +278,10 @@ impl Applier {
             let name = (topic.name.clone(), topic.id, index);
             let durability = self.properties.durability();
             let partition = Partition::new(name, start, opened.log, durability, self.sync.clone());
-            partition.set_contract(contract.clone());
+
             open.push(Arc::new(partition));
         }
+        self.configure_partitions(image, &properties, topic, &open[known..]);
         open.sort_by_key(|partition| partition.index);
         self.partitions.put(&topic.name, topic.id, open);
         Ok(repairs)
@@ -346,6 +353,18 @@ impl Applier {
             ConfigResource::TOPIC => image.topic(&resource.name).into_iter().collect(),
             // The values of a broker are the defaults for topics.
             ConfigResource::BROKER => image.topics().collect(),
+            HEADS_TYPE => {
+                let topic = resource
+                    .name
+                    .parse()
+                    .ok()
+                    .and_then(|id| image.topic_by_id(id));
+                Vec::from_iter(topic.filter(|it| {
+                    image
+                        .config(&ConfigResource::topic(&it.name))
+                        .is_some_and(|own| is_tiered(own))
+                }))
+            }
             _ => return,
         };
         let properties = self.effective(image);
@@ -353,13 +372,46 @@ impl Applier {
             self.connections.configure(&properties);
         }
         for topic in topics {
-            let own = image.config(&ConfigResource::topic(&topic.name));
-            let config = log_config(&properties, own.map(|own| &**own));
-            let contract = own.and_then(|own| Contract::of(&topic.name, own).map(Arc::new));
-            for partition in self.partitions.of_topic(topic.id).iter() {
-                partition.set_config(config.clone());
-                partition.set_contract(contract.clone());
-            }
+            self.configure_partitions(
+                image,
+                &properties,
+                topic,
+                &self.partitions.of_topic(topic.id),
+            );
+        }
+    }
+
+    fn configure_partitions(
+        &self,
+        image: &MetadataImage,
+        properties: &Properties,
+        topic: &Topic,
+        partitions: &[Arc<Partition>],
+    ) {
+        let own = image.config(&ConfigResource::topic(&topic.name));
+        let mut config = log_config(properties, own.map(|own| &**own));
+        let contract = own.and_then(|own| Contract::of(&topic.name, own).map(Arc::new));
+        // A directory from Apache Kafka can have the property without a bucket.
+        let has_tiers = self.bucket.is_some() || image.feature(TIER_FEATURE) > 0;
+        let policy = own
+            .filter(|own| has_tiers && is_tiered(own))
+            .map(|own| split_retention(&mut config, properties, own));
+        for partition in partitions {
+            let place = |bucket: Arc<Bucket>| {
+                let shelf = Shelf::new(
+                    &bucket.store,
+                    &ledger::folder(image, &self.log_dirs.meta.cluster_id),
+                    partition.id(),
+                );
+                (bucket, shelf)
+            };
+            let tier = policy.map(|policy| Tier {
+                policy,
+                head: ledger::head(image, partition.id()).unwrap_or_default(),
+                place: self.bucket.clone().map(place),
+            });
+            partition.configure(config.clone(), tier);
+            partition.set_contract(contract.clone());
         }
     }
 }

@@ -18,6 +18,7 @@ use tokio::time::Instant;
 use crate::handlers::context::{RequestContext, Staged};
 use crate::replica::partition::Leadership;
 use crate::runtime::tasks::spawn_blocking;
+use crate::tasks::backup::trim;
 
 /// Memory for one entry of the response, as a value and as bytes.
 const ENTRY_BYTES: usize = 64;
@@ -143,6 +144,12 @@ async fn delete(
     } else {
         asked.offset
     };
+    if partition.tier_head().is_some() && (before + 1..=upto).contains(&offset) {
+        let trimmed =
+            tokio::time::timeout_at(deadline, Box::pin(trim(&cx.node, partition.id(), offset)))
+                .await;
+        trimmed.map_err(|_| ErrorCode::RequestTimedOut)??;
+    }
     let after = partition
         .delete_records(offset)
         .map_err(|error| error.code())?;

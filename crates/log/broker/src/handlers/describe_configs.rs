@@ -13,7 +13,7 @@ use mainstem_metadata::config::group::group_property;
 use mainstem_metadata::config::telemetry::subscription_property;
 use mainstem_metadata::config::{broker_doc, topic_doc};
 use mainstem_metadata::control::TopicNameError;
-use mainstem_metadata::health;
+use mainstem_metadata::{backup, health};
 use mainstem_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use mainstem_protocol::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
@@ -87,7 +87,7 @@ pub(crate) async fn handle(
                 true => malformed(asked),
                 false => {
                     match may_describe.configuration(asked.resource_type, &asked.resource_name) {
-                        Ok(()) => describe(&sources, asked, &request),
+                        Ok(()) => describe(&cx, &sources, asked, &request),
                         Err(code) => refused(asked, code, denial_message(code)),
                     }
                 }
@@ -134,6 +134,7 @@ fn refused(
 }
 
 fn describe(
+    cx: &RequestContext,
     sources: &Sources<'_>,
     asked: &DescribeConfigsResource,
     request: &DescribeConfigsRequest,
@@ -145,6 +146,9 @@ fn describe(
         ConfigResource::BROKER_LOGGER => logger(sources, asked),
         ConfigResource::GROUP => group(sources, asked, request.include_synonyms),
         ConfigResource::CLIENT_METRICS => subscription(sources, asked, request.include_synonyms),
+        health::RESOURCE_TYPE if asked.resource.resource_name == backup::STATE => {
+            Ok(backup_state(cx, sources))
+        }
         health::RESOURCE_TYPE => Ok(stored_health(sources, asked)),
         _ => return malformed(asked.resource),
     };
@@ -180,13 +184,29 @@ fn stored_health(sources: &Sources<'_>, asked: &Asked<'_>) -> Vec<DescribeConfig
             .is_ok_and(|id| sources.image.ailment(id).is_some())
     };
     let stored = stored.filter(|(name, _)| resource.name != health::AILMENTS || counts(name));
-    let results = stored.map(|(name, value)| DescribeConfigsResourceResult {
-        name: name.clone(),
-        value: Some(value.clone()),
+    let results = stored.map(|(name, value)| read_only(name.clone(), value.clone()));
+    results.collect()
+}
+
+/// Empty if this node has no bucket.
+fn backup_state(cx: &RequestContext, sources: &Sources<'_>) -> Vec<DescribeConfigsResourceResult> {
+    let described = cx
+        .node
+        .bucket
+        .iter()
+        .flat_map(|it| it.describe(sources.image));
+    described
+        .map(|(name, value)| read_only(Str::from_static(name), value.into()))
+        .collect()
+}
+
+fn read_only(name: Str, value: Str) -> DescribeConfigsResourceResult {
+    DescribeConfigsResourceResult {
+        name,
+        value: Some(value),
         read_only: true,
         ..DescribeConfigsResourceResult::default()
-    });
-    results.collect()
+    }
 }
 
 /// Memory for one result, as values and as bytes.

@@ -88,7 +88,12 @@ pub(crate) async fn handle(cx: RequestContext, request: FetchRequest) -> Staged<
     if reads_now || plan.has_enough(plan.min_bytes, others_missing).await {
         let read = read_all(&plan.cx, &plan.wanted, &plan.reader, plan.max_bytes).await;
         let all_missing = read.missing == plan.wanted.len();
-        if read.bytes >= plan.min_bytes || read.failed || wait.is_zero() || all_missing {
+        if read.bytes >= plan.min_bytes
+            || (read.is_tiered && read.bytes > 0)
+            || read.failed
+            || wait.is_zero()
+            || all_missing
+        {
             return Staged::Ready(plan.respond(read.found));
         }
     }
@@ -124,7 +129,12 @@ impl Plan {
             if is_due {
                 let read = read_all(&self.cx, &self.wanted, &self.reader, self.max_bytes).await;
                 let fails = read.failed || read.missing > waiting.missing;
-                let must_do = is_over || read.short || enough.is_none();
+                // A chunk of the tier doesn't grow, so waiting for more bytes would be in vain. It may also have left the cache since the count.
+                let must_do = is_over
+                    || match read.is_tiered {
+                        true => read.bytes > 0,
+                        false => read.short || enough.is_none(),
+                    };
                 if read.bytes >= self.min_bytes || fails || must_do {
                     return self.respond(read.found);
                 }

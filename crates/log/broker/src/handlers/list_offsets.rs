@@ -5,8 +5,6 @@
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
-use std::sync::Arc;
-use std::time::Instant;
 
 use mainstem_access::Operation::Describe;
 use mainstem_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
@@ -15,11 +13,10 @@ use mainstem_protocol::messages::list_offsets_response::{
 };
 use mainstem_protocol::messages::{ListOffsetsRequest, ListOffsetsResponse};
 use mainstem_protocol::{ErrorCode, Str};
-use mainstem_storage::{KeepSearching, TimestampedOffset};
 
 use crate::handlers::context::{RequestContext, Staged};
-use crate::limits::{LIST_OFFSETS_WAIT, TIME_SEARCH_MAX};
-use crate::replica::partition::{Isolation, Leadership, Partition, PartitionError};
+use crate::limits::LIST_OFFSETS_WAIT;
+use crate::replica::partition::{Isolation, Leadership};
 
 /// Timestamps with a special meaning.
 const LATEST: i64 = -1;
@@ -145,28 +142,30 @@ fn refusal(partition_index: i32, code: ErrorCode) -> ListOffsetsPartitionRespons
     }
 }
 
-/// Searches records on a blocking thread. Whatever their headers claim, many batches may have to be decompressed.
-async fn search(
-    cx: &RequestContext,
-    partition: Leadership,
-    search: impl FnOnce(
-        &Partition,
-        KeepSearching<'_>,
-    ) -> Result<Option<TimestampedOffset>, PartitionError>
-    + Send
-    + 'static,
-) -> Result<Option<TimestampedOffset>, ErrorCode> {
-    let waits = Arc::new(());
-    let is_waited_for = Arc::downgrade(&waits);
-    let searched = cx.node.offloads.time_searches.run(move || {
-        let began = Instant::now();
-        search(&partition, &|| {
-            is_waited_for.strong_count() > 0 && began.elapsed() < TIME_SEARCH_MAX
-        })
-    });
-    let searched = searched.await;
-    drop(waits);
-    searched?.map_err(|error| error.code())
+/// The offsets that need no search and no commit. `None` if the tier has no such offset.
+fn landmark(
+    partition: &Leadership,
+    timestamp: i64,
+    is_replica: bool,
+) -> Result<Option<(i64, i32)>, ErrorCode> {
+    let offsets = partition.offsets().map_err(|error| error.code())?;
+    let head = partition.tier_head().filter(|it| it.is_tiered);
+    let (offset, epoch) = match (timestamp, head) {
+        (EARLIEST, head) if !is_replica => {
+            (offsets.log_start, head.and_then(|it| it.first_epoch()))
+        }
+        (EARLIEST | EARLIEST_LOCAL, _) => (offsets.local_start, None),
+        (LATEST_TIERED, Some(head)) if head.end > 0 => (head.end - 1, Some(head.epoch)),
+        (EARLIEST_PENDING_UPLOAD, Some(head)) => (head.end.max(offsets.log_start), None),
+        _ => return Ok(None),
+    };
+    Ok(Some((
+        offset,
+        partition
+            .epoch_of(offset)
+            .or(epoch)
+            .unwrap_or(partition.leader_epoch),
+    )))
 }
 
 /// Returns the timestamp, the offset and the leader epoch. Each is -1 if there is none.
@@ -182,12 +181,10 @@ async fn find(
     cx.budget.pause();
     let none = (-1, -1, -1);
     match asked.timestamp {
-        EARLIEST | EARLIEST_LOCAL => {
-            let start = offsets()?.log_start;
-            let epoch = partition.epoch_of(start);
-            return Ok((-1, start, epoch.unwrap_or(partition.leader_epoch)));
+        EARLIEST | EARLIEST_LOCAL | LATEST_TIERED | EARLIEST_PENDING_UPLOAD => {
+            let found = landmark(&partition, asked.timestamp, reader.is_replica)?;
+            return Ok(found.map_or(none, |(offset, epoch)| (-1, offset, epoch)));
         }
-        LATEST_TIERED | EARLIEST_PENDING_UPLOAD => return Ok(none),
         LATEST if reader.is_replica => return Ok((-1, offsets()?.log_end, partition.leader_epoch)),
         _ => {}
     }
@@ -213,15 +210,13 @@ async fn find(
                 partition.leader_epoch,
             ));
         }
-        MAX_TIMESTAMP => {
-            let of_max = Partition::offset_of_max_timestamp;
-            search(cx, partition.clone(), of_max).await?
-        }
         timestamp => {
-            let by_time = move |partition: &Partition, keep_searching: KeepSearching<'_>| {
-                partition.offset_by_time(timestamp, keep_searching)
-            };
-            search(cx, partition.clone(), by_time).await?
+            cx.node
+                .find_time(
+                    &partition,
+                    (timestamp != MAX_TIMESTAMP).then_some(timestamp),
+                )
+                .await?
         }
     };
     // Get the end now, because more records may have been committed during the search.

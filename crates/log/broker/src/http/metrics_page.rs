@@ -16,6 +16,7 @@ use super::kafka_names::{self, Counts};
 use super::lag::{self, GroupLag};
 use super::topics::{self, TopicTotals};
 use super::{cluster, logs};
+use crate::bucket::Bucket;
 use crate::data_dir::compaction::CompactionState;
 use crate::data_dir::log_dirs::LogDirs;
 use crate::data_dir::space::DiskSpace;
@@ -41,6 +42,7 @@ pub(crate) struct MetricsPage {
     pub(crate) cluster_id: Str,
     pub(crate) node_id: i32,
     pub(crate) vitals: Arc<Vitals>,
+    pub(crate) bucket: Option<Arc<Bucket>>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) telemetry: Arc<Telemetry>,
     pub(crate) connections: Arc<Connections>,
@@ -130,6 +132,9 @@ impl MetricsPage {
         };
         if counts.is_member {
             cluster::write_followers(&mut text, &partitions);
+        }
+        if let Some(bucket) = &self.bucket {
+            bucket.write_metrics(&mut text, &image);
         }
         let help = "Partitions that this node leads.";
         text.single(("mainstem_partitions", "gauge", help), counts.led);

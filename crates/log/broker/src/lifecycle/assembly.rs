@@ -6,6 +6,7 @@ use mainstem_protocol::Str;
 use tokio::sync::SetOnce;
 
 use super::steps::{connections, fetch_sessions};
+use crate::bucket::Bucket;
 use crate::config::NodeConfig;
 use crate::data_dir::housekeeping::{self, Chores};
 use crate::data_dir::log_dirs::LogDirs;
@@ -41,6 +42,7 @@ pub(super) struct Assembly {
     pub(super) node: Arc<Node>,
     pub(super) chores: Chores,
     pub(super) control: Core,
+    pub(super) bucket_threads: Vec<Core>,
     pub(super) wakes: Arc<Wakeups>,
 }
 
@@ -54,6 +56,7 @@ impl Assembly {
         let control = Core::start("control".to_owned(), &wakes, wakes.control())?;
         let sync = SyncQueue::new(wakes.clone()).with_journal(journal);
         let image = metadata.load_full();
+        let (bucket, bucket_threads) = Bucket::start(&config)?.unzip();
         let partitions = Arc::new(Partitions::default());
         let producer_ids = Arc::new(ProducerIds::default());
         let shards = ShardContext::new(
@@ -81,6 +84,7 @@ impl Assembly {
             metadata,
             partitions,
             sync: Arc::new(sync.with_tails(config.properties.tail_bytes())),
+            bucket,
             deployment,
             producer_ids,
             vitals: Arc::default(),
@@ -106,6 +110,7 @@ impl Assembly {
             node,
             chores,
             control,
+            bucket_threads: bucket_threads.unwrap_or_default(),
             wakes,
         })
     }

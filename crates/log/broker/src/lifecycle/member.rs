@@ -22,7 +22,7 @@ use mainstem_storage::log_dir;
 use super::assembly::{Assembly, Found};
 use super::listening::{Bound, bind_all, bind_one};
 use super::own_listener::OwnListener;
-use super::steps::{bind_http, open_partitions, read_metadata};
+use super::steps::{bind_http, check_bucket, open_partitions, read_metadata};
 use super::{ControlPlane, RunningNode, StartError, checkpoint, keeping_mark, parts, thread_error};
 use crate::config::{ClusterConfig, Listener, NodeConfig, address_text};
 use crate::control::cluster::{ClusterError, Joined, Lone, Member, Sockets, is_lone};
@@ -111,6 +111,7 @@ fn found(
 ) -> Result<Found, StartError> {
     mark_as_replicated(&*log_dirs.disk, &log_dirs.dir)?;
     let image = joined.image();
+    check_bucket(&config, &image)?;
     let listeners = bound.open(&mut config, &image, &log_dirs)?;
     let metadata = Arc::new(ArcSwap::from_pointee(image));
     let peers = Peers::new(

@@ -16,8 +16,11 @@ mod logins;
 mod member;
 mod own_listener;
 mod parts;
+mod recall;
+mod restore;
 mod sessions;
 mod steps;
+mod unfinished;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -26,6 +29,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use mainstem_metadata::backup;
 use mainstem_metadata::config::TopicTable;
 use mainstem_metadata::control::fence_and_resign;
 use mainstem_storage::Repair;
@@ -50,9 +54,11 @@ use crate::runtime::tasks::erased;
 use crate::runtime::threads::{Core, spawn, start_cores};
 use assembly::{Assembly, Found};
 use disk_threads::DiskThreads;
+pub use recall::recall;
+pub use restore::{Restoration, RestoreError, RestoreOptions};
 use steps::{
-    bind_http, close_partitions, flush_audit, open_partitions, read_metadata, register, report,
-    serve_http, start_audit,
+    bind_http, check_bucket, close_partitions, flush_audit, open_partitions, read_metadata,
+    register, report, serve_http, start_audit,
 };
 
 /// Why a node cannot start.
@@ -81,6 +87,10 @@ pub enum StartError {
         listener: String,
         cause: ListenerTlsError,
     },
+    #[error("the tiered topics of this directory have records that are only in {bucket}")]
+    NoBucket { bucket: String },
+    #[error("mainstem storage {command} didn't finish in {}", dir.display())]
+    Unfinished { command: &'static str, dir: PathBuf },
     #[error("can't start a thread: {cause}")]
     Thread { cause: std::io::Error },
     /// A record that was written at the start can't be applied to the image.
@@ -125,6 +135,7 @@ pub struct RunningNode {
     closing: watch::Sender<bool>,
     cores: Vec<Core>,
     control: Core,
+    bucket_threads: Vec<Core>,
     disk_threads: DiskThreads,
     plane: ControlPlane,
 }
@@ -140,6 +151,11 @@ enum ControlPlane {
 
 /// Starts a node. A member of a cluster blocks until a majority has taken it in, or until it is halted.
 pub fn start(config: NodeConfig) -> Result<RunningNode, StartError> {
+    unfinished::check(&config.data_dir)?;
+    start_as_it_is(config)
+}
+
+fn start_as_it_is(config: NodeConfig) -> Result<RunningNode, StartError> {
     let began = Instant::now();
     let descriptors = raise_descriptor_limit();
     let disk: Arc<dyn Disk> = match &config.disk {
@@ -204,6 +220,7 @@ fn start_alone(
     let node_id = log_dirs.meta.node_id;
     let bound = listening::bind_all(&config)?;
     let (mut metadata_log, mut image, repair) = read_metadata(&config, &log_dirs)?;
+    check_bucket(&config, &image)?;
     let listeners = bound.open(&mut config, &image, &log_dirs)?;
     let endpoints = listeners.iter().map(|open| open.endpoint.clone()).collect();
     let broker_epoch = register(&mut metadata_log, &mut image, &log_dirs, node_id, endpoints)?;
@@ -298,6 +315,7 @@ impl RunningNode {
             node,
             chores,
             control,
+            bucket_threads,
             wakes,
         } = assembly;
         let gate = logins::gate(&node, &control)?;
@@ -314,6 +332,7 @@ impl RunningNode {
             closing: watch::Sender::new(false),
             cores: start_cores(&wakes).map_err(thread_error)?,
             control,
+            bucket_threads,
             disk_threads,
             plane,
         })
@@ -330,6 +349,7 @@ impl RunningNode {
 
     fn finish_start(&mut self, http: Option<std::net::TcpListener>, began: Instant) {
         self.is_ready.store(true, Ordering::Relaxed);
+        crate::tasks::backup::start(&self.node);
         if let Some(socket) = http {
             self.http_address = socket.local_addr().ok();
             serve_http(
@@ -354,6 +374,16 @@ impl RunningNode {
             .listeners
             .iter()
             .map(|open| (&open.config, open.address))
+    }
+
+    /// The URL of its bucket.
+    pub fn bucket(&self) -> Option<&str> {
+        Some(&self.node.bucket.as_ref()?.config.url)
+    }
+
+    /// True for a copy that `storage restore --drill` has made.
+    pub fn is_drill(&self) -> bool {
+        backup::value(&self.node.metadata.load(), backup::DRILL).is_some()
     }
 
     /// Returns a cheap way to ask whether a topic exists.
@@ -439,7 +469,7 @@ impl RunningNode {
                 None
             }
         };
-        for core in self.cores {
+        for core in self.cores.into_iter().chain(self.bucket_threads) {
             core.stop();
         }
         self.node.transactions.stop();

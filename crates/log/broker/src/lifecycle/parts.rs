@@ -17,6 +17,7 @@ use crate::runtime::warnings::Warnings;
 pub(super) fn applier(node: &Node) -> Applier {
     Applier {
         node_id: node.node_id,
+        bucket: node.bucket.clone(),
         deployment: node.deployment.clone(),
         properties: node.config.properties.clone(),
         metadata: node.metadata.clone(),
@@ -83,6 +84,7 @@ pub(super) fn metrics_page(node: &Node) -> MetricsPage {
         quotas: node.quotas.clone(),
         audit: node.audit.clone(),
         vitals: node.vitals.clone(),
+        bucket: node.bucket.clone(),
     }
 }
 

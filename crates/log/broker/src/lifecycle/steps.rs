@@ -10,9 +10,10 @@ use std::time::Duration;
 
 use mainstem_access::own_names::QUORUM_TOPIC;
 use mainstem_metadata::control::{
-    Registration, bootstrap, lead_partitions, prepare_audit_topic, register_broker, unfence_broker,
+    Registration, TIER_FEATURE, bootstrap, is_tiered, lead_partitions, prepare_audit_topic,
+    register_broker, unfence_broker,
 };
-use mainstem_metadata::{Changed, Endpoint, MetadataImage};
+use mainstem_metadata::{Changed, ConfigResource, Endpoint, MetadataImage, backup};
 use mainstem_protocol::Uuid;
 use mainstem_protocol::messages::MetadataRecord;
 use mainstem_stdx::in_parallel;
@@ -59,6 +60,25 @@ pub(super) fn read_metadata(
     let node_id = log_dirs.meta.node_id;
     let (log, image) = MetadataLog::begin(log, log_dirs.disk.clone(), node_id, limits)?;
     Ok((log, image, repair))
+}
+
+/// Without its bucket, a node could neither read the history of tiered topics nor free its disk of them.
+pub(super) fn check_bucket(config: &NodeConfig, image: &MetadataImage) -> Result<(), StartError> {
+    if config.store.is_some() || image.feature(TIER_FEATURE) == 0 || !has_tiered_topic(image) {
+        return Ok(());
+    }
+    let bucket = backup::value(image, backup::BUCKET)
+        .unwrap_or("a bucket")
+        .to_owned();
+    Err(StartError::NoBucket { bucket })
+}
+
+fn has_tiered_topic(image: &MetadataImage) -> bool {
+    image.topics().any(|it| {
+        image
+            .config(&ConfigResource::topic(&it.name))
+            .is_some_and(|own| is_tiered(own))
+    })
 }
 
 /// Writes the first records of a new cluster, and registers this broker. Returns its epoch.
@@ -127,7 +147,7 @@ pub(super) fn flush_audit(node: &Node) {
     }
 }
 
-fn append(
+pub(super) fn append(
     log: &mut MetadataLog,
     image: &mut MetadataImage,
     records: &[MetadataRecord],
@@ -245,6 +265,18 @@ pub(super) fn report(node: &Node, repairs: Vec<Repair>) -> StartReport {
         warnings.push(format!(
             "topic {QUORUM_TOPIC} has a reserved name, and isn't the log of the quorum; remove it with: mainstem topic delete {QUORUM_TOPIC}"
         ));
+    }
+    if let (Some(bucket), None, None) = (
+        backup::value(&image, backup::BUCKET),
+        &node.bucket,
+        backup::value(&image, backup::DRILL),
+    ) {
+        warnings.push(format!(
+            "the backup is off; to go on with it, add: --bucket {bucket}"
+        ));
+    }
+    if image.topic("__remote_log_metadata").is_some() && has_tiered_topic(&image) {
+        warnings.push("Apache Kafka has tiered topics of this directory, and Mainstem can't read its remote storage; they start at their first local offset".to_owned());
     }
     StartReport {
         node_id: node.node_id,

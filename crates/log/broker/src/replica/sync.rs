@@ -78,6 +78,8 @@ pub(crate) struct SyncQueue {
     /// Covers the appends and syncs of all partitions.
     pub(crate) watch: DiskWatch,
     has_failure: AtomicBool,
+    /// While it is above zero, no leader raises its high watermark. A backup takes its cut meanwhile.
+    pub(crate) holds: AtomicU64,
     /// True if a partition may have a segment that is suspected of damage.
     pub(crate) has_suspects: AtomicBool,
     /// How often damage was mended in place.
@@ -100,6 +102,7 @@ impl SyncQueue {
             room: Notify::new(),
             watch: DiskWatch::default(),
             has_failure: AtomicBool::new(false),
+            holds: AtomicU64::new(0),
             has_suspects: AtomicBool::new(false),
             mends: AtomicU64::new(0),
         }

@@ -10,6 +10,7 @@
 mod administration;
 mod audit;
 mod bearer_tokens;
+mod bucket;
 #[allow(dead_code, reason = "the tests of the codec use all of it")]
 #[path = "../../../../kafka/protocol/tests/it/catalogue.rs"]
 mod catalogue;

@@ -97,6 +97,14 @@ fn text(
     for (name, url) in &apis.urls {
         writeln!(out, "  {name:<10} {url}")?;
     }
+    match (node.bucket(), node.is_drill()) {
+        (_, true) => writeln!(
+            out,
+            "  drill      this copy writes no backup, and calls no webhook"
+        )?,
+        (Some(url), _) => writeln!(out, "  backup     {url}")?,
+        (None, _) => {}
+    }
     for repair in &report.repairs {
         writeln!(out, "  repaired   {}", repaired(repair))?;
     }

@@ -6,7 +6,9 @@ use std::collections::BTreeSet;
 use indicatif::HumanBytes;
 use mainstem_client::when::{rfc3339, span};
 use mainstem_monitor::alerts::Alert;
-use mainstem_monitor::model::{Connector, Group, Job, JobKind, Node, Quorum, Reconciled, Topic};
+use mainstem_monitor::model::{
+    Backup, Connector, Group, Job, JobKind, Node, Quorum, Reconciled, Topic,
+};
 use mainstem_monitor::{Snapshot, SubjectKind};
 use mainstem_pipeline::deploy::{Health, Status};
 use mainstem_terminal::streams::{printable, stdout_is_terminal};
@@ -34,6 +36,7 @@ const COLUMNS: &[Column] = &[
 pub(super) enum Kind {
     Node,
     Quorum,
+    Backup,
     Topic,
     Group,
     View,
@@ -97,6 +100,7 @@ pub(super) fn of(snapshot: &Snapshot, pipelines: &[Status], alerts: &[Alert]) ->
     let connectors = snapshot.connectors.iter();
     let mut all: Vec<_> = nodes.map(|row| marked(SubjectKind::Node, row)).collect();
     all.extend(snapshot.quorum.iter().map(quorum));
+    all.extend(snapshot.backup.iter().map(backup));
     all.extend(topics.map(|one| marked(SubjectKind::Topic, topic(one))));
     all.extend(groups.map(|one| marked(SubjectKind::Group, group(one))));
     all.extend(jobs.map(|row| marked(SubjectKind::Job, row)));
@@ -132,6 +136,20 @@ fn quorum(quorum: &Quorum) -> Row {
         detail: Some(detail),
         has_problem: quorum.leader.is_none(),
         ..Row::new(Kind::Quorum, "metadata", state)
+    }
+}
+
+fn backup(backup: &Backup) -> Row {
+    let time = backup
+        .complete_ms
+        .map(|it| format!("complete up to {}", rfc3339(it)));
+    Row {
+        detail: time
+            .into_iter()
+            .chain(backup.problem.clone())
+            .reduce(|time, problem| format!("{time} · {problem}")),
+        has_problem: backup.problem.is_some() || backup.state == "late",
+        ..Row::new(Kind::Backup, &backup.bucket, backup.state)
     }
 }
 
@@ -232,7 +250,8 @@ pub(super) fn count(number: impl TryInto<i64>, what: &str) -> String {
 /// Example: `cluster Vp3k · 1 node · 12 topics · 2 views`.
 pub(super) fn headline(cluster_id: &str, parts: &[Row]) -> String {
     let kinds = parts.chunk_by(|left, right| left.kind == right.kind);
-    let kinds = kinds.filter(|same| !matches!(same[0].kind, Kind::Quorum | Kind::Service));
+    let kinds =
+        kinds.filter(|same| !matches!(same[0].kind, Kind::Backup | Kind::Quorum | Kind::Service));
     let counts = kinds.map(|same| count(same.len(), &word(same[0].kind)));
     let counts = counts.collect::<Vec<_>>().join(" · ");
     format!("cluster {} · {counts}", printable(cluster_id))
@@ -287,6 +306,7 @@ fn cells(row: &Row, is_terminal: bool) -> Vec<Value> {
 fn listing(kind: Kind) -> &'static str {
     match kind {
         Kind::Node | Kind::Quorum | Kind::Service => "mainstem cluster",
+        Kind::Backup => "mainstem backup status",
         Kind::Topic => "mainstem topic list",
         Kind::Group => "mainstem group list",
         Kind::View | Kind::Insert | Kind::Sink => "mainstem sql -e 'SHOW JOBS'",

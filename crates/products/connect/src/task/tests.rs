@@ -160,6 +160,7 @@ fn task(class: &str, options: &[(&str, &str)]) -> Task {
     };
     let plan = check(&environment, &properties.collect()).plan.unwrap();
     Task {
+        is_drill: false,
         run: 0,
         id: TaskId::new("c", 0),
         tasks: 1,

@@ -199,6 +199,7 @@ pub(crate) fn spawn(
         let cluster = service.options.cluster.working_for(&rights, grants.clone());
         let mut log = service.host.log(|all| all.working_for(&rights, grants));
         let task = Task {
+            is_drill: service.options.is_drill,
             id,
             tasks,
             run: definition.position(),

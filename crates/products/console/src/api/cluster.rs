@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use mainstem_client::{Copies, QuorumDetail, StopCheck, TopicCopies};
 use mainstem_monitor::Snapshot;
 use mainstem_monitor::model::{
-    ClusterEvent, Node, NodeHealth, NodeState, Part, Partition, Quorum, Throughput, Topic,
+    Backup, ClusterEvent, Node, NodeHealth, NodeState, Part, Partition, Quorum, Throughput, Topic,
 };
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -36,6 +36,8 @@ struct ClusterReport {
     nodes: Vec<ClusterNode>,
     /// Null for a lone node, and if the caller may not see it.
     quorum: Option<Quorum>,
+    /// Null without a bucket. Only an administrator sees it.
+    backup: Option<Backup>,
     /// The latest fences, elections and changes of ISRs, newest first. Only an administrator sees them.
     events: Vec<ClusterEvent>,
     /// The partitions that refuse `acks=all`. They also count as under-replicated.
@@ -111,6 +113,7 @@ fn report(snapshot: &Snapshot, hides_topics: bool) -> ClusterReport {
             under_replicated: under_replicated.clone().count(),
         },
         quorum: snapshot.quorum.clone(),
+        backup: snapshot.backup.clone(),
         under_min_isr: under_min_isr.clone().count(),
         own_node: snapshot.own_node,
         at_risk: offline

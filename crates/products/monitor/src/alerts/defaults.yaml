@@ -32,6 +32,30 @@ rules:
     summary: "Node {subject} has stepped aside: its disk is slow or full, its clock is wrong, or other nodes can't reach it."
     remedy: "Cure it. It returns by itself. See the cause: `mainstem status`"
 
+  - name: backup-late
+    metric: backup_late
+    above: 0
+    for: 30s
+    severity: critical
+    summary: "The backup is late. A restore would lose more than usual, and tiered topics can't free their disks."
+    remedy: "See its time and the cause: `mainstem backup status`"
+
+  - name: backup-failing
+    metric: backup_failing
+    above: 0
+    for: 5m
+    severity: warning
+    summary: "The backup fails."
+    remedy: "See the cause: `mainstem backup status`"
+
+  - name: backup-damaged
+    metric: backup_damaged
+    above: 0
+    for: 30s
+    severity: critical
+    summary: "The bucket has lost objects of the backup."
+    remedy: "Find what deletes them, such as a lifecycle rule. See which: `mainstem backup status`"
+
   - name: part-unreadable
     metric: part_up
     below: 1

@@ -30,6 +30,11 @@ pub struct AlertOptions {
 }
 
 impl AlertOptions {
+    /// Alerts then go only to the log and the console.
+    pub fn drop_webhooks(&mut self) {
+        self.webhooks.clear();
+    }
+
     /// Reads the rules file and checks the URLs.
     pub fn new(
         rules_file: Option<&Path>,

@@ -1,11 +1,12 @@
-//! Reads what a cluster's controller has stored about its nodes' health, and its latest events.
+//! Reads what a cluster's controller has stored about its nodes' health, its latest events and its backup.
 
 use mainstem_client::{ClientError, Cluster};
+use mainstem_metadata::backup;
 use mainstem_metadata::health::{AILMENTS, Ailment, EVENTS, Event, RESOURCE_TYPE};
 use mainstem_protocol::ErrorCode;
 
 use crate::limits::UNSUPPORTED_PAUSE_MS;
-use crate::model::{ClusterEvent, NodeAilment, Snapshot};
+use crate::model::{Backup, ClusterEvent, NodeAilment, Snapshot};
 
 #[derive(Default)]
 pub(super) struct AilmentCollector {
@@ -19,20 +20,31 @@ impl AilmentCollector {
         cluster: &Cluster,
         snapshot: &mut Snapshot,
     ) -> Result<(), ClientError> {
-        if snapshot.quorum.is_none() || snapshot.nodes.len() < 2 || snapshot.at_ms < self.next_ms {
+        let is_cluster = snapshot.quorum.is_some() && snapshot.nodes.len() > 1;
+        if snapshot.at_ms < self.next_ms {
             return Ok(());
         }
         let mut stored = match cluster
-            .private_configs(RESOURCE_TYPE, &[AILMENTS, EVENTS])
+            .private_configs(RESOURCE_TYPE, &[AILMENTS, EVENTS, backup::STATE])
             .await
         {
-            Err(error) if error.code() == Some(ErrorCode::InvalidRequest) => {
+            Err(error)
+                if error.code().is_some_and(|it| {
+                    it == ErrorCode::InvalidRequest || !(is_cluster || error.is_retriable())
+                }) =>
+            {
                 self.next_ms = snapshot.at_ms + UNSUPPORTED_PAUSE_MS;
                 return Ok(());
             }
             stored => stored?.into_iter(),
         };
-        let [ailments, events] = [(); 2].map(|()| stored.next().unwrap_or_default());
+        let [ailments, events, backup] = [(); 3].map(|()| stored.next().unwrap_or_default());
+        snapshot.backup =
+            backup::Status::read(&|name| backup.iter().find(|it| it.name == name)?.value.clone())
+                .map(Backup::new);
+        if !is_cluster {
+            return Ok(());
+        }
         for node in &mut snapshot.nodes {
             let entry = ailments.iter().find(|it| it.name == node.name);
             node.ailment = entry.and_then(|it| it.value.as_deref()).map(describe);

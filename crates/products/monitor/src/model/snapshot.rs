@@ -3,8 +3,8 @@
 use mainstem_metadata::config::{DIVERT_TOPIC, default_divert_topic};
 
 use super::{
-    AppliedPipeline, ClusterEvent, Connector, Group, Job, Node, NodeHealth, NodeState, Quorum,
-    Sample, Topic, known,
+    AppliedPipeline, Backup, ClusterEvent, Connector, Group, Job, Node, NodeHealth, NodeState,
+    Quorum, Sample, Topic, known,
 };
 use crate::{Metric, SubjectKind};
 
@@ -19,6 +19,8 @@ pub struct Snapshot {
     pub quorum: Option<Quorum>,
     /// The newest first. `None` unless a Mainstem cluster has told them, and the ailments of its nodes.
     pub events: Option<Vec<ClusterEvent>>,
+    /// `None` without a bucket, and if the monitor may not see it.
+    pub backup: Option<Backup>,
     /// The node that runs the monitor.
     pub own_node: Option<i32>,
     pub topics: Vec<Topic>,
@@ -65,7 +67,10 @@ impl Part {
         let parts: &[Self] = match (metric, metric.kind()) {
             (M::ClusterUp | M::PartUp | M::OfflinePartitions | M::UnderReplicated, _) => &[],
             (M::NodeUp | M::QuorumUp, _) => &[],
-            (M::NodeSick, _) => &[Self::Ailments],
+            (
+                M::NodeSick | M::BackupAge | M::BackupLate | M::BackupFailing | M::BackupDamaged,
+                _,
+            ) => &[Self::Ailments],
             (M::UnderMinIsr, _) => &[Self::Configs],
             (M::LostInSeconds, _) => &[Self::Groups, Self::Offsets, Self::Configs],
             (
@@ -145,6 +150,7 @@ impl Snapshot {
     pub fn samples(&self) -> impl Iterator<Item = Sample<'_>> {
         let has_peers = self.nodes.len() > 1;
         self.totals()
+            .chain(self.backup.iter().flat_map(Backup::samples))
             .chain(self.health.iter().flat_map(NodeHealth::samples))
             .chain(
                 self.nodes

@@ -61,6 +61,9 @@ pub(crate) struct Definition {
     /// The topic for what a job can't process. Empty for sources and tables.
     pub(crate) dead_letters: String,
     pub(crate) is_paused: bool,
+    /// True if a drill has paused it. It doesn't even start, because that would take its target from the original job.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_held: bool,
     /// Counts the restarts that users asked for.
     pub(crate) restarts: u64,
     /// The user who created it through the node, as `User:alice@10.0.0.5`. `None` if somebody wrote it to the topic directly.
@@ -151,6 +154,7 @@ impl Definition {
             near: None,
             dead_letters: String::new(),
             is_paused: false,
+            is_held: false,
             restarts: 0,
             owner: None,
             has_late_topic: false,

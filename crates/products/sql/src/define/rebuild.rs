@@ -200,6 +200,7 @@ fn again(old: &Definition, catalog: &Catalog) -> Result<(Definition, Option<Quer
         Definition {
             owner: kept.owner,
             is_paused: kept.is_paused,
+            is_held: kept.is_held,
             ..new
         },
         query,

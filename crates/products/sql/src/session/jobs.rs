@@ -180,6 +180,25 @@ impl Session {
         Ok(None)
     }
 
+    /// Pauses the sinks and the views on Flink for a drill, and returns their names.
+    pub async fn hold_outward_jobs(&mut self) -> Result<Vec<String>, SqlError> {
+        let catalog = self.catalog().await?;
+        let outward = catalog
+            .in_order()
+            .into_iter()
+            .filter(|(_, it)| it.kind == Kind::Sink || it.is_on_flink);
+        let names = Vec::from_iter(outward.map(|(name, _)| name.to_owned()));
+        for name in &names {
+            self.change(name, |found| Definition {
+                is_paused: true,
+                is_held: true,
+                ..found
+            })
+            .await?;
+        }
+        Ok(names)
+    }
+
     /// Stores a change of a job that exists.
     pub(super) async fn change(
         &mut self,
@@ -220,10 +239,12 @@ impl Session {
                 ..found
             },
             Control::Resume => Definition {
+                is_held: false,
                 is_paused: false,
                 ..found
             },
             Control::Restart => Definition {
+                is_held: false,
                 is_paused: false,
                 restarts: found.restarts + 1,
                 next: found.next.map(|mut next| {

@@ -146,7 +146,7 @@ pub const TOPIC_CONFIGS: &[TopicConfig] = &[
         max: None,
         choices: &[],
         synonyms: &["log.local.retention.bytes"],
-        served: NotYet(TIERED),
+        served: Yes,
     },
     TopicConfig {
         name: "local.retention.ms",
@@ -156,7 +156,7 @@ pub const TOPIC_CONFIGS: &[TopicConfig] = &[
         max: None,
         choices: &[],
         synonyms: &["log.local.retention.ms"],
-        served: NotYet(TIERED),
+        served: Yes,
     },
     TopicConfig {
         name: "max.compaction.lag.ms",
@@ -286,7 +286,9 @@ pub const TOPIC_CONFIGS: &[TopicConfig] = &[
         max: None,
         choices: &[],
         synonyms: &[],
-        served: NotYet(TIERED),
+        served: Partly(
+            "new records stay on disk for their whole retention, but the backup still uploads them",
+        ),
     },
     TopicConfig {
         name: "remote.log.delete.on.disable",
@@ -296,7 +298,7 @@ pub const TOPIC_CONFIGS: &[TopicConfig] = &[
         max: None,
         choices: &[],
         synonyms: &[],
-        served: NotYet(TIERED),
+        served: Yes,
     },
     TopicConfig {
         name: "remote.storage.enable",
@@ -306,7 +308,7 @@ pub const TOPIC_CONFIGS: &[TopicConfig] = &[
         max: None,
         choices: &[],
         synonyms: &[],
-        served: NotYet(TIERED),
+        served: Yes,
     },
     TopicConfig {
         name: "retention.bytes",

@@ -238,6 +238,7 @@ impl Cluster {
             ..CreateTopicsRequest::default()
         };
         let defaults = TopicDefaults {
+            has_bucket: false,
             partitions: 1,
             replication_factor: 3,
         };

@@ -19,6 +19,7 @@ fn too_many_partitions_are_rejected_before_planning() {
         ..CreateTopicsRequest::default()
     };
     let defaults = TopicDefaults {
+        has_bucket: false,
         partitions: 1,
         replication_factor: 1,
     };

@@ -9,6 +9,7 @@ use crate::deployment::peers::limits::ASK_BYTES_MAX;
 use crate::deployment::peers::{Stream, read_frame, write_frame};
 use crate::node::Node;
 use crate::runtime::tasks::spawn_blocking;
+use crate::tasks::backup;
 
 /// Ends when the other node closes the connection, or sends anything else.
 pub(super) async fn answer_asks(node: &Arc<Node>, mut stream: impl Stream) -> Option<()> {
@@ -17,10 +18,18 @@ pub(super) async fn answer_asks(node: &Arc<Node>, mut stream: impl Stream) -> Op
         let (node, ask) = (node.clone(), serde_json::from_slice(&frame).ok()?);
         // This runtime carries the heartbeats, so it must not wait for a partition's lock, nor for a thread when it ends.
         let runtime = node.deployment.peers()?.runtime.clone();
-        let answered = runtime.spawn(async { spawn_blocking(move || answer(&node, ask)).await });
-        write_frame(&mut stream, answered.await.ok()?.ok()?)
-            .await
-            .ok()?;
+        let answered = match ask {
+            Ask::Backup => return Box::pin(backup::serve(node, stream)).await,
+            Ask::Trim(partition, start) => backup::commit_trim(&node, partition.into(), start)
+                .await
+                .map_or(Bytes::new(), |()| "done".into()),
+            ask => runtime
+                .spawn(async { spawn_blocking(move || answer(&node, ask)).await })
+                .await
+                .ok()?
+                .ok()?,
+        };
+        write_frame(&mut stream, answered).await.ok()?;
     }
 }
 
@@ -38,6 +47,10 @@ fn answer(node: &Node, ask: Ask) -> Bytes {
         Ask::Batches(partition, from) => find(partition)
             .map(|it| it.sound_batches(from))
             .unwrap_or_default(),
+        Ask::Producers(partition, offset) => find(partition)
+            .map(|it| it.producers_below(offset).into())
+            .unwrap_or_default(),
+        Ask::Backup | Ask::Trim(..) => unreachable!("these need no thread"),
         Ask::Suspect(partition, offset) => {
             find(partition).inspect(|it| it.suspect(offset));
             Bytes::new()

@@ -351,7 +351,16 @@ pub(crate) fn write_first_snapshot(
     dir: &Path,
     records: &[MetadataRecord],
 ) -> Result<(), MetadataLogError> {
-    let nobody = Voters::default();
-    snapshots::write(disk, dir, SnapshotId::FIRST, 0, &nobody, records)?;
+    write_snapshot(disk, dir, SnapshotId::FIRST, records)
+}
+
+/// Writes the snapshot from which an empty log starts.
+pub(crate) fn write_snapshot(
+    disk: &dyn Disk,
+    dir: &Path,
+    id: SnapshotId,
+    records: &[MetadataRecord],
+) -> Result<(), MetadataLogError> {
+    snapshots::write(disk, dir, id, 0, &Voters::default(), records)?;
     Ok(())
 }

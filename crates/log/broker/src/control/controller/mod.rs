@@ -32,7 +32,7 @@ use mainstem_quorum::{Reply, Step};
 pub use import::{ImportError, ImportedSecurity};
 pub(crate) use metadata_log::{
     MetadataLog, MetadataLogError, is_marked_as_replicated, mark_as_replicated,
-    write_first_snapshot,
+    write_first_snapshot, write_snapshot,
 };
 pub(crate) use upkeep::SnapshotLimits;
 

@@ -131,6 +131,22 @@ impl MetadataLog {
         }
     }
 
+    /// Replaces the whole log by a snapshot of its image.
+    pub(crate) fn restart_from(&mut self, image: &MetadataImage) -> Result<(), MetadataLogError> {
+        let id = SnapshotId::of(image.at);
+        let stored = snapshots::write(
+            &*self.disk,
+            self.log.dir(),
+            id,
+            self.last_ms,
+            &self.quorum,
+            &image.records(),
+        )?;
+        self.snapshots.stored.push(stored);
+        self.snapshots.limits.retention_bytes = 0;
+        self.drop_old()
+    }
+
     /// True if [`Self::drop_old`] would delete something and hasn't failed recently.
     pub(super) fn has_old(&self) -> bool {
         let is_due = self

@@ -4,9 +4,9 @@ use bytes::Bytes;
 use mainstem_protocol::Uuid;
 use serde::{Deserialize, Serialize};
 
-use super::Peers;
 use super::hello::{Purpose, uuid_text};
 use super::limits::CALL;
+use super::{Link, Peers};
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -17,6 +17,12 @@ pub(crate) enum Ask {
     Batches(Named, i64),
     /// What the leader sent from this offset on looks damaged. The response is empty.
     Suspect(Named, i64),
+    /// The response is a snapshot of the producers below this offset.
+    Producers(Named, i64),
+    /// The active controller moves the start of a tiered partition. The response is empty unless that has succeeded.
+    Trim(Named, i64),
+    /// The connection then carries the steps of a backup. The response is empty.
+    Backup,
 }
 
 /// A partition.
@@ -29,12 +35,27 @@ impl From<(Uuid, i32)> for Named {
     }
 }
 
+impl From<Named> for (Uuid, i32) {
+    fn from(Named(topic, index): Named) -> Self {
+        (topic, index)
+    }
+}
+
 impl Peers {
     /// `None` if the node doesn't answer, or speaks only version 0.
     pub(crate) async fn ask(&self, broker_id: i32, ask: &Ask) -> Option<Bytes> {
-        let mut link = self.dial(broker_id, Purpose::Probe).await.ok();
-        let link = link.as_mut().filter(|link| link.version() >= 1)?;
+        self.dial_for_asks(broker_id).await?.ask(ask).await
+    }
+
+    pub(crate) async fn dial_for_asks(&self, broker_id: i32) -> Option<Link> {
+        let link = self.dial(broker_id, Purpose::Probe).await.ok();
+        link.filter(|link| link.version() >= 1)
+    }
+}
+
+impl Link {
+    pub(crate) async fn ask(&mut self, ask: &impl Serialize) -> Option<Bytes> {
         let frame = serde_json::to_vec(ask).expect("an ask has only text and numbers");
-        link.exchange(frame.into(), CALL).await.ok()
+        self.exchange(frame.into(), CALL).await.ok()
     }
 }

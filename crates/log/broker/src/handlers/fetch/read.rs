@@ -10,7 +10,7 @@ use super::source::Reader;
 use crate::handlers::context::RequestContext;
 use crate::limits::{FETCH_BYTES_MAX, FETCH_BYTES_SHORT, TURN_ENTRIES};
 use crate::replica::fetch_sessions::Wanted;
-use crate::replica::partition::{FetchedBatches, ForDisk, Isolation, Partition};
+use crate::replica::partition::{FetchedBatches, ForDisk, Isolation, Partition, PartitionError};
 use crate::replica::partitions::TopicKey;
 
 /// What was read from one partition.
@@ -35,6 +35,8 @@ pub(super) struct Read {
     pub(super) failed: bool,
     /// True if less was read than requested because memory is short.
     pub(super) short: bool,
+    /// True if an offset is only in the bucket.
+    pub(super) is_tiered: bool,
 }
 
 /// Reads the partitions in order, up to `max_bytes`. The first batch that is found is returned even if it's larger, so that consumers always make
@@ -54,6 +56,7 @@ pub(super) async fn read_all(
         missing: 0,
         failed: false,
         short: false,
+        is_tiered: false,
     };
     let mut missing = Vec::new();
     for (at, wanted) in wanted.iter().enumerate() {
@@ -64,7 +67,10 @@ pub(super) async fn read_all(
         }
         let budget = left.min(usize::try_from(wanted.max_bytes).unwrap_or(0));
         let found = match read_one(cx, wanted, reader, budget, read.bytes == 0).await {
-            Ok(found) => found,
+            Ok((found, is_tiered)) => {
+                read.is_tiered |= is_tiered;
+                found
+            }
             Err(code) if is_missing(code) => {
                 missing.push(failed(wanted, code));
                 continue;
@@ -148,13 +154,14 @@ pub(crate) async fn turn(at: usize) {
     }
 }
 
+/// Also returns whether the offset is only in the bucket.
 async fn read_one(
     cx: &RequestContext,
     wanted: &Wanted,
     reader: &Reader,
     budget: usize,
     min_one_batch: bool,
-) -> Result<Found, ErrorCode> {
+) -> Result<(Found, bool), ErrorCode> {
     let partition = reader.find(cx, wanted)?;
     let (isolation, nearer) = (reader.isolation, reader.redirect(cx, &partition, wanted)?);
     let what = match nearer {
@@ -181,28 +188,40 @@ async fn read_one(
         preferred_read_replica: nearer.unwrap_or(-1),
         ..PartitionData::default()
     };
-    Ok(Found {
+    let found = Found {
         topic: wanted.topic.clone(),
         data,
         delivery: Some(delivery),
-    })
+    };
+    Ok((found, wanted.offset < fetched.offsets.local_start))
 }
 
-/// Data that is no longer in the page cache is read on a blocking thread.
+/// Data that is no longer in the page cache is read on a blocking thread. A download isn't awaited: its end wakes the parked fetch.
 pub(crate) async fn read_batches(
     cx: &RequestContext,
     partition: &Arc<Partition>,
-    what: (Isolation, i64, usize, bool),
+    mut what: (Isolation, i64, usize, bool),
 ) -> Result<FetchedBatches, ErrorCode> {
-    let cached = partition.batches(what, ForDisk::Never);
-    if let Some(fetched) = cached.map_err(|error| error.code())? {
-        return Ok(fetched);
+    loop {
+        let mut read = partition.batches(what, ForDisk::Never);
+        if matches!(read, Ok(None)) {
+            let partition = partition.clone();
+            let cold = move || partition.batches(what, ForDisk::Waits);
+            read = cx.node.offloads.cold_reads.run(cold).await?;
+        }
+        let Err(PartitionError::Tiered(local_start)) = read else {
+            return read
+                .map_err(|error| error.code())?
+                .ok_or(ErrorCode::KafkaStorageError);
+        };
+        match partition
+            .tiered_batches(what)
+            .map_err(|error| error.code())?
+        {
+            Some(fetched) => return Ok(fetched),
+            None => what.1 = local_start,
+        }
     }
-    let partition = partition.clone();
-    let read = move || partition.batches(what, ForDisk::Waits);
-    let fetched = cx.node.offloads.cold_reads.run(read).await?;
-    let fetched = fetched.map_err(|error| error.code())?;
-    fetched.ok_or(ErrorCode::KafkaStorageError)
 }
 
 /// A forbidden partition counts as missing, so the timing of the response reveals nothing about it.

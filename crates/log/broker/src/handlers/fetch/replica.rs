@@ -201,7 +201,7 @@ impl Plan {
             partition_index: wanted.index,
             high_watermark: offsets.high_watermark,
             last_stable_offset: offsets.last_stable,
-            log_start_offset: offsets.log_start,
+            log_start_offset: offsets.local_start,
             records: Some(records.into()),
             ..PartitionData::default()
         })

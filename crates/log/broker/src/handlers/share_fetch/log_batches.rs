@@ -55,6 +55,9 @@ impl LogBatches {
                 && begun
                     .next_back()
                     .is_some_and(|(_, marker)| offset < *marker);
+            // A seal has far too many offsets to be acknowledged.
+            let is_aborted =
+                is_aborted || (header.attributes.is_control() && !header.has_producer());
             at = bytes.end;
             batches.push(Batch {
                 header,

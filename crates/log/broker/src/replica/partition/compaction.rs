@@ -77,7 +77,9 @@ impl Partition {
         }
         let need = self.with(|state| {
             let is_healthy = state.compactable == Compactable::Yes;
-            let is_ready = state.compactable != Compactable::Later && !state.has_bad_segment();
+            let is_ready = state.compactable != Compactable::Later
+                && !state.has_bad_segment()
+                && state.pin.strong_count() == 0;
             let dirt = state
                 .local
                 .log
@@ -100,10 +102,12 @@ impl Partition {
     ) -> Result<Pass, PartitionError> {
         let compaction = self.with(|state| {
             state.compactable = Compactable::Later;
+            // A backup may have taken its cut since the log was chosen.
+            let cut = state.pin.upgrade().map_or(i64::MAX, |it| it.offsets.end);
             let dirt = state
                 .local
                 .log
-                .dirt(state.local.replica.high_watermark(), now_ms);
+                .dirt(state.local.replica.high_watermark().min(cut), now_ms);
             Ok(state.local.log.begin_compaction(&dirt, limits, now_ms))
         })?;
         Ok(Pass {

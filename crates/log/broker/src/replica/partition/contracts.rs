@@ -42,7 +42,7 @@ impl Leadership {
     ) -> Result<Option<(Appended, i64)>, PartitionError> {
         self.with(|state| {
             let stored = state.local.log.find_duplicate(batch)?;
-            Ok(stored.map(|stored| (stored, state.local.log.log_start())))
+            Ok(stored.map(|stored| (stored, state.log_start())))
         })
     }
 }

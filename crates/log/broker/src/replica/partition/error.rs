@@ -1,5 +1,6 @@
 //! Why an operation on a partition failed, with Kafka's error codes.
 
+use mainstem_backup::BucketError;
 use mainstem_protocol::ErrorCode;
 use mainstem_replication::FollowError;
 use mainstem_storage::{AppendError, Invalid, LogError, ReadError};
@@ -12,6 +13,11 @@ pub(crate) enum PartitionError {
     /// A sync failed, or a panic poisoned the lock.
     #[error("the partition is offline")]
     Offline,
+    /// With the local start.
+    #[error("the records are only in the bucket")]
+    Tiered(i64),
+    #[error(transparent)]
+    Bucket(#[from] BucketError),
     #[error("the topic was deleted")]
     Deleted,
     #[error("this broker doesn't lead the partition")]
@@ -48,9 +54,12 @@ pub(crate) enum PartitionError {
 impl PartitionError {
     pub(crate) fn code(&self) -> ErrorCode {
         match self {
-            Self::Offline | Self::Load(_) | Self::Checkpoint(_) | Self::Mend(_) => {
-                ErrorCode::KafkaStorageError
-            }
+            Self::Offline
+            | Self::Load(_)
+            | Self::Tiered(_)
+            | Self::Bucket(_)
+            | Self::Checkpoint(_)
+            | Self::Mend(_) => ErrorCode::KafkaStorageError,
             Self::Deleted => ErrorCode::UnknownTopicOrPartition,
             Self::NotLeader | Self::Outdated => ErrorCode::NotLeaderOrFollower,
             Self::NotEnoughReplicas => ErrorCode::NotEnoughReplicas,

@@ -154,7 +154,7 @@ impl Leadership {
                 return Ok(Err(found));
             }
             let appended = log.append_as_leader(batch, epoch, now_ms).map_err(failed)?;
-            let log_start = state.local.log.log_start();
+            let log_start = state.log_start();
             if appended.duplicate {
                 return Ok(Ok((appended, log_start)));
             }
@@ -183,7 +183,7 @@ impl Leadership {
             let offset = if offset == -1 { upto } else { offset };
             state.local.log.move_log_start(offset, upto)?;
             wake_parked(state, &mut woken);
-            Ok(state.local.log.log_start())
+            Ok(state.log_start())
         })?;
         self.queue.wakeups.wake(woken);
         self.sync_soon();

@@ -7,6 +7,7 @@
 //! - At most one sync of a partition runs at a time. Records appended meanwhile wait for the next sync.
 //! - After a failed sync or a panic under the lock, nothing more is synced or committed. The log keeps this state, see [`Failure`].
 
+mod backup;
 mod compaction;
 mod contracts;
 mod error;
@@ -18,10 +19,12 @@ mod reads;
 mod roles;
 mod serving;
 mod syncs;
+mod tier;
 mod transactions;
 mod unread;
 mod waits;
 
+pub(crate) use backup::Pinned;
 pub(crate) use compaction::{Pass, PassError};
 pub(crate) use error::{Lack, PartitionError};
 pub(crate) use leadership::Leadership;
@@ -29,14 +32,16 @@ pub(crate) use mainstem_replication::{Follower, Mismatch, Position, Start};
 pub(crate) use produced::RejectedRecords;
 pub(crate) use reads::{FetchedBatches, ForDisk, Isolation, written_ms};
 pub(crate) use roles::Followed;
+pub(crate) use tier::Tier;
 pub(crate) use transactions::{Conditions, Marker};
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicI32, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, Weak};
 use std::time::Instant;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
+use mainstem_backup::Cut;
 use mainstem_metadata::config::Contract;
 use mainstem_protocol::{ErrorCode, Str, Uuid};
 use mainstem_replication::{Checkpoint, LocalReplica};
@@ -79,6 +84,9 @@ struct State {
     /// When the last sync succeeded, or when the log was opened.
     synced_ms: i64,
     compactable: Compactable,
+    /// See [`Pinned`].
+    pin: Weak<Cut>,
+    tier: Option<Box<Tier>>,
 }
 
 impl State {
@@ -126,6 +134,8 @@ pub(crate) struct Partition {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Offsets {
     pub(crate) log_start: i64,
+    /// The offsets between the log start and this one are only in the bucket.
+    pub(crate) local_start: i64,
     pub(crate) high_watermark: i64,
     pub(crate) log_end: i64,
     /// Every transaction below this offset has ended.
@@ -183,6 +193,8 @@ impl Partition {
                 removed: false,
                 synced_ms: now_ms(),
                 compactable: Compactable::default(),
+                pin: Weak::new(),
+                tier: None,
             }),
         }
     }
@@ -299,19 +311,11 @@ impl Partition {
             .unwrap_or(0)
     }
 
-    pub(crate) fn set_config(&self, config: LogConfig) {
-        self.config.store(Arc::new(config.clone()));
-        let _ = self.with(|state| {
-            state.local.log.set_config(config);
-            state.forgive_bad_segment();
-            Ok(())
-        });
-    }
-
     /// Whether retention would delete segments now.
     pub(crate) fn has_retired(&self, now_ms: i64) -> bool {
         let has_some = self.with(|state| {
-            let upto = state.local.replica.high_watermark();
+            state.follow_tier_start();
+            let upto = state.deletable_end();
             Ok(state.local.log.has_removable_segments(now_ms, upto))
         });
         has_some.unwrap_or(false)
@@ -333,7 +337,7 @@ impl Partition {
         let _deletion_waits = self.files.read().unwrap_or_else(PoisonError::into_inner);
         let _compaction_waits = lock(&self.removal);
         let removed = self.with(|state| {
-            let upto = state.local.replica.high_watermark();
+            let upto = state.deletable_end();
             Ok(state.local.log.apply_retention(now_ms, upto)?)
         })?;
         self.sync_soon();
@@ -390,7 +394,8 @@ impl Partition {
 
 fn offsets_of(state: &State) -> Offsets {
     Offsets {
-        log_start: state.local.log.log_start(),
+        log_start: state.log_start(),
+        local_start: state.local.log.log_start(),
         high_watermark: state.local.replica.high_watermark(),
         log_end: state.local.log.log_end(),
         last_stable: state

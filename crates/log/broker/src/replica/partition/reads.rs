@@ -187,24 +187,33 @@ impl Partition {
     }
 
     /// About how many bytes can be read from `from` on, without reading them. This is compared with `fetch.min.bytes`.
-    pub(crate) fn available(&self, isolation: Isolation, from: i64) -> Result<u64, PartitionError> {
-        self.with(|state| {
+    pub(crate) fn available(
+        self: &Arc<Self>,
+        isolation: Isolation,
+        from: i64,
+    ) -> Result<u64, PartitionError> {
+        let local = self.with(|state| {
             let end = isolation.end(&in_range(state, from)?);
             Ok(state.local.log.bytes_between(from, end.max(from)))
-        })
+        });
+        match local {
+            Err(PartitionError::Tiered(_)) if self.is_downloaded(from) => Ok(u32::MAX.into()),
+            Err(PartitionError::Tiered(_)) => Ok(0),
+            local => local,
+        }
     }
 
     pub(crate) fn offsets(&self) -> Result<Offsets, PartitionError> {
         self.with(|state| Ok(offsets_of(state)))
     }
 
-    /// The first record at or after a timestamp.
+    /// The first local record at or after a timestamp.
     pub(crate) fn offset_by_time(
         &self,
         timestamp: i64,
         keep_searching: KeepSearching<'_>,
     ) -> Result<Option<TimestampedOffset>, PartitionError> {
-        let start = self.offsets()?.log_start;
+        let start = self.offsets()?.local_start;
         let mut limit = 0;
         let mut find = |from| {
             self.with(|state| {
@@ -248,6 +257,9 @@ impl Partition {
         self.suspect_after(from, &error);
         match self.offsets() {
             Ok(offsets) if from < offsets.log_start => out_of_range(from, offsets),
+            Ok(offsets) if from < offsets.local_start => {
+                PartitionError::Tiered(offsets.local_start)
+            }
             _ => error.into(),
         }
     }
@@ -287,10 +299,11 @@ fn out_of_range(offset: i64, offsets: Offsets) -> PartitionError {
 
 /// Offsets between the high watermark and the log end are valid, although nothing can be read there yet. With `acks=1`, for example, a client may
 /// fetch the offset after its own record before that record is committed.
-fn in_range(state: &State, from: i64) -> Result<Offsets, PartitionError> {
+pub(super) fn in_range(state: &State, from: i64) -> Result<Offsets, PartitionError> {
     let offsets = offsets_of(state);
     match from > offsets.log_end || from < offsets.log_start {
         true => Err(out_of_range(from, offsets)),
+        false if from < offsets.local_start => Err(PartitionError::Tiered(offsets.local_start)),
         false => Ok(offsets),
     }
 }

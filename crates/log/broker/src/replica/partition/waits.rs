@@ -1,6 +1,7 @@
 //! Waits for an offset to be committed, and for something to fetch.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use mainstem_protocol::ErrorCode;
 use tokio::sync::oneshot;
@@ -86,6 +87,9 @@ impl Partition {
 
     /// Reports the log's ends to the replica. If that raises the high watermark, it wakes everything that waited.
     pub(super) fn advance(&self, state: &mut State, woken: &mut Woken) {
+        if self.queue.holds.load(Ordering::Relaxed) > 0 {
+            return;
+        }
         let Some(high_watermark) = state.local.advance() else {
             return;
         };

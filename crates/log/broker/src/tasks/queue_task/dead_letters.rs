@@ -14,7 +14,8 @@ use tokio::time::{sleep, timeout};
 use super::Task;
 use super::letter_batches::{Format, build};
 use crate::config::{GroupConfig, log_config};
-use crate::limits::{QUEUE_LETTER_WAIT, QUEUE_RETRY};
+use crate::limits::{LETTER_BATCH_BYTES, QUEUE_LETTER_WAIT, QUEUE_RETRY};
+use crate::replica::partition::PartitionError;
 
 const OPT_IN: &str = "errors.deadletterqueue.group.enable";
 
@@ -83,12 +84,23 @@ impl Task {
             });
             return Ok(());
         };
+        let unread = |error: PartitionError| LetterError::Read(error.code());
+        let offsets = queue.led.offsets().map_err(unread)?;
+        let first = due
+            .first()
+            .map_or(0, |it| it.offsets.start)
+            .clamp(offsets.log_start, offsets.log_end);
+        let downloaded = queue
+            .led
+            .download(first, LETTER_BATCH_BYTES)
+            .await
+            .map_err(unread)?;
         let built = node
             .offloads
             .cold_reads
-            .run(move || build(&queue, due, format));
+            .run(move || build(&queue, due, format, downloaded));
         let built = built.await.map_err(LetterError::Read)?;
-        let built = built.map_err(|error| LetterError::Read(error.code()))?;
+        let built = built.map_err(unread)?;
         let failed = |code| LetterError::Write(topic.clone(), code);
         if node.partitions.led(&topic, partition).is_some() {
             let bytes = built.batches.iter().map(ValidBatch::len).sum();

@@ -12,7 +12,7 @@ use mainstem_protocol::dead_letter::queue::{
     DELIVERY_COUNT, GROUP, MESSAGE, NOT_COPIED, OFFSET, PARTITION, TOPIC,
 };
 use mainstem_storage::limits::UNPACK_BYTES_MAX;
-use mainstem_storage::{Invalid, ValidBatch, validate_internal};
+use mainstem_storage::{Invalid, LogSlice, ValidBatch, validate_internal};
 
 use crate::groups::queues::Queue;
 use crate::limits::LETTER_BATCH_BYTES;
@@ -55,6 +55,7 @@ pub(super) fn build(
     queue: &Queue,
     mut due: Vec<DeadLetters>,
     format: Format,
+    downloaded: Option<LogSlice>,
 ) -> Result<Built, PartitionError> {
     let first = due.first().map_or(0, |it| it.offsets.start);
     let offsets = queue.led.offsets()?;
@@ -63,7 +64,10 @@ pub(super) fn build(
         return Err(PartitionError::NotEnoughReplicas);
     }
     let from = first.max(offsets.log_start).min(offsets.log_end);
-    let (slice, _) = queue.led.read(from, LETTER_BATCH_BYTES, true)?;
+    let slice = match downloaded {
+        Some(slice) => slice,
+        None => queue.led.read(from, LETTER_BATCH_BYTES, true)?.0,
+    };
     due.reverse();
     let mut writer = Writer {
         queue,

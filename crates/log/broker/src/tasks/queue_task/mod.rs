@@ -133,9 +133,8 @@ impl Task {
             ShareStart::Earliest => led.offsets().map(|offsets| offsets.log_start),
             ShareStart::Before { ms } => {
                 let since = now_ms().saturating_sub(ms).max(0);
-                let search = move || led.offset_by_time(since, &|| true);
-                let found = node.offloads.time_searches.run(search).await?;
-                found.map(|found| found.map_or(latest, |it| it.offset))
+                let found = node.find_time(&led, Some(since)).await?;
+                Ok(found.map_or(latest, |it| it.offset))
             }
         };
         found.map_err(|error| error.code())

@@ -251,7 +251,7 @@ impl Fetcher {
         let session_id = response.session_id;
         let mut received = self.received(response, &wanted);
         session.on_response(session_id, wanted);
-        add_ranges(&mut link, self.peers.node_id, &mut received).await?;
+        add_ranges(&mut link, &self.peers, &mut received).await?;
         self.store(received).await?;
         self.connection = Some((link, session));
         Ok(())

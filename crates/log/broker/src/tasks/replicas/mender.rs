@@ -175,7 +175,10 @@ async fn mend_damage(
         });
     }
     let (ask, mut has_copy) = (
-        Ask::Batches(partition.id().into(), damage.wanted.max(offsets.log_start)),
+        Ask::Batches(
+            partition.id().into(),
+            damage.wanted.max(offsets.local_start),
+        ),
         false,
     );
     for other in super::other_replicas(node, partition) {

@@ -13,7 +13,8 @@ use mainstem_replication::{EpochEnd, Fetch};
 
 use super::limits::{CALL, LIST_OFFSETS_VERSION};
 use crate::data_dir::space::DiskFull;
-use crate::deployment::peers::{Link, LinkError};
+use crate::deployment::peers::asks::Ask;
+use crate::deployment::peers::{Link, LinkError, Peers};
 use crate::node::Node;
 use crate::replica::partition::{Mismatch, Partition, PartitionError, PartitionId};
 
@@ -26,6 +27,8 @@ pub(super) struct Received {
     partition: Arc<Partition>,
     sent: Fetch,
     content: Content,
+    /// The leader's local start and its producers there, if the records before it are in a bucket.
+    producers: Option<(i64, Bytes)>,
 }
 
 enum Content {
@@ -65,6 +68,7 @@ impl Received {
             partition,
             sent,
             content,
+            producers: None,
         }
     }
 
@@ -86,7 +90,11 @@ impl Received {
         match self.content {
             Content::Refusal(code) => Err(CopyError::Refused(code)),
             Content::Mismatch(mismatch) => {
-                Ok(partition.repair(sent, mismatch, || node.checkpoint())?)
+                partition.repair(sent, mismatch, || node.checkpoint())?;
+                if let Some((offset, snapshot)) = self.producers {
+                    partition.adopt_producers(offset, &snapshot)?;
+                }
+                Ok(())
             }
             Content::Batches {
                 records,
@@ -114,17 +122,28 @@ pub(super) fn carry_out(
 /// Asks the leader where its logs start and end, for the partitions whose offset was out of range.
 pub(super) async fn add_ranges(
     link: &mut Link,
-    replica_id: i32,
+    peers: &Peers,
     received: &mut [Received],
 ) -> Result<(), LinkError> {
     if !received.iter().any(Received::is_out_of_range) {
         return Ok(());
     }
-    let starts = list(link, replica_id, received, EARLIEST).await?;
-    let ends = list(link, replica_id, received, LATEST).await?;
+    let starts = list(link, peers.node_id, received, EARLIEST).await?;
+    let ends = list(link, peers.node_id, received, LATEST).await?;
     for received in received.iter_mut().filter(|it| it.is_out_of_range()) {
         let name = (received.partition.topic.clone(), received.partition.index);
         if let (Some(start), Some(end)) = (starts.get(&name), ends.get(&name)) {
+            if let Some((followed, _)) = received
+                .partition
+                .followed()
+                .zip(received.partition.tier_head())
+            {
+                let ask = Ask::Producers(received.id().into(), *start);
+                let Some(snapshot) = peers.ask(followed.leader, &ask).await else {
+                    break;
+                };
+                received.producers = Some((*start, snapshot));
+            }
             received.content = Content::Mismatch(Mismatch::OutOfRange(*start..*end));
         }
     }

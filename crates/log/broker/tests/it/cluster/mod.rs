@@ -1,5 +1,6 @@
 //! Several real nodes in one process. Each has a loopback address of its own, so its ports stay free while it is down.
 
+mod bucket;
 mod coordinators;
 mod damage;
 mod disks;

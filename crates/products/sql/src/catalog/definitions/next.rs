@@ -159,6 +159,7 @@ impl Catalog {
                 } else {
                     old.is_paused
                 },
+                is_held: old.is_held,
                 home: old.home.clone(),
                 ..next.definition.clone()
             };

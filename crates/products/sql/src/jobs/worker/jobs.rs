@@ -80,6 +80,7 @@ impl Run {
         self.definition.run() == definition.run()
             && self.definition.unreadable == definition.unreadable
             && self.definition.home == definition.home
+            && self.definition.is_held == definition.is_held
             && !is_due
     }
 
@@ -126,6 +127,7 @@ impl Context {
         };
         let home = homes::check(&self.site, definition);
         let activity = match (definition.hold().map_or(home, Err), owner, &descriptors) {
+            _ if definition.is_held => Activity::Paused,
             (Err(absence), owner, _) => Activity::Away(owner.err().unwrap_or(absence)),
             (_, _, Ok(_)) if definition.is_on_flink => supervise(self, job, catalog, &task),
             (_, Err(objection), _) => Activity::Failed(objection),

@@ -9,7 +9,8 @@ pub(in super::super) const KEY_LOADS: &str = "after a failure, the next login lo
 pub(in super::super) const KERBEROS: &str = "Kerberos (GSSAPI) is not supported";
 pub(in super::super) const TOKENS: &str = "delegation tokens are not supported";
 pub(in super::super) const JAVA: &str = "Java plug-ins are not supported";
-pub(in super::super) const TIERED: &str = "tiered storage is not supported";
+pub(in super::super) const TIERED: &str =
+    "Mainstem's tiered storage has its own pace and limits; see the properties `backup.*`";
 pub(in super::super) const THREADS: &str = "Mainstem has no such thread pool";
 pub(in super::super) const PARKED: &str = "completed requests are always removed at once";
 pub(in super::super) const METRICS: &str =

@@ -3,13 +3,13 @@
 //! Each row: the property, why it has no effect (if so), and its description.
 
 use super::super::super::BrokerDoc;
-use super::reasons::{CHECKPOINTS, JAVA, ONE_DIRECTORY, OWN_CLUSTER, TIERED};
+use super::reasons::{CHECKPOINTS, JAVA, ONE_DIRECTORY, OWN_CLUSTER};
 use super::{honoured, not_yet, partly};
 
 #[rustfmt::skip]
 pub(super) const DOCS: &[BrokerDoc] = &[
     honoured("auto.leader.rebalance.enable", "Whether leadership returns to the preferred replicas automatically. The value on the node of the active controller counts."),
-    not_yet("follower.fetch.last.tiered.offset.enable", TIERED, "Whether a new follower skips records that are already in remote storage."),
+    not_yet("follower.fetch.last.tiered.offset.enable", "a new follower copies what its leader has on disk", "Whether a new follower skips records that are already in remote storage."),
     not_yet("leader.imbalance.check.interval.seconds", OWN_CLUSTER, "How often to check whether the preferred replicas are leaders, in seconds."),
     honoured("min.insync.replicas", "Number of in-sync replicas that a write with `acks=all` needs. Topics can override it."),
     not_yet("num.replica.alter.log.dirs.threads", ONE_DIRECTORY, "Number of threads that move partitions between data directories."),

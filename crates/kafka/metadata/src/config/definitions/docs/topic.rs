@@ -32,7 +32,7 @@ pub(in super::super::super) const TOPIC_DOCS: &[(&str, &str)] = &[
     ("remote.copy.lag.ms", "Delay the upload of a segment until its newest record is this old, in milliseconds. 0 uploads at once, -1 derives the value from `local.retention.ms`."),
     ("remote.log.copy.disable", "Stop uploading segments to remote storage. Segments that are already there stay readable."),
     ("remote.log.delete.on.disable", "Whether to delete the topic's remote segments when tiered storage is turned off for it."),
-    ("remote.storage.enable", "Whether to move old segments to remote storage."),
+    ("remote.storage.enable", "Whether old records stay only in the bucket, beyond `local.retention.*`. It needs `backup.bucket`."),
     ("retention.bytes", "Maximum size of a partition before old segments are deleted, in bytes. -1 means no limit."),
     ("retention.ms", "How long records are kept before their segment is deleted, in milliseconds. -1 means no limit."),
     ("segment.bytes", "Maximum size of a segment file, in bytes. Retention deletes whole segments."),

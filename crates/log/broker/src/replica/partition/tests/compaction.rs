@@ -52,11 +52,14 @@ fn a_pass_ends_once_the_topic_is_not_compacted_any_more() {
     let partition = dirty(MemDisk::new(), config());
     let mut pass = begin(&partition);
     pass.step().expect("a step");
-    partition.set_config(LogConfig {
-        compact: false,
-        delete: true,
-        ..config()
-    });
+    partition.configure(
+        LogConfig {
+            compact: false,
+            delete: true,
+            ..config()
+        },
+        None,
+    );
     let ended = finish(pass);
     assert!(matches!(ended, Err(PassError::NotCompacted)), "{ended:?}");
 }
@@ -97,7 +100,7 @@ fn a_bad_segment_stops_compaction_only_until_its_cause_is_gone() {
         partition
     };
     let partition = fails(&small);
-    partition.set_config(config());
+    partition.configure(config(), None);
     assert!(!partition.is_uncompactable());
     finish(begin(&partition)).expect("the limit was raised");
 

@@ -14,6 +14,7 @@ import {
   type Api,
   type PageProps,
 } from "../../kit";
+import { Backup } from "./backup";
 import { Clients } from "./clients";
 import { NodeConfig, chosenNode } from "./config";
 import { Events } from "./events";
@@ -59,6 +60,7 @@ export default function Cluster({ tab }: PageProps) {
             <NodeConfig report={report} />
           ) : (
             <div class="body">
+              {report.backup && view === "" && <Backup backup={report.backup} />}
               {report.health_failure && (
                 <Note level="warn">The node's metrics can't be read: {safe(report.health_failure)}</Note>
               )}

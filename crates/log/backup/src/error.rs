@@ -1,0 +1,47 @@
+//! Why the bucket can't be read or written.
+
+use std::fmt::Display;
+
+use mainstem_protocol::batch::BatchError;
+
+use crate::limits::VERSION;
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum BucketError {
+    /// The store failed or refused a request.
+    #[error("{cause}")]
+    Store { cause: String, is_transient: bool },
+    #[error("the bucket lacks the object {key}")]
+    Missing { key: String },
+    #[error("the object {key} is damaged: {what}")]
+    Damaged { key: String, what: String },
+    #[error(
+        "{key} has version {version}, and this release reads only version {VERSION}; use the release that wrote it"
+    )]
+    Newer { key: String, version: u32 },
+    #[error("the log is damaged after offset {offset}: {cause}")]
+    Batch { offset: i64, cause: BatchError },
+    /// The local log can't be read or written.
+    #[error("{cause}")]
+    Log { cause: String },
+}
+
+impl BucketError {
+    pub(crate) fn damaged(key: &str, what: impl Display) -> Self {
+        Self::Damaged {
+            key: key.to_owned(),
+            what: what.to_string(),
+        }
+    }
+
+    pub fn log(cause: impl Display) -> Self {
+        Self::Log {
+            cause: cause.to_string(),
+        }
+    }
+
+    /// True if the store has responded, but without the bytes that it was given.
+    pub fn is_loss(&self) -> bool {
+        matches!(self, Self::Missing { .. } | Self::Damaged { .. })
+    }
+}

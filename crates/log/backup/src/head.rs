@@ -1,0 +1,83 @@
+//! What the cluster's metadata has about a partition in the bucket. It answers every question that needs no record.
+
+use serde::{Deserialize, Serialize};
+
+use crate::piece::Piece;
+use crate::shelf::Object;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Head {
+    /// `None` without batches.
+    pub list: Option<Object>,
+    /// The log start. DeleteRecords can move it beyond `end`.
+    pub start: i64,
+    pub end: i64,
+    /// The leader epoch of the offset before `end`.
+    pub epoch: i32,
+    /// Every transaction with a record below this offset has its marker in the bucket.
+    pub stable: i64,
+    pub bytes: u64,
+    /// True if the replicas may lack offsets from `start` on.
+    pub is_tiered: bool,
+    /// The sweep has missed an object with offsets below this one.
+    pub lost_below: Option<i64>,
+    pub(crate) oldest: Option<Oldest>,
+}
+
+/// What retention needs of the first piece, so that a quiet partition costs no request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Oldest {
+    pub(crate) end: i64,
+    pub(crate) bytes: u64,
+    pub(crate) newest_ms: i64,
+    epoch: i32,
+}
+
+impl Head {
+    /// Whether a log that has these offsets goes on from the uploaded batches. After an unclean election it may not.
+    pub fn is_continued_by(
+        &self,
+        local: std::ops::Range<i64>,
+        epoch_of: impl Fn(i64) -> Option<i32>,
+    ) -> bool {
+        self.end <= local.start
+            || (self.end <= local.end && epoch_of(self.end - 1).unwrap_or(-1) == self.epoch)
+    }
+
+    /// A log that continues this head may delete its segments below this offset.
+    pub fn released(&self) -> i64 {
+        match self.is_tiered && self.lost_below.is_none() {
+            true => self.stable,
+            false => 0,
+        }
+    }
+
+    #[must_use]
+    pub fn untiered(self) -> Self {
+        Self {
+            is_tiered: false,
+            ..self
+        }
+    }
+
+    /// The leader epoch of the first batch.
+    pub fn first_epoch(&self) -> Option<i32> {
+        self.oldest.map(|it| it.epoch)
+    }
+}
+
+impl Oldest {
+    pub(crate) fn of(piece: &Piece) -> Self {
+        let extent = piece.extent();
+        let newest_ms = match extent.max_timestamp {
+            ..0 => piece.begun_ms,
+            timestamp => timestamp,
+        };
+        Self {
+            end: extent.end,
+            bytes: extent.bytes,
+            newest_ms,
+            epoch: piece.epoch,
+        }
+    }
+}

@@ -1,0 +1,26 @@
+//! The limits of this crate.
+
+/// The version of points, lists and heads.
+pub(crate) const VERSION: u32 = 1;
+/// The bytes of one object with batches. A larger batch gets an object of its own.
+pub const PIECE_BYTES: usize = 8 << 20;
+/// The bytes that a reader downloads at a time. It is what consumers ask of a partition by default.
+pub(crate) const CHUNK_BYTES: usize = 1 << 20;
+/// A smaller piece is uploaded again with the next batches, so that a quiet partition doesn't get an object in every round.
+pub(crate) const SMALL_PIECE_BYTES: u64 = 256 << 10;
+/// Retention drops whole pieces, so a piece grows for at most this long.
+pub(crate) const PIECE_GROWTH_MS: i64 = 24 * 3_600_000;
+/// So many pieces move from a list to a page, which later rounds needn't write again.
+pub(crate) const PAGE_PIECES: usize = 128;
+/// The pieces of one partition that are uploaded or restored at a time.
+pub(crate) const PIECES_IN_FLIGHT: usize = 4;
+/// A compacted log is uploaded anew once its copy is twice as large, and this much more.
+pub(crate) const COMPACTED_SLACK_BYTES: u64 = 1 << 20;
+/// The partitions that are swept at a time, and the deletions of each.
+pub(crate) const SWEEPS_IN_FLIGHT: usize = 8;
+/// The offsets that a seal spans by default, and at most.
+pub const SEAL_OFFSETS: i32 = 1 << 30;
+/// A restored cluster skips so many offsets of the metadata log. Clients take a lower offset for stale metadata.
+pub(crate) const LOST_METADATA_OFFSETS: i64 = 1 << 24;
+/// The characters of a problem in the metadata.
+pub(crate) const PROBLEM_CHARS_MAX: usize = 1_000;

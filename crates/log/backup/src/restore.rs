@@ -1,0 +1,205 @@
+//! Turns a point back into logs and metadata.
+//!
+//! The lost cluster went on after its last point. So offsets, epochs and producer ids skip what it may have given out.
+
+use bytes::Bytes;
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt, TryStreamExt};
+use mainstem_metadata::config::cluster::{GROWN_FROM, LEAVING, TASK};
+use mainstem_metadata::limits::{LOST_CHANGES_MAX, PRODUCER_ID_BLOCK};
+use mainstem_metadata::stream::SnapshotId;
+use mainstem_metadata::{ConfigResource, backup as keys, health};
+use mainstem_protocol::Uuid;
+use mainstem_protocol::batch::seal;
+use mainstem_protocol::messages::{MetadataRecord, PartitionRecord, ProducerIdsRecord};
+use mainstem_storage::{Log, validate_fetched};
+
+use crate::chunk::Batches;
+use crate::error::BucketError;
+use crate::head::Head;
+use crate::ledger;
+use crate::limits::{LOST_METADATA_OFFSETS, PIECES_IN_FLIGHT};
+use crate::list::List;
+use crate::piece::Piece;
+use crate::point::{Point, PointName};
+use crate::shelf::{Shelf, Stamp};
+
+/// How far a restored cluster is ahead of its point.
+#[derive(Clone, Copy, Debug)]
+pub struct Leap {
+    generation: u64,
+    /// One for the cluster that wrote the point, and one for each that was restored since.
+    steps: i32,
+    /// The offsets that each step skips.
+    gap: i32,
+}
+
+/// The chunks of a partition that have offsets from `from` on.
+pub fn download<'a>(
+    shelf: &'a Shelf,
+    head: &'a Head,
+    from: i64,
+) -> BoxStream<'a, Result<Batches, BucketError>> {
+    let root = stream::iter((from < head.end).then_some(())).then(move |()| List::of(shelf, head));
+    let pages = root.map_ok(move |mut list| {
+        list.pages.retain(|it| it.0.end > from);
+        let pages = stream::iter(list.pages)
+            .then(move |(_, page)| async move { Ok(List::load(shelf, &page).await?.pieces) });
+        pages.chain(stream::iter([Ok::<_, BucketError>(list.pieces)]))
+    });
+    let pieces = pages.try_flatten().map_ok(move |mut pieces| {
+        pieces.retain(|it| it.extent().end > from);
+        stream::iter(pieces)
+            .map(move |piece| chunks(shelf, piece))
+            .buffered(PIECES_IN_FLIGHT)
+    });
+    pieces
+        .try_flatten()
+        .map_ok(stream::iter)
+        .try_flatten()
+        .boxed()
+}
+
+async fn chunks(
+    shelf: &Shelf,
+    piece: Piece,
+) -> Result<Vec<Result<Batches, BucketError>>, BucketError> {
+    let mut body = shelf.get(&piece.object).await?;
+    let chunks = piece.chunks().map(|chunk| {
+        let bytes = body.split_to(body.len().min(chunk.extent.bytes as usize));
+        chunk.unpack(shelf, bytes)
+    });
+    Ok(chunks.collect())
+}
+
+/// The first offset that a restore downloads. The history of a tiered partition stays in the bucket, but its log must know the open
+/// transactions.
+pub fn local_start(head: &Head) -> i64 {
+    match head.is_tiered {
+        true => head.stable.max(head.start),
+        false => head.start,
+    }
+}
+
+/// Appends what the bucket has between the log's end and `end`.
+pub async fn fill(
+    log: &mut Log,
+    shelf: &Shelf,
+    head: &Head,
+    end: i64,
+    now_ms: i64,
+) -> Result<(), BucketError> {
+    let mut chunks = download(shelf, head, log.log_end());
+    while log.log_end() < end
+        && let Some(chunk) = chunks.try_next().await?
+    {
+        append(
+            log,
+            &chunk.read(log.log_end()..end, usize::MAX, false).bytes,
+            now_ms,
+        )?;
+    }
+    Ok(())
+}
+
+/// Appends batches with their offsets.
+pub fn append(log: &mut Log, batches: &Bytes, now_ms: i64) -> Result<(), BucketError> {
+    let segments = log.segment_count();
+    for batch in validate_fetched(batches, i32::MAX).map_err(BucketError::log)? {
+        log.append_as_follower(&batch, now_ms)
+            .map_err(BucketError::log)?;
+    }
+    // A closed segment holds its descriptors until it is synced.
+    match log.segment_count() > segments {
+        true => log.flush().map_err(BucketError::log),
+        false => Ok(()),
+    }
+}
+
+impl Leap {
+    /// `all` has the points of the same cluster. With the time, two restores get different generations.
+    pub fn new(point: &PointName, all: &[PointName], gap: i32, now_ms: i64) -> Self {
+        let mut generations = Vec::from_iter(
+            all.iter()
+                .map(|it| it.stamp.generation)
+                .filter(|it| *it > point.stamp.generation),
+        );
+        generations.dedup();
+        let newest = generations.last().unwrap_or(&point.stamp.generation);
+        Self {
+            generation: now_ms.unsigned_abs().max(newest + 1),
+            steps: i32::try_from(generations.len() + 1).unwrap_or(i32::MAX),
+            gap,
+        }
+    }
+
+    fn epoch(self, old: i32) -> i32 {
+        old.saturating_add(self.steps.saturating_mul(LOST_CHANGES_MAX))
+    }
+
+    /// Ends a restored log with a batch that spans the skipped offsets. A reader that was ahead lands in it, and so skips no new record.
+    pub fn seal(self, log: &mut Log, old_epoch: i32, now_ms: i64) -> Result<(), BucketError> {
+        for _ in (0..self.steps).filter(|_| self.gap > 0) {
+            let batch = seal(log.log_end(), self.gap, self.epoch(old_epoch), now_ms)
+                .map_err(BucketError::log)?;
+            append(log, &batch, now_ms)?;
+        }
+        Ok(())
+    }
+
+    /// The snapshot of a lone node that has every partition.
+    pub fn metadata(
+        self,
+        point: &Point,
+        (node_id, directory): (i32, Uuid),
+    ) -> (SnapshotId, Vec<MetadataRecord>) {
+        let mut records = point.image.records();
+        records.retain_mut(|record| match record {
+            MetadataRecord::Partition(old) => {
+                *old = PartitionRecord {
+                    partition_id: old.partition_id,
+                    topic_id: old.topic_id,
+                    replicas: vec![node_id],
+                    isr: vec![node_id],
+                    leader: -1,
+                    leader_epoch: self.epoch(old.leader_epoch),
+                    partition_epoch: old.partition_epoch,
+                    directories: vec![directory],
+                    ..PartitionRecord::default()
+                };
+                true
+            }
+            // These describe machines that are gone.
+            MetadataRecord::Config(it) if it.resource_type == ConfigResource::BROKER => {
+                it.resource_name.is_empty()
+                    && ![GROWN_FROM, LEAVING, TASK].contains(&it.name.as_str())
+            }
+            MetadataRecord::Config(it) => it.resource_type != health::RESOURCE_TYPE,
+            MetadataRecord::RegisterBroker(_) | MetadataRecord::ProducerIds(_) => false,
+            _ => true,
+        });
+        let skipped = i64::from(self.epoch(0)) * PRODUCER_ID_BLOCK;
+        let stamp = Stamp {
+            generation: self.generation,
+            round: 0,
+        };
+        records.extend([
+            ProducerIdsRecord {
+                broker_id: -1,
+                broker_epoch: -1,
+                next_producer_id: point.image.next_producer_id() + skipped,
+            }
+            .into(),
+            ledger::note(keys::STAMP, Some(stamp.to_string())),
+            ledger::note(keys::POINT, Some(point.name.key())),
+        ]);
+        let old = SnapshotId::of(point.image.at);
+        (
+            SnapshotId {
+                end: old.end + i64::from(self.steps) * LOST_METADATA_OFFSETS,
+                epoch: old.epoch,
+            },
+            records,
+        )
+    }
+}

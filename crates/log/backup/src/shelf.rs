@@ -1,0 +1,143 @@
+//! The objects of one partition: `logs/CLUSTER/TOPIC-ID.PARTITION/STAMP-SERIAL.KIND`.
+
+use std::fmt;
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use bytes::Bytes;
+use mainstem_storage::journal::LogId;
+use serde::{Deserialize, Serialize};
+
+use crate::error::BucketError;
+use crate::store::Store;
+
+/// The number of a round. A restore starts a higher generation.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Stamp {
+    pub generation: u64,
+    pub round: u64,
+}
+
+/// What leads to an object, and proves its content.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Object {
+    pub name: String,
+    pub bytes: u64,
+    pub(crate) crc: u32,
+}
+
+#[derive(Clone, Debug)]
+pub struct Shelf {
+    pub(crate) store: Arc<dyn Store>,
+    /// It ends with a slash.
+    pub(crate) folder: String,
+}
+
+/// Writes the objects of one round to a shelf.
+pub(crate) struct Writer {
+    pub(crate) shelf: Shelf,
+    stamp: Stamp,
+    serial: AtomicU64,
+}
+
+impl Stamp {
+    /// Reads the start of a name.
+    pub(crate) fn parse(name: &str) -> Option<Self> {
+        let mut numbers = name.split(['-', '.']).map(str::parse);
+        Some(Self {
+            generation: numbers.next()?.ok()?,
+            round: numbers.next()?.ok()?,
+        })
+    }
+}
+
+impl fmt::Display for Stamp {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{}-{:08}", self.generation, self.round)
+    }
+}
+
+impl Shelf {
+    pub fn new(store: &Arc<dyn Store>, cluster: &str, (topic, index): LogId) -> Self {
+        Self::named(store, cluster, &format!("{topic}.{index}"))
+    }
+
+    /// Each round starts with an object here, which every node must find. The sweep removes it.
+    pub fn of_probes(store: &Arc<dyn Store>, cluster: &str) -> Self {
+        Self::named(store, cluster, "probes")
+    }
+
+    pub(crate) fn named(store: &Arc<dyn Store>, cluster: &str, name: &str) -> Self {
+        Self {
+            store: store.clone(),
+            folder: format!("{}{name}/", Self::root(cluster)),
+        }
+    }
+
+    pub(crate) fn root(cluster: &str) -> String {
+        format!("logs/{cluster}/")
+    }
+
+    pub fn key(&self, name: &str) -> String {
+        format!("{}{name}", self.folder)
+    }
+
+    pub async fn put_probe(&self, stamp: Stamp) -> Result<Object, BucketError> {
+        Writer::new(self.clone(), stamp)
+            .put("probe", stamp.to_string().into())
+            .await
+    }
+
+    pub async fn get(&self, object: &Object) -> Result<Bytes, BucketError> {
+        self.get_part(&object.name, None, object.crc).await
+    }
+
+    pub(crate) async fn get_part(
+        &self,
+        name: &str,
+        range: Option<Range<u64>>,
+        crc: u32,
+    ) -> Result<Bytes, BucketError> {
+        let key = self.key(name);
+        let body = self.store.get(&key, range).await?;
+        match crc32c::crc32c(&body) == crc {
+            true => Ok(body),
+            false => Err(BucketError::damaged(&key, "its checksum is wrong")),
+        }
+    }
+}
+
+impl Writer {
+    pub(crate) fn new(shelf: Shelf, stamp: Stamp) -> Self {
+        Self {
+            shelf,
+            stamp,
+            serial: AtomicU64::new(0),
+        }
+    }
+
+    pub(crate) async fn put(&self, kind: &str, body: Bytes) -> Result<Object, BucketError> {
+        let crc = crc32c::crc32c(&body);
+        self.put_summed(kind, body, crc).await
+    }
+
+    pub(crate) async fn put_summed(
+        &self,
+        kind: &str,
+        body: Bytes,
+        crc: u32,
+    ) -> Result<Object, BucketError> {
+        let serial = self.serial.fetch_add(1, Ordering::Relaxed);
+        let object = Object {
+            name: format!("{}-{serial}.{kind}", self.stamp),
+            bytes: body.len() as u64,
+            crc,
+        };
+        self.shelf
+            .store
+            .put_checked(&self.shelf.key(&object.name), body, crc)
+            .await?;
+        Ok(object)
+    }
+}

@@ -1,0 +1,264 @@
+//! Brings the copy of one partition up to a cut.
+//!
+//! Pieces end at any batch, and batches are the same on all replicas. So nothing is rolled, and a new leader continues exactly where the
+//! old one has stopped.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt, stream};
+use mainstem_storage::{Log, LogSlice};
+
+use crate::error::BucketError;
+use crate::head::{Head, Oldest};
+use crate::limits::{COMPACTED_SLACK_BYTES, PIECES_IN_FLIGHT};
+use crate::list::List;
+use crate::piece::Scan;
+use crate::shelf::{Object, Shelf, Stamp, Writer};
+use crate::store::Pending;
+
+/// A leader's log at the moment of a round's cut.
+#[derive(Clone, Debug)]
+pub struct Cut {
+    /// From the local start to the high watermark.
+    pub offsets: Range<i64>,
+    epochs: Vec<(i32, i64)>,
+    bytes: u64,
+    pub policy: Policy,
+}
+
+/// What the copy keeps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Policy {
+    /// The same offsets as the log.
+    Plain,
+    /// That too. No pass of compaction may begin between the cut and the end of the upload.
+    Compacted { delete_retention_ms: i64 },
+    /// More than the log. -1 means no limit.
+    Tiered {
+        retention_ms: i64,
+        retention_bytes: i64,
+    },
+}
+
+/// Reads the log for an upload.
+pub trait Source: Sync {
+    /// Returns the batches of about one piece.
+    fn read(&self, offsets: Range<i64>) -> Pending<'_, Read>;
+}
+
+pub enum Read {
+    Batches(LogSlice),
+    /// Retention or DeleteRecords was faster.
+    DeletedBelow(i64),
+}
+
+pub struct Upload<'a> {
+    pub shelf: Shelf,
+    pub stamp: Stamp,
+    pub cut: &'a Cut,
+    pub source: &'a dyn Source,
+    pub now_ms: i64,
+    /// When all partitions were last uploaded.
+    pub complete_ms: i64,
+}
+
+enum Sent {
+    /// With true if it contains the list's last piece.
+    Piece(Object, Scan, bool),
+    DeletedBelow(i64),
+}
+
+impl Cut {
+    pub fn of(log: &Log, high_watermark: i64, policy: Policy) -> Self {
+        let offsets = log.log_start()..high_watermark.max(log.log_start());
+        Self {
+            epochs: log.epochs().below(offsets.end).to_vec(),
+            offsets,
+            bytes: log.size_bytes(),
+            policy,
+        }
+    }
+
+    fn epoch_of(&self, offset: i64) -> Option<i32> {
+        self.epochs.iter().rfind(|it| it.1 <= offset).map(|it| it.0)
+    }
+}
+
+impl Upload<'_> {
+    /// Makes `head` the next one. After an error, it may still have advanced.
+    pub async fn run(&self, head: &mut Head) -> Result<(), BucketError> {
+        let local = &self.cut.offsets;
+        let mut next = head.clone();
+        next.is_tiered = matches!(self.cut.policy, Policy::Tiered { .. });
+        if !(head.is_tiered && next.is_tiered) {
+            next.start = head.start.max(local.start);
+        }
+        let has_diverged = !head.is_continued_by(local.clone(), |it| self.cut.epoch_of(it));
+        if has_diverged {
+            next.start = next.start.min(local.start);
+        }
+        let is_bloated = matches!(self.cut.policy, Policy::Compacted { .. })
+            && head.bytes > 2 * self.cut.bytes + COMPACTED_SLACK_BYTES;
+        let must_rewind = next.lost_below.take() > Some(local.start) || has_diverged || is_bloated;
+        if !must_rewind && head.end == local.end && !self.has_expired(&next) {
+            *head = next;
+            return Ok(());
+        }
+        let writer = Writer::new(self.shelf.clone(), self.stamp);
+        let mut list = self.open(&mut next, must_rewind).await?;
+        let mut copied = self.copy(&writer, &mut list, &mut next).await;
+        if copied == Ok(false) {
+            list = self.start_anew(&mut next);
+            copied = self.copy(&writer, &mut list, &mut next).await;
+        }
+        if copied.is_ok() {
+            list.written_ms = self.now_ms;
+        }
+        *head = self.close(&writer, list, next).await?;
+        copied.map(drop)
+    }
+
+    /// The list to go on with.
+    async fn open(&self, head: &mut Head, must_rewind: bool) -> Result<List, BucketError> {
+        let local_start = self.cut.offsets.start;
+        let has_history = head.start < local_start;
+        if (must_rewind && !has_history) || head.end <= head.start {
+            return Ok(self.start_anew(head));
+        }
+        let mut list = match List::of(&self.shelf, head).await {
+            Err(error) if error.is_loss() && !has_history => return Ok(self.start_anew(head)),
+            list => list?,
+        };
+        if must_rewind || head.end < local_start {
+            list.rewind(&self.shelf, local_start).await?;
+            (head.end, head.oldest) = (local_start, None);
+        }
+        Ok(list)
+    }
+
+    fn start_anew(&self, head: &mut Head) -> List {
+        head.start = head.start.max(self.cut.offsets.start);
+        (head.end, head.oldest) = (head.start.min(self.cut.offsets.end), None);
+        let mut list = List::default();
+        list.written_ms = self.now_ms;
+        list
+    }
+
+    /// Returns false if compaction may have removed a tombstone or a marker whose records are in the list.
+    async fn copy(
+        &self,
+        writer: &Writer,
+        list: &mut List,
+        head: &mut Head,
+    ) -> Result<bool, BucketError> {
+        let is_stale = matches!(self.cut.policy, Policy::Compacted { delete_retention_ms }
+            if head.end > head.start && self.now_ms - list.written_ms.max(self.complete_ms) >= delete_retention_ms / 2);
+        let end = self.cut.offsets.end;
+        let first = (head.end, list.growing(self.now_ms).cloned());
+        let reads = stream::try_unfold(first, move |(from, growing)| async move {
+            if from >= end {
+                return Ok(None);
+            }
+            let read = self.source.read(from..end).await?;
+            let (Read::Batches(LogSlice {
+                next_offset: next, ..
+            })
+            | Read::DeletedBelow(next)) = read;
+            Ok(Some((self.send(writer, read, from, growing), (next, None))))
+        });
+        // An error waits for its turn, so that the pieces before it count.
+        let mut sent = reads
+            .map(|send| async { send?.await })
+            .buffered(PIECES_IN_FLIGHT)
+            .boxed();
+        while let Some(sent) = sent.try_next().await? {
+            match sent {
+                Sent::Piece(_, scan, _) if scan.has_gaps && is_stale => return Ok(false),
+                Sent::Piece(object, scan, has_grown) => {
+                    head.end = scan.chunks.last().map_or(head.end, |it| it.0.end);
+                    list.add(object, scan, has_grown, self.now_ms);
+                }
+                Sent::DeletedBelow(offset) => {
+                    list.interrupt();
+                    head.end = offset.min(end);
+                    head.start = head.start.max(head.end);
+                }
+            }
+        }
+        Ok(true)
+    }
+
+    async fn send(
+        &self,
+        writer: &Writer,
+        read: Read,
+        from: i64,
+        growing: Option<Object>,
+    ) -> Result<Sent, BucketError> {
+        let new = match read {
+            Read::Batches(slice) => slice.bytes,
+            Read::DeletedBelow(offset) => return Ok(Sent::DeletedBelow(offset)),
+        };
+        let old = match growing {
+            // Growing only saves an object, and the sweep reports a loss.
+            Some(object) => self.shelf.get(&object).await.ok(),
+            None => None,
+        };
+        let body = old
+            .as_ref()
+            .map_or_else(|| new.clone(), |old| Bytes::from([&old[..], &new].concat()));
+        let scan = Scan::of(&body, from).map_err(|cause| BucketError::Batch {
+            offset: from,
+            cause,
+        })?;
+        let object = writer.put_summed("log", body, scan.crc()).await?;
+        Ok(Sent::Piece(object, scan, old.is_some()))
+    }
+
+    /// Applies retention, and stores the list.
+    async fn close(
+        &self,
+        writer: &Writer,
+        mut list: List,
+        mut head: Head,
+    ) -> Result<Head, BucketError> {
+        head.stable = list.first_open().unwrap_or(head.end);
+        head.epoch = self.cut.epoch_of(head.end - 1).unwrap_or(-1);
+        // These aren't read, so DeleteRecords gets past a lost page.
+        list.pages.retain(|it| it.0.end > head.start);
+        head.bytes = list.extent().bytes;
+        if list.pages.is_empty() || head.oldest.is_none() || self.has_expired(&head) {
+            let mut drops = |piece: Oldest| {
+                head.oldest = Some(piece);
+                let has_expired = self.has_expired(&head);
+                if has_expired {
+                    (head.start, head.bytes) =
+                        (head.start.max(piece.end), head.bytes - piece.bytes);
+                }
+                has_expired
+            };
+            head.oldest = list.trim(writer, &mut drops).await?;
+        }
+        head.list = list.store(writer).await?;
+        Ok(head)
+    }
+
+    /// Whether the oldest piece must go.
+    fn has_expired(&self, head: &Head) -> bool {
+        head.oldest.is_some_and(|piece| match self.cut.policy {
+            _ if piece.end <= head.start => true,
+            Policy::Tiered {
+                retention_ms,
+                retention_bytes,
+            } => {
+                let is_old =
+                    retention_ms >= 0 && self.now_ms.saturating_sub(piece.newest_ms) > retention_ms;
+                is_old
+                    || u64::try_from(retention_bytes)
+                        .is_ok_and(|limit| head.bytes.saturating_sub(piece.bytes) >= limit)
+            }
+            Policy::Plain | Policy::Compacted { .. } => false,
+        })
+    }
+}

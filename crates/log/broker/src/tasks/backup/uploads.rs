@@ -1,0 +1,175 @@
+//! Uploads the partitions that a node has led at the cut, within limits for memory, rate and time.
+
+use std::ops::Range;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::{FutureExt, StreamExt, stream};
+use mainstem_backup::{
+    BucketError, Head, Pending, Policy, Read, Shelf, Source, Stamp, Upload, ledger,
+};
+use mainstem_metadata::health::Ailment;
+use mainstem_metadata::{MetadataImage, backup as keys};
+use mainstem_stdx::lock;
+use serde::{Deserialize, Serialize};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::{Instant, sleep_until};
+
+use super::limits::{FAILURES_MAX, PIECES_MAX, UPLOADS_MAX};
+use crate::bucket::Bucket;
+use crate::deployment::peers::asks::Named;
+use crate::node::Node;
+use crate::replica::partition::Pinned;
+use crate::runtime::clock::now_ms;
+use crate::runtime::tasks::spawn_blocking;
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Outcome {
+    pub(super) partition: Named,
+    /// The start of the old head, and the new head if it differs.
+    pub(super) advance: Option<(i64, Head)>,
+    /// Why the head hasn't reached the cut.
+    pub(super) problem: Option<String>,
+}
+
+struct Uploads {
+    node: Arc<Node>,
+    bucket: Arc<Bucket>,
+    stamp: Stamp,
+    image: Arc<MetadataImage>,
+    pieces: Arc<Semaphore>,
+    /// Nothing counts until the round ends, so a large backlog takes several.
+    deadline: Instant,
+    bytes_per_second: f64,
+    /// When the rate allows the next piece.
+    next_at: Mutex<Instant>,
+    failures: Mutex<Vec<BucketError>>,
+}
+
+struct PartitionSource<'a>(&'a Uploads, &'a Pinned);
+
+/// A piece that counts against the limit until the store has let go of it.
+struct Counted {
+    bytes: Bytes,
+    _permit: Option<OwnedSemaphorePermit>,
+}
+
+pub(super) async fn upload_all(
+    node: Arc<Node>,
+    bucket: Arc<Bucket>,
+    stamp: Stamp,
+    mut pinned: Vec<Pinned>,
+) -> Vec<Outcome> {
+    let image = node.metadata.load_full();
+    // Compaction waits for the first ones. A large backlog must not keep the small ones from their turn.
+    pinned.sort_by_cached_key(|it| {
+        (
+            !it.led.is_compacted(),
+            it.cut.offsets.end - ledger::head(&image, it.led.id()).map_or(0, |it| it.end),
+        )
+    });
+    let uploads = Uploads {
+        stamp,
+        pieces: Arc::new(Semaphore::new(PIECES_MAX)),
+        deadline: Instant::now() + bucket.config.age_max() / 2,
+        bytes_per_second: node
+            .effective(&image)
+            .number("remote.log.manager.copy.max.bytes.per.second")
+            .max(1) as f64,
+        next_at: Mutex::new(Instant::now()),
+        failures: Mutex::default(),
+        image,
+        node,
+        bucket,
+    };
+    let each = stream::iter(pinned).map(|it| uploads.upload(it).boxed());
+    each.buffer_unordered(UPLOADS_MAX).boxed().collect().await
+}
+
+impl Uploads {
+    async fn upload(&self, pinned: Pinned) -> Outcome {
+        let (id, image, mut cut) = (pinned.led.id(), &*self.image, (*pinned.cut).clone());
+        // By a wrong clock, records may look expired that aren't.
+        if let (Policy::Tiered { retention_ms, .. }, Some(Ailment::WrongClock)) =
+            (&mut cut.policy, image.ailment(self.node.node_id))
+        {
+            *retention_ms = -1;
+        }
+        let upload = Upload {
+            shelf: Shelf::new(
+                &self.bucket.store,
+                &ledger::folder(image, &self.node.cluster_id),
+                id,
+            ),
+            stamp: self.stamp,
+            cut: &cut,
+            source: &PartitionSource(self, &pinned),
+            now_ms: now_ms(),
+            complete_ms: keys::number(image, keys::COMPLETE).unwrap_or(0),
+        };
+        let old = ledger::head(image, id).unwrap_or_default();
+        let (mut head, mut problem) = (
+            old.clone(),
+            lock(&self.failures).get(FAILURES_MAX - 1).cloned(),
+        );
+        if problem.is_none() {
+            problem = upload.run(&mut head).await.err();
+            match &problem {
+                Some(BucketError::Batch { offset, .. }) => pinned.led.suspect(*offset),
+                Some(error @ BucketError::Store { .. }) => lock(&self.failures).push(error.clone()),
+                _ => {}
+            }
+        }
+        Outcome {
+            partition: id.into(),
+            advance: (head != old).then_some((old.start, head)),
+            problem: problem.map(|it| it.to_string()),
+        }
+    }
+}
+
+impl Source for PartitionSource<'_> {
+    fn read(&self, offsets: Range<i64>) -> Pending<'_, Read> {
+        let (uploads, pinned) = (self.0, self.1.clone());
+        Box::pin(async move {
+            let _permit = uploads.pieces.clone().acquire_owned().await.ok();
+            // A compacted log may have changed by the next round, and would start anew.
+            let deadline = Some(uploads.deadline).filter(|_| !pinned.led.is_compacted());
+            let read = spawn_blocking(move || pinned.read(offsets));
+            let mut read = read
+                .await
+                .map_err(BucketError::log)?
+                .map_err(BucketError::log)?;
+            if let Read::Batches(slice) = &mut read {
+                let bytes = std::mem::take(&mut slice.bytes);
+                uploads.pace(bytes.len(), deadline).await?;
+                slice.bytes = Bytes::from_owner(Counted { bytes, _permit });
+            }
+            Ok(read)
+        })
+    }
+}
+
+impl Uploads {
+    async fn pace(&self, bytes: usize, deadline: Option<Instant>) -> Result<(), BucketError> {
+        let turn = {
+            let mut next_at = lock(&self.next_at);
+            let turn = Instant::now().max(*next_at);
+            *next_at = turn + Duration::from_secs_f64(bytes as f64 / self.bytes_per_second);
+            turn
+        };
+        if deadline.is_some_and(|it| turn > it) {
+            sleep_until(self.deadline).await;
+            return Err(BucketError::log("the upload is still catching up"));
+        }
+        sleep_until(turn).await;
+        Ok(())
+    }
+}
+
+impl AsRef<[u8]> for Counted {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}

@@ -1,0 +1,102 @@
+//! The grammar of `mainstem backup`, `mainstem storage restore` and `mainstem topic restore`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{Args, Subcommand, value_parser};
+use mainstem_backup::limits::SEAL_OFFSETS;
+use mainstem_client::when;
+
+use super::PlaceOptions;
+
+#[derive(Debug, Args)]
+#[command(before_help = "Examples:
+  mainstem backup --wait
+  mainstem backup status
+  mainstem backup list s3://backups/prod")]
+pub(crate) struct BackupOptions {
+    #[command(subcommand)]
+    pub(crate) command: Option<BackupCommand>,
+    /// Wait until the bucket has everything that was acknowledged so far. Fail after this time, by default 10m.
+    #[arg(long, value_name = "TIME", num_args = 0..=1, default_missing_value = "10m", value_parser = when::duration)]
+    pub(crate) wait: Option<Duration>,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum BackupCommand {
+    /// Show up to which time the backup is complete. Fails if it is late, failing or damaged.
+    Status,
+    /// List the backups in a bucket. Needs no node.
+    List {
+        /// The bucket.
+        url: String,
+        #[command(flatten)]
+        store: StoreOptions,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct StoreOptions {
+    /// A node's properties file, for its options backup.store.*
+    #[arg(long, value_name = "FILE")]
+    pub(crate) config: Option<PathBuf>,
+    /// Set such an option. Overrides the file.
+    #[arg(short = 'o', long = "set", value_name = "KEY=VALUE")]
+    pub(crate) options: Vec<String>,
+}
+
+/// Which backup to take.
+#[derive(Debug, Args)]
+pub(crate) struct PointOptions {
+    /// Take the last backup up to this time, such as 2026-05-01T12:00:00Z or -2h.
+    #[arg(long, value_name = "TIME", value_parser = when::time, allow_hyphen_values = true)]
+    pub(crate) at: Option<i64>,
+    /// The cluster, if the bucket has several.
+    #[arg(long, value_name = "ID")]
+    pub(crate) cluster_id: Option<String>,
+    /// Also take a backup in which some partitions end earlier. Transactions and views may then be torn.
+    #[arg(long)]
+    pub(crate) partial: bool,
+}
+
+#[derive(Debug, Args)]
+#[command(before_help = "Examples:
+  mainstem storage restore s3://backups/prod --data-dir /var/lib/mainstem
+  mainstem storage restore s3://backups/prod --data-dir copy --drill")]
+pub(crate) struct RestoreOptions {
+    /// The bucket.
+    pub(crate) url: String,
+    #[command(flatten)]
+    pub(crate) place: PlaceOptions,
+    #[command(flatten)]
+    pub(crate) point: PointOptions,
+    /// Make a copy that can run beside the original. It never writes the bucket, and its sinks and connectors start paused.
+    #[cfg(feature = "products")]
+    #[arg(long)]
+    pub(crate) drill: bool,
+    /// The offsets that each partition skips. It must exceed what any partition has lost, or readers may skip new records.
+    #[arg(long, value_name = "OFFSETS", default_value_t = SEAL_OFFSETS, value_parser = value_parser!(i32).range(0..=i64::from(SEAL_OFFSETS)))]
+    pub(crate) gap: i32,
+    /// Restore this topic without its records. Can be repeated.
+    #[arg(long, value_name = "TOPIC")]
+    pub(crate) empty: Vec<String>,
+}
+
+#[derive(Debug, Args)]
+#[command(before_help = "Examples:
+  mainstem topic restore orders
+  mainstem topic restore orders --at -2h --as orders-before")]
+pub(crate) struct TopicRestoreOptions {
+    /// The topic in the backup.
+    pub(crate) name: String,
+    /// The name of the new topic, if it should differ.
+    #[arg(long = "as", value_name = "TOPIC")]
+    pub(crate) new_name: Option<String>,
+    /// The bucket, which this command reads itself [default: the cluster's]
+    #[arg(long, value_name = "URL")]
+    pub(crate) bucket: Option<String>,
+    #[command(flatten)]
+    pub(crate) store: StoreOptions,
+    #[command(flatten)]
+    pub(crate) point: PointOptions,
+}

@@ -1,0 +1,192 @@
+//! `mainstem storage restore` and `mainstem storage recall`.
+
+use std::path::{Path, PathBuf};
+
+use indicatif::ProgressBar;
+use mainstem_backup::Point;
+use mainstem_backup::restore::Leap;
+use mainstem_broker::{
+    ClusterError, MetaProperties, NodeConfig, Restoration, RestoreError, StartError, patient,
+};
+use mainstem_client::when::{now_ms, rfc3339};
+use mainstem_terminal::streams::stderr_is_terminal;
+use mainstem_terminal::words::quoted;
+use serde_json::json;
+use tokio::runtime::Handle;
+
+use crate::cli::backup::RestoreOptions;
+use crate::cli::{Global, PlaceOptions};
+use crate::commands::bucket::{self, Backups};
+use crate::commands::server::{data_dir, read_properties};
+use crate::failure::Failure;
+use crate::output::{Column, bytes, rows, say, warn};
+
+const COLUMNS: &[Column] = &[
+    Column("DIRECTORY", "directory", false),
+    Column("CLUSTER", "cluster_id", false),
+    Column("COMPLETE UP TO", "complete_up_to", false),
+    Column("PARTITIONS", "partitions", true),
+    Column("SIZE", "bytes", true),
+];
+
+pub(super) async fn run(global: &Global, options: RestoreOptions) -> Result<(), Failure> {
+    let mut properties = read_properties(options.place.config.as_deref(), &options.place.options)?;
+    let dir = data_dir(options.place.data_dir.as_deref(), &properties);
+    bucket::of_node(Some(&options.url), &mut properties, &dir)?;
+    let mut backups = Backups::find(&options.url, &properties).await?;
+    let chosen = backups.choose(&options.point, None)?;
+    let (name, complete) = (&chosen[0], chosen.iter().find(|it| it.is_complete));
+    if let Some(newer) = backups
+        .all
+        .last()
+        .filter(|it| *it != name && options.point.at.is_none())
+    {
+        warn(&format!(
+            "a partial backup of {} has newer records of some partitions; --partial takes that one",
+            rfc3339(newer.time_ms)
+        ));
+    }
+    let point = Point::load(&backups.store, name).await?;
+    if let Some(unknown) = options
+        .empty
+        .iter()
+        .find(|it| point.image.topic(it).is_none())
+    {
+        return Err(Failure::usage(
+            format!("the backup has no topic {unknown}"),
+            "check the name after --empty",
+        ));
+    }
+    let partitions = point
+        .image
+        .topics()
+        .map(|it| it.partitions.len() as u64)
+        .sum();
+    #[cfg(feature = "products")]
+    let is_drill = options.drill;
+    #[cfg(not(feature = "products"))]
+    let is_drill = false;
+    let plan = mainstem_broker::RestoreOptions {
+        dir: dir.clone(),
+        properties,
+        store: backups.store,
+        point,
+        leap: Leap::new(name, &backups.all, options.gap, now_ms()),
+        is_drill,
+        emptied: options.empty.iter().cloned().collect(),
+    };
+    let bar = if stderr_is_terminal() && !global.quiet {
+        ProgressBar::new(partitions)
+    } else {
+        ProgressBar::hidden()
+    };
+    let restoration =
+        blocking(move |runtime| Restoration::download(plan, runtime, &|| bar.inc(1))).await?;
+    #[cfg(feature = "products")]
+    if is_drill {
+        pause(global, &restoration).await?;
+    }
+    restoration.finish().map_err(failed)?;
+    let row = vec![
+        json!(dir.display().to_string()),
+        json!(restoration.meta.cluster_id),
+        json!(complete.map(|it| rfc3339(it.time_ms))),
+        json!(partitions),
+        bytes(global, restoration.bytes.cast_signed()),
+    ];
+    rows(global, COLUMNS, &[row])?;
+    say(global, &next_steps(&dir, &options.url, is_drill));
+    Ok(())
+}
+
+fn next_steps(dir: &Path, url: &str, is_drill: bool) -> String {
+    let start = format!(
+        "mainstem server --data-dir {} --bucket {}",
+        quoted(&dir.to_string_lossy()),
+        quoted(url)
+    );
+    match is_drill {
+        true => format!("start the copy, with addresses of its own: {start}"),
+        false => format!(
+            "start it with the options of the old nodes: {start}\nfor a cluster, add --cluster, and start the other nodes with empty directories\nit then takes over the bucket and the sinks' targets, so the old cluster must be stopped"
+        ),
+    }
+}
+
+#[cfg(feature = "products")]
+async fn pause(global: &Global, restoration: &Restoration) -> Result<(), Failure> {
+    let node = restoration.start_privately()?;
+    let options = mainstem_client::ClusterOptions {
+        bootstrap: node.kafka_address.to_string(),
+        ..Default::default()
+    };
+    let paused = Box::pin(mainstem_server::pause_for_drill(options)).await;
+    blocking(|_| Ok(node.stop()?)).await?;
+    let paused = paused.map_err(|error| {
+        Failure::no(format!(
+            "the copy's sinks and connectors can't be paused: {error}"
+        ))
+    })?;
+    if !paused.is_empty() {
+        say(
+            global,
+            &format!(
+                "paused, because they reach the original's systems: {}",
+                paused.join(", ")
+            ),
+        );
+    }
+    Ok(())
+}
+
+pub(super) async fn recall(
+    global: &Global,
+    place: &PlaceOptions,
+    (dir, meta): (PathBuf, MetaProperties),
+) -> Result<(), Failure> {
+    let config = NodeConfig {
+        properties: read_properties(place.config.as_deref(), &place.options)?,
+        ..NodeConfig::for_tests(dir)
+    };
+    let recalled = tokio::task::spawn_blocking(move || {
+        let open = |url: &str| bucket::open(url, &config.properties).map(patient);
+        mainstem_broker::recall(&config, meta.node_id, &open, &Handle::current())
+    });
+    let topics = recalled.await.map_err(std::io::Error::from)?.map_err(|error| match error {
+        RestoreError::Start(StartError::Cluster(ClusterError::NotAlone { .. })) => Failure::with_hint("this directory belongs to a member of a cluster", "make a lone node's directory first, and recall that: mainstem storage restore URL"),
+        RestoreError::Partition { .. } => Failure::with_hint(error.to_string(), "the directory still works with its bucket; fix the cause, and run this again"),
+        error => failed(error),
+    })?;
+    say(global, "every record is on disk, and no topic is tiered");
+    Ok(rows(
+        global,
+        &[Column("RECALLED", "topic", false)],
+        &Vec::from_iter(topics.iter().map(|it| vec![json!(it)])),
+    )?)
+}
+
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce(&Handle) -> Result<T, RestoreError> + Send + 'static,
+) -> Result<T, Failure> {
+    let done = tokio::task::spawn_blocking(|| work(&Handle::current())).await;
+    done.map_err(std::io::Error::from)?.map_err(failed)
+}
+
+fn failed(error: RestoreError) -> Failure {
+    let hint = match error {
+        RestoreError::Start(error) => return error.into(),
+        RestoreError::DataDir(error) => return StartError::from(error).into(),
+        RestoreError::NotEmpty(_) => "choose a new or empty directory: --data-dir DIR".to_owned(),
+        RestoreError::Partition {
+            ref topic,
+            ref cause,
+            ..
+        } if cause.is_loss() => {
+            format!(
+                "put the object back   ·   take an earlier backup: --at TIME   ·   or do without this topic's records: --empty {topic}"
+            )
+        }
+        _ => "fix the cause, and run this again".to_owned(),
+    };
+    Failure::with_hint(error.to_string(), hint)
+}

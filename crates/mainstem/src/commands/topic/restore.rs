@@ -1,0 +1,215 @@
+//! `mainstem topic restore`: creates a topic, and produces the committed records of a backup to it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use futures::TryStreamExt;
+use mainstem_backup::restore::download;
+use mainstem_backup::{BucketError, List, Point, PointName, Shelf, ledger};
+use mainstem_client::when::rfc3339;
+use mainstem_client::{
+    Cluster, ConfigChange, Deliveries, NewTopic, Producer, ProducerOptions, SendError,
+};
+use mainstem_metadata::{ConfigResource, Topic};
+use mainstem_protocol::Str;
+use mainstem_protocol::batch::{BatchBuilder, BatchError, BatchOptions, Records};
+use serde_json::json;
+
+use crate::cli::Global;
+use crate::cli::backup::TopicRestoreOptions;
+use crate::commands::backup::status;
+use crate::commands::bucket::Backups;
+use crate::commands::server::read_properties;
+use crate::failure::Failure;
+use crate::output::{Column, rows, say, warn};
+
+/// The old records were accepted once. These values keep the topic from refusing them now, or giving them a new time.
+const WHILE_FILLING: [(&str, &str); 5] = [
+    ("cleanup.policy", ""),
+    ("max.message.bytes", "2147483647"),
+    ("message.timestamp.type", "CreateTime"),
+    ("message.timestamp.before.max.ms", "9223372036854775807"),
+    ("message.timestamp.after.max.ms", "9223372036854775807"),
+];
+const COLUMNS: &[Column] = &[
+    Column("TOPIC", "topic", false),
+    Column("PARTITIONS", "partitions", true),
+    Column("RECORDS", "records", true),
+    Column("BACKUP", "backup", false),
+];
+
+pub(super) async fn run(
+    global: &Global,
+    cluster: &Cluster,
+    options: &TopicRestoreOptions,
+) -> Result<(), Failure> {
+    let name = options.new_name.as_ref().unwrap_or(&options.name);
+    if cluster.find_topic(name).await?.is_some() {
+        return Err(Failure::with_hint(
+            format!("topic {name} exists"),
+            "give the copy another name: --as TOPIC   ·   if a producer has created it again, also name a time before that: --at TIME",
+        ));
+    }
+    let url = match &options.bucket {
+        Some(url) => url.clone(),
+        None => {
+            status(cluster)
+                .await?
+                .ok_or_else(|| {
+                    Failure::usage("this cluster has no bucket", "name one: --bucket URL")
+                })?
+                .bucket
+        }
+    };
+    let mut backups = Backups::find(
+        &url,
+        &read_properties(options.store.config.as_deref(), &options.store.options)?,
+    )
+    .await?;
+    let candidates = backups.choose(
+        &options.point,
+        Some(&cluster.describe_with_quorum(None).await?.id),
+    )?;
+    let (point, topic) = newest_with(&backups, &candidates, &options.name).await?;
+    let own = point
+        .image
+        .config(&ConfigResource::topic(&topic.name))
+        .into_iter()
+        .flat_map(|it| it.iter());
+    let mut own =
+        BTreeMap::from_iter(own.map(|(name, value)| (name.to_string(), value.to_string())));
+    // A contract comes last too. A long history needs its tier from the start.
+    let early = own.extract_if(.., |name, _| {
+        ["remote.", "local.", "segment.", "retention."]
+            .iter()
+            .any(|it| name.starts_with(it))
+    });
+    let new = NewTopic {
+        name: name.clone(),
+        partitions: topic.partitions.len().try_into().ok(),
+        replication_factor: None,
+        configs: early
+            .chain(WHILE_FILLING.map(|(name, value)| (name.to_owned(), value.to_owned())))
+            .collect(),
+    };
+    cluster.create_topic(&new, false).await?;
+    let resets = WHILE_FILLING
+        .iter()
+        .filter(|it| !own.contains_key(it.0))
+        .map(|it| ConfigChange::Delete(it.0.to_owned()));
+    let changes = Vec::from_iter(
+        resets.chain(
+            own.clone()
+                .into_iter()
+                .map(|(name, value)| ConfigChange::Set(name, value)),
+        ),
+    );
+    let filled = async {
+        let stored = fill(
+            cluster,
+            &backups,
+            (&point, &topic),
+            Str::from(name.as_str()),
+        )
+        .await?;
+        cluster.alter_topic(name, &changes).await?;
+        Ok::<_, Failure>(stored)
+    };
+    let stored = filled.await.inspect_err(|_| {
+        warn(&format!(
+            "topic {name} is incomplete; delete it before you try again"
+        ))
+    })?;
+    rows(
+        global,
+        COLUMNS,
+        &[vec![
+            json!(name),
+            json!(topic.partitions.len()),
+            json!(stored),
+            json!(rfc3339(point.name.time_ms)),
+        ]],
+    )?;
+    say(
+        global,
+        "it is a new topic, whose offsets start at 0   ·   move a group to a time: mainstem group reset --help",
+    );
+    Ok(())
+}
+
+async fn newest_with(
+    backups: &Backups,
+    candidates: &[PointName],
+    name: &str,
+) -> Result<(Point, Arc<Topic>), Failure> {
+    for candidate in candidates {
+        let point = Point::load(&backups.store, candidate).await?;
+        if let Some(topic) = point.image.topic(name).cloned() {
+            return Ok((point, topic));
+        }
+    }
+    Err(Failure::with_hint(
+        format!("no backup in {} has a topic {name}", backups.url),
+        "check the name; a deleted topic stays in the bucket for backup.retention.ms",
+    ))
+}
+
+/// Returns the number of records.
+async fn fill(
+    cluster: &Cluster,
+    backups: &Backups,
+    (point, topic): (&Point, &Topic),
+    name: Str,
+) -> Result<u64, Failure> {
+    let producer = Producer::new(
+        cluster,
+        ProducerOptions {
+            stop_at_failure: true,
+            ..ProducerOptions::default()
+        },
+    );
+    let (mut deliveries, mut stored) = (Deliveries::default(), 0);
+    let unsent = |error: SendError| Failure::no(error.to_string());
+    for index in (0..).take(topic.partitions.len()) {
+        let head = ledger::head(&point.image, (topic.id, index)).unwrap_or_default();
+        let shelf = Shelf::new(&backups.store, &point.name.cluster, (topic.id, index));
+        let (list, mut chunks) = (
+            List::of(&shelf, &head).await?,
+            download(&shelf, &head, head.start),
+        );
+        while let Some(chunk) = chunks.try_next().await? {
+            for batch in chunk.committed(head.start, &list) {
+                let records = rebuilt(&batch.map_err(BucketError::log)?, head.start)
+                    .map_err(BucketError::log)?;
+                if !records.is_empty() {
+                    stored += u64::from(records.count().unsigned_abs());
+                    deliveries.push(
+                        producer
+                            .send_batch(&(name.clone(), index), records)
+                            .await
+                            .map_err(unsent)?,
+                    );
+                }
+            }
+            deliveries.check().map_err(unsent)?;
+        }
+    }
+    deliveries.settle().await.map_err(unsent)?;
+    Ok(stored)
+}
+
+/// The same records and codec, without the old producer and the gaps of compaction.
+fn rebuilt(records: &Records, start: i64) -> Result<BatchBuilder, BatchError> {
+    let mut builder = BatchBuilder::new(BatchOptions {
+        codec: records.header().attributes.codec()?,
+        ..BatchOptions::default()
+    });
+    for record in records.iter() {
+        let record = record?;
+        if record.offset >= start {
+            let headers = Vec::from_iter(record.headers.iter().map(|it| (it.key, it.value)));
+            builder.append(record.timestamp, record.key, record.value, &headers);
+        }
+    }
+    Ok(builder)
+}
