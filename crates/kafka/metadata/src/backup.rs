@@ -77,7 +77,7 @@ impl Status {
             .iter()
             .chain(&self.problem)
             .cloned()
-            .reduce(|loss, problem| format!("{loss}; {problem}"))
+            .reduce(|loss, problem| format!("{loss}; {problem}")).or_else(|| self.is_late.then(|| "no attempt has ended in time: the store may hang or be too slow, or the cluster lacks a quorum".to_owned()))
     }
 
     /// `None` if the node has no bucket.

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use mainstem_metadata::backup::{self as keys, HEADS_TYPE};
-use mainstem_metadata::control::TIER_FEATURE;
+use mainstem_metadata::control::{TIER_FEATURE, is_tiered};
 use mainstem_metadata::{ConfigResource, MetadataImage};
 use mainstem_protocol::messages::{ConfigRecord, FeatureLevelRecord, MetadataRecord};
 use mainstem_protocol::{Str, Uuid};
@@ -53,6 +53,28 @@ pub fn heads(image: &MetadataImage) -> BTreeMap<LogId, Head> {
             .map(|index| (topic.id, index))
     });
     ids.filter_map(|id| Some((id, head(image, id)?))).collect()
+}
+
+pub fn has_tiered_topic(image: &MetadataImage) -> bool {
+    image.topics().any(|it| is_on(image, &it.name))
+}
+
+fn is_on(image: &MetadataImage, topic: &Str) -> bool {
+    image
+        .config(&ConfigResource::topic(topic))
+        .is_some_and(|own| is_tiered(own))
+}
+
+/// True from when a tier is switched off until the next round. Switching it on meanwhile would bring deleted records back.
+pub fn is_dropping_tier(image: &MetadataImage, topic: &Str) -> bool {
+    image
+        .topic(topic)
+        .filter(|_| !is_on(image, topic))
+        .is_some_and(|topic| {
+            (0..)
+                .take(topic.partitions.len())
+                .any(|index| head(image, (topic.id, index)).is_some_and(|it| it.is_tiered))
+        })
 }
 
 /// Sets or removes a value of the state.

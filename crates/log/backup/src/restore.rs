@@ -2,6 +2,9 @@
 //!
 //! The lost cluster went on after its last point. So offsets, epochs and producer ids skip what it may have given out.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
@@ -12,26 +15,30 @@ use mainstem_metadata::{ConfigResource, backup as keys, health};
 use mainstem_protocol::Uuid;
 use mainstem_protocol::batch::seal;
 use mainstem_protocol::messages::{MetadataRecord, PartitionRecord, ProducerIdsRecord};
+use mainstem_storage::journal::LogId;
 use mainstem_storage::{Log, validate_fetched};
 
 use crate::chunk::Batches;
 use crate::error::BucketError;
 use crate::head::Head;
 use crate::ledger;
-use crate::limits::{LOST_METADATA_OFFSETS, PIECES_IN_FLIGHT};
+use crate::limits::{LOST_METADATA_OFFSETS, PIECES_IN_FLIGHT, SEAL_OFFSETS};
 use crate::list::List;
 use crate::piece::Piece;
 use crate::point::{Point, PointName};
 use crate::shelf::{Shelf, Stamp};
+use crate::store::Store;
 
 /// How far a restored cluster is ahead of its point.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct Leap {
     generation: u64,
     /// One for the cluster that wrote the point, and one for each that was restored since.
     steps: i32,
-    /// The offsets that each step skips.
+    /// The offsets that it skips after the last known one.
     gap: i32,
+    /// The highest end of each partition in a later point.
+    ends: BTreeMap<LogId, i64>,
 }
 
 /// The chunks of a partition that have offsets from `from` on.
@@ -118,7 +125,30 @@ pub fn append(log: &mut Log, batches: &Bytes, now_ms: i64) -> Result<(), BucketE
 
 impl Leap {
     /// `all` has the points of the same cluster. With the time, two restores get different generations.
-    pub fn new(point: &PointName, all: &[PointName], gap: i32, now_ms: i64) -> Self {
+    pub async fn find(
+        store: &Arc<dyn Store>,
+        point: &PointName,
+        all: &[PointName],
+        gap: i32,
+        now_ms: i64,
+    ) -> Result<Self, BucketError> {
+        let (mut ends, mut seen) = (BTreeMap::new(), None);
+        for later in all.iter().rev().filter(|it| it.stamp > point.stamp) {
+            if seen == Some(later.stamp.generation) {
+                continue;
+            }
+            let image = match Point::load(store, later).await {
+                // That may be why an earlier one was chosen.
+                Err(error) if error.is_loss() => continue,
+                loaded => loaded?.image,
+            };
+            for (id, head) in ledger::heads(&image) {
+                let end = ends.entry(id).or_default();
+                *end = head.end.max(*end);
+            }
+            seen = Some(later.stamp.generation);
+        }
+
         let mut generations = Vec::from_iter(
             all.iter()
                 .map(|it| it.stamp.generation)
@@ -126,21 +156,31 @@ impl Leap {
         );
         generations.dedup();
         let newest = generations.last().unwrap_or(&point.stamp.generation);
-        Self {
+        Ok(Self {
             generation: now_ms.unsigned_abs().max(newest + 1),
             steps: i32::try_from(generations.len() + 1).unwrap_or(i32::MAX),
             gap,
-        }
+            ends,
+        })
     }
 
-    fn epoch(self, old: i32) -> i32 {
+    fn epoch(&self, old: i32) -> i32 {
         old.saturating_add(self.steps.saturating_mul(LOST_CHANGES_MAX))
     }
 
     /// Ends a restored log with a batch that spans the skipped offsets. A reader that was ahead lands in it, and so skips no new record.
-    pub fn seal(self, log: &mut Log, old_epoch: i32, now_ms: i64) -> Result<(), BucketError> {
-        for _ in (0..self.steps).filter(|_| self.gap > 0) {
-            let batch = seal(log.log_end(), self.gap, self.epoch(old_epoch), now_ms)
+    pub fn seal(
+        &self,
+        id: LogId,
+        log: &mut Log,
+        old_epoch: i32,
+        now_ms: i64,
+    ) -> Result<(), BucketError> {
+        let known = log.log_end().max(self.ends.get(&id).copied().unwrap_or(0));
+        let end = known + i64::from(self.gap);
+        while self.gap > 0 && log.log_end() < end {
+            let offsets = (end - log.log_end()).min(SEAL_OFFSETS.into()) as i32;
+            let batch = seal(log.log_end(), offsets, self.epoch(old_epoch), now_ms)
                 .map_err(BucketError::log)?;
             append(log, &batch, now_ms)?;
         }
@@ -149,7 +189,7 @@ impl Leap {
 
     /// The snapshot of a lone node that has every partition.
     pub fn metadata(
-        self,
+        &self,
         point: &Point,
         (node_id, directory): (i32, Uuid),
     ) -> (SnapshotId, Vec<MetadataRecord>) {

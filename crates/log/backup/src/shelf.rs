@@ -43,7 +43,7 @@ pub(crate) struct Writer {
 
 impl Stamp {
     /// Reads the start of a name.
-    pub(crate) fn parse(name: &str) -> Option<Self> {
+    pub fn parse(name: &str) -> Option<Self> {
         let mut numbers = name.split(['-', '.']).map(str::parse);
         Some(Self {
             generation: numbers.next()?.ok()?,

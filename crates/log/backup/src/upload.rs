@@ -100,13 +100,15 @@ impl Upload<'_> {
         }
         let is_bloated = matches!(self.cut.policy, Policy::Compacted { .. })
             && head.bytes > 2 * self.cut.bytes + COMPACTED_SLACK_BYTES;
-        let must_rewind = next.lost_below.take() > Some(local.start) || has_diverged || is_bloated;
+        let is_spoiled = next.lost_below.take() > Some(local.start) || has_diverged;
+        let must_rewind = is_spoiled || is_bloated;
         if !must_rewind && head.end == local.end && !self.has_expired(&next) {
             *head = next;
             return Ok(());
         }
         let writer = Writer::new(self.shelf.clone(), self.stamp);
         let mut list = self.open(&mut next, must_rewind).await?;
+        let start = next.start;
         let mut copied = self.copy(&writer, &mut list, &mut next).await;
         if copied == Ok(false) {
             list = self.start_anew(&mut next);
@@ -114,6 +116,18 @@ impl Upload<'_> {
         }
         if copied.is_ok() {
             list.written_ms = self.now_ms;
+        } else if !is_spoiled && next.end <= head.end {
+            // The old copy is sound, and the new one has no more.
+            return copied.map(drop);
+        }
+        if next.start > start.max(local.start) {
+            // A reader's position at the cut may be among those records.
+            let outrun = BucketError::log("records were deleted before they were uploaded");
+            // The local start says nothing about the history below it.
+            if head.is_tiered && next.is_tiered {
+                return Err(outrun);
+            }
+            copied = Err(outrun);
         }
         *head = self.close(&writer, list, next).await?;
         copied.map(drop)
@@ -126,11 +140,22 @@ impl Upload<'_> {
         if (must_rewind && !has_history) || head.end <= head.start {
             return Ok(self.start_anew(head));
         }
+        if has_history && head.end < local_start {
+            return Err(BucketError::log(format!(
+                "neither its leader nor the bucket has the offsets from {} on; elect another leader, or delete the records below {local_start}",
+                head.end
+            )));
+        }
         let mut list = match List::of(&self.shelf, head).await {
             Err(error) if error.is_loss() && !has_history => return Ok(self.start_anew(head)),
+            Err(error) if error.is_loss() => {
+                return Err(BucketError::log(format!(
+                    "{error}; put it back, or delete the records below {local_start}"
+                )));
+            }
             list => list?,
         };
-        if must_rewind || head.end < local_start {
+        if must_rewind {
             list.rewind(&self.shelf, local_start).await?;
             (head.end, head.oldest) = (local_start, None);
         }

@@ -208,6 +208,12 @@ impl Node {
             ConfigResource::TOPIC if is_tiered(after) && self.bucket.is_none() => {
                 return Err(BrokerConfigError::NoBucket);
             }
+            ConfigResource::TOPIC
+                if is_tiered(after)
+                    && mainstem_backup::ledger::is_dropping_tier(image, &resource.name) =>
+            {
+                return Err(BrokerConfigError::TierNotDropped);
+            }
             ConfigResource::TOPIC => return Ok(()),
             ConfigResource::GROUP => {
                 return Ok(self

@@ -271,6 +271,14 @@ impl LocalReplica {
         }))
     }
 
+    /// Empties a replica that is about to lead, because a tier has everything below `offset`. No sync or retention may run meanwhile.
+    pub fn skip_to(&mut self, offset: i64, now_ms: i64) -> Result<(), LogError> {
+        self.log.restart_at(offset, now_ms)?;
+        self.replica.on_repaired(&self.ends());
+        self.log.on_committed(offset);
+        Ok(())
+    }
+
     /// Ends a repair without a change, because the checkpoints couldn't be written.
     pub fn cancel_repair(&mut self) {
         self.repair = None;

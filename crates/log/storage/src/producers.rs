@@ -135,17 +135,20 @@ impl Producers {
     }
 
     /// The remembered batches below `offset`, without transactions.
-pub(crate) fn below(&self, offset: i64) -> Self {
-let mut entries = self.entries.clone();
-entries.retain(|_, entry| {
-entry.open_transaction = None;
-entry.batches.retain(|it| it.last_offset < offset);
-!entry.batches.is_empty()
-});
-Self { entries, ..Self::default() }
-}
+    pub(crate) fn below(&self, offset: i64) -> Self {
+        let mut entries = self.entries.clone();
+        entries.retain(|_, entry| {
+            entry.open_transaction = None;
+            entry.batches.retain(|it| it.last_offset < offset);
+            !entry.batches.is_empty()
+        });
+        Self {
+            entries,
+            ..Self::default()
+        }
+    }
 
-fn is_empty(&self) -> bool {
+    fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 

@@ -109,6 +109,10 @@ impl SubscriptionError {
 pub enum BrokerConfigError {
     #[error("{}", TopicConfigError::RemoteStorage)]
     NoBucket,
+    #[error(
+        "The old tier of this topic isn't dropped yet. Run `mainstem backup --wait`, and try again."
+    )]
+    TierNotDropped,
     #[error(transparent)]
     Group(#[from] GroupConfigError),
     #[error(transparent)]
@@ -254,9 +258,11 @@ impl From<SubscriptionError> for AlterConfigsError {
 impl AlterConfigsError {
     pub(super) fn code(&self) -> ErrorCode {
         match self {
-            Self::Broker(BrokerConfigError::Group(_) | BrokerConfigError::NoBucket) => {
-                ErrorCode::InvalidConfig
-            }
+            Self::Broker(
+                BrokerConfigError::Group(_)
+                | BrokerConfigError::NoBucket
+                | BrokerConfigError::TierNotDropped,
+            ) => ErrorCode::InvalidConfig,
             Self::Broker(BrokerConfigError::Subscription(error)) => error.code(),
             Self::RepeatedResource
             | Self::ResourceType { .. }

@@ -20,8 +20,9 @@ pub(crate) struct Reader {
     pub(crate) bucket: Arc<Bucket>,
     pub(crate) shelf: Shelf,
     pub(crate) list: Object,
-    /// From the log start to the local start.
+    /// From the log start to the local start, or to the stable end of a head that lags.
     pub(crate) offsets: Range<i64>,
+    pub(crate) local_start: i64,
 }
 
 impl Reader {
@@ -129,6 +130,11 @@ impl Reader {
                 .flat_map(Piece::chunks)
                 .find(|it| is_wanted(it.extent))
         };
+        if (self.offsets.end..self.local_start).contains(&from) {
+            return Poll::Ready(Err(BucketError::log(format!(
+                "offset {from} is neither here nor known to be in the bucket"
+            ))));
+        }
         if from >= self.offsets.end {
             return Poll::Ready(Ok(None));
         }

@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use mainstem_access::own_names::{AUDIT_TOPIC, METADATA_DIR, is_internal};
 use mainstem_backup::restore::{Leap, fill, local_start};
-use mainstem_backup::{BucketError, Point, Shelf, Store, ledger};
+use mainstem_backup::{BucketError, List, Point, Shelf, Store, ledger};
+use mainstem_metadata::control::is_tiered;
 use mainstem_metadata::{ConfigResource, Topic, backup as keys};
 use mainstem_protocol::Uuid;
 use mainstem_stdx::in_parallel;
@@ -138,13 +139,15 @@ impl Restoration {
             ..
         } = &self.options;
         let (id, image) = ((topic.id, index), &point.image);
-        let head = ledger::head(image, id).unwrap_or_default();
+        let own = image.config(&ConfigResource::topic(&topic.name));
+        let mut head = ledger::head(image, id).unwrap_or_default();
+        head.is_tiered &= own.is_some_and(|own| is_tiered(own));
         let start = if emptied.contains(topic.name.as_str()) {
             head.end.max(head.start)
         } else {
             local_start(&head)
         };
-        let own = image.config(&ConfigResource::topic(&topic.name));
+
         let config = log_config(
             &effective(properties, image, self.meta.node_id),
             own.map(|own| &**own),
@@ -162,13 +165,18 @@ impl Restoration {
             cause,
         };
         let shelf = Shelf::new(store, &point.name.cluster, id);
+        // The history stays in the bucket, but nothing leads to it without its list.
+        if head.is_tiered && head.start < head.end && !emptied.contains(topic.name.as_str()) {
+            runtime.block_on(List::of(&shelf, &head)).map_err(failed)?;
+        }
+
         runtime
             .block_on(fill(&mut log, &shelf, &head, head.end, now_ms()))
             .map_err(failed)?;
         // Nobody else remembers an offset in a coordinator's log.
         if !is_internal(&topic.name) || topic.name == AUDIT_TOPIC {
             let epoch = topic.partition(index).map_or(0, |it| it.leader_epoch);
-            leap.seal(&mut log, epoch, now_ms()).map_err(failed)?;
+            leap.seal(id, &mut log, epoch, now_ms()).map_err(failed)?;
         }
         log.close()?;
         Ok(log)

@@ -9,11 +9,12 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use mainstem_access::own_names::QUORUM_TOPIC;
+use mainstem_backup::ledger::has_tiered_topic;
 use mainstem_metadata::control::{
-    Registration, TIER_FEATURE, bootstrap, is_tiered, lead_partitions, prepare_audit_topic,
-    register_broker, unfence_broker,
+    Registration, TIER_FEATURE, bootstrap, lead_partitions, prepare_audit_topic, register_broker,
+    unfence_broker,
 };
-use mainstem_metadata::{Changed, ConfigResource, Endpoint, MetadataImage, backup};
+use mainstem_metadata::{Changed, Endpoint, MetadataImage, backup};
 use mainstem_protocol::Uuid;
 use mainstem_protocol::messages::MetadataRecord;
 use mainstem_stdx::in_parallel;
@@ -71,14 +72,6 @@ pub(super) fn check_bucket(config: &NodeConfig, image: &MetadataImage) -> Result
         .unwrap_or("a bucket")
         .to_owned();
     Err(StartError::NoBucket { bucket })
-}
-
-fn has_tiered_topic(image: &MetadataImage) -> bool {
-    image.topics().any(|it| {
-        image
-            .config(&ConfigResource::topic(&it.name))
-            .is_some_and(|own| is_tiered(own))
-    })
 }
 
 /// Writes the first records of a new cluster, and registers this broker. Returns its epoch.

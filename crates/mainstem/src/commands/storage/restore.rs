@@ -9,6 +9,7 @@ use mainstem_broker::{
     ClusterError, MetaProperties, NodeConfig, Restoration, RestoreError, StartError, patient,
 };
 use mainstem_client::when::{now_ms, rfc3339};
+use mainstem_metadata::backup as keys;
 use mainstem_terminal::streams::stderr_is_terminal;
 use mainstem_terminal::words::quoted;
 use serde_json::json;
@@ -47,6 +48,17 @@ pub(super) async fn run(global: &Global, options: RestoreOptions) -> Result<(), 
         ));
     }
     let point = Point::load(&backups.store, name).await?;
+    if let Some(loss) = keys::value(&point.image, keys::LOSS) {
+        warn(&format!(
+            "when this backup began, the bucket had lost records: {loss}"
+        ));
+    }
+    if options.gap == 0 {
+        warn(
+            "without a gap, offsets are used twice, so a sink or consumer that was ahead may skip new records",
+        );
+    }
+
     if let Some(unknown) = options
         .empty
         .iter()
@@ -69,9 +81,10 @@ pub(super) async fn run(global: &Global, options: RestoreOptions) -> Result<(), 
     let plan = mainstem_broker::RestoreOptions {
         dir: dir.clone(),
         properties,
+        leap: Leap::find(&backups.store, name, &backups.all, options.gap, now_ms()).await?,
         store: backups.store,
         point,
-        leap: Leap::new(name, &backups.all, options.gap, now_ms()),
+
         is_drill,
         emptied: options.empty.iter().cloned().collect(),
     };
@@ -106,9 +119,11 @@ fn next_steps(dir: &Path, url: &str, is_drill: bool) -> String {
         quoted(url)
     );
     match is_drill {
-        true => format!("start the copy, with addresses of its own: {start}"),
+        true => format!(
+            "start the copy: {start}\nbeside a running node, add free addresses: --listen, --http, --registry, --connect and --psql"
+        ),
         false => format!(
-            "start it with the options of the old nodes: {start}\nfor a cluster, add --cluster, and start the other nodes with empty directories\nit then takes over the bucket and the sinks' targets, so the old cluster must be stopped"
+            "start it with the options of the old nodes: {start}\nfor a cluster, add --cluster, and start the other nodes with empty directories\nusers keep their passwords; with --secure, --reset-admin makes a new admin.properties\nit then takes over the bucket and the sinks' targets, so the old cluster must be stopped"
         ),
     }
 }

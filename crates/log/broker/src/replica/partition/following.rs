@@ -81,7 +81,11 @@ impl Partition {
         sent: &Fetch,
         leaders: i64,
     ) -> Result<bool, PartitionError> {
-        let has_moved = self.with(|state| Ok(state.local.follow_log_start(sent, leaders)?))?;
+        let has_moved = self.with(|state| {
+            Ok(state
+                .local
+                .follow_log_start(sent, leaders.min(state.start_max()))?)
+        })?;
         if has_moved {
             self.sync_soon();
         }

@@ -29,6 +29,9 @@ impl Partition {
         assignment: Option<&Assignment>,
         image: &MetadataImage,
     ) -> bool {
+        if assignment.is_some_and(|it| it.leader == Some(id)) {
+            self.catch_up_with_tier();
+        }
         let must_sync = self.change_role(|state, woken| {
             let (led, leader) = match state.local.assign(id, assignment, image, uptime_ms())? {
                 Change::Lead { epoch } => (epoch, None),

@@ -5,7 +5,7 @@
 //! Invariant: an offset in the tier is never out of range, because a consumer would then skip it.
 
 use std::future::poll_fn;
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError};
 use std::task::{Poll, Wake, Waker};
 
 use mainstem_backup::{Batches, BucketError, Head, Policy, Shelf};
@@ -16,6 +16,7 @@ use super::reads::Wanted;
 use super::waits::wake_fetches;
 use super::{FetchedBatches, Isolation, Partition, PartitionError, State, offsets_of, written_ms};
 use crate::bucket::{Bucket, Reader};
+use crate::runtime::clock::now_ms;
 use crate::runtime::wakeups::Woken;
 
 type Found = (Reader, Arc<Batches>);
@@ -58,6 +59,22 @@ impl State {
         released.max(log.log_start()).min(high_watermark)
     }
 
+    /// A follower keeps what it doesn't know to be in the bucket, wherever its leader's log starts.
+    pub(super) fn start_max(&self) -> i64 {
+        self.tier
+            .as_ref()
+            .map_or(i64::MAX, |it| it.head.start.max(self.deletable_end()))
+    }
+
+    /// The tier's end, if this replica doesn't lead, ends before it, and has nothing newer.
+    fn tier_ahead(&self) -> Option<i64> {
+        let (head, log) = (&self.tier.as_ref()?.head, &self.local.log);
+        let is_behind = log.log_end() < head.stable
+            && log.epochs().epoch_of(log.log_end() - 1) <= Some(head.epoch);
+        (head.is_tiered && is_behind && self.local.replica.admit(false).is_err())
+            .then_some(head.stable)
+    }
+
     /// The retention of the whole partition may have passed the local start. Followers learn that from their leader.
     pub(super) fn follow_tier_start(&mut self) {
         let (log, replica) = (&mut self.local.log, &self.local.replica);
@@ -94,6 +111,21 @@ impl Partition {
         });
     }
 
+    /// An unclean election can choose an empty replica. It then continues the tier, instead of replacing it. This blocks.
+    pub(super) fn catch_up_with_tier(&self) {
+        if self.lock().tier_ahead().is_none() {
+            return;
+        }
+        let _alone = self.files.write().unwrap_or_else(PoisonError::into_inner);
+        let skipped = self.with(|state| match state.tier_ahead() {
+            Some(offset) => Ok(state.local.skip_to(offset, now_ms())?),
+            None => Ok(()),
+        });
+        if let Err(error) = skipped {
+            self.log_failure(&error);
+        }
+    }
+
     /// `None` unless the topic is tiered.
     pub(crate) fn tier_head(&self) -> Option<Head> {
         self.lock().tier.as_ref().map(|it| it.head.clone())
@@ -114,7 +146,8 @@ impl Partition {
                 bucket,
                 shelf,
                 list,
-                offsets,
+                offsets: offsets.start..offsets.end.min(tier.head.stable),
+                local_start: offsets.end,
             }))
         })
     }

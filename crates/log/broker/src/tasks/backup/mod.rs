@@ -13,6 +13,7 @@ use mainstem_metadata::config::cluster::BACKUP_REQUEST;
 use mainstem_metadata::control::Decision;
 use mainstem_metadata::{MetadataImage, backup as keys};
 use mainstem_protocol::ErrorCode;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use crate::bucket::Bucket;
@@ -41,8 +42,16 @@ async fn lead(node: Arc<Node>, bucket: Arc<Bucket>) {
     let (mut pause, mut attempted) = (RETRY.0, 0);
     // A node starts with a round, so that a wrong bucket shows at once.
     let (mut retry_at, mut sweep_at) = (Some(Instant::now()), Instant::now());
+    let mut sweeping = JoinSet::new();
     loop {
         let (image, began) = (node.metadata.load_full(), Instant::now());
+        if let Some(Ok(swept)) = sweeping.try_join_next() {
+            let reported = Round::new(&node, &bucket, &image).report(swept).await;
+            if reported.is_ok() {
+                sweep_at = began + SWEEP.min(config.retention / 4);
+            }
+            retry_at = retry_at.or(matches!(reported, Ok(true)).then_some(began));
+        }
         let age = keys::number(&image, keys::COMPLETE)
             .map(|it| Duration::from_millis(now_ms().abs_diff(it)));
         let is_due = retry_at.map_or(age.is_none_or(|it| it >= config.interval), |it| it <= began);
@@ -61,15 +70,16 @@ async fn lead(node: Arc<Node>, bucket: Arc<Bucket>) {
                 (2 * pause).min(RETRY.1).min(config.interval),
             ),
         };
-        if round.has_point() && sweep_at <= began {
-            let swept = round.sweep().await;
-            let next = if swept.is_ok() {
-                SWEEP.min(config.retention / 4)
-            } else {
-                config.interval
-            };
-            sweep_at = Instant::now() + next;
-            retry_at = retry_at.or(matches!(swept, Ok(true)).then_some(began));
+        // The result of the sweep that still runs would be older.
+        if round.has_swept {
+            sweeping = JoinSet::new();
+        }
+        if round.has_point
+            && sweep_at <= began
+            && sweeping.is_empty()
+            && let Ok(sweep) = round.begin_sweep().await
+        {
+            sweeping.spawn(sweep);
         }
     }
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use mainstem_backup::ledger::{self, Advance, note};
-use mainstem_backup::{BucketError, Point, PointName, Shelf, Stamp, sweep};
+use mainstem_backup::{BucketError, Loss, Pending, Point, PointName, Shelf, Stamp, sweep};
 use mainstem_metadata::control::{Decision, TIER_FEATURE};
 use mainstem_metadata::health::Ailment;
 use mainstem_metadata::{Changed, MetadataImage, backup as keys};
@@ -31,7 +31,8 @@ pub(super) struct Round<'a> {
     folder: String,
     /// The ledger changes only while it has this stamp.
     stamp: Stamp,
-    has_point: bool,
+    pub(super) has_point: bool,
+    pub(super) has_swept: bool,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -44,6 +45,10 @@ pub(super) enum RoundError {
         "another copy of this cluster has written {0}, so this one uploads no more. After a restore, stop the old cluster. To keep both, give one of them another bucket"
     )]
     Superseded(String),
+    #[error(
+        "the history of the tiered topics is in {0}, and this bucket is no copy of it. Correct --bucket, or copy all objects"
+    )]
+    Moved(String),
     #[error("the nodes are too slow or too far apart to hold their commits at the same moment")]
     NoCut,
     #[error("{0}")]
@@ -66,11 +71,8 @@ impl<'a> Round<'a> {
             folder: ledger::folder(image, &node.cluster_id),
             stamp: ledger::stamp(image),
             has_point: false,
+            has_swept: false,
         }
-    }
-
-    pub(super) fn has_point(&self) -> bool {
-        self.has_point
     }
 
     /// Returns true if it has left a complete point.
@@ -163,12 +165,27 @@ impl<'a> Round<'a> {
         if let Some(newest) = newest.filter(|it| it.stamp > self.stamp) {
             return Err(RoundError::Superseded(newest.key()));
         }
+        if self.stamp == Stamp::default()
+            && let Some(other) = PointName::list(store, None).await?.pop()
+        {
+            tracing::warn!(
+                cluster = other.cluster,
+                "this cluster is new to a bucket that has backups of another one; to get that one back, stop this one, and run `mainstem storage restore`"
+            );
+        }
         let has_last = match keys::value(&image, keys::POINT) {
             Some(key) => store.size(key).await?.is_some(),
             None => self.stamp == Stamp::default(),
         };
         // The bucket is another one, or was emptied.
         if !has_last {
+            if let Some(old) =
+                keys::value(&image, keys::BUCKET).filter(|it| *it != self.bucket.config.url)
+                && ledger::has_tiered_topic(&image)
+            {
+                return Err(RoundError::Moved(old.to_owned()));
+            }
+
             self.note(vec![(keys::COMPLETE, None), (keys::LOSS, None)])
                 .await?;
             self.sweep().await?;
@@ -282,14 +299,36 @@ impl<'a> Round<'a> {
         Ok(troubles)
     }
 
-    /// Returns true if it has found a new loss, which the next round may mend.
-    pub(super) async fn sweep(&self) -> Result<bool, RoundError> {
+    async fn sweep(&mut self) -> Result<bool, RoundError> {
+        self.has_swept = true;
+        self.report(self.begin_sweep().await?.await).await
+    }
+
+    /// The sweep can run beside later rounds.
+    pub(super) async fn begin_sweep(&self) -> Result<Pending<'static, Vec<Loss>>, RoundError> {
         let image = self.change(Box::new(|_| Vec::new())).await?;
-        let since_ms = match image.ailment(self.node.node_id) {
-            Some(Ailment::WrongClock) => 0,
-            _ => now_ms() - self.bucket.config.retention.as_millis() as i64,
-        };
-        let swept = sweep(&self.bucket.store, &self.folder, &image, since_ms).await;
+        let since_ms = now_ms() - self.bucket.config.retention.as_millis() as i64;
+        // A generation is the time of a restore, which may have to be repeated from another point.
+        let keeps_all = since_ms < self.stamp.generation as i64
+            || image.ailment(self.node.node_id) == Some(Ailment::WrongClock);
+        let (store, folder) = (self.bucket.store.clone(), self.folder.clone());
+        Ok(Box::pin(async move {
+            sweep(
+                &store,
+                &folder,
+                &image,
+                if keeps_all { 0 } else { since_ms },
+            )
+            .await
+        }))
+    }
+
+    /// Returns true if a sweep has found a new loss, which the next round may mend.
+    pub(super) async fn report(
+        &self,
+        swept: Result<Vec<Loss>, BucketError>,
+    ) -> Result<bool, RoundError> {
+        let image = self.change(Box::new(|_| Vec::new())).await?;
         let problem = swept
             .as_ref()
             .err()

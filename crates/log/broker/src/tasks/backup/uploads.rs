@@ -24,6 +24,8 @@ use crate::replica::partition::Pinned;
 use crate::runtime::clock::now_ms;
 use crate::runtime::tasks::spawn_blocking;
 
+const BEHIND: &str = "the upload is still catching up";
+
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Outcome {
     pub(super) partition: Named,
@@ -62,11 +64,14 @@ pub(super) async fn upload_all(
     mut pinned: Vec<Pinned>,
 ) -> Vec<Outcome> {
     let image = node.metadata.load_full();
-    // Compaction waits for the first ones. A large backlog must not keep the small ones from their turn.
+    // Compaction waits for the first ones. Those that had no turn for longest follow, and small backlogs go before large ones.
     pinned.sort_by_cached_key(|it| {
+        let head = ledger::head(&image, it.led.id()).unwrap_or_default();
+        let last_turn = head.list.and_then(|list| Stamp::parse(&list.name));
         (
             !it.led.is_compacted(),
-            it.cut.offsets.end - ledger::head(&image, it.led.id()).map_or(0, |it| it.end),
+            last_turn,
+            it.cut.offsets.end - head.end,
         )
     });
     let uploads = Uploads {
@@ -136,6 +141,9 @@ impl Source for PartitionSource<'_> {
             let _permit = uploads.pieces.clone().acquire_owned().await.ok();
             // A compacted log may have changed by the next round, and would start anew.
             let deadline = Some(uploads.deadline).filter(|_| !pinned.led.is_compacted());
+            if deadline.is_some_and(|it| it < Instant::now()) {
+                return Err(BucketError::log(BEHIND));
+            }
             let read = spawn_blocking(move || pinned.read(offsets));
             let mut read = read
                 .await
@@ -161,7 +169,7 @@ impl Uploads {
         };
         if deadline.is_some_and(|it| turn > it) {
             sleep_until(self.deadline).await;
-            return Err(BucketError::log("the upload is still catching up"));
+            return Err(BucketError::log(BEHIND));
         }
         sleep_until(turn).await;
         Ok(())

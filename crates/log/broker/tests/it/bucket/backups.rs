@@ -160,3 +160,24 @@ fn a_restore_that_fails_leaves_no_directory_that_starts() {
             .contains("has version 2")
     );
 }
+
+#[test]
+fn an_earlier_point_skips_the_offsets_of_the_later_ones() {
+    let mut old = Scene::new(&[]);
+    back_up(&mut old.wire);
+    consumer::send(&mut old.wire, &["one", "two"]);
+    back_up(&mut old.wire);
+    old.node.abort();
+    let mut objects = old.store.objects();
+    let newest = objects
+        .keys()
+        .rfind(|it| it.ends_with(".complete"))
+        .unwrap()
+        .clone();
+    let body = objects.remove(&newest).unwrap();
+    objects.insert(newest.replace(".complete", ".partial"), body);
+    drop(objects);
+    let mut new = Scene::restored(&old.store, false);
+    assert_eq!(send(&mut new.wire, batch(b"new")), 2 + GAP);
+    new.node.abort();
+}

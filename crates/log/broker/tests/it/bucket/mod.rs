@@ -109,8 +109,10 @@ pub(crate) fn restore(
         dir: dir.to_owned(),
         properties: config(dir, &OPTIONS).properties,
         point: runtime.block_on(Point::load(&store, name)).unwrap(),
+        leap: runtime
+            .block_on(Leap::find(&store, name, &all, GAP as i32, now_ms()))
+            .unwrap(),
         store,
-        leap: Leap::new(name, &all, GAP as i32, now_ms()),
         is_drill,
         emptied: [].into(),
     };

@@ -74,6 +74,13 @@ fn no_change_of_a_topic_drops_its_tier_by_accident() {
         set(&[off, ("remote.log.delete.on.disable", "true")]),
         ErrorCode::None
     );
+    assert_eq!(
+        set(&[("remote.storage.enable", "true")]),
+        ErrorCode::InvalidConfig
+    );
+    assert_eq!(offset(&mut scene.wire, EARLIEST), Ok(1));
+    back_up(&mut scene.wire);
+    make_tiered(&mut scene.wire);
     assert_eq!(offset(&mut scene.wire, EARLIEST), Ok(1));
     scene.node.abort();
 }
@@ -118,7 +125,7 @@ fn a_transaction_that_aborts_after_its_upload_stays_hidden_also_after_a_recall()
     }
     assert_eq!(producer.end(false), ErrorCode::None);
     let check = |wire: &mut Wire| {
-        (1..4).for_each(|it| assert_eq!(fetch(wire, it).aborted_transactions.unwrap().len(), 1))
+        (1..4).for_each(|it| assert_eq!(fetch(wire, it).aborted_transactions.unwrap().len(), 1));
     };
     check(&mut scene.wire);
     offload(&mut scene.wire, 5);

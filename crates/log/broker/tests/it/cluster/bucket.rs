@@ -101,7 +101,7 @@ fn a_new_replica_copies_only_the_local_part_and_takes_over_while_the_store_hangs
 }
 
 #[test]
-fn after_an_unclean_election_the_tier_has_the_new_history() {
+fn after_an_unclean_election_a_stale_leader_continues_the_tier() {
     let (mut nodes, store) = with_topic(&[1, 2]);
     let wire = &mut nodes.wire(1);
     make_tiered(wire);
@@ -120,11 +120,13 @@ fn after_an_unclean_election_the_tier_has_the_new_history() {
     await_problem(wire, "partition orders-0");
     set_config(wire, TOPIC, "unclean.leader.election.enable", "true");
     (12..15).for_each(|it| _ = commit(&nodes, &large(it)));
-    offload(wire, 4);
+    offload(wire, 6);
     assert_eq!(
         Vec::from_iter(read(wire, 0).iter().map(|it| it.max_timestamp)),
-        [1, 12, 13, 14]
+        [1, 2, 3, 12, 13, 14]
     );
+    boot(&mut nodes, &[1], &store);
+    await_isr(&nodes, 2);
 }
 
 #[test]
