@@ -69,6 +69,10 @@ impl Kept {
             let stored = configs.get(name);
             match (self.step(name, stored.map(|it| &it.properties)), stored) {
                 (Some(Step::Store(properties)), _) => {
+                    // Its table may be production's.
+                    if service.options.is_drill && stored.is_none() {
+                        entries.push(configs::target(name, configs::Target::Paused));
+                    }
                     let update = Update::check(service, name, properties.clone(), None);
                     entries.extend(match update.and_then(|it| it.entries(service, configs)) {
                         Ok(valid) => valid,

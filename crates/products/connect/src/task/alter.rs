@@ -109,11 +109,14 @@ async fn move_sink(
             next,
         });
     }
-    let mut sink = Outlet::new(start(task.context()).await?, false);
-    let mut kept = sink.claim(&topics).await?;
-    if !kept.is_empty() {
-        kept.retain(|kept| !moved.contains_key(&(kept.topic.clone(), kept.partition)));
-        sink.commit(&[kept, positions].concat()).await?;
+    // The target may be production's.
+    if !task.is_drill {
+        let mut sink = Outlet::new(start(task.context()).await?, false);
+        let mut kept = sink.claim(&topics).await?;
+        if !kept.is_empty() {
+            kept.retain(|kept| !moved.contains_key(&(kept.topic.clone(), kept.partition)));
+            sink.commit(&[kept, positions].concat()).await?;
+        }
     }
     if matches!(alteration, Alteration::Reset) {
         moved = log

@@ -134,6 +134,9 @@ pub(crate) fn plan(
             None => again(old, &after).map_err(blocked)?,
         };
         is_beside &= !new.is_on_flink;
+        if old.is_held && new.is_on_flink {
+            (new.is_held, new.is_paused) = (true, true);
+        }
         let emptied = match old.kind {
             Kind::Sink => emptied(&mut new, (before, &after), &steps).map_err(blocked)?,
             _ => None,

@@ -20,7 +20,8 @@ impl Session {
         name: &str,
         view: &Definition,
     ) -> Result<(), SqlError> {
-        if !view.is_on_flink {
+        // The job in the state of a drill is production's.
+        if !view.is_on_flink || view.is_held {
             return Ok(());
         }
         self.change(name, |found| Definition {

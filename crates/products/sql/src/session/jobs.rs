@@ -281,7 +281,9 @@ impl Session {
             };
             if report.is_some_and(is_done) {
                 if state == JobState::Paused
-                    && catalog.get(&name.text).is_some_and(|it| it.is_on_flink)
+                    && catalog
+                        .get(&name.text)
+                        .is_some_and(|it| it.is_on_flink && !it.is_held)
                 {
                     self.await_end_on_flink(&name.text).await?;
                 }
