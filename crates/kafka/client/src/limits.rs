@@ -77,6 +77,12 @@ pub const TABLE_UNFINISHED_BYTES: usize = 64 * 1024 * 1024;
 pub const PEEK_BYTES: usize = 4 << 10;
 /// Fetches for the lag of one partition.
 pub const PEEK_FETCHES_MAX: usize = 16;
+/// How long one of them waits for a download from a tier.
+pub(crate) const PEEK_WAIT_MS: i32 = 200;
+/// The offsets that a restore skips by default.
+pub const SEAL_OFFSETS: usize = 1 << 30;
+/// No seal is sought below this offset, so that small topics cost no request.
+pub(crate) const SEALED_END_MIN: i64 = 1 << 20;
 /// Bytes of batches whose records are counted for that lag. Each later offset is taken for a record.
 pub const LAG_COUNT_BYTES: usize = 256 << 10;
 /// A connection retires after this part of its session's lifetime. The rest is for requests that wait at the broker.

@@ -61,7 +61,8 @@ impl Cluster {
             ResetTo::Time(time) => self.offsets(&places, OffsetSpec::Time(time)).await?,
             _ => BTreeMap::new(),
         };
-        let plan = ends.into_iter().map(|(place, end)| {
+        let mut plan = Vec::new();
+        for (place, end) in ends {
             let start = starts.get(&place).copied().unwrap_or(0).min(end);
             let from = committed.get(&place).copied();
             let wanted = match target {
@@ -69,17 +70,21 @@ impl Cluster {
                 ResetTo::Latest => end,
                 ResetTo::Offset(offset) => offset,
                 ResetTo::Time(_) => at_time.get(&place).copied().unwrap_or(end),
+                ResetTo::Shift(by @ ..0) => {
+                    self.before_seals(&place, from.unwrap_or(start).saturating_add(by))
+                        .await
+                }
                 ResetTo::Shift(by) => from.unwrap_or(start).saturating_add(by),
             };
             let to = wanted.clamp(start, end);
             let change = from.map(|from| to.saturating_sub(from.clamp(start, end)));
-            OffsetMove {
+            plan.push(OffsetMove {
                 place,
                 from,
                 to,
                 change,
-            }
-        });
-        Ok(plan.collect())
+            });
+        }
+        Ok(plan)
     }
 }

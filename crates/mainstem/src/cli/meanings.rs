@@ -7,9 +7,10 @@ use clap::{Arg, Command};
 use super::{parsed_from, proposed};
 
 /// These options take another kind of value than their namesakes.
-const EXCEPTIONS: [(&str, &str); 6] = [
+const EXCEPTIONS: [(&str, &str); 7] = [
     // A switch like the others, but `=TIME` may follow.
     ("cluster may-stop", "wait"),
+    ("backup", "wait"),
     ("config docs", "topic"),
     ("config docs", "broker"),
     ("config docs", "group"),

@@ -105,10 +105,13 @@ async fn wait(cluster: &Cluster, number: i64, patience: Duration) -> Result<Stat
             }
         };
         if began.elapsed() >= patience {
+            let hint = problem
+                .as_ref()
+                .map_or("wait longer: mainstem backup --wait 1h", |_| RUNBOOK);
             let why = problem.unwrap_or_else(|| "the upload is still running".to_owned());
             return Err(Failure::with_hint(
                 format!("the backup isn't complete after {patience:?}: {why}"),
-                "wait longer: mainstem backup --wait 1h",
+                hint,
             ));
         }
         if let Some(text) = problem.as_ref().filter(|_| problem != told) {

@@ -202,14 +202,20 @@ pub(super) fn state(partition: &PartitionDetail, min_isr: Option<&str>) -> &'sta
     }
 }
 
-fn sum_of<T>(all: &BTreeMap<(Str, i32), T>, name: &str, each: impl Fn(&T) -> i64) -> i64 {
+fn sum_of(all: &BTreeMap<(Str, i32), i64>, name: &str) -> i64 {
     let name = Str::from(name);
     let of_topic = all.range((name.clone(), i32::MIN)..=(name, i32::MAX));
-    of_topic.map(|(_, of_partition)| each(of_partition)).sum()
+    of_topic.map(|(_, of_partition)| of_partition).sum()
 }
 
-fn record_count(bounds: &Bounds, name: &str) -> i64 {
-    sum_of(bounds, name, |(start, end)| end - start)
+/// The offsets of each partition, without those that a restore has skipped. A slow node doesn't hold the command up for that.
+async fn counts(cluster: &Cluster, bounds: &Bounds) -> BTreeMap<(Str, i32), i64> {
+    let (mut counts, deadline) = (BTreeMap::new(), tokio::time::Instant::now() + FAILOVER_WAIT);
+    for (place, &(start, end)) in bounds {
+        let sealed = tokio::time::timeout_at(deadline, cluster.sealed(place, start..end)).await;
+        counts.insert(place.clone(), end - start - sealed.unwrap_or(0));
+    }
+    counts
 }
 
 /// The size of one copy of each partition. `None` if this user isn't allowed to see it, or if a node doesn't respond.
@@ -237,15 +243,14 @@ async fn list(global: &Global, cluster: &Cluster, internal: bool) -> Result<(), 
     let mut topics = cluster.topics().await?;
     topics.retain(|topic| internal || !topic.counts_as_internal());
     topics.sort_by(|left, right| left.name.cmp(&right.name));
-    let bounds = bounds(cluster, &topics).await?;
+    let counts = counts(cluster, &bounds(cluster, &topics).await?).await;
     let sizes = sizes(cluster).await?;
     for topic in topics {
         let replicas = topic
             .partitions
             .first()
             .map_or(0, |partition| partition.replicas.len());
-        let records =
-            is_whole(&bounds, &topic, |_| true).then(|| record_count(&bounds, &topic.name));
+        let records = is_whole(&counts, &topic, |_| true).then(|| sum_of(&counts, &topic.name));
         let sizes = sizes
             .as_ref()
             .filter(|sizes| is_whole(sizes, &topic, |it| it.leader < 0));
@@ -255,7 +260,7 @@ async fn list(global: &Global, cluster: &Cluster, internal: bool) -> Result<(), 
             json!(replicas),
             json!(records),
             sizes.map_or(Value::Null, |sizes| {
-                bytes(global, sum_of(sizes, &topic.name, |size| *size))
+                bytes(global, sum_of(sizes, &topic.name))
             }),
         ]);
     }
@@ -311,6 +316,7 @@ async fn describe(global: &Global, cluster: &Cluster, name: &str) -> Result<(), 
     let min_isr = min_isr.map(|(_, value, _)| value.as_str());
     let mut table = Vec::new();
     let bounds = bounds(cluster, std::slice::from_ref(&topic)).await?;
+    let counts = counts(cluster, &bounds).await;
     for partition in &topic.partitions {
         let found = bounds.get(&(Str::from(name), partition.index));
         let row = [
@@ -320,7 +326,7 @@ async fn describe(global: &Global, cluster: &Cluster, name: &str) -> Result<(), 
             json!(partition.isr),
             json!(found.map(|(start, _)| start)),
             json!(found.map(|(_, end)| end)),
-            json!(found.map(|(start, end)| end - start)),
+            json!(counts.get(&(Str::from(name), partition.index))),
             // Without a quorum, the metadata still names a dead leader.
             match found.is_none() && partition.leader >= 0 {
                 true => json!("unreachable"),
@@ -380,7 +386,7 @@ async fn delete(global: &Global, cluster: &Cluster, name: &str) -> Result<(), Fa
         });
     }
     let bounds = bounds(cluster, std::slice::from_ref(&topic)).await?;
-    let records = record_count(&bounds, name);
+    let records = sum_of(&counts(cluster, &bounds).await, name);
     confirm(
         global,
         &format!("delete topic {name} and its {}", counted(records, "record")),

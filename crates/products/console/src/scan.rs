@@ -70,6 +70,9 @@ impl Scan {
                 }
             }
         }
+        if window.bytes == 0 {
+            window.offsets = search.source.with_seal(partition, window.offsets).await;
+        }
         self.bytes_read += window.bytes;
         self.page.add(window);
         Ok(true)

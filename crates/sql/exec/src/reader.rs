@@ -110,10 +110,11 @@ impl Reader {
     }
 
     /// Skips all but about `count` offsets. Each partition keeps a few, because the last ones may be markers.
-    pub fn skip_to_last(&mut self, count: usize) {
+    pub async fn skip_to_last(&mut self, count: usize) {
         let share = (count / self.ends.len().max(1)).max(8);
         for (place, end) in &self.ends {
             let first = end.saturating_sub_unsigned(share as u64);
+            let first = self.cluster.before_seals(place, first).await;
             if self.consumer.positions().get(place) < Some(&first) {
                 self.consumer.seek(&place.0, place.1, first);
             }

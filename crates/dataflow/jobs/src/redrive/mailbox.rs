@@ -106,6 +106,18 @@ impl Mailbox {
         }
     }
 
+    /// Where the last `count` offsets of each partition begin.
+    pub async fn last(&self, count: i64) -> Marks {
+        let mut marks = self.ends.clone();
+        for (partition, mark) in &mut marks {
+            *mark = self
+                .reader
+                .before_seals(&(self.topic.clone(), *partition), *mark - count)
+                .await;
+        }
+        marks
+    }
+
     /// Counts the stranded letters, and those of any owner after these offsets.
     pub async fn waiting(&self, from: &Marks) -> Result<u64, ClientError> {
         let mut letters = from.get(&STRANDED).map_or(0, |count| count.unsigned_abs());

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use mainstem_protocol::batch::BatchError;
+use mainstem_protocol::batch::{BatchError, BatchHeader};
 use mainstem_protocol::messages::FetchRequest;
 use mainstem_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use mainstem_protocol::messages::fetch_response::PartitionData;
@@ -11,7 +11,9 @@ use mainstem_protocol::{ErrorCode, RecordBatches, Str};
 use super::chunk::Chunk;
 use super::{Isolation, Place};
 use crate::admin::check;
-use crate::limits::{LAG_COUNT_BYTES, PEEK_BYTES, PEEK_FETCHES_MAX};
+use crate::limits::{
+    LAG_COUNT_BYTES, PEEK_BYTES, PEEK_FETCHES_MAX, PEEK_WAIT_MS, SEAL_OFFSETS, SEALED_END_MIN,
+};
 use crate::{ClientError, Cluster};
 
 /// What a `read_committed` consumer has yet to read in a partition.
@@ -19,7 +21,7 @@ use crate::{ClientError, Cluster};
 /// Records of open transactions count, because they hold readers back. So does the rest of a very long run of aborted records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Unread {
-    /// The timestamp of the first record. `None` if there is no record.
+    /// The timestamp of the first record. `None` if there is no record, and -1 if the node hasn't downloaded it yet.
     pub oldest: Option<i64>,
     /// The records that were counted, and one for each offset after them.
     pub records: u64,
@@ -49,20 +51,24 @@ impl Cluster {
             end,
         } = offsets;
         let (mut gaps, mut bytes, mut is_sparse) = (0, 0, false);
-        let (mut oldest, mut last) = (None, None);
+        let (mut oldest, mut last, mut wait_ms) = (None, None, 0);
         for _ in 0..PEEK_FETCHES_MAX {
             if next >= end || (oldest.is_some() && (!is_sparse || bytes >= LAG_COUNT_BYTES)) {
                 break;
             }
             let look = oldest.map_or(PEEK_BYTES, |_| LAG_COUNT_BYTES - bytes);
-            let data = match self.peek(&place, next, isolation, look).await {
+            let data = match self.peek(&place, next, isolation, (look, wait_ms)).await {
                 // The known leader may be stale. The second attempt looks for it again.
                 Err(error) if error.is_retriable() && !self.is_lone() => {
-                    self.peek(&place, next, isolation, look).await?
+                    self.peek(&place, next, isolation, (look, wait_ms)).await?
                 }
                 data => data?,
             };
             let batches = data.records.and_then(RecordBatches::into_memory);
+            // The records are in a tier.
+            if batches.as_ref().is_none_or(|it| it.is_empty()) && next < data.last_stable_offset {
+                (wait_ms, last) = (PEEK_WAIT_MS, last.or(Some(-1)));
+            }
             let mut chunk = Chunk::new(
                 place.clone(),
                 next,
@@ -86,6 +92,7 @@ impl Cluster {
                 isolation = Isolation::ReadUncommitted;
             }
         }
+        gaps += self.sealed(&place, next..end).await;
         Ok(Unread {
             oldest: oldest.or(last.filter(|_| next < end)),
             records: (end.saturating_sub(offsets.start) - gaps)
@@ -96,12 +103,57 @@ impl Cluster {
         })
     }
 
+    /// The offsets that a restore has skipped, if this one is among them. It only spares work, so a failure gives `None`.
+    pub async fn seal_at(&self, place: &Place, offset: i64) -> Option<Range<i64>> {
+        if offset < SEALED_END_MIN {
+            return None;
+        }
+        self.find_seal(place, offset).await
+    }
+
+    async fn find_seal(&self, place: &Place, offset: i64) -> Option<Range<i64>> {
+        let data = self
+            .peek(place, offset, Isolation::ReadUncommitted, (1, PEEK_WAIT_MS))
+            .await
+            .ok()?;
+        let header = BatchHeader::parse(&data.records?.into_memory()?).ok()?;
+        let offsets = header.base_offset..header.next_offset();
+        (header.attributes.is_control()
+            && header.last_offset_delta > 0
+            && offsets.contains(&offset))
+        .then_some(offsets)
+    }
+
+    /// How many of these offsets restores have skipped. It may miss a seal that is shorter than the default.
+    pub async fn sealed(&self, place: &Place, Range { start, end }: Range<i64>) -> i64 {
+        let mut sealed = 0;
+        // It goes backwards, so that a long log is probed at its newer end.
+        let probes = (start..end - SEAL_OFFSETS as i64 + 1)
+            .rev()
+            .step_by(SEAL_OFFSETS);
+        for offset in probes.take(PEEK_FETCHES_MAX) {
+            sealed += self
+                .find_seal(place, offset)
+                .await
+                .map_or(0, |it| it.end.min(end) - it.start.max(start));
+        }
+        sealed
+    }
+
+    /// Corrects an offset that was counted back from the end, and has landed in a seal.
+    pub async fn before_seals(&self, place: &Place, mut offset: i64) -> i64 {
+        while let Some(seal) = self.seal_at(place, offset).await {
+            offset -= seal.end - seal.start;
+        }
+        offset
+    }
+
     async fn peek(
         &self,
         (topic, partition): &Place,
         offset: i64,
         isolation: Isolation,
-        bytes: usize,
+        (bytes, max_wait_ms): (usize, i32),
     ) -> Result<PartitionData, ClientError> {
         let max_bytes = i32::try_from(bytes).unwrap_or(i32::MAX);
         let wanted = |current_leader_epoch| FetchPartition {
@@ -115,6 +167,8 @@ impl Cluster {
             max_bytes,
             isolation_level: isolation as i8,
             session_epoch: -1,
+            max_wait_ms,
+            min_bytes: 1,
             topics: vec![FetchTopic {
                 topic: topic.clone(),
                 partitions: vec![wanted(leader_epoch)],

@@ -19,6 +19,8 @@ struct Tail {
     end: i64,
     /// How many offsets to read. Compaction and transactions leave offsets without records, so that may be more than the count.
     back: i64,
+    /// The offsets that restores have skipped among them. They don't count.
+    sealed: i64,
     /// The last records that were read.
     found: VecDeque<Record>,
 }
@@ -39,6 +41,15 @@ pub(super) async fn last(source: &Source, count: usize) -> Result<Vec<Record>, F
     let starts = source.offsets(OffsetSpec::Earliest).await?;
     let mut search = Search::new(&starts, &ends, count);
     while !search.waiting.is_empty() {
+        for tail in search
+            .waiting
+            .iter_mut()
+            .take(search.width)
+            .filter(|it| it.back as usize > count)
+        {
+            let (place, first) = ((source.topic.clone(), tail.partition), tail.first_offset());
+            tail.sealed += first - source.cluster.before_seals(&place, first).await;
+        }
         // The previous round's consumer may still wait for a fetch at the ends of its partitions.
         let mut consumer = Consumer::new(&source.cluster, source.reading());
         for (partition, offset) in search.begin_round() {
@@ -60,7 +71,9 @@ pub(super) async fn last(source: &Source, count: usize) -> Result<Vec<Record>, F
 
 impl Tail {
     fn first_offset(&self) -> i64 {
-        self.end.saturating_sub(self.back).max(self.start)
+        (self.end - self.sealed)
+            .saturating_sub(self.back)
+            .max(self.start)
     }
 
     fn bytes(&self) -> usize {
@@ -75,6 +88,7 @@ impl Search {
             start: starts.get(place).copied().unwrap_or(0),
             end: *end,
             back: i64::try_from(count).unwrap_or(i64::MAX),
+            sealed: 0,
             found: VecDeque::new(),
         });
         Self {

@@ -94,16 +94,21 @@ impl Source {
                 ),
             ));
         }
-        let offsets = kept.into_iter().map(|(partition, start, end)| {
+        let mut offsets = Offsets::new();
+        for (partition, start, end) in kept {
             let offset = match place {
                 Place::Beginning => start,
                 Place::End => end,
                 Place::At(offset) => offset.clamp(start, end),
-                Place::Last(count) => end.saturating_sub(count).max(start),
+                Place::Last(count) => self
+                    .cluster
+                    .before_seals(&partition, end.saturating_sub(count))
+                    .await
+                    .max(start),
             };
-            (partition, offset)
-        });
-        Ok(offsets.collect())
+            offsets.insert(partition, offset);
+        }
+        Ok(offsets)
     }
 
     /// Waits before a retry. Fails if a retry can't help, or if the topic was deleted.

@@ -78,6 +78,25 @@ pub(super) async fn run(
         .flat_map(|it| it.iter());
     let mut own =
         BTreeMap::from_iter(own.map(|(name, value)| (name.to_string(), value.to_string())));
+    // A contract and a table belong to the old name.
+    for (property, _) in own.extract_if(.., |it, _| {
+        *name != options.name && it.starts_with("mainstem.")
+    }) {
+        say(
+            global,
+            &format!("the copy doesn't get the property {property}"),
+        );
+    }
+    if options.point.at.is_none()
+        && cluster
+            .find_topic(&options.name)
+            .await?
+            .is_some_and(|it| it.id == topic.id.to_string())
+    {
+        warn(
+            "this copies the topic that exists now; for a deleted one with that name, give a time before the deletion: --at TIME",
+        );
+    }
     // A contract comes last too. A long history needs its tier from the start.
     let early = own.extract_if(.., |name, _| {
         ["remote.", "local.", "segment.", "retention."]

@@ -36,8 +36,8 @@ impl RecordOrder {
     /// Removes the start of a span, in this order, up to and including `done`.
     fn pass(self, span: &mut Range<i64>, done: Range<i64>) {
         match self {
-            Self::Newest => span.end = done.start,
-            Self::Oldest => span.start = done.end,
+            Self::Newest => span.end = done.start.max(span.start),
+            Self::Oldest => span.start = done.end.min(span.end),
         }
     }
 }
@@ -52,7 +52,7 @@ struct Match<T> {
 /// The result of reading a range of one partition.
 pub(super) struct Window<T> {
     partition: i32,
-    offsets: Range<i64>,
+    pub(super) offsets: Range<i64>,
     /// At most a page, in the page's order.
     matches: VecDeque<Match<T>>,
     /// Includes the matches that didn't fit.

@@ -95,6 +95,18 @@ impl Source {
             .collect())
     }
 
+    /// Widens a range that was read by the seal in which it starts.
+    pub(crate) async fn with_seal(&self, partition: i32, read: Range<i64>) -> Range<i64> {
+        match self
+            .cluster
+            .seal_at(&(self.topic.clone(), partition), read.start)
+            .await
+        {
+            Some(seal) => seal.start..seal.end.max(read.end),
+            None => read,
+        }
+    }
+
     /// Waits for a free reader. `offsets` must end within [`Self::spans`].
     pub(crate) async fn read(
         &self,

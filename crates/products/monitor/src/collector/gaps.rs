@@ -1,4 +1,4 @@
-//! Takes the offsets without a record out of the size of small partitions: transaction markers, aborted records, and the gaps of compaction.
+//! Takes the offsets without a record out of the size of small partitions: transaction markers, aborted records, and the gaps of compaction. It also takes out those that a restore has skipped.
 //!
 //! A count fetches batches, so each snapshot makes a limited number of them. A partition is counted again once it has changed and come to rest.
 
@@ -7,6 +7,7 @@ use std::ops::Range;
 
 use futures::{StreamExt, stream};
 use mainstem_client::Cluster;
+use mainstem_client::limits::SEAL_OFFSETS;
 
 use crate::limits::{COUNTED_OFFSETS_MAX, COUNTS_MAX, REQUEST_TIMEOUT, REQUESTS_IN_FLIGHT};
 use crate::model::{Partition, Topic};
@@ -73,7 +74,8 @@ impl GapCollector {
 /// `None` unless the partition is worth counting.
 fn offsets(partition: &Partition) -> Option<Range<i64>> {
     let is_small = (1..=COUNTED_OFFSETS_MAX).contains(&partition.records()?);
-    is_small.then_some(partition.start?.0..partition.end?.0)
+    let may_be_sealed = partition.records()? >= SEAL_OFFSETS as u64;
+    (is_small || may_be_sealed).then_some(partition.start?.0..partition.end?.0)
 }
 
 /// A partition that can't be read has no known gaps, and isn't tried again until it changes.

@@ -161,7 +161,10 @@ fn leftover_key(topic: &str) -> String {
 
 /// The mark for a topic as it is now.
 async fn leftover(cluster: &Cluster, topic: &str) -> Result<Option<Aside>, ClientError> {
-    let end = traces::ends(cluster, &[topic]).await?.values().sum();
+    let end = super::output::unsealed(cluster, traces::ends(cluster, &[topic]).await?)
+        .await
+        .values()
+        .sum();
     let found = cluster.find_topic(topic).await?;
     Ok(found.map(|it| Aside::Leftover { id: it.id, end }))
 }

@@ -1,10 +1,13 @@
 //! Checks and creates the topic and the schemas for the result of a job.
 
 use mainstem_access::Operation;
+use std::collections::BTreeMap;
+
 use mainstem_client::{ClientError, Cluster, ConfigChange, OffsetSpec, Renewal};
 use mainstem_exec::topics::{self, create_topic};
 use mainstem_jobs::{Body, grow_topic};
 use mainstem_protocol::ErrorCode;
+use mainstem_protocol::Str;
 use mainstem_rows::schema::TopicSchema;
 use mainstem_syntax::error::SqlError;
 
@@ -132,5 +135,19 @@ pub(super) async fn has_records(cluster: &Cluster, topic: &str) -> Result<bool, 
     let places = places(cluster, topic).await?;
     let start = cluster.offsets(&places, OffsetSpec::Earliest).await?;
     let end = cluster.offsets(&places, OffsetSpec::Latest).await?;
-    Ok(start != end)
+    Ok(unsealed(cluster, end)
+        .await
+        .iter()
+        .any(|(place, end)| start.get(place) < Some(end)))
+}
+
+/// The ends as they were before a restore, unless records have followed.
+pub(super) async fn unsealed(
+    cluster: &Cluster,
+    mut ends: BTreeMap<(Str, i32), i64>,
+) -> BTreeMap<(Str, i32), i64> {
+    for (place, end) in &mut ends {
+        *end = cluster.before_seals(place, *end - 1).await + 1;
+    }
+    ends
 }

@@ -74,7 +74,7 @@ async fn other_key(
     }
     let topic = &rows.topic;
     let mut reader = Reader::begin(cluster.clone(), &[topic]).await?;
-    reader.skip_to_last(SAMPLE_RECORDS);
+    reader.skip_to_last(SAMPLE_RECORDS).await;
     let (began, mut records) = (Instant::now(), Vec::new());
     while records.is_empty() && !reader.has_caught_up() && began.elapsed() < SAMPLE_TIME_MAX {
         records = reader.poll().await?;

@@ -54,7 +54,7 @@ impl Sample {
     ) -> Result<bool, ClientError> {
         let mut reader = Reader::begin(cluster.clone(), &[topic]).await?;
         if let Some(count) = last {
-            reader.skip_to_last(count);
+            reader.skip_to_last(count).await;
         }
         let (began, mut count, mut bytes) = (Instant::now(), 0, 0);
         while !reader.has_caught_up() && began.elapsed() < SAMPLE_TIME_MAX {

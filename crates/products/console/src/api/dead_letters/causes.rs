@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 use axum::Extension;
 use mainstem_client::Record;
 use mainstem_jobs::limits::{CAUSE_CHARS, CAUSES_MAX};
-use mainstem_jobs::redrive::{Envelope, Marks};
+use mainstem_jobs::redrive::Envelope;
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -66,11 +66,7 @@ pub(super) async fn list(
     };
     console.audit_view(&topic);
     let share = i64::try_from(LETTERS_GROUPED_MAX / mailbox.ends.len().max(1)).unwrap_or(0);
-    let from: Marks = mailbox
-        .ends
-        .iter()
-        .map(|(partition, end)| (*partition, end - share))
-        .collect();
+    let from = mailbox.last(share).await;
     let (mut reading, mut tally) = (mailbox.read(&from), Tally::default());
     scan(&mut reading, |letter| {
         let envelope = Envelope::of(letter);

@@ -104,7 +104,16 @@ impl Export {
                 return Ok(());
             }
         }
-        span.start = end;
+        span.start = match bytes {
+            0 => self
+                .search
+                .source
+                .with_seal(*partition, span.start..end)
+                .await
+                .end
+                .min(span.end),
+            _ => end,
+        };
         Ok(())
     }
 }

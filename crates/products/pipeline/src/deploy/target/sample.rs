@@ -118,13 +118,12 @@ async fn read_end(
         ..ConsumerOptions::default()
     };
     let mut consumer = Consumer::new(cluster, options);
-    for ((topic, partition), range) in &ranges {
+    for (place @ (topic, partition), range) in &ranges {
         let share = (range.end - range.start).saturating_mul(offsets) / total.max(1);
-        consumer.seek(
-            topic,
-            *partition,
-            range.start.max(range.end - share.max(OFFSETS_MIN)),
-        );
+        let first = cluster
+            .before_seals(place, range.end - share.max(OFFSETS_MIN))
+            .await;
+        consumer.seek(topic, *partition, range.start.max(first));
     }
     let began = Instant::now();
     while began.elapsed() < READ_TIME
