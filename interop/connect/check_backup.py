@@ -75,7 +75,7 @@ def sql(node, text):
 def check_views(what, node, prefix):
     """The counts would show a step that is lost or repeated."""
     events = Counter(json.loads(value)["status"] for value in values(node, f"{prefix}payments") if value and value.endswith(b"}"))
-    counted = sql(node, f'SELECT * FROM "{prefix}payment_counts"')
+    counted = node.rows("sql", "--wait", "-e", f'SELECT * FROM "{prefix}payment_counts"')
     check(f"{what}: the view has counted each of {events.total()} payments once", {row["status"]: row["events"] for row in counted}, dict(events))
     [verdict] = node.rows("reconcile", f"{prefix}order_payment_status", node.urls[0])
     check(f"{what}: the join equals its inputs", verdict["differences"], 0)
@@ -134,7 +134,8 @@ def disaster():
         [view] = sql(node, f'SELECT count(*) AS n, CAST(sum(amount) * 100 AS BIGINT) AS cents FROM "{prefix}orders"')
         sums = live.execute("SELECT count(*), sum(round(amount * 100)) FROM order_payment_status").fetchone()
         check("after a repair, the table has the sum of the orders", sums, (view["n"], view["cents"]))
-    wait("all jobs to catch up", lambda: {(job["state"], job["lag"]) for job in sql(node, "SHOW JOBS")} == {("running", 0)}, pause=1)
+    wait("all jobs to catch up", lambda: {job["lag"] for job in sql(node, "SHOW JOBS")} == {0}, pause=1)
+    check("a sink that was ahead says so", any("has lost offsets" in job["state"] for job in sql(node, "SHOW JOBS")))
     check("the backup goes on", node.rows("backup", "--wait")[0]["state"], "complete")
 
 

@@ -13,7 +13,7 @@ FIRST_MS = int(time.time() - 3600) * 1000
 TIERING = {
     "remote.log.storage.system.enable": "true",
     "remote.log.storage.manager.class.name": "org.apache.kafka.server.log.remote.storage.LocalTieredStorage",
-    "remote.log.storage.manager.class.path": jars("org.apache.kafka:kafka-storage:4.4.0:test") / "kafka-storage-4.4.0-test.jar",
+    "remote.log.storage.manager.class.path": jars("org.apache.kafka:kafka-storage:4.4.0:test-fixtures") / "kafka-storage-4.4.0-test-fixtures.jar",
     "remote.log.metadata.manager.listener.name": "PLAINTEXT",
     "remote.log.manager.task.interval.ms": 300,
     "rlmm.config.remote.log.metadata.topic.replication.factor": 1,
@@ -63,7 +63,8 @@ def transcript(system):
         producer.flush()
         (producer.abort_transaction if transaction % 2 else producer.commit_transaction)()
     wait("local retention", lambda: len(system.read("history")) == 60 and local_bytes(system.data, "history") == 0, pause=1)
-    times = ["earliest", "latest", "max-timestamp", "earliest-local", "latest-tiered", "earliest-pending-upload", FIRST_MS + 15]
+    # With Apache Kafka, the tool prints nothing for `max-timestamp` and `earliest-pending-upload` here.
+    times = ["earliest", "latest", "earliest-local", "latest-tiered", FIRST_MS + 15]
     seen = {f"the offset for {it}": tool(system, f"GetOffsetShell --topic history --time {it}") for it in times}
     seen["what librdkafka reads"] = [(it.offset(), it.key()) for it in system.read("history")]
     (DIR / "delete.json").write_text('{"partitions": [{"topic": "history", "partition": 0, "offset": 25}], "version": 1}')

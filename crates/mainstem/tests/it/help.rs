@@ -87,6 +87,7 @@ fn help_lists_only_the_options_that_a_command_uses() {
     check("completions", &[], &[], &[]);
     let of_server = [
         "--data-dir",
+        "--bucket",
         "--listen",
         "--http",
         "--allow-origin",

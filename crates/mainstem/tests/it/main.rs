@@ -6,6 +6,8 @@ mod administration;
 #[cfg(feature = "products")]
 mod alerts;
 #[cfg(feature = "products")]
+mod backup;
+#[cfg(feature = "products")]
 mod charts;
 #[cfg(feature = "products")]
 mod client_certificates;

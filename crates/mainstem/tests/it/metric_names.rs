@@ -33,7 +33,9 @@ fn path(relative: &str) -> PathBuf {
 /// The metric families of a node that runs a view and a connector, and those of members.
 fn families() -> BTreeSet<String> {
     let dir = tempfile::tempdir().unwrap();
-    let node = Node::start(dir.path());
+    let bucket = format!("backup.bucket=file://{}/bucket", dir.path().display());
+    let node = Node::start_with(&dir.path().join("data"), "127.0.0.1:0", &[&bucket]);
+    node.must("backup --wait");
     node.must("topic create o");
     node.must(
         "connector create make connector.class=datagen kafka.topic=o quickstart=orders rate=1",

@@ -30,7 +30,7 @@ const PACED_BYTES: f64 = 8e6;
 const COLD_READERS: usize = 200;
 const WRITE: &str = "write, upload and delete";
 const PLAIN: &str = "no-bucket";
-const PLUGIN: &str = "org.apache.kafka:kafka-storage:4.4.0:jar:test";
+const PLUGIN: &str = "org.apache.kafka:kafka-storage:4.4.0:jar:test-fixtures";
 const PROPERTIES: &[(&str, &str)] = &[
     ("log.initial.task.delay.ms", "100"),
     ("log.retention.check.interval.ms", "500"),
@@ -68,7 +68,8 @@ pub(super) fn run(beside: &Beside) -> Result<Run> {
     let dir = TempDir::new("bench-restore")?;
     let mut node = start(CONTENDERS[0], dir.path().join("old"))?;
     let topic = create(&mut node)?;
-    let signal = |name| must(Command::new("kill").args([name, &node.system.process().to_string()]));
+    let signal =
+        |name: &str| must(Command::new("kill").args([name, &node.system.process().to_string()]));
     for (what, more) in [
         ("restore, with little history", bytes / 25.0),
         ("restore, with 100 times more", bytes * 99.0 / 25.0),
