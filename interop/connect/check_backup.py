@@ -37,8 +37,8 @@ def round_trip(name, url, options, proxy):
     check(f"{name}: librdkafka reads through the tier", values(old, "history") == sent)
     wait("a sweep without an error", lambda: old.rows("backup", "--wait")[0]["state"] == "complete")
     old.kill()
-    old.run("storage", "restore", url, "--data-dir", DIR / name, *options)
-    new = Node(DIR / name, "--bucket", url, *options)
+    old.run("storage", "restore", url, "--data-dir", DIR / f"{name}-new", *options)
+    new = Node(DIR / f"{name}-new", "--bucket", url, *options)
     new.produce("history", [(None, b"new")])
     check(f"{name}: and after a restore, across the seal", values(new, "history") == [*sent, b"new"])
     new.kill()
@@ -55,7 +55,7 @@ def stores():
     options = {f"{account}.name": "shop", f"{account}.key": Azurite.KEY, "adls.connection-string.shop": f"http://127.0.0.1:{proxy.port}/shop"}
     round_trip("azure", "az://lake/backups", store(options), proxy)
     for url, secret, cause in [("s3://backups/x", "guessed", "403 SignatureDoesNotMatch"), ("s3://missing", SECRET, "create the bucket")]:
-        node = Node(DIR / secret, "--bucket", url, *s3(minio.port, secret))
+        node = Node(DIR / url.rsplit("/")[-1], "--bucket", url, *s3(minio.port, secret))
         said = node.refusal("backup", "--wait", "2s") + node.log.read_text()
         check(f"the node runs, says {cause!r}, and shows no secret", (cause in said, secret in said), (True, False))
         node.kill()

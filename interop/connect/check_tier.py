@@ -7,7 +7,17 @@ import time
 import kafka
 from backups import Node, local_bytes
 from confluent_kafka import Producer
-from harness import DIR, JAVA, KAFKA_CLASS_PATH, Clients, Server, check, free_port, jars, wait
+from harness import (
+    DIR,
+    JAVA,
+    KAFKA_CLASS_PATH,
+    Clients,
+    Server,
+    check,
+    free_port,
+    jars,
+    wait,
+)
 
 FIRST_MS = int(time.time() - 3600) * 1000
 TIERING = {

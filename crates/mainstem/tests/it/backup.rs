@@ -46,18 +46,11 @@ fn a_drill_leaves_the_target_alone_and_a_restore_continues_it() {
         &old,
         "CREATE SOURCE a (n INT); CREATE MATERIALIZED VIEW total AS SELECT sum(n) AS s FROM a",
     );
-    sql(
-        &old,
-        &format!(
-            "CREATE SINK lines FROM a WITH (connector = 'file', path = '{}')",
-            out.display()
-        ),
+    let sink = format!(
+        "CREATE SINK lines FROM a WITH (connector = 'file', path = '{}'); INSERT INTO a VALUES (1), (2);",
+        out.display()
     );
-    assert_eq!(
-        old.run_with(&["sql", "--wait"], "INSERT INTO a VALUES (1), (2);")
-            .code,
-        Some(0)
-    );
+    assert_eq!(old.run_with(&["sql", "--wait"], &sink).code, Some(0));
     old.must("backup --wait");
     restore(&old, dir, "copy --drill");
     restore(&old, dir, "new");
