@@ -182,7 +182,7 @@ fn turn((node, report): (&mut Node, &mut Report), bytes: f64) -> Result<()> {
     }
     let replay = || lean::fetch(load(&bootstrap, &topic, bytes), bytes as u64);
     let (usage, outcome) = node.measure(replay)?;
-    report.note(
+    report.note_rate(
         ("replay by ten consumers", "MB/s"),
         name,
         outcome.megabytes_per_second(),
