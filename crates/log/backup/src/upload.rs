@@ -108,7 +108,7 @@ impl Upload<'_> {
         }
         let writer = Writer::new(self.shelf.clone(), self.stamp);
         let mut list = self.open(&mut next, must_rewind).await?;
-        let start = next.start;
+        let (start, has_lost_list) = (next.start, !must_rewind && next.end < head.end);
         let mut copied = self.copy(&writer, &mut list, &mut next).await;
         if copied == Ok(false) {
             list = self.start_anew(&mut next);
@@ -116,7 +116,7 @@ impl Upload<'_> {
         }
         if copied.is_ok() {
             list.written_ms = self.now_ms;
-        } else if !is_spoiled && next.end <= head.end {
+        } else if !is_spoiled && !has_lost_list && next.end <= head.end {
             // The old copy is sound, and the new one has no more.
             return copied.map(drop);
         }
