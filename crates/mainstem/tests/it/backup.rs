@@ -120,3 +120,30 @@ fn the_skipped_offsets_count_as_no_records() {
     sql(&new, &view("other WITH (topic = 'empty')"));
     assert_eq!(new.must("consume a --last 5").lines(), [r#"{"n":1}"#]);
 }
+
+#[test]
+fn the_table_of_a_topic_starts_paused_in_a_drill() {
+    let dir = tempfile::tempdir().unwrap();
+    let old = start(dir.path(), "old");
+    old.must("backup --wait");
+    restore(&old, dir.path(), "copy --drill");
+    let copy = start(dir.path(), "copy");
+    copy.must("topic create orders -o mainstem.table=append");
+    until("the paused connector", || {
+        copy.run("connector list").out.contains("paused")
+    });
+}
+
+#[test]
+fn a_tier_gets_no_backup_in_a_mistyped_bucket() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = start(dir.path(), "data");
+    node.must("topic create orders -o remote.storage.enable=true");
+    node.must("backup --wait");
+    node.terminate();
+    let bucket = format!("backup.bucket=file://{}/bukcet", dir.path().display());
+    let node = Node::start_with(&dir.path().join("data"), "127.0.0.1:0", &[&bucket]);
+    until("the cause", || {
+        node.run("backup status").out.contains("Correct --bucket")
+    });
+}

@@ -52,6 +52,16 @@ pub(super) fn show(
     }
 }
 
+fn promise(node: &RunningNode, wanted: &Wanted) -> &'static str {
+    match wanted.durability {
+        Durability::Disk if node.cluster().is_some() => {
+            "acks=all waits for the disks of all in-sync replicas"
+        }
+        Durability::Disk => "acks=all waits for the disk",
+        Durability::PageCache => "acks=all waits for the page cache only",
+    }
+}
+
 fn text(
     node: &RunningNode,
     wanted: &Wanted,
@@ -111,13 +121,7 @@ fn text(
     for warning in warnings {
         writeln!(out, "  WARNING    {warning}")?;
     }
-    let promise = match wanted.durability {
-        Durability::Disk if node.cluster().is_some() => {
-            "acks=all waits for the disks of all in-sync replicas"
-        }
-        Durability::Disk => "acks=all waits for the disk",
-        Durability::PageCache => "acks=all waits for the page cache only",
-    };
+    let promise = promise(node, wanted);
     let is_simple = |(listener, address): (&Listener, SocketAddr)| {
         address.ip().is_loopback() && !listener.has_logins()
     };

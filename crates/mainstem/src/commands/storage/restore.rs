@@ -48,27 +48,7 @@ pub(super) async fn run(global: &Global, options: RestoreOptions) -> Result<(), 
         ));
     }
     let point = Point::load(&backups.store, name).await?;
-    if let Some(loss) = keys::value(&point.image, keys::LOSS) {
-        warn(&format!(
-            "when this backup began, the bucket had lost records: {loss}"
-        ));
-    }
-    if options.gap == 0 {
-        warn(
-            "without a gap, offsets are used twice, so a sink or consumer that was ahead may skip new records",
-        );
-    }
-
-    if let Some(unknown) = options
-        .empty
-        .iter()
-        .find(|it| point.image.topic(it).is_none())
-    {
-        return Err(Failure::usage(
-            format!("the backup has no topic {unknown}"),
-            "check the name after --empty",
-        ));
-    }
+    check(&point, &options)?;
     let partitions = point
         .image
         .topics()
@@ -109,6 +89,30 @@ pub(super) async fn run(global: &Global, options: RestoreOptions) -> Result<(), 
     ];
     rows(global, COLUMNS, &[row])?;
     say(global, &next_steps(&dir, &options.url, is_drill));
+    Ok(())
+}
+
+fn check(point: &Point, options: &RestoreOptions) -> Result<(), Failure> {
+    if let Some(loss) = keys::value(&point.image, keys::LOSS) {
+        warn(&format!(
+            "when this backup began, the bucket had lost records: {loss}"
+        ));
+    }
+    if options.gap == 0 {
+        warn(
+            "without a gap, offsets are used twice, so a sink or consumer that was ahead may skip new records",
+        );
+    }
+    if let Some(unknown) = options
+        .empty
+        .iter()
+        .find(|it| point.image.topic(it).is_none())
+    {
+        return Err(Failure::usage(
+            format!("the backup has no topic {unknown}"),
+            "check the name after --empty",
+        ));
+    }
     Ok(())
 }
 

@@ -50,17 +50,7 @@ pub(super) async fn run(
             "give the copy another name: --as TOPIC   ·   if a producer has created it again, also name a time before that: --at TIME",
         ));
     }
-    let url = match &options.bucket {
-        Some(url) => url.clone(),
-        None => {
-            status(cluster)
-                .await?
-                .ok_or_else(|| {
-                    Failure::usage("this cluster has no bucket", "name one: --bucket URL")
-                })?
-                .bucket
-        }
-    };
+    let url = url(cluster, options).await?;
     let mut backups = Backups::find(
         &url,
         &read_properties(options.store.config.as_deref(), &options.store.options)?,
@@ -71,22 +61,6 @@ pub(super) async fn run(
         Some(&cluster.describe_with_quorum(None).await?.id),
     )?;
     let (point, topic) = newest_with(&backups, &candidates, &options.name).await?;
-    let own = point
-        .image
-        .config(&ConfigResource::topic(&topic.name))
-        .into_iter()
-        .flat_map(|it| it.iter());
-    let mut own =
-        BTreeMap::from_iter(own.map(|(name, value)| (name.to_string(), value.to_string())));
-    // A contract and a table belong to the old name.
-    for (property, _) in own.extract_if(.., |it, _| {
-        *name != options.name && it.starts_with("mainstem.")
-    }) {
-        say(
-            global,
-            &format!("the copy doesn't get the property {property}"),
-        );
-    }
     if options.point.at.is_none()
         && cluster
             .find_topic(&options.name)
@@ -97,32 +71,8 @@ pub(super) async fn run(
             "this copies the topic that exists now; for a deleted one with that name, give a time before the deletion: --at TIME",
         );
     }
-    // A contract comes last too. A long history needs its tier from the start.
-    let early = own.extract_if(.., |name, _| {
-        ["remote.", "local.", "segment.", "retention."]
-            .iter()
-            .any(|it| name.starts_with(it))
-    });
-    let new = NewTopic {
-        name: name.clone(),
-        partitions: topic.partitions.len().try_into().ok(),
-        replication_factor: None,
-        configs: early
-            .chain(WHILE_FILLING.map(|(name, value)| (name.to_owned(), value.to_owned())))
-            .collect(),
-    };
+    let (new, changes) = plan(global, (&point, &topic), name);
     cluster.create_topic(&new, false).await?;
-    let resets = WHILE_FILLING
-        .iter()
-        .filter(|it| !own.contains_key(it.0))
-        .map(|it| ConfigChange::Delete(it.0.to_owned()));
-    let changes = Vec::from_iter(
-        resets.chain(
-            own.clone()
-                .into_iter()
-                .map(|(name, value)| ConfigChange::Set(name, value)),
-        ),
-    );
     let filled = async {
         let stored = fill(
             cluster,
@@ -137,7 +87,7 @@ pub(super) async fn run(
     let stored = filled.await.inspect_err(|_| {
         warn(&format!(
             "topic {name} is incomplete; delete it before you try again"
-        ))
+        ));
     })?;
     rows(
         global,
@@ -154,6 +104,65 @@ pub(super) async fn run(
         "it is a new topic, whose offsets start at 0   ·   move a group to a time: mainstem group reset --help",
     );
     Ok(())
+}
+
+async fn url(cluster: &Cluster, options: &TopicRestoreOptions) -> Result<String, Failure> {
+    if let Some(url) = &options.bucket {
+        return Ok(url.clone());
+    }
+    let own = status(cluster).await?.map(|it| it.bucket);
+    own.ok_or_else(|| Failure::usage("this cluster has no bucket", "name one: --bucket URL"))
+}
+
+/// The topic to fill, and the changes that then give it its old properties.
+fn plan(
+    global: &Global,
+    (point, topic): (&Point, &Topic),
+    name: &str,
+) -> (NewTopic, Vec<ConfigChange>) {
+    let own = point
+        .image
+        .config(&ConfigResource::topic(&topic.name))
+        .into_iter()
+        .flat_map(|it| it.iter());
+    let mut own =
+        BTreeMap::from_iter(own.map(|(name, value)| (name.to_string(), value.to_string())));
+    // A contract and a table belong to the old name.
+    for (property, _) in own.extract_if(.., |it, _| {
+        topic.name != name && it.starts_with("mainstem.")
+    }) {
+        say(
+            global,
+            &format!("the copy doesn't get the property {property}"),
+        );
+    }
+    // A contract comes last too. A long history needs its tier from the start.
+    let early = own.extract_if(.., |name, _| {
+        ["remote.", "local.", "segment.", "retention."]
+            .iter()
+            .any(|it| name.starts_with(it))
+    });
+    let new = NewTopic {
+        name: name.to_owned(),
+        partitions: topic.partitions.len().try_into().ok(),
+        replication_factor: None,
+        configs: early
+            .chain(WHILE_FILLING.map(|(name, value)| (name.to_owned(), value.to_owned())))
+            .collect(),
+    };
+
+    let resets = WHILE_FILLING
+        .iter()
+        .filter(|it| !own.contains_key(it.0))
+        .map(|it| ConfigChange::Delete(it.0.to_owned()));
+    let changes = Vec::from_iter(
+        resets.chain(
+            own.clone()
+                .into_iter()
+                .map(|(name, value)| ConfigChange::Set(name, value)),
+        ),
+    );
+    (new, changes)
 }
 
 async fn newest_with(
