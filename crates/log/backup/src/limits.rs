@@ -18,8 +18,6 @@ pub(crate) const PIECES_IN_FLIGHT: usize = 4;
 pub(crate) const COMPACTED_SLACK_BYTES: u64 = 1 << 20;
 /// The partitions that are swept at a time, and the deletions of each.
 pub(crate) const SWEEPS_IN_FLIGHT: usize = 8;
-/// The offsets that a seal spans by default, and at most.
-pub const SEAL_OFFSETS: i32 = 1 << 30;
 /// A restored cluster skips so many offsets of the metadata log. Clients take a lower offset for stale metadata.
 pub(crate) const LOST_METADATA_OFFSETS: i64 = 1 << 24;
 /// The characters of a problem in the metadata.

@@ -1,4 +1,4 @@
-//! Appending a batch, as leader or as follower. Both share one write path.
+//! Appending a batch, as leader, as follower or as mirror. All share one write path.
 
 use std::io;
 use std::sync::Arc;
@@ -62,8 +62,37 @@ impl Log {
         if let Some(stored) = self.find_duplicate(batch)? {
             return Ok(stored);
         }
+        Ok(self.append_at(self.log_end(), batch, leader_epoch, now_ms)?)
+    }
+
+    /// Appends a batch of another cluster as the partition's leader. It keeps every byte but its leader epoch, and may follow a gap.
+    /// The state of producers and transactions follows without being checked.
+    pub fn append_mirrored(
+        &mut self,
+        batch: &ValidBatch,
+        leader_epoch: i32,
+        now_ms: i64,
+    ) -> Result<Appended, AppendError> {
+        self.check_online()?;
+        let (base_offset, log_end) = (batch.header.base_offset, self.log_end());
+        if base_offset < log_end {
+            return Err(AppendError::BelowEnd {
+                base_offset,
+                log_end,
+            });
+        }
+        Ok(self.append_at(base_offset, batch, leader_epoch, now_ms)?)
+    }
+
+    fn append_at(
+        &mut self,
+        base_offset: i64,
+        batch: &ValidBatch,
+        leader_epoch: i32,
+        now_ms: i64,
+    ) -> Result<Appended, LogError> {
         let mut header = batch.header;
-        header.base_offset = self.log_end();
+        header.base_offset = base_offset;
         header.leader_epoch = leader_epoch;
         let mut head = [0u8; HEADER_BYTES];
         let (old_head, tail) = batch.bytes.split_at(HEADER_BYTES.min(batch.bytes.len()));

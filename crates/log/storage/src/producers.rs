@@ -79,6 +79,9 @@ impl Producers {
         header: &BatchHeader,
         marker: Option<Marker>,
     ) -> Option<EndedTransaction> {
+        if header.clears_producers() {
+            *self = Self::default();
+        }
         let is_empty_marker = header.attributes.is_control() && marker.is_none();
         if !header.has_producer() || is_empty_marker {
             return None;

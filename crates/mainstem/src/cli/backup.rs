@@ -4,8 +4,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand, value_parser};
-use mainstem_backup::limits::SEAL_OFFSETS;
 use mainstem_client::when;
+use mainstem_protocol::batch::SEAL_OFFSETS;
 
 use super::PlaceOptions;
 

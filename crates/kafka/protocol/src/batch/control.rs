@@ -76,6 +76,9 @@ pub fn transaction_marker(
     control_batch(options, kind, timestamp, &[0, 0, a, b, c, d])
 }
 
+/// The offsets that a restore or a failover skips by default, and at most.
+pub const SEAL_OFFSETS: i32 = 1 << 30;
+
 /// Builds a batch that spans so many offsets. Its one record has the last of them, so every client moves past it.
 pub fn seal(
     base_offset: i64,
@@ -83,11 +86,28 @@ pub fn seal(
     leader_epoch: i32,
     timestamp: i64,
 ) -> Result<Bytes, BatchError> {
-    let mut builder = BatchBuilder::new(BatchOptions {
+    let options = BatchOptions {
         base_offset,
         leader_epoch,
-        control: true,
         ..BatchOptions::default()
+    };
+    seal_with(options, offsets, timestamp)
+}
+
+/// Builds the seal that ends a mirror. See [`super::BatchHeader::clears_producers`].
+pub fn mirror_seal(base_offset: i64, offsets: i32, timestamp: i64) -> Result<Bytes, BatchError> {
+    let options = BatchOptions {
+        base_offset,
+        producer_epoch: i16::MAX,
+        ..BatchOptions::default()
+    };
+    seal_with(options, offsets, timestamp)
+}
+
+fn seal_with(options: BatchOptions, offsets: i32, timestamp: i64) -> Result<Bytes, BatchError> {
+    let mut builder = BatchBuilder::new(BatchOptions {
+        control: true,
+        ..options
     });
     let [high, low] = (ControlKind::Seal as i16).to_be_bytes();
     // Some clients read every control record's value as a marker.

@@ -213,6 +213,13 @@ impl BatchHeader {
         self.producer_id >= 0
     }
 
+    /// True for the seal that ends a mirror: a control batch with the highest producer epoch, but without a producer.
+    ///
+    /// Every cluster counts producer ids from 0. So the ids before this batch say nothing about those after it.
+    pub fn clears_producers(&self) -> bool {
+        self.attributes.is_control() && !self.has_producer() && self.producer_epoch == i16::MAX
+    }
+
     /// Checks the CRC. `batch` is the whole batch.
     pub fn check_crc(&self, batch: &[u8]) -> Result<(), BatchError> {
         let computed = crc32c::crc32c(

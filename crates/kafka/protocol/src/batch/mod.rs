@@ -35,7 +35,9 @@ mod varint;
 pub use build::{BatchBuilder, BatchOptions};
 pub use check::{BatchRejection, check_produced};
 pub use check_records::{BadRecord, BadRecords, RecordFault, RecordRules, check_records};
-pub use control::{ControlKind, control_batch, control_kind, seal, transaction_marker};
+pub use control::{
+    ControlKind, SEAL_OFFSETS, control_batch, control_kind, mirror_seal, seal, transaction_marker,
+};
 pub use error::BatchError;
 pub use header::{
     Attributes, BatchHeader, HEADER_BYTES, LOG_OVERHEAD_BYTES, NO_SEQUENCE, TimestampType,
