@@ -6,6 +6,7 @@
 
 mod declared;
 mod limits;
+mod shared;
 
 use std::io::{self, Read};
 use std::ops::Range;
@@ -15,6 +16,7 @@ use mainstem_stdx::{properties, text};
 
 pub use declared::{PROVIDERS, Providers, Unresolved};
 use limits::FILE_BYTES_MAX;
+pub use shared::{Shared, Variables};
 
 /// Where a provider finds its secrets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -110,7 +112,7 @@ impl Placeholder<'_> {
     }
 
     /// The file with the secret. `None` for a variable.
-    fn file(&self, source: Source) -> Option<String> {
+    pub fn file(&self, source: Source) -> Option<String> {
         match (source, self.place.split_once(':')) {
             (Source::Environment, _) => None,
             (Source::File, Some((path, _))) => Some(path.to_owned()),

@@ -2,53 +2,13 @@
 //!
 //! Invariant: every text that leaves a task or a validation passes [`Secrets::hide`].
 
-use std::cell::RefCell;
-use std::path::PathBuf;
-
 use mainstem_plugin::{Files, Problem};
-use mainstem_security::providers::{Scope, Source, placeholders, substitute};
+pub use mainstem_security::providers::Variables;
+use mainstem_security::providers::{Shared, Source, placeholders, substitute};
 use mainstem_security::redact;
 pub(crate) use mainstem_stdx::HIDDEN;
 
 use crate::limits::CAUSE_CHARS_MAX;
-
-/// The environment variables that a configuration may read.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Variables {
-    All,
-    /// Names, and prefixes that end with `*`.
-    Only(Vec<String>),
-}
-
-/// What a worker shares with configurations.
-struct Shared<'a> {
-    files: &'a Files,
-    variables: &'a Variables,
-    /// The last file that was asked for.
-    asked: RefCell<Option<String>>,
-}
-
-impl Scope for Shared<'_> {
-    fn permit_file(&self, path: &str) -> Result<PathBuf, String> {
-        self.asked.replace(Some(path.to_owned()));
-        self.files
-            .permit("", path)
-            .map_err(|problem| problem.message)
-    }
-
-    fn permit_variable(&self, name: &str) -> Result<(), String> {
-        let covers = |pattern: &String| match pattern.strip_suffix('*') {
-            Some(prefix) => name.starts_with(prefix),
-            None => name == pattern,
-        };
-        match self.variables {
-            Variables::Only(patterns) if !patterns.iter().any(covers) => Err(format!(
-                "this worker doesn't share that variable; start it with --connect-env {name}"
-            )),
-            _ => Ok(()),
-        }
-    }
-}
 
 /// Each secret of a configuration, with the text to show instead.
 #[derive(Clone, Default)]
@@ -72,16 +32,12 @@ impl Secrets {
         variables: &Variables,
     ) -> Result<String, Problem> {
         substitute(value, |placeholder| {
-            let (text, Some(source)) = (placeholder.text, source(placeholder.provider)) else {
+            let (text, Some(source)) = (placeholder.text, Source::built_in(placeholder.provider))
+            else {
                 return Ok(None);
             };
-            let shared = Shared {
-                files,
-                variables,
-                asked: RefCell::default(),
-            };
-            let secret = placeholder.read(source, &shared);
-            self.file = self.file.take().or(shared.asked.into_inner());
+            let secret = placeholder.read(source, &Shared { files, variables });
+            self.file = self.file.take().or(placeholder.file(source));
             let secret = secret.map_err(|cause| {
                 // The placeholder stays in the option, and would be hidden as if it were the password.
                 self.add(text, text);
@@ -105,17 +61,7 @@ impl Secrets {
 
 /// True for `${vault:db}`, but not for `${topic}`.
 pub(crate) fn has_unknown_provider(value: &str) -> bool {
-    placeholders(value).any(|placeholder| source(placeholder.provider).is_none())
-}
-
-/// A worker's providers have fixed names.
-fn source(provider: &str) -> Option<Source> {
-    match provider {
-        "env" => Some(Source::Environment),
-        "file" => Some(Source::File),
-        "dir" | "directory" => Some(Source::Directory),
-        _ => None,
-    }
+    placeholders(value).any(|placeholder| Source::built_in(placeholder.provider).is_none())
 }
 
 #[cfg(test)]
