@@ -32,6 +32,28 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The bucket has lost objects of the backup. Run mainstem backup status."
+      - alert: MirrorLagging
+        expr: mainstem_mirror_lag_seconds > 60
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Mirror {{ $labels.mirror }} is more than a minute behind its source. Run mainstem mirror status."
+      - alert: MirrorFailing
+        expr: mainstem_mirror_failing > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Mirror {{ $labels.mirror }} can't copy everything. Run mainstem mirror status."
+      - alert: MirrorStopped
+        expr: mainstem_mirror_stopped_topics > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "A partition of mirror {{ $labels.mirror }} has stopped. Run mainstem mirror status."
+      - alert: MirrorSplit
+        expr: mainstem_mirror_split_topics > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "The source of mirror {{ $labels.mirror }} has records that a promoted topic lacks. Run mainstem mirror status."
       - alert: ReplicasDamaged
         expr: mainstem_damaged_replicas > 0
         for: 5m

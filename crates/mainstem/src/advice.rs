@@ -178,6 +178,7 @@ pub(crate) fn of_security(cause: &SecurityError) -> &'static str {
             "set ssl.keystore.location, or ssl.certificate.location and ssl.key.location, in --command-config FILE"
         }
         SecurityError::Tls { .. } => "check the node's certificate, and this machine's clock",
+        SecurityError::Token { .. } => "check the properties sasl.oauthbearer.*",
         SecurityError::Sasl(_) | SecurityError::NotOwnLogin => {
             "check that the address belongs to your cluster"
         }

@@ -18,6 +18,8 @@ mod group;
 mod help;
 #[cfg(test)]
 mod meanings;
+#[cfg(feature = "products")]
+pub(crate) mod mirror;
 mod origins;
 #[cfg(feature = "products")]
 pub(crate) mod pipeline;
@@ -258,6 +260,10 @@ pub(crate) enum Command {
     #[cfg(feature = "products")]
     /// Show alerts and their rules, and check rules files.
     Alert(AlertOptions),
+    #[cfg(feature = "products")]
+    /// Copy topics from another cluster with their offsets, and take them over.
+    #[command(subcommand)]
+    Mirror(mirror::MirrorCommand),
     /// Start a backup, or show how far the backup reaches.
     Backup(backup::BackupOptions),
     /// Format, inspect and restore data directories. Needs no node.

@@ -40,3 +40,9 @@ pub(crate) const DISCOVERY_TIME: Duration = Duration::from_secs(5);
 pub(crate) const DISCOVERY_GRACE: Duration = Duration::from_millis(300);
 /// How often `backup --wait` asks.
 pub(crate) const BACKUP_LOOK: Duration = Duration::from_millis(100);
+/// The pause between two looks at a mirror that a command waits for.
+#[cfg(feature = "products")]
+pub(crate) const MIRROR_LOOK: Duration = Duration::from_millis(100);
+/// How long a command waits for a node's first round with a source.
+#[cfg(feature = "products")]
+pub(crate) const MIRROR_START: Duration = Duration::from_secs(30);

@@ -41,6 +41,13 @@ impl Profile {
         self.properties.get(name).map(Secret::reveal)
     }
 
+    #[cfg(feature = "products")]
+    pub(crate) fn all(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.properties
+            .iter()
+            .map(|(name, value)| (name.as_str(), value.reveal()))
+    }
+
     fn set(&mut self, name: &str, value: &str) {
         self.properties.insert(name.to_owned(), Secret::new(value));
     }

@@ -12,6 +12,7 @@ mod error;
 mod ingest;
 mod limits;
 mod metrics;
+mod mirrors;
 mod monitoring;
 mod node;
 mod psql;

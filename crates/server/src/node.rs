@@ -10,6 +10,7 @@ use mainstem_connect::Connect;
 use mainstem_console::{ConsoleOptions, Requests};
 use mainstem_ingest::Origin;
 use mainstem_jobs::{Priority, ServiceThread};
+use mainstem_mirror::Mirrors;
 use mainstem_monitor::alerts::AlertOptions;
 use mainstem_monitor::directory::NodeUrls;
 use mainstem_monitor::{Monitor, MonitorOptions};
@@ -20,6 +21,7 @@ use crate::contracts::RegistryChecker;
 use crate::error::PrepareError;
 use crate::ingest::Ingest;
 use crate::metrics;
+use crate::mirrors;
 use crate::monitoring::Monitoring;
 use crate::psql;
 use crate::running::Running;
@@ -64,7 +66,7 @@ pub struct NodeProducts {
     state_disk: StateDisk,
     flink: Option<mainstem_sql::FlinkOptions>,
     /// What else has metrics, once the node runs.
-    started: Arc<OnceLock<(Option<Connect>, Monitor)>>,
+    started: Arc<OnceLock<(Option<Connect>, Monitor, Mirrors)>>,
 }
 
 impl NodeProducts {
@@ -101,13 +103,14 @@ impl NodeProducts {
         let metrics = move |text: &mut MetricsText| {
             metrics::write_jobs(text, reports.borrow().iter());
             metrics::write_crashes(text, &children);
-            let Some((connect, monitor)) = started.get() else {
+            let Some((connect, monitor, mirrors)) = started.get() else {
                 return;
             };
             if let Some(connect) = connect {
                 metrics::write_tasks(text, &connect.metrics(text.reader()));
             }
             metrics::write_monitor(text, monitor);
+            mirrors::write_metrics(text, &mirrors.report());
         };
         let metrics = Some(MoreMetrics(Arc::new(metrics)));
         NodeConfig {
@@ -167,11 +170,8 @@ impl NodeProducts {
             .as_ref()
             .and(http.as_ref())
             .map(|http| http.url().to_owned());
-        let console = self
-            .alerts
-            .console_url
-            .iter()
-            .map(|url| ("console", url.clone()));
+        let console = self.alerts.console_url.iter();
+        let console = console.map(|url| ("console", url.clone()));
         let urls = console.chain(self.sockets.urls(Some(node)));
         let urls: Vec<_> = urls.chain(psql::url(&self.psql, node)).collect();
         let tables = Tables::new(node, self.lake, &worker.files);
@@ -201,9 +201,15 @@ impl NodeProducts {
             queries: Some(self.sql.queries.clone()),
         };
         let monitoring = Monitoring::start(watched, shown, requests)?;
-        self.started
-            .get_or_init(|| (services.connect.clone(), monitoring.monitor.clone()));
+        let (mirrors, mirroring) = mirrors::start(node, &worker, &services)?;
+        let parts = (
+            services.connect.clone(),
+            monitoring.monitor.clone(),
+            mirrors,
+        );
+        self.started.get_or_init(|| parts);
         Ok(Running {
+            _mirrors: Some(mirroring),
             _directory: publish(node, &worker, &urls)?,
             urls,
             warnings,

@@ -161,6 +161,7 @@ impl Sockets {
             connect_api: self.connect.endpoint(node),
             connect_configs: format!("{}-configs", self.options.topic_prefix),
             threads: Vec::new(),
+            variables: variables(self.options.variables, &gate, &worker.files),
         };
         let thread = ServiceThread::spawn("registry", Priority::Normal, async move |stop| {
             let listener = self.registry.listener.map(asynchronous).transpose()?;
@@ -174,9 +175,6 @@ impl Sockets {
         let Some(listener) = self.connect.listener else {
             return Ok(services);
         };
-        // A node that serves other machines shares no directory by default. Anybody there may be able to write a configuration.
-        let is_private = !gate.has_logins()
-            && !matches!(&worker.files, Files::Below(shared) if shared.is_empty());
         let options = ConnectOptions {
             cluster: worker.cluster.clone(),
             topic_prefix: self.options.topic_prefix,
@@ -185,10 +183,7 @@ impl Sockets {
             address: worker_address(node, listener.local_addr()?),
             connectors: mainstem_connectors::CONNECTORS,
             files: worker.files.clone(),
-            variables: match self.options.variables {
-                names if names.is_empty() && is_private => Variables::All,
-                names => Variables::Only(names),
-            },
+            variables: services.variables.clone(),
             gate,
             is_on_node: node.is_some(),
             is_drill: node.is_some_and(RunningNode::is_drill),
@@ -215,6 +210,16 @@ impl Sockets {
     }
 }
 
+fn variables(names: Vec<String>, gate: &Gate, files: &Files) -> Variables {
+    // A node that serves other machines shares no directory by default. Anybody there may be able to write a configuration.
+    let is_private =
+        !gate.has_logins() && !matches!(files, Files::Below(shared) if shared.is_empty());
+    match names.is_empty() && is_private {
+        true => Variables::All,
+        false => Variables::Only(names),
+    }
+}
+
 /// What Connect's statuses call this worker. The nodes of a cluster all listen on the same address, but advertise different hosts.
 fn worker_address(node: Option<&RunningNode>, socket: SocketAddr) -> String {
     match node.and_then(RunningNode::advertised_host) {
@@ -237,6 +242,8 @@ pub(crate) struct Services {
     pub(crate) connect: Option<Connect>,
     pub(crate) connect_api: Option<Endpoint>,
     pub(crate) connect_configs: String,
+    /// Those that connectors and mirrors may read.
+    pub(crate) variables: Variables,
     /// They stop in this order. Connect is first, because its last commits may need the registry.
     threads: Vec<ServiceThread>,
 }

@@ -60,6 +60,7 @@ impl WorkerProducts {
         Ok(Running {
             urls: self.urls(),
             warnings: Vec::new(),
+            _mirrors: None,
             _directory: None,
             _ingest: None,
             _catalog: None,

@@ -31,6 +31,8 @@ pub const CONNECT_TOPICS: [&str; 3] = ["connect-configs", "connect-offsets", "co
 pub const PREFIX: &str = "mainstem.";
 /// The property of a topic with the columns that `produce` has found in its files.
 pub const COLUMNS_PROPERTY: &str = "mainstem.columns";
+/// A property that only DescribeConfigs has, on request: the topic's id, the id of the first topic that had its offsets, and its phase as a mirror.
+pub const ORIGIN_PROPERTY: &str = "mainstem.origin";
 
 /// What the node uses a name for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

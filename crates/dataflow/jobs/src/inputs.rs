@@ -10,6 +10,7 @@ use std::ops::Range;
 
 use mainstem_client::Record;
 use mainstem_protocol::Str;
+use mainstem_protocol::batch::SEAL_OFFSETS;
 
 use crate::clock::ms;
 use crate::job::{Job, JobError};
@@ -83,6 +84,32 @@ impl Jump {
             ),
         };
         Some(Self { next, warning })
+    }
+
+    /// Fails if a position after the log's end is that of another site. Going back would make that site write its rows twice.
+    pub async fn check_site(
+        log: &mut impl Log,
+        topic: &Topic,
+        (partition, next): (i32, i64),
+    ) -> Result<(), JobError> {
+        let end = topic.partitions.get(&partition).map_or(next, |it| it.end);
+        let topic = topic.name.clone();
+        if next > end && log.is_mirror(&topic).await? {
+            return Err(JobError::MirrorBehind {
+                topic,
+                partition,
+                next,
+            });
+        }
+        // The failover's gap begins at most a lag before our end.
+        match next - end > i64::from(SEAL_OFFSETS / 2) {
+            true => Err(JobError::FailedOver {
+                topic,
+                partition,
+                next,
+            }),
+            false => Ok(()),
+        }
     }
 }
 

@@ -87,6 +87,21 @@ pub enum JobError {
         "topic {topic} was deleted and created again, and the target of {job} still has the rows of the old one; drop {job}, and create it again with a new or empty target"
     )]
     CopyOutdated { job: Str, topic: Str },
+    /// The copy will reach that position, or a failover will skip it.
+    #[error("{topic}-{partition} is a mirror that hasn't reached the stored position {next} yet")]
+    MirrorBehind {
+        topic: Str,
+        partition: i32,
+        next: i64,
+    },
+    #[error(
+        "the stored position {next} is far beyond the end of {topic}-{partition}, so another site has taken over after a failover; pause this copy here"
+    )]
+    FailedOver {
+        topic: Str,
+        partition: i32,
+        next: i64,
+    },
     /// A sink must claim new partitions, so the job starts again at once.
     #[error("the job has new partitions")]
     NewPartitions,
@@ -128,7 +143,7 @@ impl JobError {
         match self {
             Self::Log(error) => error.is_retriable(),
             Self::Sink { is_retriable, .. } => *is_retriable,
-            Self::Unavailable(_) | Self::Disk { .. } => true,
+            Self::Unavailable(_) | Self::Disk { .. } | Self::MirrorBehind { .. } => true,
             _ => false,
         }
     }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use mainstem_protocol::Str;
 
 use crate::clock::Timing;
-use crate::inputs::{Inputs, Left};
+use crate::inputs::{Inputs, Jump, Left};
 use crate::intake::Intake;
 use crate::job::{Job, JobError};
 use crate::ledger::Ledger;
@@ -135,6 +135,11 @@ async fn start<'a, W: Work>(
     let intake = Intake::new(status);
     let topics = Inputs::find(log, job).await?;
     let mut claimed = work.claim(&topics, &ledger).await?;
+    for it in &claimed.positions {
+        if let Some(topic) = topics.get(&it.topic).filter(|now| now.id == it.topic_id) {
+            Jump::check_site(log, topic, (it.partition, it.next)).await?;
+        }
+    }
     let ends = log
         .rejoin(&topics, &ledger.progress.epochs_of(&topics))
         .await?;

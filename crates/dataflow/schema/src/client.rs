@@ -4,6 +4,7 @@
 //! the next URL; [`ClientError::is_retriable`] tells the caller when to.
 
 mod cache;
+mod copying;
 mod error;
 pub mod limits;
 mod security;

@@ -17,7 +17,7 @@ use crate::cluster::retry;
 use crate::{ClientError, Cluster};
 
 /// Kind of a topic in configuration requests.
-const TOPIC: i8 = 2;
+pub(crate) const TOPIC: i8 = 2;
 
 /// A topic to create.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -6,6 +6,7 @@
 mod failover;
 mod metadata;
 
+use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -31,6 +32,8 @@ struct Inner {
     /// The end of the longest throttle time of a Produce response.
     throttled_until: Mutex<Option<Instant>>,
     lane: Arc<Lane>,
+    /// See [`Cluster::find_lineage`]: each topic's id with its lineage, by its name.
+    lineages: Mutex<HashMap<String, (String, String)>>,
     runtime: Handle,
 }
 
@@ -121,6 +124,7 @@ impl Cluster {
             options,
             metadata: Mutex::default(),
             throttled_until: Mutex::default(),
+            lineages: Mutex::default(),
             runtime: Handle::current(),
         };
         let cluster = Self {
@@ -179,6 +183,12 @@ impl Cluster {
 
     fn metadata(&self) -> std::sync::MutexGuard<'_, Metadata> {
         lock(&self.inner.metadata)
+    }
+
+    pub(crate) fn known_lineages(
+        &self,
+    ) -> std::sync::MutexGuard<'_, HashMap<String, (String, String)>> {
+        lock(&self.inner.lineages)
     }
 
     /// True if the cluster has never listed a second broker.
@@ -364,7 +374,7 @@ impl Cluster {
 }
 
 /// Asks for the named topics, or for all.
-fn metadata_request(topics: Option<&[Str]>, create: bool) -> MetadataRequest {
+pub(crate) fn metadata_request(topics: Option<&[Str]>, create: bool) -> MetadataRequest {
     let named = |name: &Str| MetadataRequestTopic {
         name: Some(name.clone()),
         ..MetadataRequestTopic::default()

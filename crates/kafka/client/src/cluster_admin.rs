@@ -44,6 +44,8 @@ pub enum ConfigTarget {
     Group(String),
     /// One subscription to client metrics (KIP-714).
     Telemetry(String),
+    /// A resource of a type that only Mainstem has.
+    Private(i8, String),
 }
 
 /// A value and where it comes from.
@@ -157,6 +159,7 @@ impl ConfigTarget {
             Self::AllBrokers => (4, Str::default()),
             Self::Telemetry(name) => (16, Str::from(name)),
             Self::Group(name) => (32, Str::from(name)),
+            Self::Private(kind, name) => (*kind, Str::from(name)),
         }
     }
 
@@ -167,6 +170,7 @@ impl ConfigTarget {
             Self::AllBrokers => "all brokers".to_owned(),
             Self::Group(name) => format!("group {name}"),
             Self::Telemetry(name) => format!("subscription {name}"),
+            Self::Private(_, name) => name.clone(),
         }
     }
 }
@@ -223,9 +227,7 @@ impl Cluster {
         let response = match target {
             ConfigTarget::Broker(id) => self.ask_broker(*id, request).await?,
             ConfigTarget::Topic(topic) => self.ask_topic_config(topic, request).await?,
-            ConfigTarget::AllBrokers | ConfigTarget::Group(_) | ConfigTarget::Telemetry(_) => {
-                self.ask_any(request).await?
-            }
+            _ => self.ask_any(request).await?,
         };
         let Some(result) = response.results.into_iter().next() else {
             return Ok(Vec::new());
@@ -241,6 +243,16 @@ impl Cluster {
         resource_type: i8,
         names: &[&'static str],
     ) -> Result<Vec<Vec<ConfigEntry>>, ClientError> {
+        self.private_configs_at(None, resource_type, names).await
+    }
+
+    /// The same as one broker has them. With `None`, any broker responds.
+    pub async fn private_configs_at(
+        &self,
+        broker: Option<i32>,
+        resource_type: i8,
+        names: &[&'static str],
+    ) -> Result<Vec<Vec<ConfigEntry>>, ClientError> {
         let resources = names.iter().map(|name| DescribeConfigsResource {
             resource_type,
             resource_name: Str::from_static(name),
@@ -250,8 +262,11 @@ impl Cluster {
             resources: resources.collect(),
             ..DescribeConfigsRequest::default()
         };
-        let results = self.ask_any(request).await?.results.into_iter();
-        let results = results.map(|result| {
+        let response = match broker {
+            Some(id) => self.ask_broker(id, request).await?,
+            None => self.ask_any(request).await?,
+        };
+        let results = response.results.into_iter().map(|result| {
             check(&result.resource_name, result.error_code, None)?;
             Ok(result.configs.into_iter().map(entry).collect())
         });

@@ -66,6 +66,8 @@ pub(crate) struct Terms {
     pub(crate) longer: Duration,
     /// The highest version to use.
     pub(crate) up_to: i16,
+    /// The caller also fills in the next version after [`highest`], which names topics by their ids.
+    pub(crate) has_ids: bool,
 }
 
 impl Default for Terms {
@@ -73,6 +75,7 @@ impl Default for Terms {
         Self {
             longer: Duration::ZERO,
             up_to: i16::MAX,
+            has_ids: false,
         }
     }
 }
@@ -167,7 +170,7 @@ impl Connection {
         fill: impl FnOnce(i16) -> R,
     ) -> Result<R::Response, ClientError> {
         let api = R::KEY;
-        let version = self.version(api, terms.up_to)?;
+        let version = self.version(api, terms)?;
         let within = self.timeout.saturating_add(terms.longer);
         let frame = self.exchange(version, within, &fill(version)).await?;
         decode::<R>(version, frame).map_err(|cause| ClientError::Decode { api, cause })
@@ -179,7 +182,7 @@ impl Connection {
         terms: Terms,
         fill: impl FnOnce(i16) -> R,
     ) -> Result<(), ClientError> {
-        let version = self.version(R::KEY, terms.up_to)?;
+        let version = self.version(R::KEY, terms)?;
         let (sender, written) = oneshot::channel();
         let request = fill(version);
         self.queue(version, self.timeout, &request, Reply::Written(sender))
@@ -187,10 +190,10 @@ impl Connection {
         written.await.map_err(|_| self.closed())?
     }
 
-    fn version(&self, api: ApiKey, up_to: i16) -> Result<i16, ClientError> {
+    fn version(&self, api: ApiKey, terms: Terms) -> Result<i16, ClientError> {
         let served = self.broker.versions.get(&api.code());
-        let version =
-            served.and_then(|(min, max)| common(api, *min, *max, highest(api).min(up_to)));
+        let highest = (highest(api) + i16::from(terms.has_ids)).min(terms.up_to);
+        let version = served.and_then(|(min, max)| common(api, *min, *max, highest));
         version.ok_or_else(|| ClientError::Unsupported {
             address: self.address.to_string(),
             api,

@@ -24,7 +24,7 @@ pub enum ClientError {
         /// What happened.
         cause: String,
     },
-    /// Encryption or login failed. Trying again doesn't help.
+    /// Encryption or login failed. Trying again helps only if there was no token.
     #[error("cannot connect to {address}: {cause}")]
     Security {
         /// Host and port.
@@ -111,8 +111,8 @@ impl ClientError {
         match self {
             Self::Connect { .. } | Self::Lost { .. } | Self::Timeout { .. } => true,
             Self::Refused { code, .. } => code.is_retriable(),
-            Self::Security { .. }
-            | Self::Unsupported { .. }
+            Self::Security { cause, .. } => matches!(cause, SecurityError::Token { .. }),
+            Self::Unsupported { .. }
             | Self::Decode { .. }
             | Self::Encode { .. }
             | Self::Batch { .. } => false,

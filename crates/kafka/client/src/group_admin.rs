@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, HashSet};
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use mainstem_protocol::messages::describe_groups_response::DescribedGroupMember;
 use mainstem_protocol::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -21,7 +22,9 @@ use crate::cluster::retry;
 use crate::connection::Terms;
 use crate::coordinator::{Coordinator, KeyType};
 use crate::epochs::Epochs;
-use crate::{ClientError, Cluster, GroupIdentity, GroupKind};
+use crate::{ClientError, Cluster, Commits, GroupIdentity, GroupKind};
+
+type Commit<'a> = (&'a (Str, i32), &'a (i64, Str));
 
 /// A group in a list.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -186,11 +189,30 @@ impl Cluster {
         Ok(self.fetch_committed(group, true).await?.0)
     }
 
+    /// The committed offsets of a group with their texts, and their leader epochs. With `require_stable`, it waits as [`Self::stable_committed`] does.
+    pub fn commits<'a>(
+        &'a self,
+        group: &'a str,
+        require_stable: bool,
+    ) -> BoxFuture<'a, Result<(Commits, Epochs), ClientError>> {
+        Box::pin(self.fetch_commits(group, require_stable))
+    }
+
     async fn fetch_committed(
         &self,
         group: &str,
         require_stable: bool,
     ) -> Result<(BTreeMap<(Str, i32), i64>, Epochs), ClientError> {
+        let (commits, epochs) = self.commits(group, require_stable).await?;
+        let offsets = commits.into_iter().map(|(place, it)| (place, it.0));
+        Ok((offsets.collect(), epochs))
+    }
+
+    async fn fetch_commits(
+        &self,
+        group: &str,
+        require_stable: bool,
+    ) -> Result<(Commits, Epochs), ClientError> {
         let request = |version| OffsetFetchRequest {
             group_id: Str::from(group),
             topics: None,
@@ -217,7 +239,8 @@ impl Cluster {
                     if partition.committed_leader_epoch >= 0 {
                         epochs.insert(place.clone(), partition.committed_leader_epoch);
                     }
-                    committed.insert(place, partition.committed_offset);
+                    let text = partition.metadata.map_or(Str::EMPTY, |it| it.detached());
+                    committed.insert(place, (partition.committed_offset, text));
                 }
             }
         }
@@ -261,6 +284,31 @@ impl Cluster {
         offsets: &BTreeMap<(Str, i32), i64>,
         epochs: &Epochs,
     ) -> Result<(), ClientError> {
+        let without_text =
+            |(place, offset): (&(Str, i32), &i64)| (place.clone(), (*offset, Str::EMPTY));
+        let commits = offsets.iter().map(without_text).collect();
+        self.commit_in_parts(member, &commits, epochs).await
+    }
+
+    /// Commits offsets of an empty group with their texts, and without leader epochs.
+    pub fn set_commits<'a>(
+        &'a self,
+        group: &'a str,
+        commits: &'a Commits,
+    ) -> BoxFuture<'a, Result<(), ClientError>> {
+        Box::pin(async move {
+            let outsider = GroupIdentity::outsider(group);
+            self.commit_in_parts(&outsider, commits, &Epochs::new())
+                .await
+        })
+    }
+
+    async fn commit_in_parts(
+        &self,
+        member: &GroupIdentity,
+        offsets: &Commits,
+        epochs: &Epochs,
+    ) -> Result<(), ClientError> {
         let offsets: Vec<_> = offsets.iter().collect();
         let (mut left, mut count) = (offsets.as_slice(), offsets.len());
         loop {
@@ -277,11 +325,11 @@ impl Cluster {
     async fn commit_part(
         &self,
         member: &GroupIdentity,
-        offsets: &[(&(Str, i32), &i64)],
+        offsets: &[Commit<'_>],
         epochs: &Epochs,
     ) -> Result<(), ClientError> {
         let mut topics: Vec<OffsetCommitRequestTopic> = Vec::new();
-        for &(place @ (topic, partition), offset) in offsets {
+        for &(place @ (topic, partition), (offset, text)) in offsets {
             if topics.last().is_none_or(|last| last.name != *topic) {
                 topics.push(OffsetCommitRequestTopic {
                     name: topic.clone(),
@@ -293,7 +341,7 @@ impl Cluster {
                     partition_index: *partition,
                     committed_offset: *offset,
                     committed_leader_epoch: epochs.get(place).copied().unwrap_or(-1),
-                    committed_metadata: Some(Str::EMPTY),
+                    committed_metadata: Some(text.clone()),
                 });
             }
         }

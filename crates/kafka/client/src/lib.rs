@@ -30,10 +30,12 @@ mod group_kind;
 pub mod limits;
 mod log_dirs;
 mod membership;
+mod mirroring;
 mod moves;
 mod newer_groups;
 mod offsets;
 mod options;
+mod origin;
 mod pauses;
 mod pool;
 mod producer;
@@ -71,8 +73,10 @@ pub use membership::{
     Assigning, Assignments, Assignor, GroupError, GroupEvent, GroupIdentity, GroupMember,
     GroupProtocol, MemberOptions, Membership,
 };
+pub use mirroring::{Commits, FetchLine};
 pub use offsets::OffsetSpec;
 pub use options::ClusterOptions;
+pub use origin::Origin;
 pub use producer::{
     Delivered, Deliveries, Delivery, HeaderSlices, NewRecord, Producer, ProducerOptions,
     RejectedRecord, SendError,
@@ -80,7 +84,7 @@ pub use producer::{
 pub use quota_admin::{Quota, QuotaEntity};
 pub use renewal::Renewal;
 pub use reset::{OffsetMove, ResetTo};
-pub use security::{Security, SecurityError, SettingsError};
+pub use security::{Security, SecurityError, SettingsError, TOKEN_URL, token_file};
 pub use share::{Acknowledgement, Acquired, ShareConsumer, ShareOffset, Unconfirmed};
 pub use shared::SharedConnections;
 pub use state::state_word;

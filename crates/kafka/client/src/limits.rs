@@ -79,8 +79,6 @@ pub const PEEK_BYTES: usize = 4 << 10;
 pub const PEEK_FETCHES_MAX: usize = 16;
 /// How long one of them waits for a download from a tier.
 pub(crate) const PEEK_WAIT_MS: i32 = 200;
-/// The offsets that a restore skips by default.
-pub const SEAL_OFFSETS: usize = 1 << 30;
 /// No seal is sought below this offset, so that small topics cost no request.
 pub(crate) const SEALED_END_MIN: i64 = 1 << 20;
 /// Bytes of batches whose records are counted for that lag. Each later offset is taken for a record.
@@ -91,3 +89,7 @@ pub const SESSION_USED: f64 = 0.75;
 pub const LOGIN_STEPS_MAX: usize = 4;
 /// How long each attempt to find out a port's protocol may take.
 pub const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The largest response of an identity provider.
+pub const TOKEN_RESPONSE_BYTES_MAX: usize = 256 << 10;
+/// The lifetime of a token if its provider names none, and the longest that counts.
+pub const TOKEN_TIME: (Duration, Duration) = (Duration::from_secs(60), Duration::from_secs(3_600));

@@ -31,6 +31,11 @@ impl Renewal {
         let Some(old) = cluster.find_topic(topic).await? else {
             return Ok(None);
         };
+        if cluster.is_mirror(topic).await? {
+            let (what, code) = (format!("topic {topic}"), ErrorCode::PolicyViolation);
+            let cause = "it is a read-only mirror, so it can't be replaced";
+            return Err(ClientError::refused(what, code, Some(cause)));
+        }
         let all = cluster.topic_configs(&[topic]).await?.remove(topic);
         let own = all.into_iter().flatten().filter(|it| it.source == "topic");
         let own = own.filter_map(|it| Some((it.name, it.value?)));

@@ -2,16 +2,20 @@
 //!
 //! Invariant: options that name a caller never connect with the client's own permissions.
 
+mod bearer;
 mod error;
 mod properties;
 
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use mainstem_access::Delegation;
 use mainstem_security::sasl::{Credentials, Mechanism, ScramHash};
 use mainstem_security::tls::TlsConnector;
 use mainstem_stdx::Secret;
 
+use bearer::Tokens;
+pub use bearer::{TOKEN_URL, token_file};
 pub use error::SecurityError;
 pub use properties::SettingsError;
 
@@ -30,6 +34,8 @@ pub(crate) struct Login {
     mechanism: OnceLock<Mechanism>,
     user: String,
     password: Secret,
+    /// For OAUTHBEARER, which has no password.
+    tokens: Option<Tokens>,
     /// True for a node's own listener, which lets a connection act as any caller.
     is_own: bool,
 }
@@ -47,6 +53,7 @@ impl Security {
             mechanism: Mechanism::Plain.into(),
             user: user.to_owned(),
             password,
+            tokens: None,
             is_own: true,
         };
         Self {
@@ -68,7 +75,9 @@ impl Security {
 
     /// The login, for HTTPS. That of a node's own listener is never returned.
     pub fn user_and_password(&self) -> Option<(&str, &Secret)> {
-        let login = self.login().filter(|login| !login.is_own)?;
+        let login = self
+            .login()
+            .filter(|login| !login.is_own && login.tokens.is_none())?;
         Some((&login.user, &login.password))
     }
 
@@ -95,6 +104,23 @@ impl Security {
             password: login.password.clone(),
             act_as: on_behalf_of.map(Delegation::to_string),
         }))
+    }
+
+    /// The token that replaces the password of a new connection. `None` for other mechanisms.
+    pub(crate) async fn token(&self, timeout: Duration) -> Result<Option<Secret>, SecurityError> {
+        let Some(tokens) = self.login().and_then(|it| it.tokens.as_ref()) else {
+            return Ok(None);
+        };
+        let token = tokens.next(&self.authorities, timeout).await;
+        token
+            .map(Some)
+            .map_err(|cause| SecurityError::Token { cause })
+    }
+
+    pub(crate) async fn forget_token(&self) {
+        if let Some(tokens) = self.login().and_then(|it| it.tokens.as_ref()) {
+            tokens.forget().await;
+        }
     }
 
     /// Takes one of the broker's mechanisms, unless one is chosen already. Returns true if the chosen one is offered.

@@ -9,6 +9,7 @@ pub mod control;
 pub mod health;
 mod image;
 pub mod limits;
+pub mod mirror;
 pub mod stream;
 
 pub use image::{

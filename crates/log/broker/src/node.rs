@@ -4,6 +4,7 @@
 
 mod dead_letters;
 mod internal_topics;
+mod mirrors;
 mod share_work;
 mod time_search;
 
@@ -46,6 +47,8 @@ use crate::replica::sync::SyncQueue;
 use crate::runtime::offload::Offloads;
 use crate::runtime::warnings::Warnings;
 
+pub(crate) use mirrors::{MirrorHost, MirrorReport};
+
 #[derive(Debug)]
 pub(crate) struct Node {
     pub(crate) config: NodeConfig,
@@ -78,6 +81,7 @@ pub(crate) struct Node {
     pub(crate) offloads: Offloads,
     /// Set after the start, because it reads its schemas from this node.
     pub(crate) checker: SetOnce<Arc<dyn ContractChecker>>,
+    pub(crate) mirrors: MirrorReport,
     /// Limits the log lines about batches that violate a contract.
     pub(crate) rejections: Warnings,
     pub(crate) audit: Arc<Audit>,
@@ -214,7 +218,7 @@ impl Node {
             {
                 return Err(BrokerConfigError::TierNotDropped);
             }
-            ConfigResource::TOPIC => return Ok(()),
+            ConfigResource::TOPIC => return mirrors::check_change(image, resource, after),
             ConfigResource::GROUP => {
                 return Ok(self
                     .group_config(image, &resource.name)

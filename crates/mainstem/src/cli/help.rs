@@ -38,6 +38,9 @@ fn used(path: &str) -> &'static [&'static str] {
         "cluster remove" | "topic" | "topic delete" | "group" | "group delete" | "group reset"
         | "txn" | "txn abort" | "user" | "user delete" | "acl" | "acl delete" | "config where"
         | "produce" | "reconcile" | "redrive" => &["bootstrap", "timeout", "json", "quiet", "yes"],
+        "mirror" | "mirror failover" | "mirror reverse" | "mirror resync" | "mirror delete" => {
+            &["bootstrap", "timeout", "json", "quiet", "yes"]
+        }
         "connector" | "connector delete" | "connector offsets" | "connector redrive" => {
             &["timeout", "json", "quiet", "yes"]
         }

@@ -22,6 +22,9 @@ pub(crate) struct ReconcileOptions {
     /// The most rows per second that it reads from a database, lake or query.
     #[arg(long, value_name = "N", default_value_t = RECONCILE_RATE, value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) rate: u64,
+    /// For a mirror, a client's properties file with the TLS settings and the login for its source.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) from_config: Option<std::path::PathBuf>,
 }
 
 #[derive(Debug, Args)]
@@ -38,7 +41,7 @@ pub(crate) struct RedriveOptions {
 
 #[derive(Debug, Args)]
 pub(crate) struct SubjectOptions {
-    /// A connector, sink, view, topic or pipeline.
+    /// A connector, sink, view, topic or pipeline. `reconcile` also takes a mirror.
     pub(crate) name: String,
     /// The address of Kafka Connect's API. Can be several, separated by commas [default: the cluster's, or http://127.0.0.1:8083]
     #[arg(long, value_name = "URL", env = "MAINSTEM_CONNECT_URL", hide_env_values = true, help_heading = CONNECTION)]

@@ -223,6 +223,7 @@ async fn unset(
         ConfigTarget::AllBrokers => "all brokers",
         ConfigTarget::Group(_) => "group",
         ConfigTarget::Telemetry(_) => "subscription",
+        ConfigTarget::Private(..) => "resource",
     };
     let mut changes = Vec::new();
     for name in names {

@@ -23,6 +23,8 @@ mod findings;
 mod group;
 mod log;
 mod man;
+#[cfg(feature = "products")]
+mod mirror;
 mod own_nodes;
 mod own_process;
 #[cfg(feature = "products")]
@@ -101,6 +103,8 @@ pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Failure
         Command::Reconcile(options) => reconcile::run(global, &options).await,
         #[cfg(feature = "products")]
         Command::Redrive(options) => redrive::run(global, &options).await,
+        #[cfg(feature = "products")]
+        Command::Mirror(command) => mirror::run(global, command).await,
         Command::Backup(options) => backup::run(global, options).await,
         Command::Storage(command) => storage::run(global, command).await,
         Command::Log(command) => log::run(global, command),

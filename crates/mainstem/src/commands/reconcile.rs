@@ -42,7 +42,13 @@ struct Comparer<'a> {
 
 pub(crate) async fn run(global: &Global, options: &ReconcileOptions) -> Result<(), Failure> {
     let subjects = &Subjects::find(global, &options.subject).await?;
-    let (copies, mut unknown) = copies(subjects, &options.subject.name)?;
+    let name = &options.subject.name;
+    let (copies, mut unknown) = match copies(subjects, name) {
+        Err(_) if subjects.snapshot.mirrors.iter().any(|it| it.name == *name) => {
+            return super::mirror::reconcile(global, options).await;
+        }
+        copies => copies?,
+    };
     let mut comparer = Comparer {
         session: Session::new(global.cluster_options()?, std::env::current_dir()?),
         rate: options.rate,

@@ -121,6 +121,9 @@ fn with_outages(mut alerts: Vec<Alert>, snapshot: &Snapshot) -> Vec<Alert> {
                 | Metric::BackupLate
                 | Metric::BackupFailing
                 | Metric::BackupDamaged
+                | Metric::MirrorStopped
+                | Metric::MirrorSplit
+                | Metric::MirrorFailing
                 | Metric::QuorumUp
                 | Metric::OfflinePartitions
                 | Metric::UnderMinIsr

@@ -75,6 +75,7 @@ impl Subjects {
             connectors,
             topics,
             applied,
+            mirrors,
             ..
         } = &self.snapshot;
         let names = jobs
@@ -83,7 +84,8 @@ impl Subjects {
             .chain(connectors.iter().map(|it| &it.name));
         let names = names
             .chain(topics.iter().map(|it| &it.name))
-            .chain(applied.iter().map(|it| &it.name));
+            .chain(applied.iter().map(|it| &it.name))
+            .chain(mirrors.iter().map(|it| &it.name));
         let (name, names) = (&self.name, Vec::from_iter(names.map(String::as_str)));
         if names.contains(&name.as_str()) {
             return Ok(());

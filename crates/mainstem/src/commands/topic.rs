@@ -287,10 +287,15 @@ async fn describe(global: &Global, cluster: &Cluster, name: &str) -> Result<(), 
         } else {
             own.join(" ")
         };
+        let mirror = if cluster.is_mirror(name).await? {
+            " · a read-only mirror"
+        } else {
+            ""
+        };
         say(
             global,
             &format!(
-                "{name} · {} · id {} · {own}",
+                "{name} · {} · id {} · {own}{mirror}",
                 counted(
                     i64::try_from(topic.partitions.len()).unwrap_or(i64::MAX),
                     "partition"
@@ -387,6 +392,11 @@ async fn delete(global: &Global, cluster: &Cluster, name: &str) -> Result<(), Fa
     }
     let bounds = bounds(cluster, std::slice::from_ref(&topic)).await?;
     let records = sum_of(&counts(cluster, &bounds).await, name);
+    if cluster.is_mirror(name).await? {
+        warn(
+            "this is a mirror; it is copied anew if its source still has it, unless mirror alter --exclude leaves it out",
+        );
+    }
     confirm(
         global,
         &format!("delete topic {name} and its {}", counted(records, "record")),

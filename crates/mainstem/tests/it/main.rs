@@ -56,6 +56,7 @@ mod many_connections;
 mod many_jobs;
 #[cfg(feature = "products")]
 mod metric_names;
+mod mirror;
 mod node;
 #[path = "../../../log/broker/tests/it/offsets.rs"]
 mod offsets;

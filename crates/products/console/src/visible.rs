@@ -40,6 +40,7 @@ impl Visible<'_> {
             nodes: all.nodes.iter().map(node).collect(),
             // Its problem may name any topic.
             backup: all.backup.clone().filter(|_| is_admin(self.0)),
+            mirrors: Vec::from_iter(all.mirrors.iter().filter(|_| is_admin(self.0)).cloned()),
             quorum: all.quorum.clone().filter(|_| sees_cluster),
             // An event may name any topic.
             events: (all.events.as_ref().filter(|_| sees_cluster)).map(|it| {

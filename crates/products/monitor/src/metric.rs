@@ -136,4 +136,8 @@ metrics! {
     BackupLate "backup_late" Cluster Count "1 if that is more than twice backup.interval.ms, and more than a minute, else 0.";
     BackupFailing "backup_failing" Cluster Count "1 if the last backup, or the last deletion of old objects, has failed, else 0.";
     BackupDamaged "backup_damaged" Cluster Count "1 if the bucket has lost objects that are still needed, else 0.";
+    MirrorLag "mirror_lag" Cluster Seconds "The largest lag of a mirrored partition: the time since it had everything that its source had.";
+    MirrorStopped "mirror_stopped" Cluster Count "Mirrored topics with a partition that has stopped for good.";
+    MirrorSplit "mirror_split" Cluster Count "Promoted topics that have got further records at their source.";
+    MirrorFailing "mirror_failing" Cluster Count "Mirrors that can't copy records, properties, groups, schemas or ACLs.";
 }

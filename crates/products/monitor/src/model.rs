@@ -8,6 +8,7 @@ mod group;
 mod health;
 mod int64;
 mod job;
+mod mirror;
 mod node;
 mod snapshot;
 mod topic;
@@ -24,6 +25,7 @@ pub use int64::Int64;
 pub use job::{
     Job, JobDeadLetters, JobEventTime, JobGuarantee, JobInput, JobKind, JobOutput, JobState,
 };
+pub use mirror::Mirror;
 pub use node::{ClusterEvent, Disk, Node, NodeAilment, NodeState, Quorum};
 pub use snapshot::{Part, Snapshot};
 pub use topic::{Partition, Topic, TopicSettings};

@@ -13,7 +13,7 @@ use super::{BearerMessage, Mechanism, PlainMessage};
 pub struct Credentials {
     pub mechanism: Mechanism,
     pub user: String,
-    /// For OAUTHBEARER, the token.
+    /// For OAUTHBEARER, the token. Its extensions follow as on the wire, each after the byte 1.
     pub password: Secret,
     /// Whom to act as (SASL's authzid). Only a node's own listener accepts somebody other than the user.
     pub act_as: Option<String>,

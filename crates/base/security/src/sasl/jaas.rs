@@ -71,8 +71,13 @@ impl JaasModule {
 
     /// The users that a PLAIN server accepts. Each has an option `user_NAME="password"`.
     pub fn users(&self) -> impl Iterator<Item = (&str, &Secret)> {
+        self.prefixed("user_")
+    }
+
+    /// The options whose names start with `prefix`, by the rest of their names.
+    pub fn prefixed(&self, prefix: &'static str) -> impl Iterator<Item = (&str, &Secret)> {
         let options = self.options.iter();
-        options.filter_map(|(key, password)| Some((key.strip_prefix("user_")?, password)))
+        options.filter_map(move |(key, value)| Some((key.strip_prefix(prefix)?, value)))
     }
 }
 

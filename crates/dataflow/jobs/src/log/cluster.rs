@@ -86,7 +86,7 @@ impl Claimed {
     }
 
     async fn id_of(&self, topic: &Str) -> Result<Str, LogError> {
-        match self.cluster.find_topic(topic).await? {
+        match self.cluster.find_lineage(topic).await? {
             Some(found) => Ok(Str::from(found.id)),
             None => Err(LogError::Missing {
                 topic: topic.clone(),
@@ -223,7 +223,7 @@ impl Log for ClusterLog {
 
     async fn find(&mut self, topic: &Str) -> Result<Option<Topic>, LogError> {
         let cluster = &self.claimed().cluster;
-        let Some(found) = cluster.find_topic(topic).await? else {
+        let Some(found) = cluster.find_lineage(topic).await? else {
             return Ok(None);
         };
         let places = found.partitions.iter();
@@ -250,6 +250,10 @@ impl Log for ClusterLog {
             id: Str::from(found.id),
             partitions: partitions.collect(),
         }))
+    }
+
+    async fn is_mirror(&mut self, topic: &Str) -> Result<bool, LogError> {
+        Ok(self.claimed().cluster.is_mirror(topic).await?)
     }
 
     async fn tombstone_retention(&mut self, topic: &Str) -> Result<i64, LogError> {

@@ -21,7 +21,7 @@ pub type Place = (Str, i32);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Topic {
     pub name: Str,
-    /// Changes if the topic is deleted and created again.
+    /// Changes if the topic is deleted and created again. A mirror has that of its source.
     pub id: Str,
     /// The log start offset and the log end offset of each partition.
     pub partitions: BTreeMap<i32, Range<i64>>,
@@ -63,6 +63,11 @@ pub trait Log {
 
     /// Looks for a topic.
     fn find(&mut self, topic: &Str) -> impl Future<Output = Result<Option<Topic>, LogError>>;
+
+    /// True if the topic still gets its records from another cluster.
+    fn is_mirror(&mut self, _topic: &Str) -> impl Future<Output = Result<bool, LogError>> {
+        async { Ok(false) }
+    }
 
     /// For how many milliseconds compaction keeps the tombstones of a topic. Kafka's default is a day.
     fn tombstone_retention(&mut self, _topic: &Str) -> impl Future<Output = Result<i64, LogError>> {

@@ -38,7 +38,7 @@ pub struct Mailbox {
 impl Mailbox {
     /// `None` if the topic doesn't exist.
     pub async fn open(cluster: &Cluster, topic: &str) -> Result<Option<Self>, ClientError> {
-        let all = cluster.topics().await?.into_iter();
+        let all = cluster.lineages().await?.into_iter();
         let existing: BTreeMap<_, _> = all.map(|topic| (topic.name.clone(), topic)).collect();
         let Some(found) = existing.get(topic) else {
             return Ok(None);

@@ -30,9 +30,17 @@ async fn attempt(address: Arc<str>, options: &ClusterOptions) -> Result<Connecti
     let credentials = options.security.credentials(options.on_behalf_of.as_ref());
     let credentials = credentials.map_err(|cause| cause.at(&address))?;
     let mut connection = Connection::open_without_login(address, options).await?;
-    if let Some(credentials) = credentials {
+    if let Some(mut credentials) = credentials {
         handshake(&connection, credentials.mechanism.name()).await?;
-        connection.retires_at = authenticate(&connection, &credentials).await?;
+        let token = options.security.token(options.timeout).await;
+        if let Some(token) = token.map_err(|cause| cause.at(&connection.address))? {
+            credentials.password = token;
+        }
+        let login = authenticate(&connection, &credentials).await;
+        if login.as_ref().is_err_and(ClientError::is_failed_login) {
+            options.security.forget_token().await;
+        }
+        connection.retires_at = login?;
     }
     Ok(connection)
 }

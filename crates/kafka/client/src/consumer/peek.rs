@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use mainstem_protocol::batch::{BatchError, BatchHeader};
+use mainstem_protocol::batch::{BatchError, BatchHeader, SEAL_OFFSETS};
 use mainstem_protocol::messages::FetchRequest;
 use mainstem_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use mainstem_protocol::messages::fetch_response::PartitionData;
@@ -11,9 +11,7 @@ use mainstem_protocol::{ErrorCode, RecordBatches, Str};
 use super::chunk::Chunk;
 use super::{Isolation, Place};
 use crate::admin::check;
-use crate::limits::{
-    LAG_COUNT_BYTES, PEEK_BYTES, PEEK_FETCHES_MAX, PEEK_WAIT_MS, SEAL_OFFSETS, SEALED_END_MIN,
-};
+use crate::limits::{LAG_COUNT_BYTES, PEEK_BYTES, PEEK_FETCHES_MAX, PEEK_WAIT_MS, SEALED_END_MIN};
 use crate::{ClientError, Cluster};
 
 /// What a `read_committed` consumer has yet to read in a partition.
@@ -128,9 +126,9 @@ impl Cluster {
     pub async fn sealed(&self, place: &Place, Range { start, end }: Range<i64>) -> i64 {
         let mut sealed = 0;
         // It goes backwards, so that a long log is probed at its newer end.
-        let probes = (start..end - SEAL_OFFSETS as i64 + 1)
+        let probes = (start..end - i64::from(SEAL_OFFSETS) + 1)
             .rev()
-            .step_by(SEAL_OFFSETS);
+            .step_by(SEAL_OFFSETS as usize);
         for offset in probes.take(PEEK_FETCHES_MAX) {
             sealed += self
                 .find_seal(place, offset)

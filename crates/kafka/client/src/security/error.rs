@@ -36,6 +36,12 @@ pub enum SecurityError {
         /// The broker's message.
         message: String,
     },
+    /// The identity provider or the file gave no token.
+    #[error("there is no token for the login: {cause}")]
+    Token {
+        /// What failed, and where.
+        cause: String,
+    },
     /// The broker broke the rules of the mechanism.
     #[error(transparent)]
     Sasl(sasl::ClientError),

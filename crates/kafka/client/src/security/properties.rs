@@ -6,7 +6,7 @@ use mainstem_security::sasl::{JaasError, JaasModule, Mechanism};
 use mainstem_security::tls::{TlsConnector, TlsError, TlsSettings};
 use mainstem_stdx::Secret;
 
-use super::{Login, Security};
+use super::{Login, Security, TOKEN_URL, Tokens};
 
 /// Why properties can't be used. No error contains a password.
 #[derive(Debug, thiserror::Error)]
@@ -14,9 +14,21 @@ pub enum SettingsError {
     /// The value of `security.protocol` is unknown.
     #[error("security.protocol = {0:?} isn't PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL")]
     Protocol(String),
-    /// For example GSSAPI or OAUTHBEARER.
-    #[error("sasl.mechanism = {0:?} isn't supported; use SCRAM-SHA-512, SCRAM-SHA-256 or PLAIN")]
+    /// For example GSSAPI.
+    #[error(
+        "sasl.mechanism = {0:?} isn't supported; use SCRAM-SHA-512, SCRAM-SHA-256, PLAIN or OAUTHBEARER"
+    )]
     Mechanism(String),
+    /// OAUTHBEARER lacks a property.
+    #[error(
+        "OAUTHBEARER needs {TOKEN_URL}: file:PATH, or a provider's URL together with sasl.oauthbearer.client.id and sasl.oauthbearer.client.secret"
+    )]
+    TokenSource,
+    /// The secret would cross the network unencrypted.
+    #[error(
+        "{TOKEN_URL} must start with https:// or file:, unless the provider runs on this machine"
+    )]
+    TokenUrl,
     /// The protocol has SASL, but the user or the password is missing.
     #[error(
         "the login needs a username and a password: in sasl.jaas.config, or as sasl.username and sasl.password"
@@ -30,7 +42,7 @@ pub enum SettingsError {
     Tls(#[from] TlsError),
 }
 
-type Lookup<'a, 'b> = &'a dyn Fn(&str) -> Option<&'b str>;
+pub(super) type Lookup<'a, 'b> = &'a dyn Fn(&str) -> Option<&'b str>;
 
 impl Security {
     /// Reads `security.protocol`, and the `ssl.*` and `sasl.*` properties that it needs. This blocks while it loads the stores.
@@ -59,17 +71,26 @@ impl Security {
 }
 
 fn login(get: Lookup<'_, '_>) -> Result<Login, SettingsError> {
-    let mechanism = match get("sasl.mechanism").or(get("sasl.mechanisms")) {
+    let mechanism: OnceLock<_> = match get("sasl.mechanism").or(get("sasl.mechanisms")) {
         Some(name) => {
             let known = Mechanism::from_name(&name.to_uppercase());
             known
-                .filter(|it| Mechanism::WITH_PASSWORD.contains(it))
                 .ok_or_else(|| SettingsError::Mechanism(name.to_owned()))?
                 .into()
         }
         None => OnceLock::new(),
     };
     let jaas = get("sasl.jaas.config").map(JaasModule::parse).transpose()?;
+    if mechanism.get() == Some(&Mechanism::OAuthBearer) {
+        let tokens = Tokens::read(get, jaas.as_ref())?;
+        return Ok(Login {
+            mechanism,
+            user: tokens.user.clone(),
+            password: Secret::new(""),
+            tokens: Some(tokens),
+            is_own: false,
+        });
+    }
     let value = |option, property| match &jaas {
         Some(module) => module.option(option).cloned(),
         None => get(property).map(Secret::new),
@@ -80,6 +101,7 @@ fn login(get: Lookup<'_, '_>) -> Result<Login, SettingsError> {
         mechanism,
         user: user.reveal().to_owned(),
         password,
+        tokens: None,
         is_own: false,
     })
 }

@@ -80,3 +80,29 @@ fn a_broker_cannot_talk_the_client_into_plain_without_tls() {
         None,
     );
 }
+
+#[tokio::test]
+async fn a_token_comes_from_a_file_or_over_an_encrypted_connection() {
+    const BEARER: &str = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=OAUTHBEARER";
+    let with =
+        |url: &str| format!("{BEARER}\n{TOKEN_URL}={url}\nsasl.oauthbearer.extensions=pool=a");
+    let refusal = |text: &str| read(text).unwrap_err().to_string();
+    assert!(refusal(BEARER).starts_with("OAUTHBEARER needs"));
+    assert!(refusal(&with("https://idp/token")).starts_with("OAUTHBEARER needs"));
+    assert!(refusal(&with("http://idp/token")).contains("must start with https://"));
+
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let security = read(&with(&format!("file://{}", file.path().display()))).unwrap();
+    assert!(security.user_and_password().is_none());
+    let cases = [
+        ("one\r\n", Some("one\x01pool=a")),
+        ("\u{feff}two", Some("two\x01pool=a")),
+        ("", None),
+        ("a\x01admin=true", None),
+    ];
+    for (content, expected) in cases {
+        std::fs::write(&file, content).unwrap();
+        let token = security.token(Duration::ZERO).await.ok().flatten();
+        assert_eq!(token.as_ref().map(Secret::reveal), expected);
+    }
+}

@@ -113,6 +113,8 @@ pub enum BrokerConfigError {
         "The old tier of this topic isn't dropped yet. Run `mainstem backup --wait`, and try again."
     )]
     TierNotDropped,
+    #[error("The topic is a mirror, so it takes {name} from its source. Change it there.")]
+    Mirrored { name: Str },
     #[error(transparent)]
     Group(#[from] GroupConfigError),
     #[error(transparent)]
@@ -261,6 +263,7 @@ impl AlterConfigsError {
             Self::Broker(
                 BrokerConfigError::Group(_)
                 | BrokerConfigError::NoBucket
+                | BrokerConfigError::Mirrored { .. }
                 | BrokerConfigError::TierNotDropped,
             ) => ErrorCode::InvalidConfig,
             Self::Broker(BrokerConfigError::Subscription(error)) => error.code(),

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use mainstem_protocol::Str;
 use mainstem_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use mainstem_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
 use mainstem_protocol::messages::{
@@ -15,6 +16,7 @@ use super::placement::Placer;
 use super::{Decision, MutationQuota};
 use crate::image::partition_record;
 use crate::limits::PARTITIONS_PER_REQUEST_MAX;
+use crate::mirror::Phase;
 use crate::{AUDIT_TOPIC, MetadataImage};
 
 /// Adds partitions to topics. Each topic succeeds or fails on its own.
@@ -42,6 +44,8 @@ pub fn create_partitions(
             Err(CreatePartitionsError::TooMany)
         } else if repeated.contains(&topic.name) {
             Err(CreatePartitionsError::Repeated)
+        } else if is_mirrored(image, &topic.name) {
+            Err(CreatePartitionsError::Mirrored)
         } else {
             plan(image, topic, quota)
         };
@@ -67,6 +71,25 @@ pub fn create_partitions(
             ..CreatePartitionsResponse::default()
         },
     }
+}
+
+/// Gives a mirrored topic the partitions of its source. The error is for people.
+pub fn grow_mirror(
+    image: &MetadataImage,
+    name: &Str,
+    count: i32,
+) -> Result<Vec<MetadataRecord>, String> {
+    let request = CreatePartitionsTopic {
+        name: name.clone(),
+        count,
+        assignments: None,
+    };
+    plan(image, &request, &|_| true).map_err(|error| error.to_string())
+}
+
+fn is_mirrored(image: &MetadataImage, name: &str) -> bool {
+    let topic = image.topic(name);
+    topic.is_some_and(|it| Phase::of(image, it.id) != Phase::Open)
 }
 
 fn partitions_added(image: &MetadataImage, request: &CreatePartitionsTopic) -> usize {

@@ -152,6 +152,8 @@ pub(super) enum CreatePartitionsError {
     TooMany,
     #[error("Only the node can change the audit topic {AUDIT_TOPIC}.")]
     AuditTopic,
+    #[error("The topic is a mirror, so it has the partitions of its source. Add them there.")]
+    Mirrored,
     #[error("")]
     Throttled,
     #[error("Duplicate topic name.")]
@@ -181,7 +183,7 @@ impl CreatePartitionsError {
         match self {
             Self::AuditTopic => ErrorCode::PolicyViolation,
             Self::Throttled => ErrorCode::ThrottlingQuotaExceeded,
-            Self::TooMany => ErrorCode::PolicyViolation,
+            Self::TooMany | Self::Mirrored => ErrorCode::PolicyViolation,
             Self::Repeated => ErrorCode::InvalidRequest,
             Self::UnknownTopic => ErrorCode::UnknownTopicOrPartition,
             Self::SameCount { .. } | Self::Fewer { .. } => ErrorCode::InvalidPartitions,

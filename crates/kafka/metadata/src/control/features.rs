@@ -71,6 +71,10 @@ pub const ELR_FEATURE: &str = "eligible.leader.replicas.version";
 /// would take its first local offsets for the log starts. No client sees or sets it.
 pub const TIER_FEATURE: &str = "mainstem.tiered.storage";
 
+/// The feature that is on while a mirror exists. It makes other systems and older releases refuse the directory: they would let
+/// producers write to mirrored topics. No client sees or sets it.
+pub const MIRROR_FEATURE: &str = "mainstem.mirror";
+
 /// The features that only the members of a cluster support.
 const MEMBER_FEATURES: &[Feature] = &[
     Feature {
@@ -121,7 +125,8 @@ pub struct StoredLevelError {
 pub fn check_stored_level(feature: &str, level: i16) -> Result<(), StoredLevelError> {
     // A lone node keeps the levels of a member's features, so a directory can move here from Apache Kafka and back.
     let known = supported_features(true).find(|row| row.name == feature);
-    let max = known.map_or((feature == TIER_FEATURE).into(), |row| row.max);
+    let is_own = [TIER_FEATURE, MIRROR_FEATURE].contains(&feature);
+    let max = known.map_or(is_own.into(), |row| row.max);
     if level <= max {
         return Ok(());
     }

@@ -50,7 +50,7 @@ pub use bootstrap::{
 pub use brokers::registration_request;
 pub use config_errors::{BrokerConfigError, GroupConfigError, SubscriptionError, ThreadLimit};
 pub use configs::{CheckBroker, alter_configs, incremental_alter_configs};
-pub use create_partitions::create_partitions;
+pub use create_partitions::{create_partitions, grow_mirror};
 pub use create_topics::{TopicDefaults, check_topic_name, create_topics};
 pub use delete_topics::delete_topics;
 pub use elections::elect_leaders;
@@ -58,9 +58,9 @@ pub use errors::TopicNameError;
 pub use events::{Cause, Predecessor, Story, narrate};
 pub use features::{
     ELR_FEATURE, Feature, FirstLevelError, GROUP_FEATURE, KRAFT_FEATURE, METADATA_FEATURE,
-    METADATA_VERSION, SHARE_FEATURE, STREAMS_FEATURE, SUPPORTED_FEATURES, StoredLevelError,
-    TIER_FEATURE, TRANSACTION_FEATURE, check_first_levels, check_stored_level, first_levels,
-    supported_features,
+    METADATA_VERSION, MIRROR_FEATURE, SHARE_FEATURE, STREAMS_FEATURE, SUPPORTED_FEATURES,
+    StoredLevelError, TIER_FEATURE, TRANSACTION_FEATURE, check_first_levels, check_stored_level,
+    first_levels, supported_features,
 };
 pub use heartbeat::{Doubt, Heartbeat, HeartbeatResponse, LogEnd, ReplicaReport, Report};
 pub use http_sessions::RESOURCE_TYPE as SESSIONS_TYPE;

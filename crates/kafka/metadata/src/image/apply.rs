@@ -281,6 +281,7 @@ impl MetadataImage {
         };
         self.topics_by_name.remove(topic.name.as_str());
         self.configs.remove(&ConfigResource::topic(&topic.name));
+        self.configs.remove(&ConfigResource::mirrored(id));
         changed.topics.remove(&id);
         changed.removed_topics.insert(id);
         Ok(())

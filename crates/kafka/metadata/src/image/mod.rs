@@ -170,6 +170,16 @@ impl ConfigResource {
     pub const CLIENT_METRICS: i8 = 16;
     /// Wire value for groups.
     pub const GROUP: i8 = 32;
+    /// The private value for the state of a mirrored topic.
+    pub const MIRRORED: i8 = 68;
+
+    /// It is removed with the topic.
+    pub fn mirrored(topic: Uuid) -> Self {
+        Self {
+            resource_type: Self::MIRRORED,
+            name: topic.to_string().into(),
+        }
+    }
 
     /// [`health::AILMENTS`] or [`health::EVENTS`].
     pub fn health(name: &'static str) -> Self {

@@ -12,6 +12,7 @@ use mainstem_metadata::backup::HEADS_TYPE;
 use mainstem_metadata::config::Contract;
 use mainstem_metadata::control::{TIER_FEATURE, is_tiered};
 use mainstem_metadata::health::{self, Event};
+use mainstem_metadata::mirror::Phase;
 use mainstem_metadata::{Changed, ConfigResource, MetadataImage, Topic};
 use mainstem_protocol::Uuid;
 use mainstem_replication::Assignment;
@@ -365,6 +366,14 @@ impl Applier {
                         .is_some_and(|own| is_tiered(own))
                 }))
             }
+            ConfigResource::MIRRORED => {
+                if let Ok(id) = resource.name.parse() {
+                    let phase = Phase::of(image, id);
+                    let partitions = self.partitions.of_topic(id);
+                    partitions.iter().for_each(|it| it.set_phase(phase));
+                }
+                return;
+            }
             _ => return,
         };
         let properties = self.effective(image);
@@ -391,6 +400,7 @@ impl Applier {
         let own = image.config(&ConfigResource::topic(&topic.name));
         let mut config = log_config(properties, own.map(|own| &**own));
         let contract = own.and_then(|own| Contract::of(&topic.name, own).map(Arc::new));
+        let phase = Phase::of(image, topic.id);
         // A directory from Apache Kafka can have the property without a bucket.
         let has_tiers = self.bucket.is_some() || image.feature(TIER_FEATURE) > 0;
         let policy = own
@@ -412,6 +422,7 @@ impl Applier {
             });
             partition.configure(config.clone(), tier);
             partition.set_contract(contract.clone());
+            partition.set_phase(phase);
         }
     }
 }

@@ -5,6 +5,7 @@ use mainstem_protocol::messages::alter_configs_response::AlterConfigsResourceRes
 use mainstem_protocol::messages::{AlterConfigsRequest, AlterConfigsResponse};
 
 super::config_changes::handler!(
+    handle,
     AlterConfigsRequest,
     AlterConfigsResponse,
     AlterConfigsResourceResponse,

@@ -75,10 +75,10 @@ pub(super) fn may_set<'a>(
     topic.map_or(Ok(()), |topic| cx.access.to(Operation::Write).topic(topic))
 }
 
-/// Defines `handle` for a request, its response, the response's entry, and the controller's decision.
+/// Defines a handler for a request, its response, the response's entry, and the controller's decision.
 macro_rules! handler {
-    ($request:ty, $response:ty, $entry:ident, $decide:path) => {
-        pub(crate) async fn handle(
+    ($name:ident, $request:ty, $response:ty, $entry:ident, $decide:path) => {
+        pub(crate) async fn $name(
             cx: $crate::handlers::context::RequestContext,
             mut request: $request,
         ) -> $crate::handlers::context::Staged<$response> {

@@ -2,18 +2,19 @@
 
 mod brokers;
 mod clients;
+mod mirrors;
 mod sources;
 mod topics;
 
 use std::collections::HashSet;
 
-use mainstem_access::Operation::DescribeConfigs;
+use mainstem_access::Operation::{Describe, DescribeConfigs};
 use mainstem_metadata::ConfigResource;
 use mainstem_metadata::config::group::group_property;
 use mainstem_metadata::config::telemetry::subscription_property;
 use mainstem_metadata::config::{broker_doc, topic_doc};
 use mainstem_metadata::control::TopicNameError;
-use mainstem_metadata::{backup, health};
+use mainstem_metadata::{backup, health, mirror};
 use mainstem_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use mainstem_protocol::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
@@ -25,6 +26,7 @@ use crate::guard::authorization::denial_message;
 use crate::handlers::context::{RequestContext, Staged};
 use brokers::broker;
 use clients::{group, subscription};
+use mirrors::asks_for_origin;
 use sources::Sources;
 use topics::topic;
 
@@ -86,7 +88,13 @@ pub(crate) async fn handle(
             let result = match is_refused {
                 true => malformed(asked),
                 false => {
-                    match may_describe.configuration(asked.resource_type, &asked.resource_name) {
+                    let allowed = match asks_for_origin(asked) {
+                        true => cx.access.to(Describe).topic(&asked.resource_name),
+                        false => {
+                            may_describe.configuration(asked.resource_type, &asked.resource_name)
+                        }
+                    };
+                    match allowed {
                         Ok(()) => describe(&cx, &sources, asked, &request),
                         Err(code) => refused(asked, code, denial_message(code)),
                     }
@@ -141,15 +149,18 @@ fn describe(
 ) -> DescribeConfigsResult {
     let asked = &Asked::new(asked);
     let described = match asked.resource.resource_type {
+        ConfigResource::TOPIC if asks_for_origin(asked.resource) => mirrors::origin(sources, asked),
         ConfigResource::TOPIC => topic(sources, asked, request.include_synonyms),
         ConfigResource::BROKER => broker(sources, asked, request.include_synonyms),
         ConfigResource::BROKER_LOGGER => logger(sources, asked),
         ConfigResource::GROUP => group(sources, asked, request.include_synonyms),
         ConfigResource::CLIENT_METRICS => subscription(sources, asked, request.include_synonyms),
-        health::RESOURCE_TYPE if asked.resource.resource_name == backup::STATE => {
-            Ok(backup_state(cx, sources))
-        }
-        health::RESOURCE_TYPE => Ok(stored_health(sources, asked)),
+        health::RESOURCE_TYPE => Ok(match asked.resource.resource_name.as_str() {
+            backup::STATE => backup_state(cx, sources),
+            mirror::NAMES => mirrors::names(sources),
+            mirror::REPORT => mirrors::report(cx),
+            _ => stored_health(sources, asked),
+        }),
         _ => return malformed(asked.resource),
     };
     let (code, message, mut configs) = match described {

@@ -171,6 +171,8 @@ impl Rules {
         if is_internal(&partition.topic) && !may_write_internal {
             return Err(ProduceError::InternalTopic);
         }
+        let is_open = partition.check_open();
+        is_open.map_err(|cause| ProduceError::of_partition(&partition, cause))?;
         Ok(partition.with_acks(self.acks))
     }
 }

@@ -79,6 +79,9 @@ fn append(
     if topic == OFFSETS_TOPIC {
         return Ok(Box::pin(cx.node.groups.write_marker(index, &marker)));
     }
+    if !cx.listener.is_cluster() {
+        partition.check_open().map_err(|error| error.code())?;
+    }
     let offset = partition.append_marker(&marker);
     let offset = offset.map_err(|error| error.code())?;
     Ok(Box::pin(partition.committed(offset, cx.core)))

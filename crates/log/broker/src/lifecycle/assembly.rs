@@ -96,6 +96,7 @@ impl Assembly {
             arriving: Arc::new(Memory::arriving()),
             offloads: Offloads::default(),
             checker: SetOnce::new(),
+            mirrors: Default::default(),
             telemetry: Arc::default(),
             disabled_protocols: Warnings::default(),
             rejections: Warnings::default(),

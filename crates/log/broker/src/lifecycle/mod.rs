@@ -49,7 +49,7 @@ use crate::guard::contract::ContractChecker;
 use crate::guard::listeners::ListenerTlsError;
 use crate::guard::logins::OwnLogin;
 use crate::limits::DRAIN;
-use crate::node::Node;
+use crate::node::{MirrorHost, Node};
 use crate::runtime::tasks::erased;
 use crate::runtime::threads::{Core, spawn, start_cores};
 use assembly::{Assembly, Found};
@@ -404,6 +404,20 @@ impl RunningNode {
     /// Gets a value after each change of the metadata, such as a new topic.
     pub fn metadata_changes(&self) -> watch::Receiver<()> {
         self.node.deployment.published.subscribe()
+    }
+
+    /// What the driver of the mirrors needs. Drop it before the node stops.
+    pub fn mirror_host(&self) -> Arc<dyn mainstem_link::Host> {
+        let (node, control) = (self.node.clone(), self.control.handle.clone());
+        let trim = Arc::new(move |led, start| {
+            control.spawn(erased(crate::tasks::backup::trim_mirror(
+                node.clone(),
+                led,
+                start,
+            )));
+        });
+        let node = self.node.clone();
+        Arc::new(MirrorHost { node, trim })
     }
 
     /// Provides the checker for contracts. Until then, batches for topics with a contract wait.

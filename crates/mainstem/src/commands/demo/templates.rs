@@ -158,6 +158,7 @@ impl Deployment {
             connect_url: endpoints.connect,
         };
         let options = ReconcileOptions {
+            from_config: None,
             subject,
             repair: false,
             rate: RECONCILE_RATE,

@@ -7,7 +7,7 @@ use indicatif::HumanBytes;
 use mainstem_client::when::{rfc3339, span};
 use mainstem_monitor::alerts::Alert;
 use mainstem_monitor::model::{
-    Backup, Connector, Group, Job, JobKind, Node, Quorum, Reconciled, Topic,
+    Backup, Connector, Group, Job, JobKind, Mirror, Node, Quorum, Reconciled, Topic,
 };
 use mainstem_monitor::{Snapshot, SubjectKind};
 use mainstem_pipeline::deploy::{Health, Status};
@@ -37,6 +37,7 @@ pub(super) enum Kind {
     Node,
     Quorum,
     Backup,
+    Mirror,
     Topic,
     Group,
     View,
@@ -101,6 +102,7 @@ pub(super) fn of(snapshot: &Snapshot, pipelines: &[Status], alerts: &[Alert]) ->
     let mut all: Vec<_> = nodes.map(|row| marked(SubjectKind::Node, row)).collect();
     all.extend(snapshot.quorum.iter().map(quorum));
     all.extend(snapshot.backup.iter().map(backup));
+    all.extend(snapshot.mirrors.iter().map(mirror));
     all.extend(topics.map(|one| marked(SubjectKind::Topic, topic(one))));
     all.extend(groups.map(|one| marked(SubjectKind::Group, group(one))));
     all.extend(jobs.map(|row| marked(SubjectKind::Job, row)));
@@ -150,6 +152,25 @@ fn backup(backup: &Backup) -> Row {
             .reduce(|time, problem| format!("{time} · {problem}")),
         has_problem: backup.problem.is_some() || backup.state == "late",
         ..Row::new(Kind::Backup, &backup.bucket, backup.state)
+    }
+}
+
+fn mirror(mirror: &Mirror) -> Row {
+    let lag = mirror
+        .lag_ms
+        .map(|it| format!("lag {:.1} s", it as f64 / 1_000.0));
+    let details = [
+        Some(count(mirror.topics, "topic")),
+        lag,
+        mirror.problem.clone(),
+    ];
+    Row {
+        detail: details
+            .into_iter()
+            .flatten()
+            .reduce(|all, next| format!("{all} · {next}")),
+        has_problem: mirror.has_problem,
+        ..Row::new(Kind::Mirror, &mirror.name, mirror.state)
     }
 }
 
@@ -307,6 +328,7 @@ fn listing(kind: Kind) -> &'static str {
     match kind {
         Kind::Node | Kind::Quorum | Kind::Service => "mainstem cluster",
         Kind::Backup => "mainstem backup status",
+        Kind::Mirror => "mainstem mirror status",
         Kind::Topic => "mainstem topic list",
         Kind::Group => "mainstem group list",
         Kind::View | Kind::Insert | Kind::Sink => "mainstem sql -e 'SHOW JOBS'",

@@ -212,6 +212,7 @@ impl<'a> Marks<'a> {
         let ends = log.rejoin(&topics, &epochs).await?;
         let mut has_fallen = false;
         for ((place, next), mark) in wanted.iter_mut().zip(marks.values_mut()) {
+            Jump::check_site(log, &topics[&place.0], (place.1, *next)).await?;
             let range = &topics[&place.0].partitions[&place.1];
             let jump = Jump::of(place, range, *next, ends.get(place).copied());
             has_fallen |= mark.resume(task, next, jump);

@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 use mainstem_client::{Copies, QuorumDetail, StopCheck, TopicCopies};
 use mainstem_monitor::Snapshot;
 use mainstem_monitor::model::{
-    Backup, ClusterEvent, Node, NodeHealth, NodeState, Part, Partition, Quorum, Throughput, Topic,
+    Backup, ClusterEvent, Mirror, Node, NodeHealth, NodeState, Part, Partition, Quorum, Throughput,
+    Topic,
 };
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -38,6 +39,8 @@ struct ClusterReport {
     quorum: Option<Quorum>,
     /// Null without a bucket. Only an administrator sees it.
     backup: Option<Backup>,
+    /// Only an administrator sees them.
+    mirrors: Vec<Mirror>,
     /// The latest fences, elections and changes of ISRs, newest first. Only an administrator sees them.
     events: Vec<ClusterEvent>,
     /// The partitions that refuse `acks=all`. They also count as under-replicated.
@@ -114,6 +117,7 @@ fn report(snapshot: &Snapshot, hides_topics: bool) -> ClusterReport {
         },
         quorum: snapshot.quorum.clone(),
         backup: snapshot.backup.clone(),
+        mirrors: snapshot.mirrors.clone(),
         under_min_isr: under_min_isr.clone().count(),
         own_node: snapshot.own_node,
         at_risk: offline

@@ -56,6 +56,36 @@ rules:
     summary: "The bucket has lost objects of the backup."
     remedy: "Find what deletes them, such as a lifecycle rule. See which: `mainstem backup status`"
 
+  - name: mirror-lagging
+    metric: mirror_lag
+    above: 60
+    for: 1m
+    severity: warning
+    summary: "A mirror is more than a minute behind its source. A failover would lose that much."
+    remedy: "See which, and why: `mainstem mirror status`"
+
+  - name: mirror-failing
+    metric: mirror_failing
+    above: 0
+    for: 1m
+    severity: warning
+    summary: "A mirror can't copy records, properties, groups, schemas or ACLs."
+    remedy: "See the cause: `mainstem mirror status`"
+
+  - name: mirror-stopped
+    metric: mirror_stopped
+    above: 0
+    severity: critical
+    summary: "A mirrored partition has stopped, because its source no longer continues it."
+    remedy: "Decide which copy is right. See the cause: `mainstem mirror status`"
+
+  - name: mirror-split
+    metric: mirror_split
+    above: 0
+    severity: critical
+    summary: "The source has records that a promoted topic lacks."
+    remedy: "Move the producer, and send those records again. See their offsets: `mainstem mirror status`"
+
   - name: part-unreadable
     metric: part_up
     below: 1

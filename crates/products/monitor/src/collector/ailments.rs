@@ -1,12 +1,13 @@
-//! Reads what a cluster's controller has stored about its nodes' health, its latest events and its backup.
+//! Reads what a cluster's controller has stored about its nodes' health, its latest events, its backup and its mirrors.
 
 use mainstem_client::{ClientError, Cluster};
-use mainstem_metadata::backup;
 use mainstem_metadata::health::{AILMENTS, Ailment, EVENTS, Event, RESOURCE_TYPE};
+use mainstem_metadata::{backup, mirror};
+use mainstem_mirror::{MirrorError, statuses};
 use mainstem_protocol::ErrorCode;
 
 use crate::limits::UNSUPPORTED_PAUSE_MS;
-use crate::model::{Backup, ClusterEvent, NodeAilment, Snapshot};
+use crate::model::{Backup, ClusterEvent, Mirror, NodeAilment, Snapshot};
 
 #[derive(Default)]
 pub(super) struct AilmentCollector {
@@ -25,7 +26,10 @@ impl AilmentCollector {
             return Ok(());
         }
         let mut stored = match cluster
-            .private_configs(RESOURCE_TYPE, &[AILMENTS, EVENTS, backup::STATE])
+            .private_configs(
+                RESOURCE_TYPE,
+                &[AILMENTS, EVENTS, backup::STATE, mirror::NAMES],
+            )
             .await
         {
             Err(error)
@@ -38,10 +42,22 @@ impl AilmentCollector {
             }
             stored => stored?.into_iter(),
         };
-        let [ailments, events, backup] = [(); 3].map(|()| stored.next().unwrap_or_default());
+        let [ailments, events, backup, mirrors] =
+            [(); 4].map(|()| stored.next().unwrap_or_default());
         snapshot.backup =
             backup::Status::read(&|name| backup.iter().find(|it| it.name == name)?.value.clone())
                 .map(Backup::new);
+        if !mirrors.is_empty() {
+            let all = statuses(cluster).await.map_err(|error| match error {
+                MirrorError::Here(error) => error,
+                other => ClientError::refused(
+                    "mirrors",
+                    ErrorCode::UnknownServerError,
+                    Some(&other.to_string()),
+                ),
+            })?;
+            snapshot.mirrors = all.iter().map(Mirror::new).collect();
+        }
         if !is_cluster {
             return Ok(());
         }

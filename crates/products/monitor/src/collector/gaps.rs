@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use futures::{StreamExt, stream};
 use mainstem_client::Cluster;
-use mainstem_client::limits::SEAL_OFFSETS;
+use mainstem_protocol::batch::SEAL_OFFSETS;
 
 use crate::limits::{COUNTED_OFFSETS_MAX, COUNTS_MAX, REQUEST_TIMEOUT, REQUESTS_IN_FLIGHT};
 use crate::model::{Partition, Topic};

@@ -3,8 +3,8 @@
 use mainstem_metadata::config::{DIVERT_TOPIC, default_divert_topic};
 
 use super::{
-    AppliedPipeline, Backup, ClusterEvent, Connector, Group, Job, Node, NodeHealth, NodeState,
-    Quorum, Sample, Topic, known,
+    AppliedPipeline, Backup, ClusterEvent, Connector, Group, Job, Mirror, Node, NodeHealth,
+    NodeState, Quorum, Sample, Topic, known,
 };
 use crate::{Metric, SubjectKind};
 
@@ -21,6 +21,8 @@ pub struct Snapshot {
     pub events: Option<Vec<ClusterEvent>>,
     /// `None` without a bucket, and if the monitor may not see it.
     pub backup: Option<Backup>,
+    /// Empty if the monitor may not see them.
+    pub mirrors: Vec<Mirror>,
     /// The node that runs the monitor.
     pub own_node: Option<i32>,
     pub topics: Vec<Topic>,
@@ -71,6 +73,9 @@ impl Part {
                 M::NodeSick | M::BackupAge | M::BackupLate | M::BackupFailing | M::BackupDamaged,
                 _,
             ) => &[Self::Ailments],
+            (M::MirrorLag | M::MirrorStopped | M::MirrorSplit | M::MirrorFailing, _) => {
+                &[Self::Ailments]
+            }
             (M::UnderMinIsr, _) => &[Self::Configs],
             (M::LostInSeconds, _) => &[Self::Groups, Self::Offsets, Self::Configs],
             (
@@ -151,6 +156,7 @@ impl Snapshot {
         let has_peers = self.nodes.len() > 1;
         self.totals()
             .chain(self.backup.iter().flat_map(Backup::samples))
+            .chain(Mirror::samples(&self.mirrors))
             .chain(self.health.iter().flat_map(NodeHealth::samples))
             .chain(
                 self.nodes

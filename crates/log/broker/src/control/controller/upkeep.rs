@@ -5,6 +5,7 @@
 use std::time::{Duration, Instant};
 
 use mainstem_metadata::MetadataImage;
+use mainstem_metadata::control::MIRROR_FEATURE;
 use mainstem_metadata::stream::SnapshotId;
 
 use super::metadata_log::{MetadataLog, MetadataLogError};
@@ -54,6 +55,8 @@ pub(super) struct Snapshots {
     tried: Instant,
     /// When old snapshots last couldn't be deleted.
     failed_to_drop: Option<Instant>,
+    /// True if the last image had a mirror.
+    had_mirror: bool,
 }
 
 impl Snapshots {
@@ -68,6 +71,7 @@ impl Snapshots {
             bytes_since_snapshot,
             tried: Instant::now(),
             failed_to_drop: None,
+            had_mirror: false,
         }
     }
 
@@ -103,7 +107,11 @@ impl MetadataLog {
     /// due, because the log still has everything.
     pub(super) fn snapshot_when_due(&mut self, image: &MetadataImage) {
         let id = SnapshotId::of(image.at);
-        if !self.snapshots.is_due(id) {
+        let has_mirror = image.feature(MIRROR_FEATURE) > 0;
+        // Apache Kafka and older releases refuse that feature's record, even if a later one switches it off. A snapshot hides both.
+        let has_lost_mirror =
+            std::mem::replace(&mut self.snapshots.had_mirror, has_mirror) && !has_mirror;
+        if !(self.snapshots.is_due(id) || has_lost_mirror) {
             return;
         }
         self.snapshots.tried = Instant::now();

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_access::AuditAction;
 use mainstem_metadata::config::{broker_config, cluster};
+use mainstem_metadata::mirror::{self, Phase};
 use mainstem_metadata::{Changed, ConfigResource, MetadataImage, QuotaEntity, Topic, read_acl};
 use mainstem_protocol::Str;
 use mainstem_protocol::messages::{ConfigRecord, MetadataRecord, PartitionChangeRecord};
@@ -166,6 +167,15 @@ fn of_config(before: &MetadataImage, record: &ConfigRecord) -> Option<AuditActio
             .map(|_| ("topic.config", true))?,
         ConfigResource::GROUP => ("group.config", true),
         ConfigResource::CLIENT_METRICS => ("telemetry.config", true),
+        // Its secrets are placeholders. A link's memos and a partition's progress are no decisions of a user.
+        mirror::LINK_TYPE => (!resource.name.contains('/')).then_some(("mirror.config", true))?,
+        ConfigResource::MIRRORED => {
+            let topic = before.topic_by_id(resource.name.parse().ok()?);
+            let topic = topic.filter(|_| record.name == mirror::PHASE)?;
+            let old = Some(Phase::of(before, topic.id).name().to_owned());
+            let new = record.value.as_deref().map(str::to_owned);
+            return Some(changed("mirror.phase", &topic.name, old, new));
+        }
         _ => (
             "broker.config",
             broker_config(&record.name).is_some_and(|row| !row.secret)

@@ -30,6 +30,12 @@ pub(crate) enum PartitionError {
     Mend(std::io::Error),
     #[error("fewer replicas are in sync than min.insync.replicas")]
     NotEnoughReplicas,
+    #[error(
+        "the topic is a read-only mirror of another cluster; write there, or promote it: mainstem mirror promote"
+    )]
+    Mirrored,
+    #[error("the topic is a mirror that is being promoted; it takes records once that has ended")]
+    Promoting,
     /// A topic that is only compacted keeps the last record of each key.
     #[error("records can't be deleted, because cleanup.policy is only compact")]
     OnlyCompacted,
@@ -62,8 +68,8 @@ impl PartitionError {
             | Self::Mend(_) => ErrorCode::KafkaStorageError,
             Self::Deleted => ErrorCode::UnknownTopicOrPartition,
             Self::NotLeader | Self::Outdated => ErrorCode::NotLeaderOrFollower,
-            Self::NotEnoughReplicas => ErrorCode::NotEnoughReplicas,
-            Self::OnlyCompacted => ErrorCode::PolicyViolation,
+            Self::NotEnoughReplicas | Self::Promoting => ErrorCode::NotEnoughReplicas,
+            Self::OnlyCompacted | Self::Mirrored => ErrorCode::PolicyViolation,
             Self::Log(error) => error.code(),
             Self::Append(error) => error.code(),
             Self::Read(error) => error.code(),

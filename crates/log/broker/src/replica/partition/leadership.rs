@@ -134,13 +134,8 @@ impl Leadership {
         let (mut woken, mut enqueue) = (Woken::default(), false);
         let _watched = self.queue.watch.begin();
         let outcome = self.with(|state| {
-            let epoch = state
-                .local
-                .admit(self.waits_for_all)
-                .map_err(|code| match code {
-                    ErrorCode::NotEnoughReplicas => PartitionError::NotEnoughReplicas,
-                    _ => PartitionError::NotLeader,
-                })?;
+            self.check_open()?;
+            let epoch = self.admit(state)?;
             let failed = |error: AppendError| {
                 let error = PartitionError::from(error);
                 self.log_failure(&error);
@@ -174,9 +169,23 @@ impl Leadership {
         Ok(outcome)
     }
 
+    /// The epoch to append in.
+    pub(super) fn admit(&self, state: &State) -> Result<i32, PartitionError> {
+        let admitted = state.local.admit(self.waits_for_all);
+        admitted.map_err(|code| match code {
+            ErrorCode::NotEnoughReplicas => PartitionError::NotEnoughReplicas,
+            _ => PartitionError::NotLeader,
+        })
+    }
+
     /// Moves the log start offset (DeleteRecords); -1 means the high watermark. Returns the new log start offset.
     pub(crate) fn delete_records(&self, offset: i64) -> Result<i64, PartitionError> {
         self.check_deletion()?;
+        self.move_start(offset)
+    }
+
+    /// The same, whatever the topic's policy is.
+    pub(crate) fn move_start(&self, offset: i64) -> Result<i64, PartitionError> {
         let mut woken = Woken::default();
         let start = self.with(|state| {
             let upto = state.local.replica.high_watermark();

@@ -14,6 +14,7 @@ mod error;
 mod following;
 mod leadership;
 mod mending;
+mod mirror;
 mod produced;
 mod reads;
 mod roles;
@@ -36,13 +37,14 @@ pub(crate) use tier::Tier;
 pub(crate) use transactions::{Conditions, Marker};
 
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicI32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI32, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, Weak};
 use std::time::Instant;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use mainstem_backup::Cut;
 use mainstem_metadata::config::Contract;
+use mainstem_metadata::mirror::Phase;
 use mainstem_protocol::{ErrorCode, Str, Uuid};
 use mainstem_replication::{Checkpoint, LocalReplica};
 use mainstem_stdx::{OffsetWaiters, lock};
@@ -109,6 +111,8 @@ pub(crate) struct Partition {
     pub(crate) index: i32,
     /// The epoch that this node leads, for lookups without the lock. It changes under the lock.
     led_epoch: AtomicI32,
+    /// The number of its topic's [`Phase`] as a mirror. It changes under the lock.
+    phase: AtomicU8,
     config: ArcSwap<LogConfig>,
     contract: ArcSwapOption<Contract>,
     violations: AtomicU64,
@@ -167,6 +171,7 @@ impl Partition {
             topic_id,
             index,
             led_epoch: AtomicI32::new(led_epoch),
+            phase: AtomicU8::new(Phase::Open as u8),
             config: ArcSwap::from_pointee(log.config().clone()),
             contract: ArcSwapOption::empty(),
             violations: AtomicU64::new(0),
@@ -344,8 +349,9 @@ impl Partition {
         Ok(removed.remove())
     }
 
-    /// Rejects DeleteRecords if `cleanup.policy` is only `compact`, as Apache Kafka does: such a topic keeps the last record of each key.
+    /// Rejects DeleteRecords if `cleanup.policy` is only `compact`, as Apache Kafka does: such a topic keeps the last record of each key. A mirror rejects it too.
     pub(crate) fn check_deletion(&self) -> Result<(), PartitionError> {
+        self.check_open()?;
         let config = self.config.load();
         if config.compact && !config.delete {
             return Err(PartitionError::OnlyCompacted);

@@ -43,6 +43,10 @@ impl Leadership {
     ///
     /// If this fails, the coordinator can append the marker again later.
     pub(crate) fn append_marker(&self, marker: &Marker) -> Result<i64, PartitionError> {
+        if self.check_open().is_err() {
+            // The transaction has no record here, and the producer with its id is one of the source.
+            return Ok(0);
+        }
         let kind = match marker.is_commit {
             true => ControlKind::Commit,
             false => ControlKind::Abort,
@@ -77,6 +81,7 @@ impl Leadership {
         start: &TransactionStart,
     ) -> Result<Verification, PartitionError> {
         self.with(|state| {
+            self.check_open()?;
             let begun = state.local.log.begin_verification(start, now_ms());
             Ok(begun.map_err(AppendError::from)?)
         })

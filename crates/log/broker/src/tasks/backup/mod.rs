@@ -19,7 +19,7 @@ use tokio::time::{Instant, timeout};
 use crate::bucket::Bucket;
 use crate::deployment::peers::asks::Ask;
 use crate::node::Node;
-use crate::replica::partition::PartitionId;
+use crate::replica::partition::{Leadership, PartitionId};
 use crate::runtime::clock::now_ms;
 use crate::runtime::tasks::erased;
 use limits::{LOOK, RETRY, SWEEP};
@@ -108,6 +108,13 @@ pub(crate) async fn trim(node: &Node, id: PartitionId, start: i64) -> Result<(),
     node.image_where(|image| ledger::head(image, id).is_some_and(|it| it.start >= start))
         .await;
     Ok(())
+}
+
+/// Moves the start of a tiered mirror. Its cursor asks again until that has worked.
+pub(crate) async fn trim_mirror(node: Arc<Node>, led: Leadership, start: i64) {
+    if let Ok(Ok(())) = timeout(RETRY.1, trim(&node, led.id(), start)).await {
+        let _ = led.move_start(start);
+    }
 }
 
 pub(crate) async fn commit_trim(node: &Node, id: PartitionId, start: i64) -> Result<(), ErrorCode> {

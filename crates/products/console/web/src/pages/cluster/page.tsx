@@ -18,6 +18,7 @@ import { Backup } from "./backup";
 import { Clients } from "./clients";
 import { NodeConfig, chosenNode } from "./config";
 import { Events } from "./events";
+import { Mirror } from "./mirror";
 import { Health } from "./health";
 import { AtRisk, Nodes } from "./nodes";
 import { Reports } from "./reports";
@@ -61,6 +62,7 @@ export default function Cluster({ tab }: PageProps) {
           ) : (
             <div class="body">
               {report.backup && view === "" && <Backup backup={report.backup} />}
+              {view === "" && report.mirrors.map((mirror) => <Mirror key={mirror.name} mirror={mirror} />)}
               {report.health_failure && (
                 <Note level="warn">The node's metrics can't be read: {safe(report.health_failure)}</Note>
               )}

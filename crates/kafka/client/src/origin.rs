@@ -1,0 +1,130 @@
+//! Where the offsets of a topic come from. A mirror has another id than its source, but a stored position means the same in both.
+
+use std::collections::BTreeMap;
+
+use futures::future::BoxFuture;
+use mainstem_access::own_names::{ORIGIN_PROPERTY, purpose};
+use mainstem_protocol::messages::DescribeConfigsRequest;
+use mainstem_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use mainstem_protocol::{ErrorCode, Str};
+
+use crate::admin::TOPIC;
+use crate::cluster::retry;
+use crate::{ClientError, Cluster, TopicDetail};
+
+/// What Mainstem tells about a topic.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Origin {
+    /// The topic's own id.
+    pub id: String,
+    /// The id of the first topic that had its offsets. It never changes.
+    pub lineage: String,
+    /// True until it is promoted.
+    pub is_mirror: bool,
+}
+
+impl Origin {
+    fn parse(value: &str) -> Option<Self> {
+        let mut words = value.split(' ');
+        Some(Self {
+            id: words.next()?.to_owned(),
+            lineage: words.next()?.to_owned(),
+            is_mirror: words.next()? != "open",
+        })
+    }
+}
+
+impl Cluster {
+    /// The origins of these topics, in one request. Other systems tell none. The error is retriable if a broker lacks a topic.
+    pub fn origins<'a>(
+        &'a self,
+        topics: &'a [Str],
+    ) -> BoxFuture<'a, Result<BTreeMap<Str, Origin>, ClientError>> {
+        Box::pin(async move {
+            let resources = topics.iter().map(|name| DescribeConfigsResource {
+                resource_type: TOPIC,
+                resource_name: name.clone(),
+                configuration_keys: Some(vec![Str::from_static(ORIGIN_PROPERTY)]),
+            });
+            let request = DescribeConfigsRequest {
+                resources: resources.collect(),
+                ..DescribeConfigsRequest::default()
+            };
+            let mut origins = BTreeMap::new();
+            for result in self.ask_any(request).await?.results {
+                let (name, code) = (result.resource_name, result.error_code);
+                let code = ErrorCode::from_code(code);
+                if code.is_retriable() {
+                    return Err(ClientError::refused(format!("topic {name}"), code, None));
+                }
+                let found = result.configs.iter().find(|it| it.name == ORIGIN_PROPERTY);
+                let origin = found.and_then(|it| Origin::parse(it.value.as_ref()?));
+                origins.extend(origin.map(|it| (name.detached(), it)));
+            }
+            Ok(origins)
+        })
+    }
+
+    /// True if the topic is a mirror that isn't promoted.
+    pub fn is_mirror<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<bool, ClientError>> {
+        Box::pin(retry(self.deadline(), move || async move {
+            if purpose(name).is_some() || self.find_topic(name).await?.is_none() {
+                return Ok(false);
+            }
+            let origins = self.origins(&[Str::from(name)]).await?;
+            Ok(origins.values().any(|it| it.is_mirror))
+        }))
+    }
+
+    /// Like [`Self::find_topic`], but with the id under which positions are stored. A mirror has that of its source.
+    pub fn find_lineage<'a>(
+        &'a self,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<Option<TopicDetail>, ClientError>> {
+        Box::pin(retry(self.deadline(), move || async move {
+            let mut topic = self.find_topic(name).await?;
+            self.trace(topic.as_mut_slice()).await?;
+            Ok(topic)
+        }))
+    }
+
+    /// The same for [`Self::topics`].
+    pub fn lineages(&self) -> BoxFuture<'_, Result<Vec<TopicDetail>, ClientError>> {
+        Box::pin(retry(self.deadline(), move || async move {
+            let mut topics = self.topics().await?;
+            self.trace(&mut topics).await?;
+            Ok(topics)
+        }))
+    }
+
+    /// Replaces the ids. Each topic costs a request only once.
+    async fn trace(&self, topics: &mut [TopicDetail]) -> Result<(), ClientError> {
+        let mut unknown = Vec::new();
+        // No link copies the topics of products.
+        for topic in topics.iter_mut().filter(|it| purpose(&it.name).is_none()) {
+            match self.known_lineages().get(&topic.name) {
+                Some((id, lineage)) if *id == topic.id => topic.id.clone_from(lineage),
+                _ => unknown.push(topic),
+            }
+        }
+        if unknown.is_empty() {
+            return Ok(());
+        }
+        let names = Vec::from_iter(unknown.iter().map(|it| Str::from(&it.name)));
+        let mut origins = self.origins(&names).await?;
+        for topic in unknown {
+            let id = topic.id.clone();
+            match origins.remove(topic.name.as_str()) {
+                Some(origin) if origin.id == id => topic.id = origin.lineage,
+                Some(_) => {
+                    let (what, code) = (format!("topic {}", topic.name), ErrorCode::UnknownTopicId);
+                    return Err(ClientError::refused(what, code, None));
+                }
+                None => {}
+            }
+            self.known_lineages()
+                .insert(topic.name.clone(), (id, topic.id.clone()));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,30 @@
+//! The pure cores of a mirror. A *link* copies topics from another cluster, the *source*, and keeps their offsets.
+//!
+//! | core | decides | runs on |
+//! |---|---|---|
+//! | [`decide`] | how an [`Order`] changes the metadata | the controller |
+//! | [`Cursor`] | what a partition fetches, appends and refuses | its leader |
+//! | [`Drain`], [`follow_offset`] | when the source has ended; where a group continues | the active controller's node |
+//! | [`seal_step`] | how a log ends its time as a mirror | its leader |
+//!
+//! Invariants: no core truncates a log, and a topic opens only after all partitions of its promotion have committed their seals. See
+//! `docs/adr/0058-mirrors.md`.
+
+mod cursor;
+mod drain;
+mod groups;
+mod host;
+pub mod limits;
+mod order;
+mod seal;
+pub mod status;
+mod stored;
+
+pub use cursor::{Ask, Cursor, Fetched, Stop, Trouble};
+pub use drain::{Drain, Obstacle, Sighting};
+pub use groups::{Follow, Here, follow_offset};
+pub use host::{Ends, Host, Led, LedError, Producer, Reporter};
+pub use mainstem_metadata::mirror::Phase;
+pub use order::{Context, Note, Order, Refusal, SourceTopic, decide};
+pub use seal::seal_step;
+pub use stored::{Ending, Link, Memo, Mirrored, Progress, Settings, pieces};

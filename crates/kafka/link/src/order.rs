@@ -1,0 +1,245 @@
+//! The controller's decisions about links. Commands, leaders and the steward all send it orders.
+//!
+//! Invariants: an order is carried out whole or not at all. It names what its sender has seen, so a late one changes nothing.
+
+mod draft;
+mod promotion;
+mod topics;
+
+use std::collections::BTreeMap;
+
+use mainstem_metadata::MetadataImage;
+use mainstem_metadata::control::{Decision, TopicDefaults};
+use mainstem_metadata::mirror::Phase;
+use mainstem_protocol::Uuid;
+use serde::{Deserialize, Serialize};
+
+use crate::limits::{LINKS_MAX, NAME_BYTES_MAX, REASON_CHARS_MAX, TOPICS_MAX, VALUE_BYTES_MAX};
+use crate::stored::{Link, Memo, Progress, Settings, json};
+use draft::Draft;
+
+/// An empty list of topics stands for all that aren't promoted.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Order {
+    Create(Link),
+    Alter(Settings),
+    Pause(String),
+    /// Also lets stopped partitions check their source again.
+    Resume,
+    Delete {
+        deletes_topics: bool,
+    },
+    /// Creates these topics, or gives them the partitions and the properties of the source with this cluster id.
+    Mirror(String, Vec<SourceTopic>),
+    /// Deletes topics, so that they are copied anew.
+    Resync(Vec<String>),
+    Promote {
+        topics: Vec<String>,
+        still_ms: i64,
+    },
+    Cancel(Vec<String>),
+    /// The promotion of this time has drained its source, and has so many partitions.
+    Seal {
+        since_ms: i64,
+        partitions: usize,
+    },
+    Failover {
+        topics: Vec<String>,
+        gap: i32,
+    },
+    Note(Vec<Note>),
+    Remember {
+        added: Vec<Memo>,
+        removed: Vec<Memo>,
+    },
+}
+
+/// A topic as the source has it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SourceTopic {
+    pub name: String,
+    pub origin: String,
+    /// `None` if the source has no topic ids.
+    pub lineage: Option<String>,
+    pub partitions: i32,
+    /// The properties to set.
+    pub properties: BTreeMap<String, String>,
+}
+
+/// What a leader adds to the [`Progress`] of its partition.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Note {
+    pub topic_id: String,
+    pub index: i32,
+    pub leader_epoch: i32,
+    pub progress: Progress,
+}
+
+/// What a decision needs of its node.
+pub struct Context<'a> {
+    pub cluster_id: &'a str,
+    pub now_ms: i64,
+    pub defaults: TopicDefaults,
+    pub new_id: &'a mut dyn FnMut() -> Uuid,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Refusal {
+    #[error(
+        "a mirror's name has up to {NAME_BYTES_MAX} letters, digits, dots, dashes and underscores"
+    )]
+    Name,
+    #[error("a mirror of this name exists")]
+    Exists,
+    #[error("there is no such mirror")]
+    Unknown,
+    #[error("a cluster can have {LINKS_MAX} mirrors")]
+    TooManyLinks,
+    #[error("a mirror can have {TOPICS_MAX} topics; create another one for the rest")]
+    TooManyTopics,
+    #[error("a value has more than {VALUE_BYTES_MAX} bytes; keep certificates in files")]
+    TooLarge,
+    #[error("the source is this cluster itself")]
+    OwnCluster,
+    #[error("its source is another cluster")]
+    OtherSource,
+    #[error("it is paused: {0}")]
+    Paused(String),
+    #[error("it has no topic {0}")]
+    UnknownTopic(String),
+    #[error("it has no topic that isn't promoted")]
+    NoTopics,
+    #[error("topic {0} is promoted, or about to open")]
+    Promoted(String),
+    #[error("topic {0} is still a mirror")]
+    Unpromoted(String),
+    #[error("topic {0} exists here already")]
+    Taken(String),
+    #[error("topic {topic}: {cause}")]
+    Topic { topic: String, cause: String },
+    #[error("the promotion has changed meanwhile")]
+    Outdated,
+}
+
+impl Order {
+    pub fn to_json(&self) -> String {
+        json(self)
+    }
+
+    pub fn from_json(text: &str) -> Result<Self, serde_json::Error> {
+        serde_json::from_str(text)
+    }
+}
+
+pub fn decide(
+    image: &MetadataImage,
+    name: &str,
+    order: Order,
+    cx: Context<'_>,
+) -> Decision<Result<(), Refusal>> {
+    let mut draft = Draft::new(image, name, cx);
+    let response = draft.carry_out(order).and_then(|()| draft.check_sizes());
+    let records = response
+        .as_ref()
+        .map(|()| draft.records)
+        .unwrap_or_default();
+    Decision { records, response }
+}
+
+impl Draft<'_> {
+    fn carry_out(&mut self, order: Order) -> Result<(), Refusal> {
+        if let Order::Create(link) = &order {
+            return self.create(link);
+        }
+        let link = Link::of(&self.image, self.link).filter(|_| is_name(self.link));
+        let mut link = link.ok_or(Refusal::Unknown)?;
+        match order {
+            Order::Create(_) => unreachable!("it needs no link"),
+            Order::Alter(settings) => link.settings = settings,
+            Order::Pause(why) => link.paused = Some(format!("{why:.REASON_CHARS_MAX$}")),
+            Order::Resume => {
+                link.paused = None;
+                self.forget_stops();
+            }
+            Order::Delete { deletes_topics } => return self.delete(deletes_topics),
+            Order::Mirror(id, _) if id != link.source_id => return Err(Refusal::OtherSource),
+            Order::Mirror(_, topics) => self.mirror(&link, topics)?,
+            Order::Resync(topics) => {
+                for (topic, _) in self.chosen(&topics)? {
+                    self.remove_topic(topic.id);
+                }
+            }
+            Order::Promote { topics, still_ms } => self.promote(&link, &topics, still_ms)?,
+            Order::Cancel(topics) => {
+                for (topic, _) in self.chosen(&topics)? {
+                    self.set_phase(topic.id, Phase::Copying);
+                }
+            }
+            Order::Seal {
+                since_ms,
+                partitions,
+            } => self.seal(since_ms, partitions)?,
+            Order::Failover { topics, gap } => self.fail_over(&topics, gap)?,
+            Order::Note(notes) => self.note(notes),
+            Order::Remember { added, removed } => {
+                added.iter().for_each(|it| self.remember(it, true));
+                removed.iter().for_each(|it| self.remember(it, false));
+            }
+        }
+        self.set_link(Some(&link));
+        Ok(())
+    }
+
+    fn create(&mut self, link: &Link) -> Result<(), Refusal> {
+        match Link::of(&self.image, self.link) {
+            _ if !is_name(self.link) => return Err(Refusal::Name),
+            _ if link.source_id == self.cx.cluster_id => return Err(Refusal::OwnCluster),
+            Some(_) => return Err(Refusal::Exists),
+            None if Link::names(&self.image).count() >= LINKS_MAX => {
+                return Err(Refusal::TooManyLinks);
+            }
+            None => {}
+        }
+        self.set_feature(1);
+        self.set_link(Some(link));
+        Ok(())
+    }
+
+    fn delete(&mut self, deletes_topics: bool) -> Result<(), Refusal> {
+        for (topic, mut state) in self.topics() {
+            match Phase::of(&self.image, topic.id) {
+                Phase::Open => {
+                    state.link.clear();
+                    self.set_state(topic.id, &state);
+                }
+                _ if deletes_topics => self.remove_topic(topic.id),
+                _ => return Err(Refusal::Unpromoted(topic.name.to_string())),
+            }
+        }
+        for memo in Memo::all(&self.image, self.link) {
+            self.remember(&memo, false);
+        }
+        self.set_link(None);
+        if Link::names(&self.image).next().is_none() {
+            self.set_feature(0);
+        }
+        Ok(())
+    }
+
+    fn forget_stops(&mut self) {
+        for (topic, _) in self.topics() {
+            for index in (0..).take(topic.partitions.len()) {
+                let mut progress = Progress::of(&self.image, topic.id, index);
+                if progress.stopped.take().is_some() {
+                    self.set_progress(topic.id, index, Some(&progress));
+                }
+            }
+        }
+    }
+}
+
+fn is_name(name: &str) -> bool {
+    let is_legal = |it: char| it.is_ascii_alphanumeric() || "._-".contains(it);
+    (1..=NAME_BYTES_MAX).contains(&name.len()) && name.chars().all(is_legal)
+}

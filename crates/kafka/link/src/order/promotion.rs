@@ -1,0 +1,143 @@
+//! The way of a topic from copying to open: promote → seal, or fail over; then each leader notes its ending, and that it is sealed.
+
+use std::collections::BTreeSet;
+
+use mainstem_metadata::Topic;
+use mainstem_metadata::mirror::Phase;
+use mainstem_protocol::batch::SEAL_OFFSETS;
+
+use super::draft::Topics;
+use super::{Draft, Note, Refusal};
+use crate::limits::REASON_CHARS_MAX;
+use crate::stored::{Link, Memo, Mirrored, Progress};
+
+impl Draft<'_> {
+    pub(super) fn promote(
+        &mut self,
+        link: &Link,
+        topics: &[String],
+        still_ms: i64,
+    ) -> Result<(), Refusal> {
+        if let Some(why) = &link.paused {
+            return Err(Refusal::Paused(why.clone()));
+        }
+        let since_ms = self.next_promotion();
+        for (topic, state) in self.chosen(topics)? {
+            self.set_state(
+                topic.id,
+                &Mirrored {
+                    since_ms,
+                    still_ms,
+                    ..state
+                },
+            );
+            self.set_phase(topic.id, Phase::Draining);
+        }
+        Ok(())
+    }
+
+    pub(super) fn seal(&mut self, since_ms: i64, partitions: usize) -> Result<(), Refusal> {
+        let topics = self.promotion(since_ms, Phase::Draining);
+        let count: usize = topics.iter().map(|it| it.0.partitions.len()).sum();
+        let has_stop = |topic: &Topic| self.progress(topic).any(|it| it.stopped.is_some());
+        if count != partitions || topics.iter().any(|it| has_stop(&it.0)) {
+            return Err(Refusal::Outdated);
+        }
+        topics
+            .iter()
+            .for_each(|it| self.set_phase(it.0.id, Phase::Sealing));
+        Ok(())
+    }
+
+    pub(super) fn fail_over(&mut self, topics: &[String], gap: i32) -> Result<(), Refusal> {
+        let (since_ms, gap) = (self.next_promotion(), Some(gap.clamp(1, SEAL_OFFSETS)));
+        for (topic, state) in self.chosen(topics)? {
+            self.set_state(
+                topic.id,
+                &Mirrored {
+                    since_ms,
+                    gap,
+                    ..state
+                },
+            );
+            self.set_phase(topic.id, Phase::Sealing);
+        }
+        Ok(())
+    }
+
+    /// Ignores the notes of deposed leaders.
+    pub(super) fn note(&mut self, notes: Vec<Note>) {
+        let mut sealing = BTreeSet::new();
+        for Note {
+            topic_id,
+            index,
+            leader_epoch,
+            progress: new,
+        } in notes
+        {
+            let topic = topic_id
+                .parse()
+                .ok()
+                .and_then(|id| self.image.topic_by_id(id));
+            let is_led = |it: &Topic| {
+                it.partition(index)
+                    .is_some_and(|it| it.leader_epoch == leader_epoch)
+            };
+            let Some(id) = topic.filter(|it| is_led(it)).map(|it| it.id) else {
+                continue;
+            };
+            let Some(state) = Mirrored::of(&self.image, id).filter(|it| it.link == self.link)
+            else {
+                continue;
+            };
+            let mut stored = Progress::of(&self.image, id, index);
+            match (Phase::of(&self.image, id), new.ending) {
+                (Phase::Copying | Phase::Draining, None) => {
+                    stored.caught_up_ms = new.caught_up_ms.or(stored.caught_up_ms);
+                    let stopped = new.stopped.map(|it| format!("{it:.REASON_CHARS_MAX$}"));
+                    stored.stopped = stored.stopped.or(stopped);
+                }
+                (Phase::Sealing, Some(new)) => {
+                    stored.ending.get_or_insert(new.clone()).is_sealed |= new.is_sealed;
+                    sealing.insert(state.since_ms);
+                }
+                _ => continue,
+            }
+            self.set_progress(id, index, Some(&stored));
+        }
+        sealing.into_iter().for_each(|it| self.open_if_sealed(it));
+    }
+
+    fn open_if_sealed(&mut self, since_ms: i64) {
+        let topics = self.promotion(since_ms, Phase::Sealing);
+        let is_sealed = |it: Progress| it.ending.is_some_and(|it| it.is_sealed);
+        if topics.iter().all(|it| self.progress(&it.0).all(is_sealed)) {
+            for (topic, _) in topics {
+                self.set_phase(topic.id, Phase::Open);
+                self.remember(&Memo::Promoted(topic.name.to_string()), true);
+            }
+        }
+    }
+
+    /// Later than all others, whatever the clocks say. So a late order can't mean it.
+    fn next_promotion(&self) -> i64 {
+        let others = self
+            .topics()
+            .into_iter()
+            .map(|it| it.1.since_ms.saturating_add(1));
+        others.fold(self.cx.now_ms, i64::max)
+    }
+
+    fn promotion(&self, since_ms: i64, phase: Phase) -> Topics {
+        let mut topics = self.topics();
+        topics.retain(|(topic, it)| {
+            it.since_ms == since_ms && Phase::of(&self.image, topic.id) == phase
+        });
+        topics
+    }
+
+    fn progress(&self, topic: &Topic) -> impl Iterator<Item = Progress> {
+        let indexes = (0..).take(topic.partitions.len());
+        indexes.map(|index| Progress::of(&self.image, topic.id, index))
+    }
+}

@@ -1,0 +1,125 @@
+//! Creates the topics of a link, and keeps their partitions and properties like those of the source.
+
+use mainstem_metadata::config::check_topic_value;
+use mainstem_metadata::control::{create_topics, grow_mirror};
+use mainstem_metadata::mirror::Phase;
+use mainstem_metadata::own_names::purpose;
+use mainstem_metadata::{ConfigResource, Topic};
+use mainstem_protocol::messages::CreateTopicsRequest;
+use mainstem_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use mainstem_protocol::{Str, Uuid};
+
+use super::{Draft, Refusal, SourceTopic};
+use crate::limits::TOPICS_MAX;
+use crate::stored::{Link, Memo, Mirrored};
+
+impl Draft<'_> {
+    pub(super) fn mirror(&mut self, link: &Link, topics: Vec<SourceTopic>) -> Result<(), Refusal> {
+        let mut count = self.topics().len();
+        for source in topics {
+            if purpose(&source.name).is_some() {
+                return Err(Refusal::Taken(source.name));
+            }
+            if Memo::Promoted(source.name.clone()).is_kept(&self.image, self.link) {
+                return Err(Refusal::Promoted(source.name));
+            }
+            let here = self.image.topic(&source.name).cloned();
+            let state = here
+                .as_ref()
+                .and_then(|it| Mirrored::of(&self.image, it.id));
+            let own = state.filter(|it| it.link == self.link);
+            count += usize::from(own.is_none());
+            match (here, own) {
+                _ if count > TOPICS_MAX => return Err(Refusal::TooManyTopics),
+                (None, _) => self.create_topic(link, &source)?,
+                (Some(topic), None) => self.adopt(link, &topic, &source)?,
+                (Some(topic), Some(state)) => {
+                    if state.origin == source.origin && Phase::of(&self.image, topic.id).follows() {
+                        self.update(&topic, &source)?;
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn create_topic(&mut self, link: &Link, source: &SourceTopic) -> Result<(), Refusal> {
+        let id = (self.cx.new_id)();
+        let configs = source
+            .properties
+            .iter()
+            .map(|(name, value)| CreatableTopicConfig {
+                name: Str::from(name),
+                value: Some(Str::from(value)),
+            });
+        let request = CreateTopicsRequest {
+            topics: vec![CreatableTopic {
+                name: Str::from(&source.name),
+                num_partitions: source.partitions,
+                replication_factor: -1,
+                configs: configs.collect(),
+                ..CreatableTopic::default()
+            }],
+            ..CreateTopicsRequest::default()
+        };
+        let created = create_topics(&self.image, &request, self.cx.defaults, &mut || id, &|_| {
+            true
+        });
+        if let Some(result) = created.response.topics.iter().find(|it| it.error_code != 0) {
+            let cause = result.error_message.as_deref().unwrap_or_default();
+            return Err(refusal(source, cause.to_owned()));
+        }
+        // A second copy may differ from the first, so jobs must take it for another topic. After a failover, the gap keeps both apart.
+        let is_second = Memo::Copied(source.name.clone()).is_kept(&self.image, self.link);
+        let lineage = source.lineage.clone().filter(|_| link.adopts || !is_second);
+        // This comes first, so that no image has the topic without its phase.
+        self.begin(id, source, lineage.unwrap_or_else(|| id.to_string()));
+        created.records.into_iter().for_each(|it| self.push(it));
+        Ok(())
+    }
+
+    /// Its leaders then compare their last batches with the source, as after every start.
+    fn adopt(&mut self, link: &Link, topic: &Topic, source: &SourceTopic) -> Result<(), Refusal> {
+        let lineage = Mirrored::lineage(&self.image, topic.id);
+        let is_open = Phase::of(&self.image, topic.id) == Phase::Open;
+        if !(link.adopts && is_open && source.lineage.as_ref() == Some(&lineage)) {
+            return Err(Refusal::Taken(source.name.clone()));
+        }
+        for index in (0..).take(topic.partitions.len()) {
+            self.set_progress(topic.id, index, None);
+        }
+        self.begin(topic.id, source, lineage);
+        self.update(topic, source)
+    }
+
+    fn begin(&mut self, topic: Uuid, source: &SourceTopic, lineage: String) {
+        let state = Mirrored {
+            link: self.link.to_owned(),
+            origin: source.origin.clone(),
+            lineage,
+            since_ms: self.cx.now_ms,
+            ..Mirrored::default()
+        };
+        self.set_phase(topic, Phase::Copying);
+        self.set_state(topic, &state);
+        self.remember(&Memo::Copied(source.name.clone()), true);
+    }
+
+    fn update(&mut self, topic: &Topic, source: &SourceTopic) -> Result<(), Refusal> {
+        for (name, value) in &source.properties {
+            check_topic_value(name, value).map_err(|it| refusal(source, it.to_string()))?;
+            self.set(ConfigResource::topic(&topic.name), name, Some(value));
+        }
+        if usize::try_from(source.partitions).is_ok_and(|it| it > topic.partitions.len()) {
+            let added = grow_mirror(&self.image, &topic.name, source.partitions);
+            let added = added.map_err(|cause| refusal(source, cause))?;
+            added.into_iter().for_each(|it| self.push(it));
+        }
+        Ok(())
+    }
+}
+
+fn refusal(source: &SourceTopic, cause: String) -> Refusal {
+    let topic = source.name.clone();
+    Refusal::Topic { topic, cause }
+}

@@ -1,0 +1,306 @@
+//! The status of the links. Each node reports what it knows, and a reader puts the reports together.
+//!
+//! Invariant: a partition is current only if its leader has said so just now.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use mainstem_metadata::MetadataImage;
+use mainstem_metadata::mirror::Phase;
+use serde::{Deserialize, Serialize};
+
+use crate::limits::BEHIND_MS;
+use crate::stored::{Link, Mirrored, Progress, json};
+
+/// One link, as a node or the whole cluster sees it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Status {
+    pub name: String,
+    pub link: Link,
+    pub topics: BTreeMap<String, TopicStatus>,
+    /// Only the node of the active controller has it.
+    pub steward: Option<Stewardship>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct TopicStatus {
+    /// The number of its [`Phase`].
+    phase: usize,
+    pub stored: Mirrored,
+    pub partitions: Vec<PartitionStatus>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct PartitionStatus {
+    pub progress: Progress,
+    /// By the leader. Without one, by the stored time.
+    pub lag_ms: i64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub live: Option<Live>,
+}
+
+/// What only a partition's leader knows.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Live {
+    pub leader_epoch: i32,
+    pub high_watermark: i64,
+    /// `None` until the source has shown that its log continues ours.
+    pub source_end: Option<i64>,
+    pub problem: Option<String>,
+}
+
+/// What the steward has found in its last round.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Stewardship {
+    /// False until the first round has ended.
+    pub has_checked: bool,
+    /// The mirrored topics whose names the source has listed.
+    pub offered: BTreeSet<String>,
+    /// What should follow, but doesn't.
+    pub problems: Vec<String>,
+    /// What stays behind by design.
+    pub notes: Vec<String>,
+    /// Why a topic's promotion waits.
+    pub waits: BTreeMap<String, String>,
+    /// What the source has got in a topic after its promotion.
+    pub strays: BTreeMap<String, String>,
+}
+
+/// From the best to the worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum State {
+    Promoted,
+    Current,
+    Copying,
+    Starting,
+    Promoting,
+    Paused,
+    Failing,
+    /// It is promoted, but the source has further records.
+    Split,
+    Stopped,
+}
+
+impl State {
+    pub fn name(self) -> &'static str {
+        const NAMES: [&str; 9] = [
+            "promoted",
+            "current",
+            "copying",
+            "starting",
+            "promoting",
+            "paused",
+            "failing",
+            "split",
+            "stopped",
+        ];
+        NAMES[self as usize]
+    }
+
+    pub fn is_problem(self) -> bool {
+        self >= Self::Failing
+    }
+}
+
+impl Status {
+    /// What the metadata has.
+    pub fn stored(image: &MetadataImage, name: &str, now_ms: i64) -> Option<Self> {
+        let topics = Link::topics(image, name)
+            .into_iter()
+            .map(|(topic, stored)| {
+                let partitions = (0..).take(topic.partitions.len()).map(|index| {
+                    let progress = Progress::of(image, topic.id, index);
+                    let lag_ms = (now_ms - progress.caught_up_ms.unwrap_or(stored.since_ms)).max(0);
+                    PartitionStatus {
+                        progress,
+                        lag_ms,
+                        live: None,
+                    }
+                });
+                let (partitions, phase) =
+                    (partitions.collect(), Phase::of(image, topic.id) as usize);
+                (
+                    topic.name.to_string(),
+                    TopicStatus {
+                        phase,
+                        stored,
+                        partitions,
+                    },
+                )
+            });
+        Some(Self {
+            name: name.to_owned(),
+            link: Link::of(image, name)?,
+            topics: topics.collect(),
+            steward: None,
+        })
+    }
+
+    pub fn to_json(all: &[Self]) -> String {
+        json(&all)
+    }
+
+    pub fn from_json(text: &str) -> Result<Vec<Self>, serde_json::Error> {
+        serde_json::from_str(text)
+    }
+
+    /// Adds what another node knows. Of two leaders of a partition, the newer one counts.
+    pub fn merge(&mut self, other: Self) {
+        self.steward = self.steward.take().or(other.steward);
+        for (name, theirs) in other.topics {
+            let ours = self
+                .topics
+                .get_mut(&name)
+                .filter(|it| it.stored.lineage == theirs.stored.lineage);
+            for (ours, theirs) in ours
+                .into_iter()
+                .flat_map(|it| &mut it.partitions)
+                .zip(theirs.partitions)
+            {
+                let epoch = |it: &PartitionStatus| it.live.as_ref().map(|it| it.leader_epoch);
+                if epoch(&theirs) > epoch(ours) {
+                    (ours.live, ours.lag_ms) = (theirs.live, theirs.lag_ms);
+                }
+            }
+        }
+    }
+
+    /// The state of a topic, with its cause.
+    pub fn of_topic(&self, name: &str) -> (State, Option<String>) {
+        let Some(topic) = self.topics.get(name) else {
+            return (State::Starting, None);
+        };
+        let steward = self.steward.as_ref();
+        let stopped = topic.first(|it| it.progress.stopped.as_deref());
+        let problem = topic.first(|it| it.live.as_ref()?.problem.as_deref());
+        let unled = topic.first(|it| it.live.is_none().then_some("no leader has reported on it"));
+        let is_unchecked =
+            |it: &PartitionStatus| it.live.as_ref().is_none_or(|it| it.source_end.is_none());
+        match topic.phase() {
+            Phase::Open => match steward.and_then(|it| it.strays.get(name)) {
+                Some(strays) => (State::Split, Some(strays.clone())),
+                None => (State::Promoted, None),
+            },
+            Phase::Sealing => {
+                let is_sealed = |it: &PartitionStatus| {
+                    it.progress.ending.as_ref().is_some_and(|it| it.is_sealed)
+                };
+                let waits = "its seal isn't committed yet; that needs a leader, room on its disk, and min.insync.replicas";
+                (
+                    State::Promoting,
+                    topic.first(|it| (!is_sealed(it)).then_some(waits)),
+                )
+            }
+            _ if stopped.is_some() => (State::Stopped, stopped),
+            _ if self.link.paused.is_some() => (State::Paused, None),
+            _ if problem.is_some() => (State::Failing, problem),
+            Phase::Draining => (
+                State::Promoting,
+                steward.and_then(|it| it.waits.get(name)).cloned(),
+            ),
+            _ if topic.partitions.iter().any(is_unchecked) => (State::Starting, unled),
+            _ if topic.lag_ms() > Some(BEHIND_MS) => (State::Copying, None),
+            _ => (State::Current, None),
+        }
+    }
+
+    /// The worst state of its parts.
+    pub fn state(&self) -> State {
+        let own = match &self.steward {
+            _ if self.link.has_paused_itself() => State::Failing,
+            _ if self.link.paused.is_some() => State::Paused,
+            Some(it) if !it.problems.is_empty() => State::Failing,
+            Some(it) if it.has_checked && self.topics.is_empty() => State::Current,
+            Some(it) if it.has_checked => State::Promoted,
+            _ => State::Starting,
+        };
+        self.topics
+            .keys()
+            .map(|it| self.of_topic(it).0)
+            .fold(own, State::max)
+    }
+
+    /// The cause of [`Self::state`].
+    pub fn problem(&self) -> Option<String> {
+        let state = self.state();
+        let mut topics = self.topics.keys().map(|name| (name, self.of_topic(name)));
+        let of_topic = topics.find_map(|(name, it)| {
+            Some(format!("topic {name}: {}", it.1.filter(|_| it.0 == state)?))
+        });
+        let own = || self.steward.as_ref()?.problems.first().cloned();
+        of_topic.or_else(|| self.link.paused.clone()).or_else(own)
+    }
+
+    /// The largest lag. `None` if no topic follows.
+    pub fn lag_ms(&self) -> Option<i64> {
+        self.topics.values().filter_map(TopicStatus::lag_ms).max()
+    }
+
+    /// The same, of the partitions whose leaders have reported.
+    pub fn live_lag_ms(&self) -> Option<i64> {
+        let all = self.topics.values().flat_map(|it| &it.partitions);
+        all.filter(|it| it.live.is_some()).map(|it| it.lag_ms).max()
+    }
+
+    /// True if something doesn't follow, although nobody has asked for that.
+    pub fn is_failing(&self) -> bool {
+        let has_problem = self
+            .steward
+            .as_ref()
+            .is_some_and(|it| !it.problems.is_empty());
+        match self.link.paused {
+            Some(_) => self.link.has_paused_itself(),
+            None => has_problem || self.count(State::Failing) > 0,
+        }
+    }
+
+    /// The number of topics in a state.
+    pub fn count(&self, state: State) -> usize {
+        self.topics
+            .keys()
+            .filter(|it| self.of_topic(it).0 == state)
+            .count()
+    }
+}
+
+impl TopicStatus {
+    pub fn phase(&self) -> Phase {
+        Phase::ALL
+            .get(self.phase)
+            .copied()
+            .unwrap_or(Phase::Copying)
+    }
+
+    pub fn lag_ms(&self) -> Option<i64> {
+        self.partitions
+            .iter()
+            .map(|it| it.lag_ms)
+            .max()
+            .filter(|_| self.phase().follows())
+    }
+
+    /// The offsets that aren't committed here yet. `None` unless every leader knows them.
+    pub fn lag_offsets(&self) -> Option<i64> {
+        let lag = |it: &Live| Some((it.source_end? - it.high_watermark).max(0));
+        self.partitions
+            .iter()
+            .map(|it| lag(it.live.as_ref()?))
+            .sum()
+    }
+
+    /// The text of the first partition that has one, and how many others do.
+    fn first<'a>(
+        &'a self,
+        text: impl Fn(&'a PartitionStatus) -> Option<&'a str>,
+    ) -> Option<String> {
+        let mut found = self
+            .partitions
+            .iter()
+            .enumerate()
+            .filter_map(|(index, it)| Some((index, text(it)?)));
+        let (index, text) = found.next()?;
+        Some(match found.count() {
+            0 => format!("partition {index}: {text}"),
+            others => format!("partition {index} (and {others} more): {text}"),
+        })
+    }
+}

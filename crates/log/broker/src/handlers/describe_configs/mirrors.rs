@@ -1,0 +1,45 @@
+//! Describes the mirrors, and where the offsets of a topic come from.
+
+use mainstem_link::{Link, Mirrored, Phase, pieces};
+use mainstem_metadata::ConfigResource;
+use mainstem_metadata::own_names::ORIGIN_PROPERTY;
+use mainstem_protocol::Str;
+use mainstem_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use mainstem_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
+
+use super::sources::Sources;
+use super::{Asked, DescribeError, Described, read_only};
+use crate::handlers::context::RequestContext;
+
+/// Every reader needs the origin, so it takes only the right that the topic's id takes.
+pub(super) fn asks_for_origin(asked: &DescribeConfigsResource) -> bool {
+    let keys = asked.configuration_keys.as_deref();
+    asked.resource_type == ConfigResource::TOPIC
+        && matches!(keys, Some([key]) if key == ORIGIN_PROPERTY)
+}
+
+pub(super) fn origin(sources: &Sources<'_>, asked: &Asked<'_>) -> Described {
+    let image = sources.image;
+    let topic = image.topic(&asked.resource.resource_name);
+    let id = topic.ok_or(DescribeError::UnknownTopic)?.id;
+    let (lineage, phase) = (Mirrored::lineage(image, id), Phase::of(image, id));
+    let value = format!("{id} {lineage} {}", phase.name());
+    Ok(vec![read_only(
+        Str::from_static(ORIGIN_PROPERTY),
+        value.into(),
+    )])
+}
+
+pub(super) fn names(sources: &Sources<'_>) -> Vec<DescribeConfigsResourceResult> {
+    let names = Link::names(sources.image);
+    names
+        .map(|name| read_only(name.clone(), Str::EMPTY))
+        .collect()
+}
+
+/// Empty if this node runs no mirrors.
+pub(super) fn report(cx: &RequestContext) -> Vec<DescribeConfigsResourceResult> {
+    let report = cx.node.mirrors.get().unwrap_or_default();
+    let pieces = pieces(&report).map(|(name, piece)| read_only(name.into(), piece.into()));
+    pieces.collect()
+}

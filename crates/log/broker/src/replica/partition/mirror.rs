@@ -1,0 +1,90 @@
+//! A partition as a mirror: it rejects producers, and appends the batches of another cluster.
+//!
+//! Invariant: the phase changes and is checked under the partition's lock. So no producer writes before the seal, and no batch of the source after it.
+
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+use mainstem_metadata::mirror::Phase;
+use mainstem_protocol::batch::BatchHeader;
+use mainstem_storage::validate_fetched;
+
+use super::waits::wake_parked;
+use super::{ForDisk, Leadership, Partition, PartitionError};
+use crate::observe::metrics::Volume;
+use crate::runtime::clock::now_ms;
+use crate::runtime::wakeups::Woken;
+
+impl Partition {
+    pub(crate) fn set_phase(&self, phase: Phase) {
+        let _appends_wait = self.lock();
+        self.phase.store(phase as u8, Ordering::Release);
+    }
+
+    fn phase(&self) -> Phase {
+        Phase::ALL[usize::from(self.phase.load(Ordering::Acquire))]
+    }
+
+    /// Fails while the topic is a mirror.
+    pub(crate) fn check_open(&self) -> Result<(), PartitionError> {
+        match self.phase() {
+            Phase::Open => Ok(()),
+            Phase::Copying => Err(PartitionError::Mirrored),
+            Phase::Draining | Phase::Sealing => Err(PartitionError::Promoting),
+        }
+    }
+
+    /// `delete.retention.ms`, if the topic is compacted.
+    pub(crate) fn tombstone_ms(&self) -> Option<i64> {
+        let config = self.config.load();
+        config.compact.then_some(config.delete_retention_ms)
+    }
+}
+
+impl Leadership {
+    /// Appends batches at their own offsets, if the log ends at `after` and the phase fits. This may block.
+    pub(crate) fn append_mirrored(
+        &self,
+        after: i64,
+        batches: &Bytes,
+        fits: fn(Phase) -> bool,
+    ) -> Result<(), PartitionError> {
+        // The epochs are those of the source, so none is too high.
+        let batches = validate_fetched(batches, i32::MAX)?;
+        let (now_ms, mut enqueue, mut woken) = (now_ms(), false, Woken::default());
+        let _watched = self.queue.watch.begin();
+        let appended = self.with(|state| {
+            let epoch = self.admit(state)?;
+            if !fits(self.phase()) || state.local.log.log_end() != after {
+                return Err(PartitionError::Outdated);
+            }
+            let appended = batches.iter().try_for_each(|batch| {
+                let stored = state.local.log.append_mirrored(batch, epoch, now_ms)?;
+                if !batch.header().attributes.is_control() {
+                    self.appended
+                        .count(Volume::new(stored.first..stored.last + 1, batch.len()));
+                }
+                Ok(())
+            });
+            self.advance(state, &mut woken);
+            wake_parked(state, &mut woken);
+            enqueue = self.on_appended(state);
+            appended
+        });
+        if enqueue {
+            self.queue.push((**self).clone());
+        }
+        self.queue.wakeups.wake(woken);
+        appended.inspect_err(|error| self.log_failure(error))
+    }
+
+    /// `None` if the local log has no batch. This may block.
+    pub(crate) fn last_batch(&self) -> Result<Option<BatchHeader>, PartitionError> {
+        let offsets = self.offsets()?;
+        if offsets.local_start >= offsets.log_end {
+            return Ok(None);
+        }
+        let read = self.read_for_follower((offsets.log_end - 1, 1, true), ForDisk::Waits)?;
+        Ok(read.and_then(|(bytes, _)| BatchHeader::parse(&bytes).ok()))
+    }
+}

@@ -1,0 +1,134 @@
+//! The grammar of `mainstem mirror`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::builder::BoolishValueParser;
+use clap::{Args, Subcommand, value_parser};
+use mainstem_client::when;
+use mainstem_protocol::batch::SEAL_OFFSETS;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum MirrorCommand {
+    /// Start to copy topics, with their properties, groups, schemas and ACLs. It only reads the source.
+    #[command(before_help = "Examples:
+  mainstem mirror create old --from kafka1:9092 --dry-run
+  mainstem mirror create old --from kafka1:9092 --topics 'orders|payments'")]
+    Create(CreateOptions),
+    /// Show the mirrors, or the topics of one. Fails if one is failing, stopped or split.
+    #[command(visible_alias = "list")]
+    Status {
+        /// The mirror.
+        name: Option<String>,
+    },
+    /// Change the options that are given. Topics that are mirrored already stay so.
+    Alter {
+        /// The mirror.
+        name: String,
+        #[command(flatten)]
+        source: SourceOptions,
+    },
+    /// Stop reading the source for now.
+    Pause {
+        /// The mirror.
+        name: String,
+    },
+    /// Go on after a pause. Stopped partitions check their source again.
+    Resume {
+        /// The mirror.
+        name: String,
+    },
+    /// Wait until the source stands still and everything is copied, and then open the topics for producers.
+    #[command(before_help = "Examples:
+  mainstem mirror promote old
+  mainstem mirror promote old --topics 'orders|payments' --still 30s")]
+    Promote {
+        #[command(flatten)]
+        chosen: ChosenTopics,
+        /// How long the source must get no record. Choose more than the pauses of your slowest producer.
+        #[arg(long, value_name = "TIME", default_value = "2s", value_parser = when::duration)]
+        still: Duration,
+        /// Give up after this time. The topics then stay mirrors.
+        #[arg(long, value_name = "TIME", default_value = "1m", value_parser = when::duration)]
+        wait: Duration,
+        /// End a promotion that still waits.
+        #[arg(long, conflicts_with_all = ["still", "wait"])]
+        cancel: bool,
+    },
+    /// Open the topics without the source, which is gone. What isn't copied yet is lost.
+    Failover {
+        #[command(flatten)]
+        chosen: ChosenTopics,
+        /// The offsets that each partition skips. It must exceed what any partition has lost, or readers may skip new records.
+        #[arg(long, value_name = "OFFSETS", default_value_t = SEAL_OFFSETS, value_parser = value_parser!(i32).range(1..=i64::from(SEAL_OFFSETS)))]
+        gap: i32,
+    },
+    /// Run this on the old site: its topics become mirrors of the site that has taken them over.
+    #[command(before_help = "Examples:
+  mainstem mirror reverse back --from site-b:9092")]
+    Reverse(CreateOptions),
+    /// Delete mirrored topics here, and copy them anew.
+    Resync {
+        /// The mirror.
+        name: String,
+        /// A regular expression for the whole names of the topics [default: those that have stopped]
+        #[arg(long, value_name = "PATTERN")]
+        topics: Option<String>,
+    },
+    /// Delete a mirror. Its promoted topics stay.
+    Delete {
+        /// The mirror.
+        name: String,
+        /// Also delete the topics here that aren't promoted.
+        #[arg(long)]
+        with_topics: bool,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct CreateOptions {
+    /// A name for the mirror.
+    pub(crate) name: String,
+    #[command(flatten)]
+    pub(crate) source: SourceOptions,
+    /// Only list what would follow, what would stay behind, and which rights are missing.
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct SourceOptions {
+    /// The source's brokers, separated by commas. Every node must reach them.
+    #[arg(long, value_name = "HOST:PORT")]
+    pub(crate) from: Option<String>,
+    /// A client's properties file with the TLS settings and the login for the source. Secrets must be placeholders.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) from_config: Option<PathBuf>,
+    /// The source's schema registry. Without it, no schemas are copied.
+    #[arg(long, value_name = "URL")]
+    pub(crate) from_registry: Option<String>,
+    /// A regular expression for the whole names of the topics [default: .*]
+    #[arg(long, value_name = "PATTERN")]
+    pub(crate) topics: Option<String>,
+    /// The same for topics to leave out.
+    #[arg(long, value_name = "PATTERN")]
+    pub(crate) exclude: Option<String>,
+    /// The same for the groups whose offsets follow. An empty one matches none [default: .*]
+    #[arg(long, value_name = "PATTERN")]
+    pub(crate) groups: Option<String>,
+    /// Whether ACLs follow: on or off [default: on]
+    #[arg(long, value_name = "SWITCH", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
+    pub(crate) acls: Option<bool>,
+    /// The megabytes per second that each node may fetch [default: 100]
+    #[arg(long, value_name = "MB", value_parser = value_parser!(u64).range(1..=1_000_000))]
+    pub(crate) rate: Option<u64>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ChosenTopics {
+    /// The mirror.
+    pub(crate) name: String,
+    /// A regular expression for the whole names of the topics. Keep those together that share transactions [default: all]
+    #[arg(long, value_name = "PATTERN")]
+    pub(crate) topics: Option<String>,
+}

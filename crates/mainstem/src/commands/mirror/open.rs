@@ -1,0 +1,253 @@
+//! Promotes mirrored topics, or fails them over. The cluster does the work, so it goes on if the command is interrupted.
+
+use std::time::{Duration, Instant};
+
+use mainstem_client::Cluster;
+use mainstem_client::when::span;
+use mainstem_mirror::{MirrorError, Order, Phase, State, Status, send, statuses};
+use mainstem_terminal::streams::printable;
+use serde_json::json;
+
+use super::{choose, find, show};
+use crate::cli::Global;
+use crate::cli::mirror::ChosenTopics;
+use crate::confirm::confirm;
+use crate::failure::Failure;
+use crate::limits::{MIRROR_LOOK, MIRROR_START};
+use crate::output::{Column, counted, rows, say, warn};
+
+pub(super) async fn promote(
+    global: &Global,
+    cluster: &Cluster,
+    chosen: &ChosenTopics,
+    (still, patience): (Duration, Duration),
+) -> Result<(), Failure> {
+    let (name, status) = (&chosen.name, find(cluster, &chosen.name).await?);
+    let topics = choose(&status, chosen.topics.as_deref())?;
+    if topics
+        .iter()
+        .any(|it| status.of_topic(it).0 == State::Stopped)
+    {
+        return show::verdict(&status);
+    }
+    if let Some(why) = &status.link.paused {
+        let hint = format!("go on: mainstem mirror resume {name}");
+        return Err(Failure::with_hint(
+            printable(&format!("it is paused: {why}")),
+            hint,
+        ));
+    }
+    let (following, still_ms) = (
+        following(&status, &topics),
+        i64::try_from(still.as_millis()).unwrap_or(i64::MAX),
+    );
+    if !following.is_empty() {
+        send(
+            cluster,
+            name,
+            &Order::Promote {
+                topics: following.clone(),
+                still_ms,
+            },
+        )
+        .await?;
+    }
+    let why = match wait(
+        global,
+        cluster,
+        name,
+        &topics,
+        patience.saturating_add(still),
+    )
+    .await?
+    {
+        Ok(status) => return opened(global, &status, &topics),
+        Err(why) => why,
+    };
+    // The controller refuses this once the seals are being written.
+    match !following.is_empty() && send(cluster, name, &Order::Cancel(following)).await.is_ok() {
+        true => Err(Failure::with_hint(
+            format!("nothing was promoted, because {why}"),
+            "the topics stay mirrors; cure that, or choose a longer --wait; a topic that the source has lost needs mirror failover --topics",
+        )),
+        false => finish(global, cluster, name, &topics).await,
+    }
+}
+
+pub(super) async fn cancel(
+    global: &Global,
+    cluster: &Cluster,
+    chosen: &ChosenTopics,
+) -> Result<(), Failure> {
+    let topics = choose(
+        &find(cluster, &chosen.name).await?,
+        chosen.topics.as_deref(),
+    )?;
+    send(cluster, &chosen.name, &Order::Cancel(topics)).await?;
+    say(global, "the topics stay mirrors");
+    Ok(())
+}
+
+pub(super) async fn fail_over(
+    global: &Global,
+    cluster: &Cluster,
+    chosen: &ChosenTopics,
+    gap: i32,
+) -> Result<(), Failure> {
+    let (name, status) = (&chosen.name, find(cluster, &chosen.name).await?);
+    let topics = choose(&status, chosen.topics.as_deref())?;
+    let following = following(&status, &topics);
+    if !following.is_empty() {
+        if following
+            .iter()
+            .any(|it| matches!(status.of_topic(it).0, State::Current))
+        {
+            warn(&format!(
+                "the source has just responded; mainstem mirror promote {name} would lose nothing"
+            ));
+        }
+        let lag_ms = following
+            .iter()
+            .filter_map(|it| status.topics[it].lag_ms())
+            .max()
+            .unwrap_or(0);
+        let (count, lag) = (
+            counted(following.len() as i64, "topic"),
+            span(lag_ms.max(1_000)),
+        );
+        confirm(global, &format!("fail over {count} (that loses the last {lag} of the source, and aborts open transactions)")).await?;
+        send(
+            cluster,
+            name,
+            &Order::Failover {
+                topics: following,
+                gap,
+            },
+        )
+        .await?;
+    }
+    finish(global, cluster, name, &topics).await
+}
+
+/// The others are being sealed already.
+fn following(status: &Status, topics: &[String]) -> Vec<String> {
+    topics
+        .iter()
+        .filter(|it| status.topics[*it].phase().follows())
+        .cloned()
+        .collect()
+}
+
+async fn finish(
+    global: &Global,
+    cluster: &Cluster,
+    name: &str,
+    topics: &[String],
+) -> Result<(), Failure> {
+    match wait(global, cluster, name, topics, MIRROR_START).await? {
+        Ok(status) => opened(global, &status, topics),
+        Err(why) => Err(Failure::with_hint(
+            format!("the topics aren't open yet, because {why}"),
+            format!("the cluster goes on; watch it: mainstem mirror status {name}"),
+        )),
+    }
+}
+
+/// Returns the status once all topics are open, or why they aren't.
+async fn wait(
+    global: &Global,
+    cluster: &Cluster,
+    name: &str,
+    topics: &[String],
+    patience: Duration,
+) -> Result<Result<Status, String>, Failure> {
+    let (began, mut why, mut told) = (
+        Instant::now(),
+        "the cluster hasn't got to it".to_owned(),
+        Vec::new(),
+    );
+    while began.elapsed() < patience {
+        tokio::time::sleep(MIRROR_LOOK).await;
+        let status = match statuses(cluster).await {
+            Err(MirrorError::Here(error)) if !error.is_retriable() => return Err(error.into()),
+            Err(error) => {
+                why = error.to_string();
+                continue;
+            }
+            Ok(all) => all.into_iter().find(|it| it.name == name),
+        };
+        let status = status.ok_or_else(|| Failure::no(format!("mirror {name} was deleted")))?;
+        if topics.iter().all(|it| {
+            status
+                .topics
+                .get(it)
+                .is_some_and(|it| it.phase() == Phase::Open)
+        }) {
+            return Ok(Ok(status));
+        }
+        let states = topics.iter().map(|it| (it, status.of_topic(it)));
+        if let Some((topic, (state, Some(cause)))) =
+            states.filter(|it| it.1.1.is_some()).max_by_key(|it| it.1.0)
+        {
+            let is_about_all = state == State::Promoting && status.topics[topic].phase().follows();
+            why = printable(&if is_about_all {
+                cause
+            } else {
+                format!("topic {topic}, {cause}")
+            });
+            if state == State::Stopped {
+                break;
+            }
+            if !told.contains(&why) && (is_about_all || began.elapsed() > patience / 10) {
+                say(global, &format!("waiting: {why}"));
+                told.push(why.clone());
+            }
+        }
+    }
+    Ok(Err(why))
+}
+
+fn opened(global: &Global, status: &Status, topics: &[String]) -> Result<(), Failure> {
+    const COLUMNS: &[Column] = &[
+        Column("TOPIC", "topic", false),
+        Column("PARTITION", "partition", true),
+        Column("COPIED TO", "copied_to", true),
+        Column("OPENS AT", "opens_at", true),
+        Column("ABORTED", "aborted", false),
+    ];
+    let (mut table, mut has_aborted) = (Vec::new(), false);
+    for name in topics {
+        let endings = status.topics[name]
+            .partitions
+            .iter()
+            .map(|it| it.progress.ending.clone().unwrap_or_default());
+        for (index, it) in endings.enumerate() {
+            has_aborted |= !it.aborted.is_empty();
+            let aborted = Vec::from_iter(
+                it.aborted
+                    .iter()
+                    .map(|(id, offset)| format!("producer {id} from offset {offset}")),
+            );
+            table.push(vec![
+                json!(name),
+                json!(index),
+                json!(it.copied_to),
+                json!(it.opens_at),
+                json!(aborted),
+            ]);
+        }
+    }
+    rows(global, COLUMNS, &table)?;
+    show::findings(global, status);
+    if has_aborted {
+        warn(
+            "open transactions were aborted; if the source has committed one, other partitions may show their part of it",
+        );
+    }
+    let count = counted(topics.len() as i64, "topic");
+    say(
+        global,
+        &format!("{count} open for producers   ·   now start their clients here"),
+    );
+    Ok(())
+}

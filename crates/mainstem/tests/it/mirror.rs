@@ -1,0 +1,322 @@
+//! Mirrors between two nodes. `cargo xtask connect mirror` has Apache Kafka as the source.
+
+use std::path::Path;
+
+use serde_json::Value;
+
+use crate::connect::until;
+use crate::node::{Done, Node};
+use crate::secured::{Secured, fails, succeeded};
+
+const ORDER: &str = r#"{"type":"record","name":"Order","fields":[{"name":"n","type":"long"}]}"#;
+
+fn sites(dir: &Path) -> [Node; 2] {
+    ["a", "b"].map(|name| Node::start(&dir.join(name)))
+}
+
+fn produce(node: &Node, topic: &str, numbers: &[u32]) -> Done {
+    let lines = String::from_iter(numbers.iter().map(|n| format!("{{\"n\":{n}}}\n")));
+    node.run_with(&["produce", topic], &lines)
+}
+
+fn sql(node: &Node, text: &str) -> String {
+    succeeded(node.run_with(&["sql", "--format=csv", "-e", text], "")).out
+}
+
+fn offsets(node: &Node, topic: &str) -> String {
+    let text = format!("SELECT _offset, n FROM {topic} ORDER BY 1");
+    node.run_with(&["sql", "--format=csv", "-e", &text], "").out
+}
+
+/// Waits for a topic's state, and returns its cause.
+fn reaches(node: &Node, link: &str, topic: &str, state: &str) -> String {
+    let mut detail = None;
+    until(&format!("{topic} to be {state}"), || {
+        let done = node.run(&format!("mirror status {link} --json"));
+        let mut rows = done
+            .out
+            .lines()
+            .map(|it| serde_json::from_str::<Value>(it).unwrap());
+        detail = rows
+            .find(|it| it["topic"] == topic && it["state"] == state)
+            .map(|it| it["detail"].to_string());
+        detail.is_some()
+    });
+    detail.unwrap()
+}
+
+/// The statement of a sink, and what its table has.
+fn live_sink(dir: &Path) -> (String, impl Fn() -> String) {
+    let database = dir.join("live.db");
+    let sink = format!(
+        "CREATE SINK live FROM orders WITH (connector = 'sqlite', path = '{}')",
+        database.display()
+    );
+    let stored = move || {
+        let query = |it: rusqlite::Connection| {
+            it.query_row("SELECT group_concat(n) FROM live", [], |row| row.get(0))
+        };
+        rusqlite::Connection::open(&database)
+            .and_then(query)
+            .unwrap_or_default()
+    };
+    (sink, stored)
+}
+
+#[track_caller]
+fn refused(done: &Done, words: &str) {
+    assert!(done.code != Some(0) && done.err.contains(words), "{done:?}");
+}
+
+#[test]
+fn views_and_sinks_go_on_after_a_promotion_and_the_way_leads_back() {
+    let dir = tempfile::tempdir().unwrap();
+    let [a, b] = sites(dir.path());
+    let (sink, stored) = live_sink(dir.path());
+    succeeded(produce(&a, "orders", &[1, 2]));
+    sql(&a, &sink);
+    until("the sink", || stored() == "1,2");
+    sql(&a, "PAUSE live");
+    a.must("group reset readers --topic orders --to-offset 1 --yes");
+
+    refused(
+        &b.run(&format!("mirror create old --from {}", b.address)),
+        "this cluster itself",
+    );
+    assert!(
+        b.must(&format!("mirror create old --from {} --dry-run", a.address))
+            .out
+            .contains("follows\ttopic\torders")
+    );
+    assert_eq!(b.must("mirror status").out, "");
+    b.must(&format!("mirror create old --from {}", a.address));
+    reaches(&b, "old", "orders", "current");
+    refused(&produce(&b, "orders", &[9]), "read-only mirror");
+    refused(
+        &b.run_with(&["produce", "orders", "--replace"], "x\n"),
+        "read-only mirror",
+    );
+    refused(&b.run("mirror delete old"), "still copies 1 topic");
+    sql(
+        &b,
+        "CREATE MATERIALIZED VIEW total AS SELECT sum(n) AS s FROM orders",
+    );
+    succeeded(produce(&a, "orders", &[3]));
+    assert_eq!(
+        b.must("mirror promote old --still 100ms").out,
+        "orders\t0\t3\t4\t\n"
+    );
+    assert!(
+        b.must("group describe readers --json")
+            .out
+            .contains(r#""committed":1"#)
+    );
+    b.must("reconcile old");
+
+    // The sink finds the position that it has stored on the other site.
+    sql(&b, &sink);
+    succeeded(produce(&b, "orders", &[4]));
+    until("the sink", || stored() == "1,2,3,4");
+    until("the view", || sql(&b, "SELECT s FROM total") == "s\n10\n");
+
+    a.must(&format!(
+        "mirror reverse back --from {} --topics orders --yes",
+        b.address
+    ));
+    refused(&produce(&a, "orders", &[9]), "read-only mirror");
+    b.must("mirror delete old");
+    a.must("mirror promote back --still 100ms");
+    b.must(&format!("mirror reverse old --from {} --yes", a.address));
+    a.must("mirror delete back");
+    succeeded(produce(&a, "orders", &[5]));
+    until("the copy", || {
+        offsets(&b, "orders") == "_offset,n\n0,1\n1,2\n2,3\n4,4\n6,5\n"
+    });
+}
+
+#[test]
+fn the_old_site_keeps_what_a_failover_has_lost_until_it_is_told_to_drop_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let [a, b] = sites(dir.path());
+    succeeded(produce(&a, "orders", &[1]));
+    b.must(&format!("mirror create old --from {}", a.address));
+    reaches(&b, "old", "orders", "current");
+    b.must("mirror pause old");
+    reaches(&b, "old", "orders", "paused");
+    refused(&b.run("mirror promote old"), "it is paused");
+    succeeded(produce(&a, "orders", &[2]));
+    b.must("mirror failover old --gap 100 --yes");
+    b.must("mirror resume old");
+    assert!(reaches(&b, "old", "orders", "split").contains("offset 1 of"));
+    refused(&b.run("reconcile old"), "split");
+    succeeded(produce(&b, "orders", &[3]));
+
+    refused(
+        &a.run(&format!("mirror reverse back --from {} --yes", b.address)),
+        "is stopped",
+    );
+    assert_eq!(a.run("status").code, Some(1));
+    assert_eq!(offsets(&a, "orders"), "_offset,n\n0,1\n1,2\n");
+    a.must("mirror resync back --yes");
+    until("the new copy", || {
+        offsets(&a, "orders") == "_offset,n\n0,1\n101,3\n"
+    });
+    reaches(&b, "old", "orders", "promoted");
+}
+
+#[test]
+fn a_sink_never_takes_back_the_position_of_the_other_site() {
+    let dir = tempfile::tempdir().unwrap();
+    let [a, b] = sites(dir.path());
+    let (sink, stored) = live_sink(dir.path());
+    let says = |node: &Node, words: &str| until(words, || sql(node, "SHOW JOBS").contains(words));
+    succeeded(produce(&a, "orders", &[1]));
+    b.must(&format!("mirror create old --from {}", a.address));
+    reaches(&b, "old", "orders", "current");
+    b.must("mirror pause old");
+    reaches(&b, "old", "orders", "paused");
+    succeeded(produce(&a, "orders", &[2]));
+    sql(&a, &sink);
+    until("the sink", || stored() == "1,2");
+    sql(&a, "PAUSE live");
+    b.run_with(&["sql", "-e", &sink], "");
+    says(&b, "hasn't reached the stored position 2");
+
+    b.must("mirror failover old --yes");
+    succeeded(produce(&b, "orders", &[3]));
+    until("the sink", || stored() == "1,2,3");
+    a.run_with(&["sql", "-e", "RESUME live"], "");
+    says(&a, "another site has taken over");
+    succeeded(produce(&b, "orders", &[4]));
+    until("the sink", || stored() == "1,2,3,4");
+}
+
+#[test]
+fn a_promotion_waits_for_a_group_that_would_read_records_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let [a, b] = sites(dir.path());
+    succeeded(produce(&a, "orders", &[1, 2, 3]));
+    refused(
+        &b.run(&format!(
+            "mirror create old --from {} --topics orders,more",
+            a.address
+        )),
+        "no topic of the source matches",
+    );
+    assert_eq!(b.run("reconcile old").code, Some(3));
+    b.must("mirror alter old --topics orders");
+    reaches(&b, "old", "orders", "current");
+    b.must("consume orders --group readers --from-beginning --max 1");
+    a.must("group reset readers --topic orders --to-offset 3 --yes");
+    refused(
+        &b.run("mirror promote old --still 100ms --wait 5s"),
+        "would read records again",
+    );
+    b.must("group delete readers --yes");
+    b.must("mirror promote old --still 100ms");
+    assert!(
+        b.must("group describe readers --json")
+            .out
+            .contains(r#""committed":3"#)
+    );
+}
+
+#[test]
+fn schemas_keep_their_ids_and_a_taken_one_pauses_the_link() {
+    let dir = tempfile::tempdir().unwrap();
+    let [a, b] = sites(dir.path());
+    let register = |node: &Node, subject: &str, name: &str, text: &str, more: &str| {
+        std::fs::write(dir.path().join(name), text).unwrap();
+        node.must(&format!(
+            "schema register {subject} {} {more} --json",
+            dir.path().join(name).display()
+        ))
+        .out
+    };
+    register(
+        &a,
+        "z-money",
+        "money.proto",
+        "syntax = \"proto3\"; message Money { int64 cents = 1; }",
+        "",
+    );
+    let refund =
+        "syntax = \"proto3\"; import \"money.proto\"; message Refund { Money amount = 1; }";
+    register(
+        &a,
+        "refunds-value",
+        "refund.proto",
+        refund,
+        "--reference money.proto=z-money:1",
+    );
+    register(&a, "gone", "gone.avsc", "\"string\"", "");
+    a.must("schema delete gone --yes");
+    a.must("topic create orders --partitions 1");
+    let create = |node: &Node| {
+        node.run(&format!(
+            "mirror create old --from {} --from-registry {}",
+            a.address,
+            a.url("registry").unwrap()
+        ))
+    };
+    succeeded(create(&b));
+    assert_eq!(b.must("schema list").out, a.must("schema list").out);
+    assert!(register(&b, "own", "own.avsc", "\"long\"", "").contains("1000001"));
+
+    // The record must wait for its schema, which the next round brings.
+    register(&a, "orders-value", "order.avsc", ORDER, "");
+    succeeded(a.run_with(&["produce", "orders", "--schema"], "{\"n\":7}\n"));
+    until("the record", || {
+        b.run("reconcile old").out.starts_with("orders\t0\t0\t1\t")
+    });
+    assert_eq!(offsets(&b, "orders"), "_offset,n\n0,7\n");
+
+    // Each turn of the sites gives the mirror ids that the other site never uses, also under the same name.
+    let back = format!(
+        "mirror reverse old --from {} --from-registry {} --yes",
+        b.address,
+        b.url("registry").unwrap()
+    );
+    b.must("mirror promote old --still 100ms");
+    a.must(&back);
+    b.must("mirror delete old");
+    a.must("mirror promote old --still 100ms");
+    b.must(&format!(
+        "mirror reverse old --from {} --from-registry {} --yes",
+        a.address,
+        a.url("registry").unwrap()
+    ));
+    assert!(register(&a, "on-a", "a.avsc", "\"int\"", "").contains("2000001"));
+    assert!(register(&b, "on-b", "b.avsc", "\"float\"", "").contains("3000001"));
+
+    let c = Node::start(&dir.path().join("c"));
+    register(&c, "own", "own.avsc", "\"long\"", "");
+    refused(&create(&c), "can't get the id 1");
+    refused(&c.run("topic describe orders"), "orders");
+}
+
+#[test]
+fn only_who_may_alter_the_cluster_gives_orders() {
+    let dir = tempfile::tempdir().unwrap();
+    let (source, secured) = (
+        Node::start(&dir.path().join("a")),
+        Secured::start(&dir.path().join("b"), &[]),
+    );
+    source.must("topic create orders");
+    secured.must(&format!("mirror create old --from {}", source.address));
+    secured.add_user("ann");
+    for operation in ["describe", "describe-configs", "alter-configs"] {
+        secured.must(&format!("acl allow ann {operation} cluster"));
+    }
+    fails(
+        secured.user("ann", "mirror failover old --yes"),
+        1,
+        &["CLUSTER_AUTHORIZATION_FAILED"],
+    );
+    assert!(
+        secured
+            .must("mirror status old")
+            .out
+            .starts_with("orders\t")
+    );
+}

@@ -1,0 +1,79 @@
+//! This cluster, as the tasks of all links on a node share it.
+
+use std::sync::Arc;
+
+use mainstem_client::{Cluster, ClusterOptions};
+use mainstem_link::{Host, Link, Order};
+use mainstem_schema::client::Client;
+use mainstem_security::Files;
+use mainstem_security::providers::{Shared, Variables};
+use mainstem_stdx::Secret;
+use tokio::sync::{OnceCell, watch};
+
+use crate::board::Board;
+use crate::error::{MirrorError, Side};
+use crate::orders::send;
+use crate::source::Source;
+
+pub struct Options {
+    pub host: Arc<dyn Host>,
+    /// Gets a value after each change of the metadata.
+    pub changes: watch::Receiver<()>,
+    /// How to reach this cluster as the node itself.
+    pub cluster: ClusterOptions,
+    /// Returns a fresh URL of this node's registry, with the node's own rights.
+    pub registry: Option<Box<dyn Fn() -> Secret + Send>>,
+    /// What the placeholders of a link may read.
+    pub files: Files,
+    pub variables: Variables,
+    /// True in a drill. It must not read production's sources, but can practise a failover.
+    pub only_seals: bool,
+}
+
+pub(crate) struct Site {
+    pub(crate) options: Options,
+    pub(crate) board: Arc<Board>,
+    /// A node without links opens no connection.
+    cluster: OnceCell<Cluster>,
+}
+
+impl Site {
+    pub(crate) fn new(options: Options, board: Arc<Board>) -> Self {
+        Self {
+            options,
+            board,
+            cluster: OnceCell::new(),
+        }
+    }
+
+    pub(crate) fn host(&self) -> &dyn Host {
+        &*self.options.host
+    }
+
+    pub(crate) async fn cluster(&self) -> Result<&Cluster, MirrorError> {
+        let connect = || Cluster::connect(self.options.cluster.clone());
+        self.cluster.get_or_try_init(connect).await.here()
+    }
+
+    pub(crate) fn registry(&self) -> Result<Client, MirrorError> {
+        let url = self
+            .options
+            .registry
+            .as_ref()
+            .ok_or(MirrorError::NoRegistry)?;
+        Ok(Client::new(url().reveal())?)
+    }
+
+    /// Reads the secrets anew, so a renewed one counts from the next failure on.
+    pub(crate) async fn source(&self, link: &Link) -> Result<Source, MirrorError> {
+        let shared = Shared {
+            files: &self.options.files,
+            variables: &self.options.variables,
+        };
+        Source::connect(&link.settings, shared, Some(&link.source_id)).await
+    }
+
+    pub(crate) async fn order(&self, link: &str, order: Order) -> Result<(), MirrorError> {
+        send(self.cluster().await?, link, &order).await.here()
+    }
+}

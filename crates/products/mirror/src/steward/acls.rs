@@ -1,0 +1,218 @@
+//! Copies the ACLs that concern the mirrored topics.
+//!
+//! Invariants: an ACL of the source allows nothing on another topic of this cluster. No step allows more than its start or its end.
+//! A link deletes only what it has created.
+
+use std::collections::BTreeSet;
+
+use mainstem_access::own_names::{PREFIX, TOPICS};
+use mainstem_access::{
+    Acl, AclFilter, Host, Operation, Pattern, PatternType, Permission, Principal, Resource,
+    ResourceType,
+};
+use mainstem_client::Cluster;
+use mainstem_link::status::Status;
+use mainstem_link::{Memo, Order};
+
+use super::{Both, Findings};
+use crate::error::{MirrorError, Side};
+use crate::limits::ITEMS_PER_REQUEST;
+use crate::source::Source;
+
+/// What the source has that should follow, and what this cluster has. `None` if there is nothing to compare.
+pub(crate) async fn compare(
+    (source, cluster): (&Source, &Cluster),
+    mirrored: &[&str],
+    others: &[&str],
+    found: &mut Findings,
+) -> Result<Option<(BTreeSet<Acl>, BTreeSet<Acl>)>, MirrorError> {
+    let theirs = match source.cluster.acls_if_any(&AclFilter::default()).await {
+        Err(error) if error.is_denied() => {
+            found.problem("the source doesn't tell its ACLs, and may hide groups; allow DESCRIBE on the cluster, or choose --acls off");
+            return Ok(None);
+        }
+        theirs => theirs.at_source()?,
+    };
+    let Some(theirs) = theirs else {
+        return Ok(None);
+    };
+    let wanted = select(&theirs, mirrored, others);
+    let principals = BTreeSet::from_iter(wanted.iter().map(|it| &it.principal));
+    let Some(ours) = cluster.acls_if_any(&AclFilter::default()).await.here()? else {
+        let why = "its ACLs stay behind, because this cluster has none and allows everything";
+        principals
+            .iter()
+            .for_each(|it| found.note_of(("principal", it.as_str()), why));
+        return Ok(None);
+    };
+    for acl in theirs
+        .iter()
+        .filter(|it| principals.contains(&it.principal))
+    {
+        let why = match acl.pattern.kind {
+            ResourceType::Cluster => "its ACLs on the cluster stay behind",
+            ResourceType::Topic if !wanted.contains(acl) && covers_any(&acl.pattern, mirrored) => {
+                "an ACL with a wildcard or a prefix is narrowed to the mirrored topics"
+            }
+            _ => continue,
+        };
+        found.note_of(("principal", acl.principal.as_str()), why);
+    }
+    let users = BTreeSet::from_iter(cluster.users().await.here()?.into_iter().map(|it| it.name));
+    for principal in principals
+        .iter()
+        .filter(|it| it.name() != "*" && !users.contains(it.name()))
+    {
+        let why =
+            "it has ACLs, but no password here; no API returns passwords: mainstem user create";
+        found.note_of(("principal", principal.as_str()), why);
+    }
+    Ok(Some((wanted, ours.into_iter().collect())))
+}
+
+pub(super) async fn follow(
+    both: Both<'_>,
+    status: &Status,
+    found: &mut Findings,
+) -> Result<(), MirrorError> {
+    let names = |follows: bool| {
+        let chosen = status
+            .topics
+            .iter()
+            .filter(move |it| it.1.phase().follows() == follows);
+        Vec::from_iter(chosen.map(|it| it.0.as_str()))
+    };
+    let (mirrored, promoted, image) = (names(true), names(false), both.site.host().image());
+    if !both.link.settings.copies_acls || mirrored.is_empty() {
+        return Ok(());
+    }
+    let others = image.topics().map(|it| it.name.as_str());
+    let others = Vec::from_iter(others.filter(|it| !status.topics.contains_key(*it)));
+    let cluster = both.site.cluster().await?;
+    let Some((wanted, ours)) = compare((both.source, cluster), &mirrored, &others, found).await?
+    else {
+        return Ok(());
+    };
+    let made = Vec::from_iter(Memo::all(&image, both.name).iter().filter_map(from_memo));
+    // The source's rights are revoked once its topics have moved.
+    let kept = select(&made, &promoted, &[]);
+    let is_kept = |it: &Acl| {
+        kept.contains(it)
+            || (it.pattern.kind == ResourceType::Topic && covers_any(&it.pattern, &promoted))
+    };
+    let added = Vec::from_iter(wanted.difference(&ours).cloned());
+    let removed = Vec::from_iter(
+        made.iter()
+            .filter(|it| !wanted.contains(it) && !is_kept(it))
+            .cloned(),
+    );
+    let steps = [
+        (&added, Permission::Deny, true),
+        (&removed, Permission::Allow, false),
+        (&added, Permission::Allow, true),
+        (&removed, Permission::Deny, false),
+    ];
+    for (acls, permission, adds) in steps {
+        let chosen = Vec::from_iter(
+            acls.iter()
+                .filter(|it| it.permission == permission)
+                .cloned(),
+        );
+        for some in chosen.chunks(ITEMS_PER_REQUEST) {
+            let memos = some.iter().map(to_memo).collect();
+            let remember = |added, removed| {
+                both.site
+                    .order(both.name, Order::Remember { added, removed })
+            };
+            if adds {
+                remember(memos, Vec::new()).await?;
+                cluster.create_acls(some).await.here()?;
+            } else {
+                cluster.delete_acls(some).await.here()?;
+                remember(Vec::new(), memos).await?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The ACLs on these topics, and those on groups and transactional ids of the same principals.
+fn select(all: &[Acl], mirrored: &[&str], others: &[&str]) -> BTreeSet<Acl> {
+    let mut wanted = BTreeSet::new();
+    for acl in all
+        .iter()
+        .filter(|it| it.pattern.kind == ResourceType::Topic)
+    {
+        let reaches_further = || {
+            let is_own = acl.pattern.name.starts_with(PREFIX)
+                || covers_any(&acl.pattern, &TOPICS.map(|it| it.0));
+            is_own || covers_any(&acl.pattern, others)
+        };
+        let mut covered = mirrored
+            .iter()
+            .filter(|it| acl.pattern.matches(Resource::topic(it)))
+            .peekable();
+        if covered.peek().is_some() && (acl.permission == Permission::Deny || !reaches_further()) {
+            wanted.insert(acl.clone());
+        } else {
+            let on = |topic: &&str| Pattern::literal(ResourceType::Topic, topic);
+            wanted.extend(covered.map(|it| Acl {
+                pattern: on(it),
+                ..acl.clone()
+            }));
+        }
+    }
+    let principals = BTreeSet::from_iter(wanted.iter().map(|it| it.principal.clone()));
+    let has_everybody = principals.iter().any(|it| it.name() == "*");
+    let is_reader = |it: &Principal| {
+        has_everybody || principals.contains(it) || (it.name() == "*" && !principals.is_empty())
+    };
+    let beside = all.iter().filter(|it| {
+        matches!(
+            it.pattern.kind,
+            ResourceType::Group | ResourceType::TransactionalId
+        )
+    });
+    wanted.extend(beside.filter(|it| is_reader(&it.principal)).cloned());
+    wanted
+}
+
+fn covers_any(pattern: &Pattern, topics: &[&str]) -> bool {
+    topics.iter().any(|it| pattern.matches(Resource::topic(it)))
+}
+
+fn to_memo(acl: &Acl) -> Memo {
+    let codes = [
+        acl.pattern.kind.code(),
+        acl.pattern.pattern_type.code(),
+        acl.operation.code(),
+        acl.permission.code(),
+    ];
+    Memo::Acl(
+        codes,
+        [
+            &*acl.pattern.name,
+            acl.principal.as_str(),
+            acl.host.as_str(),
+        ]
+        .map(str::to_owned),
+    )
+}
+
+fn from_memo(memo: &Memo) -> Option<Acl> {
+    let Memo::Acl([kind, pattern_type, operation, permission], [name, principal, host]) = memo
+    else {
+        return None;
+    };
+    Some(Acl {
+        pattern: Pattern::new(
+            ResourceType::from_code(*kind)?,
+            PatternType::from_code(*pattern_type)?,
+            name,
+        ),
+        principal: Principal::stored(principal),
+        host: Host::new(host),
+        operation: Operation::from_code(*operation)?,
+        permission: Permission::from_code(*permission)?,
+    })
+}
