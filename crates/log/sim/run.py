@@ -22,6 +22,7 @@ TESTS = {
     "groups": "groups_and_queues_survive_their_coordinators",
     "bucket": "bucket::every_kept_point_has_its_records_whatever_the_store_does",
     "journal": "journal::acknowledged_records_survive_a_power_cut_after_every_step",
+    "mirror": "mirror::a_link_copies_stops_and_opens_as_promised",
 }
 SEEDS_PER_PROCESS = 1_000
 # A variable chooses the mistake, so that one build serves for all of them.

@@ -4,6 +4,7 @@
 
 mod bucket;
 mod journal;
+mod mirror;
 
 use std::ops::Range;
 
