@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::builder::BoolishValueParser;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand, value_parser};
 use mainstem_client::when;
 use mainstem_protocol::batch::SEAL_OFFSETS;
@@ -50,9 +50,9 @@ pub(crate) enum MirrorCommand {
         still: Duration,
         /// Give up after this time. The topics then stay mirrors.
         #[arg(long, value_name = "TIME", default_value = "1m", value_parser = when::duration)]
-        wait: Duration,
+        within: Duration,
         /// End a promotion that still waits.
-        #[arg(long, conflicts_with_all = ["still", "wait"])]
+        #[arg(long, conflicts_with_all = ["still", "within"])]
         cancel: bool,
     },
     /// Open the topics without the source, which is gone. What isn't copied yet is lost.
@@ -116,11 +116,11 @@ pub(crate) struct SourceOptions {
     /// The same for the groups whose offsets follow. An empty one matches none [default: .*]
     #[arg(long, value_name = "PATTERN")]
     pub(crate) groups: Option<String>,
-    /// Whether ACLs follow: on or off [default: on]
-    #[arg(long, value_name = "SWITCH", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
+    /// Whether ACLs follow [default: on]
+    #[arg(long, value_name = "SWITCH", value_parser = PossibleValuesParser::new(["on", "off"]).map(|it| it == "on"))]
     pub(crate) acls: Option<bool>,
     /// The megabytes per second that each node may fetch [default: 100]
-    #[arg(long, value_name = "MB", value_parser = value_parser!(u64).range(1..=1_000_000))]
+    #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..=1_000_000))]
     pub(crate) rate: Option<u64>,
 }
 

@@ -58,9 +58,9 @@ pub(crate) async fn run(global: &Global, command: MirrorCommand) -> Result<(), F
         MirrorCommand::Promote {
             chosen,
             still,
-            wait,
+            within,
             ..
-        } => open::promote(global, cluster, &chosen, (still, wait)).await,
+        } => open::promote(global, cluster, &chosen, (still, within)).await,
         MirrorCommand::Failover { chosen, gap } => {
             open::fail_over(global, cluster, &chosen, gap).await
         }

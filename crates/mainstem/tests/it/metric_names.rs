@@ -30,13 +30,15 @@ fn path(relative: &str) -> PathBuf {
         .join(relative)
 }
 
-/// The metric families of a node that runs a view and a connector, and those of members.
+/// The metric families of a node that runs a view, a connector and a mirror, and those of members.
 fn families() -> BTreeSet<String> {
     let dir = tempfile::tempdir().unwrap();
     let bucket = format!("backup.bucket=file://{}/bucket", dir.path().display());
     let node = Node::start_with(&dir.path().join("data"), "127.0.0.1:0", &[&bucket]);
     node.must("backup --wait");
     node.must("topic create o");
+    let source = Node::start(&dir.path().join("source"));
+    node.must(&format!("mirror create old --from {}", source.address));
     node.must(
         "connector create make connector.class=datagen kafka.topic=o quickstart=orders rate=1",
     );

@@ -186,6 +186,7 @@ fn a_sink_never_takes_back_the_position_of_the_other_site() {
     succeeded(produce(&b, "orders", &[3]));
     until("the sink", || stored() == "1,2,3");
     a.run_with(&["sql", "-e", "RESUME live"], "");
+    succeeded(produce(&a, "orders", &[9]));
     says(&a, "another site has taken over");
     succeeded(produce(&b, "orders", &[4]));
     until("the sink", || stored() == "1,2,3,4");
@@ -204,12 +205,17 @@ fn a_promotion_waits_for_a_group_that_would_read_records_again() {
         "no topic of the source matches",
     );
     assert_eq!(b.run("reconcile old").code, Some(3));
+    a.must("group reset readers --topic orders --to-offset 1 --yes");
     b.must("mirror alter old --topics orders");
-    reaches(&b, "old", "orders", "current");
-    b.must("consume orders --group readers --from-beginning --max 1");
+    until("the group", || {
+        b.run("group describe readers --json")
+            .out
+            .contains(r#""committed":1"#)
+    });
+    b.must("consume orders --group readers --max 1");
     a.must("group reset readers --topic orders --to-offset 3 --yes");
     refused(
-        &b.run("mirror promote old --still 100ms --wait 5s"),
+        &b.run("mirror promote old --still 100ms --within 5s"),
         "would read records again",
     );
     b.must("group delete readers --yes");

@@ -68,7 +68,7 @@ pub(super) async fn promote(
     match !following.is_empty() && send(cluster, name, &Order::Cancel(following)).await.is_ok() {
         true => Err(Failure::with_hint(
             format!("nothing was promoted, because {why}"),
-            "the topics stay mirrors; cure that, or choose a longer --wait; a topic that the source has lost needs mirror failover --topics",
+            "the topics stay mirrors; cure that, or choose a longer --within; a topic that the source has lost needs mirror failover --topics",
         )),
         false => finish(global, cluster, name, &topics).await,
     }
