@@ -22,6 +22,7 @@ mod load;
 mod loads;
 mod lookups;
 mod machine;
+mod mirror;
 mod node;
 mod partitions;
 mod process;
@@ -82,6 +83,8 @@ enum Bench {
     Connect(connect::Options),
     /// Compare look-ups by key with PostgreSQL, through pgbench.
     Lookups(lookups::Options),
+    /// A mirror beside MirrorMaker 2, over a long link, and with a thousand topics.
+    Mirror(mirror::Options),
     /// Compare the latency of producers with and without the console in use.
     Console(console::Options),
     /// Measure the start, the memory and the wake-ups of a node that nobody uses.
@@ -216,6 +219,7 @@ pub fn run(options: &Options) -> Result<()> {
         Bench::Builds(options) => run = builds::run(options)?,
         Bench::Connect(options) => return with_limits(connect::run(options)),
         Bench::Lookups(options) => return with_limits(lookups::run(options)),
+        Bench::Mirror(options) => return with_limits(mirror::run(options)),
         Bench::Console(options) => return with_limits(console::run(options)),
         Bench::Idle(options) => return with_limits(idle::run(options)),
         Bench::Sql(options) => return with_limits(sql::run(options)),
