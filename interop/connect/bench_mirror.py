@@ -136,8 +136,10 @@ def many_topics(source: Apache, site: Site) -> None:
     before = usage()
     source.create(*names[1:])
     wait("all topics", lambda: [it["state"] for it in site.topics("many").values()] == ["current"] * len(names), seconds=600, pause=2)
-    lags = lags_ms(source, site, dict.fromkeys(names, 1))
-    row("1,000 topics: lag, p99 in ms", [lags[len(lags) * 99 // 100]])
+    # Each record is a batch of its own, which alone can saturate the source. The first turn warms it up.
+    for what, target in [("warm-up", site), ("at the source", source), ("in the mirror", site)]:
+        lags = lags_ms(source, target, dict.fromkeys(names, 1))
+        row(f"1,000 topics: lag {what}, p99 in ms", [lags[len(lags) * 99 // 100]])
     for what, one, thousand in zip(["threads", "connections to the source"], before, usage(), strict=True):
         print(f"| {what}, with 1 topic and with 1,000 | {one}, {thousand} |")
     row("1,000 topics: pause of writes in a promotion, s", [pause(source, site, "many", names[0], ".*")])
