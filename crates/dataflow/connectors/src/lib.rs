@@ -3,6 +3,7 @@
 //! Invariant: a connector talks only to its own system. The runtime reads and writes the log.
 
 mod cdc;
+mod clickhouse;
 mod columns;
 mod datagen;
 mod elasticsearch;
@@ -10,7 +11,6 @@ mod failure;
 mod file;
 #[cfg(test)]
 mod fixtures;
-mod http;
 mod http_sink;
 mod iceberg;
 mod jdbc;
@@ -23,9 +23,9 @@ mod s3;
 mod sqlite_file;
 mod template;
 mod text;
-mod tls;
 mod unsupported;
 
+use mainstem_outbound::{http, tls};
 use mainstem_plugin::Connector;
 
 pub use columns::PRECISION;
@@ -40,6 +40,7 @@ pub static CONNECTORS: &[&Connector] = &[
     &jdbc::CONNECTOR,
     &jdbc::debezium::CONNECTOR,
     &iceberg::CONNECTOR,
+    &clickhouse::CONNECTOR,
     &s3::CONNECTOR,
     &elasticsearch::CONNECTOR,
     &redis::CONNECTOR,

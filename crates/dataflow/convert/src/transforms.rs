@@ -1,7 +1,8 @@
-//! Transforms of Apache Kafka and Debezium, one file each.
+//! Transforms of Apache Kafka and Debezium, and our own that calls a service. Each has one file.
 //!
 //! They change records in place. They derive each new schema once, so the next stage sees the same pointer and its cache hits.
 
+mod call;
 mod cast;
 mod drop_headers;
 mod edit;
@@ -58,6 +59,7 @@ pub static TRANSFORMS: &[Plugin<dyn Transform>] = &[
     timestamp_converter::PLUGIN,
     timestamp_router::PLUGIN,
     value_to_key::PLUGIN,
+    call::PLUGIN,
 ];
 
 const REPLACE_NULL: OptionDef = OptionDef::new(

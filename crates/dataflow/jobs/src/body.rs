@@ -4,7 +4,7 @@ use mainstem_client::Record;
 use mainstem_protocol::Str;
 
 use crate::job::JobError;
-use crate::{Clock, Output, Relay, State, Timing};
+use crate::{Clock, Output, Questions, Relay, State, Timing};
 
 /// A body writes the results of each partition of `input` to the same partition of `output`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,6 +59,11 @@ pub trait Body: Send {
         state: &mut State,
         output: &mut Output,
     ) -> Result<(), Self::Error>;
+
+    /// The calls of one function that the last step had no answers for. The runtime drops that step, gets the answers, and repeats it.
+    fn questions(&mut self) -> Option<Questions<'_>> {
+        None
+    }
 
     /// True if a step failed because its records change too much at once. The runtime repeats it with fewer records.
     fn is_too_large(_: &Self::Error) -> bool {

@@ -16,6 +16,7 @@ use mainstem_protocol::Str;
 
 use self::local::Local;
 use self::stamp::Stamp;
+use crate::calls::Spent;
 use crate::clock::{Clock, EventTime};
 use crate::job::{Job, JobError};
 use crate::limits::{CAUSE_CHARS, CAUSES_MAX, IDLE_WAIT};
@@ -40,6 +41,8 @@ const CLOCK: Lines = Lines {
 const STAMP: &[u8] = b"stamp";
 const LATE: &[u8] = b"late";
 const LOSS: &[u8] = b"loss";
+/// The name of a function follows.
+const SPENT: &[u8] = b"calls/";
 /// A cause of dead letters follows.
 const CAUSE: &[u8] = b"dead letters/";
 const OTHER_CAUSES: &str = "other causes";
@@ -185,6 +188,33 @@ impl Ledger {
             Some(kept) => self.runtime.put(Bytes::from_static(LOSS), kept.into()),
             None => self.runtime.remove(Bytes::from_static(LOSS)),
         }
+    }
+
+    pub(crate) fn spent(&self, function: &str) -> Spent {
+        let stored = self.runtime.get(&[SPENT, function.as_bytes()].concat());
+        let spent = stored.and_then(|text| Spent::parse(str::from_utf8(text).ok()?));
+        spent.unwrap_or_default()
+    }
+
+    /// Commits the count in a transaction of its own, before the step that the calls are for.
+    pub(crate) async fn store_spent(
+        &mut self,
+        log: &mut impl Log,
+        function: &str,
+        spent: Spent,
+    ) -> Result<(), JobError> {
+        let (key, value) = (
+            [&[RUNTIME], SPENT, function.as_bytes()].concat(),
+            spent.to_string(),
+        );
+        let record = NewRecord {
+            partition: Some(0),
+            timestamp: log.now(),
+            ..NewRecord::new(&self.topic, Some(&key), Some(value.as_bytes()))
+        };
+        log.commit([record].into_iter()).await?;
+        self.runtime.load(&key[1..], Some(value.as_bytes()));
+        Ok(())
     }
 
     fn late(&self) -> u64 {

@@ -8,6 +8,7 @@
 
 pub mod background;
 mod body;
+mod calls;
 mod clock;
 mod committed;
 mod descriptors;
@@ -52,6 +53,7 @@ mod upstream;
 pub mod worker;
 
 pub use body::{Body, SamePartitions};
+pub use calls::{Questions, Spent};
 pub use clock::{Clock, EventTime, Timing};
 pub use descriptors::{Descriptors, Needs, NoDescriptors};
 pub use disk::{DiskError, StateSpace};

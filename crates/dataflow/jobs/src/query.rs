@@ -59,6 +59,8 @@ struct Query<B> {
     is_new: bool,
     /// The output has at least this many partitions.
     partitions: usize,
+    /// True if the last step could have had twice as many calls.
+    has_few_calls: bool,
 }
 
 impl<B: Body> Query<B> {
@@ -67,6 +69,7 @@ impl<B: Body> Query<B> {
             body,
             is_new: true,
             partitions: 1,
+            has_few_calls: false,
         }
     }
 
@@ -93,6 +96,32 @@ impl<B: Body> Query<B> {
         records: &[Record],
         session: &mut Session<'_>,
     ) -> Result<Option<Computed>, JobError> {
+        loop {
+            let tried = self.try_step(log, records, session).await?;
+            let Some(questions) = self.body.questions() else {
+                return Ok(tried);
+            };
+            let (ledger, name) = (&mut session.ledger, questions.name);
+            let mut spent = ledger.spent(name);
+            let (count, round) = (questions.calls.len(), spent.round(questions.function));
+            if records.len() > 1 && count > round {
+                return Ok(None);
+            }
+            self.has_few_calls = count * 2 <= round;
+            let store = async |spent| ledger.store_spent(log, name, spent).await;
+            questions.answer(session.status, &mut spent, store).await?;
+            // A pause must also hold back a step whose calls have waited.
+            session.status.resumed().await;
+        }
+    }
+
+    /// Also `None` if the step has questions.
+    async fn try_step(
+        &mut self,
+        log: &mut impl Log,
+        records: &[Record],
+        session: &mut Session<'_>,
+    ) -> Result<Option<Computed>, JobError> {
         // A throttle can last for days, so the job must not hold shared memory meanwhile.
         tokio::select! {
             biased;
@@ -113,6 +142,10 @@ impl<B: Body> Query<B> {
             return Err(JobError::Stopped);
         }
         let cause = match (state.committed.check(), stepped) {
+            (Ok(()), _) if self.body.questions().is_some() => {
+                state.abort();
+                return Ok(None);
+            }
             (Err(cause @ DiskError::ReadsTooMuch), _) => cause.to_string(),
             (Err(cause), _) => return Err(ledger.disk_error(session.status, cause)),
             (_, Ok(())) if !output.is_full() => {
@@ -219,7 +252,7 @@ impl<B: Body> Query<B> {
             };
             self.commit(log, session, computed, (part, after)).await?;
             // If a closing window made the step too large, the next ones are small again.
-            if session.ledger.clock.watermark() > watermark {
+            if session.ledger.clock.watermark() > watermark || self.has_few_calls {
                 count = count.saturating_mul(2);
             }
             left = after;

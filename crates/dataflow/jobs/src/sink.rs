@@ -17,7 +17,7 @@ use mainstem_client::Record;
 use mainstem_protocol::Str;
 
 use crate::job::JobError;
-use crate::limits::SINK_SLOW;
+use crate::limits::{SINK_CHUNK, SINK_SLOW};
 use crate::log::{Log, Topic};
 use crate::progress::Position;
 use crate::status::Status;
@@ -58,6 +58,20 @@ pub trait Sink<Cause = String> {
 
     /// Fetches what [`Self::add`] needs for these records, such as their schemas. It must find the same every time.
     fn prepare(&mut self, _: &[Record]) -> impl Future<Output = Result<(), JobError>> {
+        async { Ok(()) }
+    }
+
+    /// How many records [`Self::prepare`] gets at once.
+    fn chunk_records(&self) -> usize {
+        SINK_CHUNK
+    }
+
+    /// Gets the results of functions for the prepared records. It may commit a transaction.
+    fn call_functions(
+        &mut self,
+        _: &mut impl Log,
+        _: &[Record],
+    ) -> impl Future<Output = Result<(), JobError>> {
         async { Ok(()) }
     }
 

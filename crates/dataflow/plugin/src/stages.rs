@@ -3,6 +3,7 @@
 use crate::Pending;
 use crate::data::Datum;
 use crate::error::{BadRecord, Problem};
+use crate::function::Caller;
 use crate::options::{Config, OptionDef};
 use crate::record::Record;
 
@@ -77,6 +78,11 @@ pub trait Converter {
 pub trait Transform {
     /// `None` drops the record.
     fn apply(&mut self, record: Record) -> Result<Option<Record>, BadRecord>;
+
+    /// Set if a service decides the result. A task then uses that instead of [`Self::apply`], which only serves a trial.
+    fn caller(&mut self) -> Option<&mut dyn Caller> {
+        None
+    }
 }
 
 /// Decides whether a transform applies to a record.

@@ -30,13 +30,14 @@ pub use database::tables::{Database, Permits};
 pub use error::{POSITIONS_VERSION, RefusedRow, SinkError, check_version};
 pub use iceberg::{Append, Lake, LakeOptions, NewTable, PartitionField, RemoteCatalog, Target};
 pub use iceberg::{ColumnNames, Misnamed};
-pub use iceberg::{Defaults, Loaded, Update, read_metadata};
+pub use iceberg::{Defaults, Glue, Loaded, Update, read_metadata};
 pub use iceberg::{INFERRED, LakeForm, LakeMode, is_promotion};
 pub use iceberg::{IcebergOptions, LakeTable, read_lake};
 pub use iceberg::{Keyed, RowKey, Stale, Unchanged, Upserts};
 pub use iceberg::{LakeContents, LakeWriter, TableName};
 pub use objects::{
-    Bucket, Listed, Objects, OptionNames, StoreError, Vendor, WORKER_CREDENTIALS, aws_endpoint,
+    Bucket, Listed, Objects, OptionNames, Signer, StoreError, Vendor, WORKER_CREDENTIALS,
+    aws_endpoint,
 };
 pub use printer::Printer;
 pub use rows::{Changes, Job, Layout};

@@ -13,6 +13,7 @@ mod location;
 mod role;
 mod s3;
 mod settings;
+mod signer;
 mod storage;
 mod transport;
 
@@ -36,6 +37,7 @@ use location::Location;
 pub use s3::aws_endpoint;
 use settings::Settings;
 pub use settings::WORKER_CREDENTIALS;
+pub use signer::Signer;
 use transport::Transport;
 
 const OPTION_NAMES: OptionNames = OptionNames {

@@ -12,7 +12,7 @@ const NOTICE: &str =
 const INDEX: &str = "# Connectors
 
 [Run connectors](run.md) shows how to use them. All take the [common options](options.md), [converters](converters.md) and
-[transforms](transforms.md). If one is missing, [write it](write-a-connector.md).
+[transforms](transforms.md). If one is missing, [run a Java connector](../how-to/java-connectors.md) or [write it](write-a-connector.md).
 
 | connector | type | `connector.class` |
 |---|---|---|

@@ -59,6 +59,7 @@ pub(crate) struct Plan {
 
 /// A transform, and when it applies.
 pub(crate) struct Step {
+    pub(crate) name: String,
     pub(crate) transform: Chosen<dyn Transform>,
     pub(crate) predicate: Option<Chosen<dyn Predicate>>,
     pub(crate) is_negated: bool,

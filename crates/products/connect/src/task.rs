@@ -4,6 +4,8 @@
 //! positions.
 
 pub(crate) mod alter;
+mod calling;
+mod calls;
 mod inputs;
 mod letters;
 mod nulls;
@@ -67,6 +69,8 @@ impl From<JobError> for TaskError {
         match error {
             JobError::Log(error) => Self::Log(error),
             JobError::TakenOver { .. } => Error::Fenced.into(),
+            // The loop of the task sees that it is stopped.
+            JobError::Stopped => Error::retry(error).into(),
             error if error.is_retriable() => Error::retry(error).into(),
             error => Error::fatal(error).into(),
         }
@@ -165,7 +169,8 @@ impl Task {
         is_current: impl AsyncFn() -> Result<bool, RequestError>,
     ) -> Result<(), TaskError> {
         let status = &self.status;
-        let Some(offsets) = status.unless_stopped(self.claim(log)).await.transpose()? else {
+        let Some((offsets, counts)) = status.unless_stopped(self.claim(log)).await.transpose()?
+        else {
             return Ok(());
         };
         // A stale task could undo its fencing with that claim (KIP-618).
@@ -179,18 +184,18 @@ impl Task {
                 .unless_stopped(start(self.context(), offsets.all()))
                 .await
             {
-                Some(source) => source::run(self, log, source?, &offsets).await,
+                Some(source) => source::run(self, log, source?, (&offsets, counts)).await,
                 None => Ok(()),
             },
             Direction::Sink(start) => match status.unless_stopped(start(self.context())).await {
-                Some(sink) => sink::run(self, log, sink?, &offsets).await,
+                Some(sink) => sink::run(self, log, sink?, (&offsets, counts)).await,
                 None => Ok(()),
             },
         }
     }
 
-    /// Fences the previous owner of the task, then reads the offsets of the connector.
-    async fn claim(&self, log: &mut impl Log) -> Result<Offsets, TaskError> {
+    /// Fences the previous owner of the task, then reads the offsets of the connector, and the counts of its calls.
+    async fn claim(&self, log: &mut impl Log) -> Result<(Offsets, Offsets), TaskError> {
         log.claim(&self.names.transactional_id(&self.id)).await?;
         let name = &self.names.offsets;
         let topic = log
@@ -203,20 +208,21 @@ impl Task {
             .map(|(index, range)| ((name.clone(), *index), range.start));
         log.assign(&[(name.clone(), topic.clone())].into(), &starts.collect());
         let mut offsets = Offsets::new(&self.id.connector);
+        let mut counts = calls::counts_of(&self.id.connector);
         while log
             .positions()
             .values()
             .zip(topic.partitions.values())
             .any(|(next, range)| *next < range.end)
         {
-            log.poll(IDLE_WAIT)
-                .await?
-                .iter()
-                .for_each(|record| offsets.apply(record));
+            for record in log.poll(IDLE_WAIT).await? {
+                offsets.apply(&record);
+                counts.apply(&record);
+            }
         }
         log.assign(&BTreeMap::new(), &BTreeMap::new());
         offsets.check_readable()?;
-        Ok(offsets)
+        Ok((offsets, counts))
     }
 
     fn context(&self) -> Context {

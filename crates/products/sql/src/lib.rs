@@ -39,7 +39,7 @@ pub use mainstem_exec::scanned::Scanned;
 pub use mainstem_exec::secret::{database_of, hide_passwords};
 pub use mainstem_exec::sink::Destination;
 pub use mainstem_jobs::{TopicWatch, background};
-pub use mainstem_plugin::Guarantee;
+pub use mainstem_plugin::{BadRecord, Guarantee};
 pub use mainstem_rows::encode::{Cells, nested_as_json};
 pub use mainstem_rows::schema::{
     Column, ColumnType, Format, TimestampUnit, TopicSchema, identifier, named, quoted,
@@ -53,6 +53,7 @@ pub use mainstem_syntax::statement::{
 pub use mainstem_syntax::walk;
 pub use mainstem_views::body::{BodyError, Input, ViewBody};
 pub use mainstem_views::broken::{Broken, BrokenRecords, RecordPlace};
+pub use mainstem_views::calls::StandIn;
 pub use mainstem_views::decode::Cause;
 pub use mainstem_views::planned::{ColumnLineage, Explained, Origin};
 pub use mainstem_views::registry::schema_fields;

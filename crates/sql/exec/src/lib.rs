@@ -2,6 +2,7 @@
 //!
 //! Every loop over the records of a cluster is here, so that the crate `sql` needs no optimisation.
 
+pub mod calls;
 pub mod changes;
 pub mod export;
 pub mod grants;

@@ -120,12 +120,16 @@ pub fn check_secret(files: &Files, secret: &Reference) -> Result<(), String> {
     }
 }
 
-/// True if a connector declares an option as secret.
+/// True if a connector or a function declares an option as secret.
 pub(crate) fn is_password(option: &str) -> bool {
     let sinks = CONNECTORS.iter();
     let sinks = sinks.filter(|it| matches!(it.direction, Direction::Sink(_)));
-    let mut options = sinks.flat_map(|it| it.options);
-    options.any(|known| known.kind == OptionType::Password && known.covers(option))
+    let mut options = sinks
+        .flat_map(|it| it.options)
+        .chain(mainstem_outbound::function::OPTIONS);
+    // SQL has no such option without a dot, and a query may have such a column.
+    option.contains('.')
+        && options.any(|known| known.kind == OptionType::Password && known.covers(option))
 }
 
 /// Hides the secrets in a statement, so that it can be shown. See [`hide::secrets`].
@@ -278,6 +282,7 @@ mod tests {
     #[test]
     fn errors_hide_every_password_of_a_sink() {
         let options = super::CONNECTORS.iter().flat_map(|it| it.options);
+        let options = options.chain(mainstem_outbound::function::OPTIONS);
         for option in options.filter(|it| super::is_password(it.name)) {
             assert!(super::hide::may_be_password(option.name), "{}", option.name);
         }

@@ -43,13 +43,17 @@ use mainstem_syntax::statement::{Name, Options};
 use mainstem_views::decode::{Decoder, Outgrowth};
 
 /// The values of the option `connector`.
-const CONNECTORS: [(&str, Connector); 12] = [
+const CONNECTORS: [(&str, Connector); 13] = [
     ("sqlite", Connector::Sqlite),
     ("postgres", Connector::Server(Server::Postgres)),
     ("postgresql", Connector::Server(Server::Postgres)),
     ("mysql", Connector::Server(Server::Mysql)),
     ("mariadb", Connector::Server(Server::Mariadb)),
     ("iceberg", Connector::Iceberg),
+    (
+        System::ClickHouse.name(),
+        Connector::Other(System::ClickHouse),
+    ),
     (System::S3.name(), Connector::Other(System::S3)),
     (System::Redis.name(), Connector::Other(System::Redis)),
     (System::Search.name(), Connector::Other(System::Search)),
@@ -95,7 +99,9 @@ enum Connector {
 impl Connector {
     fn take(options: &mut Options) -> Result<Self, SqlError> {
         Ok(match options.require_choice("connector", &CONNECTORS)? {
-            Self::Iceberg if options.has("url") => Self::Other(System::Rest),
+            Self::Iceberg if options.has("url") || options.has("catalog") => {
+                Self::Other(System::Rest)
+            }
             connector => connector,
         })
     }
@@ -121,7 +127,7 @@ impl Connector {
 fn lake_table(directory: &Path, warehouse: &str, table: &str) -> Result<IcebergOptions, String> {
     if warehouse.contains("://") {
         return Err(format!(
-            "{warehouse} isn't a directory; a lake in a bucket needs a REST catalogue: url = 'http://...'"
+            "{warehouse} isn't a directory; a lake in a bucket needs a catalogue: url = 'http://...', or catalog = 'glue'"
         ));
     }
     let (namespace, table) = table.split_once('.').unwrap_or(("default", table));
@@ -324,8 +330,8 @@ impl SinkJob {
         match &self.target {
             Target::Iceberg(_) => new.is_nested() || is_promotion(),
             Target::Other(plan) if plan.system == System::Rest => is_promotion(),
-            // An index would go on cutting off fractions.
-            Target::Other(plan) => plan.system != System::Search,
+            // An index would go on cutting off fractions, and ClickHouse's columns keep their types.
+            Target::Other(plan) => !matches!(plan.system, System::Search | System::ClickHouse),
             Target::Sqlite { .. } | Target::Server { .. } => true,
         }
     }

@@ -45,8 +45,8 @@ pub(crate) struct Decoding {
 /// The index of the record of each row, and the records that have none.
 #[derive(Default)]
 pub(crate) struct Decoded {
-    records: Vec<usize>,
-    refused: Prints,
+    pub(crate) records: Vec<usize>,
+    pub(crate) refused: Prints,
 }
 
 impl Decoding {

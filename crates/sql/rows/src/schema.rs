@@ -172,6 +172,25 @@ pub const SYSTEM_COLUMNS: [(&str, ColumnType); 4] = [
 pub const PROCESSING_TIME: &str = "PROCTIME()";
 
 impl TopicSchema {
+    /// A source of plain JSON, without a topic and without options.
+    pub fn of_json(columns: Vec<Column>) -> Self {
+        Self {
+            topic: String::new(),
+            format: Format::Json,
+            time_unit: TimestampUnit::Milliseconds,
+            columns,
+            primary_key: Vec::new(),
+            has_hidden_key: false,
+            null: None,
+            spellings: BTreeMap::new(),
+            fallbacks: BTreeMap::new(),
+            computed: BTreeMap::new(),
+            closed: None,
+            follows: None,
+            watermark: None,
+        }
+    }
+
     /// The columns that are fields of the records.
     pub fn stored_columns(&self) -> impl Iterator<Item = &Column> {
         self.columns

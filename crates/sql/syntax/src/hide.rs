@@ -4,7 +4,8 @@ use mainstem_security::redact::{self, doubt};
 
 /// True for the name of each option that a connector declares as secret, and for some more. Errors use it, because this crate knows no connector.
 pub fn may_be_password(option: &str) -> bool {
-    const WORDS: [&str; 10] = [
+    const WORDS: [&str; 11] = [
+        "api.key",
         "password",
         "secret",
         "token",
@@ -22,11 +23,12 @@ pub fn may_be_password(option: &str) -> bool {
 
 /// Replaces the passwords in URLs and in the options of sinks by as many stars, so that a text can be shown. References stay.
 ///
-/// A sink's headers and the parameters of its HTTP URLs may hold a token, so they are hidden too.
+/// The headers of a sink or a function, and the parameters of their HTTP URLs, may hold a token, so they are hidden too.
 pub fn secrets(text: &str, is_password: fn(&str) -> bool) -> String {
     let (text, lower) = (passwords(text, is_password), text.to_lowercase());
     // A query may compare a column with such a name.
-    if !lower.contains("sink") || !lower.contains("connector") {
+    let has = |words: [&str; 2]| words.iter().all(|word| lower.contains(word));
+    if !has(["sink", "connector"]) && !has(["function", "language"]) {
         return text;
     }
     hide_values(&text, |name| {

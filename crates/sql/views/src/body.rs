@@ -17,10 +17,11 @@ use mainstem_jobs::{Body, Clock, Job, JobError, Output, Relay, SamePartitions, S
 use mainstem_protocol::Str;
 use mainstem_registry::{Registry, RegistryError};
 use mainstem_rows::codec;
-use mainstem_rows::schema::{Column, Format, TimestampUnit, TopicSchema};
+use mainstem_rows::schema::{Column, Format, TopicSchema};
 use mainstem_syntax::casts::Casts;
 use mainstem_syntax::error::SqlError;
 
+use crate::calls::Answers;
 use crate::decode::{Decoder, Outgrowth};
 use crate::limits::{DEDUPE_WITHIN, IDLE_TIME};
 use crate::pipeline::Pipeline;
@@ -80,6 +81,7 @@ pub struct ViewBody {
     /// See [`Plan::doubt`].
     pub lasting_doubt: Option<String>,
     casts: Casts,
+    pub answers: Answers,
     explained: Vec<Explained>,
     pub lineage: Vec<ColumnLineage>,
     /// True if ordinary values can give another result than with `Edition::DataFusion`.
@@ -127,25 +129,20 @@ impl ViewBody {
             edition,
             doubt,
             casts,
+            answers,
         } = plan;
         let schema = TopicSchema {
             topic: topic.to_owned(),
-            format: Format::Json,
-            null: None,
-            spellings: BTreeMap::new(),
-            fallbacks: BTreeMap::new(),
-            computed: BTreeMap::new(),
             watermark,
             closed,
             follows: follows.map(|source| pipeline.sources[source].schema.topic.clone()),
             has_hidden_key: missing_key.is_some(),
-            time_unit: TimestampUnit::Milliseconds,
-            columns,
             primary_key: if is_source {
                 Vec::new()
             } else {
                 primary_key.clone()
             },
+            ..TopicSchema::of_json(columns)
         };
         let decoders = pipeline.sources.iter().map(|source| {
             let topic = Str::from(&source.schema.topic);
@@ -162,6 +159,7 @@ impl ViewBody {
             edition,
             lasting_doubt: doubt,
             casts,
+            answers,
             tap,
             columns: arrow(&schema.columns),
             key: primary_key,

@@ -4,6 +4,7 @@
 
 pub mod body;
 pub mod broken;
+pub mod calls;
 pub mod decode;
 pub mod latest;
 pub mod limits;

@@ -77,6 +77,12 @@ impl Pipeline {
             .any(|stage| matches!(stage, Stage::Lookup(_)))
     }
 
+    /// True if each row of a source is computed once, when it arrives, and a repeated step gives the same arguments.
+    pub fn computes_once(&self) -> bool {
+        let is_plain = |stage: &Stage| matches!(stage, Stage::Rows(_) | Stage::Lookup(_));
+        self.processing.is_none() && self.stages.iter().all(is_plain)
+    }
+
     /// Fails if the state can grow without a bound. Only a new view is checked, so a stored one keeps running.
     pub fn check_bounds(&self) -> Result<(), SqlError> {
         if !self

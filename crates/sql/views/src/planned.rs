@@ -7,6 +7,7 @@ use mainstem_rows::schema::{ClosedWindows, Column, Watermark};
 use mainstem_syntax::casts::Casts;
 use mainstem_syntax::error::SqlError;
 
+use crate::calls::Answers;
 use crate::pipeline::Pipeline;
 
 /// A planned view.
@@ -34,6 +35,8 @@ pub struct Plan {
     /// Why its result can differ from that of the query, whatever the records are.
     pub doubt: Option<String>,
     pub casts: Casts,
+    /// Where its stages find the results of services.
+    pub answers: Answers,
 }
 
 /// A stage of a view.

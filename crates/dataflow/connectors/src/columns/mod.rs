@@ -10,7 +10,7 @@ mod encoded;
 mod events;
 mod limits;
 mod meaning;
-mod scalars;
+pub(crate) mod scalars;
 
 use mainstem_plugin::{BadRecord, Datum, Schema, Value};
 
@@ -18,7 +18,7 @@ pub(crate) use arrays::{Filled, Patch, Types, batch, patched_batch};
 pub(crate) use derive::{data_type, schema, widen_schema};
 pub(crate) use doubts::{Doubt, Doubts};
 pub(crate) use events::{Placeholder, UNORDERED_TRUNCATE, operation, unwrap_envelope};
-pub(crate) use meaning::{Meaning, is_instant};
+pub(crate) use meaning::{Meaning, Unit, is_instant};
 
 /// The parameter of a decimal's schema that has its number of digits.
 pub const PRECISION: &str = "connect.decimal.precision";

@@ -15,7 +15,7 @@ use mainstem_stdx::float::parse_exact;
 
 const DAY_MICROS: i64 = 86_400_000_000;
 
-pub(super) fn boolean(cell: Cell<'_>) -> Option<bool> {
+pub(crate) fn boolean(cell: Cell<'_>) -> Option<bool> {
     match cell {
         Cell::Boolean(value) => Some(value),
         // A snapshot of MySQL has numbers for a `BOOLEAN`, even if the stream had booleans.
@@ -25,7 +25,7 @@ pub(super) fn boolean(cell: Cell<'_>) -> Option<bool> {
     }
 }
 
-pub(super) fn integer<T: TryFrom<i128>>(cell: Cell<'_>) -> Option<T> {
+pub(crate) fn integer<T: TryFrom<i128>>(cell: Cell<'_>) -> Option<T> {
     let number = match cell {
         Cell::Int(number) => number.into(),
         // Nobody writes an integer as `12E3`, but codes look like that.
@@ -35,7 +35,7 @@ pub(super) fn integer<T: TryFrom<i128>>(cell: Cell<'_>) -> Option<T> {
     number.try_into().ok()
 }
 
-pub(super) fn double(cell: Cell<'_>) -> Option<f64> {
+pub(crate) fn double(cell: Cell<'_>) -> Option<f64> {
     match cell {
         Cell::Double(Double(value)) => Some(value),
         Cell::Int(value) if value as f64 as i128 == i128::from(value) => Some(value as f64),
@@ -44,7 +44,7 @@ pub(super) fn double(cell: Cell<'_>) -> Option<f64> {
     }
 }
 
-pub(super) fn float(cell: Cell<'_>) -> Option<f32> {
+pub(crate) fn float(cell: Cell<'_>) -> Option<f32> {
     match cell {
         Cell::Double(Double(value)) if f64::from(value as f32) == value => Some(value as f32),
         Cell::Int(value) => (value as f32 as i128 == i128::from(value)).then_some(value as f32),
@@ -61,7 +61,7 @@ fn number_text(cell: Cell<'_>) -> Option<Cow<'_, str>> {
 }
 
 /// True if the text is how a boolean or a number prints. `1.10` isn't.
-pub(super) fn prints_alike(text: &str) -> bool {
+pub(crate) fn prints_alike(text: &str) -> bool {
     fn is_printed<T: FromStr + ToString>(text: &str) -> bool {
         text.parse().is_ok_and(|value: T| value.to_string() == text)
     }
@@ -69,7 +69,7 @@ pub(super) fn prints_alike(text: &str) -> bool {
 }
 
 /// The unscaled number. It is never rounded.
-pub(super) fn decimal(cell: Cell<'_>, precision: u8, wanted_scale: i8) -> Option<i128> {
+pub(crate) fn decimal(cell: Cell<'_>, precision: u8, wanted_scale: i8) -> Option<i128> {
     let (unscaled, scale) = match cell {
         Cell::Decimal { unscaled, scale } => (unscaled, scale.into()),
         Cell::Int(number) => (number.into(), 0),
@@ -93,14 +93,14 @@ fn parse_decimal(text: &str) -> Option<(i128, i32)> {
     Some((unscaled, scale.checked_sub(exponent.parse().ok()?)?))
 }
 
-pub(super) fn text(cell: Cell<'_>) -> Option<Cow<'_, str>> {
+pub(crate) fn text(cell: Cell<'_>) -> Option<Cow<'_, str>> {
     match cell {
         Cell::Text(text) => Some(text),
         other => Some(other.to_string().into()),
     }
 }
 
-pub(super) fn bytes(cell: Cell<'_>) -> Option<Cow<'_, [u8]>> {
+pub(crate) fn bytes(cell: Cell<'_>) -> Option<Cow<'_, [u8]>> {
     use base64::prelude::{BASE64_STANDARD, Engine};
     match cell {
         Cell::Bytes(bytes) => Some(bytes),
@@ -110,7 +110,7 @@ pub(super) fn bytes(cell: Cell<'_>) -> Option<Cow<'_, [u8]>> {
 }
 
 /// Bytes of one length, or a UUID.
-pub(super) fn fixed(cell: Cell<'_>, length: i32) -> Option<Cow<'_, [u8]>> {
+pub(crate) fn fixed(cell: Cell<'_>, length: i32) -> Option<Cow<'_, [u8]>> {
     let uuid = match &cell {
         Cell::Text(text) if length == 16 => uuid::Uuid::try_parse(text).ok(),
         _ => None,
@@ -122,7 +122,7 @@ pub(super) fn fixed(cell: Cell<'_>, length: i32) -> Option<Cow<'_, [u8]>> {
 }
 
 /// Infinity is the largest number, as in DuckDB.
-pub(super) fn date(cell: Cell<'_>) -> Option<i32> {
+pub(crate) fn date(cell: Cell<'_>) -> Option<i32> {
     match cell {
         Cell::Date(days) => Some(days),
         Cell::Infinity { is_negative } => Some(if is_negative { -i32::MAX } else { i32::MAX }),
@@ -138,7 +138,7 @@ pub(super) fn date(cell: Cell<'_>) -> Option<i32> {
 }
 
 /// Parquet and Iceberg have no 24:00.
-pub(super) fn time(cell: Cell<'_>) -> Option<i64> {
+pub(crate) fn time(cell: Cell<'_>) -> Option<i64> {
     let micros = match cell {
         Cell::Time(micros) => micros,
         Cell::Int(millis) => millis.checked_mul(1000)?,
@@ -148,7 +148,7 @@ pub(super) fn time(cell: Cell<'_>) -> Option<i64> {
     (0..DAY_MICROS).contains(&micros).then_some(micros)
 }
 
-pub(super) fn timestamp(cell: Cell<'_>) -> Option<i64> {
+pub(crate) fn timestamp(cell: Cell<'_>) -> Option<i64> {
     match cell {
         // As milliseconds, this is after the year 9999. So it has a finer unit, and nothing shows which.
         Cell::Int(253_402_300_800_000..) => None,
@@ -161,7 +161,7 @@ pub(super) fn timestamp(cell: Cell<'_>) -> Option<i64> {
 }
 
 /// Nanoseconds since 1970. They reach from 1677 to 2262.
-pub(super) fn parse_nanos(text: &str) -> Option<i64> {
+pub(crate) fn parse_nanos(text: &str) -> Option<i64> {
     string_to_datetime(&utc()?, text)
         .ok()?
         .timestamp_nanos_opt()

@@ -5,25 +5,16 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use aws_lc_rs::digest;
-use base64::Engine;
-use base64::prelude::BASE64_URL_SAFE_NO_PAD;
-use bytes::Bytes;
 use mainstem_convert::json::{DecimalFormat, write_plain};
+use mainstem_outbound::service::{RESERVED, Request, idempotency_key};
 use mainstem_plugin::{BadRecord, Config, Datum, Origin, Partition, Problem, Record};
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
+use percent_encoding::percent_encode;
 use reqwest::{Method, Url};
 
 use super::config::URL;
 use super::limits::{OFFSET_RANGES_MAX, URL_BYTES_MAX};
 use crate::template::Template;
 use crate::{http, text};
-
-pub const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
-    .remove(b'-')
-    .remove(b'.')
-    .remove(b'_')
-    .remove(b'~');
 
 /// The batches of each partition, in order.
 pub type Queues = BTreeMap<Arc<Partition>, VecDeque<Batch>>;
@@ -59,13 +50,6 @@ impl Batch {
             });
         Vec::from_iter(ranges).join(",")
     }
-}
-
-pub struct Request<'a> {
-    pub method: Method,
-    pub url: &'a str,
-    pub headers: [(&'static str, String); 4],
-    pub body: Bytes,
 }
 
 pub struct Encoder {
@@ -205,16 +189,12 @@ impl Encoder {
             },
             offsets,
         ) = (partition, batch.offsets());
-        let mut hash = digest::Context::new(&digest::SHA256);
-        hash.update(
-            format!(
-                "{}\0{topic}\0{topic_id}\0{index}\0{offsets}\0",
-                self.connector
-            )
-            .as_bytes(),
+        let place = format!(
+            "{}\0{topic}\0{topic_id}\0{index}\0{offsets}\0",
+            self.connector
         );
         // In SQL, one record can give two rows.
-        hash.update(&body);
+        let key = idempotency_key(&[place.as_bytes(), &body]);
         Request {
             method: if batch.is_delete {
                 Method::DELETE
@@ -222,11 +202,8 @@ impl Encoder {
                 self.method.clone()
             },
             url: &batch.url,
-            headers: [
-                (
-                    "idempotency-key",
-                    BASE64_URL_SAFE_NO_PAD.encode(&hash.finish().as_ref()[..24]),
-                ),
+            headers: vec![
+                ("idempotency-key", key),
                 ("mainstem-topic", topic.to_string()),
                 ("mainstem-partition", index.to_string()),
                 ("mainstem-offsets", offsets),

@@ -1,27 +1,19 @@
 //! The options of the HTTP sink.
 
-use mainstem_plugin::OptionType::{self, Boolean, Choice, Int, List, Password};
+use mainstem_outbound::options;
+use mainstem_outbound::verdict::Rules;
+use mainstem_plugin::OptionType::{self, Boolean, Choice, Int};
 use mainstem_plugin::{Config, OptionDef, Problem};
-use reqwest::header::{
-    CONTENT_LENGTH, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, TRANSFER_ENCODING,
-};
 
 use super::limits::{BATCH_BYTES_MAX, BATCH_RECORDS_MAX};
+use crate::template::Template;
 
 const TEXT: OptionType = OptionType::String;
 pub const URL: &str = "http.api.url";
-pub const TOKEN_URL: &str = "oauth2.token.url";
 
-/// See [`crate::tls::connector`].
-pub const STORES: [&str; 5] = [
-    "https.ssl.truststore.location",
-    "https.ssl.truststore.password",
-    "https.ssl.keystore.location",
-    "https.ssl.keystore.password",
-    "https.ssl.key.password",
-];
+pub const OPTIONS: &[OptionDef] = &options::after::<{ OWN.len() + options::SHARED.len() }>(OWN);
 
-pub const OPTIONS: &[OptionDef] = &[
+const OWN: &[OptionDef] = &[
     OptionDef::required(
         URL,
         TEXT,
@@ -38,21 +30,6 @@ pub const OPTIONS: &[OptionDef] = &[
         Choice(&["string", "json"]),
         "string",
         "With `string`, strings and bytes stay as they are. All other values become JSON.",
-    ),
-    OptionDef::optional(
-        "headers",
-        TEXT,
-        "Headers for each request, as `NAME:VALUE`.",
-    ),
-    OptionDef::optional(
-        "sensitive.headers",
-        Password,
-        "More headers, which are secret.",
-    ),
-    OptionDef::optional(
-        "header.separator",
-        TEXT,
-        "The text between two headers. By default, a vertical bar.",
     ),
     OptionDef::new(
         "batch.max.size",
@@ -100,77 +77,6 @@ pub const OPTIONS: &[OptionDef] = &[
         "fail",
         "With `fail`, a record that the service refuses is a bad record. Otherwise it is dropped with a warning.",
     ),
-    OptionDef::new(
-        "retry.on.status.codes",
-        List,
-        "408,409,425,429,500-",
-        "The statuses that are retried until they pass, as numbers and ranges.",
-    ),
-    OptionDef::new(
-        "max.retries",
-        Int(0, 1000),
-        "5",
-        "Retries of a request before the status shows the error and the task starts again.",
-    ),
-    OptionDef::new(
-        "retry.backoff.ms",
-        Int(0, 86_400_000),
-        "200",
-        "The pause before the first retry. It doubles up to 10 seconds.",
-    ),
-    OptionDef::new(
-        "http.connect.timeout.ms",
-        Int(1, 600_000),
-        "30000",
-        "How long to wait for a connection.",
-    ),
-    OptionDef::new(
-        "http.request.timeout.ms",
-        Int(1, 600_000),
-        "30000",
-        "How long a request may take.",
-    ),
-    OptionDef::new(
-        "auth.type",
-        Choice(&["NONE", "BASIC", "OAUTH2"]),
-        "NONE",
-        "How to log in. `OAUTH2` uses client credentials.",
-    ),
-    OptionDef::optional("connection.user", TEXT, "The user for `BASIC`."),
-    OptionDef::optional("connection.password", Password, "The password for `BASIC`."),
-    OptionDef::optional(
-        TOKEN_URL,
-        TEXT,
-        "Where to get a token. After a 401, the task gets a new one.",
-    ),
-    OptionDef::optional("oauth2.client.id", TEXT, "The client's id."),
-    OptionDef::optional("oauth2.client.secret", Password, "The client's secret."),
-    OptionDef::optional("oauth2.client.scope", TEXT, "The scope to ask for."),
-    OptionDef::new(
-        "oauth2.client.auth.mode",
-        Choice(&["header", "url"]),
-        "header",
-        "`url` sends id and secret in the form.",
-    ),
-    OptionDef::new(
-        "oauth2.token.property",
-        TEXT,
-        "access_token",
-        "The field of the response that has the token.",
-    ),
-    OptionDef::optional(
-        STORES[0],
-        TEXT,
-        "A file in PEM, PKCS#12 or JKS that replaces the system's authorities.",
-    ),
-    OptionDef::optional(STORES[1], Password, "The password of the truststore."),
-    OptionDef::optional(
-        STORES[2],
-        TEXT,
-        "A file with the client's key and certificate.",
-    ),
-    OptionDef::optional(STORES[3], Password, "The password of the keystore."),
-    OptionDef::optional(STORES[4], Password, "The password of its key."),
 ];
 
 const UNSUPPORTED: &[(&str, &str)] = &[
@@ -182,43 +88,17 @@ const UNSUPPORTED: &[(&str, &str)] = &[
 ];
 
 pub fn check(config: &Config) -> Result<(), Problem> {
-    headers(config)?;
-    if config.text("auth.type") == "OAUTH2" {
-        crate::http::base_url(TOKEN_URL, config.text(TOKEN_URL))?;
-    }
+    options::check(config)?;
     crate::unsupported::refuse(config, UNSUPPORTED)
 }
 
-/// The headers that are the same in each request.
-pub fn headers(config: &Config) -> Result<HeaderMap, Problem> {
-    let separator = config
-        .get("header.separator")
-        .filter(|it| !it.is_empty())
-        .unwrap_or("|");
-    let mut headers = HeaderMap::new();
-    for option in ["headers", "sensitive.headers"] {
-        for text in config.text(option).split_terminator(separator) {
-            let added = header(text).and_then(|(name, value)| headers.try_append(name, value).ok());
-            let expected =
-                "expected NAME:VALUE on one line, and no header that the sink sets itself";
-            added.ok_or_else(|| Problem::new(option, expected))?;
-        }
-    }
-    let usual = match config.text("request.body.format") {
-        "json" => "application/json",
-        _ => "text/plain; charset=utf-8",
-    };
-    headers
-        .entry(CONTENT_TYPE)
-        .or_insert(HeaderValue::from_static(usual));
-    Ok(headers)
+pub fn rules(config: &Config) -> Result<Rules, Problem> {
+    Rules::new(config, Template::new(config, URL)?.has_key())
 }
 
-fn header(text: &str) -> Option<(HeaderName, HeaderValue)> {
-    let (name, value) = text.split_once(':')?;
-    let (name, mut value): (HeaderName, HeaderValue) =
-        (name.trim().parse().ok()?, value.trim().parse().ok()?);
-    value.set_sensitive(true);
-    let is_ours = name == CONTENT_LENGTH || name == TRANSFER_ENCODING || name == "idempotency-key";
-    (!is_ours).then_some((name, value))
+pub fn content_type(config: &Config) -> &'static str {
+    match config.text("request.body.format") {
+        "json" => "application/json",
+        _ => "text/plain; charset=utf-8",
+    }
 }

@@ -1,7 +1,5 @@
 //! Limits of the HTTP sink.
 
-use std::time::Duration;
-
 /// Keeps the header with the offsets below the 8 KiB that servers accept.
 pub const OFFSET_RANGES_MAX: usize = 100;
 pub const BATCH_RECORDS_MAX: i64 = 100_000;
@@ -11,10 +9,3 @@ pub const URL_BYTES_MAX: usize = 8000;
 pub const IN_FLIGHT_MAX: usize = 16;
 /// With this many requests, the sink asks for a commit. A failure repeats all requests of its commit.
 pub const COMMIT_REQUESTS: usize = 500;
-pub const BACKOFF_MAX: Duration = Duration::from_secs(10);
-/// A task can't stop while it waits.
-pub const RETRY_AFTER_MAX: Duration = Duration::from_secs(300);
-/// How much of a response an error quotes.
-pub const EXCERPT_CHARS: usize = 200;
-/// A token is replaced this long before it expires, or after half of its life if that is later.
-pub const TOKEN_MARGIN: Duration = Duration::from_secs(60);

@@ -4,10 +4,7 @@
 
 mod batches;
 mod config;
-mod guard;
 mod limits;
-mod service;
-mod verdict;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -20,7 +17,7 @@ use mainstem_plugin::{
 
 use batches::{Batch, Encoder, Queues};
 use limits::{COMMIT_REQUESTS, IN_FLIGHT_MAX};
-use service::Service;
+use mainstem_outbound::service::Service;
 
 pub static CONNECTOR: Connector = Connector {
     class: "io.confluent.connect.http.HttpSinkConnector",
@@ -29,7 +26,7 @@ pub static CONNECTOR: Connector = Connector {
     options: config::OPTIONS,
     check: |config| {
         config::check(config)?;
-        verdict::Rules::new(config)?;
+        config::rules(config)?;
         Encoder::new("", config).map(drop)
     },
     release: None,
@@ -63,8 +60,12 @@ struct HttpSink {
 
 async fn start(context: Context) -> Result<Box<dyn Sink>, Error> {
     let encoder = Encoder::new(&context.connector, &context.config)?;
+    let (rules, content_type) = (
+        config::rules(&context.config)?,
+        config::content_type(&context.config),
+    );
     Ok(Box::new(HttpSink {
-        service: Service::new(&context, &encoder.server).await?,
+        service: Service::new(&context, &encoder.server, rules, content_type).await?,
         encoder,
         queues: Queues::new(),
         config: context.config,
@@ -149,7 +150,7 @@ async fn drain(
     queue: &mut VecDeque<Batch>,
 ) -> Result<Option<(Origin, BadRecord)>, Error> {
     while let Some(mut batch) = queue.pop_front() {
-        let Some(cause) = service.deliver(&encoder.request(partition, &batch)).await? else {
+        let Err(cause) = service.deliver(&encoder.request(partition, &batch)).await? else {
             continue;
         };
         if let [(offset, _)] = batch.records[..] {

@@ -2,10 +2,10 @@
 
 use reqwest::Method;
 
-use super::guard::Guard;
-use super::verdict::{Rules, Verdict, retry_after};
 use super::*;
 use crate::fixtures::{config, origin, record};
+use mainstem_outbound::guard::Guard;
+use mainstem_outbound::verdict::{Verdict, retry_after};
 
 fn options(more: &str) -> Config {
     config(&CONNECTOR, &format!("http.api.url=http://a {more}"))
@@ -19,7 +19,7 @@ fn requests(more: &str, records: &[(i64, &str, &str)]) -> Result<Vec<(String, St
     }
     let show = |batch| {
         let request = encoder.request(&origin(0).partition, batch);
-        let [(_, key), .., (_, offsets)] = request.headers;
+        let (key, offsets) = (request.headers[0].1.clone(), &request.headers[3].1);
         (
             format!(
                 "{} {} {offsets} {}",
@@ -85,7 +85,7 @@ fn an_idempotency_key_never_changes() {
 
 #[test]
 fn only_a_fault_of_the_record_refuses_it() {
-    let rules = Rules::new(&options("")).unwrap();
+    let rules = super::config::rules(&options("")).unwrap();
     for (status, expected) in [
         (204, "Stored"),
         (307, "Fatal"),

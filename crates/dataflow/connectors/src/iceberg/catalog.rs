@@ -1,7 +1,7 @@
 //! Reads the options `iceberg.catalog` and `iceberg.catalog.*`.
 
 use mainstem_plugin::{Config, Context, Error, Files, Problem, Properties};
-use mainstem_sinks::{Lake, LakeOptions, LakeWriter, Objects, TableName, WORKER_CREDENTIALS};
+use mainstem_sinks::{Glue, Lake, LakeOptions, LakeWriter, Objects, TableName, WORKER_CREDENTIALS};
 use reqwest::Url;
 use reqwest::header::{HeaderMap, HeaderName};
 
@@ -26,6 +26,8 @@ const IO_CLASSES: &[&str] = &[
     "org.apache.iceberg.azure.adlsv2.ADLSFileIO",
 ];
 const REST_CLASS: &str = "org.apache.iceberg.rest.RESTCatalog";
+const GLUE_CLASS: &str = "org.apache.iceberg.aws.glue.GlueCatalog";
+const AUTH: &str = "iceberg.catalog.rest.auth.type";
 
 /// Options that select an implementation, and the values that mean ours.
 type Implementations = &'static [(&'static str, &'static [&'static str])];
@@ -36,6 +38,7 @@ const SQLITE: Implementations = &[
     (IO, IO_CLASSES),
 ];
 const REST: Implementations = &[(TYPE, &["rest"]), (CLASS, &[REST_CLASS]), (IO, IO_CLASSES)];
+const GLUE: Implementations = &[(TYPE, &["glue"]), (CLASS, &[GLUE_CLASS]), (IO, IO_CLASSES)];
 
 const UNSUPPORTED: &[(&str, &str)] = &[
     ("iceberg.catalog.audience", ""),
@@ -43,8 +46,8 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("iceberg.catalog.client.assume-role.tags.", ""),
     ("iceberg.catalog.client.credentials-provider", ""),
     (FACTORY, "org.apache.iceberg.aws.AssumeRoleAwsClientFactory"),
-    ("iceberg.catalog.rest.auth.type", "oauth2"),
-    ("iceberg.catalog.rest.sigv4-enabled", "false"),
+    ("iceberg.catalog.glue.lakeformation-enabled", "false"),
+    ("iceberg.catalog.lock-impl", ""),
     ("iceberg.catalog.s3.access-points.", ""),
     ("iceberg.catalog.s3.acl", ""),
     ("iceberg.catalog.s3.remote-signing-enabled", "false"),
@@ -55,6 +58,8 @@ const UNSUPPORTED: &[(&str, &str)] = &[
 pub(super) enum Catalog {
     Sqlite(SqliteOptions),
     Rest(Box<RestOptions>),
+    /// The table, and the properties.
+    Glue(String, Properties),
 }
 
 pub(super) struct SqliteOptions {
@@ -71,6 +76,8 @@ pub(super) struct RestOptions {
     pub(super) uri: Url,
     pub(super) login: Url,
     pub(super) headers: HeaderMap,
+    /// True if requests need the signature of AWS.
+    pub(super) is_signed: bool,
     /// The options `iceberg.catalog.*` without that prefix, as a catalogue names them.
     pub(super) properties: Properties,
     pub(super) table: String,
@@ -78,9 +85,16 @@ pub(super) struct RestOptions {
 
 impl Catalog {
     pub(super) fn read(config: &Config) -> Result<Self, Problem> {
-        let is_rest =
-            config.text(TYPE).eq_ignore_ascii_case("rest") || config.text(CLASS) == REST_CLASS;
-        for (option, supported) in if is_rest { REST } else { SQLITE } {
+        let is = |name, class| {
+            config.text(TYPE).eq_ignore_ascii_case(name) || config.text(CLASS) == class
+        };
+        let (is_rest, is_glue) = (is("rest", REST_CLASS), is("glue", GLUE_CLASS));
+        let implementations = match (is_rest, is_glue) {
+            (true, _) => REST,
+            (_, true) => GLUE,
+            _ => SQLITE,
+        };
+        for (option, supported) in implementations {
             if let Some(value) = config.get(option)
                 && !supported
                     .iter()
@@ -91,15 +105,44 @@ impl Catalog {
         }
         Ok(match is_rest {
             true => Self::Rest(Box::new(RestOptions::read(config)?)),
+            false if is_glue => Self::glue(config)?,
             false => Self::Sqlite(SqliteOptions::read(config)?),
         })
+    }
+
+    fn glue(config: &Config) -> Result<Self, Problem> {
+        check_store(config)?;
+        let table = only_table(config, "Glue commits one table at a time")?;
+        let is_legal =
+            |it: char| it.is_ascii_lowercase() || it.is_ascii_digit() || "._".contains(it);
+        if table.split('.').count() != 2 || !table.chars().all(is_legal) {
+            return Err(Problem::new(
+                routes::TABLES,
+                "in Glue, a table is DATABASE.TABLE, with small letters, digits and _",
+            ));
+        }
+        if config
+            .get(WAREHOUSE)
+            .is_some_and(|it| !it.is_empty() && !Objects::is_remote(it))
+        {
+            return Err(Problem::new(
+                WAREHOUSE,
+                "for Glue, it is a URL in a bucket, such as s3://lake/tables",
+            ));
+        }
+        const ENDPOINT: &str = "iceberg.catalog.glue.endpoint";
+        config
+            .get(ENDPOINT)
+            .map(|url| http::base_url(ENDPOINT, url))
+            .transpose()?;
+        Ok(Self::Glue(table.to_owned(), properties(config)))
     }
 
     /// The local folder of the tables, or of their catalogue.
     pub(super) fn warehouse(self) -> Option<String> {
         match self {
             Self::Sqlite(options) => Some(options.warehouse),
-            Self::Rest(_) => None,
+            Self::Rest(_) | Self::Glue(..) => None,
         }
     }
 
@@ -113,6 +156,10 @@ impl Catalog {
                 let rest = rest.map_err(|cause| failure(cause.into()))?;
                 Lake::remote(Box::new(rest), &options.table, &context.connector)
             }
+            Self::Glue(table, properties) => {
+                let glue = Glue::new(properties.clone()).map_err(|cause| failure(cause.into()))?;
+                Lake::remote(Box::new(glue), table, &context.connector)
+            }
         };
         lake.map_err(failure)
     }
@@ -122,10 +169,10 @@ impl RestOptions {
     fn read(config: &Config) -> Result<Self, Problem> {
         check_store(config)?;
         // The API has a request for several tables, but Apache's own server applies it table by table.
-        let [table] = config.list(routes::TABLES)[..] else {
-            let message = "name one table, and use a connector for each: not every REST catalogue commits several tables atomically";
-            return Err(Problem::new(routes::TABLES, message));
-        };
+        let table = only_table(
+            config,
+            "not every REST catalogue commits several tables atomically",
+        )?;
         let uri = http::base_url(URI, config.text(URI))?;
         let login = uri
             .join(config.get(LOGIN).unwrap_or("v1/oauth/tokens"))
@@ -142,6 +189,8 @@ impl RestOptions {
             uri,
             login,
             headers,
+            is_signed: config.text(AUTH) == "sigv4"
+                || config.boolean("iceberg.catalog.rest.sigv4-enabled"),
             properties: properties(config),
             table: table.to_owned(),
         })
@@ -226,6 +275,16 @@ pub fn lake_writer(connector: &str, config: &Config, files: &Files) -> Option<La
     })
 }
 
+fn only_table<'a>(config: &'a Config, why: &str) -> Result<&'a str, Problem> {
+    match config.list(routes::TABLES)[..] {
+        [table] => Ok(table),
+        _ => Err(Problem::new(
+            routes::TABLES,
+            format!("name one table, and use a connector for each: {why}"),
+        )),
+    }
+}
+
 fn properties(config: &Config) -> Properties {
     let mut properties = config.with_prefix("iceberg.catalog.");
     properties.retain(|_, value| !value.is_empty());
@@ -286,6 +345,6 @@ fn file(uri: &str) -> Result<String, Problem> {
 }
 
 fn unsupported(option: &str, what: &str) -> Problem {
-    let remedy = "use iceberg.catalog.type=rest, or the uri jdbc:sqlite:FILE";
+    let remedy = "use iceberg.catalog.type=rest or glue, or the uri jdbc:sqlite:FILE";
     Problem::new(option, format!("{what} isn't supported; {remedy}"))
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use mainstem_plugin::OptionType::{Boolean, Int, List, Password, String as Text};
+use mainstem_plugin::OptionType::{Boolean, Choice, Int, List, Password, String as Text};
 use mainstem_plugin::{Config, OptionDef, Problem, Properties};
 use mainstem_sinks::PartitionField;
 
@@ -124,7 +124,7 @@ pub(super) const OPTIONS: &[OptionDef] = &[
     OptionDef::optional(
         catalog::WAREHOUSE,
         Text,
-        "For REST, the name or location that the catalogue expects. For SQLite, the folder or the URL in a bucket that takes new tables. It must be set.",
+        "For REST, the name or location that the catalogue expects. For SQLite, the folder or the URL in a bucket that takes new tables; it must be set. For Glue, such a URL, unless the database has a location.",
     ),
     OptionDef::optional(
         catalog::URI,
@@ -134,12 +134,12 @@ pub(super) const OPTIONS: &[OptionDef] = &[
     OptionDef::optional(
         "iceberg.catalog.type",
         Text,
-        "`rest`, or `jdbc` for SQLite, which is the default.",
+        "`rest`, `glue`, or `jdbc` for SQLite, which is the default.",
     ),
     OptionDef::optional(
         "iceberg.catalog.catalog-impl",
         Text,
-        "`org.apache.iceberg.rest.RESTCatalog` or `org.apache.iceberg.jdbc.JdbcCatalog`.",
+        "`org.apache.iceberg.rest.RESTCatalog`, `org.apache.iceberg.aws.glue.GlueCatalog` or `org.apache.iceberg.jdbc.JdbcCatalog`.",
     ),
     OptionDef::optional(
         "iceberg.catalog.io-impl",
@@ -180,6 +180,72 @@ pub(super) const OPTIONS: &[OptionDef] = &[
         "iceberg.catalog.header.*",
         Password,
         "A header of each request to the catalogue.",
+    ),
+    OptionDef::optional(
+        "iceberg.catalog.rest.auth.type",
+        Choice(&["oauth2", "sigv4"]),
+        "With `sigv4`, requests to the REST catalogue have the signature of AWS.",
+    ),
+    OptionDef::optional("iceberg.catalog.rest.sigv4-enabled", Boolean, "The same."),
+    OptionDef::optional(
+        "iceberg.catalog.rest.signing-name",
+        Text,
+        "The service in that signature, such as `glue` or `s3tables`. The default is `execute-api`.",
+    ),
+    OptionDef::optional(
+        "iceberg.catalog.rest.signing-region",
+        Text,
+        "Its region. The default is that of S3.",
+    ),
+    OptionDef::optional(
+        "iceberg.catalog.rest.access-key-id",
+        Text,
+        "Its key. By default, it has the credentials of S3.",
+    ),
+    OptionDef::optional(
+        "iceberg.catalog.rest.secret-access-key",
+        Password,
+        "The secret of that key.",
+    ),
+    OptionDef::optional(
+        "iceberg.catalog.rest.session-token",
+        Password,
+        "The token of such a key, if it is temporary.",
+    ),
+    OptionDef::optional(
+        "iceberg.catalog.glue.id",
+        Text,
+        "The account whose Glue catalogue to use. By default, that of the credentials.",
+    ),
+    OptionDef::optional(
+        "iceberg.catalog.glue.region",
+        Text,
+        "The region of Glue. The default is that of S3.",
+    ),
+    OptionDef::optional(
+        "iceberg.catalog.glue.endpoint",
+        Text,
+        "The URL of Glue. The default is `AWS_ENDPOINT_URL`, then AWS.",
+    ),
+    OptionDef::optional(
+        "iceberg.catalog.glue.access-key-id",
+        Text,
+        "The key for Glue. By default, it has the credentials of S3.",
+    ),
+    OptionDef::optional(
+        "iceberg.catalog.glue.secret-access-key",
+        Password,
+        "The secret of that key.",
+    ),
+    OptionDef::optional(
+        "iceberg.catalog.glue.session-token",
+        Password,
+        "The token of such a key, if it is temporary.",
+    ),
+    OptionDef::optional(
+        "iceberg.catalog.glue.skip-archive",
+        Boolean,
+        "With `false`, Glue keeps a version of its entry for each commit.",
     ),
     OptionDef::optional(
         "iceberg.catalog.client.region",

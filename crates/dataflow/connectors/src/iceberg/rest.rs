@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use iceberg::table::Table;
 use iceberg::{Error, ErrorKind, NamespaceIdent, Result, Runtime, TableCreation, TableIdent};
 use mainstem_plugin::{Files, Properties};
-use mainstem_sinks::{Loaded, Objects, RemoteCatalog, Update, Vendor, read_metadata};
+use mainstem_sinks::{Loaded, Objects, RemoteCatalog, Signer, Update, Vendor, read_metadata};
 use reqwest::Client;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -22,6 +22,7 @@ pub(super) struct Rest {
     http: Client,
     options: RestOptions,
     token: Arc<Mutex<Option<String>>>,
+    signer: Option<Signer>,
     objects: Objects,
     /// A clone that renews the credentials of `objects`, which has only a weak reference to it.
     vendor: Option<Arc<dyn Vendor>>,
@@ -58,7 +59,11 @@ impl Rest {
     pub(super) async fn open(http: Client, options: RestOptions) -> Result<Self> {
         let token = Mutex::new(options.properties.get("token").cloned());
         let objects = Objects::new(Files::Below(Vec::new()), options.properties.clone());
+        let signer = options
+            .is_signed
+            .then(|| Signer::of_rest(&options.properties));
         let mut rest = Self {
+            signer: signer.transpose()?,
             http,
             options,
             token: Arc::new(token),
@@ -103,7 +108,7 @@ impl Rest {
             .http
             .post(self.options.login.clone())
             .headers(self.options.headers.clone());
-        let mut response = http::send(request.form(&form)).await?;
+        let mut response = send(request.form(&form)).await?;
         if response.status != 200 {
             // It may repeat the secret.
             response.body.clear();
@@ -125,7 +130,42 @@ impl Rest {
         Ok(response)
     }
 
+    /// The signature takes the header `Authorization`, so a token moves to another, as in Java's client.
+    async fn send_signed(
+        &self,
+        signer: &Signer,
+        url: &str,
+        body: Option<&Value>,
+    ) -> Result<Response> {
+        let mut request = ::http::Request::get(url);
+        if body.is_some() {
+            request = request
+                .method("POST")
+                .header("content-type", "application/json");
+        }
+        if let Some(token) = &*self.token.lock().await {
+            request = request.header("original-authorization", format!("Bearer {token}"));
+        }
+        let request = request.body(body.map(Value::to_string).unwrap_or_default());
+        let mut request = request.map_err(|_| {
+            Error::new(
+                ErrorKind::Unexpected,
+                "the catalogue's URL, prefix or token can't be sent",
+            )
+        })?;
+        request.headers_mut().extend(self.options.headers.clone());
+        let (head, body) = signer.send(request).await?.into_parts();
+        Ok(Response {
+            status: head.status.as_u16(),
+            headers: head.headers,
+            body,
+        })
+    }
+
     async fn send(&self, url: &str, body: Option<&Value>) -> Result<Response> {
+        if let Some(signer) = &self.signer {
+            return self.send_signed(signer, url, body).await;
+        }
         let mut request = match body {
             Some(body) => self.http.post(url).json(body),
             None => self.http.get(url),
@@ -133,7 +173,7 @@ impl Rest {
         if let Some(token) = &*self.token.lock().await {
             request = request.bearer_auth(token);
         }
-        Ok(http::send(request.headers(self.options.headers.clone())).await?)
+        send(request.headers(self.options.headers.clone())).await
     }
 
     fn namespaces_url(&self) -> String {
@@ -242,10 +282,11 @@ impl fmt::Debug for Rest {
     }
 }
 
-impl From<HttpError> for Error {
-    fn from(cause: HttpError) -> Self {
-        Self::new(ErrorKind::Unexpected, cause.to_string()).with_retryable(true)
-    }
+async fn send(request: reqwest::RequestBuilder) -> Result<Response> {
+    let retried = |cause: HttpError| {
+        Error::new(ErrorKind::Unexpected, cause.to_string()).with_retryable(true)
+    };
+    http::send(request).await.map_err(retried)
 }
 
 fn parse<T: DeserializeOwned>(response: &Response) -> Result<T> {
@@ -261,7 +302,9 @@ fn parse<T: DeserializeOwned>(response: &Response) -> Result<T> {
             return serde_json::from_slice(&response.body)
                 .map_err(|cause| garbled(cause).with_retryable(true));
         }
-        401 | 403 | 419 => "check iceberg.catalog.token or iceberg.catalog.credential",
+        401 | 403 | 419 => {
+            "check iceberg.catalog.token or iceberg.catalog.credential, or for AWS iceberg.catalog.rest.*"
+        }
         409 => "if this lasts, lower tasks.max or commit less often",
         429 | 500.. => "check the catalogue's health",
         _ => "check iceberg.catalog.uri and iceberg.catalog.warehouse",

@@ -15,7 +15,7 @@ use super::{Sink, failure, report_if_slow};
 use crate::inputs::Inputs;
 use crate::intake::{Intake, size};
 use crate::job::JobError;
-use crate::limits::{IDLE_WAIT, PROOF_AGE, REPEAT_BYTES, SINK_CHUNK};
+use crate::limits::{IDLE_WAIT, PROOF_AGE, REPEAT_BYTES};
 use crate::log::{Log, Place};
 use crate::progress::Position;
 use crate::status::Status;
@@ -277,9 +277,15 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
         let times = records.iter().map(|record| record.timestamp);
         self.pending.oldest = times.chain(self.pending.oldest).min();
         let (mut rejected_before, mut done) = (self.pending.rejected, 0);
-        let (old, new) = records.split_at(repeated);
-        for chunk in old.chunks(SINK_CHUNK).chain(new.chunks(SINK_CHUNK)) {
+        while done < records.len() {
+            let end = if done < repeated {
+                repeated
+            } else {
+                records.len()
+            };
+            let chunk = &records[done..end.min(done + self.sink.chunk_records())];
             self.sink.prepare(chunk).await?;
+            self.sink.call_functions(log, chunk).await?;
             let added = self.sink.add(chunk);
             for (at, cause) in added.map_err(|error| failure::<S, _>(self.name, error))? {
                 if let Err(error) = self.book.reject(&chunk[at], cause, Moment::Add) {

@@ -1,4 +1,4 @@
-//! PostgreSQL's literals for the values that travel as JSON: arrays without a schema, and `hstore`.
+//! PostgreSQL's literals for the values that travel as JSON: arrays without a schema, and `hstore`. Also those of pgvector.
 
 use std::collections::BTreeMap;
 
@@ -13,6 +13,7 @@ pub(super) fn reader(data_type: &str) -> fn(&str) -> Option<String> {
         "hstore" => hstore,
         "json[]" | "jsonb[]" => documents,
         _ if data_type.ends_with("[]") => |json| array(json, DIMENSIONS_MAX),
+        name if matches!(name.split('(').next(), Some("vector" | "halfvec")) => vector,
         _ => |_| None,
     }
 }
@@ -36,6 +37,12 @@ fn array(json: &str, dimensions: usize) -> Option<String> {
         [b'"', ..] => Some(quote(&serde_json::from_str::<String>(item).ok()?)),
         _ => Some(quote(item)),
     })
+}
+
+/// pgvector reads JSON, but not the literal of an array: `{"1.5","2"}` becomes `[1.5,2]`. It refuses NULL, NaN and another length itself.
+fn vector(literal: &str) -> Option<String> {
+    let items = literal.strip_prefix('{')?.strip_suffix('}')?;
+    Some(format!("[{}]", items.replace('"', "")))
 }
 
 /// Each item stays JSON.
@@ -74,6 +81,8 @@ mod tests {
             ("integer[]", "[[[[[[[1]]]]]]]", None),
             ("text[]", r#"[{"a":1},1.10]"#, Some(r#"{"{\"a\":1}","1.10"}"#)),
             ("text", "[1]", None),
+            ("extensions.vector(2)", r#"{"1.5","-2e-9"}"#, Some("[1.5,-2e-9]")),
+            ("halfvec", "[1.5,2]", None),
         ];
         for (data_type, json, expected) in cases {
             let found = super::reader(data_type)(json);

@@ -6,11 +6,9 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use iceberg::io::FileIO;
-use iceberg::spec::{TableMetadata, TableMetadataBuilder};
+use iceberg::spec::TableMetadata;
 use iceberg::table::Table;
-use iceberg::{
-    Error, ErrorKind, MetadataLocation, NamespaceIdent, Result, Runtime, TableCreation, TableIdent,
-};
+use iceberg::{Error, ErrorKind, NamespaceIdent, Result, TableCreation, TableIdent};
 use mainstem_stdx::lock;
 use rusqlite::{OptionalExtension, params};
 
@@ -158,18 +156,10 @@ impl SqliteCatalog {
         let Some(document) = self.document(name).await? else {
             return Ok(None);
         };
-        let table = Table::builder()
-            .identifier(name.clone())
-            .metadata(document.metadata.clone())
-            .metadata_location(document.location())
-            .file_io(self.files.clone())
-            .runtime(Runtime::current())
-            .disable_cache()
-            .build()?;
+        let loaded = document.loaded(name, &self.files)?;
         self.note_warning(name, &document.metadata);
-        let refs = document.json["refs"].clone();
         *lock(&self.latest) = Some(document);
-        Ok(Some(Loaded { table, refs }))
+        Ok(Some(loaded))
     }
 
     pub(super) async fn load_table(&self, name: &TableIdent) -> Result<Table> {
@@ -260,16 +250,7 @@ impl SqliteCatalog {
             namespace.join("/"),
             creation.name
         );
-        let creation = TableCreation {
-            location: Some(location),
-            ..creation
-        };
-        let metadata = TableMetadataBuilder::from_table_creation(creation)?
-            .build()?
-            .metadata;
-        let location = MetadataLocation::try_new_with_metadata(&metadata)?;
-        metadata.write_to(&self.files, &location).await?;
-        let location = location.to_string();
+        let (_, location) = Document::create(&self.files, location, creation).await?;
         sync([location.as_str()]).map_err(not_synced)?;
         // Java's catalogue has no column for the type unless it stores views.
         let has_type =

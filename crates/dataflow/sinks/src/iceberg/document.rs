@@ -16,11 +16,14 @@ use iceberg::io::FileIO;
 use iceberg::spec::{
     MAIN_BRANCH, Operation, Snapshot, Summary, TableMetadata, TableMetadataBuilder,
 };
-use iceberg::{Error, ErrorKind, MetadataLocation, Result, TableUpdate};
+use iceberg::table::Table;
+use iceberg::{
+    Error, ErrorKind, MetadataLocation, Result, Runtime, TableCreation, TableIdent, TableUpdate,
+};
 use serde_json::{Value, json};
 
 use super::snapshot::latest_ms;
-use super::{names, read_metadata};
+use super::{Loaded, names, read_metadata};
 
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 
@@ -87,6 +90,37 @@ impl Document {
 
     pub(super) fn location(&self) -> &str {
         &self.location
+    }
+
+    /// Writes the first version of a table in this folder. Returns it with the location of its file.
+    pub(super) async fn create(
+        files: &FileIO,
+        folder: String,
+        creation: TableCreation,
+    ) -> Result<(TableMetadata, String)> {
+        let creation = TableCreation {
+            location: Some(folder),
+            ..creation
+        };
+        let metadata = TableMetadataBuilder::from_table_creation(creation)?
+            .build()?
+            .metadata;
+        let location = MetadataLocation::try_new_with_metadata(&metadata)?;
+        metadata.write_to(files, &location).await?;
+        Ok((metadata, location.to_string()))
+    }
+
+    pub(super) fn loaded(&self, name: &TableIdent, files: &FileIO) -> Result<Loaded> {
+        let table = Table::builder()
+            .identifier(name.clone())
+            .metadata(self.metadata.clone())
+            .metadata_location(self.location())
+            .file_io(files.clone())
+            .runtime(Runtime::current())
+            .disable_cache()
+            .build()?;
+        let refs = self.json["refs"].clone();
+        Ok(Loaded { table, refs })
     }
 
     /// The next version. It isn't written yet.

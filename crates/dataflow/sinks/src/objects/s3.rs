@@ -6,7 +6,9 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use http::HeaderMap;
 use md5::{Digest, Md5};
 use object_store::ClientOptions;
-use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key};
+use object_store::aws::{
+    AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key, AwsCredentialProvider,
+};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::Url;
 
@@ -97,10 +99,7 @@ impl S3 {
         settings: &Settings<'_>,
         transport: &Transport,
     ) -> Result<Self, StoreError> {
-        let region = settings
-            .property(&["client.assume-role.region", "client.region"])
-            .or(settings.variable(&["AWS_REGION", "AWS_DEFAULT_REGION"]))
-            .unwrap_or("us-east-1");
+        let region = region(settings);
         let builder = AmazonS3Builder::new()
             .with_bucket_name(bucket)
             .with_region(region)
@@ -112,11 +111,7 @@ impl S3 {
             .with_disable_bulk_delete(true)
             .with_retry(transport.retry())
             .with_http_connector(transport.clone());
-        let own = identify(builder.clone(), settings, region)?.build();
-        let mut credentials = own.map_err(StoreError::setup)?.credentials().clone();
-        if let Some(arn) = settings.property(&["client.assume-role.arn"]) {
-            credentials = Arc::new(Role::new(arn, credentials, region, settings, transport)?);
-        }
+        let credentials = credentials(builder.clone(), settings, region, transport)?;
         let url = bucket_url(bucket, settings, region)?;
         Ok(Self {
             builder: builder
@@ -155,6 +150,28 @@ impl S3 {
             .build()
             .map_err(StoreError::setup)
     }
+}
+
+pub(super) fn region<'a>(settings: &'a Settings<'_>) -> &'a str {
+    settings
+        .property(&["client.assume-role.region", "client.region"])
+        .or(settings.variable(&["AWS_REGION", "AWS_DEFAULT_REGION"]))
+        .unwrap_or("us-east-1")
+}
+
+/// The own credentials, or those of the role that they assume.
+pub(super) fn credentials(
+    builder: AmazonS3Builder,
+    settings: &Settings<'_>,
+    region: &str,
+    transport: &Transport,
+) -> Result<AwsCredentialProvider, StoreError> {
+    let own = identify(builder, settings, region)?.build();
+    let own = own.map_err(StoreError::setup)?.credentials().clone();
+    Ok(match settings.property(&["client.assume-role.arn"]) {
+        Some(arn) => Arc::new(Role::new(arn, own, region, settings, transport)?),
+        None => own,
+    })
 }
 
 /// Only the operator can move it, because it receives the worker's web identity.

@@ -375,6 +375,7 @@ impl Checker<'_> {
                 );
             }
             steps.push(Step {
+                name,
                 transform,
                 predicate,
                 is_negated: config.boolean("negate"),

@@ -32,7 +32,7 @@ pub(crate) async fn run(
     log: &mut impl Log,
     alteration: Alteration,
 ) -> Result<(), TaskError> {
-    let offsets = task.claim(log).await?;
+    let (offsets, _) = task.claim(log).await?;
     let changes: Vec<_> = match &alteration {
         Alteration::Reset | Alteration::Release => offsets
             .all()

@@ -80,10 +80,13 @@ impl Comparison {
         let id = format!("{}-{}-repair", self.topics.names.group, self.name);
         let grants = vec![Grant::new(Operation::All, Resource::transactional_id(&id))];
         let options = self.service.options.cluster.working_for(rights, grants);
-        let (cluster, stages) = (
-            Cluster::connect(options).await.map_err(Error::retry)?,
-            Stages::new(plan)?,
-        );
+        let cluster = Cluster::connect(options).await.map_err(Error::retry)?;
+        let mut stages = Stages::new(plan)?;
+        if stages.transforms.iter_mut().any(|it| it.caller().is_some()) {
+            return Err(Error::fatal(
+                "a transform calls a service, which may give other results the next time",
+            ));
+        }
         let context = Context {
             files: self.service.environment.files.clone(),
             ..Context::single(&self.name, plan.config.clone())

@@ -1,15 +1,18 @@
 //! The task of a sink connector. It gives the loop of `mainstem-jobs` its converters, its transforms and its [`Marks`].
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use mainstem_client::Record;
+use mainstem_jobs::limits::SINK_CHUNK;
 use mainstem_jobs::{
     Copying, JobError, Log, Outlet, Position, Refused, Sink, Topic, report_if_slow,
 };
 use mainstem_plugin::{self as plugin, BadRecord, Error};
 use mainstem_protocol::Str;
 
+use super::calling::transform_all;
+use super::calls::Calls;
 use super::inputs::{Marks, find_inputs};
 use super::letters::Rejection;
 use super::stages::{Failure, Stages};
@@ -19,6 +22,8 @@ use crate::topics::offsets::Offsets;
 struct Converting<'a> {
     task: &'a Task,
     stages: Stages,
+    calls: Calls<'a>,
+    committed_at: Instant,
     outlet: Outlet,
     /// One for each prepared record. `None` if a transform drops it.
     converted: Vec<Result<Option<plugin::Record>, Failure>>,
@@ -30,12 +35,14 @@ pub(super) async fn run(
     task: &Task,
     log: &mut impl Log,
     sink: Box<dyn plugin::Sink>,
-    offsets: &Offsets,
+    (offsets, counts): (&Offsets, Offsets),
 ) -> Result<(), TaskError> {
-    let name = task.id.to_string();
+    let (name, mut stages) = (task.id.to_string(), Stages::new(&task.plan)?);
     let mut sink = Converting {
         task,
-        stages: Stages::new(&task.plan)?,
+        calls: Calls::connect(task, &mut stages, counts).await?,
+        stages,
+        committed_at: Instant::now(),
         outlet: Outlet::new(sink, task.plan.tolerates_errors()),
         converted: Vec::new(),
         dropped: 0,
@@ -73,10 +80,14 @@ impl Sink<Rejection> for Converting<'_> {
 
     async fn prepare(&mut self, records: &[Record]) -> Result<(), JobError> {
         let tolerates_errors = self.task.plan.tolerates_errors();
+        let has_calls = self.calls.round().is_some();
         self.converted.reserve(records.len());
         for record in records {
             let topic = &self.outlet.partition_of(record).topic;
-            let converted = self.stages.read(topic, record).await;
+            let converted = match has_calls {
+                true => self.stages.decode_record(topic, record).await.map(Some),
+                false => self.stages.read(topic, record).await,
+            };
             let is_last = match &converted {
                 Ok(_) => false,
                 Err(Failure::Rejected(_)) => !tolerates_errors,
@@ -87,6 +98,51 @@ impl Sink<Rejection> for Converting<'_> {
                 break;
             }
         }
+        Ok(())
+    }
+
+    fn chunk_records(&self) -> usize {
+        self.calls.round().unwrap_or(SINK_CHUNK)
+    }
+
+    async fn call_functions(
+        &mut self,
+        log: &mut impl Log,
+        stored: &[Record],
+    ) -> Result<(), JobError> {
+        if self.calls.round().is_none() {
+            return Ok(());
+        }
+        let mut records = Vec::new();
+        for converted in std::mem::take(&mut self.converted) {
+            records.push(match converted {
+                Ok(record) => Ok(record),
+                Err(Failure::Rejected(rejection)) => Err(rejection),
+                // The task starts again, so no call would be of use.
+                Err(interrupted) => {
+                    self.converted.push(Err(interrupted));
+                    return Ok(());
+                }
+            });
+        }
+        let origin = |at: usize| {
+            let Record {
+                topic,
+                partition,
+                offset,
+                ..
+            } = &stored[at];
+            format!("{topic}\0{partition}\0{offset}")
+        };
+        transform_all(
+            (&mut self.stages, &mut self.calls),
+            log,
+            &mut records,
+            &origin,
+        )
+        .await?;
+        self.converted
+            .extend(records.into_iter().map(|it| it.map_err(Failure::from)));
         Ok(())
     }
 
@@ -119,7 +175,10 @@ impl Sink<Rejection> for Converting<'_> {
     }
 
     fn is_congested(&self) -> bool {
+        // A crash would lose the answers.
+        let has_answers = self.calls.round().is_some();
         self.outlet.is_congested()
+            || (has_answers && self.outlet.is_due(self.committed_at.elapsed()))
     }
 
     fn repeats_commits(&self) -> bool {
@@ -129,6 +188,7 @@ impl Sink<Rejection> for Converting<'_> {
     async fn commit(&mut self, positions: &[Position]) -> Result<Vec<Refused<Rejection>>, Error> {
         let refused = self.outlet.commit(positions).await?;
         if refused.is_empty() {
+            self.committed_at = Instant::now();
             let dropped = self.outlet.take_dropped();
             lock(&self.task.notes).dropped += dropped as u64;
             self.dropped += dropped;

@@ -8,8 +8,10 @@ use mainstem_jobs::Log;
 use mainstem_jobs::limits::{COMMIT_PAUSE, STEP_TIME};
 use mainstem_plugin::{Datum, Record, Source};
 
+use super::calling::{origin_in_source, transform_all};
+use super::calls::Calls;
 use super::outbox::Outbox;
-use super::stages::{Failure, Stages};
+use super::stages::{Failure, Stages, Transformed};
 use super::{Task, TaskError, lock, since};
 use crate::topics::Entry;
 use crate::topics::offsets::Offsets;
@@ -18,6 +20,8 @@ use crate::topics::offsets::Offsets;
 #[derive(Default)]
 struct Step {
     offsets: Vec<Entry>,
+    /// The records that wait for the calls of a transform.
+    waiting: Vec<Record>,
     written: usize,
     is_drained: bool,
 }
@@ -27,6 +31,7 @@ struct Running<'a> {
     source: Box<dyn Source>,
     offsets: &'a Offsets,
     stages: Stages,
+    calls: Calls<'a>,
     outbox: Outbox,
 }
 
@@ -34,23 +39,26 @@ pub(super) async fn run(
     task: &Task,
     log: &mut impl Log,
     source: Box<dyn Source>,
-    offsets: &Offsets,
+    (offsets, counts): (&Offsets, Offsets),
 ) -> Result<(), TaskError> {
+    let mut stages = Stages::new(&task.plan)?;
     let mut running = Running {
         task,
         source,
         offsets,
-        stages: Stages::new(&task.plan)?,
+        calls: Calls::connect(task, &mut stages, counts).await?,
+        stages,
         outbox: Outbox::default(),
     };
     task.status.note_started();
     // A commit isn't interrupted: an open transaction would hold back all readers until it times out.
-    while let Some(step) = task
+    while let Some(mut step) = task
         .status
         .unless_stopped(running.gather(log))
         .await
         .transpose()?
     {
+        running.call(log, &mut step).await?;
         running.commit(log, &step).await?;
         if step.is_drained {
             log.sleep(COMMIT_PAUSE).await;
@@ -63,10 +71,18 @@ impl Running<'_> {
     /// Polls until the source is drained, the step is large, or its time is over.
     async fn gather(&mut self, log: &impl Log) -> Result<Step, TaskError> {
         let (began, mut step) = (log.now(), Step::default());
-        while !step.is_drained && !self.outbox.is_full() && since(log, began) < STEP_TIME {
+        let round = self.calls.round();
+        while !step.is_drained
+            && !self.outbox.is_full()
+            && round.is_none_or(|round| step.waiting.len() < round)
+            && since(log, began) < STEP_TIME
+        {
             let batch = self.source.poll().await?;
             self.task.status.note_read(batch.records.len());
-            step.written += self.write(batch.records).await?;
+            match round {
+                Some(_) => step.waiting.extend(batch.records),
+                None => step.written += self.write_all(batch.records).await?,
+            }
             for moved in batch.offsets {
                 let entry = self.offsets.entry(&moved.partition, Some(moved.offset));
                 step.offsets.retain(|earlier| earlier.key != entry.key);
@@ -77,26 +93,58 @@ impl Running<'_> {
         Ok(step)
     }
 
+    /// Transforms and writes the records that wait for calls.
+    async fn call(&mut self, log: &mut impl Log, step: &mut Step) -> Result<(), TaskError> {
+        let originals = std::mem::take(&mut step.waiting);
+        if originals.is_empty() {
+            return Ok(());
+        }
+        let mut records = Vec::from_iter(originals.iter().cloned().map(|it| Ok(Some(it))));
+        let origin = |at: usize| origin_in_source(&originals[at]);
+        transform_all(
+            (&mut self.stages, &mut self.calls),
+            log,
+            &mut records,
+            &origin,
+        )
+        .await?;
+        for (record, original) in records.into_iter().zip(&originals) {
+            let kept = self.task.plan.tolerates_errors().then_some(original);
+            step.written += self.write(record, &original.topic, kept).await?;
+        }
+        Ok(())
+    }
+
     /// Returns how many records were neither dropped nor bad.
-    async fn write(&mut self, records: Vec<Record>) -> Result<usize, TaskError> {
+    async fn write_all(&mut self, records: Vec<Record>) -> Result<usize, TaskError> {
         let (tolerates_errors, mut written) = (self.task.plan.tolerates_errors(), 0);
         for record in records {
             let (topic, original) = (
                 record.topic.clone(),
                 tolerates_errors.then(|| record.clone()),
             );
-            match (self.stages.write(record, &mut self.outbox).await, original) {
-                (Ok(is_written), _) => written += usize::from(is_written),
-                (Err(Failure::Interrupted(error)), _) => return Err(error.into()),
-                (Err(Failure::Rejected(rejection)), None) => {
-                    return Err(rejection.fatal(&topic, None));
-                }
-                (Err(Failure::Rejected(rejection)), Some(original)) => {
-                    rejection.tolerate(self.task, &as_json(&original), &mut self.outbox);
-                }
-            }
+            let record = self.stages.transform(record);
+            written += self.write(record, &topic, original.as_ref()).await?;
         }
         Ok(written)
+    }
+
+    /// Returns 1 if the record is written. A bad one fails the task, unless there is an `original` for its dead letter.
+    async fn write(
+        &mut self,
+        record: Transformed,
+        topic: &str,
+        original: Option<&Record>,
+    ) -> Result<usize, TaskError> {
+        match (self.stages.write(record, &mut self.outbox).await, original) {
+            (Ok(is_written), _) => Ok(is_written.into()),
+            (Err(Failure::Interrupted(error)), _) => Err(error.into()),
+            (Err(Failure::Rejected(rejection)), None) => Err(rejection.fatal(topic, None)),
+            (Err(Failure::Rejected(rejection)), Some(original)) => {
+                rejection.tolerate(self.task, &as_json(original), &mut self.outbox);
+                Ok(0)
+            }
+        }
     }
 
     async fn commit(&mut self, log: &mut impl Log, step: &Step) -> Result<(), TaskError> {

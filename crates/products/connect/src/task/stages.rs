@@ -4,8 +4,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use mainstem_plugin::{
-    BadRecord, ConvertError, Converter, Datum, Error, Header, Part, Predicate, Problem, Record,
-    Transform,
+    BadRecord, Caller, ConvertError, Converter, Datum, Error, Header, Part, Predicate, Problem,
+    Record, Transform,
 };
 
 use super::letters::Rejection;
@@ -108,12 +108,44 @@ impl Stage<dyn Converter> {
     }
 }
 
+/// `None` if a transform has dropped the record.
+pub(super) type Transformed = Result<Option<Record>, Rejection>;
+
 /// A transform, and when it applies.
-struct Conditional {
+pub(super) struct Conditional {
     transform: Stage<dyn Transform>,
     predicate: Option<Box<dyn Predicate>>,
     is_negated: bool,
     has_replaced_null: bool,
+}
+
+impl Conditional {
+    pub(super) fn applies_to(&self, record: &Record) -> bool {
+        let predicate = self.predicate.as_ref();
+        predicate.is_none_or(|predicate| predicate.test(record) != self.is_negated)
+    }
+
+    pub(super) fn caller(&mut self) -> Option<&mut dyn Caller> {
+        self.transform.plugin.caller()
+    }
+
+    pub(super) fn rejects(&self, cause: BadRecord) -> Rejection {
+        self.transform.rejects(cause)
+    }
+
+    pub(super) fn apply(&mut self, record: Record) -> Transformed {
+        if !self.applies_to(&record) {
+            return Ok(Some(record));
+        }
+        let is_watched = self.transform.keeps_null.is_some() && !self.has_replaced_null;
+        let nulls = is_watched.then(|| Nulls::of(&record));
+        let changed = self.transform.plugin.apply(record);
+        let changed = changed.map_err(|cause| self.rejects(cause))?;
+        if let (Some(nulls), Some(record)) = (nulls, &changed) {
+            self.has_replaced_null |= nulls.are_replaced(record);
+        }
+        Ok(changed)
+    }
 }
 
 /// The converters and transforms of a task.
@@ -121,7 +153,7 @@ pub(super) struct Stages {
     key: Stage<dyn Converter>,
     value: Stage<dyn Converter>,
     header: Stage<dyn Converter>,
-    transforms: Vec<Conditional>,
+    pub(super) transforms: Vec<Conditional>,
 }
 
 impl Stages {
@@ -162,32 +194,19 @@ impl Stages {
             .await
     }
 
-    pub(super) fn transform(&mut self, mut record: Record) -> Result<Option<Record>, Rejection> {
-        for Conditional {
-            transform,
-            predicate,
-            is_negated,
-            has_replaced_null,
-        } in &mut self.transforms
-        {
-            if predicate
-                .as_ref()
-                .is_none_or(|predicate| predicate.test(&record) != *is_negated)
-            {
-                let is_watched = transform.keeps_null.is_some() && !*has_replaced_null;
-                let nulls = is_watched.then(|| Nulls::of(&record));
-                match transform
-                    .plugin
-                    .apply(record)
-                    .map_err(|cause| transform.rejects(cause))?
-                {
-                    Some(changed) => record = changed,
-                    None => return Ok(None),
-                }
-                *has_replaced_null |= nulls.is_some_and(|nulls| nulls.are_replaced(&record));
+    /// Applies all transforms. One that calls a service only checks the record: see [`super::calling`].
+    pub(super) fn transform(&mut self, mut record: Record) -> Transformed {
+        for transform in &mut self.transforms {
+            match transform.apply(record)? {
+                Some(changed) => record = changed,
+                None => return Ok(None),
             }
         }
         Ok(Some(record))
+    }
+
+    pub(super) fn caller(&mut self, transform: usize) -> Option<&mut dyn Caller> {
+        self.transforms[transform].caller()
     }
 
     /// The topic that the routers of a source choose for a topic.
@@ -241,6 +260,16 @@ impl Stages {
         topic: &Arc<str>,
         stored: &mainstem_client::Record,
     ) -> Result<Option<Record>, Failure> {
+        let record = self.decode_record(topic, stored).await?;
+        Ok(self.transform(record)?)
+    }
+
+    /// The same without the transforms.
+    pub(super) async fn decode_record(
+        &mut self,
+        topic: &Arc<str>,
+        stored: &mainstem_client::Record,
+    ) -> Result<Record, Failure> {
         let mut record = Record {
             topic: topic.clone(),
             partition: Some(stored.partition),
@@ -263,16 +292,16 @@ impl Stages {
                 value,
             });
         }
-        Ok(self.transform(record)?)
+        Ok(record)
     }
 
-    /// Adds a record of a source to the outbox. False if a transform drops it.
+    /// Adds a transformed record of a source to the outbox. False if a transform has dropped it.
     pub(super) async fn write(
         &mut self,
-        record: Record,
+        record: Transformed,
         outbox: &mut Outbox,
     ) -> Result<bool, Failure> {
-        let Some(record) = self.transform(record)? else {
+        let Some(record) = record? else {
             return Ok(false);
         };
         let (topic, out) = (&*record.topic, &mut outbox.bytes);

@@ -13,7 +13,7 @@ use super::{items, text};
 use crate::model::{Connector, ConnectorKind, ConnectorState, ConnectorTask};
 
 /// The options that name the external system, best first.
-const TARGETS: &str = "connection.url connection.uri database.hostname s3.bucket.name iceberg.tables http.api.url http.url mqtt.server.uri redis.uri redis.host url file";
+const TARGETS: &str = "connection.url connection.uri database.hostname s3.bucket.name iceberg.tables http.api.url http.url mqtt.server.uri redis.uri redis.host clickhouse.url hostname url file";
 
 /// `status` is a summary or a standard status. `used` lists the topics that Connect has tracked.
 pub(super) fn describe(

@@ -119,12 +119,9 @@ impl Manifest {
     pub fn of(pipeline: &Pipeline) -> Self {
         let mut manifest = Self::empty(&pipeline.name);
         manifest.owner.clone_from(&pipeline.owner);
-        manifest.definitions = pipeline
-            .script
-            .definitions()
-            .iter()
-            .map(Defined::from)
-            .collect();
+        let functions = pipeline.script.functions().iter().map(Defined::function);
+        let others = pipeline.script.definitions().iter().map(Defined::from);
+        manifest.definitions = functions.chain(others).collect();
         for topic in &pipeline.topics {
             let name = topic.name.clone();
             manifest
@@ -313,8 +310,9 @@ pub(super) fn find<'a>(definitions: &'a [Defined], name: &str) -> Option<&'a Def
         .find(|definition| definition.name == name)
 }
 
-pub(super) fn noun(kind: Kind) -> &'static str {
-    match kind {
+pub(super) fn noun(definition: &Defined) -> &'static str {
+    match definition.kind {
+        Kind::PlainView if definition.is_function() => "function",
         Kind::Source => "source",
         Kind::Table => "table",
         Kind::View | Kind::PlainView => "view",
@@ -325,5 +323,5 @@ pub(super) fn noun(kind: Kind) -> &'static str {
 
 /// Such as `view revenue`.
 pub(super) fn label(definition: &Defined) -> String {
-    format!("{} {}", noun(definition.kind), definition.name)
+    format!("{} {}", noun(definition), definition.name)
 }

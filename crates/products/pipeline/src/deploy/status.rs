@@ -173,7 +173,7 @@ fn topic(name: &str, snapshot: &Snapshot) -> PartStatus {
 }
 
 fn job(definition: &Defined, snapshot: &Snapshot) -> PartStatus {
-    let part = |state| PartStatus::new(noun(definition.kind), &definition.name, state);
+    let part = |state| PartStatus::new(noun(definition), &definition.name, state);
     let Some(job) = snapshot.jobs.iter().find(|job| job.name == definition.name) else {
         return part(MISSING);
     };

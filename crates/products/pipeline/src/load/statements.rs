@@ -93,7 +93,10 @@ impl Statements {
         };
         for parsed in statements {
             // In a query, `token = 'x'` is a comparison.
-            if let (Statement::CreateSink { .. }, Origin::File(path)) = (&parsed.statement, origin)
+            if let (
+                Statement::CreateSink { .. } | Statement::CreateFunction(_),
+                Origin::File(path),
+            ) = (&parsed.statement, origin)
             {
                 for (line, number) in parsed.text.lines().zip(origin.place(parsed.place).line..) {
                     if assigns_secret(line) {

@@ -1,6 +1,7 @@
 //! Reads test files, and checks their names against the pipeline.
 
 use super::Variant;
+use super::answers::Answers;
 use super::expected::{self, Expected};
 use super::given::{self, Step};
 use crate::limits::TEST_ROWS;
@@ -13,6 +14,7 @@ use crate::{Diagnostic, MANIFEST, Pipeline, Place};
 pub struct Case {
     pub name: String,
     pub place: Place,
+    pub(super) answers: Answers,
     pub(super) steps: Vec<Step>,
     pub(super) expected: Vec<Expected>,
     pub(super) skipped: Vec<Variant>,
@@ -54,7 +56,10 @@ pub(super) fn read_all(pipeline: &Pipeline) -> Result<Vec<Case>, Vec<Diagnostic>
 
 fn read(reader: &mut Reader, pipeline: &Pipeline, node: &Node) -> Option<Case> {
     let problems = reader.problems.len();
-    reader.keys(node, "name given expect late dead_letters alerts skip");
+    reader.keys(
+        node,
+        "name given functions expect late dead_letters alerts skip",
+    );
     let name = reader.require(node, "name", "a paid order is PAID")?;
     let name = reader.text(name)?;
     let expected = expected::read(reader, pipeline, node);
@@ -75,6 +80,7 @@ fn read(reader: &mut Reader, pipeline: &Pipeline, node: &Node) -> Option<Case> {
     Some(Case {
         name,
         place: node.place(),
+        answers: Answers::read(reader, pipeline, node),
         steps: given::read(reader, pipeline, node),
         expected,
         skipped,

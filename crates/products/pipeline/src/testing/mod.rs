@@ -2,6 +2,7 @@
 //!
 //! A case runs as written, and then shuffled, duplicated and crashed. The files and the seed decide everything that happens.
 
+mod answers;
 mod case;
 mod compare;
 mod disturb;
@@ -51,6 +52,7 @@ impl<'a> Suite<'a> {
 
     /// Runs the variants of a case until one fails.
     pub fn run(&self, case: &Case, seed: u64) -> Outcome {
+        self.rehearsal.set_stand_in(&case.answers.stand_in());
         let mut outcome = Outcome {
             name: case.name.clone(),
             place: case.place.clone(),

@@ -102,6 +102,9 @@ pub(crate) struct Definition {
     /// The statements of the functions that its query calls, by name. A job keeps these versions.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) functions: BTreeMap<String, String>,
+    /// True for an `INSERT` with a function that a service computes. It follows the newest options of that one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) calls_services: bool,
     /// True for a view with the option `retention`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_retention: bool,
@@ -168,6 +171,7 @@ impl Definition {
             own_topic: None,
             is_on_flink: false,
             functions: BTreeMap::new(),
+            calls_services: false,
             has_retention: false,
             next: None,
             aside: None,

@@ -30,6 +30,10 @@ pub enum Refusal {
     Sink,
     #[error("only an admin may run a view on Flink, because Flink has a login of its own")]
     Flink,
+    #[error(
+        "only an admin may create or call a function of a service, because it reaches secrets and other systems"
+    )]
+    Service,
     #[error("only its owner or an admin may drop {name}")]
     NotOwner { name: String },
     #[error("{name} is computed from topics that you may not read")]
@@ -46,9 +50,11 @@ impl Refusal {
             Self::Denied(_) => "ask an admin to grant it",
             Self::Reserved { .. } | Self::Internal { .. } => "choose another topic",
             Self::NoTopic { .. } => "use only letters, digits, '.', '_' and '-'",
-            Self::Sink | Self::Flink | Self::NotOwner { .. } | Self::Inputs { .. } => {
-                "ask an admin"
-            }
+            Self::Sink
+            | Self::Flink
+            | Self::Service
+            | Self::NotOwner { .. }
+            | Self::Inputs { .. } => "ask an admin",
             Self::Taken { .. } => "choose another name",
             Self::TooMany => "DROP those that you don't need",
         }
@@ -137,6 +143,9 @@ pub(crate) fn check_job(
     }
     if job.is_on_flink {
         require_admin(rights, Refusal::Flink)?;
+    }
+    if job.calls_services {
+        require_admin(rights, Refusal::Service)?;
     }
     let unknown = || Refusal::Inputs {
         name: name.to_owned(),

@@ -1,6 +1,7 @@
 //! Turns a statement into a definition, with every check that needs no cluster. Sessions and scripts share it.
 
 pub(crate) mod disorder;
+pub(crate) mod function;
 pub(crate) mod plain_view;
 pub(crate) mod proposal;
 pub(crate) mod rebuild;
@@ -53,7 +54,9 @@ impl Draft<'_> {
         mut query: Box<ast::Query>,
         options: Options,
     ) -> Result<(Definition, Query), SqlError> {
-        let Expanded { views, functions } = self.catalog.expand(&mut query)?;
+        let Expanded {
+            views, functions, ..
+        } = self.catalog.expand(&mut query)?;
         let view = View::new(name, query, options, self.catalog.topics())?;
         check_topic(name, &view.topic, self.catalog)?;
         let (body, result) = view.plan()?;
@@ -105,8 +108,20 @@ impl Draft<'_> {
         options: Options,
     ) -> Result<(Definition, Query), SqlError> {
         let result = self.rows(into)?;
-        let Expanded { views, functions } = self.catalog.expand(&mut query)?;
-        let view = View::insert(name, into, query, options, self.catalog.topics())?;
+        let Expanded {
+            views,
+            functions,
+            services,
+        } = self
+            .catalog
+            .expand_with(&mut query, &self.catalog.functions())?;
+        let view = View::insert(
+            name,
+            into,
+            (query, services),
+            options,
+            self.catalog.topics(),
+        )?;
         let reads = plan::view_by(&view.query, &view.topics, &view.topic, view.rules())?
             .0
             .reads();
@@ -119,6 +134,7 @@ impl Draft<'_> {
             is_sorted: rows.closed.is_some(),
             has_late_topic: !body.timing().topics.is_empty(),
             writes: Some(into.text.clone()),
+            calls_services: !view.services.is_empty(),
             views,
             functions,
             edition: body.edition,

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::sql::sqlparser::ast::Query;
 use mainstem_syntax::error::{Fault, SqlError};
-use mainstem_syntax::statement::{Emit, Kind, expand_calls, inline, relations};
+use mainstem_syntax::statement::{Emit, Function, Kind, Service, expand_calls, inline, relations};
 
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::define::Draft;
@@ -17,15 +17,24 @@ pub(crate) struct Expanded {
     pub(crate) views: Vec<String>,
     /// The statements of the functions by name.
     pub(crate) functions: BTreeMap<String, String>,
+    /// Those of them that services compute.
+    pub(crate) services: Vec<Service>,
 }
 
 impl Catalog {
     /// Puts the plain views that a query reads into it, and the bodies of the functions that it calls.
     pub(crate) fn expand(&self, query: &mut Query) -> Result<Expanded, SqlError> {
-        self.expand_with(query, &self.functions())
+        let expanded = self.expand_with(query, &self.functions())?;
+        let Some(Service { name, .. }) = expanded.services.first() else {
+            return Ok(expanded);
+        };
+        let error = SqlError::new(format!(
+            "{name} calls a service, so only an INSERT INTO from a SOURCE can use it"
+        ));
+        Err(error.hint("a service may answer differently each time, so store its results: INSERT INTO scored SELECT ... FROM events"))
     }
 
-    /// The same with these versions of the functions.
+    /// The same with these versions of the functions, which may be services.
     pub(crate) fn expand_with(
         &self,
         query: &mut Query,
@@ -45,8 +54,13 @@ impl Catalog {
                 .map(|(name, view)| (name, view.statement.as_str()));
             inline(query, &views.collect::<Vec<_>>())?;
         }
-        let called = expand_calls(query, functions)?.into_iter();
+        let (called, mut services) = (expand_calls(query, functions)?, Vec::new());
+        for name in &called {
+            services.extend(Function::stored(functions[&**name])?.service);
+        }
+        let called = called.into_iter();
         Ok(Expanded {
+            services,
             views: names.into_iter().collect(),
             functions: called
                 .map(|name| (name.clone(), functions[&*name].to_owned()))
@@ -56,7 +70,7 @@ impl Catalog {
 
     /// The columns of an expanded query. It reads no record.
     pub(crate) fn columns_of(&self, query: &Query) -> Result<SchemaRef, SqlError> {
-        columns_over(query, &self.topics())
+        columns_over(query, &self.topics(), &[])
     }
 }
 
@@ -66,7 +80,9 @@ impl Draft<'_> {
             let error = SqlError::new(format!("a plain VIEW can't have {}", emit.clause()));
             return Err(error.hint("add it to the query that reads the view"));
         }
-        let Expanded { views, functions } = self.catalog.expand(&mut query)?;
+        let Expanded {
+            views, functions, ..
+        } = self.catalog.expand(&mut query)?;
         let (columns, mut names) = (self.catalog.columns_of(&query)?, BTreeSet::new());
         if let Some(twice) = columns
             .fields()

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use mainstem_exec::sink::SinkJob;
 use mainstem_jobs::{Job, Relay, late_topic};
 use mainstem_syntax::error::SqlError;
-use mainstem_syntax::statement::Statement;
+use mainstem_syntax::statement::{Service, Statement};
 
 use super::stored_sink::stored_sink;
 use super::view::View;
@@ -28,7 +28,8 @@ impl Subject {
         if let Some(Role::Builds(view)) = &definition.role {
             return Self::next_version(view, catalog);
         }
-        let mut view = match expanded(job, catalog)? {
+        let (statement, services) = expanded(job, catalog)?;
+        let mut view = match statement {
             Some(Statement::CreateView {
                 name,
                 query,
@@ -38,7 +39,7 @@ impl Subject {
                 into,
                 query,
                 options,
-            }) => View::insert(name, &into, query, options, catalog.topics())?,
+            }) => View::insert(name, &into, (query, services), options, catalog.topics())?,
             Some(Statement::CreateSink { .. }) => {
                 return Ok(Self::Sink(stored_sink(definition, catalog)?.into()));
             }
@@ -99,22 +100,25 @@ impl Subject {
     }
 }
 
-/// The statement of a job, with the plain views that it reads.
+/// The statement of a job, with the plain views that it reads. Also returns the services that it calls.
 fn expanded(
     (name, definition): (&str, &Definition),
     catalog: &Catalog,
-) -> Result<Option<Statement>, SqlError> {
+) -> Result<(Option<Statement>, Vec<Service>), SqlError> {
     catalog.check_runnable(name)?;
     let parsed = mainstem_dialect::computed::parse(&definition.statement)?;
     let mut statement = parsed.into_iter().next().map(|parsed| parsed.statement);
+    let mut services = Vec::new();
     if let Some(Statement::CreateView { query, .. } | Statement::Insert { query, .. }) =
         &mut statement
     {
         let functions = definition.functions.iter();
-        catalog.expand_with(
-            query,
-            &functions.map(|(name, it)| (&**name, &**it)).collect(),
-        )?;
+        services = catalog
+            .expand_with(
+                query,
+                &functions.map(|(name, it)| (&**name, &**it)).collect(),
+            )?
+            .services;
     }
-    Ok(statement)
+    Ok((statement, services))
 }

@@ -11,15 +11,17 @@ use datafusion::sql::sqlparser::ast;
 use mainstem_access::{Grant, Operation, Resource, Rights};
 use mainstem_dialect::meaning::Edition;
 use mainstem_dialect::memory;
+use mainstem_exec::calls::{ServiceOptions, Services};
 use mainstem_exec::grants::view_grants;
 use mainstem_exec::view_job::run_view;
 use mainstem_jobs::{Body, Host, Job, JobError, Relay, Status};
 use mainstem_protocol::Str;
 use mainstem_registry::Registry;
 use mainstem_rows::schema::{Format, TopicSchema};
+use mainstem_security::Files;
 use mainstem_syntax::error::{Fault, SqlError};
 use mainstem_syntax::limits::SPAN_DAYS_MAX;
-use mainstem_syntax::statement::{Name, Options, span};
+use mainstem_syntax::statement::{Name, Options, Service, locate_calls, span};
 use mainstem_views::body::ViewBody;
 use mainstem_views::decode::Outgrowth;
 use mainstem_views::limits::{DEDUPE_WITHIN, IDLE_TIME};
@@ -46,6 +48,8 @@ pub(crate) struct View {
     /// When a silent partition stops holding the watermark back. `None`: never.
     pub(crate) idle: Option<Duration>,
     pub(crate) query: Box<ast::Query>,
+    /// The functions that services compute. Only an `INSERT` has any.
+    pub(crate) services: Vec<Service>,
     /// All sources, tables and views that the query can use.
     pub(crate) topics: Arc<BTreeMap<String, TopicSchema>>,
     /// The source or table that gets the result, if it isn't a topic of the view's own.
@@ -129,6 +133,7 @@ impl View {
             ttl,
             idle,
             query,
+            services: Vec::new(),
             topics,
             into: None,
             flink: None,
@@ -150,7 +155,7 @@ impl View {
     pub(crate) fn insert(
         name: &str,
         into: &Name,
-        query: Box<ast::Query>,
+        (mut query, services): (Box<ast::Query>, Vec<Service>),
         options: Options,
         topics: Arc<BTreeMap<String, TopicSchema>>,
     ) -> Result<Self, SqlError> {
@@ -160,7 +165,12 @@ impl View {
                 .of(Fault::NoTable)
         };
         let target = target.ok_or_else(|| missing().at(into.place))?;
-        let query = insert::aligned(query, &target, &topics)?;
+        if !services.is_empty() {
+            locate_calls(&mut query, &|name| {
+                topics.get(name).is_some_and(|it| !it.is_table())
+            })?;
+        }
+        let query = insert::aligned(query, &target, &topics, &services)?;
         let view = Self::writing_to(
             (target.topic.clone(), target.format),
             name,
@@ -170,6 +180,7 @@ impl View {
         )?;
         Ok(Self {
             into: Some((into.clone(), target)),
+            services,
             ..view
         })
     }
@@ -178,6 +189,7 @@ impl View {
         Rules {
             edition: self.edition,
             ttl: self.ttl,
+            services: self.services.clone(),
         }
     }
 
@@ -185,6 +197,22 @@ impl View {
     pub(crate) fn plan(&self) -> Result<(ViewBody, TopicSchema), SqlError> {
         let (mut body, mut result) =
             plan::view_by(&self.query, &self.topics, &self.topic, self.rules())?;
+        if let Some(Service { name, .. }) = self.services.first() {
+            if !body.pipeline.computes_once() {
+                let message = format!(
+                    "{name} calls a service, so its query can only filter a SOURCE, compute columns and look rows up in tables"
+                );
+                return Err(SqlError::new(message).hint(
+                    "move the rest into a MATERIALIZED VIEW, before this INSERT or after it",
+                ));
+            }
+            // The place of a record only identifies its call.
+            for column in &mut body.lineage {
+                column
+                    .origins
+                    .retain(|it| !["_partition", "_offset"].contains(&&*it.column));
+            }
+        }
         if let Some((name, target)) = &self.into {
             // A declared table has no column for a hidden key.
             if let Some(missing) = body.missing_key.take() {
@@ -269,7 +297,7 @@ impl View {
     pub(crate) async fn run(
         self,
         (host, registry): (Host, Registry),
-        owner: Rights,
+        (files, owner): (Files, Rights),
         (status, outgrowth): (Arc<Status>, Option<Outgrowth>),
     ) -> Result<(), JobError> {
         let watched = status.clone();
@@ -308,7 +336,14 @@ impl View {
         grants.extend(own.map(|topic| Grant::new(Operation::All, Resource::topic(topic))));
         let mut log = host.log(|all| all.working_for(&owner, grants));
         drop(first);
-        run_view(&mut log, &job, &body, &status).await
+        let options = self.services.iter().map(ServiceOptions::of);
+        let options = options.collect::<Result<Vec<_>, _>>();
+        let services = Services {
+            job: &self.name,
+            options: &options.map_err(|error| JobError::Body(Box::new(error)))?,
+            files: &files,
+        };
+        run_view(&mut log, &job, &body, &services, &status).await
     }
 }
 

@@ -63,8 +63,9 @@ use mainstem_rows::schema::{ClosedWindows, TopicSchema, quoted};
 use mainstem_syntax::casts::Casts;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::planner_error::explain;
-use mainstem_syntax::statement::{Emit, hide_system_columns, names_system_column};
+use mainstem_syntax::statement::{Emit, Service, hide_system_columns, names_system_column};
 use mainstem_views::body::{Tap, ViewBody};
+use mainstem_views::calls::Answers;
 use mainstem_views::planned::Plan;
 pub(crate) use result::{columns, storable};
 use walk::{Relation, Walker, failed};
@@ -76,16 +77,22 @@ thread_local! {
 }
 
 /// What decides a view's plan, besides its query and its topics.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Rules {
     pub(crate) edition: Edition,
     /// The option `state.ttl`, in microseconds.
     pub(crate) ttl: Option<i64>,
+    /// The functions of the query that services compute.
+    pub(crate) services: Vec<Service>,
 }
 
 impl From<Edition> for Rules {
     fn from(edition: Edition) -> Self {
-        Self { edition, ttl: None }
+        Self {
+            edition,
+            ttl: None,
+            services: Vec::new(),
+        }
     }
 }
 
@@ -137,10 +144,15 @@ fn plan_now(
 pub(crate) async fn plan(
     query: &ast::Query,
     topics: &BTreeMap<String, TopicSchema>,
-    Rules { edition, ttl }: Rules,
+    Rules {
+        edition,
+        ttl,
+        services,
+    }: Rules,
     needs_key: bool,
 ) -> Result<Plan, SqlError> {
     let context = planner_with(memory::for_view().map_err(failed)?);
+    let answers = Answers::install(&context, &services);
     let marked = clocked::mark(&context, query);
     let plan = optimized(&context, &marked, topics, edition).await;
     let names = || Vec::from_iter(topics.keys().map(String::as_str));
@@ -196,6 +208,7 @@ pub(crate) async fn plan(
         edition: walker.needed,
         doubt: walker.doubt.take(),
         casts: Casts::of(query),
+        answers,
         pipeline: build::build(&context, walker, result, topics).await?,
         columns,
         primary_key,

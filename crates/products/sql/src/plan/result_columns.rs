@@ -12,14 +12,17 @@ use mainstem_dialect::planner::{frame, planner};
 use mainstem_rows::schema::{TopicSchema, quoted};
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::planner_error::explain;
-use mainstem_syntax::statement::{hide_system_columns, names_system_column, relations};
+use mainstem_syntax::statement::{Service, hide_system_columns, names_system_column, relations};
+use mainstem_views::calls::Answers;
 
 /// The columns of a query that names no plain view. It reads no record.
 pub(crate) fn columns_over(
     query: &Query,
     topics: &BTreeMap<String, TopicSchema>,
+    services: &[Service],
 ) -> Result<SchemaRef, SqlError> {
     let (context, mut query) = (planner(), query.clone());
+    Answers::install(&context, services);
     let names: Vec<&str> = topics.keys().map(String::as_str).collect();
     let failed = |error: DataFusionError| explain(&error, &names);
     mainstem_dialect::window::Declared::new(&query, topics).install(&context);

@@ -15,12 +15,13 @@ use mainstem_rows::schema::{Column, TopicSchema};
 use mainstem_schema::Schema;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::planner_error::explain;
-use mainstem_syntax::statement::{Kind, Name, Parsed, Statement};
+use mainstem_syntax::statement::{Function, Kind, Name, Parsed, Statement};
 use mainstem_views::planned::{ColumnLineage, Explained};
 use mainstem_views::registry::derive;
 
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::define::disorder::Disorder;
+use crate::define::function::{check_alone, key};
 use crate::define::{Draft, Query, check_dead_letters};
 use crate::jobs::view::View;
 use crate::plan::trace_computed;
@@ -35,6 +36,8 @@ pub struct Script {
     indexes: BTreeMap<String, usize>,
     /// Their `topics` are left empty, because the catalog would have to copy them for each new definition.
     views: Vec<View>,
+    /// The statements of the functions, by their keys.
+    functions: BTreeMap<String, String>,
     catalog: Catalog,
     registry: Registry,
 }
@@ -79,6 +82,7 @@ impl Default for Script {
             definitions: Vec::new(),
             indexes: BTreeMap::new(),
             views: Vec::new(),
+            functions: BTreeMap::new(),
             catalog: Catalog::default(),
             registry: Registry::in_memory(),
         }
@@ -157,7 +161,35 @@ impl Script {
         Disorder::find(&self.catalog, partitions)
     }
 
+    /// The names of the functions, with `()` at their ends, and their statements.
+    pub fn functions(&self) -> &BTreeMap<String, String> {
+        &self.functions
+    }
+
+    fn add_function(&mut self, function: &Function, text: &str) -> Result<(), SqlError> {
+        if function.service.is_none() {
+            let error = SqlError::new("a pipeline can have only a FUNCTION with LANGUAGE HTTP");
+            return Err(error.hint("write its expression in the query"));
+        }
+        check_alone(function)?;
+        let key = key(&function.name);
+        if self
+            .functions
+            .insert(key.clone(), text.to_owned())
+            .is_some()
+        {
+            return Err(defined_twice(&function.name));
+        }
+        self.catalog
+            .asides
+            .insert(key, Definition::function(text.to_owned()));
+        Ok(())
+    }
+
     fn add(&mut self, index: usize, parsed: &Parsed) -> Result<(), SqlError> {
+        if let Statement::CreateFunction(function) = &parsed.statement {
+            return self.add_function(function, &parsed.text);
+        }
         let draft = Draft {
             statement: &parsed.text,
             directory: Path::new(""),
@@ -267,10 +299,6 @@ fn new_name(draft: &Draft<'_>, statement: &Statement) -> Result<Name, SqlError> 
                     .hint("leave out OR REPLACE"),
             );
         }
-        Statement::CreateFunction(_) => {
-            return Err(SqlError::new("a pipeline can't have a FUNCTION")
-                .hint("write its expression in the query"));
-        }
         Statement::CreatePlainView { .. } => {
             return Err(SqlError::new("a pipeline can't have a plain VIEW yet")
                 .hint("use a MATERIALIZED VIEW, or WITH in the query that reads it"));
@@ -278,10 +306,14 @@ fn new_name(draft: &Draft<'_>, statement: &Statement) -> Result<Name, SqlError> 
         other => other.created().ok_or_else(defines_nothing)?.clone(),
     };
     if draft.catalog.get(&name.text).is_some() {
-        let error = SqlError::new(format!("\"{}\" is defined twice", name.text));
-        return Err(error.hint("remove or rename one of the two").at(name.place));
+        return Err(defined_twice(&name));
     }
     Ok(name)
+}
+
+fn defined_twice(name: &Name) -> SqlError {
+    let error = SqlError::new(format!("\"{}\" is defined twice", name.text));
+    error.hint("remove or rename one of the two").at(name.place)
 }
 
 fn defines_nothing() -> SqlError {

@@ -17,7 +17,18 @@ pub(super) fn needs(statements: &[Parsed]) -> Vec<Vec<usize>> {
         writers.extend(written(&parsed.statement).map(|topic| (topic, at)));
     }
     let creator = |name: &String| creators.get(name).copied();
+    let is_function =
+        |at: &usize| matches!(statements[*at].statement, Statement::CreateFunction(_));
+    let functions = Vec::from_iter((0..statements.len()).filter(is_function));
     let needs = |parsed: &Parsed| match &parsed.statement {
+        insert @ Statement::Insert { .. } => {
+            let relations = uses(insert);
+            relations
+                .iter()
+                .filter_map(creator)
+                .chain(functions.clone())
+                .collect()
+        }
         // A view must exist before a source over its topic.
         Statement::CreateTopic { schema, .. } | Statement::CreateFromRegistry { schema, .. } => {
             writers.get(&schema.topic).copied().into_iter().collect()

@@ -13,6 +13,7 @@ use mainstem_protocol::Str;
 use mainstem_stdx::{Dice, lock};
 use mainstem_syntax::error::SqlError;
 use mainstem_views::body::{BodyError, ViewBody};
+use mainstem_views::calls::StandIn;
 
 use super::Script;
 
@@ -101,6 +102,13 @@ impl Rehearsal {
 
     pub fn jobs(&self) -> impl Iterator<Item = &Job> {
         self.jobs.iter().map(|prepared| &prepared.job)
+    }
+
+    /// Lets something else answer for the services.
+    pub fn set_stand_in(&self, stand_in: &StandIn) {
+        for job in &self.jobs {
+            job.body().answers.set_stand_in(stand_in.clone());
+        }
     }
 
     /// Lets every job process all records. The topics must exist.

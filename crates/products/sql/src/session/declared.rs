@@ -10,6 +10,7 @@ use mainstem_syntax::statement::{Kind, Name, Statement, same_text};
 use serde::{Deserialize, Serialize};
 
 use super::Session;
+use crate::catalog::definitions::Aside;
 use crate::catalog::permission::{Refusal, require_admin};
 use crate::script::Planned;
 
@@ -28,9 +29,25 @@ pub struct Defined {
 }
 
 impl Defined {
+    /// A function. Its name ends with `()`.
+    pub fn function((name, text): (&String, &String)) -> Self {
+        Self {
+            name: name.clone(),
+            kind: Kind::PlainView,
+            text: text.clone(),
+            schema: None,
+            reads: Vec::new(),
+            writes: None,
+        }
+    }
+
+    pub fn is_function(&self) -> bool {
+        self.kind == Kind::PlainView && self.name.ends_with("()")
+    }
+
     /// Ignores white space and comments.
     pub fn is_same(&self, other: &Self) -> bool {
-        match self.is_job() {
+        match self.is_job() || self.is_function() {
             true => self.kind == other.kind && same_text(&self.text, &other.text),
             false => {
                 (&self.name, self.kind, &self.schema) == (&other.name, other.kind, &other.schema)
@@ -82,7 +99,7 @@ impl From<&Planned> for Defined {
 }
 
 impl Session {
-    /// The cluster's definitions, in the order of their creation. It creates no topic.
+    /// The cluster's functions, and then its other definitions in the order of their creation. It creates no topic.
     pub async fn defined(&mut self) -> Result<Vec<Defined>, SqlError> {
         let catalog = self.catalog().await?;
         let all = catalog
@@ -96,7 +113,12 @@ impl Session {
                 reads: stored.reads.clone(),
                 writes: stored.writes.clone(),
             });
-        Ok(all.collect())
+        let functions = catalog
+            .asides
+            .iter()
+            .filter(|(_, it)| it.aside == Some(Aside::Function));
+        let functions = functions.map(|(key, it)| Defined::function((key, &it.statement)));
+        Ok(functions.chain(all).collect())
     }
 
     /// Fails if one of these names has a definition that this release can't read.
@@ -126,13 +148,25 @@ impl Session {
                 .map(drop);
         }
         for parsed in parse(&new.text)? {
-            self.run(parsed).await?;
+            match &parsed.statement {
+                Statement::CreateFunction(function) => {
+                    self.create_function(function, parsed.text.clone(), true)
+                        .await?
+                }
+                _ => self.run(parsed).await?,
+            };
         }
         Ok(())
     }
 
     /// Like `DROP`, but it also completes a removal that was interrupted.
     pub async fn undefine(&mut self, name: &str) -> Result<(), SqlError> {
+        if let Some(function) = name.strip_suffix("()") {
+            return self
+                .drop_function(&unplaced(function), true)
+                .await
+                .map(drop);
+        }
         match self.catalog().await?.get(name) {
             Some(_) => self.remove(&unplaced(name)).await,
             None => {

@@ -1,6 +1,8 @@
 //! `CREATE FUNCTION`, `DROP FUNCTION` and `SHOW FUNCTIONS`. A function reads no table, so everybody may see and call it.
+//!
+//! A service is for admins. Its jobs follow its newest options, because a new job would make all its calls again.
 
-use mainstem_dialect::planner::planner;
+use mainstem_exec::secret::{hide_passwords, hide_sure_passwords};
 use mainstem_rows::schema::identifier;
 use mainstem_syntax::error::{Fault, SqlError};
 use mainstem_syntax::statement::{Function, Name, generated, same_text};
@@ -8,11 +10,10 @@ use serde_json::Value;
 
 use super::{Outcome, Session};
 use crate::catalog::definitions::{Catalog, Change, Definition};
-use crate::catalog::permission::{Refusal, check_drop, check_new};
+use crate::catalog::permission::{Refusal, check_drop, check_new, require_admin};
+use crate::define::function::{check_alone, key};
 
-fn key(name: &Name) -> String {
-    format!("{}()", name.text)
-}
+const STORED_SECRET: &str = "everybody who can read the cluster can read this secret; ${env:MAINSTEM_API_KEY} in its place keeps it on the worker";
 
 impl Session {
     pub(super) async fn create_function(
@@ -22,7 +23,10 @@ impl Session {
         replaces: bool,
     ) -> Result<Outcome, SqlError> {
         let (name, rights) = (&function.name, self.rights.clone());
-        check_name(function)?;
+        check_alone(function)?;
+        if function.service.is_some() {
+            require_admin(&rights, Refusal::Service)?;
+        }
         let new = Definition {
             owner: rights.caller().map(ToString::to_string),
             ..Definition::function(statement.clone())
@@ -44,9 +48,13 @@ impl Session {
             after.asides.remove(&key(name));
             check_new(&rights, (&key(name), &new), &after)?;
             after.asides.insert(key(name), new.clone());
-            check_body(function, &after)?;
+            if function.service.is_none() {
+                check_body(function, &after)?;
+            }
             check_callers(&name.text, &after)?;
-            Ok(vec![(key(name), Some(new.clone()))])
+            let mut changes = followers(function, &statement, catalog)?;
+            changes.push((key(name), Some(new.clone())));
+            Ok(changes)
         };
         let definitions = &mut self.connected().await?.definitions;
         let before = definitions.catalog().await?;
@@ -67,7 +75,14 @@ impl Session {
         );
         let shown = self.catalog().await?;
         let mut keepers = shown.jobs();
-        keepers.retain(|(_, job)| job.functions.contains_key(&name.text));
+        keepers.retain(|(_, job)| {
+            job.functions
+                .get(&name.text)
+                .is_some_and(|it| *it != statement)
+        });
+        if hide_sure_passwords(&statement) != statement {
+            self.warnings.push(STORED_SECRET.to_owned());
+        }
         self.warnings.extend(keepers.into_iter().map(|(job, _)| {
             format!("{job} keeps the version of {} that it was created with; for this one, run its CREATE OR REPLACE", name.text)
         }));
@@ -90,12 +105,14 @@ impl Session {
                 false => Err(error.hint("SHOW FUNCTIONS lists them")),
             };
         };
-        // A job has its own copy.
-        let calls =
-            |(_, it): &(&str, &Definition)| !it.is_job() && it.functions.contains_key(&name.text);
-        if let Some((view, _)) = shown.in_order().into_iter().find(calls) {
+        // A job has its own copy of an expression.
+        let is_service = Function::stored(&old.statement).is_ok_and(|it| it.service.is_some());
+        let calls = |(_, it): &(&str, &Definition)| {
+            (is_service || !it.is_job()) && it.functions.contains_key(&name.text)
+        };
+        if let Some((view, caller)) = shown.in_order().into_iter().find(calls) {
             let error = SqlError::new(format!("{view} calls {}", name.text)).at(name.place);
-            return Err(error.hint(format!("first: DROP VIEW {}", identifier(view))));
+            return Err(error.hint(format!("first: DROP {} {}", caller.kind, identifier(view))));
         }
         let decide = async |catalog: &Catalog| -> Result<Vec<Change>, SqlError> {
             let Some(old) = catalog.asides.get(&key(name)) else {
@@ -113,33 +130,48 @@ impl Session {
     pub(super) async fn show_functions(&mut self) -> Result<Outcome, SqlError> {
         let catalog = self.catalog().await?;
         let rows = catalog.functions().into_iter();
-        let rows = rows.map(|(name, statement)| vec![Value::from(name), Value::from(statement)]);
+        let rows = rows.map(|(name, statement)| {
+            vec![Value::from(name), Value::from(hide_passwords(statement))]
+        });
         Ok(Outcome::Listing(&["name", "statement"], rows.collect()))
     }
 }
 
-/// A function with the name of a built-in one would change the queries of other users.
-fn check_name(function: &Function) -> Result<(), SqlError> {
-    let Name { text, place } = &function.name;
-    let refuse = |message: String| {
-        Err(SqlError::new(message)
-            .hint("choose another name")
-            .at(*place))
-    };
-    if identifier(text) != *text {
-        return refuse(
-            "the name of a function has only small letters, digits and _, and is no keyword"
-                .to_owned(),
-        );
+/// Gives the jobs that call a service its new statement, and starts them again at their positions.
+fn followers(new: &Function, statement: &str, catalog: &Catalog) -> Result<Vec<Change>, SqlError> {
+    let (name, mut changes) = (&new.name.text, Vec::new());
+    for (job, definition) in catalog
+        .jobs()
+        .into_iter()
+        .filter(|(_, it)| it.calls_services)
+    {
+        let own = definition
+            .functions
+            .get(name)
+            .map(|it| Function::stored(it));
+        let Some(old) = own.transpose()?.and_then(|it| it.service) else {
+            continue;
+        };
+        if !new
+            .service
+            .as_ref()
+            .is_some_and(|new| new.has_signature_of(&old))
+        {
+            let error = SqlError::new(format!(
+                "{job} calls {name}, so only its options can change"
+            ));
+            return Err(error.hint(format!(
+                "give the new function another name, or first: DROP INSERT {}",
+                identifier(job)
+            )));
+        }
+        catalog.check_settled([job].into_iter())?;
+        let mut next = definition.clone();
+        next.functions.insert(name.clone(), statement.to_owned());
+        next.restarts += 1;
+        changes.push((job.to_owned(), Some(next)));
     }
-    let state = planner().state();
-    let is_planned = state.scalar_functions().contains_key(text)
-        || state.aggregate_functions().contains_key(text)
-        || state.window_functions().contains_key(text);
-    match is_planned || mainstem_dialect::builtin::is_spelling(text) {
-        true => refuse(format!("{text} is a built-in function")),
-        false => Ok(()),
-    }
+    Ok(changes)
 }
 
 fn check_body(function: &Function, catalog: &Catalog) -> Result<(), SqlError> {

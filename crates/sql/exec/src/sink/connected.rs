@@ -95,6 +95,7 @@ impl mainstem_jobs::Sink for Connected<'_> {
             System::Rest => Keeps::Positions,
             System::Redis
             | System::Search
+            | System::ClickHouse
             | System::S3
             | System::File
             | System::Mqtt

@@ -1,13 +1,21 @@
-//! The ends of a sink to a database or to a lake on disk, for `reconcile`.
+//! The ends of a sink for `reconcile`: a database, a lake on disk, or what its connector can read back.
+
+use std::sync::Arc;
 
 use mainstem_client::Record;
 use mainstem_jobs::reconcile::{Ends, Flow};
-use mainstem_plugin::{Error, Files, Keys, NO_REPAIR, Pending, Print, Prints, Unchecked};
+use mainstem_plugin::{
+    Context, Copied, Error, FarEnd, Files, Keys, NO_REPAIR, Origin, Partition, Pending, Print,
+    Prints, Unchecked,
+};
 use mainstem_protocol::Str;
 use mainstem_registry::Registry;
+use mainstem_security::redact::Secrets;
 use mainstem_sinks::TopicAudit;
 use mainstem_views::decode::Decoder;
 
+use super::plan::Plan;
+use super::records::Records;
 use super::{SinkJob, Target};
 use crate::view_ends::Decoding;
 
@@ -25,10 +33,7 @@ impl SinkJob {
     ) -> Pending<'a, Box<dyn Ends + 'a>> {
         Box::pin(async move {
             if let Target::Other(plan) = &self.target {
-                return Err(Error::fatal(format!(
-                    "the rows of this {} sink can't be read back",
-                    plan.system.name()
-                )));
+                return ConnectorEnds::open(self, plan, registry, files).await;
             }
             let at = self.table_at(files).map_err(Error::fatal)?;
             let decoder = Decoder::new(self.rows());
@@ -85,5 +90,97 @@ impl Ends for SinkEnds<'_> {
 
     fn conclude(&mut self, commits: bool) -> Pending<'_, ()> {
         Box::pin(async move { self.audit.conclude(commits).await.map_err(Error::fatal) })
+    }
+}
+
+struct ConnectorEnds<'a> {
+    job: &'a SinkJob,
+    decoding: Decoding,
+    records: Records,
+    tables: Box<dyn Copied>,
+    has_records: bool,
+}
+
+impl<'a> ConnectorEnds<'a> {
+    async fn open(
+        job: &'a SinkJob,
+        plan: &Plan,
+        registry: Registry,
+        files: &Files,
+    ) -> Result<Box<dyn Ends + 'a>, Error> {
+        let Some(FarEnd::Copied(open)) = plan.system.connector().far_end else {
+            let system = plan.system.name();
+            return Err(Error::fatal(format!(
+                "the rows of this {system} sink can't be read back"
+            )));
+        };
+        let (id, decoder) = (
+            mainstem_jobs::Job::new(&job.name, &[]).id(),
+            Decoder::new(job.rows()),
+        );
+        let context = Context::single(&id, plan.resolve(files, &mut Secrets::default())?);
+        Ok(Box::new(Self {
+            job,
+            decoding: Decoding { decoder, registry },
+            records: Records::new(&plan.table, &job.from, plan.form, job.is_history),
+            tables: open(Context {
+                files: files.clone(),
+                ..context
+            })
+            .await?,
+            has_records: false,
+        }))
+    }
+}
+
+impl Ends for ConnectorEnds<'_> {
+    fn topics(&self) -> Vec<Str> {
+        vec![Str::from(&self.job.from.topic)]
+    }
+
+    fn flow(&self) -> Flow {
+        Flow::Out(mainstem_jobs::Job::new(&self.job.name, &[]).id())
+    }
+
+    fn read<'a>(&'a mut self, records: &'a [Record]) -> Pending<'a, Prints> {
+        Box::pin(async move {
+            let (changes, decoded) = self.decoding.decode(records).await?;
+            let (topic, mut rows) = (Arc::<str>::from(&*self.job.from.topic), Vec::new());
+            for (row, stored) in decoded.records.iter().map(|at| &records[*at]).enumerate() {
+                let partition = Arc::new(Partition {
+                    topic: topic.clone(),
+                    topic_id: topic.clone(),
+                    index: stored.partition,
+                });
+                let origin = Origin {
+                    partition,
+                    offset: stored.offset,
+                };
+                rows.push((
+                    origin,
+                    self.records.record(&changes, row).map_err(Error::fatal)?,
+                ));
+            }
+            self.has_records |= !rows.is_empty();
+            let prints = self.tables.expect(rows).await?.into_iter();
+            let prints = prints.map(|(row, print)| (decoded.records[row], print));
+            Ok(decoded.refused.into_iter().chain(prints).collect())
+        })
+    }
+
+    fn scan(&mut self) -> Pending<'_, Option<Vec<Print>>> {
+        self.tables.scan()
+    }
+
+    fn unchecked(&self) -> Unchecked {
+        match self.has_records {
+            true => self.tables.unchecked(),
+            false => Unchecked::from([(self.job.table(), "its topic has no row".to_owned())]),
+        }
+    }
+
+    fn rewrite<'a>(&'a mut self, _: Vec<Record>, keys: &'a Keys) -> Pending<'a, ()> {
+        // No connector of SQL can repair, and each says why.
+        self.tables.rewrite(Vec::new(), keys)
     }
 }

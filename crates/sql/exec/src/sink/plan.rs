@@ -28,7 +28,15 @@ const FORMATS: [(&str, &str); 3] = [
 ];
 
 /// The options of connectors that a sink sets from its own, each with the name of that one.
-const RENAMED: [(&str, &str); 22] = [
+const RENAMED: [(&str, &str); 30] = [
+    ("clickhouse.url", "url"),
+    ("hostname", "url"),
+    ("port", "url"),
+    ("ssl", "url"),
+    ("username", "url"),
+    ("password", "url"),
+    ("database", "url"),
+    ("topic2TableMap", "table"),
     ("redis.uri", "url"),
     ("redis.host", "url"),
     ("redis.port", "url"),
@@ -59,8 +67,9 @@ pub(super) enum System {
     Redis,
     Search,
     S3,
-    /// Iceberg with a REST catalogue.
+    /// Iceberg with a REST catalogue, or with Glue.
     Rest,
+    ClickHouse,
     File,
     Mqtt,
     Http,
@@ -74,6 +83,7 @@ impl System {
             Self::Search => "elasticsearch",
             Self::S3 => "s3",
             Self::Rest => "iceberg",
+            Self::ClickHouse => "clickhouse",
             Self::File => "file",
             Self::Mqtt => "mqtt",
             Self::Http => "http",
@@ -135,6 +145,7 @@ impl Plan {
             System::Search => plan.search(from, options)?,
             System::S3 => plan.s3(options)?,
             System::Rest => plan.rest(lake, options)?,
+            System::ClickHouse => plan.clickhouse(from, options)?,
             System::File => plan.file(options, directory)?,
             System::Mqtt => plan.mqtt(from, options)?,
             System::Http => plan.http(options)?,
@@ -221,15 +232,23 @@ impl Plan {
             self.table.insert_str(0, "default.");
         }
         (self.form, self.interval_ms) = (Form::Columns, LAKE_INTERVAL_MS);
-        let url = options.require("url", "http://host:8181")?;
-        self.set_url("iceberg.catalog.uri", &url)?;
+        let catalog = options.choose("catalog", &[("rest", "rest"), ("glue", "glue")])?;
+        let catalog = catalog.unwrap_or("rest");
+        if catalog == "rest" {
+            self.set_url(
+                "iceberg.catalog.uri",
+                &options.require("url", "http://host:8181")?,
+            )?;
+        } else if let Some((url, _)) = options.take("url") {
+            self.set_url("iceberg.catalog.glue.endpoint", &url)?;
+        }
         if let Some((warehouse, _)) = options.take("warehouse") {
             self.set(&[("iceberg.catalog.warehouse", &warehouse)]);
             self.place.push(warehouse);
         }
         self.set(&[
             ("iceberg.tables", &self.table.clone()),
-            ("iceberg.catalog.type", "rest"),
+            ("iceberg.catalog.type", catalog),
             ("iceberg.tables.route-field", ""),
             ("iceberg.tables.dynamic-enabled", "false"),
             ("iceberg.tables.auto-create-enabled", "true"),
@@ -237,6 +256,28 @@ impl Plan {
             ("iceberg.control.commit.interval-ms", "0"),
         ]);
         Ok(Vec::new())
+    }
+
+    fn clickhouse(
+        &mut self,
+        from: &TopicSchema,
+        options: &mut Options,
+    ) -> Result<Defaults, SqlError> {
+        self.form = Form::Columns;
+        // ClickHouse makes a part of each insert, and asks for at most one a second.
+        self.interval_ms = 1000;
+        self.set_url(
+            "clickhouse.url",
+            &options.require("url", "http://host:8123/database")?,
+        )?;
+        let mode = if from.is_table() { "upsert" } else { "insert" };
+        self.set(&[
+            ("insert.mode", mode),
+            ("pk.fields", ""),
+            ("bufferFlushTime", "0"),
+        ]);
+        let switches = ["exactlyOnce", "auto.create", "auto.evolve"];
+        Ok(switches.map(|name| (name, "true".to_owned())).into())
     }
 
     fn file(&mut self, options: &mut Options, directory: &Path) -> Result<Defaults, SqlError> {
@@ -312,7 +353,16 @@ impl Plan {
             if is_free {
                 options.offer(known.name);
             }
-            while let Some((name, value, place)) = options.take_if(|name| known.covers(name)) {
+            // SQL folds a name such as `exactlyOnce` to lower case.
+            let is_folded = |name: &str| known.name.eq_ignore_ascii_case(name);
+            while let Some((name, value, place)) =
+                options.take_if(|name| known.covers(name) || is_folded(name))
+            {
+                let name = if is_folded(&name) {
+                    known.name.to_owned()
+                } else {
+                    name
+                };
                 let refuse =
                     |why: &str| SqlError::new(format!("option \"{name}\" {why}")).at(place);
                 if let Some(own) = own_name(&name) {
@@ -382,7 +432,12 @@ impl Plan {
         let option = match self.system {
             System::S3 => "aws.secret.access.key",
             System::Rest => "iceberg.catalog.s3.secret-access-key",
-            System::Redis | System::Search | System::File | System::Mqtt | System::Http => {
+            System::Redis
+            | System::Search
+            | System::ClickHouse
+            | System::File
+            | System::Mqtt
+            | System::Http => {
                 return Ok(());
             }
         };

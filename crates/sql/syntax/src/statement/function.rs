@@ -1,4 +1,4 @@
-//! `CREATE FUNCTION`: an expression with a name. A call is replaced by the body before the query is planned.
+//! `CREATE FUNCTION`: an expression with a name, or a service. A call is replaced by the body before the query is planned.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
@@ -11,6 +11,7 @@ use sqlparser::tokenizer::Token;
 
 use super::dialect::Mainstem;
 use super::input::{Input, check_size};
+use super::service::Service;
 use super::{Name, arguments_of, call, cast, generated, normal, place};
 use crate::error::SqlError;
 use crate::limits::{CALL_DEPTH_MAX, CALL_PARTS_MAX, CALLED_PARTS_MAX, CALLS_NESTED_MAX};
@@ -23,6 +24,7 @@ pub struct Function {
     parameters: Vec<(Option<String>, DataType)>,
     /// It has the cast to the result's type.
     body: Expr,
+    pub service: Option<Service>,
 }
 
 impl Function {
@@ -43,6 +45,14 @@ impl Function {
                 return Err(input.unexpected("\",\" or \")\""));
             }
         }
+        if let Some(service) = Service::parse(input, &name, &parameters)? {
+            return Ok(Self {
+                name,
+                parameters,
+                body: service.call(),
+                service: Some(service),
+            });
+        }
         input.expect("RETURNS")?;
         let result = data_type(input)?;
         skip_attributes(input)?;
@@ -52,11 +62,13 @@ impl Function {
             name,
             parameters,
             body,
+            service: None,
         };
         function.check_body().map(|()| function)
     }
 
-    fn stored(text: &str) -> Result<Self, SqlError> {
+    /// Parses a statement that was accepted before.
+    pub fn stored(text: &str) -> Result<Self, SqlError> {
         let mut input = Input::new(text, &Mainstem::Lenient)?;
         input.expect("CREATE")?;
         input.expect("FUNCTION")?;
@@ -124,7 +136,8 @@ fn data_type(input: &mut Input<'_>) -> Result<DataType, SqlError> {
 fn skip_attributes(input: &mut Input<'_>) -> Result<(), SqlError> {
     loop {
         if input.take("LANGUAGE") {
-            let hint = "only SQL is: RETURN expression";
+            let hint =
+                "write RETURN expression, or for a service: LANGUAGE HTTP WITH (url = '...')";
             input.expect("SQL").map_err(|error| error.hint(hint))?;
         } else if input.take("PARALLEL") {
             input.expect("SAFE")?;

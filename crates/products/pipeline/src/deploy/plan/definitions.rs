@@ -1,4 +1,6 @@
 //! Steps for SQL definitions. A definition never changes in place: it is removed and created again, with everything that depends on it.
+//!
+//! Only a function does, so that its jobs keep their positions.
 
 use std::collections::BTreeSet;
 
@@ -65,7 +67,8 @@ impl Planner<'_> {
     pub(super) fn remove_definitions(&mut self) {
         let existing = &self.cluster.definitions;
         for old in existing.iter().rev() {
-            if !self.owns(ResourceKind::Definition, &old.name) || self.keeps(&old.name) {
+            let changes = old.is_function() && find(&self.wanted.definitions, &old.name).is_some();
+            if !self.owns(ResourceKind::Definition, &old.name) || self.keeps(&old.name) || changes {
                 continue;
             }
             for user in existing
@@ -85,12 +88,7 @@ impl Planner<'_> {
                     );
                 }
             }
-            self.step(
-                Action::Delete,
-                noun(old.kind),
-                &old.name,
-                Operation::Undefine,
-            );
+            self.step(Action::Delete, noun(old), &old.name, Operation::Undefine);
         }
         // A new job would continue from the state that an interrupted removal has left.
         for job in &self.cluster.job_states {
@@ -106,16 +104,21 @@ impl Planner<'_> {
         for new in &self.wanted.definitions {
             let old = find(&self.cluster.definitions, &new.name);
             if old.is_some() && !self.owns(ResourceKind::Definition, &new.name) {
-                self.adopt(noun(new.kind), &new.name, self.keeps(&new.name));
+                self.adopt(noun(new), &new.name, self.keeps(&new.name));
             } else if !self.keeps(&new.name) {
                 self.check_inputs(new);
                 self.check_replay(new);
                 let details = old
                     .map(|old| self.differences(old, new))
                     .unwrap_or_default();
+                let changes = old.is_some() && new.is_function();
                 *self.step(
-                    Action::Create,
-                    noun(new.kind),
+                    if changes {
+                        Action::Change
+                    } else {
+                        Action::Create
+                    },
+                    noun(new),
                     &new.name,
                     Operation::Define(Box::new(new.clone())),
                 ) = details;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use datafusion::sql::sqlparser::ast::{Query, SelectItem};
 use mainstem_rows::schema::{Column, Format, TopicSchema};
 use mainstem_syntax::error::{Fault, SqlError};
-use mainstem_syntax::statement::{Name, with_names};
+use mainstem_syntax::statement::{Name, Service, with_names};
 
 use crate::plan::result_columns::columns_over;
 
@@ -14,10 +14,11 @@ pub(super) fn aligned(
     mut query: Box<Query>,
     target: &TopicSchema,
     topics: &BTreeMap<String, TopicSchema>,
+    services: &[Service],
 ) -> Result<Box<Query>, SqlError> {
     // The settings hold EMIT, which belongs to the outermost query.
     let settings = query.settings.take();
-    if is_by_position(&query, target, topics) {
+    if is_by_position(&query, target, topics, services) {
         let names = target.columns.iter().map(|it| Name {
             text: it.name.clone(),
             place: None,
@@ -32,9 +33,10 @@ fn is_by_position(
     query: &Query,
     target: &TopicSchema,
     topics: &BTreeMap<String, TopicSchema>,
+    services: &[Service],
 ) -> bool {
     // The view's own planning reports the error.
-    let Ok(columns) = columns_over(query, topics) else {
+    let Ok(columns) = columns_over(query, topics, services) else {
         return false;
     };
     let names = Vec::from_iter(columns.fields().iter().map(|it| it.name()));

@@ -117,7 +117,9 @@ impl Context {
         let owner = self.options.owners.admit(job, catalog);
         let descriptors = self.host.admit(Needs {
             has_owner: owner.as_ref().is_ok_and(|owner| owner.caller().is_some()),
-            reaches_outside: definition.kind == Kind::Sink || definition.is_on_flink,
+            reaches_outside: definition.kind == Kind::Sink
+                || definition.is_on_flink
+                || definition.calls_services,
         });
         let task = Run {
             definition: definition.clone(),
@@ -352,14 +354,14 @@ fn spawn(
         }
     };
     let growth = Growth::of(definition, catalog, &context.options.cluster, context.widen);
+    let files = files.clone();
     let started = match subject {
         Subject::View(view) => launch.start(name, move |status| async move {
             limit(&status);
             comparison.schedule(&status);
             let start = |outgrowth| {
-                view.clone()
-                    .run(shared.clone(), owner.clone(), (status.clone(), outgrowth))
-                    .boxed_local()
+                let (reach, own) = ((files.clone(), owner.clone()), (status.clone(), outgrowth));
+                view.clone().run(shared.clone(), reach, own).boxed_local()
             };
             noted(growth.run(&status, &start).await)
         }),
@@ -368,8 +370,7 @@ fn spawn(
                 files.permit_path(&path)?;
             }
             let mut secrets = sink.secrets().into_iter();
-            secrets.try_for_each(|secret| check_secret(files, &secret))?;
-            let files = files.clone();
+            secrets.try_for_each(|secret| check_secret(&files, &secret))?;
             launch.start(name, move |status| async move {
                 comparison.schedule(&status);
                 let start = |outgrowth| {

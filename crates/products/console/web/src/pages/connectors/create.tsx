@@ -6,6 +6,7 @@ import { shortClass } from "../connector/state";
 
 /** What users look for, by a class's name or its last part. */
 const SYSTEMS = new Map([
+  ["ClickHouseSinkConnector", "ClickHouse"],
   ["DatagenConnector", "Made-up events"],
   ["ElasticsearchSinkConnector", "Elasticsearch or OpenSearch"],
   ["FileStreamSinkConnector", "Lines to a file"],

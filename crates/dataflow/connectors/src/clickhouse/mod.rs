@@ -1,0 +1,439 @@
+//! Writes records to tables of ClickHouse.
+//!
+//! Invariants: an append has a token from the offsets of its commit, and a new start repeats that commit, so the table can drop the copy. An
+//! upsert has a higher version than every earlier one, so repeating it changes nothing.
+
+mod client;
+mod config;
+mod copied;
+mod encode;
+mod kind;
+mod limits;
+mod row;
+mod table;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use mainstem_outbound::service::idempotency_key;
+use mainstem_plugin::{
+    BadRecord, Commit, Connector, Context, Direction, Error, FarEnd, Guarantee, Origin, Partition,
+    Pending, Position, Record, Sample, Sink, Trial, Tried,
+};
+
+use client::{Client, quote};
+use config::Settings;
+use encode::Encoder;
+use limits::ROWS_MAX;
+use row::Row;
+use table::Table;
+
+pub static CONNECTOR: Connector = Connector {
+    class: "com.clickhouse.kafka.connect.ClickHouseSinkConnector",
+    alias: "clickhouse-sink",
+    readme: include_str!("README.md"),
+    options: config::OPTIONS,
+    check: |config| Settings::read(config).map(drop),
+    release: None,
+    tasks_max: |_| usize::MAX,
+    local_path: |_| None,
+    guarantee: |config| match config.boolean("exactlyOnce") {
+        _ if config.text("insert.mode") == "upsert" => Guarantee::EffectivelyOnce,
+        true => Guarantee::ExactlyOnce,
+        false => Guarantee::AtLeastOnce,
+    },
+    trial: Some(Trial {
+        scope: "The trial logs in, and checks the records against the tables that exist. It writes nothing.",
+        run: |context, sample| Box::pin(trial(context, sample)),
+    }),
+    far_end: Some(FarEnd::Copied(|context| Box::pin(copied::open(context)))),
+    row_key: |config| {
+        let settings = Settings::read(config).ok()?;
+        settings.is_upsert.then_some(settings.key)
+    },
+    direction: Direction::Sink(|context| Box::pin(start(context))),
+};
+
+/// A login that works, and what the sink has learned of the server.
+struct Server {
+    client: Client,
+    settings: Settings,
+    encoder: Encoder,
+    /// Its defaults for the windows of tables.
+    windows: BTreeMap<String, String>,
+}
+
+impl Server {
+    async fn connect(context: &Context) -> Result<Self, Error> {
+        const YEARS: &str = "SELECT toString(toDate32('9999-12-31')) = '9999-12-31' AND toYear(toDateTime64('0001-01-01 00:00:00', 6, 'UTC')) = 1 AS all_years";
+        const WINDOWS: &str = "SELECT name, value FROM system.merge_tree_settings WHERE name LIKE '%deduplication_window'";
+        let settings = Settings::read(&context.config)?;
+        let client = Client::new(context, &settings)?;
+        let has_all_years = client
+            .rows(YEARS)
+            .await?
+            .iter()
+            .any(|it| it["all_years"] == 1);
+        let windows = match client.rows(WINDOWS).await {
+            // A narrow login may not read them. These are the defaults of ClickHouse.
+            Err(Error::Fatal(_)) => vec![
+                serde_json::json!({"name": "replicated_deduplication_window", "value": "1000"}),
+            ],
+            rows => rows?,
+        };
+        let window = |row: &serde_json::Value| {
+            Some((
+                row["name"].as_str()?.to_owned(),
+                row["value"].as_str()?.to_owned(),
+            ))
+        };
+        Ok(Self {
+            client,
+            settings,
+            encoder: Encoder {
+                has_all_years,
+                has_emptied: false,
+            },
+            windows: windows.iter().filter_map(window).collect(),
+        })
+    }
+
+    /// Fails if the table doesn't suit the options. Returns a warning if a crash can double its rows.
+    fn check(&self, table: &Table, key: &[&str]) -> Result<Option<String>, Error> {
+        if self.settings.is_upsert {
+            return table.check_upserts(key).map(|()| None);
+        }
+        let warning = format!(
+            "table {} can't drop a repeated insert, so a crash can double rows; use a replicated MergeTree, or run: ALTER TABLE {} MODIFY SETTING non_replicated_deduplication_window = {}",
+            table.name,
+            quote(&table.name),
+            limits::REMEMBERED_INSERTS
+        );
+        match (
+            table.drops_repeats(&self.windows),
+            self.settings.demands_once,
+        ) {
+            (true, _) => Ok(None),
+            (false, true) => Err(Error::fatal(format!(
+                "{warning}; or accept this with exactlyOnce=false"
+            ))),
+            (false, false) => Ok(Some(warning)),
+        }
+    }
+
+    /// The [`Table::engine_columns`], if the sink fills them.
+    fn own_columns(&self, table: &Table) -> [Option<usize>; 2] {
+        if self.settings.is_upsert {
+            table.engine_columns()
+        } else {
+            [None; 2]
+        }
+    }
+}
+
+async fn trial(context: Context, sample: Sample) -> Result<Tried, Error> {
+    let (mut server, mut tried) = (Server::connect(&context).await?, Tried::default());
+    let settings = Settings::read(&context.config)?;
+    for (_, record) in &sample {
+        let name = settings.table_of(&record.topic);
+        match (
+            Row::of(record, &settings),
+            Table::load(&server.client, name).await?,
+        ) {
+            (Err(cause), _) => tried.refused.push(cause),
+            (Ok(Some(mut row)), Some(table)) => {
+                server.check(&table, &row.key)?;
+                row.fields.retain(|(field, _)| {
+                    !settings.may_evolve || table.columns.iter().any(|it| it.name == *field)
+                });
+                let own = (server.own_columns(&table), 0);
+                tried
+                    .refused
+                    .extend(table.cells(&row, &mut server.encoder, own).err());
+            }
+            (_, None) if !settings.may_create => {
+                let missing = mainstem_plugin::Finding::new(format!("there is no table {name}"));
+                tried.findings = vec![missing.fixed_by("auto.create", "true")];
+            }
+            _ => {}
+        }
+    }
+    Ok(tried)
+}
+
+struct ClickHouseSink {
+    connector: String,
+    server: Server,
+    interval: Duration,
+    origins: Vec<Origin>,
+    records: Vec<Record>,
+    /// The first and last offset of each partition since the last commit. Refused records stay in it.
+    spans: BTreeMap<Arc<Partition>, (i64, i64)>,
+    /// The last version of each table that gets upserts.
+    versions: BTreeMap<String, i64>,
+    dropped: usize,
+    /// By table and by kind.
+    warnings: BTreeMap<(String, &'static str), String>,
+}
+
+/// Rows of one table that have the same columns.
+struct Insert {
+    statement: Vec<u8>,
+    rows: Vec<u8>,
+}
+
+async fn start(context: Context) -> Result<Box<dyn Sink>, Error> {
+    Ok(Box::new(ClickHouseSink {
+        server: Server::connect(&context).await?,
+        interval: Duration::from_millis(context.config.number("bufferFlushTime")),
+        connector: context.connector,
+        origins: Vec::new(),
+        records: Vec::new(),
+        spans: BTreeMap::new(),
+        versions: BTreeMap::new(),
+        dropped: 0,
+        warnings: BTreeMap::new(),
+    }))
+}
+
+impl ClickHouseSink {
+    /// Encodes all records. Returns the inserts, and the indexes of the records that a table can't take.
+    async fn encode(&mut self) -> Result<(Vec<Insert>, Vec<(usize, BadRecord)>), Error> {
+        let (mut inserts, mut refused) = (Vec::new(), Vec::new());
+        let Server {
+            client,
+            settings,
+            encoder,
+            ..
+        } = &self.server;
+        let mut encoder = Encoder { ..*encoder };
+        let mut tables: BTreeMap<&str, Vec<(usize, Row<'_>)>> = BTreeMap::new();
+        for (at, record) in self.records.iter().enumerate() {
+            let row = Row::of(record, settings)
+                .ok()
+                .flatten()
+                .expect("`put` has accepted it");
+            tables
+                .entry(settings.table_of(&record.topic))
+                .or_default()
+                .push((at, row));
+        }
+        for (name, rows) in tables {
+            let all = Vec::from_iter(rows.iter().map(|(_, row)| row));
+            let Some(table) = Table::prepare(client, name, &all, settings).await? else {
+                refused.extend(
+                    rows.iter()
+                        .map(|(at, _)| (*at, BadRecord::new(crate::columns::NO_TYPES))),
+                );
+                continue;
+            };
+            let (own, mut groups) = (
+                self.server.own_columns(&table),
+                BTreeMap::<_, Vec<u8>>::new(),
+            );
+            match self.server.check(&table, &all[0].key)? {
+                Some(warning) => self.warnings.insert((name.to_owned(), "repeats"), warning),
+                None => self.warnings.remove(&(name.to_owned(), "repeats")),
+            };
+            let version = next_version(client, &table, own[0], &mut self.versions).await?;
+            for (at, row) in &rows {
+                *version += 1;
+                let cells = match row.key == all[0].key {
+                    true => table.cells(row, &mut encoder, (own, *version)),
+                    false => Err(BadRecord::new(
+                        "its key has other fields than those of the records before it",
+                    )),
+                };
+                match cells {
+                    Ok(cells) => {
+                        if let Some(column) = cells.emptied.map(|at| &table.columns[at].name) {
+                            let warning = || {
+                                format!(
+                                    "column {column} of table {name} can't hold NULL, so such a value has become an empty one"
+                                )
+                            };
+                            self.warnings
+                                .entry((name.to_owned(), "nulls"))
+                                .or_insert_with(warning);
+                        }
+                        groups.entry(cells.columns).or_default().extend(cells.bytes);
+                    }
+                    Err(cause) => refused.push((*at, cause)),
+                }
+            }
+            inserts.extend(groups.into_iter().map(|(columns, rows)| Insert {
+                statement: statement(&table, &columns),
+                rows,
+            }));
+        }
+        Ok((inserts, refused))
+    }
+
+    async fn send(&self, Insert { statement, rows }: Insert) -> Result<(), Error> {
+        let spans = self.spans.iter().map(|(it, (first, last))| {
+            format!("{} {} {} {first} {last}\n", it.topic, it.topic_id, it.index)
+        });
+        // The types are left out, so that the token survives a change of the table.
+        let columns = statement
+            .split(|byte| *byte == b'\n')
+            .next()
+            .unwrap_or_default();
+        let token = idempotency_key(&[
+            self.connector.as_bytes(),
+            b"\n",
+            String::from_iter(spans).as_bytes(),
+            columns,
+        ]);
+        // By default, the server gathers inserts in memory.
+        let mut settings = vec![
+            ("async_insert", "0"),
+            ("input_format_with_types_use_header", "1"),
+        ];
+        if !self.server.settings.is_upsert {
+            settings.extend([
+                ("insert_deduplicate", "1"),
+                ("insert_deduplication_token", &token),
+            ]);
+        }
+        settings.extend(
+            self.server
+                .settings
+                .for_inserts
+                .iter()
+                .map(|(name, value)| (&**name, &**value)),
+        );
+        self.server
+            .client
+            .run([statement, rows].concat(), &settings)
+            .await
+    }
+}
+
+/// The last version that a table has got. An offset would be none: a key moves when its topic gets more partitions.
+///
+/// The clock orders the tasks, and the table's own highest version covers a clock that has gone back.
+async fn next_version<'a>(
+    client: &Client,
+    table: &Table,
+    column: Option<usize>,
+    versions: &'a mut BTreeMap<String, i64>,
+) -> Result<&'a mut i64, Error> {
+    let mut stored = 0;
+    if let Some(column) = column.filter(|_| !versions.contains_key(&table.name)) {
+        let query = format!(
+            "SELECT toString(max({})) AS last FROM {}",
+            quote(&table.columns[column].name),
+            quote(&table.name)
+        );
+        let last = client
+            .rows(&query)
+            .await?
+            .pop()
+            .and_then(|row| row["last"].as_str()?.parse().ok());
+        stored = last.filter(|it| *it < i64::MAX / 2).ok_or_else(|| {
+            Error::fatal(format!(
+                "table {} has a version that the sink can't pass; use a new table",
+                table.name
+            ))
+        })?;
+    }
+    let version = versions.entry(table.name.clone()).or_insert(stored);
+    *version = jiff::Timestamp::now().as_microsecond().max(*version);
+    Ok(version)
+}
+
+/// The start of an insert. It has the types, so the server refuses the rows if a column has changed meanwhile.
+fn statement(table: &Table, columns: &[usize]) -> Vec<u8> {
+    let columns = Vec::from_iter(columns.iter().map(|at| &table.columns[*at]));
+    let names = Vec::from_iter(columns.iter().map(|it| quote(&it.name))).join(", ");
+    let mut bytes = format!(
+        "INSERT INTO {} ({names}) FORMAT RowBinaryWithNamesAndTypes\n",
+        quote(&table.name)
+    )
+    .into_bytes();
+    encode::length(columns.len(), &mut bytes);
+    for text in columns
+        .iter()
+        .map(|it| &it.name)
+        .chain(columns.iter().map(|it| &it.type_name))
+    {
+        encode::length(text.len(), &mut bytes);
+        bytes.extend(text.bytes());
+    }
+    bytes
+}
+
+impl Sink for ClickHouseSink {
+    fn put(&mut self, origin: Origin, record: Record) -> Result<(), BadRecord> {
+        if Row::of(&record, &self.server.settings)?.is_none() {
+            self.dropped += 1;
+            return Ok(());
+        }
+        let span = self.spans.entry(origin.partition.clone());
+        span.or_insert((origin.offset, 0)).1 = origin.offset;
+        self.origins.push(origin);
+        self.records.push(record);
+        Ok(())
+    }
+
+    fn is_due(&self, since: Duration) -> bool {
+        since >= self.interval
+    }
+
+    fn is_congested(&self) -> bool {
+        self.records.len() >= ROWS_MAX
+    }
+
+    fn repeats_commits(&self) -> bool {
+        !self.server.settings.is_upsert
+    }
+
+    fn commit<'a>(&'a mut self, _: &'a [Position]) -> Pending<'a, Commit> {
+        Box::pin(async {
+            let (inserts, refused) = self.encode().await?;
+            if !refused.is_empty() {
+                return Ok(Commit::Refused(crate::refused::remove(
+                    &mut self.origins,
+                    &mut self.records,
+                    refused,
+                )));
+            }
+            for insert in inserts {
+                self.send(insert).await?;
+            }
+            (self.origins, self.records, self.spans) = Default::default();
+            Ok(Commit::Stored)
+        })
+    }
+
+    fn take_dropped(&mut self) -> usize {
+        std::mem::take(&mut self.dropped)
+    }
+
+    fn warning(&self) -> Option<String> {
+        self.warnings
+            .values()
+            .cloned()
+            .reduce(|first, next| format!("{first}. Also, {next}"))
+    }
+
+    fn existing_rows<'a>(&'a mut self, topic: &'a str) -> Pending<'a, Option<String>> {
+        Box::pin(async move {
+            let Server {
+                client, settings, ..
+            } = &self.server;
+            let name = settings.table_of(topic);
+            if Table::load(client, name).await?.is_none() {
+                return Ok(None);
+            }
+            let rows = client
+                .rows(&format!("SELECT 1 FROM {} LIMIT 1", quote(name)))
+                .await?;
+            Ok((!rows.is_empty()).then(|| format!("the table {name}")))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,143 @@
+//! Gets the answers of a function that a service computes, for a job of SQL or a task of Connect.
+//!
+//! Invariant: the count of a day's calls is durable before they are made, so no crash gives them back. A retry doesn't count again.
+
+use std::fmt;
+use std::time::Duration;
+
+use mainstem_client::when::now_ms;
+use mainstem_plugin::{Call, Error, Function};
+
+use crate::job::JobError;
+use crate::limits::{LOOK, RESTART};
+use crate::status::Status;
+
+const DAY_MS: i64 = 86_400_000;
+
+/// The calls of the last day that had any.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Spent {
+    day: i64,
+    calls: u64,
+}
+
+impl Spent {
+    /// Reads what [`fmt::Display`] has written.
+    pub fn parse(text: &str) -> Option<Self> {
+        let (day, calls) = text.split_once(' ')?;
+        Some(Self {
+            day: day.parse().ok()?,
+            calls: calls.parse().ok()?,
+        })
+    }
+
+    /// A clock that goes back begins no new day.
+    fn at(self, now_ms: i64) -> Self {
+        match now_ms.div_euclid(DAY_MS) {
+            day if day > self.day => Self { day, calls: 0 },
+            _ => self,
+        }
+    }
+
+    fn left(self, function: &dyn Function) -> usize {
+        let limit = function.calls_per_day().unwrap_or(u64::MAX);
+        usize::try_from(limit.saturating_sub(self.at(now_ms()).calls)).unwrap_or(usize::MAX)
+    }
+
+    /// How many calls the next commit should have. With the last ones of a day, it mustn't wait for those of the next.
+    pub fn round(self, function: &dyn Function) -> usize {
+        function.round().min(self.left(function)).max(1)
+    }
+}
+
+impl fmt::Display for Spent {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{} {}", self.day, self.calls)
+    }
+}
+
+/// Calls that wait for their answers.
+pub struct Questions<'a> {
+    /// How the status names the function.
+    pub name: &'a str,
+    pub function: &'a dyn Function,
+    pub calls: &'a mut [Call],
+}
+
+impl Questions<'_> {
+    /// Waits for as long as the service is down, or the day's calls are used up. `store` makes the count durable.
+    ///
+    /// The job doesn't start again meanwhile, because it would lose the answers that it has.
+    pub async fn answer(
+        self,
+        status: &Status,
+        spent: &mut Spent,
+        mut store: impl AsyncFnMut(Spent) -> Result<(), JobError>,
+    ) -> Result<(), JobError> {
+        let Self {
+            name,
+            function,
+            mut calls,
+        } = self;
+        while !calls.is_empty() {
+            let count = calls.len().min(spent.left(function));
+            if let Some(limit) = function.calls_per_day() {
+                if count == 0 {
+                    status.interrupt(format!("{name} has made the {limit} calls of today, and waits for midnight UTC; to go on now, raise calls.per.day"));
+                    wait(status, LOOK).await?;
+                    continue;
+                }
+                *spent = spent.at(now_ms());
+                spent.calls += count as u64;
+                store(*spent).await?;
+            }
+            let (now, later) = calls.split_at_mut(count);
+            call(name, function, now, status).await?;
+            calls = later;
+        }
+        Ok(())
+    }
+}
+
+async fn call(
+    name: &str,
+    function: &dyn Function,
+    calls: &mut [Call],
+    status: &Status,
+) -> Result<(), JobError> {
+    loop {
+        match status.unless_stopped(function.call(calls)).await {
+            None => return Err(JobError::Stopped),
+            Some(Ok(())) => return Ok(()),
+            Some(Err(Error::Retry(cause))) => {
+                status.interrupt(format!("{name}: {cause}; retrying"));
+            }
+            Some(Err(error)) => return Err(JobError::Body(format!("{name}: {error}").into())),
+        }
+        wait(status, RESTART.1 / 4).await?;
+    }
+}
+
+/// Also waits while the job is paused.
+async fn wait(status: &Status, time: Duration) -> Result<(), JobError> {
+    status.unless_stopped(tokio::time::sleep(time)).await;
+    status.resumed().await;
+    match status.is_stopped() {
+        true => Err(JobError::Stopped),
+        false => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_later_day_gives_the_calls_back() {
+        let spent = Spent { day: 2, calls: 7 };
+        assert_eq!(Spent::parse(&spent.to_string()), Some(spent));
+        for (now, calls) in [(DAY_MS, 7), (3 * DAY_MS - 1, 7), (3 * DAY_MS, 0)] {
+            assert_eq!(spent.at(now).calls, calls, "{now}");
+        }
+    }
+}

@@ -1,0 +1,323 @@
+//! Sends requests to the service: login, retries and pauses.
+//!
+//! Invariant: the client uses no proxy and follows no redirect, because either would get around the [`Guard`].
+
+use std::cell::Cell;
+use std::sync::Arc;
+use std::time::Duration;
+
+use aws_lc_rs::digest;
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
+use bytes::Bytes;
+use mainstem_plugin::{BadRecord, Config, Context, Error};
+use mainstem_stdx::{Backoff, HIDDEN};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use reqwest::dns::Resolve;
+use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue, RETRY_AFTER};
+use reqwest::{Client, Method, Url};
+use tokio::sync::Mutex;
+use tokio::time::Instant;
+
+use crate::guard::{Guard, GuardError};
+use crate::http::{self, HttpError, Response};
+use crate::limits::{BACKOFF_MAX, EXCERPT_CHARS, TOKEN_MARGIN};
+use crate::options::{self, TOKEN_URL};
+use crate::verdict::{Rules, Verdict, retry_after};
+
+/// What a part of a URL must escape.
+pub const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'-')
+    .remove(b'.')
+    .remove(b'_')
+    .remove(b'~');
+
+pub struct Request<'a> {
+    pub method: Method,
+    pub url: &'a str,
+    pub headers: Vec<(&'static str, String)>,
+    pub body: Bytes,
+}
+
+/// A response, or the refusal of a service that blames a record.
+pub type Delivered = Result<Response, BadRecord>;
+
+/// The value of the header `Idempotency-Key` for a request that these parts identify.
+pub fn idempotency_key(parts: &[&[u8]]) -> String {
+    let mut hash = digest::Context::new(&digest::SHA256);
+    parts.iter().for_each(|part| hash.update(part));
+    BASE64_URL_SAFE_NO_PAD.encode(&hash.finish().as_ref()[..24])
+}
+
+#[derive(Debug, thiserror::Error)]
+enum ServiceError {
+    #[error("{origin} responds with {status}: {excerpt:?}; {remedy}")]
+    Status {
+        origin: String,
+        status: u16,
+        excerpt: String,
+        remedy: &'static str,
+    },
+    #[error("{TOKEN_URL} responds with {0} and no token; check the options oauth2.*")]
+    NoToken(u16),
+    #[error("can't resolve {host}: {cause}; check the URL")]
+    Unresolved { host: String, cause: String },
+}
+
+#[derive(Default)]
+struct Token {
+    /// Empty before the first login with OAuth.
+    text: String,
+    /// `None` if the server hasn't said when it expires.
+    renew_at: Option<Instant>,
+}
+
+pub struct Service {
+    client: Client,
+    origin: String,
+    headers: HeaderMap,
+    rules: Rules,
+    config: Config,
+    token: Mutex<Token>,
+    /// `Retry-After` holds back all partitions.
+    paused_until: Cell<Instant>,
+}
+
+impl Service {
+    /// Checks the addresses, and sends nothing.
+    pub async fn new(
+        context: &Context,
+        server: &Url,
+        rules: Rules,
+        content_type: &'static str,
+    ) -> Result<Self, Error> {
+        let (config, guard) = (&context.config, Guard::of_worker().map_err(Error::fatal)?);
+        let mut urls = vec![server.clone()];
+        if config.text("auth.type") == "OAUTH2" {
+            urls.push(http::base_url(TOKEN_URL, config.text(TOKEN_URL))?);
+        }
+        for url in &urls {
+            check_host(&guard, url).await?;
+        }
+        let millis = |option| Duration::from_millis(config.number(option));
+        let mut client = Client::builder()
+            .no_proxy()
+            .redirect(reqwest::redirect::Policy::none())
+            .dns_resolver(Arc::new(guard))
+            .tls_built_in_root_certs(false)
+            .user_agent(concat!("Mainstem/", env!("CARGO_PKG_VERSION")))
+            .connect_timeout(millis("http.connect.timeout.ms"))
+            .timeout(millis("http.request.timeout.ms"));
+        if urls.iter().any(|url| url.scheme() == "https") {
+            client = client
+                .use_preconfigured_tls(crate::tls::connector(context, options::STORES)?.config());
+        }
+        let mut headers = options::headers(config)?;
+        headers
+            .entry(CONTENT_TYPE)
+            .or_insert(HeaderValue::from_static(content_type));
+        Ok(Self {
+            client: client.build().map_err(Error::fatal)?,
+            origin: server.origin().ascii_serialization(),
+            headers,
+            rules,
+            config: config.clone(),
+            token: Mutex::default(),
+            paused_until: Cell::new(Instant::now()),
+        })
+    }
+
+    /// Sends this header with each request, and hides it in errors.
+    pub(crate) fn authorize(&mut self, mut value: HeaderValue) {
+        value.set_sensitive(true);
+        self.headers.insert(AUTHORIZATION, value);
+    }
+
+    pub async fn deliver(&self, request: &Request<'_>) -> Result<Delivered, Error> {
+        let mut backoff = Backoff::new(
+            Duration::from_millis(self.config.number("retry.backoff.ms")),
+            BACKOFF_MAX,
+        );
+        for _ in 0..self.config.number::<u32>("max.retries") {
+            match self.attempt(request).await {
+                Err(Error::Retry(_)) => {
+                    tokio::time::sleep(backoff.next(uuid::Uuid::new_v4().as_u64_pair().1)).await;
+                }
+                outcome => return outcome,
+            }
+        }
+        let outcome = self.attempt(request).await;
+        // The next start of the task has no record of the pause.
+        self.pause().await;
+        outcome
+    }
+
+    async fn pause(&self) {
+        while Instant::now() < self.paused_until.get() {
+            tokio::time::sleep_until(self.paused_until.get()).await;
+        }
+    }
+
+    async fn attempt(&self, request: &Request<'_>) -> Result<Delivered, Error> {
+        self.pause().await;
+        let mut token = self.token_after("").await?;
+        let mut response = self.send(request, token.as_deref()).await?;
+        // Some services respond to an expired token with 403.
+        if let (401 | 403, Some(stale)) = (response.status, &token) {
+            token = self.token_after(stale).await?;
+            response = self.send(request, token.as_deref()).await?;
+        }
+        let failure = |remedy| ServiceError::Status {
+            origin: self.origin.clone(),
+            status: response.status,
+            excerpt: self.excerpt(&response, token.as_deref()),
+            remedy,
+        };
+        let verdict = match response.status {
+            500 if self.rules.is_refusal(&response.body) => Verdict::Refused,
+            status => self.rules.judge(&request.method, status),
+        };
+        match verdict {
+            Verdict::Stored => Ok(Ok(response)),
+            Verdict::Refused => Ok(Err(BadRecord::new(failure("it refuses the record")))),
+            Verdict::Fatal(remedy) => Err(Error::fatal(failure(remedy))),
+            Verdict::Retry => {
+                let header = response
+                    .headers
+                    .get(RETRY_AFTER)
+                    .and_then(|value| value.to_str().ok());
+                if let Some(wait) =
+                    header.and_then(|text| retry_after(text, jiff::Timestamp::now()))
+                {
+                    self.paused_until
+                        .set(self.paused_until.get().max(Instant::now() + wait));
+                }
+                Err(Error::retry(failure(
+                    "retry.on.status.codes has this status",
+                )))
+            }
+        }
+    }
+
+    /// The start of the body. A service may quote the request, so this hides the token and the words of the headers.
+    pub(crate) fn excerpt(&self, response: &Response, token: Option<&str>) -> String {
+        if matches!(response.status, 401 | 403 | 407) {
+            return HIDDEN.to_owned();
+        }
+        let given = self.headers.values().filter(|value| value.is_sensitive());
+        let words = given.filter_map(|value| value.to_str().ok()?.split_whitespace().next_back());
+        let body = String::from_utf8_lossy(&response.body).into_owned();
+        let body = words
+            .chain(token)
+            .fold(body, |body, secret| body.replace(secret, HIDDEN));
+        body.chars().take(EXCERPT_CHARS).collect()
+    }
+
+    async fn send(&self, request: &Request<'_>, token: Option<&str>) -> Result<Response, Error> {
+        let mut builder = self
+            .client
+            .request(request.method.clone(), request.url)
+            .headers(self.headers.clone());
+        for (name, value) in &request.headers {
+            builder = builder.header(*name, value);
+        }
+        if let Some(token) = token {
+            builder = builder.bearer_auth(token);
+        } else if self.config.text("auth.type") == "BASIC" {
+            builder = builder.basic_auth(
+                self.config.text("connection.user"),
+                self.config.get("connection.password"),
+            );
+        }
+        let sent = http::send(builder.body(request.body.clone())).await;
+        sent.map_err(|error| match error {
+            // A retry would get the same response, and a service may bill it again.
+            HttpError::TooLarge => Error::fatal(format!("{error}, or lower batch.max.size")),
+            HttpError::NoResponse { .. } => Error::retry(error),
+        })
+    }
+
+    /// Replaces a stale token, unless another partition has done that. `None` without OAuth.
+    async fn token_after(&self, stale: &str) -> Result<Option<String>, Error> {
+        if self.config.text("auth.type") != "OAUTH2" {
+            return Ok(None);
+        }
+        let mut token = self.token.lock().await;
+        if token.text == stale || token.renew_at.is_some_and(|at| at <= Instant::now()) {
+            *token = self.log_in().await?;
+        }
+        Ok(Some(token.text.clone()))
+    }
+
+    async fn log_in(&self) -> Result<Token, Error> {
+        let (config, asked_at) = (&self.config, Instant::now());
+        let plain = ["oauth2.client.id", "oauth2.client.secret"].map(|name| config.text(name));
+        let is_basic = config.text("oauth2.client.auth.mode") != "url";
+        // RFC 6749, section 2.3.1, encodes both for Basic. Some servers don't decode them.
+        let encoded = plain.map(|text| utf8_percent_encode(text, RESERVED).to_string());
+        let encoded = encoded.each_ref().map(String::as_str);
+        let first = if is_basic { encoded } else { plain };
+        let mut response = self.ask_for_token(first, is_basic).await?;
+        if first != plain
+            && !http::is_transient(response.status)
+            && self.token_in(&response, asked_at).is_none()
+        {
+            response = self.ask_for_token(plain, is_basic).await?;
+        }
+        let failure = ServiceError::NoToken(response.status);
+        match self.token_in(&response, asked_at) {
+            Some(token) => Ok(token),
+            None if http::is_transient(response.status) => Err(Error::retry(failure)),
+            None => Err(Error::fatal(failure)),
+        }
+    }
+
+    async fn ask_for_token(
+        &self,
+        [id, secret]: [&str; 2],
+        is_basic: bool,
+    ) -> Result<Response, Error> {
+        let config = &self.config;
+        let mut request = self.client.post(config.text(TOKEN_URL));
+        let mut form = vec![("grant_type", "client_credentials")];
+        form.extend(
+            config
+                .get("oauth2.client.scope")
+                .map(|scope| ("scope", scope)),
+        );
+        match is_basic {
+            true => request = request.basic_auth(id, Some(secret)),
+            false => form.extend([("client_id", id), ("client_secret", secret)]),
+        }
+        http::send(request.form(&form)).await.map_err(Error::retry)
+    }
+
+    fn token_in(&self, response: &Response, asked_at: Instant) -> Option<Token> {
+        let body: serde_json::Value = serde_json::from_slice(&response.body).ok()?;
+        let text = body[self.config.text("oauth2.token.property")].as_str()?;
+        // Some servers put the number in quotes.
+        let seconds = &body["expires_in"];
+        let seconds = seconds.as_f64().or_else(|| seconds.as_str()?.parse().ok());
+        let life = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+        let life = life.filter(|life| !life.is_zero());
+        (!text.is_empty()).then(|| Token {
+            text: text.to_owned(),
+            renew_at: life.and_then(|life| asked_at.checked_add(life - TOKEN_MARGIN.min(life / 2))),
+        })
+    }
+}
+
+/// Fails before the first record. The guard checks a name again for each connection.
+async fn check_host(guard: &Guard, url: &Url) -> Result<(), Error> {
+    let Some(host) = url.domain() else {
+        return guard.permit_literal(url).map_err(Error::fatal);
+    };
+    let name = host.parse::<reqwest::dns::Name>().map_err(Error::fatal)?;
+    match guard.resolve(name).await {
+        Ok(_) => Ok(()),
+        Err(cause) if cause.is::<GuardError>() => Err(Error::Fatal(cause)),
+        Err(cause) => Err(Error::retry(ServiceError::Unresolved {
+            host: host.to_owned(),
+            cause: cause.to_string(),
+        })),
+    }
+}

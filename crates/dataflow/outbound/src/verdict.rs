@@ -1,0 +1,81 @@
+//! What a response means for its records. No I/O.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use mainstem_plugin::{Config, Problem};
+use reqwest::Method;
+
+use crate::limits::RETRY_AFTER_MAX;
+
+#[derive(Debug, PartialEq, Eq)]
+pub enum Verdict {
+    Stored,
+    Retry,
+    /// A record of the request is wrong.
+    Refused,
+    /// Every record would fail, so none may become a dead letter. Has the remedy.
+    Fatal(&'static str),
+}
+
+pub struct Rules {
+    retried: Vec<RangeInclusive<u16>>,
+    has_key_in_url: bool,
+    /// With this text in its body, a 500 is the fault of a record.
+    pub(crate) refusal: Option<&'static str>,
+}
+
+impl Rules {
+    /// With `has_key_in_url`, a 404 may be the fault of a record.
+    pub fn new(config: &Config, has_key_in_url: bool) -> Result<Self, Problem> {
+        const OPTION: &str = "retry.on.status.codes";
+        let range = |text: &str| match text.split_once('-').unwrap_or((text, text)) {
+            (first, "") => Some(first.parse().ok()?..=u16::MAX),
+            (first, last) => {
+                Some(first.parse().ok()?..=last.parse().ok()?).filter(|range| !range.is_empty())
+            }
+        };
+        let retried: Option<_> = config.list(OPTION).into_iter().map(range).collect();
+        Ok(Self {
+            retried: retried.ok_or_else(|| {
+                Problem::new(
+                    OPTION,
+                    "expected statuses and ranges, such as 429,502-504,507-",
+                )
+            })?,
+            has_key_in_url,
+            refusal: None,
+        })
+    }
+
+    pub(crate) fn is_refusal(&self, body: &[u8]) -> bool {
+        self.refusal
+            .is_some_and(|text| String::from_utf8_lossy(body).contains(text))
+    }
+
+    pub fn judge(&self, method: &Method, status: u16) -> Verdict {
+        match status {
+            200..300 => Verdict::Stored,
+            404 | 410 if method == Method::DELETE => Verdict::Stored,
+            _ if self.retried.iter().any(|range| range.contains(&status)) => Verdict::Retry,
+            ..=399 => Verdict::Fatal("Mainstem follows no redirect, so give it the final URL"),
+            401 | 403 | 407 => Verdict::Fatal("check auth.type, the credentials and the headers"),
+            404 | 410 if !self.has_key_in_url => Verdict::Fatal("check the URL"),
+            405 | 415 => Verdict::Fatal("check the URL, the method and the header Content-Type"),
+            _ => Verdict::Refused,
+        }
+    }
+}
+
+/// Reads `Retry-After`: seconds, or a date (RFC 9110, section 10.2.3).
+pub fn retry_after(header: &str, now: Timestamp) -> Option<Duration> {
+    let wait = match header.parse() {
+        Ok(seconds) => Duration::from_secs(seconds),
+        Err(_) => now
+            .duration_until(jiff::fmt::rfc2822::parse(header).ok()?.timestamp())
+            .try_into()
+            .ok()?,
+    };
+    Some(wait.min(RETRY_AFTER_MAX))
+}
