@@ -16,8 +16,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             if path.is_dir() {
                 // Sinks write to `data` if somebody applies a template in place.
                 folders.extend((!path.ends_with("data")).then_some(path));
-            } else if matches!(extension, Some("yaml" | "sql" | "json" | "jsonl" | "md"))
-                || path.ends_with(".gitignore")
+            } else if matches!(
+                extension,
+                Some("yaml" | "sql" | "json" | "jsonl" | "md" | "py")
+            ) || path.ends_with(".gitignore")
             {
                 let name = path.strip_prefix(TEMPLATES)?;
                 let file = format!(r#"concat!(env!("CARGO_MANIFEST_DIR"), "/", {path:?})"#);

@@ -9,13 +9,14 @@ use mainstem_pipeline::Template;
   mainstem demo --duration 10s --rate 5000 --headless
   mainstem demo --template anomaly-detection
   mainstem demo --template cdc-to-warehouse --mariadb
+  mainstem demo --template fraud-features --chaos
   mainstem demo --duration 30s --chaos
   mainstem demo --nodes 3 --chaos
   mainstem demo --postgres postgres://user:password@localhost/shop
   mainstem demo --bootstrap 127.0.0.1:9092 --keep")]
 pub(crate) struct DemoOptions {
     /// The pipeline to run [default: orders-payments and anomaly-detection]
-    #[arg(long, value_name = "NAME", value_parser = super::pipeline::template(|template| *template != Template::STARTER))]
+    #[arg(long, value_name = "NAME", value_parser = super::pipeline::template(|template| ![Template::STARTER, Template::SEMANTIC_SEARCH].contains(template)))]
     pub(crate) template: Option<Template>,
     /// How long events are sent.
     #[arg(long = "duration", alias = "seconds", value_name = "TIME", default_value = "20s", value_parser = mainstem_terminal::spelling::seconds)]
@@ -38,7 +39,7 @@ pub(crate) struct DemoOptions {
     /// Run the views of orders-payments on the Flink that MAINSTEM_FLINK and MAINSTEM_FLINK_MANAGER name.
     #[arg(long = "on-flink", conflicts_with = "template")]
     pub(crate) flink: bool,
-    /// Kill the nodes and the worker again and again with kill -9, and disturb the database.
+    /// Kill the nodes and the worker again and again with kill -9, and disturb the database or the service.
     #[arg(long)]
     pub(crate) chaos: bool,
     /// The console's address [default: a free port on 127.0.0.1]

@@ -63,6 +63,7 @@ pub(crate) async fn run(global: &Global, options: &DemoOptions) -> Result<(), Fa
         Some(Template::MICROSERVICE_FANOUT) => {
             templates::microservice_fanout(global, options).await
         }
+        Some(Template::FRAUD_FEATURES) => templates::fraud_features(global, options).await,
         _ => run_shop(global, options).await,
     }
 }
@@ -102,7 +103,7 @@ impl Run {
             let prefix = format!("demo-{}.", std::process::id());
             (None, global.bootstrap.clone(), prefix)
         } else {
-            let nodes = Nodes::start(&dir.path, options.nodes, Some(http))?;
+            let nodes = Nodes::start(&dir.path, options.nodes, Some(http), &[])?;
             let bootstrap = nodes.bootstrap();
             (Some(nodes), bootstrap, String::new())
         };

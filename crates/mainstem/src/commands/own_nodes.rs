@@ -12,7 +12,7 @@ use mainstem_client::{ClientError, Cluster, ClusterOptions};
 use mainstem_stdx::lock;
 use tokio::net::TcpSocket;
 
-use super::own_process::{Login, OwnProcess};
+use super::own_process::OwnProcess;
 use crate::failure::Failure;
 
 const START_MAX: Duration = Duration::from_secs(30);
@@ -73,6 +73,7 @@ impl Nodes {
         dir: &Path,
         count: usize,
         console: Option<SocketAddr>,
+        variables: &[(&'static str, OsString)],
     ) -> Result<Self, Failure> {
         let mut ports = Ports::default();
         let mut http = console.map(|http| ports.take(Some(http))).transpose()?;
@@ -100,7 +101,7 @@ impl Nodes {
             arguments.extend(["--data-dir".into(), dir.join(&name).into()]);
             let log = dir.join(name + ".log");
             all.push(Node {
-                process: OwnProcess::start(arguments, Login::new(), log)?,
+                process: OwnProcess::start(arguments, variables.to_vec(), log)?,
                 address,
                 #[cfg(feature = "products")]
                 services,

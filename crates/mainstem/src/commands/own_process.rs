@@ -1,4 +1,4 @@
-//! Processes that belong to a command: nodes, workers and consoles. They are restarted when they're killed, and end with the command.
+//! Processes that belong to a command: nodes, workers, consoles and services. They are restarted when they're killed, and end with the command.
 
 use std::ffi::OsString;
 #[cfg(feature = "products")]
@@ -43,7 +43,7 @@ impl Drop for Scratch {
     }
 }
 
-/// A process of this binary that runs until this is dropped.
+/// A process that runs until this is dropped.
 pub(super) struct OwnProcess(Arc<Mutex<Process>>);
 
 struct Process {
@@ -65,7 +65,35 @@ impl OwnProcess {
         login: Login,
         log: PathBuf,
     ) -> Result<Self, Failure> {
-        let program = std::env::current_exe()?;
+        Self::of(std::env::current_exe()?, arguments, login, log)
+    }
+
+    /// Runs a script with the user's Python. It ends with the command, even if that is killed.
+    #[cfg(feature = "products")]
+    pub(super) fn python(script: &Path, argument: &str) -> Result<Self, Failure> {
+        const LAUNCHER: &str = "import os, runpy, sys, threading, time
+def watch(parent):
+    while os.getppid() == parent: time.sleep(0.2)
+    os._exit(0)
+threading.Thread(target=watch, args=[os.getppid()], daemon=True).start()
+del sys.argv[0]
+runpy.run_path(sys.argv[0], run_name='__main__')";
+        let arguments = vec!["-c".into(), LAUNCHER.into(), script.into(), argument.into()];
+        Self::of(
+            "python3".into(),
+            arguments,
+            Login::new(),
+            script.with_extension("log"),
+        )
+        .map_err(|failure| failure.after("the demo needs python3 on the PATH"))
+    }
+
+    fn of(
+        program: PathBuf,
+        arguments: Vec<OsString>,
+        login: Login,
+        log: PathBuf,
+    ) -> Result<Self, Failure> {
         let process = Arc::new(Mutex::new(Process {
             child: spawn(&program, &arguments, &login, &log)?,
             program,

@@ -31,7 +31,7 @@ impl Subject {
     async fn find(global: &Global, options: &VerifyOptions) -> Result<Self, Failure> {
         if !global.names_cluster() {
             let dir = Scratch::new("verify", false)?;
-            let nodes = Nodes::start(&dir.path, options.nodes, None)?;
+            let nodes = Nodes::start(&dir.path, options.nodes, None, &[])?;
             return Ok(Self {
                 cluster: nodes.connect().await?,
                 nodes: Some(nodes),

@@ -57,6 +57,15 @@ fn each_service_handles_each_event_once_despite_copies() {
 }
 
 #[test]
+fn each_payment_is_scored_once_while_the_node_and_the_service_are_killed() {
+    let dir = tempfile::tempdir().unwrap();
+    let arguments = "demo --template fraud-features --chaos --duration 8s --rate 400";
+    let out = check(dir.path(), arguments, 0).out;
+    assert_eq!(out.matches('✓').count(), 3, "{out}");
+    assert!(out.contains("a node 2, the service 1"), "{out}");
+}
+
+#[test]
 fn a_demo_names_what_it_cannot_use() {
     let dir = tempfile::tempdir().unwrap();
     for (arguments, expected) in [

@@ -33,12 +33,22 @@ impl Template {
         name: "anomaly-detection",
         summary: "Counts clicks per minute, and alerts on error spikes",
     };
-    pub const ALL: [Self; 5] = [
+    pub const FRAUD_FEATURES: Self = Self {
+        name: "fraud-features",
+        summary: "Features for each customer, a score from Python, and a training set",
+    };
+    pub const SEMANTIC_SEARCH: Self = Self {
+        name: "semantic-search",
+        summary: "Keeps embeddings of a PostgreSQL table in pgvector",
+    };
+    pub const ALL: [Self; 7] = [
         Self::STARTER,
         Self::ORDERS_PAYMENTS,
         Self::CDC_TO_WAREHOUSE,
         Self::MICROSERVICE_FANOUT,
         Self::ANOMALY_DETECTION,
+        Self::FRAUD_FEATURES,
+        Self::SEMANTIC_SEARCH,
     ];
 
     pub fn find(name: &str) -> Option<Self> {

@@ -70,24 +70,25 @@ async fn changes(warehouse: &Path) -> Result<Checksum, Failure> {
     Ok(offsets)
 }
 
-/// The committed records of a topic with one partition.
+/// The committed records of a topic.
 pub(super) async fn committed(cluster: &Cluster, topic: &str) -> Result<Vec<Record>, Failure> {
     let mut records = Vec::new();
-    if cluster.find_topic(topic).await?.is_none() {
-        return Ok(records);
-    }
-    let name = Str::from(topic);
-    let end = cluster.offset(topic, 0, OffsetSpec::LastStable).await?;
-    let end = end.map_or(0, |(offset, _)| offset);
-    let options = ConsumerOptions {
-        isolation: Isolation::ReadCommitted,
-        ..ConsumerOptions::default()
-    };
-    let mut consumer = Consumer::new(cluster, options);
-    consumer.assign(&name, 0, Start::Earliest).await?;
-    let place = (name, 0);
-    while consumer.positions().get(&place).is_some_and(|at| *at < end) {
-        records.extend(consumer.poll(WAIT).await.map_err(ClientError::from)?);
+    let (name, found) = (Str::from(topic), cluster.find_topic(topic).await?);
+    for partition in (0..).take(found.map_or(0, |it| it.partitions.len())) {
+        let end = cluster
+            .offset(topic, partition, OffsetSpec::LastStable)
+            .await?;
+        let end = end.map_or(0, |(offset, _)| offset);
+        let options = ConsumerOptions {
+            isolation: Isolation::ReadCommitted,
+            ..ConsumerOptions::default()
+        };
+        let mut consumer = Consumer::new(cluster, options);
+        consumer.assign(&name, partition, Start::Earliest).await?;
+        let place = (name.clone(), partition);
+        while consumer.positions().get(&place).is_some_and(|at| *at < end) {
+            records.extend(consumer.poll(WAIT).await.map_err(ClientError::from)?);
+        }
     }
     Ok(records)
 }

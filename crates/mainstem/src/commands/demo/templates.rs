@@ -2,6 +2,7 @@
 
 mod cdc;
 mod fanout;
+mod fraud;
 
 use std::time::{Duration, Instant};
 
@@ -24,6 +25,7 @@ use crate::profile::Profile;
 
 pub(super) use cdc::run as cdc_to_warehouse;
 pub(super) use fanout::run as microservice_fanout;
+pub(super) use fraud::run as fraud_features;
 
 /// The workload runs in this many steps per second. Each step is a database transaction.
 const TICKS: u64 = 10;
@@ -40,6 +42,11 @@ trait Scenario {
 
     /// Does to the other system what `--chaos` does to a node.
     async fn disturb(&mut self) -> Result<(), Failure> {
+        Ok(())
+    }
+
+    /// Ends the workload.
+    async fn close(&mut self) -> Result<(), Failure> {
         Ok(())
     }
 
@@ -83,7 +90,10 @@ impl Deployment {
         options: &DemoOptions,
     ) -> Result<Self, Failure> {
         let http = free_address(options.http)?;
-        let nodes = Nodes::start(&dir.path, options.nodes, Some(http))?;
+        // Only this template calls a service on this machine.
+        let loopback = (template == Template::FRAUD_FEATURES)
+            .then(|| ("MAINSTEM_HTTP_SINK_NETWORKS", "127.0.0.1".into()));
+        let nodes = Nodes::start(&dir.path, options.nodes, Some(http), loopback.as_slice())?;
         let pipeline = Pipeline::load(&template.folder(), vars).map_err(failed)?;
         let cluster = nodes.connect().await?;
         let target = Target::connect(nodes.endpoints()).await.map_err(failed)?;
@@ -136,6 +146,7 @@ impl Deployment {
                 );
             }
         }
+        scenario.close().await?;
         let drained = tokio::time::timeout(DRAIN_MAX, self.drain(scenario)).await;
         show(scenario, began);
         // After a timeout, the table shows what is missing.
