@@ -102,7 +102,8 @@ pub(crate) struct TestOptions {
 #[command(before_help = "Examples:
   mainstem pipeline lineage
   mainstem pipeline lineage shop --column orders.amount
-  mainstem pipeline lineage shop --mermaid")]
+  mainstem pipeline lineage shop --mermaid
+  mainstem pipeline lineage shop --openlineage --post http://marquez:5000/api/v1/lineage")]
 pub(crate) struct LineageOptions {
     #[command(flatten)]
     pub(crate) folder: FolderOptions,
@@ -112,6 +113,12 @@ pub(crate) struct LineageOptions {
     /// Print a Mermaid flowchart.
     #[arg(long)]
     pub(crate) mermaid: bool,
+    /// Print an OpenLineage event for each job. Topics belong to the cluster of MAINSTEM_BOOTSTRAP.
+    #[arg(long, conflicts_with_all = ["column", "mermaid"])]
+    pub(crate) openlineage: bool,
+    /// Send the events to this endpoint instead, with the token in OPENLINEAGE_API_KEY.
+    #[arg(long, value_name = "URL", requires = "openlineage")]
+    pub(crate) post: Option<reqwest::Url>,
 }
 
 fn variable(text: &str) -> Result<(String, String), &'static str> {

@@ -2,10 +2,13 @@
 
 mod build;
 mod draw;
+mod open_lineage;
 
 use std::collections::BTreeSet;
 
 use crate::limits::PATHS_MAX;
+
+pub use open_lineage::open_lineage;
 
 /// The parts of a pipeline, and the flow between them. Nodes are identified by their indexes.
 #[derive(Clone, Debug, Default)]
