@@ -33,6 +33,7 @@ from harness import (
     wait,
 )
 from pymongo import MongoClient
+from servers import conda
 
 TOPIC = "mongo.shop.orders"
 SOURCE, SINK = "from-mongo", "to-mongo"
@@ -42,13 +43,11 @@ class Mongo(Server):
     """A replica set with one member."""
 
     def __init__(self) -> None:
-        folder, data, port = CACHE / "mongodb", DIR / "mongodb", free_port()
-        if not (folder / "bin/mongod").exists():
-            subprocess.run(["micromamba", "create", "-qy", "-p", folder, "-c", "conda-forge", "mongodb=8.3"], check=True)
+        data, port = DIR / "mongodb", free_port()
         data.mkdir()
         self.address = f"127.0.0.1:{port}"
         options = ["--replSet=one", "--bind_ip=127.0.0.1", f"--port={port}", "--nounixsocket", f"--dbpath={data}", "--wiredTigerCacheSizeGB=0.25"]
-        super().__init__("mongodb", [folder / "bin/mongod", *options], port)
+        super().__init__("mongodb", [conda(CACHE / "mongodb", "mongodb=8.3") / "mongod", *options], port)
         self.client: MongoClient = MongoClient(self.address, directConnection=True)
         self.client.admin.command("replSetInitiate", {"_id": "one", "members": [{"_id": 0, "host": self.address}]})
         wait("a primary", lambda: self.client.admin.command("hello")["isWritablePrimary"])
@@ -199,7 +198,7 @@ def watching() -> None:
 
     node.produce(TOPIC, [("bad", "not JSON")])
     check("the console shows why the sink has failed", "Could not convert value 'not JSON'" in shown(SINK, "failed")["error"])
-    wait("the lag of the sink's group", lambda: console.call(f"/groups/connect-{SINK}")["group"]["lag"]["records"])
+    wait("the sink's lag", lambda: console.call(f"/connectors/{SINK}")["lag"])
     rows = re.findall(r"(\S+) (\w+) Mongo(?:Source|Sink)Connector (\S+)", page("/connectors"))
     check("Chromium shows both connectors and their states", sorted(rows), [(SOURCE, "running", TOPIC), (SINK, "failed", TOPIC)])
     check("Chromium shows the failed task", f"0 failed {addresses['8084']}" in page(f"/connectors/{SINK}"))
@@ -222,6 +221,7 @@ shell(fetch)
 (DIR / "worker.properties").write_text(properties)
 worker = JavaWorker(worker_port, start)
 shell(create)
+check("`connector create` waits for the tasks", [len(worker.tasks(name)) for name in (SOURCE, SINK)], [1, 1])
 settle("after the first copy")
 shop.insert()
 shop.update(0)

@@ -1,17 +1,22 @@
-"""Servers that several checks of PostgreSQL need."""
+"""Servers that several checks need."""
 
 import os
 import shutil
 import subprocess
+from pathlib import Path
 
 from harness import DIR, Postgres, Server, free_port
 
 
+def conda(folder: Path, *packages: str) -> Path:
+    """Installs packages once, and returns the folder of their programs. PostgreSQL's user can read `DIR`, but not `CACHE`."""
+    if not (folder / "bin").exists():
+        subprocess.run(["micromamba", "create", "-qy", "-p", folder, "-c", "conda-forge", *packages], check=True)
+    return folder / "bin"
+
+
 def initdb_18() -> str:
-    if "INITDB_18" in os.environ:
-        return os.environ["INITDB_18"]
-    subprocess.run(["micromamba", "create", "-qy", "-p", DIR / "18", "-c", "conda-forge", "postgresql=18"], check=True)
-    return str(DIR / "18/bin/initdb")
+    return os.environ.get("INITDB_18") or str(conda(DIR / "18", "postgresql=18") / "initdb")
 
 
 def pooler(postgres: Postgres, settings: str) -> int:

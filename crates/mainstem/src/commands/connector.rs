@@ -218,7 +218,10 @@ async fn settle(
     state: &str,
 ) -> Result<(), Failure> {
     let status = watch(global, api, name, |status| {
-        parts(status).all(|part| part["state"] == state)
+        // Apache's worker runs a connector before its tasks exist. Its status has no class.
+        let lacks_tasks =
+            state == "RUNNING" && status["class"].is_null() && parts(status).count() == 1;
+        !lacks_tasks && parts(status).all(|part| part["state"] == state)
     })
     .await?;
     match global.json {

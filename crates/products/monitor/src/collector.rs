@@ -188,6 +188,14 @@ impl Collector {
                 .attempt(Part::Connectors, found)
                 .await
                 .unwrap_or_default();
+            // Apache's worker reports no lag, but its sinks have groups.
+            for sink in snapshot.connectors.iter_mut().filter(|it| it.lag.is_none()) {
+                let group = snapshot
+                    .groups
+                    .iter()
+                    .find(|it| Some(&it.name) == sink.group.as_ref());
+                sink.lag = group.and_then(|it| it.lag.records);
+            }
         }
         let connect = self.connectors.as_ref().and_then(|it| it.as_ref().ok());
         failures
