@@ -16,6 +16,8 @@ mod demo;
 mod flink;
 mod group;
 mod help;
+#[cfg(feature = "products")]
+pub(crate) mod mcp;
 #[cfg(test)]
 mod meanings;
 #[cfg(feature = "products")]
@@ -260,6 +262,9 @@ pub(crate) enum Command {
     #[cfg(feature = "products")]
     /// Show alerts and their rules, and check rules files.
     Alert(AlertOptions),
+    #[cfg(feature = "products")]
+    /// Let an assistant look at the cluster: serve the Model Context Protocol on standard input and output.
+    Mcp(mcp::McpOptions),
     #[cfg(feature = "products")]
     /// Copy topics from another cluster with their offsets, and take them over.
     #[command(subcommand)]

@@ -25,6 +25,7 @@ fn used(path: &str) -> &'static [&'static str] {
         "man" | "alert check" => &["quiet"],
         _ if path.starts_with("alert") => &["timeout", "json", "quiet"],
         "demo" => &["bootstrap"],
+        "mcp" => &["bootstrap", "timeout"],
         "schema" | "schema delete" => &["timeout", "json", "quiet", "yes"],
         _ if path.starts_with("schema ") => &["timeout", "json", "quiet"],
         "pipeline init" | "pipeline lint" | "pipeline test" | "pipeline lineage" => {

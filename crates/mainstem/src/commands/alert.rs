@@ -108,7 +108,7 @@ pub(super) async fn read_any(
     Err(last.expect("a list has at least one URL"))
 }
 
-fn unreadable(url: &Url, error: &reqwest::Error) -> Failure {
+pub(super) fn unreadable(url: &Url, error: &reqwest::Error) -> Failure {
     let verb = if error.is_connect() { "reach" } else { "read" };
     // The origin has no password.
     let place = url.origin().ascii_serialization();

@@ -24,6 +24,8 @@ mod group;
 mod log;
 mod man;
 #[cfg(feature = "products")]
+mod mcp;
+#[cfg(feature = "products")]
 mod mirror;
 mod own_nodes;
 mod own_process;
@@ -105,6 +107,8 @@ pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Failure
         Command::Redrive(options) => redrive::run(global, &options).await,
         #[cfg(feature = "products")]
         Command::Mirror(command) => mirror::run(global, command).await,
+        #[cfg(feature = "products")]
+        Command::Mcp(options) => mcp::run(global, &options).await,
         Command::Backup(options) => backup::run(global, options).await,
         Command::Storage(command) => storage::run(global, command).await,
         Command::Log(command) => log::run(global, command),

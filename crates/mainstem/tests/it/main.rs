@@ -54,6 +54,7 @@ mod man;
 mod many_connections;
 #[cfg(feature = "products")]
 mod many_jobs;
+mod mcp;
 #[cfg(feature = "products")]
 mod metric_names;
 mod mirror;
@@ -84,6 +85,7 @@ mod secure_server;
 #[cfg(feature = "products")]
 mod secure_sql;
 mod secured;
+mod services;
 mod serving;
 #[cfg(feature = "products")]
 mod sql;

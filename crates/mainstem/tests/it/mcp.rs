@@ -1,0 +1,57 @@
+//! `mainstem mcp` against a node. `cargo xtask connect mcp` adds logins, the official SDK and the conformance suite.
+
+use serde_json::{Value, json};
+
+use crate::node::Node;
+
+#[test]
+fn an_assistant_reads_and_changes_only_with_the_flag() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    let console = node.url("console").unwrap();
+    let insert = json!({"sql": "INSERT INTO notes VALUES (7)"});
+    node.run_with(&["sql", "-e", "CREATE SOURCE notes (id BIGINT)"], "");
+    for (flag, tool, arguments, wanted) in [
+        (None, "query", &insert, r#""isError":true"#),
+        (None, "execute_sql", &insert, "--allow-changes"),
+        (
+            Some("--allow-changes"),
+            "execute_sql",
+            &insert,
+            "inserted 1 row",
+        ),
+        (
+            None,
+            "query",
+            &json!({"sql": "SELECT id FROM notes"}),
+            r#""rows":[["7"]]"#,
+        ),
+        (
+            None,
+            "sample_records",
+            &json!({"topic": "notes"}),
+            r#""records_read":1"#,
+        ),
+        (
+            None,
+            "describe_topic",
+            &json!({"topic": "no/such"}),
+            r#""isError":true"#,
+        ),
+        (
+            None,
+            "pipeline_lint",
+            &json!({"folder": "--rules"}),
+            r#""exit_code":2"#,
+        ),
+    ] {
+        let request = json!({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": tool, "arguments": arguments}});
+        let words = Vec::from_iter(["mcp", "--console-url", console].into_iter().chain(flag));
+        let done = node.run_with(&words, &format!("{request}\n"));
+        let response: Value = serde_json::from_str(&done.out).unwrap();
+        assert!(
+            response["id"] == 1 && done.out.contains(wanted),
+            "{request}: {done:?}"
+        );
+    }
+}
