@@ -93,6 +93,11 @@ pub trait Sink<Cause = String> {
         false
     }
 
+    /// See [`mainstem_plugin::Sink::stamp_commit`].
+    fn stamp_commit(&mut self, _stamp: i64) -> bool {
+        false
+    }
+
     /// True if the commit can't wait for the rest of the step, because the sink takes long for each record.
     fn is_congested(&self) -> bool {
         false

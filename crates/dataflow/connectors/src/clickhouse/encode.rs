@@ -84,7 +84,7 @@ impl Encoder {
                 let cell = meaning(kind, typed).cell(typed)?;
                 let refusal = || {
                     BadRecord(format!(
-                        "it can't hold {:.60} unchanged",
+                        "it can't hold {:.60} unchanged; convert the value, or widen the column",
                         format!("{:?}", cell.to_string())
                     ))
                 };

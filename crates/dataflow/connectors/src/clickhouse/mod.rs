@@ -164,6 +164,8 @@ async fn trial(context: Context, sample: Sample) -> Result<Tried, Error> {
 
 struct ClickHouseSink {
     connector: String,
+    /// A part of each token. Without it, a table would drop a replay, even after its rows were deleted.
+    stamp: i64,
     server: Server,
     interval: Duration,
     origins: Vec<Origin>,
@@ -193,6 +195,7 @@ async fn start(context: Context) -> Result<Box<dyn Sink>, Error> {
         spans: BTreeMap::new(),
         versions: BTreeMap::new(),
         dropped: 0,
+        stamp: 0,
         warnings: BTreeMap::new(),
     }))
 }
@@ -281,7 +284,7 @@ impl ClickHouseSink {
             .unwrap_or_default();
         let token = idempotency_key(&[
             self.connector.as_bytes(),
-            b"\n",
+            &self.stamp.to_be_bytes(),
             String::from_iter(spans).as_bytes(),
             columns,
         ]);
@@ -387,6 +390,11 @@ impl Sink for ClickHouseSink {
 
     fn repeats_commits(&self) -> bool {
         !self.server.settings.is_upsert
+    }
+
+    fn stamp_commit(&mut self, stamp: i64) -> bool {
+        self.stamp = stamp;
+        true
     }
 
     fn commit<'a>(&'a mut self, _: &'a [Position]) -> Pending<'a, Commit> {

@@ -222,12 +222,20 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
         self.add(log, &records, repeated).await
     }
 
-    fn note_extents(&mut self, positions: &[Position]) {
+    fn note_extents(&mut self, positions: &[Position], now_ms: i64) {
+        let repeated = positions.iter().find_map(|it| {
+            let place = (it.topic.clone(), it.partition);
+            let extent = self.book.extent(&place)?;
+            extent
+                .stamp
+                .filter(|_| (extent.from, extent.next) == (self.stored[&place], it.next))
+        });
+        let stamp = Some(repeated.unwrap_or(now_ms)).filter(|it| self.sink.stamp_commit(*it));
         for position in positions {
             let place = (position.topic.clone(), position.partition);
             let (from, next) = (self.stored[&place], position.next);
             if from < next {
-                self.book.set_extent(&place, Extent { from, next });
+                self.book.set_extent(&place, Extent { from, next, stamp });
                 // The next proof stores the extents.
                 self.proved_at = None;
             }
@@ -324,7 +332,7 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
     async fn commit(&mut self, log: &mut impl Log, unprocessed: &[Record]) -> Result<(), B::Error> {
         let positions = self.book.inputs().progress(unprocessed);
         if self.sink.repeats_commits() && self.has_rows() {
-            self.note_extents(&positions);
+            self.note_extents(&positions, log.now());
         }
         loop {
             // A cache or a file can't fence. After a long pause, this worker would write old records over those of its successor.

@@ -15,21 +15,26 @@ use crate::log::Place;
 pub struct Extent {
     pub(super) from: i64,
     pub(super) next: i64,
+    /// When the commit first began. Only a sink that uses it gets one, because release 0.3 can't read it.
+    pub(super) stamp: Option<i64>,
 }
 
 impl Extent {
     pub fn parse(text: &str) -> Option<Self> {
-        let (from, next) = text.split_once("..")?;
+        let (offsets, stamp) = text.split_once('@').unwrap_or((text, ""));
+        let (from, next) = offsets.split_once("..")?;
         Some(Self {
             from: from.parse().ok()?,
             next: next.parse().ok()?,
+            stamp: stamp.parse().ok(),
         })
     }
 }
 
 impl fmt::Display for Extent {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "{}..{}", self.from, self.next)
+        write!(out, "{}..{}", self.from, self.next)?;
+        self.stamp.map_or(Ok(()), |stamp| write!(out, "@{stamp}"))
     }
 }
 

@@ -89,6 +89,11 @@ impl Outlet {
         self.sink.repeats_commits()
     }
 
+    /// See [`plugin::Sink::stamp_commit`].
+    pub fn stamp_commit(&mut self, stamp: i64) -> bool {
+        self.sink.stamp_commit(stamp)
+    }
+
     pub fn is_due(&self, since: Duration) -> bool {
         self.is_full() || self.sink.is_due(since)
     }

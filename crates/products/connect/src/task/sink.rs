@@ -185,6 +185,10 @@ impl Sink<Rejection> for Converting<'_> {
         self.outlet.repeats_commits()
     }
 
+    fn stamp_commit(&mut self, stamp: i64) -> bool {
+        self.outlet.stamp_commit(stamp)
+    }
+
     async fn commit(&mut self, positions: &[Position]) -> Result<Vec<Refused<Rejection>>, Error> {
         let refused = self.outlet.commit(positions).await?;
         if refused.is_empty() {

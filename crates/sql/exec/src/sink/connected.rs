@@ -170,6 +170,12 @@ impl mainstem_jobs::Sink for Connected<'_> {
         self.outlet.as_ref().is_some_and(Outlet::repeats_commits)
     }
 
+    fn stamp_commit(&mut self, stamp: i64) -> bool {
+        self.outlet
+            .as_mut()
+            .is_some_and(|it| it.stamp_commit(stamp))
+    }
+
     async fn commit(&mut self, positions: &[Position]) -> Result<Vec<Refused>, Error> {
         let refused = self.outlet.as_mut().expect(CLAIMED).commit(positions).await;
         let mut refused = refused.map_err(|error| self.without_secrets(error))?;
