@@ -108,6 +108,10 @@ impl<B: Body> Query<B> {
                 return Ok(None);
             }
             self.has_few_calls = count * 2 <= round;
+            // The records that wait for a service aren't done.
+            session
+                .status
+                .set_lag(session.inputs.lag() + records.len() as u64);
             let store = async |spent| ledger.store_spent(log, name, spent).await;
             questions.answer(session.status, &mut spent, store).await?;
             // A pause must also hold back a step whose calls have waited.

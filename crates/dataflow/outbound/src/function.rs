@@ -121,6 +121,7 @@ pub fn connect(context: Context) -> Pending<'static, Box<dyn Function>> {
         rules.refusal = api.takes_one_text().then_some("is too large to process");
         let url = api.url(config.text("url"))?;
         let mut service = Service::new(&context, &url, rules, "application/json").await?;
+        service.outlives_errors = true;
         if let Some(header) = bearer(config)? {
             service.authorize(header);
         }

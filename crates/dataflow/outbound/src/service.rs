@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use aws_lc_rs::digest;
-use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
+use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD, Engine};
 use bytes::Bytes;
 use mainstem_plugin::{BadRecord, Config, Context, Error};
 use mainstem_stdx::{Backoff, HIDDEN};
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use reqwest::dns::Resolve;
 use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue, RETRY_AFTER};
 use reqwest::{Client, Method, Url};
@@ -48,6 +48,19 @@ pub fn idempotency_key(parts: &[&[u8]]) -> String {
     BASE64_URL_SAFE_NO_PAD.encode(&hash.finish().as_ref()[..24])
 }
 
+/// Its login as a header has it, and the values of its query that are long enough for a token.
+fn url_secrets(url: &Url) -> Vec<String> {
+    let login = url.password().map(|password| {
+        let login = format!("{}:{password}", url.username());
+        BASE64_STANDARD.encode(Vec::from_iter(percent_decode_str(&login)))
+    });
+    let pairs = url.query().unwrap_or_default().split('&');
+    let values = pairs
+        .filter_map(|pair| pair.split_once('='))
+        .map(|(_, value)| value.to_owned());
+    values.filter(|it| it.len() >= 8).chain(login).collect()
+}
+
 #[derive(Debug, thiserror::Error)]
 enum ServiceError {
     #[error("{origin} responds with {status}: {excerpt:?}; {remedy}")]
@@ -75,11 +88,14 @@ pub struct Service {
     client: Client,
     origin: String,
     headers: HeaderMap,
+    url_secrets: Vec<String>,
     rules: Rules,
     config: Config,
     token: Mutex<Token>,
     /// `Retry-After` holds back all partitions.
     paused_until: Cell<Instant>,
+    /// True if its user goes on after an error, and doesn't start again.
+    pub(crate) outlives_errors: bool,
 }
 
 impl Service {
@@ -123,6 +139,8 @@ impl Service {
             config: config.clone(),
             token: Mutex::default(),
             paused_until: Cell::new(Instant::now()),
+            outlives_errors: false,
+            url_secrets: url_secrets(server),
         })
     }
 
@@ -139,6 +157,13 @@ impl Service {
         );
         for _ in 0..self.config.number::<u32>("max.retries") {
             match self.attempt(request).await {
+                // The status must say why nothing happens for so long.
+                failure @ Err(Error::Retry(_))
+                    if self.outlives_errors
+                        && self.paused_until.get() > Instant::now() + BACKOFF_MAX =>
+                {
+                    return failure;
+                }
                 Err(Error::Retry(_)) => {
                     tokio::time::sleep(backoff.next(uuid::Uuid::new_v4().as_u64_pair().1)).await;
                 }
@@ -146,8 +171,10 @@ impl Service {
             }
         }
         let outcome = self.attempt(request).await;
-        // The next start of the task has no record of the pause.
-        self.pause().await;
+        if !self.outlives_errors {
+            // The next start of the task has no record of the pause.
+            self.pause().await;
+        }
         outcome
     }
 
@@ -198,7 +225,7 @@ impl Service {
         }
     }
 
-    /// The start of the body. A service may quote the request, so this hides the token and the words of the headers.
+    /// The start of the body. A service may quote the request, so this hides the logins, the words of the headers, and the values in the URL.
     pub(crate) fn excerpt(&self, response: &Response, token: Option<&str>) -> String {
         if matches!(response.status, 401 | 403 | 407) {
             return HIDDEN.to_owned();
@@ -206,7 +233,14 @@ impl Service {
         let given = self.headers.values().filter(|value| value.is_sensitive());
         let words = given.filter_map(|value| value.to_str().ok()?.split_whitespace().next_back());
         let body = String::from_utf8_lossy(&response.body).into_owned();
+        let login = [
+            self.config.text("connection.user"),
+            self.config.text("connection.password"),
+        ];
+        let basic = BASE64_STANDARD.encode(login.join(":"));
         let body = words
+            .chain(self.url_secrets.iter().map(String::as_str))
+            .chain((!login[1].is_empty()).then_some(&*basic))
             .chain(token)
             .fold(body, |body, secret| body.replace(secret, HIDDEN));
         body.chars().take(EXCERPT_CHARS).collect()

@@ -154,7 +154,7 @@ pub enum SinkError {
     #[error("channel_binding=require isn't supported; use sslmode=verify-full instead")]
     NoChannelBinding,
     /// A secret that the options refer to is missing on this machine.
-    #[error("{reference} can't be read where the sink runs: {cause}")]
+    #[error("{reference} can't be read where the job runs: {cause}")]
     Secret { reference: String, cause: String },
     /// The sink must claim its job first, also after an error.
     #[error("the job isn't claimed")]

@@ -90,7 +90,7 @@ fn an_insert_calls_once_for_each_row_that_needs_it() {
         SELECT * FROM results",
         function(2)
     ));
-    assert_eq!(done.lines(), ["n\tr", "1\t4", "7\t0", "3\t12"], "{done:?}");
+    assert_eq!(done.lines(), ["1\t4", "7\t0", "3\t12"], "{done:?}");
     seen.lock().unwrap().sort_unstable();
     assert_eq!(*seen.lock().unwrap(), [1, 2, 3, 6, 13]);
     assert_eq!(
@@ -107,7 +107,7 @@ fn an_insert_calls_once_for_each_row_that_needs_it() {
         &node,
         "INSERT INTO numbers VALUES (4); SELECT r FROM results",
     );
-    assert_eq!(done.lines(), ["r", "4", "0", "12", "400"], "{done:?}");
+    assert_eq!(done.lines(), ["4", "0", "12", "400"], "{done:?}");
 
     for (statement, wanted) in [
         ("SELECT f(1)", "INSERT"),
@@ -117,7 +117,7 @@ fn an_insert_calls_once_for_each_row_that_needs_it() {
         ),
         (
             "INSERT INTO results SELECT DISTINCT ON (n) n, f(n) AS r FROM numbers",
-            "view",
+            "VIEW",
         ),
         ("DROP FUNCTION f", "insert_into_results"),
     ] {

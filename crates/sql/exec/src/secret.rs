@@ -1,7 +1,7 @@
 //! Secrets in options: references that the worker resolves, and what is hidden when a statement is shown.
 //!
 //! Definitions are stored in a topic, so anyone who can read the cluster can read a password in them. `${env:NAME}` and
-//! `${file:/path}` keep it where the sink runs.
+//! `${file:/path}` keep it where the job runs.
 
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
@@ -370,11 +370,11 @@ mod tests {
             .resolve(&Files::Anywhere)
             .expect_err("no file")
             .to_string();
-        assert!(missing.starts_with(&format!("{reference} can't be read where the sink runs: ")));
+        assert!(missing.starts_with(&format!("{reference} can't be read where the job runs: ")));
         for (url, wanted) in [
             (
                 "${env:NO_SUCH_VARIABLE}",
-                "${env:NO_SUCH_VARIABLE} can't be read where the sink runs: the variable isn't set",
+                "${env:NO_SUCH_VARIABLE} can't be read where the job runs: the variable isn't set",
             ),
             (
                 "${vault:x}",

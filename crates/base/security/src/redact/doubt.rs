@@ -17,7 +17,9 @@ const BLANK: char = '\0';
 /// The value of an option as people may see it. Collects what it hides. `is_declared` is true if the option is known to be secret.
 pub fn show(option: &str, value: &str, is_declared: bool, secrets: &mut Secrets) -> String {
     let shown = mask_urls(value, secrets);
-    let is_secret = is_declared || is_secret_option(option) || assigns_secret(&shown);
+    // A transform's list of names has no colon, and the headers of its requests do.
+    let has_values = option.ends_with("headers") && value.contains(':');
+    let is_secret = is_declared || has_values || is_secret_option(option) || assigns_secret(&shown);
     if !is_secret || value.is_empty() || is_placeholder(value) {
         return shown;
     }

@@ -129,7 +129,7 @@ impl Caller for CallFunction {
             .find(|name| all.iter().all(|it| it.0 != *name))
         {
             return Err(BadRecord(format!(
-                "the value has no field {name}; a change event needs the transform ExtractNewRecordState first"
+                "the value has no field {name}; check the option fields, and for a change event, put ExtractNewRecordState first"
             )));
         }
         all.retain(|(name, ..)| self.fields.is_empty() || self.fields.iter().any(|it| it == name));

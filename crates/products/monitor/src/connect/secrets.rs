@@ -113,6 +113,8 @@ mod tests {
             ("database.password", "s3cr3t", HIDDEN),
             ("connection.sslkey", "s3cr3t", HIDDEN),
             ("headers", "X-Key: s3cr3t", HIDDEN),
+            ("transforms.f.headers", "X-Key:s3cr3t", HIDDEN),
+            ("transforms.f.api.key", "s3cr3t", HIDDEN),
             ("dsn", "host=db password=s3cr3t", HIDDEN),
             ("url", "redis://app:s3cr%33t@db/1", "redis://[hidden]@db/1"),
             ("url", "http://a:s3cr3t@x,http://b:c@y", "http://[hidden]@y"),

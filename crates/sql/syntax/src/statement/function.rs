@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
+use mainstem_rows::schema::ColumnType;
 use sqlparser::ast::{
-    DataType, Expr, FunctionArguments, Ident, Query, Select, SelectItem, SetExpr, Spanned, Value,
-    Visitor, VisitorMut,
+    DataType, Expr, FunctionArguments, Ident, Query, Select, SelectItem, SetExpr, Spanned,
+    TimezoneInfo, Value, Visitor, VisitorMut,
 };
 use sqlparser::tokenizer::Token;
 
@@ -46,6 +47,9 @@ impl Function {
             }
         }
         if let Some(service) = Service::parse(input, &name, &parameters)? {
+            parameters
+                .iter_mut()
+                .for_each(|(_, kind)| as_in_columns(kind));
             return Ok(Self {
                 name,
                 parameters,
@@ -131,6 +135,17 @@ impl Function {
 fn data_type(input: &mut Input<'_>) -> Result<DataType, SqlError> {
     let parsed = input.parser.parse_data_type();
     parsed.map_err(|error| input.syntax(error))
+}
+
+/// A service gets what a column of this type has. A cast would cut a text off, encode bytes again, or refuse the year 9999.
+fn as_in_columns(kind: &mut DataType) {
+    match super::type_names::meaning(kind) {
+        Some(ColumnType::Text) => *kind = DataType::Text,
+        Some(ColumnType::Int) => *kind = DataType::Int(None),
+        Some(ColumnType::Double) => *kind = DataType::DoublePrecision,
+        Some(ColumnType::Timestamp) => *kind = DataType::Timestamp(Some(6), TimezoneInfo::None),
+        _ => {}
+    }
 }
 
 fn skip_attributes(input: &mut Input<'_>) -> Result<(), SqlError> {
