@@ -225,9 +225,9 @@ async fn command(
         .args(words.split(' '))
         .arg("--json")
         .args(
-            others
-                .iter()
-                .map(|(name, value)| format!("--{name}={value}")),
+            others.iter().flat_map(|(name, lines)| {
+                lines.lines().map(move |line| format!("--{name}={line}"))
+            }),
         )
         // A value can't become an option.
         .arg("--")

@@ -31,6 +31,10 @@ const FILTER: (&str, &str) = ("q", "Only names that contain this.");
 const SKIP: (&str, &str) = ("skip", "How many to skip, for the next page.");
 const TOPIC: (&str, &str) = ("topic", "The name of a topic.");
 const FOLDER: (&str, &str) = ("folder", "The folder with pipeline.yaml, on this machine.");
+const VARS: (&str, &str) = (
+    "var",
+    "Variables of the pipeline: a line NAME=VALUE for each. Give those that it was applied with.",
+);
 const SQL: (&str, &str) = ("sql", "Statements, separated by semicolons.");
 
 const fn tool(
@@ -75,11 +79,11 @@ pub(super) static ALL: [Tool; 19] = [
     tool("list_pipelines", Way::Get("pipelines"), 0, &[], "Lists the pipelines that run, worst first."),
     tool("describe_pipeline", Way::Get("pipelines/*"), 1, &[("pipeline", "Its name.")], "Shows how data flows through a running pipeline, with the state of each job."),
     tool("doctor", Way::Command("doctor"), 0, &[], "Measures the cluster for a few seconds, and lists problems with their causes and remedies."),
-    tool("pipeline_lineage", Way::Command("pipeline lineage"), 1, &[FOLDER, ("column", "Only what NAME.COLUMN comes from and flows into.")],
+    tool("pipeline_lineage", Way::Command("pipeline lineage"), 1, &[FOLDER, VARS, ("column", "Only what NAME.COLUMN comes from and flows into.")],
         "Shows where the columns of a pipeline come from, by its files."),
-    tool("pipeline_lint", Way::Command("pipeline lint"), 1, &[FOLDER], "Checks the files of a pipeline."),
-    tool("pipeline_plan", Way::Command("pipeline plan"), 1, &[FOLDER], "Lists what applying a pipeline would change in the cluster."),
-    Tool { changes: true, ..tool("pipeline_apply", Way::Command("pipeline apply"), 1, &[FOLDER],
+    tool("pipeline_lint", Way::Command("pipeline lint"), 1, &[FOLDER, VARS], "Checks the files of a pipeline."),
+    tool("pipeline_plan", Way::Command("pipeline plan"), 1, &[FOLDER, VARS], "Lists what applying a pipeline would change in the cluster."),
+    Tool { changes: true, ..tool("pipeline_apply", Way::Command("pipeline apply"), 1, &[FOLDER, VARS],
         "Applies a pipeline. Show the user pipeline_plan first. It refuses a change that loses data.") },
     Tool { changes: true, ..tool("execute_sql", Way::Sql, 1, &[SQL], "Runs any SQL, such as CREATE, INSERT and DROP. Show the user the statements first.") },
 ];

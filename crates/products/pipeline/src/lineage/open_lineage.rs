@@ -199,6 +199,14 @@ fn destination(sink: &Planned) -> Option<Dataset> {
         .clone()
         .take("url")
         .and_then(|(url, _)| Url::parse(&url).ok());
+    // Two lakes may have tables of the same name.
+    if let Some((lake, _)) = options
+        .clone()
+        .take("warehouse")
+        .filter(|(it, _)| !it.contains('@'))
+    {
+        return Some((format!("{system}:{lake}"), table.clone()));
+    }
     let address = url
         .filter(|_| *system != "iceberg")
         .and_then(|url| Address::of(&url));
