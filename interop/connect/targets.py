@@ -4,6 +4,7 @@ import sys
 from pathlib import Path
 
 import boto3
+import requests
 from harness import DIR, JAVA, Server, free_port, jars
 
 PASSWORD = "open-sesame"
@@ -42,6 +43,21 @@ class IcebergRest(Server):
         settings = self.s3 | self.KEYS | files | {"rest.port": str(port), "uri": f"jdbc:sqlite:{DIR}/rest.db", "clients": "1"}
         env = {"CATALOG_" + name.upper().replace("-", "__").replace(".", "_"): value for name, value in settings.items()}
         super().__init__("catalogue", [*JAVA, "-cp", f"{libs}/*", "org.apache.iceberg.rest.RESTCatalogServer"], port, env)
+
+
+class ClickHouse(Server):
+    """ClickHouse's engine behind `clickhouse_front.py`."""
+
+    def __init__(self) -> None:
+        port = free_port()
+        super().__init__("clickhouse", [sys.executable, Path(__file__).resolve().with_name("clickhouse_front.py"), port, DIR / "clickhouse"], port)
+        self.url = f"http://127.0.0.1:{port}"
+        self.options = {"connector.class": "com.clickhouse.kafka.connect.ClickHouseSinkConnector", "hostname": "127.0.0.1", "port": port, "ssl": False}
+
+    def sql(self, text: str) -> bytes:
+        response = requests.post(self.url, data=text.encode(), timeout=120)
+        assert response.ok, f"{text}: {response.text}"
+        return response.content
 
 
 class Redis(Server):

@@ -13,6 +13,7 @@ mod builds;
 mod cluster;
 mod connect;
 mod console;
+mod functions;
 mod groups;
 mod http;
 mod idle;
@@ -83,6 +84,8 @@ enum Bench {
     Connect(connect::Options),
     /// Compare look-ups by key with PostgreSQL, through pgbench.
     Lookups(lookups::Options),
+    /// Measure a job that calls a slow service.
+    Functions(functions::Options),
     /// A mirror beside MirrorMaker 2, over a long link, and with a thousand topics.
     Mirror(mirror::Options),
     /// Compare the latency of producers with and without the console in use.
@@ -219,6 +222,7 @@ pub fn run(options: &Options) -> Result<()> {
         Bench::Builds(options) => run = builds::run(options)?,
         Bench::Connect(options) => return with_limits(connect::run(options)),
         Bench::Lookups(options) => return with_limits(lookups::run(options)),
+        Bench::Functions(options) => return with_limits(functions::run(options)),
         Bench::Mirror(options) => return with_limits(mirror::run(options)),
         Bench::Console(options) => return with_limits(console::run(options)),
         Bench::Idle(options) => return with_limits(idle::run(options)),

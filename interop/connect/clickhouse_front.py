@@ -1,0 +1,61 @@
+"""ClickHouse's interface for HTTP in front of chdb, which is ClickHouse as a library. Arguments: a port and a folder.
+
+It passes statements, settings and data on unchanged. It has no logins.
+"""
+
+import re
+import sys
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from urllib.parse import parse_qsl, urlsplit
+
+import chdb
+
+PORT, FOLDER = int(sys.argv[1]), sys.argv[2]
+# The engine lives as long as a connection does.
+KEEPER, TURN = chdb.connect(FOLDER), threading.Lock()
+
+
+def run(body: bytes, settings: dict[str, str]) -> bytes:
+    connection = chdb.connect(FOLDER)
+    try:
+        connection.query(f"USE `{settings.pop('database', 'default')}`")
+        settings.pop("wait_end_of_query", None)
+        for name, value in settings.items():
+            escaped = value.replace("\\", "\\\\").replace("'", "\\'")
+            connection.query(f"SET {name} = '{escaped}'")
+        if insert := re.match(rb"(INSERT INTO .*?) FORMAT (RowBinary\w*)\n", body, re.DOTALL):
+            with connection.send_insert(insert[1].decode(), insert[2].decode()) as stream:
+                stream.append(body[insert.end() :])
+                stream.finish()
+            return b""
+        query = re.fullmatch(r"(.*?)(?: FORMAT (\w+))?\s*", body.decode(), re.DOTALL)
+        assert query
+        return bytes(connection.query(query[1], query[2] or "TabSeparated").bytes())
+    finally:
+        connection.close()
+
+
+class Handler(BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+
+    def do_POST(self) -> None:
+        length = int(self.headers["Content-Length"])
+        body, headers = self.rfile.read(length), {}
+        if len(body) < length:
+            raise ConnectionResetError
+        try:
+            with TURN:
+                result = run(body, dict(parse_qsl(urlsplit(self.path).query)))
+        except RuntimeError as error:
+            code = re.search(r"Code: (\d+)", str(error))
+            result, headers = str(error).encode(), {"X-ClickHouse-Exception-Code": code[1] if code else "0"}
+        self.send_response_only(500 if headers else 200)
+        for name, value in {**headers, "Content-Length": str(len(result))}.items():
+            self.send_header(name, value)
+        self.end_headers()
+        self.wfile.write(result)
+
+
+ThreadingHTTPServer(("127.0.0.1", PORT), Handler).serve_forever()
