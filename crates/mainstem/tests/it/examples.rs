@@ -335,6 +335,12 @@ fn the_page_about_anomalies_works() {
 }
 
 #[test]
+fn the_pages_about_services_work() {
+    check("docs/pipelines/fraud-features.md", 2);
+    check("docs/pipelines/semantic-search.md", 2);
+}
+
+#[test]
 fn exploring_a_topic_works() {
     check("docs/how-to/explore-a-topic.md", 0);
 }
@@ -486,5 +492,5 @@ fn the_page_about_guarantees_works() {
 
 #[test]
 fn the_page_about_testing_pipelines_works() {
-    check("docs/pipelines/testing.md", 0);
+    check("docs/pipelines/testing.md", 1);
 }
