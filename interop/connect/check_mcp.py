@@ -58,6 +58,8 @@ async def check_reading(mode):
             await client.call_tool("execute_sql", {"sql": "DROP MATERIALIZED VIEW total"})
         except MCPError as error:
             check("a change needs the flag", "--allow-changes" in str(error))
+        else:
+            raise AssertionError("execute_sql was accepted without the flag")
         check("nothing has changed", (await call(client, "query", sql="SELECT n FROM total"))["results"][0]["rows"], [["1000"]])
         check("a wrong argument is named", "topik" in (await call(client, "describe_topic", is_error=True, topik="notes"))["error"]["what"])
 
