@@ -2,13 +2,13 @@
 
 use std::sync::LazyLock;
 
-use nix::sys::prctl::{get_thp_disable, set_thp_disable};
+use mainstem_os::system;
 
 use crate::limits::{HUGE_PAGES_CHECK, HUGE_PAGES_FROM_KIB};
 
 /// False if the user has switched them off. The first call comes before [`HeldBack`] does so.
 pub(crate) fn are_allowed() -> bool {
-    static AT_START: LazyLock<bool> = LazyLock::new(|| get_thp_disable() == Ok(false));
+    static AT_START: LazyLock<bool> = LazyLock::new(|| system().has_huge_pages());
     *AT_START
 }
 
@@ -18,14 +18,14 @@ pub(crate) struct HeldBack(());
 impl HeldBack {
     /// `None` if the user has switched them off.
     pub(crate) fn new() -> Option<Self> {
-        let is_held = are_allowed() && set_thp_disable(true).is_ok();
+        let is_held = are_allowed() && system().set_huge_pages(false).is_ok();
         is_held.then(|| Self(()))
     }
 
     /// A child inherits its node's current setting, so it can't tell whether the user has chosen that.
     #[cfg(feature = "products")]
     pub(crate) fn in_child() -> Self {
-        let _ = set_thp_disable(true);
+        let _ = system().set_huge_pages(false);
         Self(())
     }
 
@@ -43,12 +43,10 @@ impl HeldBack {
 
 impl Drop for HeldBack {
     fn drop(&mut self) {
-        let _ = set_thp_disable(false);
+        let _ = system().set_huge_pages(true);
     }
 }
 
 fn allocated_kib() -> Option<u64> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let line = status.lines().find_map(|it| it.strip_prefix("RssAnon:"))?;
-    line.split_whitespace().next()?.parse().ok()
+    Some(system().usage()?.anonymous_bytes >> 10)
 }

@@ -97,8 +97,7 @@ impl<Settings: Serialize, Status: DeserializeOwned> Supervisor<'_, Settings, Sta
         let (ours, theirs) = std::os::unix::net::UnixStream::pair()?;
         ours.set_nonblocking(true)?;
         let mut link = UnixStream::from_std(ours)?;
-        // This is the running program even after an upgrade has replaced its file.
-        let mut process = Command::new("/proc/self/exe")
+        let mut process = Command::new(mainstem_os::system().program()?)
             .arg0("mainstem")
             .args(self.arguments)
             .arg(self.child.name())

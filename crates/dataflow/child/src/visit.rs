@@ -3,12 +3,12 @@
 //! The node owns the listening socket, and every process inherits it. So a connection waits while a process starts or restarts.
 
 use std::io;
-use std::os::linux::net::SocketAddrExt;
-use std::os::unix::net::{self, SocketAddr};
+use std::os::unix::net;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use mainstem_access::{Caller, Rights, Surface};
+use mainstem_os::SocketName;
 use mainstem_security::sasl::random_bytes;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -26,8 +26,7 @@ pub struct Child(pub(crate) Arc<Shared>);
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) name: &'static str,
-    /// In the abstract namespace, so no file is left behind.
-    address: String,
+    address: SocketName,
     pub(crate) listener: net::UnixListener,
     pub(crate) wanted: SetOnce<()>,
     pub(crate) crashes: AtomicU64,
@@ -46,7 +45,7 @@ impl Child {
     /// No process runs before the first [`Self::start`] or [`Self::visit`].
     pub fn new(name: &'static str) -> io::Result<Self> {
         let address = format!("mainstem-{name}-{:x}", u64::from_be_bytes(random_bytes()));
-        let listener = net::UnixListener::bind_addr(&SocketAddr::from_abstract_name(&address)?)?;
+        let (listener, address) = mainstem_os::system().listen_locally(&address)?;
         listener.set_nonblocking(true)?;
         Ok(Self(Arc::new(Shared {
             name,
@@ -87,7 +86,7 @@ impl Child {
             caller,
             request,
         })?;
-        let mut stream = UnixStream::connect(format!("\0{}", self.0.address)).await?;
+        let mut stream = UnixStream::connect(self.0.address.path()).await?;
         frame::write(&mut stream, 0, &opening).await?;
         Ok(stream)
     }
@@ -101,7 +100,7 @@ impl Entrance {
         parent.listen().map(Self)
     }
 
-    /// Any local process can connect to an abstract socket, so this drops all but the parent.
+    /// Any local process may be able to connect, so this drops all but the parent.
     pub async fn accept(&self) -> io::Result<net::UnixStream> {
         let parent = std::os::unix::process::parent_id().cast_signed();
         loop {

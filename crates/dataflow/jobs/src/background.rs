@@ -19,17 +19,14 @@ pub fn spawn_low(
     work: impl FnOnce() + Send + 'static,
 ) -> std::io::Result<JoinHandle<()>> {
     spawn(name, || {
-        // On other systems, this would affect the whole process.
-        if cfg!(target_os = "linux")
-            && let Err(error) = rustix::process::nice(NICENESS)
-        {
+        if let Err(error) = mainstem_os::system().lower_thread(NICENESS) {
             tracing::debug!(%error, "the thread keeps its priority");
         }
         work();
     })
 }
 
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(test)]
 mod tests {
     use super::*;
 
@@ -37,7 +34,8 @@ mod tests {
     fn only_the_new_thread_has_a_low_priority() {
         let niceness = || rustix::process::getpriority_process(None).unwrap();
         let before = niceness();
-        let check = move || assert_eq!(niceness(), (before + NICENESS).min(19));
+        let added = NICENESS * i32::from(mainstem_os::system().is_linux());
+        let check = move || assert_eq!(niceness(), (before + added).min(19));
         spawn_low("low", check).unwrap().join().unwrap();
         assert_eq!(niceness(), before);
     }

@@ -68,7 +68,7 @@ impl StoredBatches {
 
     /// Reads the batches into the page cache, so that sending them doesn't wait for the disk.
     pub fn load(&self) -> io::Result<()> {
-        // Sending them nowhere copies nothing. Without a descriptor, the real sending waits instead.
+        // On Linux, sending them nowhere copies nothing. Without a descriptor, the real sending waits instead.
         let Ok(nowhere) = File::options().write(true).open("/dev/null") else {
             return Ok(());
         };
@@ -97,9 +97,10 @@ impl StoredBatches {
 
     /// Sends the bytes after the first `sent`, as many as the socket takes now. Returns how many it took.
     pub fn send(&self, sent: usize, socket: impl AsFd) -> io::Result<usize> {
-        let mut position = self.position + to_u64(sent);
+        let position = self.position + to_u64(sent);
         let left = self.length.saturating_sub(sent);
-        let moved = rustix::fs::sendfile(socket, &self.file, Some(&mut position), left)?;
+        let moved =
+            mainstem_os::system().send_file(socket.as_fd(), self.file.as_fd(), position, left)?;
         match moved {
             // Bytes below the high watermark never disappear, so another program has truncated the file.
             0 if left > 0 => Err(io::ErrorKind::UnexpectedEof.into()),

@@ -14,7 +14,7 @@ pub(crate) async fn run(global: &Global, options: ConsoleOptions) -> Result<(), 
         return print(&format!("{:#}\n", mainstem_server::openapi()));
     }
     if options.with_parent {
-        super::end_with_parent()?;
+        mainstem_os::system().end_with_parent()?;
     }
     let mut alerts = read_alerts(&options.alerts)?;
     // Fail at once if the address is wrong.

@@ -127,13 +127,6 @@ pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Failure
     }
 }
 
-/// Kills this process when the one that started it ends.
-fn end_with_parent() -> std::io::Result<()> {
-    #[cfg(target_os = "linux")]
-    rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))?;
-    Ok(())
-}
-
 /// Connects according to the global options.
 async fn connect(global: &Global) -> Result<Cluster, Failure> {
     Ok(Cluster::connect(global.cluster_options()?).await?)

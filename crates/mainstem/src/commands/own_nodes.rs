@@ -45,8 +45,7 @@ struct Recovery {
     back_at: Option<Instant>,
 }
 
-/// Keeps ports for nodes that are down. On Linux, a socket that is bound but doesn't listen lets a node bind the same port, and the
-/// system gives that port to nobody else.
+/// Keeps ports for nodes that are down, if the system can.
 #[derive(Default)]
 struct Ports(Vec<TcpSocket>);
 
@@ -60,7 +59,7 @@ impl Ports {
         socket.set_reuseaddr(true)?;
         socket.bind(wanted)?;
         let address = socket.local_addr()?.to_string();
-        if cfg!(target_os = "linux") {
+        if mainstem_os::system().can_reserve_ports() {
             self.0.push(socket);
         }
         Ok(address)

@@ -61,7 +61,7 @@ pub(crate) fn wrong_usage(error: &clap::Error) -> ExitCode {
 
 fn serve(options: &ServerOptions) -> Result<(), Failure> {
     if options.with_parent {
-        super::end_with_parent()?;
+        mainstem_os::system().end_with_parent()?;
     }
     let config = configure(options)?;
     let secure = options

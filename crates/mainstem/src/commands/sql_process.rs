@@ -4,8 +4,8 @@ use std::io;
 use std::process::ExitCode;
 
 use clap::{Parser, ValueEnum};
+use mainstem_os::{Policy, system};
 use mainstem_server::{QUERY_PROCESS, run_sql_process};
-use nix::libc;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::cli::{LogFormat, QueryPriority, ServerOptions};
@@ -54,9 +54,9 @@ impl SqlProcess {
     }
 
     fn serve(&self) -> io::Result<()> {
-        super::end_with_parent()?;
+        system().end_with_parent()?;
         // Otherwise `top` would show "exe".
-        nix::sys::prctl::set_name(c"mainstem-sql")?;
+        system().set_process_name(c"mainstem-sql")?;
         self.give_way();
         if self.huge_pages {
             HeldBack::in_child().until_grown();
@@ -78,30 +78,18 @@ impl SqlProcess {
     /// Puts this process after the node, for memory and for processors.
     fn give_way(&self) {
         // Both children get the highest score, so the kernel kills the larger one first.
-        if let Err(error) = std::fs::write("/proc/self/oom_score_adj", "1000") {
+        if let Err(error) = system().offer_memory_first() {
             tracing::warn!(%error, "if memory runs out, the system may kill the node instead of SQL");
         }
         let policy = match self.query_priority {
-            QueryPriority::Idle => libc::SCHED_IDLE,
-            QueryPriority::Low => libc::SCHED_BATCH,
+            QueryPriority::Idle => Policy::Idle,
+            QueryPriority::Low => Policy::Batch,
             QueryPriority::Normal => return,
         };
         if self.name == QUERY_PROCESS
-            && let Err(error) = set_policy(policy)
+            && let Err(error) = system().set_policy(policy)
         {
             tracing::warn!(%error, "queries may delay producers and consumers");
         }
     }
-}
-
-/// Applies a policy to this thread and to all that it starts.
-///
-/// With `SCHED_BATCH`, they never preempt another thread when they wake, but keep their share. With `SCHED_IDLE`, any other thread preempts them.
-#[allow(unsafe_code, reason = "neither rustix nor nix wraps this system call")]
-fn set_policy(policy: libc::c_int) -> io::Result<()> {
-    let priority: libc::c_int = 0;
-    // SAFETY: the kernel only reads its `sched_param`, which is one integer.
-    let result =
-        unsafe { libc::syscall(libc::SYS_sched_setscheduler, 0, policy, &raw const priority) };
-    Ok(nix::errno::Errno::result(result).map(drop)?)
 }

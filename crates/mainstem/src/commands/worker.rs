@@ -10,7 +10,7 @@ use crate::output::say;
 
 pub(crate) async fn run(global: &Global, options: &cli::WorkerOptions) -> Result<(), Failure> {
     if options.with_parent {
-        super::end_with_parent()?;
+        mainstem_os::system().end_with_parent()?;
     }
     // Fail at once if the address is wrong.
     let definitions = super::connect(global).await?.find_topic(DEFINITIONS).await;

@@ -13,7 +13,6 @@ mod patterns;
 mod slices;
 mod work;
 
-use std::path::Path;
 use std::sync::{Arc, LazyLock};
 
 use datafusion::common::Result;
@@ -124,51 +123,5 @@ pub fn for_steps(owner: Option<&Principal>) -> Share {
 }
 
 fn share(percent: u64) -> u64 {
-    usable(|path| std::fs::read_to_string(path).unwrap_or_default()) / 100 * percent
-}
-
-/// The memory of the machine, or the limit of this process's container or service if that is lower.
-fn usable(read: impl Fn(&Path) -> String) -> u64 {
-    let line = |file: &str, name: &str| {
-        let text = read(Path::new(file));
-        let rest = text.lines().find_map(|line| line.strip_prefix(name));
-        rest.unwrap_or_default().trim().to_owned()
-    };
-    let total = line("/proc/meminfo", "MemTotal:");
-    let total = total.trim_end_matches(" kB").parse::<u64>();
-    let groups = Path::new("/sys/fs/cgroup");
-    let own = line("/proc/self/cgroup", "0::/");
-    let files = Path::new(&own).ancestors();
-    let files = files.map(|group| groups.join(group).join("memory.max"));
-    let files = files.chain([groups.join("memory/memory.limit_in_bytes")]); // cgroup v1
-    let limits = files.filter_map(|file| read(&file).trim().parse().ok());
-    limits.fold(total.map_or(ASSUMED, |kib| kib << 10), u64::min)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_lowest_limit_wins() {
-        let machine = ("/proc/meminfo", "MemTotal:    8 kB\nMemFree:    1 kB\n");
-        let group = ("/proc/self/cgroup", "0::/a/b\n");
-        let rows = [
-            (("/sys/fs/cgroup/a/b/memory.max", "max\n"), 8192),
-            (("/sys/fs/cgroup/a/b/memory.max", "9000\n"), 8192),
-            (("/sys/fs/cgroup/a/memory.max", "100\n"), 100),
-            (("/sys/fs/cgroup/memory.max", "200\n"), 200),
-            (("/sys/fs/cgroup/other/memory.max", "300\n"), 8192),
-            (("/sys/fs/cgroup/memory/memory.limit_in_bytes", "40\n"), 40),
-        ];
-        for (limit, expected) in rows {
-            let read = |path: &Path| {
-                let files = [machine, group, limit];
-                let file = files.into_iter().find(|(name, _)| Path::new(name) == path);
-                file.unwrap_or_default().1.to_owned()
-            };
-            assert_eq!(usable(read), expected, "{limit:?}");
-        }
-        assert_eq!(usable(|_| String::new()), ASSUMED);
-    }
+    mainstem_os::system().memory().unwrap_or(ASSUMED) / 100 * percent
 }

@@ -18,7 +18,6 @@ use std::task::{Context, Wake, Waker};
 use std::time::{Duration, Instant};
 
 use mainstem_stdx::lock;
-use rustix::process::{getpid, getpriority_process, setpriority_process};
 use tokio::sync::oneshot;
 
 use super::limits::HANDSHAKE_NICENESS;
@@ -122,12 +121,7 @@ impl Workers {
     }
 
     fn serve(&self) {
-        // On other systems, this would affect the whole process.
-        if cfg!(target_os = "linux")
-            && let Ok(of_process) = getpriority_process(Some(getpid()))
-        {
-            let _ = setpriority_process(None, of_process + HANDSHAKE_NICENESS);
-        }
+        let _ = mainstem_os::system().lower_thread(HANDSHAKE_NICENESS);
         loop {
             self.next().step();
         }

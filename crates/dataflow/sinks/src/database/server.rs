@@ -2,6 +2,7 @@
 //!
 //! Invariant: if `sslmode` demands TLS, nothing is sent over TCP without it.
 
+use std::os::fd::AsFd;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -149,8 +150,8 @@ impl PostgresServer {
             }
             SockRef::from(&socket).set_tcp_keepalive(&probes)?;
         }
-        #[cfg(target_os = "linux")]
-        SockRef::from(&socket).set_tcp_user_timeout(self.config.get_tcp_user_timeout().copied())?;
+        let patience = self.config.get_tcp_user_timeout().copied();
+        mainstem_os::system().set_ack_timeout(socket.as_fd(), patience)?;
         Ok(socket)
     }
 }

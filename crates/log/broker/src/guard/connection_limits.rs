@@ -211,10 +211,10 @@ pub(crate) fn open_files_max(descriptors: u64) -> usize {
 pub(crate) fn raise_descriptor_limit() -> u64 {
     let limit = getrlimit(Resource::Nofile);
     let wanted = Rlimit {
-        current: limit.maximum,
+        current: mainstem_os::system().descriptors_max(limit.maximum),
         maximum: limit.maximum,
     };
-    if limit.current != limit.maximum
+    if limit.current.unwrap_or(u64::MAX) < wanted.current.unwrap_or(u64::MAX)
         && let Err(error) = setrlimit(Resource::Nofile, wanted)
     {
         tracing::warn!(%error, "can't raise the limit on open files");

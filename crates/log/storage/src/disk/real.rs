@@ -1,6 +1,5 @@
 //! The real disk: the machine's file systems.
 
-#[cfg(target_os = "linux")]
 mod direct;
 
 use std::fs::File;
@@ -10,15 +9,12 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
+use mainstem_os::system;
 use rustix::buffer::spare_capacity;
 
 use super::full::mark_full;
-#[cfg(target_os = "linux")]
-use rustix::io::ReadWriteFlags;
-
 use super::no_descriptor::mark;
 use super::{Disk, DiskFile, Entry, SystemFile};
-#[cfg(target_os = "linux")]
 use crate::limits::CACHE_SAMPLE_BYTES;
 
 /// Only the owner may use new files and directories. They hold records and the keys of users, and no ACL protects them there.
@@ -105,19 +101,14 @@ impl DiskFile for RealFile {
         Ok(())
     }
 
-    #[cfg(target_os = "linux")]
     fn is_cached(&self, offset: u64, length: usize) -> bool {
         // Linux reads ahead and evicts in runs, so checking a byte now and then is enough.
         let last = length.saturating_sub(1);
-        let samples = (0..last).step_by(CACHE_SAMPLE_BYTES).chain([last]);
-        let is_missing = |at: usize| {
+        let mut samples = (0..last).step_by(CACHE_SAMPLE_BYTES).chain([last]);
+        samples.all(|at| {
             let position = offset.saturating_add(u64::try_from(at).unwrap_or(u64::MAX));
-            let mut byte = [0];
-            let mut into = [io::IoSliceMut::new(&mut byte)];
-            let read = rustix::io::preadv2(&*self.0, &mut into, position, ReadWriteFlags::NOWAIT);
-            read == Err(rustix::io::Errno::AGAIN)
-        };
-        !samples.into_iter().any(is_missing)
+            system().may_be_cached(&self.0, position)
+        })
     }
 
     fn system_file(&self) -> io::Result<Option<SystemFile>> {
@@ -156,9 +147,8 @@ impl DiskFile for RealFile {
         self.0.set_modified(UNIX_EPOCH + since_1970)
     }
 
-    #[cfg(target_os = "linux")]
     fn open_direct(&self) -> Option<Arc<dyn super::DirectFile>> {
-        Some(Arc::new(direct::Direct::beside(&self.0)?))
+        Some(Arc::new(direct::Direct(system().open_direct(&self.0)?)))
     }
 }
 
@@ -167,14 +157,12 @@ impl Disk for RealDisk {
         Ok(Arc::new(RealFile::open(path, create)?))
     }
 
-    #[cfg(target_os = "linux")]
     fn create_direct(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
-        use rustix::fs::{OFlags, fcntl_setfl};
         let file = RealFile::open(path, true)?;
         // Some file systems refuse the flag. Others refuse the write, because their blocks are larger.
         let page = super::Pages::zeroed(super::PAGE_BYTES);
-        if fcntl_setfl(&*file.0, OFlags::DIRECT).is_ok() && file.write(0, &page, &[]).is_err() {
-            fcntl_setfl(&*file.0, OFlags::empty())?;
+        if system().set_direct(&file.0, true).is_ok() && file.write(0, &page, &[]).is_err() {
+            system().set_direct(&file.0, false)?;
         }
         Ok(Arc::new(file))
     }
@@ -214,19 +202,8 @@ impl Disk for RealDisk {
         std::fs::remove_dir_all(path).map_err(mark)
     }
 
-    #[cfg(target_os = "linux")]
     fn sync_everything(&self, path: &Path) -> io::Result<()> {
-        let dir = File::open(path)?;
-        let release = rustix::system::uname()
-            .release()
-            .to_string_lossy()
-            .into_owned();
-        let version = release.split(['.', '-']).map(|it| it.parse().unwrap_or(0));
-        // Older kernels don't report failed writes here.
-        match version.ge([5, 8]) && direct::is_on_known_system(&dir) {
-            true => Ok(rustix::fs::syncfs(dir)?),
-            false => Err(io::ErrorKind::Unsupported.into()),
-        }
+        system().sync_file_system(&File::open(path)?)
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {

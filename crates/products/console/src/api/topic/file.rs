@@ -251,8 +251,7 @@ impl Reader {
             let values = list.iter().flat_map(|it| it.split(','));
             values.map(move |it| format!("--{name}={}", it.trim()))
         });
-        // This is the running program even after an upgrade has replaced its file.
-        let mut child = Command::new("/proc/self/exe")
+        let mut child = Command::new(mainstem_os::system().program()?)
             .arg0("mainstem")
             .args(["produce", "topic", &name])
             .args(
