@@ -2,14 +2,18 @@
 
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use bytes::Bytes;
+use mainstem_broker::disk::Disk;
 use mainstem_protocol::batch::{BatchBuilder, BatchOptions, batches, records};
 
+use super::faults::{Fault, Faults, restart_on};
 use super::replication::{TOPIC, await_equal_logs, await_isr, commit, stored, visible};
 use super::routing::becomes;
 use super::sickness::metric;
 use super::{Nodes, until};
+use crate::hooked_disk::HookedDisk;
 use crate::power_failure::set_config;
 use crate::wire::batch;
 
@@ -104,6 +108,23 @@ fn a_scrub_mends_damage_on_every_replica_at_once() {
     for id in Nodes::IDS {
         becomes(Some(1.0), || metric(&nodes, id, "mainstem_mends_total"));
     }
+}
+
+#[test]
+fn a_replica_that_can_not_write_its_mend_counts_as_damaged() {
+    let (mut nodes, sound) = filled(&["log.scrub.interval.ms=1000"]);
+    let faults = Arc::<Faults>::default();
+    let disk: Arc<dyn Disk> = Arc::new(HookedDisk(faults.clone()));
+    nodes.stop(2);
+    restart_on(&mut nodes, [(2, disk)]);
+    await_isr(&nodes, 3);
+    let full = faults.inject("orders-0", Fault::Full);
+    // The first half of a write succeeds. That is the batch before the damaged one.
+    flip(&nodes, 2, 2_500);
+    becomes(Some(1.0), || metric(&nodes, 2, "mainstem_damaged_replicas"));
+    drop(full);
+    await_sound(&nodes, &sound);
+    becomes(Some(0.0), || metric(&nodes, 2, "mainstem_damaged_replicas"));
 }
 
 #[test]
