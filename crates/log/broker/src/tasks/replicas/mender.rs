@@ -19,15 +19,17 @@ use super::limits::{
 use crate::deployment::peers::Peers;
 use crate::deployment::peers::asks::Ask;
 use crate::node::Node;
-use crate::replica::partition::{Partition, PartitionId};
+use crate::replica::partition::{Partition, PartitionError, PartitionId};
 use crate::runtime::clock::{now_ms, random_bytes};
 use crate::runtime::tasks::spawn_blocking;
 
 /// Why a suspect segment isn't known to be sound.
 #[derive(Debug, thiserror::Error)]
 enum Unmended {
-    #[error("it has changed meanwhile, or can't be read or written")]
+    #[error("it has changed meanwhile, or can't be read")]
     Interrupted,
+    #[error("{0}, and the sound bytes can't be written: {1}")]
+    Unwritten(String, std::io::Error),
     #[error("{}, and no other replica has offered sound bytes", .0.what)]
     NoCopy(Damage),
     #[error("{0}")]
@@ -192,8 +194,12 @@ async fn mend_damage(
         let mending = partition.clone();
         let mended =
             spawn_blocking(move || mending.mend(&mut scrub, &theirs).map(|fits| (fits, scrub)));
-        let Ok(Ok((fits, returned))) = mended.await else {
-            return Err(Unmended::Interrupted);
+        let (fits, returned) = match mended.await {
+            Ok(Ok(tried)) => tried,
+            Ok(Err(PartitionError::Mend(cause))) => {
+                return Err(Unmended::Unwritten(damage.what, cause));
+            }
+            Ok(Err(_)) | Err(_) => return Err(Unmended::Interrupted),
         };
         if fits {
             tracing::warn!(
