@@ -342,7 +342,8 @@ impl<'a> Round<'a> {
                 format!("{}, with offsets below {}", it.error, it.end),
             );
         });
-        let text = (!losses.is_empty()).then(|| troubles.to_string());
+        // A topic may have been deleted during the sweep.
+        let text = (!troubles.0.is_empty()).then(|| troubles.to_string());
         let is_new = text.is_some() && text.as_deref() != keys::value(&image, keys::LOSS);
         if is_new {
             tracing::error!(
