@@ -1,4 +1,6 @@
 //! A file that only takes up space. A start on a full disk deletes it, and so has room for its own small files.
+//!
+//! A second file is the probe, whose sync shows how slow the disk is.
 
 use std::io;
 use std::path::Path;

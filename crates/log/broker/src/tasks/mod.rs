@@ -1,4 +1,4 @@
-//! Background tasks that need the whole node: those of queues, and those that replicate.
+//! Background tasks that need the whole node: the backup, the tasks of queues, and replication.
 
 pub(crate) mod backup;
 pub(crate) mod queue_task;

@@ -8,8 +8,10 @@
 //! | `cluster` | the cluster listener, Raft's transport, heartbeats |
 //! | `quorum` | the voter, and the controller's decisions while it leads |
 //! | `quorum-writer` | the Raft log and its snapshots |
+//! | `quorum-log` | logs the controller's decisions |
+//! | `disk-probe` | times one write and its sync, while the disk is in doubt |
 //! | `observer` | applies the metadata log to the node |
-//! | `replicas` | fetches from leaders, and reports changes of the ISR |
+//! | `replicas` | fetches from leaders, reports changes of the ISR, and mends damage |
 
 mod answers;
 mod checkup;

@@ -106,7 +106,7 @@ impl Auditor {
         });
     }
 
-    /// Describes what `records` change in `image`. Call the result with true once they are committed, or with false if that is unknown.
+    /// Records what a decision changes in the metadata. If its commit is uncertain, the events say so.
     pub(crate) fn witness(self) -> Witness {
         Box::new(move |image, records| {
             let actions = changes::describe(image, records);
