@@ -14,6 +14,13 @@ fn sites(dir: &Path) -> [Node; 2] {
     ["a", "b"].map(|name| Node::start(&dir.join(name)))
 }
 
+/// Starts site A again, which begins a new leader epoch.
+fn restart(a: Node, dir: &Path) -> Node {
+    let address = a.address.clone();
+    a.terminate();
+    Node::start_at(&dir.join("a"), &address)
+}
+
 fn produce(node: &Node, topic: &str, numbers: &[u32]) -> Done {
     let lines = String::from_iter(numbers.iter().map(|n| format!("{{\"n\":{n}}}\n")));
     node.run_with(&["produce", topic], &lines)
@@ -190,6 +197,36 @@ fn a_sink_never_takes_back_the_position_of_the_other_site() {
     says(&a, "another site has taken over");
     succeeded(produce(&b, "orders", &[4]));
     until("the sink", || stored() == "1,2,3,4");
+}
+
+#[test]
+fn a_sink_that_returns_after_a_restart_of_its_node_writes_no_row_twice() {
+    let dir = tempfile::tempdir().unwrap();
+    let [a, b] = sites(dir.path());
+    let (sink, stored) = live_sink(dir.path());
+    succeeded(produce(&a, "orders", &[1]));
+    sql(&a, &sink);
+    until("the sink", || stored() == "1");
+    sql(&a, "PAUSE live");
+    let a = restart(a, dir.path());
+    b.must(&format!("mirror create old --from {}", a.address));
+    reaches(&b, "old", "orders", "current");
+    b.must("mirror promote old --still 100ms");
+    sql(&b, &sink);
+    succeeded(produce(&b, "orders", &[2]));
+    until("the sink", || stored() == "1,2");
+    sql(&b, "PAUSE live");
+
+    a.must(&format!(
+        "mirror reverse back --from {} --topics orders --yes",
+        b.address
+    ));
+    b.must("mirror delete old");
+    a.must("mirror promote back --still 100ms");
+    sql(&a, "RESUME live");
+    succeeded(produce(&a, "orders", &[3]));
+    until("the sink", || stored().ends_with('3'));
+    assert_eq!(stored(), "1,2,3");
 }
 
 #[test]
