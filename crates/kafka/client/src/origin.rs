@@ -6,6 +6,7 @@ use futures::future::BoxFuture;
 use mainstem_access::own_names::{ORIGIN_PROPERTY, purpose};
 use mainstem_protocol::messages::DescribeConfigsRequest;
 use mainstem_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use mainstem_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
 use mainstem_protocol::{ErrorCode, Str};
 
 use crate::admin::TOPIC;
@@ -21,15 +22,31 @@ pub struct Origin {
     pub lineage: String,
     /// True until it is promoted.
     pub is_mirror: bool,
+    /// The offset after the seal of each partition, if it was promoted.
+    opened_at: BTreeMap<i32, i64>,
 }
 
 impl Origin {
-    fn parse(value: &str) -> Option<Self> {
-        let mut words = value.split(' ');
+    /// The offsets of a partition below this one came from another cluster.
+    pub fn copied_below(&self, partition: i32) -> i64 {
+        match self.is_mirror {
+            true => i64::MAX,
+            false => self.opened_at.get(&partition).copied().unwrap_or(0),
+        }
+    }
+
+    fn parse(entries: &[DescribeConfigsResourceResult]) -> Option<Self> {
+        let found = entries.iter().find(|it| it.name == ORIGIN_PROPERTY)?;
+        let mut words = found.value.as_deref()?.split(' ');
+        let opened_at = entries.iter().filter_map(|it| {
+            let offset = it.value.as_deref()?.parse::<i64>().ok()?;
+            Some((it.name.parse::<i32>().ok()?, offset))
+        });
         Some(Self {
             id: words.next()?.to_owned(),
             lineage: words.next()?.to_owned(),
             is_mirror: words.next()? != "open",
+            opened_at: opened_at.collect(),
         })
     }
 }
@@ -57,8 +74,7 @@ impl Cluster {
                 if code.is_retriable() {
                     return Err(ClientError::refused(format!("topic {name}"), code, None));
                 }
-                let found = result.configs.iter().find(|it| it.name == ORIGIN_PROPERTY);
-                let origin = found.and_then(|it| Origin::parse(it.value.as_ref()?));
+                let origin = Origin::parse(&result.configs);
                 origins.extend(origin.map(|it| (name.detached(), it)));
             }
             Ok(origins)

@@ -301,7 +301,24 @@ impl Log for ClusterLog {
         claimed.joined = claimed.cluster.epoch_ends(&asked).await?;
         let known = claimed.joined.iter();
         let known = known.filter(|(place, _)| stored.contains_key(place));
-        Ok(known.map(|(place, it)| (place.clone(), it.end)).collect())
+        let mut ends = BTreeMap::from_iter(known.map(|(place, it)| (place.clone(), it.end)));
+        let mut grown = BTreeSet::new();
+        for ((topic, partition), end) in &ends {
+            if *end < topics[topic].partitions[partition].end {
+                grown.insert(topic.clone());
+            }
+        }
+        if !grown.is_empty() {
+            // The other site may have moved a shared position over copied records, whatever their epochs are here.
+            let names = Vec::from_iter(grown);
+            let origins = claimed.cluster.origins(&names).await?;
+            for ((topic, partition), end) in &mut ends {
+                if let Some(origin) = origins.get(topic) {
+                    *end = origin.copied_below(*partition).max(*end);
+                }
+            }
+        }
+        Ok(ends)
     }
 
     fn epochs(&self) -> Epochs {

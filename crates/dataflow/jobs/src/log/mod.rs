@@ -85,6 +85,7 @@ pub trait Log {
     ) -> impl Future<Output = Result<(), LogError>>;
 
     /// Finds where the stored leader epochs of these topics end now. A position after that end follows records that the log has lost.
+    /// Records that a mirror has copied count as part of every earlier epoch.
     ///
     /// Call it before `assign`. From then on, `poll` fails if the log loses records that were read.
     fn rejoin(

@@ -1,6 +1,6 @@
 //! Describes the mirrors, and where the offsets of a topic come from.
 
-use mainstem_link::{Link, Mirrored, Phase, pieces};
+use mainstem_link::{Link, Mirrored, Phase, Progress, pieces};
 use mainstem_metadata::ConfigResource;
 use mainstem_metadata::own_names::ORIGIN_PROPERTY;
 use mainstem_protocol::Str;
@@ -18,16 +18,24 @@ pub(super) fn asks_for_origin(asked: &DescribeConfigsResource) -> bool {
         && matches!(keys, Some([key]) if key == ORIGIN_PROPERTY)
 }
 
+/// A promoted topic has a further entry for each partition: its index, and the offset at which it has opened.
 pub(super) fn origin(sources: &Sources<'_>, asked: &Asked<'_>) -> Described {
     let image = sources.image;
     let topic = image.topic(&asked.resource.resource_name);
-    let id = topic.ok_or(DescribeError::UnknownTopic)?.id;
+    let topic = topic.ok_or(DescribeError::UnknownTopic)?;
+    let id = topic.id;
     let (lineage, phase) = (Mirrored::lineage(image, id), Phase::of(image, id));
     let value = format!("{id} {lineage} {}", phase.name());
-    Ok(vec![read_only(
-        Str::from_static(ORIGIN_PROPERTY),
-        value.into(),
-    )])
+    let mut entries = vec![read_only(Str::from_static(ORIGIN_PROPERTY), value.into())];
+    if image.config(&ConfigResource::mirrored(id)).is_some() {
+        for index in (0_i32..).take(topic.partitions.len()) {
+            if let Some(ending) = Progress::of(image, id, index).ending {
+                let offset = ending.opens_at.to_string();
+                entries.push(read_only(index.to_string().into(), offset.into()));
+            }
+        }
+    }
+    Ok(entries)
 }
 
 pub(super) fn names(sources: &Sources<'_>) -> Vec<DescribeConfigsResourceResult> {
