@@ -230,6 +230,43 @@ fn a_sink_that_returns_after_a_restart_of_its_node_writes_no_row_twice() {
 }
 
 #[test]
+fn a_sink_that_starts_again_on_the_old_site_leaves_the_position_alone() {
+    for is_reversed in [false, true] {
+        let dir = tempfile::tempdir().unwrap();
+        let [a, b] = sites(dir.path());
+        let (sink, stored) = live_sink(dir.path());
+        succeeded(produce(&a, "orders", &[1]));
+        sql(&a, &sink);
+        until("the sink", || stored() == "1");
+        b.must(&format!("mirror create old --from {}", a.address));
+        reaches(&b, "old", "orders", "current");
+        b.must("mirror promote old --still 100ms");
+        sql(&b, &sink);
+        succeeded(produce(&b, "orders", &[2]));
+        until("the sink", || stored() == "1,2");
+        sql(&b, "PAUSE live");
+
+        let a = restart(a, dir.path());
+        until("the warning", || {
+            let jobs = a.run_with(&["sql", "--format=csv", "-e", "SHOW JOBS"], "");
+            jobs.out.contains("has lost offsets")
+        });
+        if is_reversed {
+            a.must(&format!(
+                "mirror reverse back --from {} --topics orders --yes",
+                b.address
+            ));
+        } else {
+            sql(&a, "PAUSE live");
+            sql(&b, "RESUME live");
+        }
+        succeeded(produce(&b, "orders", &[3]));
+        until("the sink", || stored().ends_with('3'));
+        assert_eq!(stored(), "1,2,3", "{is_reversed}");
+    }
+}
+
+#[test]
 fn a_promotion_waits_for_a_group_that_would_read_records_again() {
     let dir = tempfile::tempdir().unwrap();
     let [a, b] = sites(dir.path());
