@@ -57,8 +57,13 @@ pub(crate) struct Left<'a> {
 }
 
 /// Where a partition continues, if that isn't its stored position.
+#[derive(Debug)]
 pub struct Jump {
+    pub(crate) place: Place,
+    pub(crate) stored: i64,
     pub next: i64,
+    /// True if the stored leader epoch ends at `next`. After a loss the log is in a later epoch, so the next start finds the same jump.
+    pub(crate) is_lasting: bool,
     /// Says which records are lost.
     pub warning: String,
 }
@@ -83,7 +88,17 @@ impl Jump {
                 stored - 1
             ),
         };
-        Some(Self { next, warning })
+        Some(Self {
+            place: (topic.clone(), *index),
+            stored,
+            next,
+            is_lasting: epoch_end == Some(next),
+            warning,
+        })
+    }
+
+    pub fn goes_back(&self) -> bool {
+        self.next < self.stored
     }
 
     /// Fails if a position after the log's end is that of another site. Going back would make that site write its rows twice.
@@ -129,8 +144,8 @@ pub struct Inputs {
     caught_up: Ends,
     looked_at: i64,
     paused: BTreeSet<Place>,
-    /// True if a position has gone back, because the log has lost its records.
-    pub has_fallen: bool,
+    /// The positions that have gone back, because the log lacks their records. A sink clears this once it has stored them.
+    pub falls: Vec<Jump>,
 }
 
 impl Inputs {
@@ -171,7 +186,7 @@ impl Inputs {
             caught_up: Ends::of(&topics),
             looked_at: now,
             paused: BTreeSet::new(),
-            has_fallen: false,
+            falls: Vec::new(),
             topics,
         }
     }
@@ -215,9 +230,9 @@ impl Inputs {
                 let mut next = known.next(topic, *partition).unwrap_or(range.start);
                 if let Some(jump) = Jump::of(&place, range, next, left.ends.get(&place).copied()) {
                     inputs.skipped += (jump.next - next).max(0).unsigned_abs();
-                    inputs.has_fallen |= jump.next < next;
                     status.warn_of_loss(format!("{}: {}", job.name, jump.warning));
                     next = jump.next;
+                    inputs.falls.extend(Some(jump).filter(Jump::goes_back));
                 }
                 inputs.positions.insert(place, next);
             }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use mainstem_client::{Epochs, Record};
 
 use super::extent::{Extent, bring_forward};
-use super::{Sink, failure, report_if_slow};
+use super::{Keeps, Sink, failure, report_if_slow};
 use crate::inputs::Inputs;
 use crate::intake::{Intake, size};
 use crate::job::JobError;
@@ -143,8 +143,10 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
             self.note_warning();
         }
         self.epochs = log.epochs();
-        // With a later epoch in the book, the old position would look sound.
-        if self.book.inputs().has_fallen {
+        // The target's position may be that of another site, so it stays until there are records, if a later start can still tell.
+        let is_in_book = self.sink.keeps() == Keeps::Nothing;
+        let falls = &self.book.inputs().falls;
+        if falls.iter().any(|it| is_in_book || !it.is_lasting) {
             self.commit(log, &[]).await?;
         }
         self.repeat_commit(log).await?;
@@ -222,6 +224,29 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
         self.add(log, &records, repeated).await
     }
 
+    /// Stores the positions that have gone back, once the log has records after them. With their epoch in the book, the old ones would look sound.
+    async fn fall_back(&mut self, log: &mut impl Log) -> Result<(), B::Error> {
+        if self.book.inputs().falls.is_empty() || *log.positions() == self.stored {
+            return Ok(());
+        }
+        let mut topics = BTreeMap::new();
+        for fall in &self.book.inputs().falls {
+            topics.insert(fall.place.0.clone(), (fall.place.1, fall.stored));
+        }
+        for (topic, (partition, next)) in topics {
+            // It has become a mirror since the start, so these are the records of the site that has stored the position.
+            if log.is_mirror(&topic).await.map_err(JobError::from)? {
+                let behind = JobError::MirrorBehind {
+                    topic,
+                    partition,
+                    next,
+                };
+                return Err(behind.into());
+            }
+        }
+        self.commit(log, &[]).await
+    }
+
     fn note_extents(&mut self, positions: &[Position], now_ms: i64) {
         let repeated = positions.iter().find_map(|it| {
             let place = (it.topic.clone(), it.partition);
@@ -279,6 +304,7 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
         records: &[Record],
         repeated: usize,
     ) -> Result<(), B::Error> {
+        self.fall_back(log).await?;
         self.status.note_read(records.len());
         self.book.note_read(records, log.now());
         self.book.inputs().advance(log);
@@ -342,11 +368,11 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
                 self.proved_at = Some(log.now());
             }
             self.book.write_letters(log, must_prove).await?;
-            if !self.has_rows() && !self.book.inputs().has_fallen {
+            if !self.has_rows() && self.book.inputs().falls.is_empty() {
                 break;
             }
             let epochs = log.epochs();
-            if epochs != self.epochs {
+            if self.has_rows() && epochs != self.epochs {
                 self.book.write_epochs(log, &self.stored).await?;
                 self.epochs = epochs;
             }
@@ -354,7 +380,7 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
             let committed = report_if_slow(log, self.name, self.status, committed).await;
             let refused = committed.map_err(|error| failure::<S, _>(self.name, error))?;
             if refused.is_empty() {
-                self.book.inputs().has_fallen = false;
+                self.book.inputs().falls.clear();
                 self.book.note_committed();
                 break;
             }

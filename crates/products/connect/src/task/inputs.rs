@@ -65,9 +65,9 @@ impl Mark {
             .collect()
     }
 
-    /// Moves `next` if its records are gone, and warns of that until the user restarts the task. Returns true if it has gone back.
-    fn resume(&mut self, task: &Task, next: &mut i64, jump: Option<Jump>) -> bool {
-        let (run, before) = (format!("{} ", task.run), *next);
+    /// Moves `next` if its records are gone, and warns of that until the user restarts the task.
+    fn resume(&mut self, task: &Task, next: &mut i64, jump: Option<&Jump>) {
+        let run = format!("{} ", task.run);
         if let Some(jump) = jump {
             let warning = task.describe(&jump.warning);
             tracing::warn!(task = %task.id, "{warning}");
@@ -79,7 +79,6 @@ impl Mark {
         if let Some(warning) = self.loss.as_ref().and_then(|it| it.strip_prefix(&run)) {
             lock(&task.notes).warning = Some(warning.to_owned());
         }
-        *next < before
     }
 
     /// False if the offset has a dead letter already.
@@ -210,12 +209,13 @@ impl<'a> Marks<'a> {
             }
         }
         let ends = log.rejoin(&topics, &epochs).await?;
-        let mut has_fallen = false;
+        let mut falls = Vec::new();
         for ((place, next), mark) in wanted.iter_mut().zip(marks.values_mut()) {
             Jump::check_site(log, &topics[&place.0], (place.1, *next)).await?;
             let range = &topics[&place.0].partitions[&place.1];
             let jump = Jump::of(place, range, *next, ends.get(place).copied());
-            has_fallen |= mark.resume(task, next, jump);
+            mark.resume(task, next, jump.as_ref());
+            falls.extend(jump.filter(Jump::goes_back));
         }
         let mut book = Self {
             task,
@@ -226,7 +226,7 @@ impl<'a> Marks<'a> {
             published_at: 0,
             keeps_positions,
         };
-        book.inputs.has_fallen = has_fallen;
+        book.inputs.falls = falls;
         // In this order: a new mark vouches for the group's offset.
         book.store(log, &wanted).await?;
         book.write_letters(log, false).await?;
