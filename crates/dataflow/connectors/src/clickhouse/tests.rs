@@ -1,6 +1,8 @@
-//! Values and their bytes, without a server. `interop/connect/check_clickhouse.py` lets ClickHouse read them.
+//! Values, their bytes and their tokens, without a real server. `interop/connect/check_clickhouse.py` lets ClickHouse read them.
 
 use mainstem_convert::json::read_plain;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::TcpListener;
 
 use super::encode::show;
 use super::kind::Kind;
@@ -81,4 +83,56 @@ fn a_url_stands_for_the_options_of_the_server() {
     ] {
         assert_eq!(read(options).as_deref(), wanted, "{options}");
     }
+}
+
+/// Plays a server whose table has these columns. Returns the token of the first insert.
+async fn serve(listener: &TcpListener, columns: &[&str]) -> String {
+    loop {
+        let mut stream = BufReader::new(listener.accept().await.unwrap().0);
+        let mut head = String::new();
+        while !head.ends_with("\r\n\r\n") {
+            assert!(stream.read_line(&mut head).await.unwrap() > 0, "{head}");
+        }
+        let after = |name: &str| {
+            let (_, rest) = head.split_once(name).expect(name);
+            rest.split(['&', ' ', '\r']).next().unwrap().to_owned()
+        };
+        let mut query = vec![0_u8; after("content-length: ").parse().unwrap()];
+        stream.read_exact(&mut query).await.unwrap();
+        let query = String::from_utf8_lossy(&query);
+        let rows = if query.contains("system.tables") {
+            r#"{"engine":"MergeTree"}"#.to_owned()
+        } else if query.contains("system.columns") {
+            let row = |name: &&str| format!(r#"{{"name":"{name}","type":"Nullable(Int64)"}}"#);
+            columns.iter().map(row).collect()
+        } else {
+            String::new()
+        };
+        let response = format!(
+            "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{rows}",
+            rows.len()
+        );
+        stream.write_all(response.as_bytes()).await.unwrap();
+        if query.starts_with("INSERT") {
+            return after("insert_deduplication_token=");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_repeated_insert_keeps_its_token_after_the_table_gains_a_column() {
+    let mut tokens = Vec::new();
+    for columns in [vec!["a"], vec!["a", "b"]] {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let options = format!("clickhouse.url=http://{}", listener.local_addr().unwrap());
+        let insert = async {
+            let mut sink = crate::fixtures::sink(&CONNECTOR, &options).await;
+            let record = crate::fixtures::record("null", r#"{"a":1}"#);
+            let refused = crate::fixtures::store(&mut *sink, [record]).await;
+            assert_eq!(refused.unwrap(), "");
+        };
+        let ((), token) = tokio::join!(insert, serve(&listener, &columns));
+        tokens.push(token);
+    }
+    assert_eq!(tokens[0], tokens[1]);
 }
