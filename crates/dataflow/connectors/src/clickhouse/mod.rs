@@ -181,6 +181,8 @@ struct ClickHouseSink {
 
 /// Rows of one table that have the same columns.
 struct Insert {
+    /// See [`label`].
+    label: String,
     statement: Vec<u8>,
     rows: Vec<u8>,
 }
@@ -266,6 +268,7 @@ impl ClickHouseSink {
                 }
             }
             inserts.extend(groups.into_iter().map(|(columns, rows)| Insert {
+                label: label(&table, &columns),
                 statement: statement(&table, &columns),
                 rows,
             }));
@@ -273,20 +276,15 @@ impl ClickHouseSink {
         Ok((inserts, refused))
     }
 
-    async fn send(&self, Insert { statement, rows }: Insert) -> Result<(), Error> {
+    async fn send(&self, insert: Insert) -> Result<(), Error> {
         let spans = self.spans.iter().map(|(it, (first, last))| {
             format!("{} {} {} {first} {last}\n", it.topic, it.topic_id, it.index)
         });
-        // The types are left out, so that the token survives a change of the table.
-        let columns = statement
-            .split(|byte| *byte == b'\n')
-            .next()
-            .unwrap_or_default();
         let token = idempotency_key(&[
             self.connector.as_bytes(),
             &self.stamp.to_be_bytes(),
             String::from_iter(spans).as_bytes(),
-            columns,
+            insert.label.as_bytes(),
         ]);
         // By default, the server gathers inserts in memory.
         let mut settings = vec![
@@ -308,7 +306,7 @@ impl ClickHouseSink {
         );
         self.server
             .client
-            .run([statement, rows].concat(), &settings)
+            .run([insert.statement, insert.rows].concat(), &settings)
             .await
     }
 }
@@ -344,6 +342,15 @@ async fn next_version<'a>(
     let version = versions.entry(table.name.clone()).or_insert(stored);
     *version = jiff::Timestamp::now().as_microsecond().max(*version);
     Ok(version)
+}
+
+/// Tells the inserts of one commit apart. It must survive a change of the table, so it has no types, and no column that every insert has.
+fn label(table: &Table, columns: &[usize]) -> String {
+    let columns = columns.iter().map(|at| &table.columns[*at]);
+    let names = columns
+        .filter(|it| !it.is_always_sent())
+        .map(|it| quote(&it.name));
+    format!("{} {}", quote(&table.name), String::from_iter(names))
 }
 
 /// The start of an insert. It has the types, so the server refuses the rows if a column has changed meanwhile.

@@ -34,6 +34,13 @@ pub(super) struct Column {
     has_default: bool,
 }
 
+impl Column {
+    /// True if a row without this field gets an explicit NULL. So every insert has the column.
+    pub(super) fn is_always_sent(&self) -> bool {
+        matches!(self.kind, Some(Kind::Nullable(_))) && !self.has_default
+    }
+}
+
 /// The encoded cells of a row, in the order of the table. The server fills the other columns.
 #[derive(Default)]
 pub(super) struct Cells {
@@ -239,7 +246,7 @@ impl Table {
         for (at, (column, value)) in self.columns.iter().zip(values).enumerate() {
             let is_nullable = matches!(column.kind, Some(Kind::Nullable(_)));
             let value = match value {
-                None if is_nullable && !column.has_default => Typed::NULL,
+                None if column.is_always_sent() => Typed::NULL,
                 None => continue,
                 Some(it)
                     if it.value.is_null()
