@@ -122,3 +122,16 @@ fn any_index_remembers_the_ids_of_its_topics() {
         None
     );
 }
+
+#[test]
+fn a_record_replaces_another_only_if_keys_are_the_ids() {
+    for (options, replaces) in [
+        ("", true),
+        ("key.ignore=true", false),
+        ("topic.key.ignore=t", false),
+    ] {
+        let config = config(&CONNECTOR, &format!("connection.url=http://a {options}"));
+        let key = (CONNECTOR.row_key)(&config);
+        assert_eq!(key.is_some(), replaces, "{options}");
+    }
+}
