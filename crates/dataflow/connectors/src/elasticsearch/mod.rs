@@ -51,7 +51,11 @@ pub static CONNECTOR: Connector = Connector {
         },
     }),
     far_end: None,
-    row_key: |config| (!config.boolean("key.ignore")).then(Vec::new),
+    // One key stands for all topics. A redrive must not drop the letters of a topic whose records all become documents.
+    row_key: |config| {
+        let uses_keys = !config.boolean("key.ignore") && config.list("topic.key.ignore").is_empty();
+        uses_keys.then(Vec::new)
+    },
     direction: Direction::Sink(|context| Box::pin(async { start(context.config) })),
 };
 
