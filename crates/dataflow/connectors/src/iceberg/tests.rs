@@ -50,6 +50,29 @@ async fn records_become_rows() {
     }
 }
 
+#[test]
+fn a_redrive_names_rows_by_the_id_columns_of_their_tables() {
+    for (options, expected) in [
+        ("~s=n.a", Some("")),
+        ("~s=n.a,n.b ~s.default-id-columns=x,y", Some("x,y")),
+        (
+            "~s=n.a ~s.default-id-columns=x ~.n.a.id-columns=y",
+            Some("y"),
+        ),
+        ("~s=n.a,n.b ~.n.a.id-columns=y", None),
+        ("~s.dynamic-enabled=true ~s.route-field=to", Some("")),
+        (
+            "~s.dynamic-enabled=true ~s.route-field=to ~.n.a.id-columns=y",
+            None,
+        ),
+    ] {
+        let all = format!("iceberg.catalog.warehouse=lake ~s.upsert-mode-enabled=true {options}");
+        let config = fixtures::config(&CONNECTOR, &all.replace('~', "iceberg.table"));
+        let key = (CONNECTOR.row_key)(&config).map(|fields| fields.join(","));
+        assert_eq!(key.as_deref(), expected, "{options}");
+    }
+}
+
 #[tokio::test]
 async fn a_record_with_too_many_fields_costs_only_itself() {
     let object = |value: &str| {
