@@ -14,7 +14,7 @@ use crate::columns::Placeholder;
 
 const PARTITION_BY: &str = "iceberg.tables.default-partition-by";
 pub(super) const UPSERT: &str = "iceberg.tables.upsert-mode-enabled";
-pub(super) const ID_COLUMNS: &str = "iceberg.tables.default-id-columns";
+const ID_COLUMNS: &str = "iceberg.tables.default-id-columns";
 const KEYS_MAX: &str = "iceberg.tables.upsert-keys-max";
 const COLUMNS: &str = "iceberg.tables.columns";
 const RECORD_COLUMNS: &str = "iceberg.tables.record-columns-enabled";
@@ -430,6 +430,18 @@ impl Settings {
     /// Empty if the options name none.
     pub(super) fn id_columns(&self, table: &str) -> &[String] {
         self.ids.get(table).unwrap_or(&self.default_ids)
+    }
+
+    /// `None` if the tables have different ones.
+    pub(super) fn shared_id_columns(&self) -> Option<&[String]> {
+        let named = self.routes.named().into_iter();
+        let mut all: Vec<&[String]> = named.map(|table| self.id_columns(table)).collect();
+        if self.routes.is_dynamic() {
+            all.push(&self.default_ids);
+            all.extend(self.ids.values().map(Vec::as_slice));
+        }
+        all.dedup();
+        all.pop().filter(|_| all.is_empty())
     }
 
     pub(super) fn partition_by(&self, table: &str) -> &[PartitionField] {

@@ -75,11 +75,8 @@ pub static CONNECTOR: Connector = Connector {
     }),
     far_end: Some(FarEnd::Copied(|context| Box::pin(copied::open(context)))),
     row_key: |config| {
-        let ids = config
-            .list(config::ID_COLUMNS)
-            .into_iter()
-            .map(str::to_owned);
-        config.boolean(config::UPSERT).then(|| ids.collect())
+        let settings = Settings::read(config).ok().filter(|it| it.is_upsert)?;
+        settings.shared_id_columns().map(<[String]>::to_vec)
     },
     direction: Direction::Sink(|context| Box::pin(start(context))),
 };
