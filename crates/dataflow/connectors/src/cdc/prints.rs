@@ -224,4 +224,11 @@ mod tests {
             assert_eq!(spelled, text.parse::<f64>().unwrap().to_string(), "{text}");
         }
     }
+
+    #[test]
+    fn the_lowest_exponent_stays_an_exponent() {
+        let mut spelled = String::new();
+        super::write_number("0.1e-9223372036854775808", &mut spelled);
+        assert_eq!(spelled, "0.1e-9223372036854775808");
+    }
 }
