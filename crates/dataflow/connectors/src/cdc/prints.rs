@@ -14,7 +14,7 @@ use crate::columns::{Placeholder, Typed, operation, unwrap_envelope};
 /// The start of the fields that `ExtractNewRecordState` adds to a row.
 const ADDED: &str = "__";
 /// A number keeps its exponent beyond this.
-const SHIFT_MAX: i64 = 400;
+const SHIFT_MAX: usize = 400;
 
 pub struct Printing {
     placeholder: Option<Placeholder>,
@@ -205,7 +205,7 @@ fn write_number(text: &str, out: &mut String) {
     let sign = if text.starts_with('-') { "-" } else { "" };
     let _ = match point {
         _ if digits.is_empty() => out.write_str("0"),
-        _ if point.abs() > SHIFT_MAX => write!(out, "{sign}0.{digits}e{point}"),
+        _ if shift > SHIFT_MAX => write!(out, "{sign}0.{digits}e{point}"),
         ..=0 => write!(out, "{sign}0.{}{digits}", "0".repeat(shift)),
         _ if shift >= digits.len() => write!(out, "{sign}{digits:0<shift$}"),
         _ => write!(out, "{sign}{}.{}", &digits[..shift], &digits[shift..]),
