@@ -65,6 +65,17 @@ pub(crate) struct Step {
     pub(crate) is_negated: bool,
 }
 
+impl Step {
+    /// The option with which `ExtractNewRecordState` leaves no trace of a delete.
+    fn dropping_option(&self) -> Option<&'static str> {
+        const MODE: &str = "delete.tombstone.handling.mode";
+        if self.transform.plugin.class != UNWRAP {
+            return None;
+        }
+        (self.transform.config.text(MODE) == "drop").then_some(MODE)
+    }
+}
+
 /// A plugin with its options.
 pub(crate) struct Chosen<T: ?Sized + 'static> {
     pub(crate) plugin: &'static Plugin<T>,
@@ -187,6 +198,21 @@ impl Plan {
         };
         let opaque = self.transforms.iter().find(|step| !is_followed(step))?;
         Some(opaque.transform.plugin.class)
+    }
+
+    /// The option with which a source leaves changes out on purpose.
+    ///
+    /// Truncates are skipped by default, and few users know that. So they count as differences.
+    pub(crate) fn omitting_option(&self) -> Option<String> {
+        let skipped = self.config.with_prefix("skipped.").remove("operations");
+        let mut codes = skipped.iter().flat_map(|list| list.split(','));
+        if codes.any(|code| matches!(code.trim(), "c" | "u" | "d")) {
+            return Some("skipped.operations".to_owned());
+        }
+        self.transforms.iter().find_map(|step| {
+            let option = step.dropping_option()?;
+            Some(format!("transforms.{}.{option}", step.name))
+        })
     }
 
     /// The consumer group of this sink.

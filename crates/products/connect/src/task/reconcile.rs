@@ -100,12 +100,7 @@ impl Comparison {
                 has_records: false,
             }),
             FarEnd::Captured(open) => {
-                if let Some((option, _)) = self
-                    .definition
-                    .properties
-                    .iter()
-                    .find(|(name, value)| omits_changes(name, value))
-                {
+                if let Some(option) = plan.omitting_option() {
                     return Err(Error::fatal(format!(
                         "{option} leaves changes out on purpose"
                     )));
@@ -169,16 +164,6 @@ impl Comparison {
         Ok(mailbox
             .excused(Owner::Connector(&self.name), &until)
             .await?)
-    }
-}
-
-/// Truncates are skipped by default, and few users know that. So they count as differences.
-fn omits_changes(option: &str, value: &str) -> bool {
-    match option {
-        "skipped.operations" => value
-            .split(',')
-            .any(|it| matches!(it.trim(), "c" | "u" | "d")),
-        _ => option.ends_with(".delete.tombstone.handling.mode") && value.trim() == "drop",
     }
 }
 
