@@ -185,6 +185,38 @@ fn the_text_of_a_topics_property_is_never_resolved() {
     assert!(!is_read(&[secret, ("mainstem.kept.at", "1")]));
 }
 
+#[test]
+fn reconcile_knows_each_way_to_drop_deletes() {
+    for (options, expected) in [
+        ("", None),
+        (
+            "delete.tombstone.handling.mode=DROP",
+            Some("delete.tombstone.handling.mode"),
+        ),
+        (
+            "delete.tombstone.handling.mode=rewrite delete.handling.mode=drop",
+            None,
+        ),
+        ("delete.handling.mode=drop", Some("delete.handling.mode")),
+        ("delete.handling.mode=drop drop.tombstones=false", None),
+        ("delete.handling.mode=rewrite drop.tombstones=true", None),
+        ("drop.tombstones=true", Some("drop.tombstones")),
+    ] {
+        let full = |text: &str| format!("transforms.u.{text}");
+        let own = Vec::from_iter(options.split_whitespace().map(full));
+        let mut all = vec![
+            ("transforms", "u"),
+            (
+                "transforms.u.type",
+                "io.debezium.transforms.ExtractNewRecordState",
+            ),
+        ];
+        all.extend(own.iter().map(|pair| pair.split_once('=').unwrap()));
+        let found = task("counter", &all).plan.omitting_option();
+        assert_eq!(found, expected.map(full), "{options}");
+    }
+}
+
 fn fresh_log(partitions: usize) -> MemoryLog {
     DATABASE.take();
     let log = MemoryLog::default();
