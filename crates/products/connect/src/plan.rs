@@ -72,7 +72,14 @@ impl Step {
         if self.transform.plugin.class != UNWRAP {
             return None;
         }
-        (self.transform.config.text(MODE) == "drop").then_some(MODE)
+        // These count only without the first.
+        let [deletes, tombstones] = ["delete.handling.mode", "drop.tombstones"];
+        match [MODE, deletes, tombstones].map(|name| self.transform.config.text(name)) {
+            ["drop", _, _] => Some(MODE),
+            ["", "drop", "" | "true"] => Some(deletes),
+            ["", "", "true"] => Some(tombstones),
+            _ => None,
+        }
     }
 }
 
