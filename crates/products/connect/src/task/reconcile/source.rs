@@ -23,6 +23,8 @@ pub(super) struct SourceEnds {
     stages: Stages,
     /// The topic of each table after the transforms, by its topic before them.
     routes: BTreeMap<Arc<str>, Arc<str>>,
+    /// The same for the tables that aren't scanned. Their records may share a topic with those of the others.
+    other_routes: BTreeMap<Arc<str>, Arc<str>>,
     starts_late: bool,
     offsets: Follower<Offsets>,
     /// The client and the transactional id of a repair.
@@ -38,9 +40,10 @@ impl SourceEnds {
         repairer: (Cluster, String),
     ) -> Result<Self, Error> {
         let all = tables.topics();
-        let routes = all
-            .iter()
-            .map(|(topic, _)| (topic.clone(), stages.route(topic.clone())));
+        let mut route = |topic: Arc<str>| (topic.clone(), stages.route(topic));
+        let routes = all.iter().map(|(topic, _)| route(topic.clone())).collect();
+        let others = tables.unchecked().into_keys();
+        let other_routes = others.map(|topic| route(topic.into())).collect();
         let offsets = Follower::open(
             &of.topics.cluster,
             &of.topics.names.offsets,
@@ -51,7 +54,8 @@ impl SourceEnds {
             return Err(Error::fatal("it captures no table"));
         }
         Ok(Self {
-            routes: routes.collect(),
+            routes,
+            other_routes,
             starts_late: all.iter().any(|(_, has_old_rows)| !has_old_rows),
             offsets: offsets.map_err(Error::retry)?,
             tables,
@@ -193,7 +197,10 @@ impl Ends for SourceEnds {
     }
 
     fn unchecked(&self) -> Unchecked {
-        let routed = |topic: String| self.routes.get(&*topic).map_or(topic, ToString::to_string);
+        let routed = |topic: String| {
+            let route = self.routes.get(&*topic).or(self.other_routes.get(&*topic));
+            route.map_or(topic, ToString::to_string)
+        };
         let mut unchecked = Unchecked::from_iter(
             self.tables
                 .unchecked()
