@@ -77,6 +77,12 @@ impl Comparison {
                 "its files are in {home}; send the request there"
             )));
         }
+        if request.repairs && self.service.options.is_drill && matches!(far_end, FarEnd::Copied(_))
+        {
+            return Err(Error::fatal(
+                "this cluster is the copy of a drill, so it doesn't repair a sink: the tables may be production's",
+            ));
+        }
         let id = format!("{}-{}-repair", self.topics.names.group, self.name);
         let grants = vec![Grant::new(Operation::All, Resource::transactional_id(&id))];
         let options = self.service.options.cluster.working_for(rights, grants);
