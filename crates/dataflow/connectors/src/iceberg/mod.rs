@@ -42,8 +42,8 @@ pub static CONNECTOR: Connector = Connector {
     readme: include_str!("README.md"),
     options: config::OPTIONS,
     check: |config| Settings::read(config).map(drop),
-    // Each task would need the keys of the whole table.
     release: None,
+    // Each task would need the keys of the whole table.
     tasks_max: |config| {
         if config.boolean(config::UPSERT) {
             1

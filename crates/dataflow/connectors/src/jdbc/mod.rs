@@ -35,8 +35,8 @@ const CONFLUENT: Connector = Connector {
     readme: include_str!("README.md"),
     options: config::OPTIONS,
     check: |config| Settings::read(Class::Confluent, config).map(drop),
-    // SQLite has one writer at a time.
     release: None,
+    // SQLite has one writer at a time.
     tasks_max: |config| match Url::read(config) {
         Ok(Url::Sqlite(_)) => 1,
         // Only a task that has all partitions can tell whether a truncate is in order.
