@@ -4,6 +4,7 @@ use arrow_schema::DataType;
 
 use super::cell::is_supported;
 use super::mysql_kind::Kind;
+use crate::limits::SQLITE_DIGITS_MAX;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Dialect {
@@ -60,9 +61,7 @@ impl Dialect {
             DataType::Decimal128(precision, scale) => {
                 return Some(match self {
                     Self::Postgres => format!("NUMERIC({precision},{scale})"),
-                    Self::Sqlite if *precision <= crate::limits::SQLITE_DIGITS_MAX => {
-                        "NUMERIC".to_owned()
-                    }
+                    Self::Sqlite if *precision <= SQLITE_DIGITS_MAX => "NUMERIC".to_owned(),
                     Self::Sqlite => "TEXT".to_owned(),
                     // MySQL keeps at most 30 digits after the point.
                     Self::Mysql if *scale <= 30 => format!("DECIMAL({precision},{scale})"),
@@ -170,7 +169,9 @@ impl<'a> PostgresType<'a> {
 
 fn sqlite_loses(data_type: &DataType, found: Affinity) -> bool {
     match data_type {
-        DataType::Decimal128(precision, _) => *precision > 15 && found != Affinity::Text,
+        DataType::Decimal128(precision, _) => {
+            *precision > SQLITE_DIGITS_MAX && found != Affinity::Text
+        }
         DataType::Int64 => found == Affinity::Real,
         _ => false,
     }
