@@ -340,4 +340,19 @@ mod tests {
         assert_eq!(DECLARED.get(), 10);
         assert!(script.writes("v9") && !script.writes("s9"));
     }
+
+    #[test]
+    fn an_insert_with_now_is_refused_with_a_remedy_that_works() {
+        let plan = |time: &str| {
+            let text = format!(
+                "CREATE SOURCE a (n INT); CREATE SOURCE b (n INT, seen TIMESTAMP); INSERT INTO b SELECT n, {time} AS seen FROM a"
+            );
+            let statements = mainstem_dialect::computed::parse(&text).unwrap();
+            Script::plan(statements, &BTreeMap::new())
+        };
+        let error = plan("now()").unwrap_err().remove(0).error;
+        assert!(error.message.contains("INSERT INTO"), "{}", error.message);
+        assert!(error.hint.unwrap().contains("PROCTIME()"));
+        plan("PROCTIME()").unwrap();
+    }
 }
