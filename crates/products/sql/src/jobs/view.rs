@@ -190,6 +190,7 @@ impl View {
             edition: self.edition,
             ttl: self.ttl,
             services: self.services.clone(),
+            is_insert: self.into.is_some(),
         }
     }
 

@@ -34,7 +34,7 @@ pub(super) fn check_emit(emit: Option<Emit>, result: Growth) -> Result<(), SqlEr
 }
 
 /// Checks a plan before the optimizer replaces `now()` by a constant.
-pub(super) fn check(plan: &LogicalPlan) -> Result<(), SqlError> {
+pub(super) fn check(plan: &LogicalPlan, is_insert: bool) -> Result<(), SqlError> {
     find(plan, |expr| match expr {
         Expr::ScalarFunction(call)
             if call.func.signature().volatility != Volatility::Immutable
@@ -43,12 +43,20 @@ pub(super) fn check(plan: &LogicalPlan) -> Result<(), SqlError> {
                 && !super::clocked::is_in(expr) =>
         {
             let name = call.func.name();
+            let place = match is_insert {
+                true => "INSERT INTO ... SELECT, which keeps running as a job",
+                false => "a materialized view",
+            };
             let message = format!(
-                "{name}() isn't allowed in a materialized view, because its result changes without new records"
+                "{name}() isn't allowed in {place}, because its result changes without new records"
             );
-            let hint = match name {
-                "now" | "current_date" => super::clocked::HINT,
-                _ => "use a column of the records, or call it when you read the view",
+            let hint = match (name, is_insert) {
+                ("now" | "current_date", true) => {
+                    "use a column of the records, or PROCTIME() for the time at which the job reads a record of a SOURCE"
+                }
+                ("now" | "current_date", false) => super::clocked::HINT,
+                (_, true) => "use a column of the records, or call it when you read the rows",
+                (_, false) => "use a column of the records, or call it when you read the view",
             };
             Some(SqlError::new(message).hint(hint))
         }

@@ -84,6 +84,8 @@ pub(crate) struct Rules {
     pub(crate) ttl: Option<i64>,
     /// The functions of the query that services compute.
     pub(crate) services: Vec<Service>,
+    /// True for `INSERT INTO ... SELECT`. It only chooses the words of a refusal.
+    pub(crate) is_insert: bool,
 }
 
 impl From<Edition> for Rules {
@@ -92,6 +94,7 @@ impl From<Edition> for Rules {
             edition,
             ttl: None,
             services: Vec::new(),
+            is_insert: false,
         }
     }
 }
@@ -148,6 +151,7 @@ pub(crate) async fn plan(
         edition,
         ttl,
         services,
+        is_insert,
     }: Rules,
     needs_key: bool,
 ) -> Result<Plan, SqlError> {
@@ -158,7 +162,7 @@ pub(crate) async fn plan(
     let names = || Vec::from_iter(topics.keys().map(String::as_str));
     let plan = plan.map_err(|error| explain(&error, &names()))?;
     let (before, plan, is_corrected) = (plan.written, plan.plan, plan.is_corrected);
-    check::check(&before)?;
+    check::check(&before, is_insert)?;
     if ttl.is_none() {
         check::check_distinct(&before, topics).map_err(ttl::suggest_ttl)?;
     }
