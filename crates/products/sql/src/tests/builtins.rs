@@ -8,7 +8,7 @@ use mainstem_dialect::zone::{session_zone, zone_name, zone_offset};
 use mainstem_rows::encode::Cells;
 use mainstem_rows::scalar::timestamp;
 use mainstem_syntax::planner_error::explain;
-use mainstem_syntax::statement::{Statement, generated};
+use mainstem_syntax::statement::{Statement, expand_calls, generated};
 use mainstem_views::decode::Decoder;
 use serde_json::Value;
 
@@ -76,6 +76,20 @@ fn functions_give_the_recorded_results() {
 fn queries_compute_in_the_zone_of_their_session() {
     let cases = include_str!("../../testdata/time-zone.txt");
     check_queries(cases, Some("America/Denver"));
+}
+
+#[test]
+fn a_function_takes_and_returns_arrays_with_brackets() {
+    let function = "CREATE FUNCTION f(a INT[], TEXT[]) RETURNS BIGINT[] RETURN a";
+    let mut query = generated("SELECT f('{1,2}', '{x}') AS v").unwrap();
+    expand_calls(&mut query, &[("f", function)].into()).unwrap();
+    let context = planner();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .build()
+        .unwrap();
+    let batches =
+        runtime.block_on(async { frame_in(&context, &query, None).await?.0.collect().await });
+    assert_eq!(last_value(&batches.unwrap()[0]).to_string(), "[1,2]");
 }
 
 #[test]
