@@ -5,8 +5,8 @@ use std::ops::ControlFlow;
 
 use mainstem_rows::schema::ColumnType;
 use sqlparser::ast::{
-    DataType, Expr, FunctionArguments, Ident, Query, Select, SelectItem, SetExpr, Spanned,
-    TimezoneInfo, Value, Visitor, VisitorMut,
+    ArrayElemTypeDef, DataType, Expr, FunctionArguments, Ident, Query, Select, SelectItem, SetExpr,
+    Spanned, TimezoneInfo, Value, Visitor, VisitorMut,
 };
 use sqlparser::tokenizer::Token;
 
@@ -35,7 +35,10 @@ impl Function {
         input.expect("(")?;
         while !input.take(")") {
             let second = input.parser.peek_nth_token_ref(1).to_string();
-            let has_name = !matches!(&*second.to_uppercase(), "," | ")" | "(" | "PRECISION");
+            let has_name = !matches!(
+                &*second.to_uppercase(),
+                "," | ")" | "(" | "[" | "<" | "PRECISION"
+            );
             let own = has_name.then(|| input.name()).transpose()?;
             let own = own.map(|it| it.text);
             if own.is_some() && parameters.iter().any(|(other, _)| *other == own) {
@@ -132,9 +135,16 @@ impl Function {
     }
 }
 
+/// `INT[]` is an array, as in a cast.
 fn data_type(input: &mut Input<'_>) -> Result<DataType, SqlError> {
     let parsed = input.parser.parse_data_type();
-    parsed.map_err(|error| input.syntax(error))
+    let parsed = parsed.map_err(|error| input.syntax(error))?;
+    if matches!(parsed, DataType::Array(_)) || !input.take("[") {
+        return Ok(parsed);
+    }
+    input.expect("]")?;
+    let element = ArrayElemTypeDef::SquareBracket(Box::new(parsed), None);
+    Ok(DataType::Array(element))
 }
 
 /// A service gets what a column of this type has. A cast would cut a text off, encode bytes again, or refuse the year 9999.
