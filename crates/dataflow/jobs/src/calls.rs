@@ -130,7 +130,43 @@ async fn wait(status: &Status, time: Duration) -> Result<(), JobError> {
 
 #[cfg(test)]
 mod tests {
+    use futures::FutureExt;
+    use mainstem_plugin::Pending;
+
     use super::*;
+
+    /// A function that has no calls left.
+    struct Exhausted;
+
+    impl Function for Exhausted {
+        fn round(&self) -> usize {
+            1
+        }
+
+        fn calls_per_day(&self) -> Option<u64> {
+            Some(0)
+        }
+
+        fn call<'a>(&'a self, _: &'a mut [Call]) -> Pending<'a, ()> {
+            panic!("the limit allows no call")
+        }
+    }
+
+    #[tokio::test]
+    async fn a_job_at_its_daily_limit_warns_and_is_not_down() {
+        let (status, mut spent) = (Status::default(), Spent::default());
+        status.interrupt("the service was down".to_owned());
+        let mut calls = [Call::new(String::new(), String::new())];
+        let questions = Questions {
+            name: "f",
+            function: &Exhausted,
+            calls: &mut calls,
+        };
+        let answered = questions.answer(&status, &mut spent, async |_: Spent| Ok(()));
+        assert!(answered.now_or_never().is_none());
+        assert_eq!(status.trouble(), None);
+        assert!(status.open_problem().unwrap().contains("calls.per.day"));
+    }
 
     #[test]
     fn only_a_later_day_gives_the_calls_back() {
