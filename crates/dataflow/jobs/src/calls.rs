@@ -83,8 +83,10 @@ impl Questions<'_> {
             let count = calls.len().min(spent.left(function));
             if let Some(limit) = function.calls_per_day() {
                 if count == 0 {
-                    status.interrupt(format!("{name} has made the {limit} calls of today, and waits for midnight UTC; to go on now, raise calls.per.day"));
-                    wait(status, LOOK).await?;
+                    let cause = format!(
+                        "{name} has made the {limit} calls of today, and waits for midnight UTC; to go on now, raise calls.per.day"
+                    );
+                    wait_for_next_day(function, *spent, status, cause).await?;
                     continue;
                 }
                 *spent = spent.at(now_ms());
@@ -116,6 +118,27 @@ async fn call(
         }
         wait(status, RESTART.1 / 4).await?;
     }
+}
+
+/// The user has chosen the limit, so the job warns, and doesn't count as down.
+async fn wait_for_next_day(
+    function: &dyn Function,
+    spent: Spent,
+    status: &Status,
+    cause: String,
+) -> Result<(), JobError> {
+    let other = status.doubt();
+    // No commit will end an earlier interruption before the next day.
+    status.recover();
+    status.set_doubt(Some(match &other {
+        Some(other) => format!("{cause}; {other}"),
+        None => cause,
+    }));
+    while spent.left(function) == 0 {
+        wait(status, LOOK).await?;
+    }
+    status.set_doubt(other);
+    Ok(())
 }
 
 /// Also waits while the job is paused.
