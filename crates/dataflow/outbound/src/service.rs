@@ -355,3 +355,22 @@ async fn check_host(guard: &Guard, url: &Url) -> Result<(), Error> {
         })),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_secrets_of_a_url_have_the_forms_that_a_service_quotes() {
+        for (url, wanted) in [
+            ("http://user:p%40ss@a/", "dXNlcjpwQHNz"),
+            ("http://token@a/", "dG9rZW46"),
+            ("http://a/?key=abcd%2Befgh", "abcd%2Befgh"),
+            ("http://a/?key=abcd%2Befgh", "abcd+efgh"),
+        ] {
+            let secrets = url_secrets(&Url::parse(url).unwrap());
+            assert!(secrets.iter().any(|it| it == wanted), "{url}: {secrets:?}");
+        }
+        assert!(url_secrets(&Url::parse("http://a/?v=1").unwrap()).is_empty());
+    }
+}
