@@ -48,16 +48,17 @@ pub fn idempotency_key(parts: &[&[u8]]) -> String {
     BASE64_URL_SAFE_NO_PAD.encode(&hash.finish().as_ref()[..24])
 }
 
-/// Its login as a header has it, and the values of its query that are long enough for a token.
+/// Its login as a header has it, and the values of its query that are long enough for a token, both as sent and decoded.
 fn url_secrets(url: &Url) -> Vec<String> {
-    let login = url.password().map(|password| {
-        let login = format!("{}:{password}", url.username());
-        BASE64_STANDARD.encode(Vec::from_iter(percent_decode_str(&login)))
-    });
+    // Some services take a token as the user, without a password.
+    let login = format!("{}:{}", url.username(), url.password().unwrap_or_default());
+    let login =
+        (login != ":").then(|| BASE64_STANDARD.encode(Vec::from_iter(percent_decode_str(&login))));
     let pairs = url.query().unwrap_or_default().split('&');
     let values = pairs
         .filter_map(|pair| pair.split_once('='))
-        .map(|(_, value)| value.to_owned());
+        .map(|(_, value)| value.to_owned())
+        .chain(url.query_pairs().map(|(_, value)| value.into_owned()));
     values.filter(|it| it.len() >= 8).chain(login).collect()
 }
 
