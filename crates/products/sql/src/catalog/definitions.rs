@@ -241,6 +241,11 @@ impl Definition {
         matches!(self.kind, Kind::View | Kind::Insert | Kind::Sink)
     }
 
+    /// True if its job connects to another system.
+    pub(crate) fn reaches_outside(&self) -> bool {
+        self.kind == Kind::Sink || self.is_on_flink || self.calls_services
+    }
+
     /// True if a query for `name` gets other rows than those of the topic with that name.
     pub(crate) fn hides(&self, name: &str) -> bool {
         (self.kind == Kind::PlainView && self.aside.is_none())

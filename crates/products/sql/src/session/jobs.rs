@@ -180,13 +180,13 @@ impl Session {
         Ok(None)
     }
 
-    /// Pauses the sinks and the views on Flink for a drill, and returns their names.
+    /// Pauses the jobs that reach other systems for a drill, and returns their names.
     pub async fn hold_outward_jobs(&mut self) -> Result<Vec<String>, SqlError> {
         let catalog = self.catalog().await?;
         let outward = catalog
             .in_order()
             .into_iter()
-            .filter(|(_, it)| it.kind == Kind::Sink || it.is_on_flink);
+            .filter(|(_, it)| it.reaches_outside());
         let names = Vec::from_iter(outward.map(|(name, _)| name.to_owned()));
         for name in &names {
             self.change(name, |found| Definition {

@@ -13,7 +13,6 @@ use mainstem_jobs::worker::{Activity, Slot, Slots};
 use mainstem_jobs::{Host, JobError, Needs, RunningJob, Status};
 use mainstem_registry::Registry;
 use mainstem_security::Site;
-use mainstem_syntax::statement::Kind;
 
 use super::excess::{Held, excess};
 use super::launch::Launch;
@@ -117,9 +116,7 @@ impl Context {
         let owner = self.options.owners.admit(job, catalog);
         let descriptors = self.host.admit(Needs {
             has_owner: owner.as_ref().is_ok_and(|owner| owner.caller().is_some()),
-            reaches_outside: definition.kind == Kind::Sink
-                || definition.is_on_flink
-                || definition.calls_services,
+            reaches_outside: definition.reaches_outside(),
         });
         let task = Run {
             definition: definition.clone(),
