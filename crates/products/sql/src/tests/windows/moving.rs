@@ -157,3 +157,23 @@ fn frames_without_a_bound_are_refused_with_a_remedy() {
         );
     }
 }
+
+/// The other tests plan as for a stored view of an earlier release, which keeps no totals.
+#[test]
+fn totals_that_take_rows_back_equal_the_batch_answer() {
+    let (records, mut checked) = (events(&mut Dice::new(5), 2), 0);
+    for sql in queries() {
+        let mut view = Running::new(&whole(sql), &topics());
+        let planned = crate::plan::view(&query(&whole(sql), "").unwrap(), &topics(), "v");
+        view.body = planned.expect(sql).0;
+        if view.body.pipeline.layout.contains(", totals [") {
+            view.step(&names());
+            for step in records.chunks(3) {
+                view.step(step);
+            }
+            assert_eq!(rows(&view.written), wanted(sql, &records), "{sql}");
+            checked += 1;
+        }
+    }
+    assert!(checked > 1);
+}
