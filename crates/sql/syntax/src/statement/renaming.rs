@@ -99,6 +99,10 @@ mod tests {
                 "CREATE SOURCE a (n INT) WITH ('topic' = 'x')",
                 "CREATE SOURCE \"B\" (n INT) WITH ('topic' = 'x')",
             ),
+            (
+                "CREATE SOURCE a (n INT) WITH (\"topic\" = 'x')",
+                "CREATE SOURCE \"B\" (n INT) WITH (\"topic\" = 'x')",
+            ),
         ] {
             assert_eq!(with_name(text, "B", Some("a")).unwrap(), wanted);
         }
