@@ -22,7 +22,7 @@ pub fn with_name(text: &str, name: &str, topic: Option<&str>) -> Result<String, 
     let mut tokens = input.parser.into_tokens();
     tokens.retain(|it| !matches!(it.token, Token::Whitespace(_)));
     let is = |token: &TokenWithSpan, word: &str| {
-        (token.to_string().trim_matches('\'')).eq_ignore_ascii_case(word)
+        (token.to_string().trim_matches(['\'', '"'])).eq_ignore_ascii_case(word)
     };
     let pair = |one, other| (tokens.windows(2)).rfind(|it| is(&it[0], one) && is(&it[1], other));
     let option = format!("topic = '{}'", topic.replace('\'', "''"));
