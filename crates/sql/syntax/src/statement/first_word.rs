@@ -192,3 +192,22 @@ fn instead_of(word: &str) -> Option<&'static str> {
         _ => return None,
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::statement::parse_with;
+
+    #[test]
+    fn drop_function_skips_only_its_parameters() {
+        for (text, is_accepted) in [
+            ("DROP FUNCTION f()", true),
+            ("DROP FUNCTION f(DECIMAL(10, 2), TEXT) CASCADE", true),
+            ("DROP FUNCTION f(INT), g(INT)", false),
+            ("DROP FUNCTION f(INT) DROP FUNCTION g", false),
+            ("DROP FUNCTION f(INT; DROP FUNCTION g", false),
+        ] {
+            let parsed = parse_with(text, |_, _| Ok(()));
+            assert_eq!(parsed.is_ok(), is_accepted, "{text}");
+        }
+    }
+}
