@@ -67,8 +67,12 @@ fn drop(input: &mut Input<'_>) -> Result<Statement, SqlError> {
     let name = input.table_name()?;
     let Some(kind) = kind else {
         // A name has one function, so its parameters say nothing.
-        if input.is_next("(") {
-            input.rest_from(None);
+        if input.take("(") {
+            skip_list(input)?;
+        }
+        // Nothing is dropped with a function, so both mean the same.
+        if !input.take("RESTRICT") {
+            input.take("CASCADE");
         }
         return Ok(Statement::DropFunction { name, if_exists });
     };
@@ -78,6 +82,20 @@ fn drop(input: &mut Input<'_>) -> Result<Statement, SqlError> {
         if_exists,
         cascades: !input.take("RESTRICT") && input.take("CASCADE"),
     })
+}
+
+/// Continues after an opening parenthesis, and takes the closing one.
+fn skip_list(input: &mut Input<'_>) -> Result<(), SqlError> {
+    let mut open = 1_usize;
+    while open > 0 {
+        if input.is_at_end() || input.is_next(";") {
+            return Err(input.unexpected("\")\""));
+        }
+        open += usize::from(input.is_next("("));
+        open -= usize::from(input.is_next(")"));
+        input.parser.next_token();
+    }
+    Ok(())
 }
 
 fn alter(input: &mut Input<'_>) -> Result<Statement, SqlError> {
