@@ -49,7 +49,7 @@ pub fn regroup_all(query: &mut Query) {
 }
 
 /// Regroups an expression whose operands are grouped correctly.
-pub(super) fn regroup(expr: &mut Expr) {
+fn regroup(expr: &mut Expr) {
     if let Expr::UnaryOp {
         op: UnaryOperator::Not,
         expr: operand,

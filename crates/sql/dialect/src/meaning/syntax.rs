@@ -10,7 +10,7 @@ use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::{arguments_of, call, cast, is_too_large, take};
 use mainstem_syntax::walk;
 
-use super::precedence::regroup;
+use super::precedence::regroup_all;
 use super::rows::{Expander, too_large};
 use super::{ignored, spellings, using, zones};
 
@@ -24,10 +24,7 @@ struct Corrector {
 
 pub(super) fn correct(query: &mut Query) -> Result<(), SqlError> {
     // A pass of its own, because the next one turns operators into calls.
-    let _ = walk::expressions_mut(query, |expr| {
-        regroup(expr);
-        ControlFlow::<()>::Continue(())
-    });
+    regroup_all(query);
     let mut corrector = Corrector::default();
     if let ControlFlow::Break(error) = walk::visit_mut(query, &mut corrector) {
         return Err(error);
