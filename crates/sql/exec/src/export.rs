@@ -186,7 +186,7 @@ fn quote(text: &str, out: &mut String) {
     out.extend(["\"", text.replace('"', "\"\"").as_str(), "\""]);
 }
 
-/// The rows of [`mainstem_sql::session::Outcome::Listing`] as a batch.
+/// The rows of a listing, such as `SHOW TABLES`, as a batch.
 pub fn listing(names: &[&str], rows: &[Vec<Value>]) -> Result<RecordBatch, ArrowError> {
     let column = |at: usize| -> ArrayRef {
         let cells = || rows.iter().map(|row| row.get(at).unwrap_or(&Value::Null));

@@ -1,4 +1,4 @@
-//! Converts one field to the value of a column. The conversion is exact or fails, except for what [`mainstem_views::decode`] finds. Nothing is guessed.
+//! Converts one field to the value of a column. The conversion is exact or fails, except for what the decoder finds. Nothing is guessed.
 
 use std::borrow::Cow;
 

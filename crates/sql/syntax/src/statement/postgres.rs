@@ -8,7 +8,7 @@ use sqlparser::tokenizer::Tokenizer;
 use super::{is_too_large, operators, size};
 use crate::limits::DEPTH_MAX;
 
-/// `None` unless the text is one query within the limits. [`mainstem_dialect::computed::parse`] words the errors.
+/// `None` unless the text is one query within the limits. [`super::parse_with`] words the errors.
 pub fn parse_postgres(text: &str) -> Option<Box<Query>> {
     let dialect = PostgreSqlDialect {};
     let tokens = Tokenizer::new(&dialect, text)
