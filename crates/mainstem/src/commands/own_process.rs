@@ -233,6 +233,8 @@ fn spawn(
         // Nobody should be paged for a demo.
         .env_remove("MAINSTEM_ALERTS")
         .env_remove("MAINSTEM_WEBHOOK")
+        // The bucket belongs to the user's real cluster.
+        .env_remove("MAINSTEM_BUCKET")
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(log);
