@@ -117,6 +117,15 @@ mod tests {
             "see all: mainstem config docs",
         );
         check("add --yes to confirm", "add --yes to confirm");
+        for command in [
+            "mainstem mirror resync old",
+            "mainstem backup --wait",
+            "mainstem backup status",
+            "mainstem reconcile shop",
+            "mainstem redrive shop",
+        ] {
+            check(command, &format!("{command} --bootstrap a:1"));
+        }
     }
 
     #[cfg(feature = "products")]
