@@ -12,7 +12,7 @@ const SEPARATOR: &str = "   ";
 const CLUSTER: &[&str] = &["--bootstrap"];
 
 /// The commands that connect to something, and their options for addresses.
-const COMMANDS: [(&str, &[&str]); 17] = [
+const COMMANDS: [(&str, &[&str]); 22] = [
     ("mainstem user ", CLUSTER),
     ("mainstem acl ", CLUSTER),
     ("mainstem quota ", CLUSTER),
@@ -26,6 +26,11 @@ const COMMANDS: [(&str, &[&str]); 17] = [
     ("mainstem produce ", CLUSTER),
     ("mainstem consume ", CLUSTER),
     ("mainstem sql ", CLUSTER),
+    ("mainstem mirror ", CLUSTER),
+    ("mainstem backup --wait", CLUSTER),
+    ("mainstem backup status", CLUSTER),
+    ("mainstem reconcile ", &["--bootstrap", "--connect-url"]),
+    ("mainstem redrive ", &["--bootstrap", "--connect-url"]),
     ("mainstem doctor", &["--bootstrap", "--connect-url"]),
     (
         "mainstem pipeline status",
