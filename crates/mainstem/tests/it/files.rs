@@ -156,3 +156,23 @@ fn a_footer_that_lies_gets_an_error() {
         assert!(done.code == Some(1) && done.err.contains(cause), "{done:?}");
     }
 }
+
+#[cfg(feature = "products")]
+#[test]
+fn a_refused_replacement_deletes_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    node.run_with(&["produce", "t"], "old\n");
+    node.run_with(&["sql"], "CREATE SOURCE s (n INT)");
+    for (topic, partition, cause) in [
+        ("t", "9", "has no partition 9"),
+        ("mainstem.definitions", "0", "the node uses it"),
+    ] {
+        let records = || node.must(&format!("consume {topic} --until-end")).out;
+        let before = records();
+        assert_ne!(before, "", "{topic}");
+        let done = node.run_with(&["produce", topic, "--replace", "-p", partition], "new\n");
+        assert!(done.code == Some(1) && done.err.contains(cause), "{done:?}");
+        assert!(records().starts_with(&before), "{topic}");
+    }
+}
