@@ -75,8 +75,11 @@ impl<'a> Sender<'a> {
         timeout: Duration,
         say: &'a dyn Fn(&str),
     ) -> Result<Self, Mistake> {
-        let exists = cluster.find_topic(&options.topic).await?.is_some();
-        if exists && options.replace {
+        let found = cluster.find_topic(&options.topic).await?;
+        let exists = found.is_some();
+        if let Some(old) = found.filter(|_| options.replace) {
+            let count = i32::try_from(old.partitions.len()).unwrap_or(i32::MAX);
+            chosen_partitions(&options.topic, count, options.partition)?;
             topic::check_unread(&cluster, &options.topic).await?;
         }
         #[cfg(feature = "products")]

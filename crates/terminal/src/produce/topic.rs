@@ -1,6 +1,6 @@
 //! Creates or empties the topic that gets the records.
 
-use mainstem_access::own_names::{COLUMNS_PROPERTY, PREFIX};
+use mainstem_access::own_names::{COLUMNS_PROPERTY, PREFIX, purpose};
 use mainstem_client::{Cluster, ConfigTarget, NewTopic, Renewal, when};
 use mainstem_protocol::ErrorCode;
 
@@ -84,6 +84,12 @@ pub async fn check_unread(cluster: &Cluster, topic: &str) -> Result<(), Mistake>
 
 /// Deletes a topic, and creates it with the same partitions and settings. Returns false if it doesn't exist.
 pub async fn empty(cluster: &Cluster, topic: &str) -> Result<bool, Mistake> {
+    if purpose(topic).is_some() {
+        return Err(Mistake::with_hint(
+            format!("topic {topic} can't be replaced, because the node uses it"),
+            "load into another topic",
+        ));
+    }
     let Some(renewal) = Renewal::plan(cluster, topic, &[]).await? else {
         return Ok(false);
     };
