@@ -176,3 +176,17 @@ fn a_refused_replacement_deletes_nothing() {
         assert!(records().starts_with(&before), "{topic}");
     }
 }
+
+#[cfg(feature = "products")]
+#[test]
+fn a_lakehouse_table_is_refused_at_any_level() {
+    let [data, files] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let node = Node::start(data.path());
+    let table = files.path().join("orders");
+    std::fs::create_dir_all(table.join("_delta_log")).unwrap();
+    std::fs::write(table.join("0.parquet"), "").unwrap();
+    for folder in [table.as_path(), files.path()] {
+        let done = node.run(&format!("produce t {}", folder.display()));
+        assert!(done.err.contains("the table of a lakehouse"), "{done:?}");
+    }
+}
