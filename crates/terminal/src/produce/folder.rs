@@ -20,15 +20,6 @@ pub(super) type Member = (PathBuf, Vec<(String, String)>);
 
 /// The files in the order of their paths. The values are JSON.
 pub(super) fn members(folder: &Path) -> Result<Vec<Member>, Mistake> {
-    if LOGS.iter().any(|log| folder.join(log).is_dir()) {
-        return Err(Mistake::with_hint(
-            format!(
-                "{} is the table of a lakehouse, so its files may have deleted rows",
-                folder.display()
-            ),
-            "export its rows to Parquet first",
-        ));
-    }
     let mut found = Vec::new();
     collect(folder, (&[], 0), &mut found)?;
     let is_text = |value: &str| {
@@ -57,6 +48,15 @@ fn collect(
         return Err(failed(&format!(
             "the folders have more than {FOLDER_DEPTH_MAX} levels"
         )));
+    }
+    if LOGS.iter().any(|log| folder.join(log).is_dir()) {
+        return Err(Mistake::with_hint(
+            format!(
+                "{} is the table of a lakehouse, so its files may have deleted rows",
+                folder.display()
+            ),
+            "export its rows to Parquet first",
+        ));
     }
     let entries = folder.read_dir().and_then(|all| {
         all.map(|it| Ok(it?.path()))
