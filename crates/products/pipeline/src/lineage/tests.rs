@@ -35,3 +35,16 @@ fn columns_are_traced_from_connectors_to_sinks() {
         })
     });
 }
+
+#[test]
+fn an_event_has_no_parameter_of_a_jdbc_url() {
+    let pipeline = load(
+        r#"name: p
+topics: {o: {}}
+sinks:
+  out: {connector.class: JdbcSinkConnector, topics: o, connection.url: "jdbc:sqlserver://db;user=ann"}
+"#,
+    );
+    let events = super::open_lineage(&pipeline.unwrap(), "a:1", "2026-01-01T00:00:00Z");
+    assert_eq!(events[0]["outputs"][0]["namespace"], "sqlserver://db");
+}
