@@ -232,7 +232,9 @@ fn outside(connector: &Connector, topic: &str) -> Dataset {
         Some(table_at(system, Some(address), table))
     };
     let written = || {
-        let url = Url::parse(option("connection.url")?.strip_prefix("jdbc:")?).ok()?;
+        let url = option("connection.url")?.strip_prefix("jdbc:")?;
+        // Some drivers have the login after a semicolon. The parser would take it for a part of the host.
+        let url = Url::parse(url.split(';').next()?).ok()?;
         let table = option("table.name.format")
             .unwrap_or("${topic}")
             .replace("${topic}", topic);
