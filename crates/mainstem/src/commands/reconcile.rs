@@ -42,7 +42,7 @@ struct Comparer<'a> {
 
 pub(crate) async fn run(global: &Global, options: &ReconcileOptions) -> Result<(), Failure> {
     let subjects = &Subjects::find(global, &options.subject).await?;
-    let name = &options.subject.name;
+    let (global, name) = (&subjects.global, &options.subject.name);
     let (copies, mut unknown) = match copies(subjects, name) {
         Err(_) if subjects.snapshot.mirrors.iter().any(|it| it.name == *name) => {
             return super::mirror::reconcile(global, options).await;

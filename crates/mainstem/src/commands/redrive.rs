@@ -17,7 +17,7 @@ use crate::output::{counted, print, say, warn};
 
 pub(crate) async fn run(global: &Global, options: &RedriveOptions) -> Result<(), Failure> {
     let subjects = Subjects::find(global, &options.subject).await?;
-    let snapshot = &subjects.snapshot;
+    let (global, snapshot) = (&subjects.global, &subjects.snapshot);
     if let Some(cause) = snapshot.failure(Part::Letters) {
         return Err(Failure::no(format!(
             "the dead letters can't be counted: {cause}"

@@ -15,6 +15,8 @@ use crate::profile::http::Service;
 /// Everything that has the name, and the members of the pipeline that has it.
 pub(super) struct Subjects {
     name: String,
+    /// The options that lead to their cluster. A console may have named it.
+    pub(super) global: Global,
     pub(super) snapshot: Snapshot,
     pub(super) connect: ConnectClient,
     /// The kinds of things that couldn't be listed, and why.
@@ -61,6 +63,7 @@ impl Subjects {
         }
         let found = Self {
             name: options.name.clone(),
+            global: global.clone(),
             unseen,
             snapshot,
             connect,
