@@ -46,13 +46,14 @@ pub(super) async fn using(
         return command(global).await;
     }
     let global = learn(global, &[need]).await;
-    let is_unknown = global.profile.learned.is_some() && !is_chosen(&global, need);
+    let is_default = global.profile.http().chosen(need.0, need.1).is_none();
+    let is_unknown = is_default && global.profile.learned.is_some();
     let host = global
         .bootstrap
         .split(',')
         .next()
         .and_then(|it| it.rsplit_once(':'));
-    if is_unknown && host.is_some_and(|(host, _)| !is_loopback(host)) {
+    if is_default && host.is_some_and(|(host, _)| !is_loopback(host)) {
         let (option, url) = (need.0.option(), need.0.default_url());
         warn(&format!(
             "the cluster names no {option} now, so this uses {url}, which may belong to another one"
