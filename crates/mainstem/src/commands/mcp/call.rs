@@ -98,7 +98,7 @@ async fn send(
         let request = match body {
             Some(body) => client
                 .post(url.clone())
-                .header("x-mainstem", "1")
+                .header(mainstem_web::WRITE_HEADER, "1")
                 .json(body),
             None => client.get(url.clone()).query(query),
         };
