@@ -137,7 +137,7 @@ pub fn star_all(value: &str) -> String {
     star_literals(value, stars)
 }
 
-/// Hides what [`mask_urls`] hides, but keeps the length, the user, the names of parameters, and placeholders.
+/// Hides the tokens that [`mask_urls`] hides, but keeps the length, the names of parameters, and placeholders. The caller must hide a password.
 pub fn star_url(url: &str) -> String {
     star_literals(url, |url| {
         let (place, parameters) = url.split_at(url.find(['?', ';']).unwrap_or(url.len()));
