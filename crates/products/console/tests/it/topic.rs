@@ -220,3 +220,13 @@ async fn topics_with_secrets_show_no_records() {
         }
     }
 }
+
+#[tokio::test]
+async fn a_file_replaces_no_internal_topic() {
+    let site = Site::start().await;
+    site.create_topic("_state", 1).await;
+    let path = "/api/topics/_state/file?name=a.csv&action=replace";
+    let (status, body) = site.call(Method::POST, path, Value::Null).await;
+    assert_eq!(status, 409, "{body}");
+    assert!(body.to_string().contains("internal topic"), "{body}");
+}
