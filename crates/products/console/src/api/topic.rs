@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use axum::http::StatusCode;
 use mainstem_access::Operation::{Describe, Read, Write};
-use mainstem_client::{Isolation, when};
+use mainstem_client::{Isolation, TopicDetail, when};
 
 use crate::console::UserConsole;
 use crate::http::{ApiError, Need, Routes};
@@ -151,6 +151,26 @@ async fn partitions(
         Some(index) => Ok(vec![index]),
         None => Ok(topic.partitions.iter().map(|it| it.index).collect()),
     }
+}
+
+/// Call it before a topic is changed or deleted.
+pub(super) fn refuse_internal(console: &UserConsole, topic: &TopicDetail) -> Result<(), ApiError> {
+    let name = topic.name.as_str();
+    let connect = console
+        .connect_configs()
+        .and_then(|it| it.strip_suffix("configs"));
+    let is_connects = matches!(
+        connect.and_then(|it| name.strip_prefix(it)),
+        Some("configs" | "offsets" | "status")
+    );
+    if topic.counts_as_internal() || is_connects {
+        return Err(ApiError::conflict(format!(
+            "The console doesn't change the internal topic {name}."
+        ))
+        .why("The cluster, SQL, Connect or the registry may store its state there.")
+        .remedy("If you are sure, use: mainstem topic"));
+    }
+    Ok(())
 }
 
 /// Without logins, nothing else protects the topics with passwords.

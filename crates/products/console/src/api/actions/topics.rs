@@ -12,7 +12,7 @@ use mainstem_sql::require_topic;
 
 use super::step::{Offsets, Premise, Step};
 use super::{Plan, counted};
-use crate::api::topic::no_such_topic;
+use crate::api::topic::{no_such_topic, refuse_internal};
 use crate::console::UserConsole;
 use crate::http::ApiError;
 
@@ -162,20 +162,7 @@ impl Target {
             .find_topic(name)
             .await?
             .ok_or_else(|| no_such_topic(name))?;
-        let connect = console
-            .connect_configs()
-            .and_then(|it| it.strip_suffix("configs"));
-        let is_connects = matches!(
-            connect.and_then(|it| name.strip_prefix(it)),
-            Some("configs" | "offsets" | "status")
-        );
-        if topic.counts_as_internal() || is_connects {
-            return Err(ApiError::conflict(format!(
-                "The console doesn't change the internal topic {name}."
-            ))
-            .why("The cluster, SQL, Connect or the registry may store its state there.")
-            .remedy("If you are sure, use: mainstem topic"));
-        }
+        refuse_internal(console, &topic)?;
         let premise = Premise::Topic {
             name: name.to_owned(),
             id: topic.id.clone(),

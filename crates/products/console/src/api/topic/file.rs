@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader, Split};
 use tokio::process::{Child, ChildStdout, Command};
 
+use super::refuse_internal;
 use crate::console::UserConsole;
 use crate::http::{ApiError, Json, Need, Path, Query, Routes};
 use crate::limits::{CLUSTER_TIMEOUT, FILE_SAMPLE, FILE_TIME_MAX};
@@ -98,6 +99,11 @@ async fn post(
     file: Bytes,
 ) -> Result<Json<LoadedFile>, ApiError> {
     let cluster = console.cluster().await?;
+    if options.action == FileAction::Replace
+        && let Some(found) = cluster.find_topic(&topic).await?
+    {
+        refuse_internal(&console, &found)?;
+    }
     let loaded = tokio::time::timeout(
         FILE_TIME_MAX,
         Box::pin(load(&cluster, &topic, &options, file)),
