@@ -15,7 +15,7 @@ use mainstem_terminal::produce::printed::Summary;
 use mainstem_terminal::produce::topic;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader, Split};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::process::{Child, ChildStdout, Command};
 
 use super::refuse_internal;
@@ -79,7 +79,7 @@ struct FileColumn {
 /// The child process, and its output.
 struct Reader {
     child: Child,
-    lines: Split<BufReader<ChildStdout>>,
+    output: BufReader<ChildStdout>,
     _folder: tempfile::TempDir,
 }
 
@@ -279,14 +279,18 @@ impl Reader {
         let output = child.stdout.take().expect("the output is piped");
         Ok(Self {
             child,
-            lines: BufReader::new(output).split(b'\n'),
+            output: BufReader::new(output),
             _folder: folder,
         })
     }
 
     /// `None` after the last line, if the child has succeeded.
     async fn next(&mut self) -> Result<Option<Vec<u8>>, ApiError> {
-        if let Some(line) = self.lines.next_segment().await.map_err(internal)? {
+        let mut line = Vec::new();
+        let read = self.output.read_until(b'\n', &mut line).await;
+        read.map_err(internal)?;
+        // A child that is killed can leave a part of a line, which is no record.
+        if line.pop() == Some(b'\n') {
             return Ok(Some(line));
         }
         let mut cause = String::new();
