@@ -119,13 +119,15 @@ impl Settings {
         Ok(None)
     }
 
-    /// The name may be `all`.
+    /// The name may be `all`. The current transaction keeps its mode.
     pub(crate) fn reset(&mut self, name: &str) {
+        let mode = self.values[NOW_READ_ONLY].clone();
         match self.initial.get(name) {
             _ if name == "all" => self.values = self.initial.clone(),
             Some(value) => drop(self.values.insert(name.to_owned(), value.clone())),
             None => drop(self.values.remove(name)),
         }
+        self.values.insert(NOW_READ_ONLY.to_owned(), mode);
     }
 
     pub(crate) fn timeout(&self) -> Option<Duration> {

@@ -70,9 +70,7 @@ impl Connection<'_> {
                 is_local,
             } => self.set(name, &value, is_local).map(|()| "SET")?,
             Command::Reset(name, tag) => {
-                let mode = self.settings.values[NOW_READ_ONLY].clone();
                 self.settings.reset(&name);
-                self.settings.values.insert(NOW_READ_ONLY.to_owned(), mode);
                 tag
             }
             Command::Deallocate(Some(name)) => {
