@@ -53,6 +53,8 @@ const CASES: &[(&str, &str)] = &[
         "WITH RECURSIVE r (id, depth) AS (SELECT 1016, 0 UNION ALL SELECT typelem, depth + 1 FROM pg_type, r WHERE oid = id) SELECT sum(id * depth) FROM r",
         "T D20 C",
     ),
+    // information_schema has an empty table of this name.
+    ("WITH domains AS (SELECT tablename FROM pg_tables) SELECT tablename FROM domains", "T Dt C"),
     // The columns of subqueries
     ("SELECT count + id FROM (SELECT count(*) FROM t) a, (SELECT id::bigint FROM (SELECT 2 AS id) c) b", "T D2 C"),
     ("SELECT \"count(*)\" FROM (SELECT count(*) FROM t) a", "T D0 C"),
