@@ -31,12 +31,13 @@ const EMPTY_FUNCTIONS: [&str; 5] = [
     "pg_partition_tree",
 ];
 
-/// Leaves `SELECT NULL AS a, NULL AS b WHERE false`, if the result is sure to be empty.
-pub(super) fn prune(select: &mut Select) {
+/// Leaves `SELECT NULL AS a, NULL AS b WHERE false`, if the result is sure to be empty. The names in `ctes` hide the catalog's tables.
+pub(super) fn prune(select: &mut Select, ctes: &[String]) {
     let no_groups = GroupByExpr::Expressions(Vec::new(), Vec::new());
     let tables = builtins(select);
     let is_false = |condition: &Expr| is_never(condition, &tables);
-    let is_empty = select.from.iter().any(has_no_rows) || select.selection.iter().any(is_false);
+    let is_empty =
+        select.from.iter().any(|it| has_no_rows(it, ctes)) || select.selection.iter().any(is_false);
     if !is_empty || (select.group_by == no_groups && aggregates(select)) {
         return;
     }
@@ -134,23 +135,23 @@ fn is_never(condition: &Expr, tables: &[&Builtin]) -> bool {
     false
 }
 
-fn has_no_rows(from: &TableWithJoins) -> bool {
-    from.joins
-        .iter()
-        .fold(is_empty(&from.relation), |is_left_empty, join| {
-            match join.join_operator {
-                JoinOperator::Join(_) | JoinOperator::Inner(_) | JoinOperator::CrossJoin(_) => {
-                    is_left_empty || is_empty(&join.relation)
-                }
-                JoinOperator::Left(_) | JoinOperator::LeftOuter(_) => is_left_empty,
-                _ => false,
+fn has_no_rows(from: &TableWithJoins, ctes: &[String]) -> bool {
+    from.joins.iter().fold(
+        is_empty(&from.relation, ctes),
+        |is_left_empty, join| match join.join_operator {
+            JoinOperator::Join(_) | JoinOperator::Inner(_) | JoinOperator::CrossJoin(_) => {
+                is_left_empty || is_empty(&join.relation, ctes)
             }
-        })
+            JoinOperator::Left(_) | JoinOperator::LeftOuter(_) => is_left_empty,
+            _ => false,
+        },
+    )
 }
 
 /// No table has options.
-fn is_empty(table: &TableFactor) -> bool {
+fn is_empty(table: &TableFactor, ctes: &[String]) -> bool {
     match table {
+        TableFactor::Table { name, .. } if ctes.contains(&part(name, 0)) => false,
         TableFactor::Table { name, args, .. } => match (part(name, 0).as_str(), args) {
             ("unnest", Some(it)) => it
                 .args

@@ -28,19 +28,23 @@ use crate::values::read::{self, elements};
 
 pub(super) fn for_planner(query: &mut Query) {
     name_subqueries(query);
-    let _ = walk::visit_mut(query, &mut Rewriter { depth: 0 });
+    let _ = walk::visit_mut(query, &mut Rewriter::default());
 }
 
+#[derive(Default)]
 struct Rewriter {
     /// 1 in the outermost query.
     depth: usize,
+    ctes: Vec<String>,
 }
 
 impl VisitorMut for Rewriter {
     type Break = ();
 
-    fn pre_visit_query(&mut self, _: &mut Query) -> ControlFlow<()> {
+    fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
         self.depth += 1;
+        let ctes = query.with.iter().flat_map(|with| &with.cte_tables);
+        self.ctes.extend(ctes.map(|cte| normal(&cte.alias.name)));
         ControlFlow::Continue(())
     }
 
@@ -79,7 +83,7 @@ impl VisitorMut for Rewriter {
     }
 
     fn post_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
-        empty::prune(select);
+        empty::prune(select, &self.ctes);
         for expr in select.projection.iter_mut().filter_map(expr_of_mut) {
             // A subquery's constant is most likely compared with an id.
             let is_constant = matches!(expr, Expr::Function(it) if arguments(it).into_iter().all(|it| constant(it).is_some()));
