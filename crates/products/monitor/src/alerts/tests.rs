@@ -95,6 +95,20 @@ fn a_connect_service_that_stays_down_fires() {
 }
 
 #[test]
+fn a_contracts_letters_keep_their_alert_while_they_are_unknown() {
+    let metric = Metric::ContractLettersWaiting;
+    for part in [Part::Letters, Part::Configs] {
+        let (rules, mut tracker) = (RuleSet::default(), Tracker::default());
+        tracker.step(&rules, &[], &Observation::new(0, [(metric, "orders", 3.0)]));
+        for minute in 1..10 {
+            tracker.step(&rules, &[], &seen(minute, '?').without([part]));
+        }
+        let is_kept = tracker.alerts().any(|alert| alert.metric == metric);
+        assert!(is_kept, "{}", part.name());
+    }
+}
+
+#[test]
 fn a_group_that_recovers_is_out_of_danger() {
     let observations = (0..).zip("+-++--".chars()).map(|(minute, sign)| {
         let danger = (sign == '+').then_some((Metric::LostInSeconds, "billing", 600.0));
