@@ -138,7 +138,7 @@ impl Collector {
             .await;
         if snapshot.is_stalled() {
             // Their timeouts would delay the alert about the quorum.
-            let skipped = [Part::Groups, Part::Jobs, Part::Connectors];
+            let skipped = [Part::Groups, Part::Jobs, Part::Connectors, Part::Letters];
             failures
                 .0
                 .extend(skipped.map(|it| (it, STALLED.to_owned())));

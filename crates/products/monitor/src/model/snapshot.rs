@@ -84,7 +84,7 @@ impl Part {
             ) => &[Self::Groups, Self::Health],
             (M::JobLettersWaiting, _) => &[Self::Jobs, Self::Letters],
             (M::ConnectorLettersWaiting, _) => &[Self::Connectors, Self::Letters],
-            (M::ContractLettersWaiting, _) => &[Self::Letters],
+            (M::ContractLettersWaiting, _) => &[Self::Configs, Self::Letters],
             (M::TotalDeadLetters, _) => &[Self::Jobs, Self::Connectors],
             (M::MaxBehindSeconds, _) | (_, SubjectKind::Group) => &[Self::Groups, Self::Offsets],
             (M::MaxDiskUsed | M::TopicBytes, _) | (_, SubjectKind::Node) => &[Self::Disks],
