@@ -155,13 +155,7 @@ fn name_computed(select: &mut Select, sorted: &BTreeSet<String>) {
 /// Unless `are_visible`, the rest of the query can't see the new names. So they can't hide a column in `GROUP BY` or `HAVING`.
 pub(crate) fn name_columns(select: &mut Select, are_visible: bool) {
     let mut used = BTreeSet::new();
-    let is_wildcard = |it: &SelectItem| {
-        matches!(
-            it,
-            SelectItem::Wildcard(_) | SelectItem::QualifiedWildcard(..)
-        )
-    };
-    let has_wildcard = select.projection.iter().any(is_wildcard);
+    let has_wildcard = select.projection.iter().any(|it| expr_of(it).is_none());
     for (at, item) in select.projection.iter_mut().enumerate() {
         let (mut name, is_named, may_clash, expr) = match item {
             SelectItem::ExprWithAlias { expr, alias } => (normal(alias), true, false, expr),

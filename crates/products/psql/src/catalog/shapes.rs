@@ -14,7 +14,7 @@ use mainstem_sql::{parse_postgres, walk};
 
 use super::{empty, functions};
 use crate::syntax::{
-    binary, call, column_name, expr_of_mut, negated_if, normal, number, part, take, truth,
+    binary, call, column_name, expr_of, expr_of_mut, negated_if, normal, number, part, take, truth,
 };
 
 /// Sorts an unsorted list of columns by their numbers. PostgreSQL's index does that by chance, and ADBC depends on it.
@@ -23,10 +23,7 @@ pub(super) fn order_columns(query: &mut Query) {
         return;
     };
     // A wildcard would shift the position.
-    let mut plain = select.projection.iter().map_while(|item| match item {
-        SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } => Some(expr),
-        _ => None,
-    });
+    let mut plain = select.projection.iter().map_while(expr_of);
     let place = plain.position(|expr| column_name(expr).is_some_and(|it| it == "attnum"));
     let sorted = place.and_then(|at| parse_postgres(&format!("SELECT 1 ORDER BY {}", at + 1)));
     query.order_by = sorted.and_then(|it| it.order_by);
