@@ -93,9 +93,9 @@ pub(crate) async fn log_in(
         reason: error.message,
     })?;
     output.send(&Authentication::Ok)?;
-    // A token or a certificate names its own user.
-    // A client with several hosts then tries the next one.
+    // If this node is out, a client with several hosts tries the next one.
     visitor.confirm().await.map_err(PsqlError::Out)?;
+    // A token or a certificate names its own user.
     let known = visitor
         .rights()
         .and_then(|it| Some(it.caller()?.principal.to_string()));
