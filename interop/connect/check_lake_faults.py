@@ -2,7 +2,6 @@
 
 import json
 import shutil
-import sys
 import time
 from collections.abc import Callable
 from typing import Any
@@ -11,7 +10,17 @@ from unittest import mock
 import duck
 import lake
 import pyarrow as arrow
-from harness import DIR, MAINSTEM, Clients, ConnectApi, Server, check, free_port, wait
+from harness import (
+    DIR,
+    MAINSTEM,
+    Clients,
+    ConnectApi,
+    Server,
+    check,
+    free_port,
+    run_chosen,
+    wait,
+)
 from targets import PASSWORD, Moto
 
 LAKE = DIR / "lake"
@@ -173,6 +182,4 @@ def a_replaced_null_is_reported() -> None:
     check("the others don't warn", [traces(f"nulls{at}") for at in (1, 2, 4)], [""] * 3)
 
 
-for case in [odd_names_cost_only_their_records, a_fast_clock_stops_nothing, a_replaced_null_is_reported, a_catalogue_is_rebuilt]:
-    if case.__name__ in sys.argv[1:] or not sys.argv[1:]:
-        case()
+run_chosen(odd_names_cost_only_their_records, a_fast_clock_stops_nothing, a_replaced_null_is_reported, a_catalogue_is_rebuilt)

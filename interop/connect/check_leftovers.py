@@ -3,12 +3,11 @@
 import json
 import signal
 import subprocess
-import sys
 import threading
 from typing import Any
 
 from confluent_kafka import Producer
-from harness import DIR, KILLS, MAINSTEM, Cluster, Worker, check, wait
+from harness import DIR, KILLS, MAINSTEM, Cluster, Worker, check, run_chosen, wait
 from peers import AS_BYTES, LOOPBACK, OK, Mosquitto, Service
 
 TOLERANT = {"errors.tolerance": "all"}
@@ -199,6 +198,4 @@ def refused_letters() -> None:
         worker.delete(name)
 
 
-for case in [shares, takeover, lost_session, disconnects, refused_records, exactly_once, letters_of_a_sink, refused_letters]:
-    if case.__name__ in sys.argv[1:] or not sys.argv[1:]:
-        case()
+run_chosen(shares, takeover, lost_session, disconnects, refused_records, exactly_once, letters_of_a_sink, refused_letters)

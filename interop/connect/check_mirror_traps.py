@@ -4,7 +4,6 @@ import os
 import signal
 import socket
 import struct
-import sys
 import threading
 import time
 
@@ -17,7 +16,7 @@ from confluent_kafka.admin import (
     ConfigResource,
     NewPartitions,
 )
-from harness import RANDOM, check, wait
+from harness import RANDOM, check, run_chosen, wait
 from kafka.record.default_records import DefaultRecordBatchBuilder
 from mirrors import Apache, Site
 
@@ -395,6 +394,4 @@ def sick_sources():
         site.must("mirror", "delete", link, "--with-topics")
 
 
-for trap in [odd_logs, compaction, lost_histories, groups_and_strays, kills, sick_sources, failover]:
-    if trap.__name__ in sys.argv[1:] or not sys.argv[1:]:
-        trap()
+run_chosen(odd_logs, compaction, lost_histories, groups_and_strays, kills, sick_sources, failover)

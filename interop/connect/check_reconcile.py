@@ -6,7 +6,6 @@ import shutil
 import signal
 import sqlite3
 import subprocess
-import sys
 import threading
 from contextlib import closing, contextmanager, suppress
 
@@ -25,6 +24,7 @@ from harness import (
     Server,
     check,
     free_port,
+    run_chosen,
     wait,
 )
 from mysql_servers import MariaDb, MySql
@@ -474,6 +474,4 @@ def rows_of(execute, table):
         return execute(f"SELECT jsonb_strip_nulls(to_jsonb(it)) FROM {table} it ORDER BY id")
 
 
-for case in [connectors, binlogs, sinks_and_views, letters, rows_without_record_keys, doubts, refill, restored_snapshot, schedules]:
-    if case.__name__ in sys.argv[1:] or not sys.argv[1:]:
-        case()
+run_chosen(connectors, binlogs, sinks_and_views, letters, rows_without_record_keys, doubts, refill, restored_snapshot, schedules)

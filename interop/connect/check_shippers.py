@@ -2,12 +2,11 @@
 
 import gzip
 import json
-import sys
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import requests
-from harness import MAINSTEM, Clients, Server, check, free_port, wait
+from harness import MAINSTEM, Clients, Server, check, free_port, run_chosen, wait
 from opentelemetry.proto.collector.logs.v1.logs_service_pb2 import (
     ExportLogsServiceRequest,
     ExportLogsServiceResponse,
@@ -98,6 +97,4 @@ def fluent_bit() -> None:
 
 
 node = Node()
-for case in [otlp, mixed, collector, vector, fluent_bit]:
-    if case.__name__ in sys.argv[1:] or not sys.argv[1:]:
-        case()
+run_chosen(otlp, mixed, collector, vector, fluent_bit)

@@ -22,7 +22,7 @@ from contextlib import closing, suppress
 from typing import Any
 
 import psycopg
-from harness import ROOT
+from harness import ROOT, chosen
 from psycopg import pq
 from twins import (
     DATABASE,
@@ -30,7 +30,6 @@ from twins import (
     Candidate,
     Reference,
     Report,
-    chosen,
     difference,
     loaded,
     url,

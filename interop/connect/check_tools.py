@@ -16,14 +16,13 @@ from pathlib import Path
 from typing import Any
 
 import replay
-from harness import CACHE, DIR
+from harness import CACHE, DIR, chosen
 from twins import (
     DATABASE,
     FOLDER,
     Candidate,
     Reference,
     Report,
-    chosen,
     difference,
     loaded,
     url,

@@ -23,6 +23,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 import psycopg
@@ -75,6 +76,19 @@ def wait(what, probe, seconds=120, pause=0.1):
             raise TimeoutError(f"waited {seconds} s for {what}")
         time.sleep(pause)
     return result
+
+
+def chosen(names: list[str]) -> list[str]:
+    """The parts that the command line names. By default, all."""
+    if unknown := set(sys.argv[1:]) - set(names):
+        sys.exit(f"there is no part {', '.join(sorted(unknown))}; choose from {', '.join(names)}")
+    return [name for name in names if name in sys.argv[1:]] or names
+
+
+def run_chosen(*cases: Callable[[], None]) -> None:
+    by_name = {case.__name__: case for case in cases}
+    for name in chosen(list(by_name)):
+        by_name[name]()
 
 
 def _listens(port):

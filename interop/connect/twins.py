@@ -122,10 +122,3 @@ class Report:
 
     def end(self) -> None:
         sys.exit(f"failed: {', '.join(self.failed)}" if self.failed else 0)
-
-
-def chosen(names: list[str]) -> list[str]:
-    """The parts that the command line names. By default, all."""
-    if unknown := set(sys.argv[1:]) - set(names):
-        sys.exit(f"there is no part {', '.join(sorted(unknown))}; choose from {', '.join(names)}")
-    return sys.argv[1:] or names
