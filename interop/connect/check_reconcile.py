@@ -7,6 +7,7 @@ import signal
 import sqlite3
 import subprocess
 import threading
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
 
 import lake
@@ -161,13 +162,13 @@ def changing(execute):
         while not done.wait(0.01):
             execute(choices.choice(changes).format(choices.randrange(11, ROWS)))
 
-    thread = threading.Thread(target=run)
-    thread.start()
-    try:
-        yield
-    finally:
-        done.set()
-        thread.join()
+    with ThreadPoolExecutor() as pool:
+        work = pool.submit(run)
+        try:
+            yield
+        finally:
+            done.set()
+        work.result()
 
 
 def no_false_alarm(names, execute):
