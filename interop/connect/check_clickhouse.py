@@ -30,7 +30,7 @@ def differs(name):
         cluster.run("reconcile", name, "--connect-url", worker.url)
     except subprocess.CalledProcessError as error:
         print(error.stdout)
-        assert error.stdout, "reconcile failed"
+        assert error.returncode == 1 and error.stdout, "reconcile failed, or can't tell"
         return True
     return False
 
