@@ -14,6 +14,7 @@ postgres, cluster = Postgres(), Cluster()
 worker = Worker(cluster)
 SQL = [MAINSTEM, "sql", "--bootstrap", cluster.bootstrap, "--format", "json"]
 is_over, faults, polls, counts = threading.Event(), [], {"totals": 0, "shown": 0, "table": 0}, {}
+may_fail = threading.Event()
 
 
 def sql(statement, *flags):
@@ -45,12 +46,13 @@ def load():
 
 
 def read(name):
-    """The number of rows, the sum of their counts, and the number of versions. `None` while the node is down."""
+    """The number of rows, the sum of their counts, and the number of versions. `None` if the query fails once the kills have begun."""
     query = "SELECT count(*) AS a, sum(n) AS b, count(DISTINCT version) AS c FROM "
     if name == "table":
         with psycopg.connect(postgres.url()) as connection:
             return connection.execute(query + "copy").fetchone()
     done = sql(query + name)
+    assert done.returncode == 0 or may_fail.is_set(), f"{name}: {done.stderr}"
     return tuple(json.loads(done.stdout).values()) if done.returncode == 0 else None
 
 
@@ -104,6 +106,7 @@ must("DROP MATERIALIZED VIEW slow CASCADE; DROP MATERIALIZED VIEW late")
 threads, began = [start(load), start(poll)], time.monotonic()
 must(f"CREATE OR REPLACE FORCE {totals(1)}")
 usual = time.monotonic() - began
+may_fail.set()
 for version in range(2, KILLS + 2):
     statement = f"CREATE OR REPLACE FORCE {totals(version, ', max(k) AS added' if version > 3 else '')}"
     session = subprocess.Popen([*SQL, "-e", statement], stderr=subprocess.DEVNULL)
