@@ -125,6 +125,8 @@ def check_limits():
         worker.restart()
     released.set()
     wait("the answer of the service that hung", lambda: values("hang"))
+    # The statuses above may be older than the kill. Now the worker has run its jobs.
+    check("and once the jobs run again", [len(seen["/daily"]), len(seen["/capped"])], [150, 150])
 
 
 def check_types():
