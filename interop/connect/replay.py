@@ -68,12 +68,15 @@ def comparable(statement: Statement, result: dict[str, Any]) -> dict[str, Any]:
     names, kinds = result["names"], [KINDS.get(it, it) for it in result["types"]]
     if statement.rule("names"):
         return {"result": {"names": names}}
+    wanted = " ".join(statement.rule("columns")).split()
+    filtered = [it.split()[0] for it in statement.rule("rows") + statement.rule("without")]
+    if missing := sorted({*wanted, *filtered} - set(names)):
+        return {"error": f"the result lacks these columns of its rules: {missing}"}
     rows = [[f"{float(value):.13g}" if value and kind == "number" else value for value, kind in zip(row, kinds)] for row in result["rows"]]
     for column, *values in map(str.split, statement.rule("rows")):
-        rows = [row for row in rows if column in names and row[names.index(column)] in values]
+        rows = [row for row in rows if row[names.index(column)] in values]
     for column, value in map(str.split, statement.rule("without")):
-        rows = [row for row in rows if column in names and row[names.index(column)] != value]
-    wanted = " ".join(statement.rule("columns")).split()
+        rows = [row for row in rows if row[names.index(column)] != value]
     kept = [at for at, name in enumerate(names) if not wanted or name in wanted]
     rows = [[row[at] for at in kept] for row in rows]
     if wanted or statement.rule("rows") or "order by" not in statement.text.lower():

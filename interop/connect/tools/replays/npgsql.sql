@@ -138,7 +138,7 @@ SELECT table_catalog, table_schema, table_name, table_type FROM information_sche
 WHERE table_type IN ('BASE TABLE', 'FOREIGN', 'FOREIGN TABLE') AND table_schema NOT IN ('pg_catalog', 'information_schema')
 
 --! rows table_name events readings
---! columns table_name column_name ordinal_position is_nullable udt_name format_type numeric_precision numeric_scale datetime_precision
+--! columns table_name column_name ordinal_position is_nullable format_type numeric_precision numeric_scale datetime_precision
 SELECT table_catalog, table_schema, table_name, column_name, ordinal_position, column_default, is_nullable,
   CASE WHEN udt_schema is NULL THEN udt_name ELSE format_type(typ.oid, NULL) END, character_maximum_length, character_octet_length,
   numeric_precision, numeric_precision_radix, numeric_scale, datetime_precision, character_set_catalog, character_set_schema, character_set_name, collation_catalog
