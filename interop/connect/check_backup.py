@@ -75,6 +75,7 @@ def sql(node, text):
 def check_views(what, node, prefix):
     """The counts would show a step that is lost or repeated."""
     events = Counter(json.loads(value)["status"] for value in values(node, f"{prefix}payments") if value and value.endswith(b"}"))
+    assert events, f"{what} has no payments"
     counted = node.rows("sql", "--wait", "-e", f'SELECT * FROM "{prefix}payment_counts"')
     check(f"{what}: the view has counted each of {events.total()} payments once", {row["status"]: row["events"] for row in counted}, dict(events))
     [verdict] = node.rows("reconcile", f"{prefix}order_payment_status", node.urls[0])

@@ -95,7 +95,8 @@ async def check_tools():
 
 async def check_rights():
     async with connected(ALICE, "--allow-changes") as client:
-        check("a user sees only her topics", "secrets" not in json.dumps(await call(client, "list_topics")))
+        listed = json.dumps(await call(client, "list_topics"))
+        check("a user sees only her topics", ["notes" in listed, "secrets" in listed], [True, False])
         check("she reads one", len((await call(client, "sample_records", topic="notes", limit=2))["records"]), 2)
         await call(client, "sample_records", is_error=True, topic="secrets")
         await call(client, "query", is_error=True, sql="SELECT * FROM secrets")

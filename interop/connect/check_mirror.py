@@ -108,8 +108,10 @@ def move(source, site):
         kill_one(cluster)
     old.stop()
     kill_one(RANDOM.choice([site, source]))
-    ends = {(it["topic"], it["partition"]): it["copied_to"] for it in promote(site, source)} if site.topics("old")["orders"]["state"] != "promoted" else None
-    check("the promotion has all that the source has", ends is None or all(source.range(*place)[1] == end for place, end in ends.items()))
+    # The promotion whose command was killed may have ended by itself.
+    if site.topics("old")["orders"]["state"] != "promoted":
+        ends = {(it["topic"], it["partition"]): it["copied_to"] for it in promote(site, source)}
+        check("the promotion has all that the source has", bool(ends) and all(source.range(*place)[1] == end for place, end in ends.items()))
     site.kill()
     site.start()
     wait("the cluster", lambda: site.attempt("reconcile", "old")[0] != 3, pause=1)

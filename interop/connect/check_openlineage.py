@@ -20,6 +20,7 @@ from openlineage.client.generated import (
 from peers import Service
 
 SCHEMAS = [json.loads(it.read_text()) for it in Path(os.environ.get("OPENLINEAGE_SPEC", DIR)).glob("**/*.json") if it.name.endswith(("Facet.json", "OpenLineage.json"))]
+assert SCHEMAS or "OPENLINEAGE_SPEC" not in os.environ, "OPENLINEAGE_SPEC has no schemas"
 REGISTRY = referencing.Registry().with_resources((it["$id"], referencing.Resource.from_contents(it)) for it in SCHEMAS if "$id" in it)
 
 
