@@ -8,6 +8,7 @@ from typing import Any
 import boto3
 import requests
 from harness import CACHE, DIR, MAINSTEM, Clients, Server, free_port, wait
+from servers import conda
 
 USER, SECRET = "backups", "the-secret-of-the-store"
 
@@ -16,11 +17,9 @@ class Minio(Server):
     """A real S3 server with the bucket `backups`."""
 
     def __init__(self) -> None:
-        folder, port = CACHE / "minio", free_port()
-        if not (folder / "bin/minio").exists():
-            subprocess.run(["micromamba", "create", "-qy", "-p", folder, "-c", "conda-forge", "minio-server"], check=True)
+        program, port = conda(CACHE / "minio", "minio-server") / "minio", free_port()
         env = {"MINIO_ROOT_USER": USER, "MINIO_ROOT_PASSWORD": SECRET, "MINIO_BROWSER": "off", "MINIO_UPDATE": "off"}
-        super().__init__("minio", [folder / "bin/minio", "server", "--address", f"127.0.0.1:{port}", DIR / "minio"], port, env)
+        super().__init__("minio", [program, "server", "--address", f"127.0.0.1:{port}", DIR / "minio"], port, env)
         url = f"http://127.0.0.1:{port}"
         wait("MinIO", lambda: requests.get(f"{url}/minio/health/cluster", timeout=60).ok)
         self.s3 = boto3.client("s3", endpoint_url=url, region_name="us-east-1", aws_access_key_id=USER, aws_secret_access_key=SECRET)
