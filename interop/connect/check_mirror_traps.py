@@ -81,7 +81,6 @@ def wait_for_isr(cluster, topic, size):
 
 
 def odd_logs():
-    """Traps 1, 2 and 9."""
     source.create("gap", "inside", "empty", "codecs", "old")
     source.create("stamped", config={"message.timestamp.type": "LogAppendTime"})
     source.create("large", config={"max.message.bytes": 40_000_000})
@@ -135,7 +134,6 @@ def odd_logs():
 
 
 def compaction():
-    """Traps 3 and 8."""
     source.create("table", config=CLEANED)
     source.create("forgetful", config=CLEANED | {"delete.retention.ms": 4000})
     producer = source.transactional("table")
@@ -174,7 +172,6 @@ def compaction():
 
 
 def lost_histories():
-    """Traps 6 and 7."""
     topics = ["refilled", "shorter", "again", "overtaken", "deleted", "sound"]
     source.create(*topics)
     for topic in topics:
@@ -213,7 +210,6 @@ def lost_histories():
 
 
 def groups_and_strays():
-    """Traps 10 and 12."""
     source.create("moving")
     source.write("moving", map(str, range(10)))
     source.commit("moves", "moving", 2, metadata="a note", leader_epoch=0)
@@ -267,7 +263,6 @@ def groups_and_strays():
 
 
 def failover():
-    """Traps 13 and 14."""
     source.create("torn")
     source.write("torn", "ab")
     transact(producer := source.transactional("torn"), "torn", [(None, "open")], None)
@@ -297,7 +292,7 @@ def failover():
 
 
 def kills():
-    """Traps 4 and 11. With min.insync.replicas=3 and a node down, a topic can't be sealed."""
+    """With min.insync.replicas=3 and a node down, a topic can't be sealed."""
     cluster = Site(3)
     for command in ("promote", "failover"):
         quick, slow = topics = [f"{command}-quick", f"{command}-slow"]
@@ -347,7 +342,6 @@ def kills():
 
 
 def sick_sources():
-    """Trap 15."""
     other = Site()
     source.create("hangs")
     other.create("flows")
