@@ -92,7 +92,7 @@ impl<'a> Cluster<'a> {
         if options.secure {
             wait("the first node is ready", PATIENCE, || {
                 cluster.must_run()?;
-                Ok(cluster.has_logged("Log in as admin"))
+                Ok(cluster.times_logged("Log in as admin") > 0)
             })?;
             cluster.login = Login::of_admin(&cluster.data_dir(FOUNDERS[0]))?;
         }
@@ -306,12 +306,11 @@ impl<'a> Cluster<'a> {
         panics.collect()
     }
 
-    pub fn has_logged(&self, text: &str) -> bool {
-        let mut logs = self
-            .disks
-            .keys()
-            .map(|it| std::fs::read_to_string(log_file(*it)));
-        logs.any(|log| log.is_ok_and(|it| it.contains(text)))
+    /// Counts a text in the logs of all hosts, since the start of the run.
+    pub fn times_logged(&self, text: &str) -> usize {
+        let hosts = self.disks.keys();
+        let logs = hosts.filter_map(|it| std::fs::read_to_string(log_file(*it)).ok());
+        logs.map(|log| log.matches(text).count()).sum()
     }
 
     pub fn boot(&mut self, host: Host) -> Result<()> {

@@ -161,11 +161,16 @@ impl Trial<'_> {
                 early.iter().try_for_each(|it| self.cluster.boot(*it))?;
             }
             Action::Flap => {
+                let fence = format!("node {} is fenced", self.cluster.id(host)?);
+                let before = self.cluster.times_logged(&fence);
                 for rest in [15, 15, 20].map(Duration::from_secs) {
                     self.cluster.signal(host, "STOP")?;
                     sleep(FLAP);
                     self.cluster.signal(host, "CONT")?;
                     sleep(rest);
+                }
+                if self.cluster.times_logged(&fence) == before {
+                    self.blame(fault, Err(anyhow!("no node has logged that {fence}")));
                 }
             }
             _ => {}
@@ -215,9 +220,6 @@ impl Trial<'_> {
             Action::CrawlController(restarted) => self.await_service(restarted)?,
             Action::Flap => {
                 let leads = self.leads(host)?;
-                if !self.cluster.has_logged("fence") {
-                    self.blame(fault, Err(anyhow!("no node has logged a fence")));
-                }
                 ensure!(!leads, "the node leads again 20 s after its third fence");
             }
             _ => {}
