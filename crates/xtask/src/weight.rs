@@ -16,6 +16,8 @@ const HEAD: &str = "\
 # Raise a budget in a commit of its own, with the reason.
 ";
 const DEPENDENCIES: &str = "dependencies";
+/// The budgets of crates are for x86-64. Other machines count only the dependencies.
+const WEIGHS_CODE: bool = cfg!(target_arch = "x86_64");
 
 /// Options of `cargo xtask weight`.
 #[derive(Debug, clap::Args)]
@@ -51,7 +53,11 @@ pub fn run(options: &Options) -> Result<()> {
             Some(old) if objection(name, *weight, Some(*old)).is_none() => (name.clone(), *old),
             _ => (name.clone(), with_room(name, *weight)),
         };
-        budget = weights.iter().map(fitting).collect();
+        let fitted: Weights = weights.iter().map(fitting).collect();
+        if WEIGHS_CODE {
+            budget.clear();
+        }
+        budget.extend(fitted);
         std::fs::write(&path, HEAD.to_owned() + &toml::to_string(&budget)?)?;
     }
     println!("| what | weight | budget |\n|---|--:|--:|");
@@ -103,7 +109,7 @@ fn weigh() -> Result<Weights> {
         };
         if !message.package_id.starts_with("path+") {
             dependencies.insert(message.package_id);
-        } else if target.name.starts_with("mainstem") && cfg!(target_arch = "x86_64") {
+        } else if target.name.starts_with("mainstem") && WEIGHS_CODE {
             let symbols = output(Command::new("nm").args(["--portability", "--quiet", file]))?;
             let name = target.name.trim_start_matches("mainstem_");
             weights.insert(name.to_owned(), code_bytes(&symbols) >> 10);
