@@ -105,7 +105,7 @@ pub fn run(options: &Options) -> Result<()> {
         .built
         .clone()
         .map_or_else(|| binary(Profile::Checked), Ok)?;
-    let mut failed = Vec::new();
+    let (mut failed, mut ran) = (Vec::new(), 0);
     for which in options.against.systems() {
         for check in chosen
             .iter()
@@ -113,6 +113,7 @@ pub fn run(options: &Options) -> Result<()> {
         {
             let (title, began) = (format!("{check} on {which:?}"), Instant::now());
             println!("{title}");
+            ran += 1;
             let mut script = script(&format!("check_{check}.py"), &mainstem)?;
             script
                 .env("NODES", options.nodes.to_string())
@@ -127,6 +128,7 @@ pub fn run(options: &Options) -> Result<()> {
             }
         }
     }
+    ensure!(ran > 0, "these checks run only against Mainstem");
     ensure!(
         failed.is_empty(),
         "failed with seed {}: {}",
