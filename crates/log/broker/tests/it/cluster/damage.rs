@@ -141,16 +141,23 @@ fn a_leader_mends_the_damage_that_a_new_replica_finds() {
 fn a_log_that_can_not_be_opened_is_copied_anew_and_the_last_copy_is_kept() {
     let (mut nodes, sound) = filled(&[]);
     nodes.create("single", &[&[2]]);
+    // The name of its old folder has no room for the index.
+    let long = "x".repeat(220);
+    nodes.create(&long, &[&[1, 2, 3]]);
+    let (dir, garbage) = (nodes.dir(2), "0\n1\nx\n");
+    let epochs = |topic: &str| dir.join(format!("{topic}-0/leader-epoch-checkpoint"));
+    until("the long topic's folder", || {
+        dir.join(format!("{long}-0")).exists().then_some(())
+    });
     nodes.stop(2);
-    for folder in ["orders-0", "single-0"] {
-        std::fs::write(
-            nodes.dir(2).join(folder).join("leader-epoch-checkpoint"),
-            "0\n1\nx\n",
-        )
-        .unwrap();
+    for topic in [TOPIC, "single", long.as_str()] {
+        std::fs::write(epochs(topic), garbage).unwrap();
     }
     nodes.restart(&[2]);
     await_sound(&nodes, &sound);
+    becomes(false, || {
+        std::fs::read_to_string(epochs(&long)).is_ok_and(|it| it == garbage)
+    });
     becomes(0, || files(&nodes, 2, "", "-damaged").len());
     becomes(Some(1.0), || metric(&nodes, 2, "mainstem_damaged_replicas"));
     nodes.await_partition("single", 0, |it| it.leader_id == -1);
