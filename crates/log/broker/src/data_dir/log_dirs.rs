@@ -85,6 +85,11 @@ pub(crate) fn folder_of(topic: &str, index: i32) -> String {
     }
 }
 
+/// What a renamed directory keeps of its name, so that the ending fits.
+fn stem_of(name: &str) -> String {
+    name.chars().take(200).collect()
+}
+
 fn is_partition(entry: &Entry) -> bool {
     partition_of(entry).is_some()
 }
@@ -338,7 +343,7 @@ impl LogDirs {
             .file_name()
             .map(|name| name.to_string_lossy().into_owned())
             .unwrap_or_default();
-        let stem: String = name.chars().take(200).collect();
+        let stem = stem_of(&name);
         let renamed = path.with_file_name(format!("{stem}.{}{suffix}", random_uuid()));
         let disk_error = |cause| DataDirError::Disk {
             path: path.to_owned(),

@@ -2,15 +2,17 @@
 //!
 //! Invariant: the checkpoints keep the offsets of an unopened log. Without them, its next recovery would take damage for a torn write.
 
+use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 
+use mainstem_protocol::Uuid;
 use mainstem_stdx::lock;
 use mainstem_storage::disk::is_unreadable;
 use mainstem_storage::log_dir::LogDirError;
 
-use super::{DataDirError, LogDirs};
+use super::{DataDirError, LogDirs, folder_of, stem_of};
 
 const DAMAGED_SUFFIX: &str = "-damaged";
 
@@ -62,20 +64,23 @@ impl LogDirs {
         Ok(kept)
     }
 
-    /// Removes the folders of damaged logs for whose topic and index `is_needless` holds.
-    pub(crate) fn clear_damaged(&self, is_needless: impl Fn(&str, i32) -> bool) {
+    /// Removes the folders of damaged logs, except those of the `needed` topics and indexes.
+    ///
+    /// Long names are cut, so a folder stays while any partition that it may belong to is needed.
+    pub(crate) fn clear_damaged<'a>(&self, needed: impl Iterator<Item = (&'a str, i32)>) {
         if !self.may_have_damaged.swap(false, Ordering::AcqRel) {
             return;
         }
+        let kept: BTreeSet<String> = needed
+            .map(|(topic, index)| stem_of(&folder_of(topic, index)))
+            .collect();
         for entry in self.entries().unwrap_or_default() {
             let Some(rest) = entry.name.strip_suffix(DAMAGED_SUFFIX) else {
                 continue;
             };
-            let folder = rest
+            let can_go = rest
                 .rsplit_once('.')
-                .and_then(|(it, _)| it.rsplit_once('-'));
-            let can_go = folder
-                .is_some_and(|(topic, index)| index.parse().is_ok_and(|it| is_needless(topic, it)));
+                .is_some_and(|(stem, id)| id.parse::<Uuid>().is_ok() && !kept.contains(stem));
             if !can_go || self.disk.remove_dir(&self.dir.join(&entry.name)).is_err() {
                 self.may_have_damaged.store(true, Ordering::Release);
             }

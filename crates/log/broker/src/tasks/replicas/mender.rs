@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use mainstem_metadata::PartitionState;
 use mainstem_metadata::control::min_isr;
+use mainstem_protocol::Str;
 use mainstem_protocol::batch::batches;
 use mainstem_storage::{Damage, Scrub, Scrubbed};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -239,17 +240,20 @@ pub(super) async fn tidy(node: Arc<Node>) {
         let node = node.clone();
         let _ = spawn_blocking(move || {
             let image = node.metadata.load();
-            node.log_dirs.clear_damaged(|topic, index| {
-                let state = image.topic(topic).and_then(|it| it.partition(index));
+            let is_needed = |topic: &Str, state: &PartitionState| {
                 let id = &node.node_id;
                 // The new copy may need the room.
-                let must_go = |it: &PartitionState| {
-                    node.space.is_full() && it.isr.len() >= min_isr(&image, &topic.into())
-                };
-                state.is_none_or(|it| {
-                    it.isr.contains(id) || !it.replicas.contains(id) || must_go(it)
-                })
+                let must_go = || node.space.is_full() && state.isr.len() >= min_isr(&image, topic);
+                state.replicas.contains(id) && !state.isr.contains(id) && !must_go()
+            };
+            let all = image.topics().flat_map(|topic| {
+                (0..)
+                    .zip(&topic.partitions)
+                    .map(move |(index, state)| (&topic.name, index, state))
             });
+            let needed = all.filter(|&(topic, _, state)| is_needed(topic, state));
+            node.log_dirs
+                .clear_damaged(needed.map(|(topic, index, _)| (topic.as_str(), index)));
             for partition in node
                 .partitions
                 .all()
