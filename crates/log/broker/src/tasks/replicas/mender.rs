@@ -112,7 +112,7 @@ pub(super) async fn attend(node: Arc<Node>, peers: Arc<Peers>) {
 /// `suspects` ascend.
 async fn mend_all(node: &Node, peers: &Peers, partition: &Arc<Partition>, suspects: Vec<i64>) {
     let (topic, index, mut checked) = (&partition.topic, partition.index, i64::MIN);
-    let mut is_damaged = false;
+    let (mut is_damaged, mut is_interrupted) = (false, false);
     for offset in suspects {
         let Some(scrub) = partition.scrub(offset).filter(|_| offset >= checked) else {
             continue;
@@ -124,7 +124,7 @@ async fn mend_all(node: &Node, peers: &Peers, partition: &Arc<Partition>, suspec
             .is_err_and(|it| !matches!(it, Unmended::Interrupted));
         match mended {
             Ok(()) => continue,
-            Err(Unmended::Interrupted) => {}
+            Err(Unmended::Interrupted) => is_interrupted = true,
             Err(error @ Unmended::NeedsNewCopy(_)) if can_be_spared(node, partition) => {
                 tracing::error!(%topic, partition = index, %error, "this replica can't be mended in place, so it leaves the ISR and copies its log anew");
                 return (node.partitions.reports).note_broken(partition.id(), partition.give_up());
@@ -135,7 +135,10 @@ async fn mend_all(node: &Node, peers: &Peers, partition: &Arc<Partition>, suspec
         }
         partition.suspect(offset);
     }
-    (node.partitions.reports).note_damage(partition.id(), is_damaged);
+    // An interrupted check doesn't show that the damage is gone.
+    if is_damaged || !is_interrupted {
+        (node.partitions.reports).note_damage(partition.id(), is_damaged);
+    }
 }
 
 async fn mend_segment(
