@@ -79,8 +79,17 @@ pub fn is_dropping_tier(image: &MetadataImage, topic: &Str) -> bool {
 
 /// Sets or removes a value of the state.
 pub fn note(name: &'static str, value: Option<String>) -> MetadataRecord {
-    let value = value.map(|it| format!("{it:.PROBLEM_CHARS_MAX$}"));
+    let value = value.map(|it| shorten(&it));
     record(ConfigResource::health(keys::STATE), name, value)
+}
+
+/// True if the state already has what [`note`] would store.
+pub fn is_noted(image: &MetadataImage, name: &'static str, value: Option<&str>) -> bool {
+    keys::value(image, name) == value.map(shorten).as_deref()
+}
+
+fn shorten(value: &str) -> String {
+    format!("{value:.PROBLEM_CHARS_MAX$}")
 }
 
 /// Begins the round after `last`. A round that is still running can then commit nothing more.

@@ -344,7 +344,7 @@ impl<'a> Round<'a> {
         });
         // A topic may have been deleted during the sweep.
         let text = (!troubles.0.is_empty()).then(|| troubles.to_string());
-        let is_new = text.is_some() && text.as_deref() != keys::value(&image, keys::LOSS);
+        let is_new = text.is_some() && !ledger::is_noted(&image, keys::LOSS, text.as_deref());
         if is_new {
             tracing::error!(
                 loss = text,
@@ -369,7 +369,7 @@ impl<'a> Round<'a> {
         let changes = move |image: &MetadataImage| {
             let changed = values
                 .iter()
-                .filter(|(name, value)| keys::value(image, name) != value.as_deref());
+                .filter(|(name, value)| !ledger::is_noted(image, name, value.as_deref()));
             Vec::from_iter(changed.map(|(name, value)| note(name, value.clone())))
         };
         let before = self.change(Box::new(changes.clone())).await?;
