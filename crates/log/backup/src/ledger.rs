@@ -56,10 +56,11 @@ pub fn heads(image: &MetadataImage) -> BTreeMap<LogId, Head> {
 }
 
 pub fn has_tiered_topic(image: &MetadataImage) -> bool {
-    image.topics().any(|it| is_on(image, &it.name))
+    image.topics().any(|it| is_tiered_topic(image, &it.name))
 }
 
-fn is_on(image: &MetadataImage, topic: &Str) -> bool {
+/// True if the topic's properties ask for a tier.
+pub fn is_tiered_topic(image: &MetadataImage, topic: &Str) -> bool {
     image
         .config(&ConfigResource::topic(topic))
         .is_some_and(|own| is_tiered(own))
@@ -69,7 +70,7 @@ fn is_on(image: &MetadataImage, topic: &Str) -> bool {
 pub fn is_dropping_tier(image: &MetadataImage, topic: &Str) -> bool {
     image
         .topic(topic)
-        .filter(|_| !is_on(image, topic))
+        .filter(|_| !is_tiered_topic(image, topic))
         .is_some_and(|topic| {
             (0..)
                 .take(topic.partitions.len())

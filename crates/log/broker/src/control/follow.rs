@@ -360,11 +360,7 @@ impl Applier {
                     .parse()
                     .ok()
                     .and_then(|id| image.topic_by_id(id));
-                Vec::from_iter(topic.filter(|it| {
-                    image
-                        .config(&ConfigResource::topic(&it.name))
-                        .is_some_and(|own| is_tiered(own))
-                }))
+                Vec::from_iter(topic.filter(|it| ledger::is_tiered_topic(image, &it.name)))
             }
             ConfigResource::MIRRORED => {
                 if let Ok(id) = resource.name.parse() {

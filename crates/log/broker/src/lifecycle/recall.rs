@@ -8,7 +8,7 @@ use std::sync::Arc;
 use mainstem_backup::limits::PIECE_BYTES;
 use mainstem_backup::restore::{append, fill};
 use mainstem_backup::{BucketError, Head, Shelf, Store, ledger};
-use mainstem_metadata::control::{TIERED, is_tiered};
+use mainstem_metadata::control::TIERED;
 use mainstem_metadata::{ConfigResource, MetadataImage, Topic, backup as keys};
 use mainstem_storage::log_dir::file;
 use mainstem_storage::{read_offsets, write_offsets};
@@ -47,11 +47,7 @@ pub fn recall(
     dirs.replay_journal(|_| Ok::<_, StartError>(()))?;
     let (mut log, mut image, _) = steps::read_metadata(config, &dirs)?;
     let mut topics = Vec::from_iter(image.topics().cloned());
-    topics.retain(|it| {
-        image
-            .config(&ConfigResource::topic(&it.name))
-            .is_some_and(|own| is_tiered(own))
-    });
+    topics.retain(|it| ledger::is_tiered_topic(&image, &it.name));
     let (recall, mut records) = (
         Recall {
             config,

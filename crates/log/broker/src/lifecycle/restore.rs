@@ -8,7 +8,6 @@ use std::sync::Arc;
 use mainstem_access::own_names::{AUDIT_TOPIC, METADATA_DIR, is_internal};
 use mainstem_backup::restore::{Leap, fill, local_start};
 use mainstem_backup::{BucketError, List, Point, Shelf, Store, ledger};
-use mainstem_metadata::control::is_tiered;
 use mainstem_metadata::{ConfigResource, Topic, backup as keys};
 use mainstem_protocol::Uuid;
 use mainstem_stdx::in_parallel;
@@ -139,15 +138,15 @@ impl Restoration {
             ..
         } = &self.options;
         let (id, image) = ((topic.id, index), &point.image);
-        let own = image.config(&ConfigResource::topic(&topic.name));
         let mut head = ledger::head(image, id).unwrap_or_default();
-        head.is_tiered &= own.is_some_and(|own| is_tiered(own));
+        head.is_tiered &= ledger::is_tiered_topic(image, &topic.name);
         let start = if emptied.contains(topic.name.as_str()) {
             head.end.max(head.start)
         } else {
             local_start(&head)
         };
 
+        let own = image.config(&ConfigResource::topic(&topic.name));
         let config = log_config(
             &effective(properties, image, self.meta.node_id),
             own.map(|own| &**own),
