@@ -16,6 +16,7 @@ use mainstem_protocol::messages::{
 use mainstem_protocol::records::encode_plain;
 use mainstem_protocol::{Str, Uuid};
 
+use super::power_failure::set_config;
 use super::wire::{Wire, batch, node, produce, topic};
 
 pub(crate) const ID: Uuid = Uuid([7; 16]);
@@ -167,6 +168,23 @@ pub(crate) fn image() -> Vec<MetadataRecord> {
 
 pub(crate) const SNAPSHOT: &str = "00000000000000000100-0000000005.checkpoint";
 pub(crate) const BEHIND: &str = "00000000000000000100.log";
+
+#[test]
+fn a_topic_that_was_tiered_there_can_be_changed_without_a_bucket() {
+    let tiered = ConfigRecord {
+        resource_type: 2,
+        resource_name: Str::from_static("orders"),
+        name: Str::from_static("remote.storage.enable"),
+        value: Some(Str::from_static("true")),
+    };
+    let dir = directory(&[
+        (SNAPSHOT, &snapshot(&[1], &image())),
+        (BEHIND, &metadata(100, &[tiered.into()])),
+    ]);
+    let running = node(dir.path());
+    set_config(&mut Wire::to(&running), "orders", "retention.ms", "777");
+    running.stop().unwrap();
+}
 
 #[test]
 fn a_log_continues_after_its_snapshot() {
