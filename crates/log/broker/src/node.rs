@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use mainstem_backup::ledger;
 use mainstem_coordinator::group::{GroupType, Refusal};
 use mainstem_metadata::control::{BrokerConfigError, TopicDefaults, is_tiered};
 use mainstem_metadata::{ConfigResource, MetadataImage, Topic};
@@ -209,12 +210,16 @@ impl Node {
         after: &BTreeMap<Str, Str>,
     ) -> Result<(), BrokerConfigError> {
         match resource.resource_type {
-            ConfigResource::TOPIC if is_tiered(after) && self.bucket.is_none() => {
+            // A directory from Apache Kafka can have the property without a bucket.
+            ConfigResource::TOPIC
+                if is_tiered(after)
+                    && self.bucket.is_none()
+                    && !ledger::is_tiered_topic(image, &resource.name) =>
+            {
                 return Err(BrokerConfigError::NoBucket);
             }
             ConfigResource::TOPIC
-                if is_tiered(after)
-                    && mainstem_backup::ledger::is_dropping_tier(image, &resource.name) =>
+                if is_tiered(after) && ledger::is_dropping_tier(image, &resource.name) =>
             {
                 return Err(BrokerConfigError::TierNotDropped);
             }
