@@ -334,3 +334,79 @@ fn is_same(ours: &BatchHeader, theirs: &BatchHeader, is_compacted: bool) -> bool
     let may_differ = is_compacted && (is_rewritten(ours) || is_rewritten(theirs));
     identity(ours) == identity(theirs) && (ours.crc == theirs.crc || may_differ)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::host::Producer;
+
+    const ENDS: Ends = Ends {
+        start: 0,
+        high_watermark: 10,
+        end: 10,
+    };
+
+    /// A log that refuses every change.
+    struct Frozen;
+
+    impl Led for Frozen {
+        fn epoch(&self) -> i32 {
+            0
+        }
+
+        fn ends(&self) -> Result<Ends, LedError> {
+            Ok(ENDS)
+        }
+
+        fn last_batch(&self) -> Result<Option<BatchHeader>, LedError> {
+            Ok(None)
+        }
+
+        fn tombstone_ms(&self) -> Option<i64> {
+            None
+        }
+
+        fn producers(&self) -> Result<Vec<Producer>, LedError> {
+            Ok(Vec::new())
+        }
+
+        fn append_copied(&self, _: i64, _: &Bytes) -> Result<(), LedError> {
+            Err(LedError("append".into()))
+        }
+
+        fn append_ending(&self, _: i64, _: &Bytes) -> Result<(), LedError> {
+            Err(LedError("seal".into()))
+        }
+
+        fn follow_start(&self, _: i64) -> Result<(), LedError> {
+            Err(LedError("delete".into()))
+        }
+    }
+
+    #[test]
+    fn an_epoch_that_ends_inside_the_copy_stops_it() {
+        let check = |diverges_at, expected: Result<(), Trouble>, next_epoch: i32| {
+            let mut cursor = Cursor {
+                last_epoch: 3,
+                ..Cursor::new(0)
+            };
+            let ask = cursor.ask(&Frozen).unwrap().unwrap();
+            let fetched = Fetched {
+                range: 0..20,
+                diverges_at,
+                ..Fetched::default()
+            };
+            let taken = cursor.take(&Frozen, &ask, &fetched);
+            let next = cursor.ask(&Frozen).unwrap().unwrap();
+            assert_eq!(
+                (taken, next.last_epoch),
+                (expected, next_epoch),
+                "{diverges_at:?}"
+            );
+        };
+        check(None, Ok(()), 3);
+        check(Some(9), Err(Stop::Diverged { end: 10 }.into()), 3);
+        // This shows no other records, so the next Fetch goes without the epoch.
+        check(Some(10), Err(Trouble::Offsets), -1);
+    }
+}
