@@ -362,4 +362,22 @@ mod tests {
         assert!(!message.contains("s3cret"), "{message}");
         assert_eq!(message.matches("app:******@db").count(), 2, "{message}");
     }
+
+    #[test]
+    fn an_error_shows_no_secret_of_a_sink() {
+        for option in [
+            "headers = 'A: s3cret'",
+            "headers = 'A: b\nC: s3cret'",
+            "url = 'https://a/?k=s3cret'",
+            "password = 's3cret'",
+        ] {
+            let text = format!("CREATE SINK x FROM y WITH (\nconnector = 'http',\n{option} oops)");
+            let error = mainstem_sql::parse(&text).expect_err("without a comma");
+            let Failure::No { message, .. } = failure(&error, &text) else {
+                panic!("the statement is wrong, not the cluster");
+            };
+            assert!(message.contains("******' oops"), "{message}");
+            assert!(!message.contains("s3cret"), "{message}");
+        }
+    }
 }
