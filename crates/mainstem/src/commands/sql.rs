@@ -306,13 +306,21 @@ fn report(records: &BrokenRecords) {
 /// How much of a long line is shown before and after an error.
 const CONTEXT: (usize, usize) = (40, 30);
 
+/// Hides the secrets, and keeps the line breaks in them. One line alone doesn't show what is secret.
+fn hidden_by_lines(text: &str) -> String {
+    let hidden = hide_passwords(text);
+    let pairs = text.chars().zip(hidden.chars());
+    pairs
+        .map(|(own, shown)| if own == '\n' { own } else { shown })
+        .collect()
+}
+
 /// Formats an error with its line and a mark below its place.
 pub(super) fn failure(error: &SqlError, text: &str) -> Failure {
     let mut message = error.message.clone();
     if let Some(place) = error.place
-        && let Some(line) = text.lines().nth(place.line - 1)
+        && let Some(line) = hidden_by_lines(text).lines().nth(place.line - 1)
     {
-        let line = hide_passwords(line);
         let (number, marks) = (place.line.to_string(), "^".repeat(place.width));
         let margin = " ".repeat(number.len());
         let column = place.column - 1;

@@ -23,7 +23,7 @@ pub fn may_be_password(option: &str) -> bool {
 
 /// Replaces the passwords in URLs and in the options of sinks by as many stars, so that a text can be shown. References stay.
 ///
-/// The headers of a sink or a function, and the parameters of their HTTP URLs, may hold a token, so they are hidden too.
+/// The headers of a sink or a function, and the parameters of their HTTP URLs, may hold a token, so they are hidden too. So is their `password`, which is a likely mistake.
 pub fn secrets(text: &str, is_password: fn(&str) -> bool) -> String {
     let (text, lower) = (passwords(text, is_password), text.to_lowercase());
     // A query may compare a column with such a name.
@@ -34,6 +34,9 @@ pub fn secrets(text: &str, is_password: fn(&str) -> bool) -> String {
     hide_values(&text, |name| {
         if name.ends_with("headers") || name.contains(".header.") {
             return Some(doubt::star_all);
+        }
+        if name == "password" {
+            return Some(star_password);
         }
         (name.ends_with("url") || name.ends_with("uri")).then_some(star_http_url)
     })
