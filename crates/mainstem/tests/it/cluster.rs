@@ -180,3 +180,33 @@ fn wrong_lists_are_refused_before_anything_starts() {
     }
     assert!(!dir.path().join("data").exists());
 }
+
+#[test]
+fn a_replaced_or_restored_topic_keeps_its_number_of_replicas() {
+    let cluster = Nodes::new();
+    let bucket = format!(
+        "backup.bucket=file://{}/bucket",
+        cluster.dir.path().display()
+    );
+    let nodes = together(|at| {
+        let mut command = cluster.command(at);
+        command.args(["-o", &bucket]);
+        let mut node = Node::spawn(command);
+        node.listen();
+        node
+    });
+    let node = &nodes[0];
+    node.must("topic create e --replication-factor 2");
+    produce(node, 0..1);
+    let done = node.run_with(&["produce", "e", "--replace"], "new\n");
+    assert!(
+        done.code == Some(0) && done.err.contains("deleted"),
+        "{done:?}"
+    );
+    node.must("backup --wait");
+    node.must("topic restore e --as copy");
+    until("two topics with two replicas", || {
+        let listed = node.run("topic list --json").out;
+        listed.matches(r#""replicas":2"#).count() == 2
+    });
+}
