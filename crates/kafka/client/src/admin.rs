@@ -167,6 +167,20 @@ impl Cluster {
         })
     }
 
+    /// Creates a topic in the shape of a former one. If the cluster now has too few nodes for its replicas, it gets the default number.
+    pub async fn recreate_topic(&self, topic: &NewTopic) -> Result<(), ClientError> {
+        match self.create_topic(topic, false).await {
+            Err(error) if error.code() == Some(ErrorCode::InvalidReplicationFactor) => {
+                let smaller = NewTopic {
+                    replication_factor: None,
+                    ..topic.clone()
+                };
+                self.create_topic(&smaller, false).await
+            }
+            created => created,
+        }
+    }
+
     /// Creates a topic unless it exists. Returns true if it is new.
     pub async fn create_topic_if_missing(&self, topic: &NewTopic) -> Result<bool, ClientError> {
         match self.create_topic(topic, false).await {

@@ -1,4 +1,4 @@
-//! Empties a topic: deletes it, and creates it with the same partitions and settings. Its new id tells readers that it has started over.
+//! Empties a topic: deletes it, and creates it with the same partitions, number of replicas and settings. Its new id tells readers that it has started over.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -18,6 +18,7 @@ pub struct Renewal {
     pub topic: String,
     id: String,
     partitions: usize,
+    replicas: Option<i16>,
     configs: BTreeMap<String, String>,
 }
 
@@ -39,10 +40,13 @@ impl Renewal {
         let all = cluster.topic_configs(&[topic]).await?.remove(topic);
         let own = all.into_iter().flatten().filter(|it| it.source == "topic");
         let own = own.filter_map(|it| Some((it.name, it.value?)));
+        // A partition that is being moved has more.
+        let replicas = old.partitions.iter().map(|it| it.replicas.len()).min();
         Ok(Some(Self {
             topic: topic.to_owned(),
             id: old.id,
             partitions: old.partitions.len(),
+            replicas: replicas.and_then(|it| it.try_into().ok()),
             configs: own.chain(changed.iter().cloned()).collect(),
         }))
     }
@@ -66,7 +70,7 @@ impl Renewal {
         let new = NewTopic {
             name: self.topic.clone(),
             partitions: self.partitions.try_into().ok(),
-            replication_factor: None,
+            replication_factor: self.replicas,
             configs: self.configs.clone().into_iter().collect(),
         };
         let began = Instant::now();
@@ -82,8 +86,11 @@ impl Renewal {
             }
             tokio::time::sleep(LAG_CHECK).await;
         }
-        // A client of the topic can have created it automatically, with the default settings.
-        if !user.create_topic_if_missing(&new).await? {
+        if let Err(error) = user.recreate_topic(&new).await {
+            if error.code() != Some(ErrorCode::TopicAlreadyExists) {
+                return Err(error);
+            }
+            // A client of the topic has created it automatically, with the default settings.
             let changes = new.configs.into_iter();
             let changes = changes.map(|(name, value)| ConfigChange::Set(name, value));
             cluster

@@ -72,7 +72,7 @@ pub(super) async fn run(
         );
     }
     let (new, changes) = plan(global, (&point, &topic), name);
-    cluster.create_topic(&new, false).await?;
+    cluster.recreate_topic(&new).await?;
     let filled = async {
         let stored = fill(
             cluster,
@@ -142,10 +142,13 @@ fn plan(
             .iter()
             .any(|it| name.starts_with(it))
     });
+    // A partition that was being moved had more. A lone node had no choice.
+    let replicas = topic.partitions.iter().map(|it| it.replicas.len()).min();
+    let replicas = replicas.filter(|_| point.image.brokers().count() > 1);
     let new = NewTopic {
         name: name.to_owned(),
         partitions: topic.partitions.len().try_into().ok(),
-        replication_factor: None,
+        replication_factor: replicas.and_then(|it| it.try_into().ok()),
         configs: early
             .chain(WHILE_FILLING.map(|(name, value)| (name.to_owned(), value.to_owned())))
             .collect(),
