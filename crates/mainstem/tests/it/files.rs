@@ -164,7 +164,10 @@ fn a_refused_replacement_deletes_nothing() {
     let node = Node::start(dir.path());
     node.run_with(&["produce", "t"], "old\n");
     node.run_with(&["sql"], "CREATE SOURCE s (n INT)");
+    node.must("topic create keyed -o cleanup.policy=compact");
+    node.run_with(&["produce", "keyed", "--fixed-key", "k"], "old\n");
     for (topic, partition, cause) in [
+        ("keyed", "0", "has no key"),
         ("t", "9", "has no partition 9"),
         ("mainstem.definitions", "0", "the node uses it"),
     ] {
