@@ -62,6 +62,8 @@ pub struct Sender<'a> {
     producer: Option<Producer>,
     pub deliveries: Deliveries,
     limit: SizeLimit,
+    /// True if a compacted topic is replaced. Its broker would refuse a record without a key only after the deletion.
+    needs_keys: bool,
     pub progress: ProgressBar,
     /// The records that this pass has skipped, checked or given to the producer.
     pub done: u64,
@@ -104,6 +106,9 @@ impl<'a> Sender<'a> {
             producer: None,
             deliveries: Deliveries::default(),
             limit: SizeLimit::of_topic(&cluster, options, exists).await,
+            needs_keys: exists
+                && options.replace
+                && topic::is_compacted(&cluster, &options.topic).await,
             cluster,
             progress: ProgressBar::hidden(),
             done: 0,
@@ -229,6 +234,15 @@ impl<'a> Sender<'a> {
             #[cfg(feature = "products")]
             let record = self.encoder.encode(record, format)?;
             self.limit.check(&record, &self.headers)?;
+            if self.needs_keys && record.key.is_none() {
+                return Err(Mistake::with_hint(
+                    format!(
+                        "line {} has no key, but topic {} is compacted",
+                        record.line, self.topic
+                    ),
+                    "give each record a key, with --key FIELD or --key-separator TEXT",
+                ));
+            }
             ready.push(record);
             Ok(())
         });

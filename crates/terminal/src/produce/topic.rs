@@ -48,6 +48,11 @@ pub(super) async fn property(cluster: &Cluster, topic: &str, name: &str) -> Opti
     configs.ok()?.into_iter().find(|it| it.name == name)?.value
 }
 
+pub(super) async fn is_compacted(cluster: &Cluster, topic: &str) -> bool {
+    let policy = property(cluster, topic, "cleanup.policy").await;
+    policy.is_some_and(|it| it.contains("compact"))
+}
+
 /// Fails if a view or a sink has read the topic. It would keep the old rows, and get the new ones too.
 pub async fn check_unread(cluster: &Cluster, topic: &str) -> Result<(), Mistake> {
     let mut readers = Vec::new();
