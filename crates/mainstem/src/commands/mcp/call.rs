@@ -224,6 +224,7 @@ async fn command(
     command
         .args(words.split(' '))
         .arg("--json")
+        .arg(format!("--timeout={}ms", global.timeout.as_millis()))
         .args(
             others.iter().flat_map(|(name, lines)| {
                 lines.lines().map(move |line| format!("--{name}={line}"))
