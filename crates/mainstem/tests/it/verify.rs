@@ -22,8 +22,10 @@ fn check(nodes: &str) {
     command.args(["verify", "--chaos", "--seconds", "5", "--json"]);
     command.args(["--nodes", nodes]);
     command.env("TMPDIR", dir.path());
-    // A node that inherited this bucket would refuse to start.
+    // A node that inherited one of these would refuse to start.
     command.env("MAINSTEM_BUCKET", "file://relative");
+    command.env("MAINSTEM_CLUSTER", "127.0.0.1:1");
+    command.env("MAINSTEM_FLINK", "no URL");
     let done = run(command, "");
     assert_eq!(done.code, Some(0), "{done:?}");
     let verdict: Value = serde_json::from_str(&done.out).unwrap();
