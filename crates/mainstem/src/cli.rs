@@ -62,9 +62,9 @@ pub(crate) use console::{AlertSources, ConsoleOptions};
 #[cfg(feature = "products")]
 pub(crate) use demo::DemoOptions;
 #[cfg(feature = "products")]
-pub(crate) use flink::FLINK_VARIABLE;
+pub(crate) use flink::{FLINK_VARIABLE, FLINK_VARIABLES};
 pub(crate) use group::{GroupCommand, ResetOptions, ResetTarget};
-pub(crate) use help::{program, proposed};
+pub(crate) use help::{VARIABLES, program, proposed};
 pub(crate) use origins::{Origin, parsed, parsed_from};
 pub(crate) use records::{ConsumeOptions, ProduceCommand};
 #[cfg(feature = "products")]

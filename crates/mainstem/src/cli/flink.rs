@@ -9,6 +9,9 @@ use mainstem_stdx::properties;
 use crate::failure::Failure;
 
 pub(crate) const FLINK_VARIABLE: &str = "MAINSTEM_FLINK";
+const MANAGER_VARIABLE: &str = "MAINSTEM_FLINK_MANAGER";
+const CLIENT_VARIABLE: &str = "MAINSTEM_FLINK_CLIENT";
+pub(crate) const FLINK_VARIABLES: [&str; 3] = [FLINK_VARIABLE, MANAGER_VARIABLE, CLIENT_VARIABLE];
 
 #[derive(Debug, Args)]
 pub(crate) struct FlinkFlags {
@@ -19,7 +22,7 @@ pub(crate) struct FlinkFlags {
     #[arg(
         long,
         value_name = "URL",
-        env = "MAINSTEM_FLINK_MANAGER",
+        env = MANAGER_VARIABLE,
         hide_env_values = true,
         requires = "flink"
     )]
@@ -28,7 +31,7 @@ pub(crate) struct FlinkFlags {
     #[arg(
         long,
         value_name = "FILE",
-        env = "MAINSTEM_FLINK_CLIENT",
+        env = CLIENT_VARIABLE,
         requires = "flink"
     )]
     pub(crate) flink_client: Option<std::path::PathBuf>,

@@ -1,5 +1,8 @@
 //! Decides which global options each command shows. Every command accepts all of them, but its help lists only those that it uses.
 
+use std::ffi::OsString;
+use std::sync::LazyLock;
+
 use clap::{Arg, Command, CommandFactory};
 
 use super::Cli;
@@ -70,6 +73,15 @@ pub(crate) fn proposed() -> Command {
         let own = global.iter().cloned().map(|arg| arg.global(false));
         own.filter(|arg| uses(path, arg)).collect()
     })
+}
+
+/// The environment variables of the options of all commands.
+pub(crate) static VARIABLES: LazyLock<Vec<OsString>> = LazyLock::new(|| variables(&Cli::command()));
+
+fn variables(command: &Command) -> Vec<OsString> {
+    let own = command.get_arguments().filter_map(Arg::get_env);
+    let others = command.get_subcommands().flat_map(variables);
+    own.map(OsString::from).chain(others).collect()
 }
 
 /// The grammar, and its global options.

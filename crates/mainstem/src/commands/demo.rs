@@ -23,7 +23,7 @@ use mainstem_sql::Session;
 
 use super::own_nodes::{self, Nodes};
 use super::own_process::{OwnProcess, Scratch, free_address};
-use crate::cli::{DemoOptions, FLINK_VARIABLE, Global};
+use crate::cli::{DemoOptions, FLINK_VARIABLE, FLINK_VARIABLES, Global};
 use crate::failure::Failure;
 use crate::output::narrate;
 use live::Live;
@@ -97,13 +97,15 @@ impl Run {
         };
         let dir = Scratch::new("demo", options.keep)?;
         let http = free_address(options.http)?;
+        let flink = FLINK_VARIABLES.into_iter().filter(|_| options.flink);
+        let flink = Vec::from_iter(flink.filter_map(|it| Some((it, std::env::var_os(it)?))));
         let (nodes, bootstrap, prefix) = if global.names_cluster() {
             own_nodes::check_unused(options.nodes)?;
             crate::address::check_bootstrap(&global.bootstrap)?;
             let prefix = format!("demo-{}.", std::process::id());
             (None, global.bootstrap.clone(), prefix)
         } else {
-            let nodes = Nodes::start(&dir.path, options.nodes, Some(http), &[])?;
+            let nodes = Nodes::start(&dir.path, options.nodes, Some(http), &flink)?;
             let bootstrap = nodes.bootstrap();
             (Some(nodes), bootstrap, String::new())
         };
@@ -119,7 +121,8 @@ impl Run {
         };
         let cluster = Cluster::connect(cluster_options(&bootstrap, &security)).await?;
         let needs_worker = options.chaos || nodes.is_none();
-        let worker = needs_worker.then(|| OwnProcess::worker(&dir.path, &bootstrap, login()));
+        let variables = [login(), flink].concat();
+        let worker = needs_worker.then(|| OwnProcess::worker(&dir.path, &bootstrap, variables));
         let console = nodes
             .is_none()
             .then(|| OwnProcess::console(&dir.path, &bootstrap, login(), http));

@@ -10,10 +10,11 @@ use std::time::{Duration, Instant};
 
 use mainstem_stdx::lock;
 
-use crate::defaults::{CA_VARIABLE, CONFIG_VARIABLE, PASSWORD_VARIABLE, USER_VARIABLE};
+use crate::cli::VARIABLES;
+use crate::defaults::PASSWORD_VARIABLE;
 use crate::failure::Failure;
 
-/// The variables with which a process logs in.
+/// The variables that a process is given, such as those with which it logs in.
 pub(super) type Login = Vec<(&'static str, OsString)>;
 
 /// How often to check whether a process still runs.
@@ -216,25 +217,16 @@ fn spawn(
         .append(true)
         .open(log)?;
     let mut command = Command::new(program);
-    // The credentials in the environment may be for another cluster.
-    for name in [
-        CONFIG_VARIABLE,
-        USER_VARIABLE,
-        CA_VARIABLE,
-        PASSWORD_VARIABLE,
-    ] {
+    // The environment may name the user's real cluster, with its credentials, bucket, lake and webhook.
+    for name in &*VARIABLES {
         command.env_remove(name);
     }
     command
+        .env_remove(PASSWORD_VARIABLE)
         .args(arguments)
         .envs(login.iter().cloned())
         .envs([("MAINSTEM_REGISTRY", "off"), ("MAINSTEM_CONNECT", "off")])
         .env("MAINSTEM_PSQL", "off")
-        // Nobody should be paged for a demo.
-        .env_remove("MAINSTEM_ALERTS")
-        .env_remove("MAINSTEM_WEBHOOK")
-        // The bucket belongs to the user's real cluster.
-        .env_remove("MAINSTEM_BUCKET")
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(log);
