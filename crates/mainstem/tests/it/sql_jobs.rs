@@ -182,11 +182,10 @@ fn a_late_report_of_another_worker_does_not_stay() {
         let [key, value] = ["key", "value"].map(|it| record[it].as_str().unwrap());
         format!("{key}={}\n", value.replace("node 1", "former"))
     });
+    let stale = String::from_iter(stale);
+    assert!(stale.matches("former").count() >= 2, "{stale}");
     let produce = ["produce", "mainstem.status", "--key-separator", "="];
-    assert_eq!(
-        node.run_with(&produce, &String::from_iter(stale)).code,
-        Some(0)
-    );
+    assert_eq!(node.run_with(&produce, &stale).code, Some(0));
     // One of the views stays on the node, and is idle.
     let mut worker = node.command(&["worker", "--with-parent"]).spawn().unwrap();
     until("the true reports", || {
