@@ -41,7 +41,9 @@ struct Comparer<'a> {
 }
 
 pub(crate) async fn run(global: &Global, options: &ReconcileOptions) -> Result<(), Failure> {
-    let subjects = &Subjects::find(global, &options.subject).await?;
+    let subjects = &Subjects::find(global, &options.subject)
+        .await
+        .map_err(cant_tell)?;
     let (global, name) = (&subjects.global, &options.subject.name);
     let (copies, mut unknown) = match copies(subjects, name) {
         Err(_) if subjects.snapshot.mirrors.iter().any(|it| it.name == *name) => {
@@ -80,6 +82,17 @@ pub(crate) async fn run(global: &Global, options: &ReconcileOptions) -> Result<(
             ),
             hint: "read what can be compared: docs/reconcile.md".to_owned(),
         }),
+    }
+}
+
+/// For a failure before the comparison. Exit code 1 must mean a difference.
+pub(super) fn cant_tell(failure: Failure) -> Failure {
+    match failure {
+        Failure::No { message, hint } => Failure::Unreachable {
+            message,
+            hint: hint.unwrap_or_else(|| "nothing was compared".to_owned()),
+        },
+        other => other,
     }
 }
 

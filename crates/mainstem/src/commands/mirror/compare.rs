@@ -13,6 +13,7 @@ use super::{find, show};
 use crate::cli::Global;
 use crate::cli::reconcile::ReconcileOptions;
 use crate::commands::connect;
+use crate::commands::reconcile::cant_tell;
 use crate::failure::Failure;
 use crate::output::{Column, counted, rows, say, warn};
 
@@ -28,7 +29,10 @@ const COLUMNS: &[Column] = &[
 ];
 
 pub(crate) async fn reconcile(global: &Global, options: &ReconcileOptions) -> Result<(), Failure> {
-    let (name, cluster) = (&options.subject.name, &connect(global).await?);
+    let (name, cluster) = (
+        &options.subject.name,
+        &connect(global).await.map_err(cant_tell)?,
+    );
     let resync = format!("copy a topic anew: mainstem mirror resync {name} --topics TOPIC");
     if options.repair {
         return Err(Failure::usage(
@@ -36,8 +40,10 @@ pub(crate) async fn reconcile(global: &Global, options: &ReconcileOptions) -> Re
             resync,
         ));
     }
-    let status = find(cluster, name).await?;
-    let source = open_source(&status, options.from_config.as_deref()).await?;
+    let status = find(cluster, name).await.map_err(cant_tell)?;
+    let source = open_source(&status, options.from_config.as_deref())
+        .await
+        .map_err(cant_tell)?;
     let (mut table, mut totals, mut unknown) = (Vec::new(), (0, 0), 0);
     for (topic, it) in &status.topics {
         for (index, partition) in (0..).zip(&it.partitions) {
