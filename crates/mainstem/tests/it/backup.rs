@@ -135,6 +135,24 @@ fn the_table_of_a_topic_starts_paused_in_a_drill() {
 }
 
 #[test]
+fn a_drill_repairs_no_sink() {
+    let dir = tempfile::tempdir().unwrap();
+    let old = start(dir.path(), "old");
+    let sink = format!(
+        "CREATE TABLE a (id BIGINT PRIMARY KEY); CREATE SINK s FROM a WITH (connector = 'sqlite', path = '{}')",
+        dir.path().join("live.db").display()
+    );
+    sql(&old, &sink);
+    old.must("backup --wait");
+    restore(&old, dir.path(), "copy --drill");
+    let done = start(dir.path(), "copy").run("reconcile s --repair --yes");
+    assert!(
+        done.code == Some(2) && done.err.contains("drill"),
+        "{done:?}"
+    );
+}
+
+#[test]
 fn a_tier_gets_no_backup_in_a_mistyped_bucket() {
     let dir = tempfile::tempdir().unwrap();
     let node = start(dir.path(), "data");
