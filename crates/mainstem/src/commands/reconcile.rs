@@ -51,6 +51,9 @@ pub(crate) async fn run(global: &Global, options: &ReconcileOptions) -> Result<(
         }
         copies => copies?,
     };
+    if options.repair && copies.iter().any(|(noun, _)| *noun == "sink") {
+        refuse_in_drill(global).await.map_err(cant_tell)?;
+    }
     let mut comparer = Comparer {
         session: Session::new(global.cluster_options()?, std::env::current_dir()?),
         rate: options.rate,
@@ -82,6 +85,18 @@ pub(crate) async fn run(global: &Global, options: &ReconcileOptions) -> Result<(
             ),
             hint: "read what can be compared: docs/reconcile.md".to_owned(),
         }),
+    }
+}
+
+/// A repair would set production's rows back to those of the backup. For a connector, its worker refuses.
+async fn refuse_in_drill(global: &Global) -> Result<(), Failure> {
+    let status = super::backup::status(&super::connect(global).await?).await?;
+    match status.is_some_and(|it| it.is_drill) {
+        true => Err(Failure::usage(
+            "this cluster is the copy of a drill, so it doesn't repair a sink: the tables may be production's",
+            "to compare only, remove --repair",
+        )),
+        false => Ok(()),
     }
 }
 
