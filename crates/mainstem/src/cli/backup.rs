@@ -70,7 +70,7 @@ pub(crate) struct RestoreOptions {
     pub(crate) place: PlaceOptions,
     #[command(flatten)]
     pub(crate) point: PointOptions,
-    /// Make a copy that can run beside the original. It never writes the bucket, and its sinks and connectors start paused.
+    /// Make a copy that can run beside the original. It never writes the bucket. Its sinks, connectors, views on Flink, and INSERTs that call a service start paused.
     #[cfg(feature = "products")]
     #[arg(long)]
     pub(crate) drill: bool,

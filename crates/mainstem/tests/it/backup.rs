@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use crate::connect::until;
+use crate::examples::reserve_port;
 use crate::node::Node;
 
 fn start(dir: &Path, name: &str) -> Node {
@@ -131,6 +132,30 @@ fn the_table_of_a_topic_starts_paused_in_a_drill() {
     copy.must("topic create orders -o mainstem.table=append");
     until("the paused connector", || {
         copy.run("connector list").out.contains("paused")
+    });
+}
+
+#[test]
+fn an_insert_that_calls_a_service_starts_paused_in_a_drill() {
+    let dir = tempfile::tempdir().unwrap();
+    let bucket = format!("backup.bucket=file://{}/bucket", dir.path().display());
+    let mut command = Node::server(&dir.path().join("old"), "127.0.0.1:0");
+    command
+        .args(["-o", &bucket])
+        .env("MAINSTEM_HTTP_SINK_NETWORKS", "127.0.0.1");
+    // Without rows, nothing calls the service.
+    let (old, service) = (Node::spawn(command), reserve_port());
+    let job = format!(
+        "CREATE FUNCTION f(n BIGINT) RETURNS BIGINT LANGUAGE HTTP WITH (url = 'http://{}/');
+        CREATE SOURCE a (n BIGINT); CREATE SOURCE b (n BIGINT); INSERT INTO b SELECT f(n) AS n FROM a",
+        service.local_addr().unwrap()
+    );
+    sql(&old, &job);
+    old.must("backup --wait");
+    restore(&old, dir.path(), "copy --drill");
+    let copy = start(dir.path(), "copy");
+    until("the paused job", || {
+        sql(&copy, "SHOW JOBS").contains("paused")
     });
 }
 
