@@ -20,6 +20,7 @@ mod connect;
 #[cfg(feature = "products")]
 mod demo;
 mod directories;
+#[cfg(feature = "products")]
 mod discovery;
 #[cfg(feature = "products")]
 mod doctor;
@@ -57,6 +58,7 @@ mod many_jobs;
 mod mcp;
 #[cfg(feature = "products")]
 mod metric_names;
+#[cfg(feature = "products")]
 mod mirror;
 mod node;
 #[path = "../../../log/broker/tests/it/offsets.rs"]
@@ -85,18 +87,21 @@ mod secure_server;
 #[cfg(feature = "products")]
 mod secure_sql;
 mod secured;
+#[cfg(feature = "products")]
 mod services;
 mod serving;
 #[cfg(feature = "products")]
 mod sql;
 #[cfg(feature = "products")]
 mod sql_dialect;
+#[cfg(feature = "products")]
 mod sql_jobs;
 #[cfg(feature = "products")]
 mod sql_live;
 #[cfg(feature = "products")]
 mod sql_processes;
 mod sql_statements;
+#[cfg(feature = "products")]
 mod sql_time;
 #[cfg(feature = "products")]
 mod sql_warnings;
