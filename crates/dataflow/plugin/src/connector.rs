@@ -32,9 +32,8 @@ pub struct Connector {
     pub trial: Option<Trial>,
     /// Without it, `reconcile` can't tell whether a copy is right.
     pub far_end: Option<FarEnd>,
-    /// If a record replaces earlier ones: the fields of its value that name its row, or none for the record key. A redrive then leaves out the
-    /// dead letters that have a successor.
-    pub row_key: fn(&Config) -> Option<Vec<String>>,
+    /// A redrive leaves out the dead letters whose row has a newer record.
+    pub row_key: RowKey,
     pub direction: Direction,
 }
 
@@ -48,6 +47,10 @@ pub struct Trial {
 
 /// Gets the offsets that are about to be removed. An error becomes a warning, so it should say what is left.
 pub type Release = fn(Context, Vec<SourceOffset>) -> Pending<'static, ()>;
+
+/// If a record of a topic replaces earlier ones: the fields of its value that name its row, or none for the record key. The topic is `None` if a
+/// transform may rename it. Then the result must hold for every topic.
+pub type RowKey = fn(&Config, Option<&str>) -> Option<Vec<String>>;
 
 /// How to start a task.
 pub enum Direction {

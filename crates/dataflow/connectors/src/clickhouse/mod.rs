@@ -48,7 +48,7 @@ pub static CONNECTOR: Connector = Connector {
         run: |context, sample| Box::pin(trial(context, sample)),
     }),
     far_end: Some(FarEnd::Copied(|context| Box::pin(copied::open(context)))),
-    row_key: |config| {
+    row_key: |config, _| {
         let settings = Settings::read(config).ok()?;
         settings.is_upsert.then_some(settings.key)
     },

@@ -52,7 +52,7 @@ pub static CONNECTOR: Connector = Connector {
         },
     }),
     far_end: None,
-    row_key: |_| None,
+    row_key: |_, _| None,
     direction: Direction::Source(|context, offsets| {
         Box::pin(async move { start(&context, &offsets) })
     }),

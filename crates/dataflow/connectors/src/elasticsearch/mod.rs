@@ -52,7 +52,7 @@ pub static CONNECTOR: Connector = Connector {
     }),
     far_end: None,
     // One key stands for all topics. A redrive must not drop the letters of a topic whose records all become documents.
-    row_key: |config| {
+    row_key: |config, _| {
         let uses_keys = !config.boolean("key.ignore") && config.list("topic.key.ignore").is_empty();
         uses_keys.then(Vec::new)
     },

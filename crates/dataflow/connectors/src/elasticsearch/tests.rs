@@ -131,7 +131,7 @@ fn a_record_replaces_another_only_if_keys_are_the_ids() {
         ("topic.key.ignore=t", false),
     ] {
         let config = config(&CONNECTOR, &format!("connection.url=http://a {options}"));
-        let key = (CONNECTOR.row_key)(&config);
+        let key = (CONNECTOR.row_key)(&config, None);
         assert_eq!(key.is_some(), replaces, "{options}");
     }
 }

@@ -34,7 +34,7 @@ pub static SINK: Connector = Connector {
         run: |context, _| Box::pin(async move { permitted(&context).map(|_| Tried::default()) }),
     }),
     far_end: None,
-    row_key: |_| None,
+    row_key: |_, _| None,
     direction: Direction::Sink(|context| Box::pin(async move { start(context) })),
 };
 

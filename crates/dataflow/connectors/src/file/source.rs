@@ -51,7 +51,7 @@ pub static SOURCE: Connector = Connector {
         },
     }),
     far_end: None,
-    row_key: |_| None,
+    row_key: |_, _| None,
     direction: Direction::Source(|context, offsets| {
         Box::pin(async move { start(&context, &offsets) })
     }),

@@ -74,7 +74,7 @@ pub static CONNECTOR: Connector = Connector {
         },
     }),
     far_end: Some(FarEnd::Copied(|context| Box::pin(copied::open(context)))),
-    row_key: |config| {
+    row_key: |config, _| {
         let settings = Settings::read(config).ok().filter(|it| it.is_upsert)?;
         settings.shared_id_columns().map(<[String]>::to_vec)
     },

@@ -21,7 +21,7 @@ pub(crate) static CONNECTOR: Connector = Connector {
     far_end: Some(mainstem_plugin::FarEnd::Copied(|context| {
         Box::pin(super::copied::open(Class::Debezium, context))
     })),
-    row_key: |config| super::row_key(Class::Debezium, config),
+    row_key: |config, _| super::row_key(Class::Debezium, config),
     direction: Direction::Sink(|context| Box::pin(start(Class::Debezium, context))),
     ..super::CONFLUENT
 };

@@ -55,7 +55,7 @@ const CONFLUENT: Connector = Connector {
     far_end: Some(FarEnd::Copied(|context| {
         Box::pin(copied::open(Class::Confluent, context))
     })),
-    row_key: |config| row_key(Class::Confluent, config),
+    row_key: |config, _| row_key(Class::Confluent, config),
     direction: Direction::Sink(|context| Box::pin(start(Class::Confluent, context))),
 };
 

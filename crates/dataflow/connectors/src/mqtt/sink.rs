@@ -38,7 +38,7 @@ pub static SINK: Connector = Connector {
         },
     }),
     far_end: None,
-    row_key: |_| None,
+    row_key: |_, _| None,
     direction: Direction::Sink(|context| Box::pin(start(context))),
 };
 

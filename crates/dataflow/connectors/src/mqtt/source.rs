@@ -40,7 +40,7 @@ pub static SOURCE: Connector = Connector {
         run: |context, _| Box::pin(trial(context)),
     }),
     far_end: None,
-    row_key: |_| None,
+    row_key: |_, _| None,
     direction: Direction::Source(|context, offsets| Box::pin(start(context, offsets))),
 };
 

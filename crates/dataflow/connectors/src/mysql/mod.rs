@@ -61,7 +61,7 @@ pub static MYSQL: Connector = Connector {
     far_end: Some(FarEnd::Captured(|context| {
         Box::pin(captured::open(context, "mysql"))
     })),
-    row_key: |_| None,
+    row_key: |_, _| None,
     direction: Direction::Source(|context, offsets| Box::pin(start(context, "mysql", offsets))),
 };
 

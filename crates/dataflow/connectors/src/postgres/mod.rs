@@ -68,7 +68,7 @@ pub static CONNECTOR: Connector = Connector {
     far_end: Some(FarEnd::Captured(|context| {
         Box::pin(captured::open(context))
     })),
-    row_key: |_| None,
+    row_key: |_, _| None,
     direction: Direction::Source(|context, offsets| {
         Box::pin(async move {
             let capture = source::Capture::start(&context, &offsets).await?;

@@ -40,7 +40,7 @@ pub static CONNECTOR: Connector = Connector {
         },
     }),
     far_end: None,
-    row_key: |_| Some(Vec::new()),
+    row_key: |_, _| Some(Vec::new()),
     direction: Direction::Sink(|context| Box::pin(start(context.config))),
 };
 

@@ -43,7 +43,7 @@ pub static CONNECTOR: Connector = Connector {
         },
     }),
     far_end: None,
-    row_key: |_| None,
+    row_key: |_, _| None,
     direction: Direction::Sink(|context| Box::pin(start(context.config))),
 };
 

@@ -115,7 +115,7 @@ const fn connector(class: &'static str, direction: Direction) -> Connector {
         guarantee: |_| Guarantee::ExactlyOnce,
         trial: None,
         far_end: None,
-        row_key: |_| None,
+        row_key: |_, _| None,
         direction,
     }
 }

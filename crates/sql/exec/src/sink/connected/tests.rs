@@ -80,7 +80,7 @@ static CACHE: Connector = Connector {
     guarantee: |_| Guarantee::EffectivelyOnce,
     trial: None,
     far_end: None,
-    row_key: |_| None,
+    row_key: |_, _| None,
     direction: Direction::Sink(|_| Box::pin(async { Ok(Box::<Cache>::default() as _) })),
 };
 
