@@ -125,13 +125,16 @@ fn any_index_remembers_the_ids_of_its_topics() {
 
 #[test]
 fn a_record_replaces_another_only_if_keys_are_the_ids() {
-    for (options, replaces) in [
-        ("", true),
-        ("key.ignore=true", false),
-        ("topic.key.ignore=t", false),
+    for (options, topic, replaces) in [
+        ("", None, true),
+        ("key.ignore=true", None, false),
+        ("key.ignore=true", Some("u"), false),
+        ("topic.key.ignore=t", None, false),
+        ("topic.key.ignore=t", Some("t"), false),
+        ("topic.key.ignore=t", Some("u"), true),
     ] {
         let config = config(&CONNECTOR, &format!("connection.url=http://a {options}"));
-        let key = (CONNECTOR.row_key)(&config, None);
-        assert_eq!(key.is_some(), replaces, "{options}");
+        let key = (CONNECTOR.row_key)(&config, topic);
+        assert_eq!(key.is_some(), replaces, "{options} {topic:?}");
     }
 }
