@@ -51,10 +51,13 @@ pub static CONNECTOR: Connector = Connector {
         },
     }),
     far_end: None,
-    // One key stands for all topics. A redrive must not drop the letters of a topic whose records all become documents.
-    row_key: |config, _| {
-        let uses_keys = !config.boolean("key.ignore") && config.list("topic.key.ignore").is_empty();
-        uses_keys.then(Vec::new)
+    // A redrive must not drop the letters of a topic whose records all become documents.
+    row_key: |config, topic| {
+        let ignores_key = match topic {
+            Some(topic) => TopicSwitch::new(config, "key.ignore").is_on(topic),
+            None => config.boolean("key.ignore") || !config.list("topic.key.ignore").is_empty(),
+        };
+        (!ignores_key).then(Vec::new)
     },
     direction: Direction::Sink(|context| Box::pin(async { start(context.config) })),
 };
