@@ -7,7 +7,8 @@ use std::time::Instant;
 use mainstem_jobs::reconcile::{Outcome, Request};
 use mainstem_stdx::lock;
 
-use crate::limits::RECONCILE_LEASE;
+use crate::error::RequestError;
+use crate::limits::{RECONCILE_LEASE, RECONCILES_MAX};
 
 /// The comparisons of one worker, by their connectors and ids. An id can't be guessed, because an outcome has keys.
 pub(crate) type Runs = Mutex<BTreeMap<(String, String), Arc<Run>>>;
@@ -22,4 +23,15 @@ impl Run {
     pub(crate) fn is_abandoned(&self) -> bool {
         lock(&self.asked_at).elapsed() > RECONCILE_LEASE
     }
+}
+
+/// Adds a comparison, if the worker has room for it.
+pub(crate) fn admit(runs: &Runs, key: (String, String), run: Arc<Run>) -> Result<(), RequestError> {
+    let mut runs = lock(runs);
+    runs.retain(|_, run| !run.is_abandoned());
+    if runs.len() >= RECONCILES_MAX {
+        return Err(RequestError::TooManyReconciles);
+    }
+    runs.insert(key, run);
+    Ok(())
 }

@@ -15,8 +15,7 @@ use tokio::runtime::Handle;
 
 use super::{Call, Reply, find};
 use crate::error::RequestError;
-use crate::limits::RECONCILES_MAX;
-use crate::reconciles::Run;
+use crate::reconciles::{Run, admit};
 use crate::task::reconcile::Comparison;
 
 #[derive(Deserialize)]
@@ -45,14 +44,8 @@ pub(super) async fn start(
         asked_at: Mutex::new(Instant::now()),
     });
     let id = format!("{:016x}", RandomState::new().hash_one(&name));
-    {
-        let mut runs = lock(&call.service.reconciles);
-        runs.retain(|_, run| !run.is_abandoned());
-        if runs.len() >= RECONCILES_MAX {
-            return Err(RequestError::TooManyReconciles);
-        }
-        runs.insert((name.clone(), id.clone()), run.clone());
-    }
+    let key = (name.clone(), id.clone());
+    admit(&call.service.reconciles, key, run.clone())?;
     call.audit(
         if wanted.repair {
             "connector.repair"
