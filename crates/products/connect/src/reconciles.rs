@@ -35,3 +35,26 @@ pub(crate) fn admit(runs: &Runs, key: (String, String), run: Arc<Run>) -> Result
     runs.insert(key, run);
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_abandoned_run_counts_until_it_ends() {
+        let runs = Runs::default();
+        let start = |id: usize| {
+            let run = Arc::new(Run {
+                request: Request::default(),
+                outcome: OnceLock::new(),
+                asked_at: Mutex::new(Instant::now().checked_sub(RECONCILE_LEASE * 2).unwrap()),
+            });
+            let admitted = admit(&runs, (String::new(), id.to_string()), run.clone());
+            admitted.is_ok().then_some(run)
+        };
+        let started = Vec::from_iter((0..RECONCILES_MAX).map(|id| start(id).unwrap()));
+        assert!(start(RECONCILES_MAX).is_none());
+        started[0].outcome.set(Outcome::default()).unwrap();
+        assert!(start(RECONCILES_MAX).is_some());
+    }
+}
