@@ -69,6 +69,8 @@ pub(crate) enum RequestError {
         "This worker has no such comparison. It has restarted, or another worker got the first request."
     )]
     NoReconcile,
+    #[error("The comparison can't start: {0}")]
+    Reconcile(std::io::Error),
     #[error("The trial ended without a result: {0}")]
     Trial(std::io::Error),
     #[error(
@@ -123,6 +125,7 @@ impl RequestError {
             | Self::Unsuitable { .. }
             | Self::Unreadable { .. }
             | Self::TimedOut(_)
+            | Self::Reconcile(_)
             | Self::Trial(_)
             | Self::Interrupted(_)
             | Self::Request(_)

@@ -28,7 +28,8 @@ impl Run {
 /// Adds a comparison, if the worker has room for it.
 pub(crate) fn admit(runs: &Runs, key: (String, String), run: Arc<Run>) -> Result<(), RequestError> {
     let mut runs = lock(runs);
-    runs.retain(|_, run| !run.is_abandoned());
+    // A repair goes on without its caller.
+    runs.retain(|_, run| run.outcome.get().is_none() || !run.is_abandoned());
     if runs.len() >= RECONCILES_MAX {
         return Err(RequestError::TooManyReconciles);
     }

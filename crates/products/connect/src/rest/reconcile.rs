@@ -45,7 +45,7 @@ pub(super) async fn start(
     });
     let id = format!("{:016x}", RandomState::new().hash_one(&name));
     let key = (name.clone(), id.clone());
-    admit(&call.service.reconciles, key, run.clone())?;
+    admit(&call.service.reconciles, key.clone(), run.clone())?;
     call.audit(
         if wanted.repair {
             "connector.repair"
@@ -56,7 +56,7 @@ pub(super) async fn start(
     );
     let (service, runtime) = (call.service.clone(), Handle::current());
     let comparison = Comparison {
-        service,
+        service: service.clone(),
         topics,
         name,
         definition,
@@ -82,7 +82,10 @@ pub(super) async fn start(
             outcome.unwrap_or_else(|_| Outcome::unknown("the comparison panicked"))
         });
     };
-    background::spawn_low("reconcile", work).map_err(RequestError::Trial)?;
+    if let Err(cause) = background::spawn_low("reconcile", work) {
+        lock(&service.reconciles).remove(&key);
+        return Err(RequestError::Reconcile(cause));
+    }
     Ok(Json(json!({ "id": id })))
 }
 
