@@ -83,6 +83,11 @@ pub trait Sink<Cause = String> {
     /// True if it is time for a commit, because enough was added or because of the time since the last one.
     fn is_due(&self, since: Duration) -> bool;
 
+    /// False if the last commit had no place for its positions.
+    fn has_stored_positions(&self) -> bool {
+        true
+    }
+
     /// True if its next commit should have all records that the topic has, because readers would see a part of them.
     fn awaits_end(&self) -> bool {
         false

@@ -59,6 +59,11 @@ pub trait Sink {
         false
     }
 
+    /// False if the last commit had no place for its positions, such as a table that doesn't exist yet.
+    fn has_stored_positions(&self) -> bool {
+        true
+    }
+
     /// Buffers a record for the next commit, without I/O. After an error, the buffer is unchanged.
     fn put(&mut self, origin: Origin, record: Record) -> Result<(), BadRecord>;
 

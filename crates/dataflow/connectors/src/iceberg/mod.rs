@@ -334,6 +334,10 @@ impl Sink for IcebergSink {
         true
     }
 
+    fn has_stored_positions(&self) -> bool {
+        self.lake.can_store_positions()
+    }
+
     fn put(&mut self, origin: Origin, record: Record) -> Result<(), BadRecord> {
         let change = Change::of(record, &self.settings, &mut self.record_columns)?;
         let topic = &origin.partition.topic;

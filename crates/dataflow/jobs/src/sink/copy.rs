@@ -381,7 +381,9 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
             let refused = committed.map_err(|error| failure::<S, _>(self.name, error))?;
             if refused.is_empty() {
                 self.book.inputs().falls.clear();
-                self.book.note_committed();
+                if self.sink.has_stored_positions() {
+                    self.book.note_committed();
+                }
                 break;
             }
             self.pending.rejected += refused.len();

@@ -74,6 +74,11 @@ impl Outlet {
         self.sink.keeps_positions()
     }
 
+    /// See [`plugin::Sink::has_stored_positions`].
+    pub fn has_stored_positions(&self) -> bool {
+        self.sink.has_stored_positions()
+    }
+
     /// True if the sink must commit, whatever the time is.
     pub fn is_full(&self) -> bool {
         self.bytes >= PENDING_BYTES

@@ -120,6 +120,14 @@ impl Lake {
         })
     }
 
+    /// False until a lake in a remote catalogue has claimed its table or committed to it.
+    pub fn can_store_positions(&self) -> bool {
+        match &self.home {
+            Home::Local(_) => true,
+            Home::Remote(remote) => remote.has_table(),
+        }
+    }
+
     /// Loads the table `namespace.name`, if it exists.
     pub fn load<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<Option<Target>, SinkError>> {
         Box::pin(async move { self.load_at(&parse(name)?).await })

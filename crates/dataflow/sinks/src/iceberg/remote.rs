@@ -68,6 +68,10 @@ impl Remote {
         }
     }
 
+    pub(super) fn has_table(&self) -> bool {
+        self.commit_id.is_some()
+    }
+
     pub(super) async fn load(&self) -> Outcome<Option<Loaded>> {
         let loaded = self.catalog.load(&self.name).await?;
         let table = loaded.as_ref().map(|now| &now.table);

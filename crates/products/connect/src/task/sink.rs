@@ -181,6 +181,10 @@ impl Sink<Rejection> for Converting<'_> {
             || (has_answers && self.outlet.is_due(self.committed_at.elapsed()))
     }
 
+    fn has_stored_positions(&self) -> bool {
+        self.outlet.has_stored_positions()
+    }
+
     fn repeats_commits(&self) -> bool {
         self.outlet.repeats_commits()
     }
