@@ -4,7 +4,7 @@
 //! The server has only today's definitions. So each is held until the stream has reached the moment at which it was read. It counts only if
 //! no statement has changed the table on the way there.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use tokio::time::{Instant, timeout};
 
@@ -28,6 +28,7 @@ pub struct Audit {
     held: Option<(Definitions, Point)>,
     /// Why a table couldn't be checked. Each turn tries again.
     unchecked: BTreeMap<TableId, String>,
+    last_table: Option<TableId>,
     is_replica: bool,
 }
 
@@ -99,6 +100,15 @@ impl Audit {
         }
     }
 
+    /// Continues after the last table, because one that stays locked uses up each turn that begins with it.
+    fn take_next(&mut self, unverified: &mut BTreeSet<TableId>) -> Option<TableId> {
+        let last = self.last_table.as_ref();
+        let later = unverified.iter().find(|id| Some(*id) > last);
+        let id = later.or(unverified.first())?.clone();
+        self.last_table = unverified.take(&id);
+        Some(id)
+    }
+
     /// Reads as many unverified tables as the time allows. The stream waits meanwhile.
     async fn read(
         &mut self,
@@ -114,7 +124,7 @@ impl Audit {
         let (mut catalog, mut definitions) = (server.blank.clone(), Vec::new());
         let began = Instant::now();
         while began.elapsed() < AUDIT_TIME
-            && let Some(id) = history.unverified.pop_first()
+            && let Some(id) = self.take_next(&mut history.unverified)
         {
             self.unchecked.remove(&id);
             if !history.streams(&id) {
@@ -145,5 +155,24 @@ impl Audit {
         }
         history.unverified.extend(self.unchecked.keys().cloned());
         Ok(definitions)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_table_that_stays_unverified_lets_the_others_have_their_turn() {
+        let id = |name: &str| TableId {
+            database: "d".to_owned(),
+            name: name.to_owned(),
+        };
+        let (mut audit, mut unverified) =
+            (Audit::default(), BTreeSet::from(["a", "b", "c"].map(id)));
+        for name in ["a", "b", "c", "a", "a"] {
+            assert_eq!(audit.take_next(&mut unverified), Some(id(name)));
+            unverified.insert(id("a"));
+        }
     }
 }
