@@ -4,13 +4,20 @@
 
 use arrow_schema::DataType;
 
+use super::Driver;
+use super::cell::Cell;
 use super::dialect::Dialect;
-use super::table::Table;
-use crate::Layout;
+use super::table::{Column, Table};
+use crate::{Layout, SinkError};
 
 impl Table {
-    /// The statements for that. `narrower` has the earlier types of columns.
-    pub(super) fn retype(&self, layout: &Layout, narrower: &[(String, DataType)]) -> Vec<String> {
+    /// The statements for that. `narrower` has the earlier types of columns, and `definition` is from [`Self::shown_definition`].
+    pub(super) fn retype(
+        &self,
+        layout: &Layout,
+        narrower: &[(String, DataType)],
+        definition: &str,
+    ) -> Vec<String> {
         let (dialect, table) = (self.dialect, &self.quoted);
         let columns = self.columns.iter().zip(layout.schema.fields());
         let statements = columns.filter_map(|(column, field)| {
@@ -23,7 +30,10 @@ impl Table {
             let name = dialect.quote(&column.name);
             match dialect {
                 Dialect::Postgres => Some(format!("ALTER TABLE {table} ALTER {name} TYPE {wanted}")),
-                Dialect::Mysql => Some(format!("ALTER TABLE {table} MODIFY {name} {wanted}")),
+                Dialect::Mysql => {
+                    let attributes = attributes(definition, self.find(column)?);
+                    Some(format!("ALTER TABLE {table} MODIFY {name} {wanted}{attributes}"))
+                }
                 // SQLite can't change a type, but its columns of integers keep fractions and times, too.
                 Dialect::Sqlite => dialect.loses(field.data_type(), found).then(|| format!(
                     "ALTER TABLE {table} ADD mainstem_wider {wanted}; UPDATE {table} SET mainstem_wider = {name}; \
@@ -33,6 +43,30 @@ impl Table {
         });
         statements.collect()
     }
+
+    /// MySQL's `CREATE TABLE` for a table that exists. Empty for the other databases.
+    pub(super) async fn shown_definition(
+        &self,
+        driver: &mut dyn Driver,
+    ) -> Result<String, SinkError> {
+        if self.dialect != Dialect::Mysql {
+            return Ok(String::new());
+        }
+        let show = format!("SHOW CREATE TABLE {}", self.quoted);
+        let rows = driver.select(&show, &[]).await?;
+        Ok(match rows.first().and_then(|row| row.get(1)) {
+            Some(Cell::Text(text)) => String::from(&**text),
+            _ => String::new(),
+        })
+    }
+}
+
+/// What follows the type of a column, such as ` NOT NULL DEFAULT '0'`. MySQL's `MODIFY` drops whatever it doesn't repeat.
+fn attributes<'a>(definition: &'a str, column: &Column) -> &'a str {
+    let name = Dialect::Mysql.quote(&column.name);
+    let start = format!("  {name} {}", column.data_type);
+    let rest = definition.lines().find_map(|it| it.strip_prefix(&start));
+    rest.unwrap_or_default().trim_end_matches(',')
 }
 
 /// Databases report a type in other words than it was declared with. MariaDB adds a width to integers.

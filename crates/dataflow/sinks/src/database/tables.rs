@@ -161,8 +161,11 @@ impl Database {
         if table.found.is_empty() {
             return Ok(());
         }
-        if let Claim::Job(claim) = &self.claim {
-            for statement in table.retype(layout, &claim.job.narrower) {
+        if let Claim::Job(claim) = &self.claim
+            && !claim.job.narrower.is_empty()
+        {
+            let definition = table.shown_definition(driver).await?;
+            for statement in table.retype(layout, &claim.job.narrower, &definition) {
                 driver.begin_definition().await?;
                 let retyped = driver.script(&statement).await;
                 end(driver, retyped).await?;

@@ -197,3 +197,16 @@ fn the_net_effect_has_few_statements() {
         assert_eq!(steps.collect::<Vec<_>>().join("; "), expected, "{history}");
     }
 }
+
+#[test]
+fn a_wider_column_of_mysql_keeps_its_attributes() {
+    let layout = layout(&[("n", DataType::Float64)], &[]);
+    let mut table = Table::of_layout(Dialect::Mysql, "t", &layout).expect("supported types");
+    table.found = columns(&[("n", "bigint", "")]).into();
+    let definition =
+        "CREATE TABLE `t` (\n  `n` bigint NOT NULL DEFAULT '0' COMMENT 'a,',\n  KEY `n` (`n`)\n)";
+    assert_eq!(
+        table.retype(&layout, &[("n".to_owned(), DataType::Int64)], definition),
+        ["ALTER TABLE `t` MODIFY `n` DOUBLE NOT NULL DEFAULT '0' COMMENT 'a,'"]
+    );
+}
