@@ -37,6 +37,7 @@ impl Client {
     pub(super) fn new(context: &Context, settings: &Settings) -> Result<Self, Error> {
         let timeout = Duration::from_secs(context.config.number("timeoutSeconds"));
         let mut http = reqwest::Client::builder()
+            .no_proxy()
             .redirect(reqwest::redirect::Policy::none())
             .connect_timeout(timeout)
             .read_timeout(timeout)
