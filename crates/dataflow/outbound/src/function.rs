@@ -166,6 +166,10 @@ impl Function for Remote {
         self.per_day
     }
 
+    fn sends(&self, call: &Call) -> bool {
+        self.api.foregone(&call.row).is_none()
+    }
+
     fn call<'a>(&'a self, calls: &'a mut [Call]) -> Pending<'a, ()> {
         Box::pin(async move {
             // After a failure, the requests in flight still end: their answers may cost money.

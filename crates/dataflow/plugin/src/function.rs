@@ -31,6 +31,11 @@ pub trait Function: Send {
     /// The most calls of one day in UTC. The runtime counts them, because the count must outlast a crash.
     fn calls_per_day(&self) -> Option<u64>;
 
+    /// False if it answers the call without the service.
+    fn sends(&self, _call: &Call) -> bool {
+        true
+    }
+
     /// Answers the calls that have no answer. After an error, those that it has answered keep theirs.
     fn call<'a>(&'a self, calls: &'a mut [Call]) -> Pending<'a, ()>;
 }
