@@ -191,6 +191,48 @@ mod tests {
         assert!(status.open_problem().unwrap().contains("calls.per.day"));
     }
 
+    /// A function that may send two calls, and sends no empty row.
+    struct Model;
+
+    impl Function for Model {
+        fn round(&self) -> usize {
+            1
+        }
+
+        fn calls_per_day(&self) -> Option<u64> {
+            Some(2)
+        }
+
+        fn sends(&self, call: &Call) -> bool {
+            !call.row.is_empty()
+        }
+
+        fn call<'a>(&'a self, calls: &'a mut [Call]) -> Pending<'a, ()> {
+            for call in calls {
+                call.answer = Some(Ok(String::new()));
+            }
+            Box::pin(async { Ok(()) })
+        }
+    }
+
+    #[tokio::test]
+    async fn only_the_rows_that_are_sent_count_for_the_day() {
+        // No midnight gives the calls back during the test.
+        let (status, day) = (Status::default(), i64::MAX);
+        let mut spent = Spent { day, calls: 0 };
+        let rows = ["", "a", "", "b", "", "c"];
+        let mut calls = rows.map(|row| Call::new(String::new(), row.to_owned()));
+        let questions = Questions {
+            name: "f",
+            function: &Model,
+            calls: &mut calls,
+        };
+        let answered = questions.answer(&status, &mut spent, async |_: Spent| Ok(()));
+        assert!(answered.now_or_never().is_none());
+        let count = calls.iter().filter(|it| it.answer.is_some()).count();
+        assert_eq!((count, spent.calls), (5, 2));
+    }
+
     #[test]
     fn only_a_later_day_gives_the_calls_back() {
         let spent = Spent { day: 2, calls: 7 };
