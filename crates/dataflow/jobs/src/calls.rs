@@ -80,8 +80,10 @@ impl Questions<'_> {
             mut calls,
         } = self;
         while !calls.is_empty() {
-            let count = calls.len().min(spent.left(function));
+            let mut count = calls.len();
             if let Some(limit) = function.calls_per_day() {
+                let (allowed, sent) = fitting(function, calls, spent.left(function));
+                count = allowed;
                 if count == 0 {
                     let cause = format!(
                         "{name} has made the {limit} calls of today, and waits for midnight UTC; to go on now, raise calls.per.day"
@@ -90,7 +92,7 @@ impl Questions<'_> {
                     continue;
                 }
                 *spent = spent.at(now_ms());
-                spent.calls += count as u64;
+                spent.calls += sent as u64;
                 store(*spent).await?;
             }
             let (now, later) = calls.split_at_mut(count);
@@ -99,6 +101,13 @@ impl Questions<'_> {
         }
         Ok(())
     }
+}
+
+/// How many of the first calls send at most `left` rows, and how many rows that is.
+fn fitting(function: &dyn Function, calls: &[Call], left: usize) -> (usize, usize) {
+    let mut sending = (0..calls.len()).filter(|at| function.sends(&calls[*at]));
+    let sent = sending.by_ref().take(left).count();
+    (sending.next().unwrap_or(calls.len()), sent)
 }
 
 async fn call(
