@@ -139,7 +139,7 @@ pub fn run<'a>(
             request,
         };
         let mut outcome = run.all().await.unwrap_or_else(Outcome::unknown);
-        outcome.listed.truncate(DIFFERENCES_LISTED);
+        outcome.shorten(DIFFERENCES_LISTED);
         outcome
     })
 }

@@ -99,6 +99,10 @@ impl Outcome {
         Some(agreed)
     }
 
+    pub(super) fn shorten(&mut self, listed_max: usize) {
+        self.listed.truncate(listed_max);
+    }
+
     pub(super) fn decide(&mut self) {
         if self.equal + self.differences == 0 && self.in_flight > 0 && self.unchecked.is_empty() {
             self.unchecked
