@@ -116,3 +116,21 @@ async fn a_key_keeps_its_order_across_the_temporary_file() {
     assert_eq!((outcome.equal, outcome.differences), (1, 1));
     assert_eq!(outcome.listed[0].key, "k=2");
 }
+
+#[tokio::test]
+async fn a_short_list_hides_no_real_difference_behind_doubtful_ones() {
+    for last in ["f put 3 a=1 b=2", "f put 4 a=1 b=1"] {
+        let mut tally = Tally::default();
+        for key in 1..=3 {
+            add(&mut tally, &format!("s put {key} a=1 b=1"));
+        }
+        for line in ["f put 1 a=2 b=1", "f put 2 a=2 b=1", last] {
+            add(&mut tally, line);
+        }
+        let mut outcome = judged(tally, false).await;
+        outcome.shorten(2);
+        assert_eq!(outcome.listed.len(), 2);
+        let outcome = outcome.doubting("", |it| it.columns == ["a"]);
+        assert_eq!(outcome.verdict, Verdict::Different, "{last}");
+    }
+}
