@@ -27,7 +27,7 @@ pub struct Outcome {
     /// Keys whose last record is a dead letter that was given up.
     pub dismissed: u64,
     pub differences: u64,
-    /// The first of them.
+    /// Some of them, if there are many.
     pub listed: Vec<Difference>,
     pub repaired: u64,
     /// What wasn't compared, and why.
@@ -99,8 +99,21 @@ impl Outcome {
         Some(agreed)
     }
 
+    /// Keeps a difference for each column, and one without columns, because [`Self::doubting`] sees only the list. The first ones fill the rest.
     pub(super) fn shorten(&mut self, listed_max: usize) {
+        let (mut seen, mut rest) = (BTreeSet::new(), Vec::new());
+        for difference in std::mem::take(&mut self.listed) {
+            let known = seen.len();
+            seen.extend(difference.columns.iter().cloned().map(Some));
+            seen.extend(difference.columns.is_empty().then_some(None));
+            match seen.len() > known {
+                true => self.listed.push(difference),
+                false => rest.push(difference),
+            }
+        }
+        self.listed.append(&mut rest);
         self.listed.truncate(listed_max);
+        self.listed.sort();
     }
 
     pub(super) fn decide(&mut self) {
