@@ -250,6 +250,15 @@ mod tests {
     }
 
     #[test]
+    fn a_function_has_one_login() {
+        for (login, is_valid) in [("NONE", true), ("BASIC", false)] {
+            let options = [("url", "http://a"), ("api.key", "k"), ("auth.type", login)];
+            let config = Config::of(crate::function::OPTIONS, &options).ok().unwrap();
+            assert_eq!(crate::function::check(&config, None).is_ok(), is_valid);
+        }
+    }
+
+    #[test]
     fn a_response_answers_every_row_or_none() {
         #[rustfmt::skip]
         let cases = [
