@@ -106,6 +106,9 @@ pub fn check(config: &Config, arguments: Option<usize>) -> Result<(), Problem> {
 }
 
 fn bearer(config: &Config) -> Result<Option<HeaderValue>, Problem> {
+    if config.get(KEY).is_some() && config.text("auth.type") != "NONE" {
+        return Err(Problem::new(KEY, "set either this or auth.type"));
+    }
     let header = config.get(KEY).map(|key| format!("Bearer {key}").parse());
     header
         .transpose()
