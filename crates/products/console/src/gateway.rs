@@ -15,7 +15,7 @@ use axum::response::{IntoResponse, Response};
 use futures::{StreamExt, stream};
 use mainstem_access::{Rights, Surface};
 use mainstem_web::{Door, Visitor, WRITE_HEADER};
-use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::sync::{Semaphore, SemaphorePermit, mpsc, oneshot};
 use tokio::task::JoinSet;
 
 use crate::http::{ApiError, call};
@@ -40,7 +40,12 @@ const DEFAULT_HEADERS: [(&str, &str); 5] = [
     ("cache-control", "no-store"),
 ];
 
-type Exchange = (Request, oneshot::Sender<Response>);
+/// A request for a file has a turn. It lasts as long as the handler, which can outlive the client.
+type Exchange = (
+    Request,
+    oneshot::Sender<Response>,
+    Option<SemaphorePermit<'static>>,
+);
 
 /// The console's end of a gateway.
 pub struct Requests(mpsc::Receiver<Exchange>);
@@ -67,14 +72,15 @@ async fn enter(State(console): State<mpsc::Sender<Exchange>>, request: Request) 
 
 async fn forward(console: &mpsc::Sender<Exchange>, request: Request) -> Result<Response, ApiError> {
     static FILES: Semaphore = Semaphore::const_new(FILES_MAX);
-    let path = request.uri().path();
+    // Admission removes these slashes too.
+    let path = request.uri().path().trim_matches('/');
     let is_file = request.method() == Method::POST
-        && path.starts_with("/api/topics/")
+        && path.starts_with("api/topics/")
         && path.ends_with("/file");
     let busy = |_| {
         ApiError::busy("The console already loads other files.").remedy("Try again in a moment.")
     };
-    let _turn = is_file
+    let turn = is_file
         .then(|| FILES.try_acquire())
         .transpose()
         .map_err(busy)?;
@@ -97,7 +103,7 @@ async fn forward(console: &mpsc::Sender<Exchange>, request: Request) -> Result<R
     let stopped = || ApiError::unavailable("The console has stopped.");
     let (reply, response) = oneshot::channel();
     console
-        .send((request, reply))
+        .send((request, reply, turn))
         .await
         .map_err(|_| stopped())?;
     response.await.map_err(|_| stopped())
@@ -140,8 +146,10 @@ impl Requests {
     }
 }
 
-async fn respond(router: Router, (request, mut reply): Exchange) {
-    let is_read = request.method().is_safe() || request.uri().path() == "/sql";
+async fn respond(router: Router, (request, mut reply, turn): Exchange) {
+    let mut parameters = request.uri().query().unwrap_or_default().split('&');
+    let is_check = turn.is_some() && parameters.any(|it| it == "action=check");
+    let is_read = request.method().is_safe() || request.uri().path() == "/sql" || is_check;
     let Some(visitor) = request.extensions().get::<Visitor>().cloned() else {
         return;
     };
@@ -149,6 +157,7 @@ async fn respond(router: Router, (request, mut reply): Exchange) {
         response = call(router, request) => response,
         () = reply.closed(), if is_read => return,
     };
+    drop(turn);
     if response.body().size_hint().exact().is_some() {
         return drop(reply.send(response));
     }
