@@ -27,7 +27,7 @@ use relations::Relations;
 
 pub(crate) use functions::note_start;
 pub(crate) use mentions::is_asked;
-pub(crate) use settings::{default_setting, set_calls};
+pub(crate) use settings::{default_setting, set_calls, value as setting};
 
 /// A row of `pg_cursors`.
 pub(crate) struct OpenCursor {

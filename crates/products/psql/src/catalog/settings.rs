@@ -84,7 +84,7 @@ pub(super) fn check(query: &Query, settings: &Settings) -> Result<Option<String>
     Ok((calls > changed.len()).then(|| warning.to_owned()))
 }
 
-pub(super) fn value<'a>(settings: &'a Settings, name: &str) -> Option<&'a str> {
+pub(crate) fn value<'a>(settings: &'a Settings, name: &str) -> Option<&'a str> {
     let name = name.to_lowercase();
     match settings.values.get(&name) {
         Some(value) => Some(value),

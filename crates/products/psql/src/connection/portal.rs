@@ -252,13 +252,8 @@ impl Connection<'_> {
                 }
             }
             Action::Command(Command::Show(name)) => {
-                let (spelled, default) = catalog::default_setting(&name).unzip();
-                let value = self
-                    .settings
-                    .values
-                    .get(&name)
-                    .map(String::as_str)
-                    .or(default);
+                let spelled = catalog::default_setting(&name).map(|it| it.0);
+                let value = catalog::setting(&self.settings, &name);
                 let value = value.ok_or_else(|| PsqlError::NoSetting(name.clone()))?;
                 let mut cursor =
                     Cursor::of_listing(&[spelled.unwrap_or(&name)], &[vec![value.into()]])?;
