@@ -52,6 +52,8 @@ pub(crate) struct Connection<'a> {
     source: Source,
     recent: Recent,
     copying: Option<Copying>,
+    /// The rows that an unfinished `COPY FROM` has stored. A cancel drops [`Copying`], but its error needs them.
+    copied: usize,
     /// The values of [`REPORTED`] that the client has.
     reported: [Option<String>; REPORTED.len()],
 }
@@ -80,6 +82,7 @@ impl<'a> Connection<'a> {
             source: Source::default(),
             recent: Recent::default(),
             copying: None,
+            copied: 0,
             reported: Default::default(),
         }
     }
@@ -164,8 +167,20 @@ impl<'a> Connection<'a> {
             self.session = self.options.session(self.rights.clone());
             self.session.lease = lease;
         }
+        let error = self.with_effects(error);
         self.output.error(&error, &self.source)?;
         self.output.flush().await
+    }
+
+    /// Adds what the failed statement has done for good.
+    fn with_effects(&mut self, cause: PsqlError) -> PsqlError {
+        match std::mem::take(&mut self.copied) {
+            0 => cause,
+            rows => PsqlError::CopiedPartly {
+                rows,
+                cause: cause.into(),
+            },
+        }
     }
 
     async fn until_cancelled(

@@ -28,7 +28,6 @@ pub(super) struct Copying {
     reader: Reader,
     unwritten: Vec<String>,
     bytes: usize,
-    written: usize,
     /// The statements after it. `None` in the extended protocol.
     pub(super) rest: Option<VecDeque<Portal>>,
 }
@@ -97,7 +96,6 @@ impl Connection<'_> {
             reader: Reader::new(layout, found, self.settings.zone()),
             unwritten: Vec::new(),
             bytes: 0,
-            written: 0,
             rest: None,
         });
         self.output.flush().await
@@ -118,19 +116,14 @@ impl Connection<'_> {
             COPY_FAIL => Err(PsqlError::CopyFailed(fields.text()?.to_owned())),
             _ => return Err(PsqlError::Protocol("a COPY waits for its data")),
         };
-        taken.map_err(|cause| match copying.written {
-            0 => cause,
-            rows => PsqlError::CopiedPartly {
-                rows,
-                cause: cause.into(),
-            },
-        })?;
+        taken.map_err(|cause| self.with_effects(cause))?;
         if kind == COPY_DATA {
             self.copying = Some(copying);
             return Ok(());
         }
+        let rows = std::mem::take(&mut self.copied);
         self.output
-            .send(&CommandComplete::new(format!("COPY {}", copying.written)))?;
+            .send(&CommandComplete::new(format!("COPY {rows}")))?;
         self.run_all(copying.rest.unwrap_or_default()).await
     }
 
@@ -143,7 +136,7 @@ impl Connection<'_> {
             copying.unwritten.extend(row);
             if copying.bytes >= COPY_BYTES || (is_last && !has_more && copying.bytes > 0) {
                 let rows = std::mem::take(&mut copying.unwritten);
-                copying.written += self
+                self.copied += self
                     .session
                     .copy((&copying.table, &copying.columns), rows)
                     .await?;
