@@ -54,6 +54,8 @@ pub(crate) struct Connection<'a> {
     copying: Option<Copying>,
     /// The rows that an unfinished `COPY FROM` has stored. A cancel drops [`Copying`], but its error needs them.
     copied: usize,
+    /// The new view whose rows a `CREATE` waits for.
+    filling: Option<String>,
     /// The values of [`REPORTED`] that the client has.
     reported: [Option<String>; REPORTED.len()],
 }
@@ -83,6 +85,7 @@ impl<'a> Connection<'a> {
             recent: Recent::default(),
             copying: None,
             copied: 0,
+            filling: None,
             reported: Default::default(),
         }
     }
@@ -174,6 +177,10 @@ impl<'a> Connection<'a> {
 
     /// Adds what the failed statement has done for good.
     fn with_effects(&mut self, cause: PsqlError) -> PsqlError {
+        if let Some(view) = self.filling.take() {
+            let cause = cause.into();
+            return PsqlError::Unfilled { view, cause };
+        }
         match std::mem::take(&mut self.copied) {
             0 => cause,
             rows => PsqlError::CopiedPartly {

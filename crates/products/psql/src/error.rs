@@ -68,6 +68,8 @@ pub(crate) enum PsqlError {
     CopyFailed(String),
     #[error("the first {rows} rows of the COPY are stored; after them: {cause}")]
     CopiedPartly { rows: usize, cause: Box<Self> },
+    #[error("{view} is created, but doesn't have all its rows yet: {cause}")]
+    Unfilled { view: String, cause: Box<Self> },
     #[error("too many {what}: the limit is {limit}")]
     Limit { what: &'static str, limit: usize },
     #[error("{0} isn't supported")]
@@ -181,7 +183,7 @@ impl PsqlError {
             Self::CursorExists(_) => "42P03",
             Self::Backward => "55000",
             Self::CopyData { .. } => "22P04",
-            Self::CopiedPartly { cause, .. } => cause.code(),
+            Self::CopiedPartly { cause, .. } | Self::Unfilled { cause, .. } => cause.code(),
             Self::Cancelled | Self::Timeout | Self::CopyFailed(_) => "57014",
             Self::ReadOnly => "25006",
             Self::Unsupported(_) | Self::ColumnsChanged | Self::NotUndone => "0A000",

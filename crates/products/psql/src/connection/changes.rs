@@ -34,13 +34,15 @@ impl Connection<'_> {
         };
         self.note_change()?;
         self.output.warn(self.session.take_warnings())?;
-        // As in PostgreSQL, the next statement finds the view's rows. The view exists either way, so this can't fail.
+        // As in PostgreSQL, the next statement finds the view's rows. The view exists either way, so only a cancel or statement_timeout is an error.
         if let Some(view) = view {
+            self.filling = Some(view.text.clone());
             let cause = match tokio::time::timeout(FILL_TIME_MAX, self.session.refresh(&view)).await
             {
                 Ok(filled) => filled.err().map(|it| it.message),
                 Err(_) => Some("REFRESH MATERIALIZED VIEW waits for them".to_owned()),
             };
+            self.filling = None;
             self.output.warn(
                 cause.map(|it| format!("{} doesn't have all its rows yet: {it}", view.text)),
             )?;
