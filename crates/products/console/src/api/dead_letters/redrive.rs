@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use axum::Extension;
-use axum::http::Method;
+use axum::http::{Method, StatusCode};
 use mainstem_access::Operation;
 use mainstem_jobs::redrive::{
     Envelope, Mailbox, Marks, Owner, Progress, RedriveError, Redriven, StoredProgress, settle,
@@ -218,7 +218,16 @@ async fn apply(
                 Some(&bounds),
             )
             .await?;
-        Redriven::deserialize(done).unwrap_or_default()
+        Redriven::deserialize(done).map_err(|cause| {
+            let action = if plan.dismisses { "dismiss" } else { "redrive" };
+            console.audit(action, &path.name, Some("unknown result".to_owned()));
+            ApiError::new(
+                StatusCode::BAD_GATEWAY,
+                "Connect has accepted the request, but its response can't be read.",
+            )
+            .why(cause)
+            .remedy("Request a new preview to see which letters still wait.")
+        })?
     } else {
         mailbox.end_at(&plan.until);
         let snapshot = console.snapshot().await?;
