@@ -10,7 +10,7 @@ mod memo;
 mod pattern;
 mod postgres;
 mod regexes;
-mod syntax;
+pub(crate) mod syntax;
 mod text;
 mod times;
 mod urls;

@@ -9,6 +9,7 @@ use mainstem_syntax::statement::{arguments_of, call, cast, constant, normal, tak
 
 use super::kernel::Kernel;
 use super::zones;
+use crate::builtin::syntax::text;
 use crate::zone::Conversion;
 
 /// Rewrites an expression whose parts are rewritten already.
@@ -90,10 +91,6 @@ pub(super) fn drop_schema(name: &mut ObjectName) {
 fn last_name(name: &ObjectName) -> String {
     let last = name.0.last().and_then(|it| it.as_ident());
     last.cloned().map(normal).unwrap_or_default()
-}
-
-fn text(text: &str) -> Expr {
-    Expr::value(Value::SingleQuotedString(text.to_owned()))
 }
 
 /// Renames a call in place, or returns what replaces it.
