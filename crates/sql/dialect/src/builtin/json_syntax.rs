@@ -2,10 +2,10 @@
 
 use datafusion::sql::sqlparser::ast::{
     BinaryOperator, DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments,
-    Ident, SelectItem,
+    Ident, SelectItem, SetExpr, Value,
 };
 use mainstem_syntax::error::SqlError;
-use mainstem_syntax::statement::{arguments_of, call, cast};
+use mainstem_syntax::statement::{call, cast, constant, take};
 
 use super::syntax::{name_of, text};
 
@@ -74,39 +74,88 @@ pub(super) fn respell(function: &Function) -> Result<Option<Expr>, SqlError> {
 }
 
 fn json(value: &Expr) -> Expr {
-    match gives_json(value) {
-        true => value.clone(),
-        false => call("to_json", vec![value.clone()]),
+    let mut value = value.clone();
+    match complete_json(&mut value) {
+        true => value,
+        false => call("to_json", vec![value]),
     }
 }
 
+/// True if the value can be JSON. Its other branches, such as the default of a `coalesce`, then become JSON too.
+///
 /// JSON is TEXT here, so only its expression shows that a value needs no quotes.
-fn gives_json(value: &Expr) -> bool {
-    match value {
-        Expr::Function(inner) => match &*name_of(inner) {
-            "json_object_of" | "json_array_of" | "json_around" | "json_query" | "to_json" => true,
-            // As in PostgreSQL, the other values then count as JSON.
-            "coalesce" => arguments_of(inner).into_iter().any(gives_json),
-            _ => false,
+fn complete_json(value: &mut Expr) -> bool {
+    let branches: Vec<&mut Expr> = match value {
+        Expr::Function(inner) => match (&*name_of(inner), &mut inner.args) {
+            ("json_object_of" | "json_array_of" | "json_around" | "json_query" | "to_json", _) => {
+                return true;
+            }
+            ("coalesce", FunctionArguments::List(list)) => (list.args.iter_mut())
+                .filter_map(|it| match it {
+                    FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) => Some(value),
+                    _ => None,
+                })
+                .collect(),
+            _ => return false,
         },
         Expr::Case {
             conditions,
             else_result,
             ..
-        } => (conditions.iter().map(|it| &it.result))
-            .chain(else_result.as_deref())
-            .any(gives_json),
-        Expr::Subquery(query) => match query.body.as_select().map(|it| &it.projection[..]) {
-            Some([SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. }]) => {
-                gives_json(expr)
+        } => (conditions.iter_mut().map(|it| &mut it.result))
+            .chain(else_result.as_deref_mut())
+            .collect(),
+        Expr::Subquery(query) => {
+            let SetExpr::Select(select) = &mut *query.body else {
+                return false;
+            };
+            match &mut select.projection[..] {
+                [SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. }] => {
+                    vec![expr]
+                }
+                _ => return false,
             }
-            _ => false,
-        },
+        }
         Expr::BinaryOp { op, .. } => {
-            matches!(op, BinaryOperator::Arrow | BinaryOperator::HashArrow)
+            return matches!(op, BinaryOperator::Arrow | BinaryOperator::HashArrow);
         }
         // `::json` has become a cast to TEXT.
-        Expr::Nested(inner) | Expr::Cast { expr: inner, .. } => gives_json(inner),
-        _ => false,
+        Expr::Nested(inner)
+        | Expr::Cast {
+            expr: inner,
+            data_type: DataType::Text,
+            ..
+        } => vec![&mut **inner],
+        _ => return false,
+    };
+    let (mut has_json, mut others) = (false, Vec::new());
+    for branch in branches {
+        if complete_json(branch) {
+            has_json = true;
+        } else if !is_json_constant(branch) {
+            others.push(branch);
+        }
+    }
+    if has_json {
+        for other in others {
+            *other = call("to_json", vec![take(other)]);
+        }
+    }
+    has_json
+}
+
+/// As in PostgreSQL, the `'[]'` in `coalesce(json_agg(n), '[]')` is an array.
+fn is_json_constant(value: &Expr) -> bool {
+    match value {
+        Expr::Nested(inner)
+        | Expr::Cast {
+            expr: inner,
+            data_type: DataType::Text,
+            ..
+        } => is_json_constant(inner),
+        Expr::Value(it) if it.value == Value::Null => true,
+        _ => {
+            constant(value).is_some_and(|it| serde_json::from_str::<serde_json::Value>(it).is_ok())
+        }
     }
 }
