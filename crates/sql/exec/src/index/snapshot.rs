@@ -44,6 +44,9 @@ impl Index {
             let records = records.iter().filter(|it| reader.is_old(it));
             records.for_each(|record| drop(decoder.push(record)));
             follow::store(schema, &decoder.finish()?, &mut rows)?;
+            if reserved.try_resize(rows.memory()).is_err() {
+                return Ok(None);
+            }
         }
         Ok(Some(Snapshot { schema, rows }))
     }
