@@ -30,6 +30,9 @@ pub const DEFINITIONS: &str = own_names::DEFINITIONS_TOPIC;
 
 const VERSION: Version = Version(1);
 
+/// What another statement than `RESTART` adds to `restarts`, so that the job starts again but keeps its warning about lost records.
+pub(crate) const OWN_RESTART: u64 = 1 << 32;
+
 /// A definition, as it is stored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Definition {
@@ -64,7 +67,7 @@ pub(crate) struct Definition {
     /// True if a drill has paused it. It doesn't even start, because that would take its target from the original job.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_held: bool,
-    /// Counts the restarts that users asked for.
+    /// Counts the restarts that users asked for. The upper half counts the others: see [`OWN_RESTART`].
     pub(crate) restarts: u64,
     /// The user who created it through the node, as `User:alice@10.0.0.5`. `None` if somebody wrote it to the topic directly.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -229,6 +232,11 @@ impl Definition {
         !self.is_job()
             || (self.functions.iter())
                 .all(|(name, own)| now.get(&**name).is_none_or(|it| it == own))
+    }
+
+    /// Changes only with `RESTART`.
+    pub(crate) fn asked_restarts(&self) -> u64 {
+        self.restarts % OWN_RESTART
     }
 
     /// Changes whenever its job must start again.

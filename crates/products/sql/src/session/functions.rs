@@ -9,7 +9,7 @@ use mainstem_syntax::statement::{Function, Name, generated, same_text};
 use serde_json::Value;
 
 use super::{Outcome, Session};
-use crate::catalog::definitions::{Catalog, Change, Definition};
+use crate::catalog::definitions::{Catalog, Change, Definition, OWN_RESTART};
 use crate::catalog::permission::{Refusal, check_drop, check_new, require_admin};
 use crate::define::function::{check_alone, key};
 
@@ -168,7 +168,7 @@ fn followers(new: &Function, statement: &str, catalog: &Catalog) -> Result<Vec<C
         catalog.check_settled([job].into_iter())?;
         let mut next = definition.clone();
         next.functions.insert(name.clone(), statement.to_owned());
-        next.restarts += 1;
+        next.restarts += OWN_RESTART;
         changes.push((job.to_owned(), Some(next)));
     }
     Ok(changes)

@@ -18,7 +18,7 @@ use super::replace::check_owner;
 use super::store::check_free;
 use super::{Outcome, Session, missing};
 use crate::catalog::definitions::next::{Built, Next, Phase};
-use crate::catalog::definitions::{Catalog, Change, Definition};
+use crate::catalog::definitions::{Catalog, Change, Definition, OWN_RESTART};
 use crate::catalog::permission::{Refusal, check_new, require_topic, visible};
 use crate::jobs::traces;
 
@@ -239,7 +239,7 @@ fn moved(
         ..Next::new(
             (to.to_owned(), number),
             Definition {
-                restarts: old.restarts + 1,
+                restarts: old.restarts + OWN_RESTART,
                 ..new.clone()
             },
             when::now_ms(),

@@ -22,7 +22,7 @@ use super::output::{check_empty, has_records};
 use super::store::new_sources;
 use super::undeclared::{Inferred, Inputs};
 use super::{GLANCE, Outcome, Session, places, retention};
-use crate::catalog::definitions::{Catalog, Change, Definition};
+use crate::catalog::definitions::{Catalog, Change, Definition, OWN_RESTART};
 use crate::catalog::permission::{check_drop, check_job, check_new, require_topic, visible};
 use crate::define::rebuild::{self, Readers, Step, affected};
 use crate::jobs::traces;
@@ -293,7 +293,7 @@ impl Session {
         }
         let held = |old: &Definition| Definition {
             waits_for: Some(name.to_owned()),
-            restarts: old.restarts + 1,
+            restarts: old.restarts + OWN_RESTART,
             ..old.clone()
         };
         let decide = async |catalog: &Catalog| -> Result<Vec<Change>, SqlError> {

@@ -13,7 +13,7 @@ use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::Kind;
 use serde::{Deserialize, Serialize};
 
-use super::{Catalog, Change, Definition};
+use super::{Catalog, Change, Definition, OWN_RESTART};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Next {
@@ -131,7 +131,7 @@ impl Definition {
         let held = next.as_ref().filter(|it| it.phase >= Phase::Draining);
         let waits_for = held.map(|it| it.root.0.clone());
         Self {
-            restarts: self.restarts + u64::from(waits_for != self.waits_for),
+            restarts: self.restarts + OWN_RESTART * u64::from(waits_for != self.waits_for),
             waits_for,
             next: next.map(Box::new),
             ..self.clone()
@@ -239,4 +239,21 @@ impl Catalog {
 /// The name of the job that takes a replacement through its phases.
 pub(crate) fn switch_job(root: &str) -> String {
     format!("{root}.switch")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cancelled_replacement_is_no_restart_by_the_user() {
+        let mut old = Definition::new(Kind::View);
+        old.restarts = 3;
+        old.next = Some(Next::new(("v".to_owned(), 1), old.clone(), 0).into());
+        let held = old.in_phase(Some(Phase::Draining), 0);
+        let back = held.in_phase(None, 0);
+        assert_ne!(held.run(), old.run());
+        assert_ne!(back.run(), held.run());
+        assert_eq!((held.asked_restarts(), back.asked_restarts()), (3, 3));
+    }
 }

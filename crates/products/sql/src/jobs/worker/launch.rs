@@ -19,7 +19,7 @@ impl<'a> Launch<'a> {
         // RESTART begins another run, which has no strikes.
         let run = format!("{name} {:?}", definition.run());
         match context.options.suspects.admit(run) {
-            Ok(suspect) => Ok(Self(&context.host, suspect, definition.restarts)),
+            Ok(suspect) => Ok(Self(&context.host, suspect, definition.asked_restarts())),
             Err(CrashLoop { crashes }) => Err(format!(
                 "the process for jobs on {} has ended {crashes} times while this job was computing; \
                  nothing is lost: find the cause in the node's log, then RESTART the job",
