@@ -32,8 +32,11 @@ pub(crate) fn samples() -> (&'static str, Vec<String>) {
 }
 
 /// Runs records in random steps of at most `most`.
-fn in_steps(sql: &str, mut records: &[Record], most: u32, dice: &mut Dice) -> Running {
-    let mut view = Running::new(sql, &topics());
+fn in_steps(sql: &str, records: &[Record], most: u32, dice: &mut Dice) -> Running {
+    feed(Running::new(sql, &topics()), records, most, dice)
+}
+
+fn feed(mut view: Running, mut records: &[Record], most: u32, dice: &mut Dice) -> Running {
     view.step(&names());
     while !records.is_empty() {
         let (step, rest) = records.split_at(records.len().min(1 + dice.below(most) as usize));
@@ -46,11 +49,11 @@ fn in_steps(sql: &str, mut records: &[Record], most: u32, dice: &mut Dice) -> Ru
 #[test]
 fn windows_equal_the_batch_answer_without_late_rows() {
     let mut dice = Dice::new(1);
-    for sql in queries() {
+    for (turn, sql) in (0..).zip(queries()) {
         let mut records = events(&mut dice, 2);
         let wanted = batch_answer(sql, &records);
         assert!(wanted.len() > 2, "{sql}");
-        let live = in_steps(sql, &records, 8, &mut dice);
+        let live = feed(Running::in_turn(sql, turn), &records, 8, &mut dice);
         assert_eq!(rows(&live.written), wanted, "{sql}");
         assert_eq!(
             live.written.len(),
@@ -65,7 +68,8 @@ fn windows_equal_the_batch_answer_without_late_rows() {
         } else {
             " EMIT CHANGES"
         };
-        let replay = in_steps(&format!("{sql}{changes}"), &records, 30, &mut dice);
+        let replay = Running::in_turn(&format!("{sql}{changes}"), turn + 1);
+        let replay = feed(replay, &records, 30, &mut dice);
         assert_eq!(rows(&replay.written), wanted, "{sql}{changes}");
         assert_eq!(live.late, replay.late, "{sql}");
         // Only the layout and the table are left. DISTINCT ON keeps its keys for a day.
@@ -181,7 +185,7 @@ fn check_crashes_against(sql: &str, batch: &str, seed: u64) {
         let status = Status::default();
         status.finish();
         let mut client = log.client(Faults::Often { seed, every: 25 });
-        let body = || Running::new(sql, &topics()).body;
+        let body = || Running::in_turn(sql, seed).body;
         futures::executor::block_on(run(&mut client, &Job::new("v", &["o"]), body, &status))
             .unwrap();
     }

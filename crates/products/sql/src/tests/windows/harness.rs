@@ -168,6 +168,16 @@ impl Running {
             ttl,
             ..Edition::PostgreSql.into()
         };
+        Self::by(sql, topics, rules)
+    }
+
+    /// Plans as for a stored view of an earlier release in even turns, and as for a new view in odd ones.
+    pub(super) fn in_turn(sql: &str, turn: u64) -> Self {
+        let edition = [Edition::PostgreSql, Edition::Incremental][turn as usize % 2];
+        Self::by(sql, &topics(), edition.into())
+    }
+
+    fn by(sql: &str, topics: &BTreeMap<String, TopicSchema>, rules: Rules) -> Self {
         let (body, schema) =
             plan::view_by(&query(sql, "").expect(sql), topics, "v", rules).expect(sql);
         let mut clock = Clock::at(0);

@@ -158,7 +158,7 @@ fn frames_without_a_bound_are_refused_with_a_remedy() {
     }
 }
 
-/// The other tests plan as for a stored view of an earlier release, which keeps no totals.
+/// `Running::new` plans as for a stored view of an earlier release, which keeps no totals.
 #[test]
 fn totals_that_take_rows_back_equal_the_batch_answer() {
     let (records, mut checked) = (events(&mut Dice::new(5), 2), 0);
