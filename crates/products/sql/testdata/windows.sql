@@ -26,3 +26,6 @@ WITH m AS (SELECT window_time, count(*) AS n FROM {hop} WHERE {open} GROUP BY 1)
 SELECT m.*, name FROM (SELECT window_start, k, count(*) AS n FROM {tumble} WHERE {open} GROUP BY 1, 2) m LEFT JOIN t ON m.k = t.k EMIT FINAL
 WITH m AS (SELECT window_start AS first, count(*) AS n FROM {hop} WHERE {open} GROUP BY 1) SELECT window_start, first, sum(n) AS n FROM HOP(m, first, INTERVAL '4' SECOND, INTERVAL '12' SECOND) GROUP BY 1, 2
 SELECT window_start, sum(n) AS n FROM (SELECT window_start, count(*) AS n FROM {tumble} WHERE {open} GROUP BY 1 UNION ALL SELECT window_start, v FROM {tumble} WHERE {open}) GROUP BY 1
+
+-- A new view keeps partial results for these, and an earlier one the rows.
+SELECT k, window_start, bool_and(v > 0) AS a, bool_or(v > 1) AS b, first_value(v ORDER BY id) AS f, last_value(v ORDER BY ts, id) AS l FROM {hop} WHERE {open} GROUP BY 1, 2
