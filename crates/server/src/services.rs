@@ -182,6 +182,7 @@ impl Sockets {
             keeps_seat: worker.keeps_seat,
             address: worker_address(node, listener.local_addr()?),
             connectors: mainstem_connectors::CONNECTORS,
+            extras: mainstem_connectors::extras,
             files: worker.files.clone(),
             variables: services.variables.clone(),
             gate,

@@ -26,7 +26,7 @@ mod text;
 mod unsupported;
 
 use mainstem_outbound::{http, tls};
-use mainstem_plugin::Connector;
+use mainstem_plugin::{Connector, Extras};
 
 pub use columns::PRECISION;
 pub use iceberg::{CONNECTOR as ICEBERG_SINK, lake_writer};
@@ -52,6 +52,28 @@ pub static CONNECTORS: &[&Connector] = &[
     &datagen::CONNECTOR,
 ];
 
+/// What a connector can do besides copying.
+pub fn extras(connector: &Connector) -> Extras {
+    let all = [
+        (&clickhouse::CONNECTOR, clickhouse::EXTRAS),
+        (&elasticsearch::CONNECTOR, elasticsearch::EXTRAS),
+        (&iceberg::CONNECTOR, iceberg::EXTRAS),
+        (&jdbc::debezium::CONNECTOR, jdbc::debezium::EXTRAS),
+        (&jdbc::CONNECTOR, jdbc::EXTRAS),
+        (&mqtt::SOURCE, mqtt::EXTRAS),
+        (&mysql::MYSQL, mysql::MYSQL_EXTRAS),
+        (&mysql::MARIADB, mysql::MARIADB_EXTRAS),
+        (&postgres::CONNECTOR, postgres::EXTRAS),
+        (&redis::CONNECTOR, redis::EXTRAS),
+    ];
+    let found = all.into_iter().find(|(it, _)| it.class == connector.class);
+    found.map_or(Extras::NONE, |(_, extras)| extras)
+}
+
 #[cfg(doctest)]
 #[doc = include_str!("../../../../docs/connectors/write-a-connector.md")]
 struct Tutorial;
+
+#[cfg(doctest)]
+#[doc = include_str!("../releases/3.md")]
+struct Release3;

@@ -9,7 +9,7 @@ use crate::sink::Sink;
 use crate::source::{Source, SourceOffset};
 use crate::trial::{Sample, Tried};
 
-/// A class of connector.
+/// A class of connector. It gets no further field, because users' code names them all: see [`Extras`].
 pub struct Connector {
     /// The name of the Java class that users know.
     pub class: &'static str,
@@ -20,9 +20,6 @@ pub struct Connector {
     pub options: &'static [OptionDef],
     /// Checks what the table can't express, without I/O. It is called only if each option is valid by itself.
     pub check: fn(&Config) -> Result<(), Problem>,
-    /// Ends what a source holds in the other system, such as a session. The runtime calls it when no task runs: before it deletes the connector,
-    /// and before it removes offsets.
-    pub release: Option<Release>,
     /// How many tasks are of use. `tasks.max` may lower this.
     pub tasks_max: fn(&Config) -> usize,
     /// The file or directory that it reads or writes on its worker's machine. In a cluster, its tasks stay on that machine.
@@ -30,11 +27,27 @@ pub struct Connector {
     pub guarantee: fn(&Config) -> Guarantee,
     /// Without it, a trial covers only the converters and transforms of a sink.
     pub trial: Option<Trial>,
+    pub direction: Direction,
+}
+
+/// What only some connectors can do. End a value with `..Extras::NONE`, so that it survives a new field.
+#[derive(Clone, Copy)]
+pub struct Extras {
+    /// Ends what a source holds in the other system, such as a session. The runtime calls it when no task runs: before it deletes the connector,
+    /// and before it removes offsets.
+    pub release: Option<Release>,
     /// Without it, `reconcile` can't tell whether a copy is right.
     pub far_end: Option<FarEnd>,
     /// A redrive leaves out the dead letters whose row has a newer record.
     pub row_key: RowKey,
-    pub direction: Direction,
+}
+
+impl Extras {
+    pub const NONE: Self = Self {
+        release: None,
+        far_end: None,
+        row_key: |_, _| None,
+    };
 }
 
 /// How a class of connector is tried.

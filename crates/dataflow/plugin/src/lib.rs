@@ -16,7 +16,7 @@ mod source;
 mod stages;
 mod trial;
 
-pub use connector::{Connector, Direction, Guarantee, Release, RowKey, Trial};
+pub use connector::{Connector, Direction, Extras, Guarantee, Release, RowKey, Trial};
 pub use context::Context;
 pub use data::{Datum, Field, Kind, Schema, Value, logical};
 pub use error::{BadRecord, Error, Problem};

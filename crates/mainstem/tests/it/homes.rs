@@ -51,6 +51,7 @@ impl Machine {
             keeps_seat: false,
             address: address.clone(),
             connectors: mainstem_connectors::CONNECTORS,
+            extras: mainstem_connectors::extras,
             files: files.clone(),
             variables: Variables::Only(Vec::new()),
             gate: mainstem_web::Gate::default(),

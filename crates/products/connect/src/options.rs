@@ -19,6 +19,7 @@ pub struct ConnectOptions {
     /// The `worker_id` in statuses: the address of the REST API.
     pub address: String,
     pub connectors: &'static [&'static Connector],
+    pub extras: fn(&Connector) -> mainstem_plugin::Extras,
     pub files: Files,
     pub variables: Variables,
     pub gate: Gate,

@@ -119,6 +119,7 @@ pub(crate) struct Task {
     pub(crate) files: Files,
     /// See [`crate::ConnectOptions::is_drill`].
     pub(crate) is_drill: bool,
+    pub(crate) release: Option<mainstem_plugin::Release>,
     pub(crate) status: Arc<Status>,
     pub(crate) notes: Arc<Mutex<Notes>>,
 }

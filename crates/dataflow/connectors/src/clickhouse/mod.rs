@@ -18,8 +18,8 @@ use std::time::Duration;
 
 use mainstem_outbound::service::idempotency_key;
 use mainstem_plugin::{
-    BadRecord, Commit, Connector, Context, Direction, Error, FarEnd, Guarantee, Origin, Partition,
-    Pending, Position, Record, Sample, Sink, Trial, Tried,
+    BadRecord, Commit, Connector, Context, Direction, Error, Extras, FarEnd, Guarantee, Origin,
+    Partition, Pending, Position, Record, Sample, Sink, Trial, Tried,
 };
 
 use client::{Client, quote};
@@ -35,7 +35,6 @@ pub static CONNECTOR: Connector = Connector {
     readme: include_str!("README.md"),
     options: config::OPTIONS,
     check: |config| Settings::read(config).map(drop),
-    release: None,
     tasks_max: |_| usize::MAX,
     local_path: |_| None,
     guarantee: |config| match config.boolean("exactlyOnce") {
@@ -47,12 +46,16 @@ pub static CONNECTOR: Connector = Connector {
         scope: "The trial logs in, and checks the records against the tables that exist. It writes nothing.",
         run: |context, sample| Box::pin(trial(context, sample)),
     }),
+    direction: Direction::Sink(|context| Box::pin(start(context))),
+};
+
+pub(crate) const EXTRAS: Extras = Extras {
     far_end: Some(FarEnd::Copied(|context| Box::pin(copied::open(context)))),
     row_key: |config, _| {
         let settings = Settings::read(config).ok()?;
         settings.is_upsert.then_some(settings.key)
     },
-    direction: Direction::Sink(|context| Box::pin(start(context))),
+    ..Extras::NONE
 };
 
 /// A login that works, and what the sink has learned of the server.
@@ -233,10 +236,8 @@ impl ClickHouseSink {
                 );
                 continue;
             };
-            let (own, mut groups) = (
-                self.server.own_columns(&table),
-                BTreeMap::<_, Vec<u8>>::new(),
-            );
+            let own = self.server.own_columns(&table);
+            let mut groups = BTreeMap::<_, Vec<u8>>::new();
             match self.server.check(&table, &all[0].key)? {
                 Some(warning) => self.warnings.insert((name.to_owned(), "repeats"), warning),
                 None => self.warnings.remove(&(name.to_owned(), "repeats")),

@@ -31,7 +31,6 @@ pub static CONNECTOR: Connector = Connector {
     readme: include_str!("README.md"),
     options: config::OPTIONS,
     check: config::check,
-    release: None,
     tasks_max: |_| TASKS_MAX,
     local_path: |config| {
         config
@@ -51,8 +50,6 @@ pub static CONNECTOR: Connector = Connector {
             })
         },
     }),
-    far_end: None,
-    row_key: |_, _| None,
     direction: Direction::Source(|context, offsets| {
         Box::pin(async move { start(&context, &offsets) })
     }),

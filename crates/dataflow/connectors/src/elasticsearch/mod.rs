@@ -15,8 +15,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use mainstem_plugin::{
-    BadRecord, Commit, Config, Connector, Direction, Error, Guarantee, Origin, Pending, Position,
-    Record, Sink, Trial, Tried,
+    BadRecord, Commit, Config, Connector, Direction, Error, Extras, Guarantee, Origin, Pending,
+    Position, Record, Sink, Trial, Tried,
 };
 use mainstem_stdx::Backoff;
 use reqwest::Method;
@@ -35,7 +35,6 @@ pub static CONNECTOR: Connector = Connector {
     readme: include_str!("README.md"),
     options: config::OPTIONS,
     check: config::check,
-    release: None,
     tasks_max: |_| usize::MAX,
     local_path: |_| None,
     guarantee: |_| Guarantee::EffectivelyOnce,
@@ -50,8 +49,11 @@ pub static CONNECTOR: Connector = Connector {
             })
         },
     }),
-    far_end: None,
     // A redrive must not drop the letters of a topic whose records all become documents.
+    direction: Direction::Sink(|context| Box::pin(async { start(context.config) })),
+};
+
+pub(crate) const EXTRAS: Extras = Extras {
     row_key: |config, topic| {
         let ignores_key = match topic {
             Some(topic) => TopicSwitch::new(config, "key.ignore").is_on(topic),
@@ -59,7 +61,7 @@ pub static CONNECTOR: Connector = Connector {
         };
         (!ignores_key).then(Vec::new)
     },
-    direction: Direction::Sink(|context| Box::pin(async { start(context.config) })),
+    ..Extras::NONE
 };
 
 struct SearchSink {

@@ -134,7 +134,7 @@ fn a_record_replaces_another_only_if_keys_are_the_ids() {
         ("topic.key.ignore=t", Some("u"), true),
     ] {
         let config = config(&CONNECTOR, &format!("connection.url=http://a {options}"));
-        let key = (CONNECTOR.row_key)(&config, topic);
+        let key = (crate::extras(&CONNECTOR).row_key)(&config, topic);
         assert_eq!(key.is_some(), replaces, "{options} {topic:?}");
     }
 }

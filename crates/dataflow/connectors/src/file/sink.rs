@@ -25,7 +25,6 @@ pub static SINK: Connector = Connector {
         "The file to append to. Its directory must exist.",
     )],
     check: |_| Ok(()),
-    release: None,
     tasks_max: |_| usize::MAX,
     local_path: |config| Some(config.text("file").to_owned()),
     guarantee: |_| Guarantee::AtLeastOnce,
@@ -33,8 +32,6 @@ pub static SINK: Connector = Connector {
         scope: "The trial checks that the path is allowed. It doesn't open the file.",
         run: |context, _| Box::pin(async move { permitted(&context).map(|_| Tried::default()) }),
     }),
-    far_end: None,
-    row_key: |_, _| None,
     direction: Direction::Sink(|context| Box::pin(async move { start(context) })),
 };
 

@@ -33,7 +33,6 @@ pub static SOURCE: Connector = Connector {
         ),
     ],
     check: |_| Ok(()),
-    release: None,
     tasks_max: |_| 1,
     local_path: |config| Some(config.text("file").to_owned()),
     guarantee: |_| Guarantee::ExactlyOnce,
@@ -50,8 +49,6 @@ pub static SOURCE: Connector = Connector {
             })
         },
     }),
-    far_end: None,
-    row_key: |_, _| None,
     direction: Direction::Source(|context, offsets| {
         Box::pin(async move { start(&context, &offsets) })
     }),

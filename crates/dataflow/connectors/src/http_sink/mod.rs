@@ -29,7 +29,6 @@ pub static CONNECTOR: Connector = Connector {
         config::rules(config)?;
         Encoder::new("", config).map(drop)
     },
-    release: None,
     tasks_max: |_| usize::MAX,
     local_path: |_| None,
     guarantee: |_| Guarantee::AtLeastOnce,
@@ -44,8 +43,6 @@ pub static CONNECTOR: Connector = Connector {
             })
         },
     }),
-    far_end: None,
-    row_key: |_, _| None,
     direction: Direction::Sink(|context| Box::pin(start(context))),
 };
 

@@ -20,8 +20,8 @@ use std::time::Duration;
 
 use arrow_schema::Schema;
 use mainstem_plugin::{
-    BadRecord, Commit, Connector, Context, Direction, Error, FarEnd, Files, Guarantee, Origin,
-    Partition, Pending, Position, Record, Sink, Trial, Tried,
+    BadRecord, Commit, Connector, Context, Direction, Error, Extras, FarEnd, Files, Guarantee,
+    Origin, Partition, Pending, Position, Record, Sink, Trial, Tried,
 };
 use mainstem_sinks::{ColumnNames, Lake, NewTable, SinkError, Target, Upserts};
 
@@ -42,7 +42,6 @@ pub static CONNECTOR: Connector = Connector {
     readme: include_str!("README.md"),
     options: config::OPTIONS,
     check: |config| Settings::read(config).map(drop),
-    release: None,
     // Each task would need the keys of the whole table.
     tasks_max: |config| {
         if config.boolean(config::UPSERT) {
@@ -73,12 +72,16 @@ pub static CONNECTOR: Connector = Connector {
             })
         },
     }),
+    direction: Direction::Sink(|context| Box::pin(start(context))),
+};
+
+pub(crate) const EXTRAS: Extras = Extras {
     far_end: Some(FarEnd::Copied(|context| Box::pin(copied::open(context)))),
     row_key: |config, _| {
         let settings = Settings::read(config).ok().filter(|it| it.is_upsert)?;
         settings.shared_id_columns().map(<[String]>::to_vec)
     },
-    direction: Direction::Sink(|context| Box::pin(start(context))),
+    ..Extras::NONE
 };
 
 struct IcebergSink {

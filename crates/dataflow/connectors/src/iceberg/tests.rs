@@ -68,7 +68,7 @@ fn a_redrive_names_rows_by_the_id_columns_of_their_tables() {
     ] {
         let all = format!("iceberg.catalog.warehouse=lake ~s.upsert-mode-enabled=true {options}");
         let config = fixtures::config(&CONNECTOR, &all.replace('~', "iceberg.table"));
-        let key = (CONNECTOR.row_key)(&config, None).map(|fields| fields.join(","));
+        let key = (crate::extras(&CONNECTOR).row_key)(&config, None).map(|fields| fields.join(","));
         assert_eq!(key.as_deref(), expected, "{options}");
     }
 }

@@ -1,7 +1,7 @@
 //! Debezium's JDBC sink: its options, and the rules in which it differs from Confluent's.
 
 use mainstem_plugin::OptionType::{Boolean, Choice, List, String as Text};
-use mainstem_plugin::{BadRecord, Config, Connector, Direction, OptionDef, Problem, Trial};
+use mainstem_plugin::{BadRecord, Config, Connector, Direction, Extras, OptionDef, Problem, Trial};
 
 use super::class::Class;
 use super::config::{self, Settings};
@@ -18,12 +18,16 @@ pub(crate) static CONNECTOR: Connector = Connector {
         scope: trial::SCOPE,
         run: |context, sample| Box::pin(trial::run(Class::Debezium, context, sample)),
     }),
+    direction: Direction::Sink(|context| Box::pin(start(Class::Debezium, context))),
+    ..super::CONFLUENT
+};
+
+pub(crate) const EXTRAS: Extras = Extras {
     far_end: Some(mainstem_plugin::FarEnd::Copied(|context| {
         Box::pin(super::copied::open(Class::Debezium, context))
     })),
     row_key: |config, _| super::row_key(Class::Debezium, config),
-    direction: Direction::Sink(|context| Box::pin(start(Class::Debezium, context))),
-    ..super::CONFLUENT
+    ..Extras::NONE
 };
 
 /// Starts a placeholder for a field of an event's `source`, such as `${source.table}`.

@@ -15,8 +15,8 @@ mod url;
 use std::sync::Arc;
 
 use mainstem_plugin::{
-    BadRecord, Commit, Config, Connector, Context, Direction, Error, FarEnd, Guarantee, Origin,
-    Partition, Pending, Position, Record, Sink, Trial,
+    BadRecord, Commit, Config, Connector, Context, Direction, Error, Extras, FarEnd, Guarantee,
+    Origin, Partition, Pending, Position, Record, Sink, Trial,
 };
 use mainstem_sinks::{Action, Database, SinkError};
 
@@ -35,7 +35,6 @@ const CONFLUENT: Connector = Connector {
     readme: include_str!("README.md"),
     options: config::OPTIONS,
     check: |config| Settings::read(Class::Confluent, config).map(drop),
-    release: None,
     // SQLite has one writer at a time.
     tasks_max: |config| match Url::read(config) {
         Ok(Url::Sqlite(_)) => 1,
@@ -52,11 +51,15 @@ const CONFLUENT: Connector = Connector {
         scope: trial::SCOPE,
         run: |context, sample| Box::pin(trial::run(Class::Confluent, context, sample)),
     }),
+    direction: Direction::Sink(|context| Box::pin(start(Class::Confluent, context))),
+};
+
+pub(crate) const EXTRAS: Extras = Extras {
     far_end: Some(FarEnd::Copied(|context| {
         Box::pin(copied::open(Class::Confluent, context))
     })),
     row_key: |config, _| row_key(Class::Confluent, config),
-    direction: Direction::Sink(|context| Box::pin(start(Class::Confluent, context))),
+    ..Extras::NONE
 };
 
 fn row_key(class: Class, config: &Config) -> Option<Vec<String>> {

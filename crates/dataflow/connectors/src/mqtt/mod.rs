@@ -10,6 +10,7 @@ mod source;
 mod wire;
 
 pub use sink::SINK;
+pub(crate) use source::EXTRAS;
 pub use source::SOURCE;
 
 #[cfg(test)]

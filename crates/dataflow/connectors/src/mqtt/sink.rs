@@ -21,7 +21,6 @@ pub static SINK: Connector = Connector {
     readme: include_str!("sink.md"),
     options: config::SINK_OPTIONS,
     check: |config| Outgoing::new(config).and(config::check_connection(config)),
-    release: None,
     tasks_max: |_| usize::MAX,
     local_path: |_| None,
     guarantee: |_| Guarantee::AtLeastOnce,
@@ -37,8 +36,6 @@ pub static SINK: Connector = Connector {
             })
         },
     }),
-    far_end: None,
-    row_key: |_, _| None,
     direction: Direction::Sink(|context| Box::pin(start(context))),
 };
 

@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use mainstem_plugin::{
-    Batch, Config, Connector, Context, Datum, Direction, Error, Guarantee, Header, Kind, Pending,
-    Record, Schema, Source, SourceOffset, Trial, Tried, Value,
+    Batch, Config, Connector, Context, Datum, Direction, Error, Extras, Guarantee, Header, Kind,
+    Pending, Record, Schema, Source, SourceOffset, Trial, Tried, Value,
 };
 use rumqttc::PacketType;
 use rumqttc::v5::mqttbytes::QoS;
@@ -31,7 +31,6 @@ pub static SOURCE: Connector = Connector {
     readme: include_str!("source.md"),
     options: config::SOURCE_OPTIONS,
     check: config::check_source,
-    release: Some(|context, offsets| Box::pin(release(context, offsets))),
     tasks_max: |_| 1,
     local_path: |_| None,
     guarantee: |_| Guarantee::AtLeastOnce,
@@ -39,9 +38,12 @@ pub static SOURCE: Connector = Connector {
         scope: "The trial covers the login and the filters, in a session of its own. It transforms the messages that arrive at once.",
         run: |context, _| Box::pin(trial(context)),
     }),
-    far_end: None,
-    row_key: |_, _| None,
     direction: Direction::Source(|context, offsets| Box::pin(start(context, offsets))),
+};
+
+pub(crate) const EXTRAS: Extras = Extras {
+    release: Some(|context, offsets| Box::pin(release(context, offsets))),
+    ..Extras::NONE
 };
 
 const CLIENT_ID: &str = "client.id";

@@ -35,8 +35,8 @@ mod transactions;
 mod values;
 
 use mainstem_plugin::{
-    Config, Connector, Context, Direction, Error, FarEnd, Finding, Guarantee, Source, SourceOffset,
-    Trial, Tried,
+    Config, Connector, Context, Direction, Error, Extras, FarEnd, Finding, Guarantee, Source,
+    SourceOffset, Trial, Tried,
 };
 
 use settings::Settings;
@@ -47,7 +47,6 @@ pub static MYSQL: Connector = Connector {
     readme: include_str!("README.md"),
     options: config::OPTIONS,
     check: |config| Settings::new(config, "mysql").map(drop),
-    release: None,
     tasks_max: |_| 1,
     local_path: |_| None,
     guarantee: |config| match config.text("snapshot.locking.mode") {
@@ -58,11 +57,14 @@ pub static MYSQL: Connector = Connector {
         scope: "The trial covers the login, the settings of the binlog, the right to replicate, and the definitions of the tables. It takes no lock.",
         run: |context, _| Box::pin(trial(context)),
     }),
+    direction: Direction::Source(|context, offsets| Box::pin(start(context, "mysql", offsets))),
+};
+
+pub(crate) const MYSQL_EXTRAS: Extras = Extras {
     far_end: Some(FarEnd::Captured(|context| {
         Box::pin(captured::open(context, "mysql"))
     })),
-    row_key: |_, _| None,
-    direction: Direction::Source(|context, offsets| Box::pin(start(context, "mysql", offsets))),
+    ..Extras::NONE
 };
 
 pub static MARIADB: Connector = Connector {
@@ -72,11 +74,15 @@ pub static MARIADB: Connector = Connector {
              The page of the [MySQL source](mysql-source.md) covers both.\n",
     check: |config| Settings::new(config, "mariadb").map(drop),
     guarantee,
+    direction: Direction::Source(|context, offsets| Box::pin(start(context, "mariadb", offsets))),
+    ..MYSQL
+};
+
+pub(crate) const MARIADB_EXTRAS: Extras = Extras {
     far_end: Some(FarEnd::Captured(|context| {
         Box::pin(captured::open(context, "mariadb"))
     })),
-    direction: Direction::Source(|context, offsets| Box::pin(start(context, "mariadb", offsets))),
-    ..MYSQL
+    ..Extras::NONE
 };
 
 fn guarantee(config: &Config) -> Guarantee {

@@ -31,7 +31,9 @@ mod table;
 mod tests;
 mod values;
 
-use mainstem_plugin::{Connector, Direction, FarEnd, Finding, Guarantee, Source, Trial, Tried};
+use mainstem_plugin::{
+    Connector, Direction, Extras, FarEnd, Finding, Guarantee, Source, Trial, Tried,
+};
 
 pub static CONNECTOR: Connector = Connector {
     class: "io.debezium.connector.postgresql.PostgresConnector",
@@ -39,7 +41,6 @@ pub static CONNECTOR: Connector = Connector {
     readme: include_str!("README.md"),
     options: config::OPTIONS,
     check: |config| settings::Settings::new(config).map(drop),
-    release: None,
     tasks_max: |_| 1,
     local_path: |_| None,
     guarantee: |config| match config.text("snapshot.mode") {
@@ -65,14 +66,17 @@ pub static CONNECTOR: Connector = Connector {
             })
         },
     }),
-    far_end: Some(FarEnd::Captured(|context| {
-        Box::pin(captured::open(context))
-    })),
-    row_key: |_, _| None,
     direction: Direction::Source(|context, offsets| {
         Box::pin(async move {
             let capture = source::Capture::start(&context, &offsets).await?;
             Ok(Box::new(capture) as Box<dyn Source>)
         })
     }),
+};
+
+pub(crate) const EXTRAS: Extras = Extras {
+    far_end: Some(FarEnd::Captured(|context| {
+        Box::pin(captured::open(context))
+    })),
+    ..Extras::NONE
 };

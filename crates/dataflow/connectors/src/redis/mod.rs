@@ -9,8 +9,8 @@ mod limits;
 use std::time::Duration;
 
 use mainstem_plugin::{
-    BadRecord, Commit, Config, Connector, Direction, Error, Guarantee, Origin, Pending, Position,
-    Record, Sink, Trial, Tried,
+    BadRecord, Commit, Config, Connector, Direction, Error, Extras, Guarantee, Origin, Pending,
+    Position, Record, Sink, Trial, Tried,
 };
 use redis::aio::{ConnectionLike, MultiplexedConnection};
 use redis::{AsyncConnectionConfig, Cmd, ErrorKind, RedisError, Value as Reply};
@@ -24,7 +24,6 @@ pub static CONNECTOR: Connector = Connector {
     readme: include_str!("README.md"),
     options: config::OPTIONS,
     check: config::check,
-    release: None,
     tasks_max: |_| usize::MAX,
     local_path: |_| None,
     guarantee: |_| Guarantee::EffectivelyOnce,
@@ -39,9 +38,12 @@ pub static CONNECTOR: Connector = Connector {
             })
         },
     }),
-    far_end: None,
-    row_key: |_, _| Some(Vec::new()),
     direction: Direction::Sink(|context| Box::pin(start(context.config))),
+};
+
+pub(crate) const EXTRAS: Extras = Extras {
+    row_key: |_, _| Some(Vec::new()),
+    ..Extras::NONE
 };
 
 #[derive(Debug, thiserror::Error)]

@@ -27,7 +27,6 @@ pub static CONNECTOR: Connector = Connector {
     readme: include_str!("README.md"),
     options: config::OPTIONS,
     check: config::check,
-    release: None,
     tasks_max: |_| usize::MAX,
     local_path: |_| None,
     guarantee: config::guarantee,
@@ -42,8 +41,6 @@ pub static CONNECTOR: Connector = Connector {
             })
         },
     }),
-    far_end: None,
-    row_key: |_, _| None,
     direction: Direction::Sink(|context| Box::pin(start(context.config))),
 };
 

@@ -55,9 +55,10 @@ pub(super) async fn run(call: Call, Path(name): Path<String>, body: Bytes) -> Re
             permit(&call, &plan, &mut mailbox)?;
             let ticket = charge_caller(&call, &stored, &mut mailbox).await?;
             call.audit("connector.redrive", &name);
+            let row_key = (call.service.options.extras)(plan.connector).row_key;
             mailbox.mark_keyed(|topic| {
                 let topic = plan.transforms.is_empty().then_some(topic);
-                (plan.connector.row_key)(&plan.config, topic)
+                row_key(&plan.config, topic)
             });
             let task = tokio::spawn(async move {
                 let _ticket = ticket;

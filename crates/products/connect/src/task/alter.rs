@@ -46,7 +46,7 @@ pub(crate) async fn run(
             .map(|place| (partition_key(place), None))
             .collect(),
     };
-    if let Some(release) = task.plan.connector.release.filter(|_| !task.is_drill) {
+    if let Some(release) = task.release.filter(|_| !task.is_drill) {
         let mut removed = offsets.all();
         removed
             .retain(|SourceOffset { partition, .. }| changes.contains(&(partition.clone(), None)));

@@ -66,7 +66,7 @@ impl Comparison {
         rights: &Rights,
         request: &Request,
     ) -> Result<Outcome, Error> {
-        let Some(far_end) = plan.connector.far_end else {
+        let Some(far_end) = (self.service.options.extras)(plan.connector).far_end else {
             return Err(Error::fatal(format!(
                 "the rows of a {} can't be read back",
                 plan.connector.alias

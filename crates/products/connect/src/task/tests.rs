@@ -109,13 +109,10 @@ const fn connector(class: &'static str, direction: Direction) -> Connector {
         readme: "",
         options: &[],
         check: |_| Ok(()),
-        release: None,
         tasks_max: |_| 1,
         local_path: |_| None,
         guarantee: |_| Guarantee::ExactlyOnce,
         trial: None,
-        far_end: None,
-        row_key: |_, _| None,
         direction,
     }
 }
@@ -161,6 +158,7 @@ fn task(class: &str, options: &[(&str, &str)]) -> Task {
     let plan = check(&environment, &properties.collect()).plan.unwrap();
     Task {
         is_drill: false,
+        release: None,
         run: 0,
         id: TaskId::new("c", 0),
         tasks: 1,

@@ -200,6 +200,7 @@ pub(crate) fn spawn(
         let mut log = service.host.log(|all| all.working_for(&rights, grants));
         let task = Task {
             is_drill: service.options.is_drill,
+            release: (service.options.extras)(plan.connector).release,
             id,
             tasks,
             run: definition.position(),

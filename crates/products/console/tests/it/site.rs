@@ -241,6 +241,7 @@ async fn start_services(node: &RunningNode, cluster: ClusterOptions) -> ConsoleO
         keeps_seat: true,
         address: address.clone(),
         connectors: mainstem_connectors::CONNECTORS,
+        extras: mainstem_connectors::extras,
         files: mainstem_plugin::Files::Anywhere,
         variables: mainstem_connect::Variables::All,
         gate: node.gate.clone(),

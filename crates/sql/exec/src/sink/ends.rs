@@ -108,7 +108,9 @@ impl<'a> ConnectorEnds<'a> {
         registry: Registry,
         files: &Files,
     ) -> Result<Box<dyn Ends + 'a>, Error> {
-        let Some(FarEnd::Copied(open)) = plan.system.connector().far_end else {
+        let Some(FarEnd::Copied(open)) =
+            mainstem_connectors::extras(plan.system.connector()).far_end
+        else {
             let system = plan.system.name();
             return Err(Error::fatal(format!(
                 "the rows of this {system} sink can't be read back"

@@ -74,13 +74,10 @@ static CACHE: Connector = Connector {
     readme: "",
     options: &[],
     check: |_| Ok(()),
-    release: None,
     tasks_max: |_| 1,
     local_path: |_| None,
     guarantee: |_| Guarantee::EffectivelyOnce,
     trial: None,
-    far_end: None,
-    row_key: |_, _| None,
     direction: Direction::Sink(|_| Box::pin(async { Ok(Box::<Cache>::default() as _) })),
 };
 
