@@ -21,6 +21,11 @@ impl Session {
             let job = catalog.get(name).filter(|it| it.is_job());
             let job =
                 job.ok_or_else(|| SqlError::new(format!("there is no view or sink \"{name}\"")))?;
+            if request.repairs && job.is_held {
+                return Err(SqlError::new(format!(
+                    "a drill has paused \"{name}\", so it isn't repaired: its target may be production's"
+                )));
+            }
             let comparison = Comparison {
                 name: name.to_owned(),
                 subject: Subject::of((name, job), &catalog)?,
