@@ -97,8 +97,14 @@ impl Run {
         };
         let dir = Scratch::new("demo", options.keep)?;
         let http = free_address(options.http)?;
-        let flink = FLINK_VARIABLES.into_iter().filter(|_| options.flink);
-        let flink = Vec::from_iter(flink.filter_map(|it| Some((it, std::env::var_os(it)?))));
+        let given = |names: &[&'static str]| {
+            Vec::from_iter(
+                names
+                    .iter()
+                    .filter_map(|it| Some((*it, std::env::var_os(it)?))),
+            )
+        };
+        let flink = given(if options.flink { &FLINK_VARIABLES } else { &[] });
         let (nodes, bootstrap, prefix) = if global.names_cluster() {
             own_nodes::check_unused(options.nodes)?;
             crate::address::check_bootstrap(&global.bootstrap)?;
@@ -123,9 +129,10 @@ impl Run {
         let needs_worker = options.chaos || nodes.is_none();
         let variables = [login(), flink].concat();
         let worker = needs_worker.then(|| OwnProcess::worker(&dir.path, &bootstrap, variables));
-        let console = nodes
-            .is_none()
-            .then(|| OwnProcess::console(&dir.path, &bootstrap, login(), http));
+        let services = given(&["MAINSTEM_REGISTRY_URL", "MAINSTEM_CONNECT_URL"]);
+        let console = nodes.is_none().then(|| {
+            OwnProcess::console(&dir.path, &bootstrap, [login(), services].concat(), http)
+        });
         Ok(Self {
             templates,
             is_on_flink: options.flink,
