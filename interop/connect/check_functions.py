@@ -142,9 +142,16 @@ def check_types():
 
 
 def check_refusals():
-    view = "CREATE MATERIALIZED VIEW v AS SELECT paced_f(n) AS r FROM paced_in"
-    for statement in [view, "SELECT paced_f(1)", "INSERT INTO paced SELECT n, paced_f(count(*)) AS r FROM paced_in GROUP BY n"]:
-        check(f"refused: {statement}", bool(cluster.refusal("sql", "-e", statement)))
+    only_insert = "paced_f calls a service, so only an INSERT INTO from a SOURCE can use it"
+    for statement, wanted in [
+        ("CREATE MATERIALIZED VIEW v AS SELECT paced_f(n) AS r FROM paced_in", only_insert),
+        ("SELECT paced_f(1)", only_insert),
+        ("INSERT INTO paced SELECT n, max(paced_f(n)) AS r FROM paced_in GROUP BY n", "paced_f calls a service, so its query can only filter"),
+        # A call needs the place of its record, and a group has none.
+        ("INSERT INTO paced SELECT n, paced_f(count(*)) AS r FROM paced_in GROUP BY n", "is neither in GROUP BY nor in an aggregate function"),
+    ]:
+        error = cluster.refusal("sql", "-e", statement)
+        check(f"refused: {statement}", wanted in error or error)
     sql(f"CREATE FUNCTION plain(n BIGINT) RETURNS TEXT LANGUAGE HTTP WITH (url = '{service.url}', api.key = 'hunter2')")
     check("a key isn't shown", "hunter2" not in json.dumps(sql("SHOW FUNCTIONS")))
     worker.env.pop(*LOOPBACK)

@@ -98,10 +98,14 @@ async def check_rights():
         listed = json.dumps(await call(client, "list_topics"))
         check("a user sees only her topics", ["notes" in listed, "secrets" in listed], [True, False])
         check("she reads one", len((await call(client, "sample_records", topic="notes", limit=2))["records"]), 2)
-        await call(client, "sample_records", is_error=True, topic="secrets")
-        await call(client, "query", is_error=True, sql="SELECT * FROM secrets")
-        await call(client, "execute_sql", is_error=True, sql="INSERT INTO notes VALUES (2, 'b')")
-        print("CHECK the flag gives her no further rights")
+        check("an admin's query finds the other one", "hush" in run("sql", "-e", "SELECT * FROM secrets"))
+        for tool, arguments, wanted in [
+            ("sample_records", {"topic": "secrets"}, "User:alice lacks the permission READ on topic secrets"),
+            ("query", {"sql": "SELECT * FROM secrets"}, 'there is no source or table "secrets"'),
+            ("execute_sql", {"sql": "INSERT INTO notes VALUES (2, 'b')"}, "User:alice lacks the permission WRITE on topic notes"),
+        ]:
+            error = (await call(client, tool, is_error=True, **arguments))["error"]
+            check(f"the flag gives her no further rights in {tool}", wanted in (error["what"], error["why"]) or error)
 
 
 class Bridge(BaseHTTPRequestHandler):

@@ -34,6 +34,13 @@ TIERING = {
     "log.retention.check.interval.ms": 200,
     "transaction.state.log.num.partitions": 1,
 }
+# Each change, with the words of Apache Kafka's refusal and of ours.
+REFUSALS = {
+    "remote.storage.enable=false": ("invalid to disable remote storage without deleting remote data", "deletes the records that are only in the bucket"),
+    "cleanup.policy=compact": ("cleanup.policy=delete", "A compacted or internal topic can't be tiered"),
+    "retention.ms=500": ("Value must not be more than retention.ms", "local.retention.ms=1000 keeps more than retention.ms=500"),
+    "remote.log.copy.disable=true": ("must be set to the identical value", "local.retention.ms must be -2, or equal to retention.ms"),
+}
 APACHE = [*JAVA, "-cp", KAFKA_CLASS_PATH]
 
 
@@ -80,8 +87,9 @@ def transcript(system):
     (DIR / "delete.json").write_text('{"partitions": [{"topic": "history", "partition": 0, "offset": 25}], "version": 1}')
     seen["a deletion"] = tool(system, f"DeleteRecordsCommand --offset-json-file {DIR}/delete.json")
     seen["what Java reads then"] = keys(system, 40)
-    for change in ["remote.storage.enable=false", "cleanup.policy=compact", "retention.ms=500", "remote.log.copy.disable=true"]:
-        seen[f"whether {change} is refused"] = bool(system.refusal("topic", "alter", "history", "-o", change))
+    for change, (apache, own) in REFUSALS.items():
+        error = system.refusal("topic", "alter", "history", "-o", change)
+        check(f"{type(system).__name__} refuses {change}", (apache if isinstance(system, Kafka) else own) in error or error)
     return seen
 
 
