@@ -11,6 +11,10 @@ A line may end with one rule:
     --! unordered       the order of the rows doesn't count
     --! refused CODE    a node refuses the statement with this SQLSTATE, on purpose
     --! accepted        a node gives no error, and differs on purpose
+    --! gives A|B       the same, and these are its values, row by row
+    --! zone NAME       a node has this name for the time zone, and all else is PostgreSQL's
+
+A rule excuses its whole line, so such a line holds only the one thing that differs.
 """
 
 import ast
@@ -145,7 +149,7 @@ def problem(expected: dict[str, Any], found: dict[str, Any]) -> str | None:
 
 
 def compare(statement: str, rule: str, argument: str, sessions: list[Session], postgres: Twin, node: Twin) -> str | None:
-    assert rule in ["", "extended", "input", "pipe", "unordered", "refused", "accepted"], rule
+    assert rule in ["", "extended", "input", "pipe", "unordered", "refused", "accepted", "gives", "zone"], rule
     data = ast.literal_eval(argument) if rule == "input" else b""
     if rule == "pipe":
         with closing(Session(postgres)) as source:
@@ -154,6 +158,12 @@ def compare(statement: str, rule: str, argument: str, sessions: list[Session], p
     if rule in ["refused", "accepted"] and isinstance(node, Candidate):
         code = found["results"][-1].get("error", "no error")
         return None if code == (argument or "no error") else f"found {code}, expected {rule} {argument}"
+    if rule == "gives" and isinstance(node, Candidate):
+        last = found["results"][-1]
+        values = last.get("message") or "|".join("NULL" if it is None else it.decode() for row in last["rows"] for it in row)
+        return None if values == argument else difference(argument, values)
+    if rule == "zone" and isinstance(node, Candidate):
+        expected["zone"] = argument.encode()
     if rule == "unordered":
         for result in expected["results"] + found["results"]:
             result.get("rows", result.get("copy", [])).sort(key=repr)

@@ -16,10 +16,14 @@ SELECT id FROM events WHERE id = '3'
 SELECT id FROM events WHERE (id, ok) = ('4', 't')
 SELECT id FROM events WHERE '2' IN (SELECT id FROM readings) AND id = 1
 SELECT count(*) FROM events WHERE day < '2024-03-01' AND at >= '2024-02-21T01:00:00+01:00'
-SELECT count(*) FROM events WHERE at < 'infinity' AND at > '-infinity' --! refused 22007
-SELECT count(*) FROM events WHERE at < 'now' AND day < 'today' AND at > 'epoch' --! refused 22007
+SELECT count(*) FROM events WHERE at < 'infinity' --! refused 22007
+SELECT count(*) FROM events WHERE at > '-infinity' --! refused 22007
+SELECT count(*) FROM events WHERE at < 'now' --! refused 22007
+SELECT count(*) FROM events WHERE day < 'today' --! refused 22007
+SELECT count(*) FROM events WHERE at > 'epoch' --! refused 22007
 SELECT id + '1' AS a, '2' * x AS b, amount - '0.5' AS c, id / '2' AS d, id % '2' AS e FROM events WHERE id = 5
-SELECT at + '1 day' AS a, at - '2024-02-20' AS b, day - '2024-02-01' AS c FROM events WHERE id = 5 --! accepted
+SELECT at + '1 day' AS a, day - '2024-02-01' AS b FROM events WHERE id = 5
+SELECT at - '2024-02-20' FROM events WHERE id = 5 --! gives 24:04:20
 SELECT coalesce(n, '0'), coalesce(amount, '1.5'), coalesce(ok, 'f'), coalesce(day, '2000-01-01') FROM events WHERE id = 7
 SELECT nullif(id, '5'), greatest(id, '10'), least(x, '0.5'), greatest(at, '2030-01-01') FROM events WHERE id = 5
 SELECT CASE WHEN ok THEN id ELSE '10' END AS a, CASE WHEN ok THEN '2020-01-01' ELSE day END AS b FROM events WHERE id IN (3, 4) ORDER BY 1
@@ -50,14 +54,16 @@ SELECT count(*) FROM events WHERE city LIKE ANY('{T%,Z%}') --! refused 0A000
 SELECT id FROM readings WHERE counts = '{1,2}'
 SELECT id FROM readings WHERE counts @> '{2}' AND tags && '{"a b",z}' AND scores <@ '{0.5,2.25,3}'
 SELECT id FROM readings WHERE '2' = ANY(counts)
-SELECT ARRAY[1, '2'] AS a, counts || '{3}' AS b, array_append(counts, '4') AS c FROM readings WHERE id = 1 --! accepted
+SELECT ARRAY[1, '2'] AS a, array_append(counts, '4') AS b FROM readings WHERE id = 1
+SELECT counts || '{3}' FROM readings WHERE id = 1 --! accepted
 SELECT coalesce(counts, '{}') FROM readings ORDER BY id
 SELECT * FROM unnest('{1,2}'::int[])
 SELECT '{1,2'::int[]
 SELECT '{a}'::int[]
 
 -- Series and intervals
-SELECT * FROM generate_series(1, '3') --! accepted
+SELECT * FROM generate_series(1, '3') AS s (n)
+SELECT * FROM generate_series(1, '3') --! gives 1|2|3
 SELECT * FROM generate_series(1::int, 5::int, '2') AS s (n)
 SELECT g FROM generate_series('2024-02-27'::timestamptz, '2024-03-01T00:00:00Z', '1 day') g
 SELECT g FROM generate_series('2024-02-28', TIMESTAMPTZ '2024-02-28 01:00+00', INTERVAL '30 minutes') g

@@ -9,12 +9,14 @@ SELECT concat('a', NULL, 1), concat_ws('-', 'a', NULL, 'b'), initcap('ab cd'), r
 SELECT length('é😀'), octet_length('é'), char_length('ab'), bit_length('a'), strpos('abc', 'c'), position('b' IN 'abc'), ascii('a'), chr(233)
 SELECT split_part('a,b,c', ',', -1), btrim('xax', 'x'), ltrim('  a'), rpad('a', 3, '.'), right('abc', -1), starts_with('abc', 'ab')
 SELECT overlay('abcd' PLACING 'x' FROM 2 FOR 2), substring('abc123' FROM '[0-9]+'), "substring"('abcdef', 3), trim(BOTH '"' FROM '"a"')
-SELECT md5('a'), to_hex(255), encode(sha256('a'), 'hex') --! accepted
+SELECT md5('a'), to_hex(255)
+SELECT sha256('a') --! gives ca978112ca1bbdcafac231b39a23dc4da786eff8147c4e72b9807785afee48bb
 SELECT regexp_replace('a1b2', '\d', '_', 'g'), regexp_match('a1', '([a-z])(\d)'), regexp_like('a', 'A', 'i'), regexp_count('aaa', 'a')
 SELECT regexp_split_to_array('a  b', '\s+') --! refused 42883
 SELECT * FROM regexp_split_to_table('a,b', ',') --! refused 42883
 SELECT regexp_matches('a1b2', '[a-z]\d', 'g') --! refused 42883
-SELECT 'abc' SIMILAR TO 'a%' AS a, 'a_c' LIKE 'a#_c' ESCAPE '#' AS b, 'A' ~* 'a' AS c, 'a' OPERATOR(pg_catalog.~) '^a$' AS d --! refused 42000
+SELECT 'abc' SIMILAR TO 'a%' AS a, 'A' ~* 'a' AS b, 'a' OPERATOR(pg_catalog.~) '^a$' AS c
+SELECT 'a_c' LIKE 'a#_c' ESCAPE '#' --! refused 42000
 SELECT $$it's$$ AS a, $x$ $$ $x$ AS b, E'\x41\n' AS c, U&'\00e9' AS d
 
 -- Numbers
@@ -28,19 +30,26 @@ SELECT pg_size_pretty(123456789::bigint)
 SELECT make_date(2024, 2, 29), make_time(1, 2, 3), to_date('29.02.2024', 'DD.MM.YYYY'), to_timestamp(1.5)
 SELECT make_interval(days => 1, mins => 5), make_interval(0, 1)
 SELECT age(TIMESTAMPTZ '2024-03-01', TIMESTAMPTZ '2023-01-31') --! refused 42883
-SELECT justify_hours(INTERVAL '27 hours'), justify_days(INTERVAL '35 days') --! refused 42883
-SELECT isfinite(at), extract(isodow FROM at), extract(isoyear FROM at), date_part('quarter', at) FROM events WHERE id = 1 --! refused 42883
+SELECT justify_hours(INTERVAL '27 hours') --! refused 42883
+SELECT justify_days(INTERVAL '35 days') --! refused 42883
+SELECT extract(isodow FROM at), extract(isoyear FROM at), date_part('quarter', at) FROM events WHERE id = 1
+SELECT isfinite(at) FROM events WHERE id = 1 --! refused 42883
 SELECT (DATE '2024-01-01', DATE '2024-02-01') OVERLAPS (DATE '2024-01-15', DATE '2024-03-01') --! refused 0A000
 SELECT clock_timestamp() > '2020-01-01' AS a, statement_timestamp() > '2020-01-01' AS b, transaction_timestamp() > '2020-01-01' AS c, localtimestamp IS NOT NULL AS d
 
 -- Arrays
-SELECT array_lower(counts, 1), array_upper(counts, 1), array_length(counts, 1), cardinality(counts), array_ndims(counts), array_dims(counts) FROM readings ORDER BY id --! refused 42883
+SELECT array_lower(counts, 1), array_upper(counts, 1), array_length(counts, 1), cardinality(counts), array_ndims(counts) FROM readings ORDER BY id
+SELECT array_dims(counts) FROM readings --! refused 42883
 SELECT array_lower('{}'::int[], 1), array_length('{}'::int[], 1), cardinality('{}'::int[]), array_lower(ARRAY[1], 2)
-SELECT counts[1], counts[3], counts[2:2], tags[2] FROM readings WHERE id = 1 --! refused 42000
+SELECT counts[1], counts[3], tags[2] FROM readings WHERE id = 1
+SELECT counts[2:2] FROM readings WHERE id = 1 --! refused 42000
 SELECT array_append(counts, 3), array_prepend(0, counts), array_cat(counts, counts), counts || counts AS joined FROM readings WHERE id = 1
-SELECT array_remove(ARRAY[1, 2, 1], 1), array_replace(ARRAY[1, 2, 1], 1, 3), array_position(ARRAY['a', 'b'], 'b'), array_positions(ARRAY[1, 2, 1], 1) --! refused 42883
+SELECT array_remove(ARRAY[1, 2, 1], 1), array_position(ARRAY['a', 'b'], 'b')
+SELECT array_replace(ARRAY[1, 2, 1], 1, 3) --! refused 42883
+SELECT array_positions(ARRAY[1, 2, 1], 1) --! refused 42883
 SELECT array_to_string(ARRAY[1, NULL, 2], ','), array_to_string(ARRAY['a', NULL], ',', '*'), string_to_array('a,,b', ','), string_to_array('', ',')
-SELECT ARRAY[1, 2] @> ARRAY[1] AS a, ARRAY[1] <@ ARRAY[2] AS b, ARRAY[1, 2] && ARRAY[2] AS c, ARRAY[1, 2]::text AS d --! accepted
+SELECT ARRAY[1, 2] @> ARRAY[1] AS a, ARRAY[1] <@ ARRAY[2] AS b, ARRAY[1, 2] && ARRAY[2] AS c
+SELECT ARRAY[1, 2]::text --! gives [1, 2]
 SELECT ARRAY(SELECT id FROM readings ORDER BY id DESC) --! refused 42883
 SELECT * FROM unnest(ARRAY['a', 'b']) WITH ORDINALITY AS u (value, n)
 SELECT * FROM unnest(ARRAY[1, 2], ARRAY['a']) AS u (a, b)
@@ -64,7 +73,8 @@ SELECT '{"a":{"b":[1,"x"]}}'::json -> 'a' AS a, '{"a":"x"}'::jsonb ->> 'a' AS b,
 SELECT '{"a":{"b":[1,"x"]}}'::jsonb #> '{a,b}' AS a, '{"a":{"b":[1,"x"]}}'::json #>> '{a,b,1}' AS b
 SELECT json_extract_path_text('{"a":{"b":2}}', 'a', 'b'), jsonb_extract_path('{"a":{"b":2}}', 'a')
 SELECT json_typeof('[1]'), jsonb_typeof('"a"'), json_array_length('[1,2]'), jsonb_array_length('[]')
-SELECT '{"a":1,"b":2}'::jsonb @> '{"a":1}' AS a, '{"a":1}'::jsonb ? 'a' AS b --! refused 42601
+SELECT '{"a":1,"b":2}'::jsonb @> '{"a":1}' --! refused 22P02
+SELECT '{"a":1}'::jsonb ? 'a' --! refused 42601
 SELECT * FROM json_array_elements_text('["a",1]')
 SELECT * FROM jsonb_array_elements('[{"a":1},2]')
 SELECT * FROM json_each_text('{"a":1,"b":"x"}') --! refused 42883

@@ -7,14 +7,14 @@ SELECT current_setting('TimeZone'), TIMESTAMPTZ '2024-01-01 00:00+00' AS t
 SET SESSION timezone TO "Europe/Berlin"
 SELECT set_config('timezone', 'Asia/Kolkata', false)
 SELECT TIMESTAMPTZ '2024-01-01 00:00+00' AS t
-SET TIME ZONE -7 --! accepted
-SELECT TIMESTAMPTZ '2024-01-01 00:00+00' AS t --! accepted
+SET TIME ZONE -7 --! zone Etc/GMT+7
+SELECT TIMESTAMPTZ '2024-01-01 00:00+00' AS t --! zone Etc/GMT+7
 SET TIME ZONE INTERVAL '+05:30' HOUR TO MINUTE --! accepted
 SELECT TIMESTAMPTZ '2024-01-01 00:00+00' AS t --! accepted
 -- POSIX counts to the west. JDBC sends this spelling.
-SET TIME ZONE 'GMT-02:00' --! accepted
-SELECT TIMESTAMPTZ '2024-01-01 00:00+00' AS t --! accepted
-SET TIME ZONE 'Etc/UTC' --! accepted
+SET TIME ZONE 'GMT-02:00' --! zone Etc/GMT-2
+SELECT TIMESTAMPTZ '2024-01-01 00:00+00' AS t --! zone Etc/GMT-2
+SET TIME ZONE 'Etc/UTC' --! zone UTC
 SET TIME ZONE DEFAULT
 SET TIME ZONE 'Mars/Olympus'
 SET TIME ZONE 'Asia/Tokyo'
@@ -57,7 +57,8 @@ SELECT count(*) FROM events WHERE at < '2024-02-21 00:00Z'
 SELECT count(*) FROM events WHERE at < DATE '2024-02-21'
 SELECT count(*) FROM events WHERE at < TIMESTAMP '2024-02-20 17:00'
 SELECT count(*) FROM events WHERE at >= day
-SELECT '2024-07-01 12:00'::timestamptz AS a, TIMESTAMPTZ '2024-01-01' AS b, '2024-07-01 12:00 Asia/Tokyo'::timestamptz AS c --! refused 22007
+SELECT '2024-07-01 12:00'::timestamptz AS a, TIMESTAMPTZ '2024-01-01' AS b
+SELECT '2024-07-01 12:00 Asia/Tokyo'::timestamptz --! refused 22007
 SELECT (day::text || ' 08:00')::timestamptz AS a FROM events WHERE id = 27
 SELECT to_timestamp(0) AS a, to_timestamp('2024-07-01 12:00:00.000000', 'YYYY-MM-DD HH24:MI:SS.US') AS b
 SELECT make_timestamptz(2024, 7, 1, 12, 0, 0)
@@ -74,7 +75,7 @@ SELECT to_char(timezone('Asia/Tokyo', at), 'MM-DD HH24:MI') AS a, to_char(at::ti
 SELECT TIMESTAMP '2024-07-01 12:00' AT TIME ZONE 'Asia/Tokyo' AS a, timezone('UTC', TIMESTAMP '2024-07-01 12:00') AS b
 SELECT date_trunc('day', at AT TIME ZONE 'Asia/Tokyo') AT TIME ZONE 'Asia/Tokyo' AS a FROM events WHERE id = 27
 -- A local time that is printed as an instant would be shifted twice.
-SELECT at AT TIME ZONE 'Asia/Tokyo' AS a, TIMESTAMP '2024-07-01 12:00' AS b FROM events WHERE id = 27 --! accepted
+SELECT at AT TIME ZONE 'Asia/Tokyo' AS a, TIMESTAMP '2024-07-01 12:00' AS b FROM events WHERE id = 27 --! gives 2024-03-12 09:01:00-06|2024-07-01 12:00:00-06
 SELECT at AT TIME ZONE 'Mars/Olympus' FROM events --! refused 42000
 
 -- Offsets that aren't whole hours, and a day without a midnight

@@ -88,7 +88,7 @@ COMMIT
 SHOW application_name
 
 BEGIN ISOLATION LEVEL REPEATABLE READ
-SHOW transaction_isolation --! accepted
+SHOW transaction_isolation --! gives read committed
 COMMIT
 SHOW TRANSACTION ISOLATION LEVEL
 
