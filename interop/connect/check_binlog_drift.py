@@ -10,10 +10,12 @@ import sys
 from collections.abc import Callable, Iterator
 from typing import Any
 
+import pymysql
 from binlog_replay import Replay, numbers
 from faults import Proxy
 from harness import Cluster, Worker, check, wait
 from mysql_servers import BinlogServer, MariaDb, MySql
+from pymysql.constants import ER
 
 LAX = "SET sql_mode = '';"
 # The columns beside `id`, the rows, and statements that change them without events.
@@ -226,19 +228,33 @@ def lagging_replica(server: BinlogServer) -> None:
         replay.reports("a replica that never catches up fails the task", "doesn't apply them", "FAILED")
 
 
+def runs_within(server: BinlogServer, seconds: int, statement: str) -> bool:
+    """False if the statement waits longer for a lock."""
+    try:
+        server.sql(f"SET lock_wait_timeout = {seconds}; {statement}")
+    except pymysql.OperationalError as error:
+        if error.args[0] != ER.LOCK_WAIT_TIMEOUT:
+            raise
+        return False
+    return True
+
+
 def dead_worker(server: BinlogServer) -> None:
     """A stopped process closes no connection, like a dead machine. One snapshot holds a lock and is in the middle of its rows."""
     server.sql(f"GRANT LOCK TABLES ON shop.* TO {server.CAPTURE_USER}; CREATE TABLE t (id int PRIMARY KEY, filler text)")
     server.sql(f"INSERT INTO t SELECT n, REPEAT('x', 10000) FROM {numbers(3000)}")
+    transactions, delete = "SELECT 1 FROM information_schema.innodb_trx", "DELETE FROM t WHERE id = 0"
     proxy = Proxy(server.port, rate=1_000_000)
     with capture(server, "dead", {"database.port": proxy.port, "snapshot.locking.mode": "extended"}) as replay:
         with proxy.fault("throttle"):
             wait("the copy to begin", lambda: "last" in replay.offset("part", "snapshot").get("text", ""))
             worker.process.send_signal(signal.SIGSTOP)
         try:
-            check(f"{server.NAME}: the snapshot has a transaction", bool(server.sql("SELECT 1 FROM information_schema.innodb_trx")))
-            server.sql("SET lock_wait_timeout = 100; DELETE FROM t WHERE id = 0; ALTER TABLE t COMMENT 'free'")
-            check(f"{server.NAME}: the server ends the lock and the transaction of a dead worker", server.sql("SELECT 1 FROM t WHERE id = 0"), [])
+            check(f"{server.NAME}: the snapshot has a transaction", bool(server.sql(transactions)))
+            check(f"{server.NAME}: and a lock", not runs_within(server, 1, delete))
+            check(f"{server.NAME}: the server ends the lock of a dead worker", runs_within(server, 100, delete))
+            check(f"{server.NAME}: and lets a migration run", runs_within(server, 100, "ALTER TABLE t COMMENT 'free'"))
+            wait("the end of the transaction", lambda: not server.sql(transactions), seconds=30, pause=0.5)
         finally:
             worker.process.send_signal(signal.SIGCONT)
         replay.check("a worker that was only stalled completes the copy", "t")
