@@ -6,14 +6,13 @@ Arguments choose servers and parts, as in `mariadb cascades`.
 import contextlib
 import json
 import signal
-import sys
 from collections.abc import Callable, Iterator
 from typing import Any
 
 import pymysql
 from binlog_replay import Replay, numbers
 from faults import Proxy
-from harness import Cluster, Worker, check, wait
+from harness import Cluster, Worker, check, chosen, wait
 from mysql_servers import BinlogServer, MariaDb, MySql
 from pymysql.constants import ER
 
@@ -263,19 +262,15 @@ def dead_worker(server: BinlogServer) -> None:
 
 BOTH = [migrations, cascades, definitions, read_only, unlogged_replica, lagging_replica, dead_worker]
 PARTS: dict[type[BinlogServer], list[Callable[[BinlogServer], None]]] = {MariaDb: [savepoints, *BOTH], MySql: [invisible_keys, idle_transaction, *BOTH]}
-
-
-def chosen(names: list[str]) -> list[str]:
-    return [name for name in names if name in sys.argv[1:]] or names
-
+SERVERS, NAMES = [kind.NAME for kind in PARTS], sorted({part.__name__ for parts in PARTS.values() for part in parts})
 
 cluster = Cluster()
 worker = Worker(cluster)
 for kind, parts in PARTS.items():
-    if kind.NAME in chosen([one.NAME for one in PARTS]):
+    if kind.NAME in chosen(SERVERS, NAMES):
         database = kind()
         for part in parts:
-            if part.__name__ in chosen([one.__name__ for some in PARTS.values() for one in some]):
+            if part.__name__ in chosen(NAMES, SERVERS):
                 empty(database)
                 part(database)
         database.kill()

@@ -6,7 +6,6 @@ import random
 import shutil
 import socket
 import subprocess
-import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -15,7 +14,7 @@ from pathlib import Path
 import psycopg
 
 from capture import is_streaming, parse, source
-from harness import DIR, KILLS, RANDOM, Cluster, Postgres, Worker, check, wait
+from harness import DIR, KILLS, RANDOM, Cluster, Postgres, Worker, check, chosen, wait
 
 ROWS = 6000
 KILLS_PER_ROUND = 6
@@ -367,7 +366,7 @@ SCENARIOS = [
     huge_transaction, publications, schema_changes, new_tables, quiet_database, gaps, new_timeline, snapshot_modes, keyless_snapshot, locked_table,
     kills, logins,
 ]  # fmt: skip
-for scenario in SCENARIOS:
-    if scenario.__name__ in sys.argv or len(sys.argv) == 1:
-        scenario()
-        clean_up()
+BY_NAME = {scenario.__name__: scenario for scenario in SCENARIOS}
+for part in chosen(list(BY_NAME)):
+    BY_NAME[part]()
+    clean_up()

@@ -8,7 +8,6 @@ import json
 import os
 import struct
 import subprocess
-import sys
 from base64 import b64encode
 from contextlib import suppress
 from datetime import datetime
@@ -26,6 +25,7 @@ from harness import (
     Console,
     Worker,
     check,
+    chosen,
     free_port,
     wait,
 )
@@ -299,15 +299,13 @@ def tls() -> None:
     becomes("both sides accept a known one", "SELECT * FROM secure", [(1,)])
 
 
-def chosen(all: list[Any]) -> list[Any]:
-    return [it for it in all if it.__name__.lower() in sys.argv] or all
-
-
-for kind in chosen([MariaDb, MySql]):
+SERVERS = {kind.NAME: kind for kind in [MariaDb, MySql]}
+PARTS = {part.__name__: part for part in [keys, events, constraints, values, documents, mistakes, trial, waits, sql, pipeline, faults, tls]}
+for kind in map(SERVERS.get, chosen(list(SERVERS), list(PARTS))):
     server, cluster = kind(*ODD_SETTINGS, *["skip-ssl"] * (kind is MariaDb)), Cluster()
     worker = Worker(cluster)
-    for part in chosen([keys, events, constraints, values, documents, mistakes, trial, waits, sql, pipeline, faults, tls]):
-        part()
+    for part in chosen(list(PARTS), list(SERVERS)):
+        PARTS[part]()
         for connector in worker.call("GET", "/connectors"):
             worker.delete(connector)
     worker.kill()

@@ -4,12 +4,11 @@ Arguments choose servers.
 """
 
 import re
-import sys
 from typing import Any
 
 from apache import DEBEZIUM, JSON, ApacheConnect
 from capture import differences, parse
-from harness import Cluster, Worker, check, wait
+from harness import Cluster, Worker, check, chosen, wait
 from mysql_servers import BinlogServer, MariaDb, MySql
 
 # A type, a value, and a default.
@@ -152,5 +151,5 @@ def compare(server: BinlogServer) -> None:
 cluster = Cluster()
 worker = Worker(cluster)
 for kind in (MariaDb, MySql):
-    if kind.NAME in (sys.argv[1:] or [kind.NAME]):
+    if kind.NAME in chosen([MariaDb.NAME, MySql.NAME]):
         compare(kind())

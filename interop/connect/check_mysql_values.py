@@ -2,13 +2,12 @@
 
 import json
 import re
-import sys
 from contextlib import suppress
 from typing import Any
 
 import pymysql
 from apache import JSON
-from harness import RANDOM, Cluster, Worker, check, wait
+from harness import RANDOM, Cluster, Worker, check, chosen, wait
 from mysql_samples import OWN_TYPES, TYPES, Type, expand, temporal
 from mysql_servers import BinlogServer, MariaDb, MySql
 
@@ -132,7 +131,7 @@ def check_statements(server: BinlogServer) -> None:
 cluster = Cluster()
 worker = Worker(cluster)
 for kind in (MariaDb, MySql):
-    if kind.NAME in (sys.argv[1:] or [kind.NAME]):
+    if kind.NAME in chosen([MariaDb.NAME, MySql.NAME]):
         database = kind("sync-binlog=0", "innodb-flush-log-at-trx-commit=0")
         database.sql("CREATE TABLE marks (id INT PRIMARY KEY); INSERT marks VALUES (1)")
         worker.put(kind.NAME, database.source(kind.NAME, EXACT))

@@ -11,13 +11,12 @@ import itertools
 import os
 import random
 import re
-import sys
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
 import psycopg
 from capture import JSON, source
-from harness import RANDOM, Cluster, Postgres, Worker, check, wait
+from harness import RANDOM, Cluster, Postgres, Worker, check, run_chosen, wait
 from servers import initdb_18, pooler
 
 PATIENCE = int(os.environ.get("PATIENCE", "180"))
@@ -416,6 +415,4 @@ SETTINGS = ("max_replication_slots=40", "max_wal_senders=40", "max_connections=2
 cluster, newest, installed = Cluster(), Postgres(*SETTINGS, initdb=initdb_18()), Postgres(*SETTINGS)
 worker = Worker(cluster)
 poolers = {postgres: pooler(postgres, "default_pool_size = 3") for postgres in (newest, installed)}
-for scenario in (schedules, sink_key, pooled_source, transaction_timeout, idle_slot):
-    if scenario.__name__ in sys.argv or len(sys.argv) == 1:
-        scenario()
+run_chosen(schedules, sink_key, pooled_source, transaction_timeout, idle_slot)

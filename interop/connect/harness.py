@@ -23,7 +23,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 import psycopg
@@ -78,10 +78,10 @@ def wait(what, probe, seconds=120, pause=0.1):
     return result
 
 
-def chosen(names: list[str]) -> list[str]:
-    """The parts that the command line names. By default, all."""
-    if unknown := set(sys.argv[1:]) - set(names):
-        sys.exit(f"there is no part {', '.join(sorted(unknown))}; choose from {', '.join(names)}")
+def chosen(names: list[str], others: Sequence[str] = ()) -> list[str]:
+    """The parts that the command line names. By default, all. It may also name `others`, which belong to another choice."""
+    if unknown := set(sys.argv[1:]) - {*names, *others}:
+        sys.exit(f"there is no part {', '.join(sorted(unknown))}; choose from {', '.join([*names, *others])}")
     return [name for name in names if name in sys.argv[1:]] or names
 
 
