@@ -100,6 +100,10 @@ impl Trial<'_> {
                 let line = format!("cluster may-stop {} --wait", self.cluster.id(host)?);
                 self.cluster.client(&line)?.finish()?;
             }
+            // Any error counts as a refusal later, so the same request must work now.
+            Action::Isolate => wait("a node acknowledges acks=1", PATIENCE, || {
+                Ok(self.cluster.hosts().into_iter().any(|it| self.accepts(it)))
+            })?,
             Action::Replace => {
                 Client::script(&format!("steady pad {TOPIC}"), "pad")?.finish()?;
             }
@@ -183,9 +187,7 @@ impl Trial<'_> {
         let host = fault.hosts[0];
         match fault.action {
             Action::Isolate => {
-                let mut partitions = 0..self.options.nodes as i32;
-                let accepts = partitions.any(|it| probe::accepts(&self.cluster.login, host, it));
-                ensure!(!accepts, "the node still acknowledges acks=1");
+                ensure!(!self.accepts(host), "the node still acknowledges acks=1");
             }
             Action::Slow(CRAWL) if fault.hosts.len() == 1 => {
                 self.await_departure(host, "slow-disk")?;
@@ -304,6 +306,11 @@ impl Trial<'_> {
     fn sample_topic(&self) -> Result<String> {
         let sample = self.samples.last().context("the fault has a sample")?;
         Ok(sample.topic.clone())
+    }
+
+    fn accepts(&self, host: Host) -> bool {
+        let mut partitions = 0..self.options.nodes as i32;
+        partitions.any(|it| probe::accepts(&self.cluster.login, host, it))
     }
 
     fn leads(&self, host: Host) -> Result<bool> {
