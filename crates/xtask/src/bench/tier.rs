@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
 use super::lean::{self, Load, Shape};
 use super::load::log_bytes;
@@ -28,6 +28,7 @@ const SHAPE: Shape = Shape {
 const PER_SECOND: f64 = 2_000.0;
 const PACED_BYTES: f64 = 8e6;
 const COLD_READERS: usize = 200;
+const CROWD_MAX: Duration = Duration::from_secs(300);
 const WRITE: &str = "write, upload and delete";
 const PLAIN: &str = "no-bucket";
 const PLUGIN: &str = "org.apache.kafka:kafka-storage:4.4.0:jar:test-fixtures";
@@ -263,6 +264,8 @@ fn crowd((node, report): (&Node, &mut Report), topic: &str, bytes: f64) -> Resul
         SHAPE.partitions as usize,
     );
     let share = (bytes as usize / SHAPE.value_bytes / COLD_READERS) as i64;
+    // The scope waits for its threads, so each reader must give up by itself.
+    let deadline = Instant::now() + CROWD_MAX;
     let read = &|reader: usize| {
         let (mut connection, mut offset) = (
             lean::Connection::open(&bootstrap)?,
@@ -270,6 +273,10 @@ fn crowd((node, report): (&Node, &mut Report), topic: &str, bytes: f64) -> Resul
         );
         let end = offset + share;
         while offset < end {
+            ensure!(
+                Instant::now() < deadline,
+                "reader {reader} has reached only offset {offset} of {end}"
+            );
             let response = connection.ask(&wire::fetch(
                 topic,
                 (reader % partitions) as i32,
@@ -284,7 +291,7 @@ fn crowd((node, report): (&Node, &mut Report), topic: &str, bytes: f64) -> Resul
     let mut peak = before;
     std::thread::scope(|scope| {
         let readers = Vec::from_iter((0..COLD_READERS).map(|it| scope.spawn(move || read(it))));
-        wait("the readers", Duration::from_secs(300), || {
+        wait("the readers", CROWD_MAX, || {
             peak = peak.max(process::anonymous_mib(process)?);
             Ok(readers.iter().all(|it| it.is_finished()))
         })?;
