@@ -122,9 +122,14 @@ pub fn run(options: &Options) -> Result<()> {
             if *which == Which::Kafka {
                 script.env("AGAINST", "kafka");
             }
-            match lost_markers::retry(|| run_script(&mut script)) {
-                Ok(()) => println!("{title}: passed in {} s", began.elapsed().as_secs()),
-                Err(_) => failed.push(title),
+            let result = lost_markers::retry(|| run_script(&mut script));
+            let seconds = began.elapsed().as_secs();
+            match result {
+                Ok(()) => println!("{title}: passed in {seconds} s"),
+                Err(error) => {
+                    println!("{title}: failed after {seconds} s: {error:#}");
+                    failed.push(title);
+                }
             }
         }
     }
