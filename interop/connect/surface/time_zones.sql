@@ -9,8 +9,9 @@ SELECT set_config('timezone', 'Asia/Kolkata', false)
 SELECT TIMESTAMPTZ '2024-01-01 00:00+00' AS t
 SET TIME ZONE -7 --! zone Etc/GMT+7
 SELECT TIMESTAMPTZ '2024-01-01 00:00+00' AS t --! zone Etc/GMT+7
+-- Sequelize sends this spelling when it connects. So an offset with minutes only gives a warning, and the zone stays.
 SET TIME ZONE INTERVAL '+05:30' HOUR TO MINUTE --! accepted
-SELECT TIMESTAMPTZ '2024-01-01 00:00+00' AS t --! accepted
+SELECT TIMESTAMPTZ '2024-01-01 00:00+00' AS t --! gives 2023-12-31 17:00:00-07
 -- POSIX counts to the west. JDBC sends this spelling.
 SET TIME ZONE 'GMT-02:00' --! zone Etc/GMT-2
 SELECT TIMESTAMPTZ '2024-01-01 00:00+00' AS t --! zone Etc/GMT-2

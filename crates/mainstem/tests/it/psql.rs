@@ -24,6 +24,7 @@ const EXCHANGES: &[(&[u8], &str)] = &[
     (b"QFETCH c\0", "E34000 ZI"),
     (b"QSHOW session_authorization; SELECT current_setting('session_authorization')\0", "T Danybody C T Danybody C ZI"),
     (b"QSET TimeZone = 'Asia/Tokyo'; SELECT TIMESTAMPTZ '2026-01-31 00:00Z'; RESET TimeZone\0", "C T D2026-01-31 09:00:00+09 C C ZI"),
+    (b"QSET TIME ZONE INTERVAL '+05:30' HOUR TO MINUTE; SHOW TIME ZONE\0", "N C T DUTC C ZI"),
     (b"QCOPY (SELECT id FROM t) TO STDOUT (FORMAT csv, HEADER)\0", "H d d d c C ZI"),
     (b"QCREATE TABLE lines (a TEXT); COPY lines FROM STDIN\0|dx\\ty\n|c", "N C G C ZI"),
     (b"QCOPY lines FROM STDIN\0|d\x80\n", "G E22021 ZI"),

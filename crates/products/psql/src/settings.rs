@@ -158,7 +158,7 @@ impl Settings {
 
 fn unknown_zone(wanted: &str, kept: &str) -> String {
     format!(
-        "the time zone stays {kept}, because {wanted} is unknown or has several meanings; name a place, such as Europe/Berlin"
+        "the time zone stays {kept}, because {wanted} is unknown, has several meanings, or is an offset with minutes; name a place, such as Europe/Berlin"
     )
 }
 
