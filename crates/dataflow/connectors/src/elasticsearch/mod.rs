@@ -49,11 +49,11 @@ pub static CONNECTOR: Connector = Connector {
             })
         },
     }),
-    // A redrive must not drop the letters of a topic whose records all become documents.
     direction: Direction::Sink(|context| Box::pin(async { start(context.config) })),
 };
 
 pub(crate) const EXTRAS: Extras = Extras {
+    // A redrive must not drop the letters of a topic whose records all become documents.
     row_key: |config, topic| {
         let ignores_key = match topic {
             Some(topic) => TopicSwitch::new(config, "key.ignore").is_on(topic),
