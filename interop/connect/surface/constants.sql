@@ -55,7 +55,8 @@ SELECT id FROM readings WHERE counts = '{1,2}'
 SELECT id FROM readings WHERE counts @> '{2}' AND tags && '{"a b",z}' AND scores <@ '{0.5,2.25,3}'
 SELECT id FROM readings WHERE '2' = ANY(counts)
 SELECT ARRAY[1, '2'] AS a, array_append(counts, '4') AS b FROM readings WHERE id = 1
-SELECT counts || '{3}' FROM readings WHERE id = 1 --! accepted
+SELECT counts || '{3}' FROM readings WHERE id = 1 --! gives [1, 2]{3}
+SELECT counts || '{3}'::bigint[] AS joined FROM readings WHERE id = 1
 SELECT coalesce(counts, '{}') FROM readings ORDER BY id
 SELECT * FROM unnest('{1,2}'::int[])
 SELECT '{1,2'::int[]

@@ -161,6 +161,7 @@ pub(crate) async fn plan(
     let plan = optimized(&context, &marked, topics, edition).await;
     let names = || Vec::from_iter(topics.keys().map(String::as_str));
     let plan = plan.map_err(|error| explain(&error, &names()))?;
+    let doubt = plan.warnings.into_iter().next();
     let (before, plan, is_corrected) = (plan.written, plan.plan, plan.is_corrected);
     check::check(&before, is_insert)?;
     if ttl.is_none() {
@@ -182,7 +183,7 @@ pub(crate) async fn plan(
         distinct_on,
         edition,
         needed: edition.min(Edition::PostgreSql),
-        doubt: None,
+        doubt,
         ttl,
     };
     walker.follow(processing);

@@ -93,6 +93,28 @@ fn a_function_takes_and_returns_arrays_with_brackets() {
 }
 
 #[test]
+fn a_mixture_of_unrelated_types_warns() {
+    let (time, array) = (Some("counts from 1970"), Some("array into a text"));
+    for (text, wanted) in [
+        ("SELECT ARRAY[1, 2] || '{3}'", array),
+        ("SELECT '{0}' || ARRAY[1, 2]", array),
+        ("SELECT ARRAY['a'] || upper('b')", array),
+        ("SELECT ARRAY[1, 2] || '{3}'::int[]", None),
+        ("SELECT 'counts: ' || ARRAY[1, 2]", None),
+        ("SELECT 1 UNION SELECT DATE '2024-01-01'", time),
+        ("SELECT 1 EXCEPT SELECT DATE '2024-01-01'", time),
+        ("SELECT CASE 1 WHEN 1 THEN 1 ELSE current_date END", time),
+        ("SELECT CASE 1 WHEN 1 THEN current_date END", None),
+    ] {
+        let (context, query) = (planner(), generated(text).unwrap());
+        let planned = mainstem_dialect::now::run_now(frame_in(&context, &query, None));
+        let warnings = planned.expect(text).1.concat();
+        let is_right = wanted.map_or(warnings.is_empty(), |it| warnings.contains(it));
+        assert!(is_right, "{text}: {warnings}");
+    }
+}
+
+#[test]
 fn names_of_zones_give_their_offsets() {
     for (name, minutes) in [
         ("UTC", Some(0)),

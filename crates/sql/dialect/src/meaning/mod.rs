@@ -16,6 +16,7 @@ mod intervals;
 mod kernel;
 mod lateral;
 mod meeting;
+mod mixtures;
 mod operators;
 mod precedence;
 mod quoted;
@@ -88,7 +89,7 @@ pub struct Meant {
     pub plan: LogicalPlan,
     /// True if ordinary values can give another result than with [`Edition::DataFusion`].
     pub is_corrected: bool,
-    /// Where the query ignores the time zone of its session.
+    /// Where the query ignores the time zone of its session, or mixes unrelated types.
     pub warnings: Vec<String>,
 }
 
@@ -135,13 +136,13 @@ pub(crate) async fn plan_in(
     }
     let written = written.map_err(|error| with_written_call(error, query))?;
     let written = lateral::rank(crate::window::lower(state, written)?)?;
-    let (plan, warnings) = match zone {
+    let (plan, mut warnings) = match zone {
         Some(zone) => zoned::correct(written.clone(), zone)?,
         None => (written.clone(), Vec::new()),
     };
     let (plan, is_rewritten) = match edition {
         Edition::DataFusion => (plan, false),
-        Edition::PostgreSql | Edition::Incremental => rewrite::correct(plan)?,
+        Edition::PostgreSql | Edition::Incremental => rewrite::correct(plan, &mut warnings)?,
     };
     Ok(Meant {
         written,

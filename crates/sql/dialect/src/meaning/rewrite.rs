@@ -13,8 +13,8 @@ use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan};
 use datafusion::optimizer::analyzer::type_coercion::TypeCoercionRewriter;
 
 use super::{
-    average, conditions, doubles, formula, intervals, meeting, quoted, regexes, relations,
-    subqueries, text, times, widths, windows,
+    average, conditions, doubles, formula, intervals, meeting, mixtures, quoted, regexes,
+    relations, subqueries, text, times, widths, windows,
 };
 use crate::tree::{PlanTree, Tree};
 
@@ -63,10 +63,14 @@ struct Rewriter {
     has_quoted_result: bool,
     /// The DOUBLE columns that aggregates have computed so far.
     aggregated: BTreeSet<Column>,
+    warnings: BTreeSet<&'static str>,
 }
 
 /// Also returns [`super::Meant::is_corrected`].
-pub(super) fn correct(plan: LogicalPlan) -> Result<(LogicalPlan, bool)> {
+pub(super) fn correct(
+    plan: LogicalPlan,
+    warnings: &mut Vec<String>,
+) -> Result<(LogicalPlan, bool)> {
     plan.walk_with_subqueries(|node| {
         relations::check_recursion(node).map(|()| TreeNodeRecursion::Continue)
     })?;
@@ -89,6 +93,7 @@ pub(super) fn correct(plan: LogicalPlan) -> Result<(LogicalPlan, bool)> {
             node.recompute_schema().map(Transformed::yes)
         })?;
     }
+    warnings.extend(rewriter.warnings.into_iter().map(str::to_owned));
     Ok((doubles::plain_result(plan.data)?, rewriter.is_corrected))
 }
 
@@ -125,6 +130,7 @@ pub(super) fn rewrite_all(
 impl Rewriter {
     fn node(&mut self, mut node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
         node = rewrite_all(node, &mut |expr, schema| self.expression(expr, schema))?;
+        self.warnings.extend(mixtures::in_node(&node));
         // A rule sees only the top of what the one before returns, and the last one can put a join below a projection.
         for rule in [
             subqueries::correct,
@@ -142,6 +148,7 @@ impl Rewriter {
     }
 
     fn expression(&mut self, mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
+        self.warnings.extend(mixtures::in_expression(&expr, schema));
         let mut is_changed = false;
         if let Some((converted, effect)) = meeting::convert(&expr, schema)? {
             (expr, is_changed) = (converted, true);
