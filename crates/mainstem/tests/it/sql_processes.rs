@@ -13,6 +13,7 @@ const ENDLESS: &str = "SELECT max(random()) FROM range(1000000000000000)";
 /// Fields of `/proc/PID/stat`, counted from the one after the name.
 const STATE: usize = 0;
 const USER_TICKS: usize = 11;
+const NICENESS: usize = 16;
 const POLICY: usize = 38;
 
 fn read(process: u32, file: &str) -> String {
@@ -142,12 +143,13 @@ fn a_node_without_jobs_runs_queries_last_and_stops_them() {
     let _client = Client::log_in(&node);
     let queries = child(&node, "queries").unwrap();
     assert_eq!(node.children(), [queries]);
-    assert_eq!(read(queries, "oom_score_adj"), "1000\n");
-    assert_eq!(
-        field(&read(queries, "stat"), POLICY),
-        Some("5"),
-        "SCHED_IDLE"
-    );
+    let stat = read(queries, "stat");
+    if mainstem_os::system().is_linux() {
+        assert_eq!(read(queries, "oom_score_adj"), "1000\n");
+        assert_eq!(field(&stat, POLICY), Some("5"), "SCHED_IDLE");
+    } else {
+        assert_eq!(field(&stat, NICENESS), Some("19"));
+    }
     // As from a terminal, which signals all processes.
     signal("INT", queries);
     let (code, said) = node.interrupt();

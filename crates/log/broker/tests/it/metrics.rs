@@ -188,8 +188,11 @@ fn metrics_cover_requests_logs_and_lag() {
     let errors = "mainstem_errors_total{api=\"Produce\",error=\"UNKNOWN_TOPIC_OR_PARTITION\",routine=\"false\"}";
     assert_eq!(at(errors), 1.0);
     assert!(at("mainstem_sync_seconds_count") >= 1.0);
-    assert!(at("process_resident_memory_bytes") > 1e6 && at("process_open_fds") > 3.0);
-    assert!(at("process_cpu_seconds_total") >= 0.0);
+    assert!(at("process_open_fds") > 3.0);
+    if mainstem_os::system().is_linux() {
+        assert!(at("process_resident_memory_bytes") > 1e6);
+        assert!(at("process_cpu_seconds_total") >= 0.0);
+    }
     let appended = at("mainstem_topic_appended_bytes_total{topic=\"orders\"}");
     assert_eq!(appended, at(&format!("mainstem_log_bytes{partition}")));
     // Everything was fetched once.

@@ -49,7 +49,8 @@ async fn a_handshake_runs_on_another_thread_with_a_lower_priority() {
     );
     let (thread, niceness) = witness.0.lock().unwrap().unwrap();
     assert_ne!(thread, here().0);
-    assert!(!cfg!(target_os = "linux") || niceness == (here().1 + 10).min(19));
+    let added = 10 * i32::from(mainstem_os::system().is_linux());
+    assert_eq!(niceness, (here().1 + added).min(19));
 }
 
 #[tokio::test]
