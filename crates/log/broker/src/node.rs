@@ -170,6 +170,7 @@ impl Node {
         let properties = &self.config.properties;
         TopicDefaults {
             has_bucket: self.bucket.is_some(),
+            ignores_case: self.log_dirs.ignores_case,
             partitions: i32::try_from(properties.number("num.partitions")).unwrap_or(1),
             replication_factor: i16::try_from(properties.number("default.replication.factor"))
                 .unwrap_or(1),

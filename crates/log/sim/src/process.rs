@@ -427,6 +427,7 @@ fn create_topic(id: Uuid) -> Input {
         };
         let defaults = TopicDefaults {
             has_bucket: false,
+            ignores_case: false,
             partitions: PARTITIONS,
             replication_factor: REPLICAS as i16,
         };

@@ -22,7 +22,7 @@ use super::{Decision, MutationQuota};
 use crate::config::{check_topic_value, listed_topic_configs};
 use crate::image::partition_record;
 use crate::limits::{PARTITIONS_PER_REQUEST_MAX, RECORDS_PER_REQUEST_MAX, TOPIC_NAME_BYTES_MAX};
-use crate::own_names::{is_reserved, purpose, shape};
+use crate::own_names::{TOPICS, is_reserved, purpose, shape};
 use crate::{ConfigResource, MetadataImage, PartitionState, Topic};
 
 /// Defaults for what a request leaves out.
@@ -34,6 +34,8 @@ pub struct TopicDefaults {
     pub replication_factor: i16,
     /// Without a bucket, no topic can be tiered.
     pub has_bucket: bool,
+    /// True if the file system takes `Orders-0` for `orders-0`, as that of a Mac does.
+    pub ignores_case: bool,
 }
 
 /// Creates topics. Each one succeeds or fails on its own. The valid ones are created together.
@@ -62,7 +64,7 @@ pub fn create_topics(
     let mut records = Vec::new();
     let mut record_count = 0;
     let mut topics = Vec::with_capacity(asked.len());
-    let names = Names::new(image, &request.topics);
+    let names = Names::new(image, &request.topics, defaults.ignores_case);
     for topic in &asked {
         let topic = &*with_shape(topic);
         let planned = if repeated.contains(&topic.name) {
@@ -139,10 +141,12 @@ struct Names<'a> {
     image: &'a MetadataImage,
     /// Names with a dot or an underscore, by the result of `fold`. Empty if no new name has either.
     folded: BTreeMap<String, &'a Str>,
+    /// The first claim to each name in lower case. Empty unless the file system ignores case.
+    spellings: BTreeMap<String, &'a str>,
 }
 
 impl<'a> Names<'a> {
-    fn new(image: &'a MetadataImage, asked: &[CreatableTopic]) -> Self {
+    fn new(image: &'a MetadataImage, asked: &'a [CreatableTopic], ignores_case: bool) -> Self {
         let may_collide = |name: &str| name.contains(['.', '_']);
         let mut folded = BTreeMap::new();
         if asked.iter().any(|topic| may_collide(&topic.name)) {
@@ -151,7 +155,22 @@ impl<'a> Names<'a> {
                 folded.entry(fold(&topic.name)).or_insert(&topic.name);
             }
         }
-        Self { image, folded }
+        let mut spellings = BTreeMap::new();
+        if ignores_case {
+            let own = TOPICS.into_iter().map(|(name, _)| -> &'a str { name });
+            let existing = image.topics().map(|it| it.name.as_str());
+            for name in existing
+                .chain(own)
+                .chain(asked.iter().map(|it| it.name.as_str()))
+            {
+                spellings.entry(name.to_ascii_lowercase()).or_insert(name);
+            }
+        }
+        Self {
+            image,
+            folded,
+            spellings,
+        }
     }
 }
 
@@ -191,6 +210,12 @@ fn check_name(names: &Names<'_>, name: &Str) -> Result<(), CreateTopicError> {
     if names.image.topic(name).is_some() {
         let name = name.clone();
         return Err(CreateTopicError::Exists { name });
+    }
+    if let Some(&other) = names.spellings.get(&name.to_ascii_lowercase())
+        && other != name.as_str()
+    {
+        let (name, other) = (name.clone(), other.to_owned());
+        return Err(CreateTopicError::OtherCase { name, other });
     }
     // A user's `__consumer.offsets` or `mainstem_definitions` must not keep the node from creating its own topic.
     let is_obstacle = |other: &&&Str| purpose(name).is_none() || purpose(other).is_some();

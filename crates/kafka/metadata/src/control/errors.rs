@@ -100,6 +100,8 @@ pub(super) enum CreateTopicError {
     Exists { name: Str },
     #[error("Topic '{name}' collides with existing topic: {other}")]
     Collides { name: Str, other: Str },
+    #[error("Topic '{name}' collides with '{other}', because the file system ignores letter case.")]
+    OtherCase { name: Str, other: String },
     #[error("Null value not supported for topic configs: {}", names.join(","))]
     NullValues { names: Vec<String> },
     #[error(transparent)]
@@ -132,7 +134,9 @@ impl CreateTopicError {
             | Self::Reserved { .. }
             | Self::AssignmentAndFactor
             | Self::AssignmentAndCount => ErrorCode::InvalidRequest,
-            Self::Name(_) | Self::Collides { .. } => ErrorCode::InvalidTopicException,
+            Self::Name(_) | Self::Collides { .. } | Self::OtherCase { .. } => {
+                ErrorCode::InvalidTopicException
+            }
             Self::Throttled => ErrorCode::ThrottlingQuotaExceeded,
             Self::Exists { .. } => ErrorCode::TopicAlreadyExists,
             Self::NullValues { .. } | Self::Config(_) => ErrorCode::InvalidConfig,

@@ -54,6 +54,7 @@ fn topic(name: &str, partitions: i32) -> CreatableTopic {
 fn create(image: &mut MetadataImage, topics: Vec<CreatableTopic>) -> Vec<(ErrorCode, Option<Str>)> {
     let defaults = TopicDefaults {
         has_bucket: false,
+        ignores_case: false,
         partitions: 3,
         replication_factor: 1,
     };

@@ -43,6 +43,8 @@ pub(crate) struct LogDirs {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) dir: PathBuf,
     pub(crate) meta: MetaProperties,
+    /// True if names that differ only in letter case are the same file.
+    pub(crate) ignores_case: bool,
     pub(crate) is_new: bool,
     pub(crate) was_clean: bool,
     /// The epoch of the broker that stopped cleanly. It's an offset in the metadata log.
@@ -82,6 +84,22 @@ pub(crate) fn folder_of(topic: &str, index: i32) -> String {
     match is_own_folder(&usual) {
         true => usual + "0",
         false => usual,
+    }
+}
+
+/// Fails if the file system takes another topic's folder for this one. Metadata from another machine can have both topics.
+pub(crate) fn check_case(disk: &dyn Disk, dir: &Path, folder: &str) -> std::io::Result<()> {
+    let spellings = [folder.to_uppercase(), folder.to_lowercase()];
+    if spellings.iter().any(|it| disk.list(&dir.join(it)).is_err()) {
+        return Ok(());
+    }
+    let mut names = Vec::from_iter(disk.list(dir)?.into_iter().map(|it| it.name));
+    names.retain(|it| it.eq_ignore_ascii_case(folder));
+    match &names[..] {
+        [other] if other != folder => Err(std::io::Error::other(format!(
+            "{folder} and {other} need a file system that doesn't ignore letter case"
+        ))),
+        _ => Ok(()),
     }
 }
 
@@ -201,6 +219,9 @@ impl LogDirs {
             disk: disk.clone(),
             dir: dir.to_owned(),
             meta,
+            ignores_case: disk
+                .open(&dir.join(file::META.to_uppercase()), false)
+                .is_ok(),
             is_new,
             was_clean: clean_epoch.is_some(),
             clean_epoch,

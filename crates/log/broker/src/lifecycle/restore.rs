@@ -22,7 +22,7 @@ use super::unfinished::RESTORE;
 use super::{RunningNode, StartError, start_as_it_is};
 use crate::config::{BUCKET, NodeConfig, Properties, effective, log_config};
 use crate::control::controller::{MetadataLogError, write_snapshot};
-use crate::data_dir::log_dirs::{DataDirError, folder_of, keep_names, missing_above};
+use crate::data_dir::log_dirs::{DataDirError, check_case, folder_of, keep_names, missing_above};
 use crate::guard::connection_limits::{open_files_max, raise_descriptor_limit};
 use crate::limits::RESTORES_MAX;
 use crate::runtime::clock::{now_ms, random_uuid};
@@ -151,13 +151,9 @@ impl Restoration {
             &effective(properties, image, self.meta.node_id),
             own.map(|own| &**own),
         );
-        let mut log = new_log(
-            &self.disk,
-            dir.join(folder_of(&topic.name, index)),
-            topic.id,
-            start,
-            config,
-        )?;
+        let folder = folder_of(&topic.name, index);
+        let mut log = new_log(&self.disk, dir.join(&folder), topic.id, start, config)?;
+        check_case(&*self.disk, dir, &folder)?;
         let failed = |cause| RestoreError::Partition {
             topic: topic.name.to_string(),
             index,

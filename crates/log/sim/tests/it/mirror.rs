@@ -124,6 +124,7 @@ impl World {
                 partitions: 1,
                 replication_factor: 1,
                 has_bucket: false,
+                ignores_case: false,
             },
             new_id: &mut || ID,
         };

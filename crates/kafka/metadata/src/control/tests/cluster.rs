@@ -239,6 +239,7 @@ impl Cluster {
         };
         let defaults = TopicDefaults {
             has_bucket: false,
+            ignores_case: false,
             partitions: 1,
             replication_factor: 3,
         };

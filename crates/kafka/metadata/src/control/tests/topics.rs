@@ -20,6 +20,7 @@ fn too_many_partitions_are_rejected_before_planning() {
     };
     let defaults = TopicDefaults {
         has_bucket: false,
+        ignores_case: false,
         partitions: 1,
         replication_factor: 1,
     };
@@ -36,6 +37,32 @@ fn too_many_partitions_are_rejected_before_planning() {
         .map(|topic| topic.error_code);
     let refused = codes.filter(|code| *code == ErrorCode::PolicyViolation.code());
     assert_eq!((planned, refused.count()), (0, 50));
+}
+
+#[test]
+fn names_that_would_share_a_folder_are_refused() {
+    let mut image = one_broker();
+    create(&mut image, vec![topic("orders", 1)]);
+    let names = ["Orders", "new", "NEW", "__CLUSTER_METADATA"];
+    let request = CreateTopicsRequest {
+        topics: names.map(|name| topic(name, 1)).into(),
+        ..CreateTopicsRequest::default()
+    };
+    for (ignores_case, created) in [(true, &["new"][..]), (false, &names[..])] {
+        let defaults = TopicDefaults {
+            has_bucket: false,
+            ignores_case,
+            partitions: 1,
+            replication_factor: 1,
+        };
+        let decision = create_topics(&image, &request, defaults, &mut || Uuid([7; 16]), &|_| true);
+        let found = decision
+            .response
+            .topics
+            .iter()
+            .filter(|it| it.error_code == 0);
+        assert_eq!(Vec::from_iter(found.map(|it| it.name.as_str())), created);
+    }
 }
 
 #[test]

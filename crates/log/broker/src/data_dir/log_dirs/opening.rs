@@ -39,6 +39,9 @@ impl LogDirs {
         // Without an id, the directory was created just before a crash.
         let same = exists && found.is_none_or(|found| found == topic_id);
         if exists && !same {
+            let folder = super::folder_of(topic, index);
+            patiently(|| super::check_case(&*self.disk, &self.dir, &folder))
+                .map_err(|it| self.error(it))?;
             self.doom(&path)?;
         }
         let replayed = lock(&self.replayed).remove(&id);
