@@ -273,7 +273,14 @@ impl Sessions {
 
     /// Counts one tick. Fences at most one broker, or else holds the elections that are due.
     pub fn tick(&mut self, image: &MetadataImage) -> Vec<MetadataRecord> {
-        self.by_broker.retain(|id, _| image.broker(*id).is_some());
+        self.by_broker.retain(|id, _| {
+            let stays = image.broker(*id).is_some();
+            if !stays {
+                self.evidence.forget(*id);
+                self.diagnosis.forget(*id);
+            }
+            stays
+        });
         self.evidence.now += 1;
         let mut expired = None;
         for broker in image.brokers() {

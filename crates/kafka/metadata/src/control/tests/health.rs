@@ -215,6 +215,29 @@ fn wrong_clocks_and_closed_ports_need_a_majority_of_witnesses() {
 }
 
 #[test]
+fn a_removed_node_is_no_witness() {
+    for (is_removed, verdict) in [(false, Some(Ailment::Unreachable)), (true, None)] {
+        let mut cluster = Cluster::new("----");
+        for command in [
+            "topic 123",
+            "report 1 well",
+            "report 4 misses 1",
+            "tick 2",
+            "mute 4",
+        ] {
+            cluster.run(command);
+        }
+        if is_removed {
+            cluster.commit(&unregister(&cluster.image, 4));
+        }
+        for command in ["tick 1", "report 2 misses 1", "tick 2"] {
+            cluster.run(command);
+        }
+        assert_eq!(cluster.image.ailment(1), verdict);
+    }
+}
+
+#[test]
 fn a_reset_connection_fences_nobody() {
     check(
         "
