@@ -27,7 +27,6 @@ mod index;
 pub mod journal;
 mod leader_epochs;
 pub mod limits;
-mod locks;
 mod log;
 pub mod log_dir;
 mod mark;

@@ -6,8 +6,9 @@ use std::io;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
+use mainstem_stdx::lock;
+
 use crate::disk::{Disk, DiskFile};
-use crate::locks::lock;
 use crate::segment::{Segment, file_name};
 
 /// A roll that has begun. The log's next append completes it, prepared or not.

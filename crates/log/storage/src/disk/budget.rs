@@ -23,9 +23,10 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
 
+use mainstem_stdx::lock;
+
 use super::{DirectFile, Disk, DiskFile, Entry, RealDisk, SystemFile, is_no_descriptor};
 use crate::limits::{LENT_FILES_SHARE, UNSYNCED_FILES_SHARE};
-use crate::locks::lock;
 
 /// A disk with a limit on open file descriptors.
 #[derive(Debug, Clone)]

@@ -10,11 +10,12 @@ use std::io;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
+use mainstem_stdx::lock;
+
 use super::buffer::Buffer;
 use super::places::Applicant;
 use crate::disk::{DirectFile, Disk, DiskFile, PAGE_BYTES, SystemFile};
 use crate::limits::TAIL_WRITE_BLOCKS;
-use crate::locks::lock;
 use crate::scan::{read_exact, to_u64, to_usize};
 
 #[derive(Debug)]

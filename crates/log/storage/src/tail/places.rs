@@ -4,12 +4,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use bytes::BytesMut;
+use mainstem_stdx::lock;
 
 use crate::journal::LogId;
 use crate::limits::{
     TAIL_BLOCK_BYTES, TAIL_BLOCKS_MIN, TAIL_BUSY_BYTES, TAIL_RESERVED_BYTES, TAILS_MAX,
 };
-use crate::locks::lock;
 use crate::scan::to_u64;
 
 #[derive(Clone, Copy, Debug)]
