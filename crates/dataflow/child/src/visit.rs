@@ -105,7 +105,7 @@ impl Entrance {
         let parent = std::os::unix::process::parent_id().cast_signed();
         loop {
             let (stream, _) = self.0.accept().await?;
-            if stream.peer_cred()?.pid() == Some(parent) {
+            if stream.peer_cred().is_ok_and(|it| it.pid() == Some(parent)) {
                 return stream.into_std();
             }
         }
