@@ -28,11 +28,12 @@ fn a_file_arrives_whole_through_a_socket_that_fills_up() {
                 }
             }
         }
-        let after_the_end = system.send_file(to.as_fd(), file.as_fd(), 3_000_000, 1);
         drop(to);
         from.read_to_end(&mut received).unwrap();
         assert!(received == bytes[7..bytes.len() - 1] && waits > 0);
-        assert_eq!(after_the_end.unwrap_or(0), 0);
+        let (to, _from) = UnixStream::pair().unwrap();
+        let after_the_end = system.send_file(to.as_fd(), file.as_fd(), 3_000_000, 1);
+        assert_eq!(after_the_end.unwrap(), 0);
     }
 }
 
