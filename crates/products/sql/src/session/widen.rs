@@ -2,15 +2,14 @@
 //!
 //! See `docs/adr/0055-types-from-files.md`.
 
-use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Instant;
 
 use mainstem_client::{Cluster, OffsetSpec};
 use mainstem_exec::reader::Reader;
 use mainstem_exec::topics::places;
-use mainstem_rows::guess::{grow, long_integers};
-use mainstem_rows::schema::{ColumnType, TopicSchema};
+use mainstem_rows::guess::{grow, rounded};
+use mainstem_rows::schema::TopicSchema;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::{Name, Statement};
 use mainstem_views::decode::guessed_row;
@@ -93,38 +92,33 @@ async fn cover(
     rows: &mut TopicSchema,
     narrow: &TopicSchema,
 ) -> Result<(), SqlError> {
-    let mut reader = Reader::begin(cluster.clone(), &[&narrow.topic]).await?;
-    let mut long = BTreeSet::new();
-    while !reader.has_caught_up() {
-        let records = reader.poll().await?;
-        for row in records
-            .iter()
-            .filter_map(|it| guessed_row(narrow.format, it))
-        {
-            grow(rows, row);
-            let is_column = |name: &String| {
-                rows.columns
-                    .iter()
-                    .any(|it| it.name.eq_ignore_ascii_case(name))
-            };
-            long.extend(
-                long_integers(row)
-                    .into_iter()
-                    .filter(is_column)
-                    .map(|it| it.to_lowercase()),
-            );
-        }
-    }
-    let mut changed = narrow.changed_types(rows);
-    match changed
-        .find(|(it, new)| **new == ColumnType::Double && long.contains(&it.name.to_lowercase()))
-    {
-        Some((column, _)) => Err(SqlError::new(format!(
-            "{} has integers that a DOUBLE would round",
-            column.name
+    each_row(cluster, narrow, &mut |row| _ = grow(rows, row)).await?;
+    // A pass of its own, because the last record can decide a type.
+    let mut found = None;
+    let mut look = |row: &[u8]| found = found.or_else(|| rounded(narrow, rows, row));
+    each_row(cluster, narrow, &mut look).await?;
+    match found {
+        Some(column) => Err(SqlError::new(format!(
+            "{column} has integers that a DOUBLE would round"
         ))),
         None => Ok(()),
     }
+}
+
+async fn each_row(
+    cluster: &Cluster,
+    source: &TopicSchema,
+    visit: &mut (dyn FnMut(&[u8]) + Send),
+) -> Result<(), SqlError> {
+    let mut reader = Reader::begin(cluster.clone(), &[&source.topic]).await?;
+    while !reader.has_caught_up() {
+        let records = reader.poll().await?;
+        let rows = records
+            .iter()
+            .filter_map(|it| guessed_row(source.format, it));
+        rows.for_each(&mut *visit);
+    }
+    Ok(())
 }
 
 /// The steps that give a source these rows. Fails if they would need the user's consent.

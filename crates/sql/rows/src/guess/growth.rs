@@ -19,8 +19,8 @@ const EXACT_MAX: u64 = 1 << f64::MANTISSA_DIGITS;
 pub fn grow(rows: &mut TopicSchema, object: &[u8]) -> bool {
     let mut has_grown = false;
     for (name, raw) in fields(object) {
-        let mut columns = rows.columns.iter_mut();
-        if let Some(column) = columns.find(|it| it.name.eq_ignore_ascii_case(&name)) {
+        if let Some(at) = position(rows, &name) {
+            let column = &mut rows.columns[at];
             let spelling = rows.spellings.get(&column.name);
             has_grown |= grow_type(&mut column.column_type, raw.get(), spelling);
             if let Some(mark) = null_mark(column, raw.get()).filter(|_| rows.format == Format::Json)
@@ -47,10 +47,40 @@ fn null_mark(column: &Column, raw: &str) -> Option<String> {
     is_mark.then(|| text.to_owned())
 }
 
-/// The fields of a JSON object that have an integer which a DOUBLE may round.
-pub fn long_integers(object: &[u8]) -> Vec<String> {
-    let long = fields(object).filter(|(_, raw)| is_long(raw.get().trim_matches('"')));
-    long.map(|(name, _)| name.into_owned()).collect()
+/// A column in which the `wide` type may round an integer of this JSON object.
+pub fn rounded<'a>(narrow: &'a TopicSchema, wide: &TopicSchema, object: &[u8]) -> Option<&'a str> {
+    fields(object).find_map(|(name, raw)| {
+        let at = position(narrow, &name)?;
+        let (old, new) = (&narrow.columns[at], wide.columns.get(at)?);
+        rounds(&old.column_type, &new.column_type, raw.get()).then_some(old.name.as_str())
+    })
+}
+
+fn rounds(old: &ColumnType, new: &ColumnType, raw: &str) -> bool {
+    match (old, new) {
+        _ if old == new => false,
+        (_, ColumnType::Double) => is_long(raw.trim_matches('"')),
+        (ColumnType::Array(old), ColumnType::Array(new)) => {
+            let mut elements = json::elements(raw).into_iter().flatten();
+            elements.any(|it| rounds(old, new, it.get()))
+        }
+        (ColumnType::Row(old), ColumnType::Row(new)) => {
+            fields(raw.as_bytes()).any(|(name, raw)| {
+                let mut parts = old.iter().zip(new.iter());
+                parts.any(|(old, new)| {
+                    old.0.eq_ignore_ascii_case(&name) && rounds(&old.1, &new.1, raw.get())
+                })
+            })
+        }
+        _ => false,
+    }
+}
+
+/// The column of a field. As in the decoder, the exact name wins.
+fn position(rows: &TopicSchema, field: &str) -> Option<usize> {
+    let names = || rows.columns.iter().map(|it| &it.name);
+    let exact = names().position(|it| it == field);
+    exact.or_else(|| names().position(|it| it.eq_ignore_ascii_case(field)))
 }
 
 pub(super) fn is_long(number: &str) -> bool {

@@ -19,7 +19,7 @@ use crate::scalar::time;
 use crate::scalar::value::Scalar;
 use crate::schema::{ColumnType, SYSTEM_COLUMNS, identifier};
 use crate::spelling::{Order, Spelling};
-pub use growth::{grow, long_integers};
+pub use growth::{grow, rounded};
 pub use value::Guess;
 use value::narrowest;
 
