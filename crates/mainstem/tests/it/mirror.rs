@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::connect::until;
+use crate::connect::{JSON, request, until};
 use crate::node::{Done, Node};
 use crate::secured::{Secured, fails, succeeded};
 
@@ -350,6 +350,19 @@ fn schemas_keep_their_ids_and_a_taken_one_pauses_the_link() {
         b.run("reconcile old").out.starts_with("orders\t0\t0\t1\t")
     });
     assert_eq!(offsets(&b, "orders"), "_offset,n\n0,7\n");
+
+    // This changes no version.
+    register(
+        &a,
+        "orders-value",
+        "order.avsc",
+        ORDER,
+        "--compatibility FULL",
+    );
+    until("the level", || {
+        let registry = b.url("registry").unwrap();
+        request(registry, "GET /config/orders-value", JSON).contains("FULL")
+    });
 
     // Each turn of the sites gives the mirror ids that the other site never uses, also under the same name.
     let back = format!(

@@ -28,10 +28,13 @@ pub(super) struct Memory {
     has_reserved: bool,
 }
 
-#[derive(PartialEq, Eq)]
+#[derive(Default, PartialEq, Eq)]
 struct Subject {
     all: Vec<i32>,
     live: Vec<i32>,
+    /// A subject that was deleted for good can return with the same version numbers.
+    last_id: Option<i64>,
+    level: Option<String>,
 }
 
 /// One pass over the subjects.
@@ -111,7 +114,18 @@ impl Memory {
 async fn describe(source: &Client, name: String) -> Result<(String, Subject), ClientError> {
     let all = unless_missing(source.all_versions(&name).await)?.unwrap_or_default();
     let live = unless_missing(source.versions(&name).await)?.unwrap_or_default();
-    Ok((name, Subject { all, live }))
+    // These two only show a change. If they keep failing, the import of this subject reports it, and the others go on.
+    let last = match all.last() {
+        Some(version) => source.export(&name, *version).await.ok(),
+        None => None,
+    };
+    let subject = Subject {
+        last_id: last.and_then(|it| it["id"].as_i64()),
+        level: source.compatibility(&name).await.ok(),
+        all,
+        live,
+    };
+    Ok((name, subject))
 }
 
 fn unless_missing<T>(result: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
@@ -223,7 +237,7 @@ impl Import<'_> {
             name,
             &Subject {
                 all: vec![1],
-                live: Vec::new(),
+                ..Subject::default()
             },
         )
         .await
