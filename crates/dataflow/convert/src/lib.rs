@@ -14,6 +14,7 @@ pub mod json;
 mod json_schema;
 mod limits;
 pub mod number;
+mod placeholder;
 mod predicates;
 mod primitive;
 mod protobuf;
@@ -23,6 +24,7 @@ mod transforms;
 use mainstem_plugin::{Converter, Plugin};
 
 pub use cache::SchemaCache;
+pub use placeholder::{Placeholder, UNSENT};
 pub use predicates::PREDICATES;
 pub use transforms::TRANSFORMS;
 

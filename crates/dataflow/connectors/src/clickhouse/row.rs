@@ -1,14 +1,10 @@
 //! A record as a row of a table.
 
-use std::sync::LazyLock;
-
+use mainstem_convert::UNSENT;
 use mainstem_plugin::{BadRecord, Record};
 
 use super::config::Settings;
-use crate::columns::{self, Placeholder, Typed};
-
-static UNSENT: LazyLock<Placeholder> =
-    LazyLock::new(|| Placeholder::new("__debezium_unavailable_value"));
+use crate::columns::{self, Typed};
 
 pub(super) struct Row<'a> {
     pub(super) fields: Vec<(&'a str, Typed<'a>)>,

@@ -17,7 +17,8 @@ use mainstem_plugin::{BadRecord, Datum, Schema, Value};
 pub(crate) use arrays::{Filled, Patch, Types, batch, patched_batch};
 pub(crate) use derive::{data_type, schema, widen_schema};
 pub(crate) use doubts::{Doubt, Doubts};
-pub(crate) use events::{Placeholder, UNORDERED_TRUNCATE, operation, unwrap_envelope};
+pub(crate) use events::{UNORDERED_TRUNCATE, operation, unwrap_envelope};
+pub(crate) use mainstem_convert::Placeholder;
 pub(crate) use meaning::{Meaning, Unit, is_instant};
 
 /// The parameter of a decimal's schema that has its number of digits.

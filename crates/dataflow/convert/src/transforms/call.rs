@@ -12,9 +12,7 @@ use super::Built;
 use super::row::{self, Row};
 use crate::cache::SchemaCache;
 use crate::json::{self, DecimalFormat};
-
-/// What Debezium sends for a large value that an update didn't change.
-const UNSENT: &str = "__debezium_unavailable_value";
+use crate::placeholder::UNSENT;
 
 const OWN: [OptionDef; 3] = [
     OptionDef::optional(
@@ -135,7 +133,7 @@ impl Caller for CallFunction {
         all.retain(|(name, ..)| self.fields.is_empty() || self.fields.iter().any(|it| it == name));
         let mut out = vec![b'{'];
         for (name, schema, value) in all {
-            if value.as_str() == Some(UNSENT) {
+            if UNSENT.matches(value) {
                 return Err(BadRecord(format!(
                     "the database didn't send {name}; give its table REPLICA IDENTITY FULL"
                 )));
