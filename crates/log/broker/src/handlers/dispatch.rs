@@ -215,7 +215,7 @@ apis! {
     }
     not_served {
         "Apache Kafka no longer has them": LeaderAndIsr StopReplica UpdateMetadata ControlledShutdown;
-        "delegation tokens are not supported yet": CreateDelegationToken RenewDelegationToken ExpireDelegationToken
+        "delegation tokens are not supported": CreateDelegationToken RenewDelegationToken ExpireDelegationToken
             DescribeDelegationToken;
         "only the cluster listener serves them, to other nodes": AlterPartition Envelope FetchSnapshot BrokerRegistration
             BrokerHeartbeat AllocateProducerIds;

@@ -46,7 +46,7 @@ pub(super) const DOCS: &[BrokerDoc] = &[
     honoured("group.streams.session.timeout.ms", "Remove a member from its streams group after this long without a heartbeat, in milliseconds."),
     not_yet("group.streams.topology.description.plugin.class", JAVA, "Class that receives topology descriptions."),
     honoured("offset.metadata.max.bytes", "Maximum size of the metadata stored with a committed offset, in bytes."),
-    not_yet("offsets.commit.timeout.ms", "a commit doesn't wait for other replicas", "How long an offset commit waits for all replicas, in milliseconds."),
+    not_yet("offsets.commit.timeout.ms", "the coordinators have a fixed timeout", "How long an offset commit waits for all replicas, in milliseconds."),
     not_yet("offsets.load.buffer.size", "offsets are loaded one batch at a time", "Size of the read buffer for loading `__consumer_offsets`, in bytes."),
     honoured("offsets.retention.check.interval.ms", "How often to check for expired offsets, in milliseconds."),
     honoured("offsets.retention.minutes", "How long committed offsets are kept after the last member leaves the group, in minutes. Offsets of consumers without a group subscription are kept this long after the last commit."),
