@@ -58,7 +58,7 @@ pub(crate) async fn run(global: &Global, options: &StatusOptions) -> Result<(), 
     let snapshot = Collector::connect(&sources).await?.collect().await?;
     let alerts = match services.alerts {
         Some(mut alerts) => {
-            alerts.retain(|alert| !is_spike(alert));
+            alerts.retain(|alert| !is_spike(alert) && !has_come_up(alert, &snapshot));
             with_outages(alerts, &snapshot)
         }
         None => report.apply_rules(&cluster, &snapshot).await,
@@ -95,6 +95,14 @@ pub(super) async fn is_restricted(global: &Global) -> Result<bool, Failure> {
 /// A rate that hasn't lasted yet. For example, a few requests fail whenever a client waits for a new coordinator.
 fn is_spike(alert: &Alert) -> bool {
     alert.state == AlertState::Pending && alert.metric.unit() == Unit::PerSecond
+}
+
+/// The console has seen a job or a connector during its start, and the newer snapshot shows that it runs.
+fn has_come_up(alert: &Alert, snapshot: &Snapshot) -> bool {
+    let up = (alert.metric, alert.subject.as_str(), 1.0);
+    alert.state == AlertState::Pending
+        && matches!(alert.metric, Metric::JobUp | Metric::ConnectorUp)
+        && snapshot.samples().any(|sample| sample == up)
 }
 
 /// Adds whatever is down, lacks replicas or records, or refuses writes. The console's snapshot may be older, or lack the connectors.
