@@ -129,6 +129,7 @@ fn local_folder(warehouse: &str) -> Option<&Path> {
 
 fn connector(table: &TopicTable, lake: &[(&'static str, String)]) -> KeptConnector {
     const AUTO: &str = "io.mainstem.AutoConverter";
+    const COLUMNS: &str = "iceberg.tables.columns";
     // No two topics differ only in dots and underscores.
     let name = format!("topics.{}", table.topic.replace('.', "_"));
     let (is_upsert, ids) = if table.is_upsert {
@@ -164,9 +165,10 @@ fn connector(table: &TopicTable, lake: &[(&'static str, String)]) -> KeptConnect
     let owned = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
     // Connect would resolve a placeholder in the name of a field. JSON has another spelling for its first character.
     let columns = table.columns.iter().map(|it| it.replace('$', "\\u0024"));
-    let columns = columns.map(|it| ("iceberg.tables.columns".to_owned(), it));
+    let columns = columns.map(|it| (COLUMNS.to_owned(), it));
     KeptConnector {
         fixed: fixed.map(owned).into_iter().chain(columns).collect(),
+        optional: &[COLUMNS],
         defaults: defaults.into_iter().chain(lake).map(owned).collect(),
     }
 }

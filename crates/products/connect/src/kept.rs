@@ -19,6 +19,8 @@ use crate::update::Update;
 pub struct KeptConnector {
     /// The metadata decides these.
     pub fixed: Properties,
+    /// It decides these too, so they are removed unless `fixed` has them.
+    pub optional: &'static [&'static str],
     /// An administrator may change these, and add others.
     pub defaults: Properties,
 }
@@ -51,6 +53,9 @@ impl Kept {
         }
         let mut properties = wanted?.defaults.clone();
         properties.extend(stored.cloned().unwrap_or_default());
+        for name in wanted?.optional {
+            properties.remove(*name);
+        }
         properties.extend(wanted?.fixed.clone());
         if stored == Some(&properties) {
             return None;
@@ -131,6 +136,7 @@ mod tests {
     fn only_current_metadata_changes_a_kept_connector() {
         let wanted = KeptConnector {
             fixed: properties("mode=new"),
+            optional: &["types"],
             defaults: properties("lake=here"),
         };
         let kept = Kept {
@@ -143,7 +149,7 @@ mod tests {
             ("a", Some("mode=new lake=there @3"), None),
             (
                 "a",
-                Some("mode=old lake=there x=1 @3"),
+                Some("mode=old lake=there types=int x=1 @3"),
                 store("name=a mode=new lake=there x=1 @5"),
             ),
             ("a", Some("mode=newer lake=here @6"), None),
