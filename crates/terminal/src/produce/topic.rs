@@ -53,8 +53,14 @@ pub(super) async fn is_compacted(cluster: &Cluster, topic: &str) -> bool {
     policy.is_some_and(|it| it.contains("compact"))
 }
 
-/// Fails if a view or a sink has read the topic. It would keep the old rows, and get the new ones too.
+/// Fails if the node, a view or a sink has read the topic. It would keep the old rows, and get the new ones too.
 pub async fn check_unread(cluster: &Cluster, topic: &str) -> Result<(), Mistake> {
+    if purpose(topic).is_some() {
+        return Err(Mistake::with_hint(
+            format!("topic {topic} can't be replaced, because the node uses it"),
+            "load into another topic",
+        ));
+    }
     let mut readers = Vec::new();
     for listed in cluster.groups().await? {
         let group = &listed.group;
@@ -89,12 +95,6 @@ pub async fn check_unread(cluster: &Cluster, topic: &str) -> Result<(), Mistake>
 
 /// Deletes a topic, and creates it with the same partitions and settings. Returns false if it doesn't exist.
 pub async fn empty(cluster: &Cluster, topic: &str) -> Result<bool, Mistake> {
-    if purpose(topic).is_some() {
-        return Err(Mistake::with_hint(
-            format!("topic {topic} can't be replaced, because the node uses it"),
-            "load into another topic",
-        ));
-    }
     let Some(renewal) = Renewal::plan(cluster, topic, &[]).await? else {
         return Ok(false);
     };
