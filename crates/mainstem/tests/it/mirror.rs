@@ -351,19 +351,6 @@ fn schemas_keep_their_ids_and_a_taken_one_pauses_the_link() {
     });
     assert_eq!(offsets(&b, "orders"), "_offset,n\n0,7\n");
 
-    // This changes no version.
-    register(
-        &a,
-        "orders-value",
-        "order.avsc",
-        ORDER,
-        "--compatibility FULL",
-    );
-    until("the level", || {
-        let registry = b.url("registry").unwrap();
-        request(registry, "GET /config/orders-value", JSON).contains("FULL")
-    });
-
     // Each turn of the sites gives the mirror ids that the other site never uses, also under the same name.
     let back = format!(
         "mirror reverse old --from {} --from-registry {} --yes",
@@ -386,6 +373,25 @@ fn schemas_keep_their_ids_and_a_taken_one_pauses_the_link() {
     register(&c, "own", "own.avsc", "\"long\"", "");
     refused(&create(&c), "can't get the id 1");
     refused(&c.run("topic describe orders"), "orders");
+}
+
+#[test]
+fn a_compatibility_level_follows_without_a_new_version() {
+    let dir = tempfile::tempdir().unwrap();
+    let ([a, b], file) = (sites(dir.path()), dir.path().join("order.avsc"));
+    let [from, to] = [&a, &b].map(|it| it.url("registry").unwrap());
+    std::fs::write(&file, ORDER).unwrap();
+    let register = format!("schema register orders-value {}", file.display());
+    a.must(&register);
+    a.must("topic create orders");
+    b.must(&format!(
+        "mirror create old --from {} --from-registry {from}",
+        a.address
+    ));
+    a.must(&format!("{register} --compatibility FULL"));
+    until("the level", || {
+        request(to, "GET /config/orders-value", JSON).contains("FULL")
+    });
 }
 
 #[test]
