@@ -54,7 +54,15 @@ fn families() -> BTreeSet<String> {
     let names = page
         .lines()
         .filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next());
-    names.chain(OF_MEMBERS).map(str::to_owned).collect()
+    let of_linux = ["process_cpu_seconds_total", "process_resident_memory_bytes"];
+    let absent = of_linux
+        .into_iter()
+        .filter(|_| !mainstem_os::system().is_linux());
+    names
+        .chain(OF_MEMBERS)
+        .chain(absent)
+        .map(str::to_owned)
+        .collect()
 }
 
 /// The metric families that a file names.
