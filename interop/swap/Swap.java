@@ -47,11 +47,18 @@ public class Swap {
     }
 
     static KafkaProducer<byte[], byte[]> producer(String codec, boolean idempotent) {
-        Map<String, Object> config = new HashMap<>(Map.of("bootstrap.servers", boot, "compression.type", codec, "linger.ms", "5",
+        return producer(Map.of("compression.type", codec, "linger.ms", "5",
             "enable.idempotence", idempotent, "acks", "all", "delivery.timeout.ms", "30000", "request.timeout.ms", "10000",
-            "reconnect.backoff.max.ms", "200",
-            "key.serializer", "org.apache.kafka.common.serialization.ByteArraySerializer"));
+            "reconnect.backoff.max.ms", "200"));
+    }
+
+    static KafkaProducer<byte[], byte[]> producer(Map<String, Object> own) {
+        Map<String, Object> config = new HashMap<>(own);
+        config.put("bootstrap.servers", boot);
+        config.put("key.serializer", "org.apache.kafka.common.serialization.ByteArraySerializer");
         config.put("value.serializer", "org.apache.kafka.common.serialization.ByteArraySerializer");
+        // Apache Kafka may refuse the first batch of a new topic or transaction. It would log an error for the sequence of a second one in flight.
+        config.put("max.in.flight.requests.per.connection", "1");
         return new KafkaProducer<>(config);
     }
 
@@ -362,10 +369,7 @@ public class Swap {
     @SuppressWarnings("removal")
     static void seedKafka(Admin admin) throws Exception {
         if (!get(admin.listTopics().names()).contains(FINISHED)) get(admin.createTopics(List.of(topic(FINISHED, 1))).all());
-        Map<String, Object> config = new HashMap<>(Map.of("bootstrap.servers", boot, "transactional.id", "swap", "linger.ms", "1",
-            "key.serializer", "org.apache.kafka.common.serialization.ByteArraySerializer"));
-        config.put("value.serializer", "org.apache.kafka.common.serialization.ByteArraySerializer");
-        try (KafkaProducer<byte[], byte[]> producer = new KafkaProducer<>(config)) {
+        try (KafkaProducer<byte[], byte[]> producer = producer(Map.of("transactional.id", "swap", "linger.ms", "1"))) {
             producer.initTransactions();
             for (int turn = 0; turn < 6; turn++) {
                 producer.beginTransaction();

@@ -251,9 +251,11 @@ fn latest_snapshot(dir: &Path) -> Result<String> {
 fn listen(which: Which, dir: &Path, directory_was_new: bool) -> Result<()> {
     let path = dir.join(LOG);
     let said = std::fs::read_to_string(&path)?;
-    let complaint = said.lines().find(|line| is_complaint(which, line));
-    if let Some(line) = complaint {
-        bail!("unexpected line in the log of {which:?}: {line}");
+    let mut lines = said.lines();
+    if let Some(line) = lines.find(|line| is_complaint(which, line)) {
+        // Apache Kafka names the exception in the next line.
+        let next = lines.next().unwrap_or_default();
+        bail!("unexpected line in the log of {which:?}: {line}\n{next}");
     }
     let trusted = said.contains("since clean shutdown file was found");
     if which == Which::Kafka && !directory_was_new && !trusted {
