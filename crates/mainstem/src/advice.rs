@@ -70,6 +70,9 @@ impl<'a> Asked<'a> {
             ErrorCode::InvalidTopicException if is_internal(topic) => {
                 "the node writes its internal topics itself: choose another topic".to_owned()
             }
+            ErrorCode::InvalidTopicException if message.contains("collides with") => {
+                "choose a name that differs in more than letter case, '.' and '_'".to_owned()
+            }
             ErrorCode::InvalidTopicException => {
                 "use at most 249 letters, digits, '.', '_' and '-'".to_owned()
             }

@@ -21,6 +21,17 @@ fn advice_names_the_topic() {
 }
 
 #[test]
+fn a_legal_name_that_collides_needs_no_other_characters() {
+    for message in [
+        "Topic 'a.b' collides with existing topic: a_b",
+        "Topic 'a.b' collides with 'A.b', because the file system ignores letter case.",
+    ] {
+        let advice = Asked::topic("a.b").advice(ErrorCode::InvalidTopicException, message);
+        assert!(advice.unwrap().contains("a name that differs"), "{message}");
+    }
+}
+
+#[test]
 fn advice_names_the_rejected_property() {
     let check = |properties: &[(&str, &str)], message: &str, expected: &str| {
         let asked = Asked::topic("t").with_properties(properties.iter().copied());
