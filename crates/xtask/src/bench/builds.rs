@@ -252,5 +252,6 @@ pub(super) fn copy_orders(api: Api<'_>, name: &str, options: &str) -> Result<()>
         "key.converter.schemas.enable=false",
     ]);
     must(create.args(options.split_whitespace()))?;
-    must(&mut connector(api, &["status", name, "--wait"]))
+    // Under Callgrind, the copy outlasts the default timeout.
+    must(connector(api, &["status", name, "--wait"]).args(["--timeout", "5m"]))
 }
