@@ -247,3 +247,39 @@ fn show(findings: &[Finding]) -> Result<(), Failure> {
         )),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use mainstem_monitor::model::{Connector, ConnectorState};
+
+    use super::*;
+
+    fn snapshot(name: &str, state: ConnectorState) -> Snapshot {
+        let connector = Connector {
+            name: name.to_owned(),
+            state,
+            ..Connector::default()
+        };
+        Snapshot {
+            connectors: vec![connector],
+            ..Snapshot::default()
+        }
+    }
+
+    #[test]
+    fn only_a_pending_alert_yields_to_its_running_connector() {
+        let alerts = by_default_rules(&snapshot("a", ConnectorState::Unassigned));
+        let is_down = |alert: &Alert| alert.metric == Metric::ConnectorUp;
+        let mut alert = alerts.into_iter().find(is_down).unwrap();
+        for (state, name, now, expected) in [
+            (AlertState::Pending, "a", ConnectorState::Running, true),
+            (AlertState::Pending, "a", ConnectorState::Failed, false),
+            (AlertState::Pending, "b", ConnectorState::Running, false),
+            (AlertState::Firing, "a", ConnectorState::Running, false),
+        ] {
+            alert.state = state;
+            let found = has_come_up(&alert, &snapshot(name, now));
+            assert_eq!(found, expected, "{state:?} {name} {now:?}");
+        }
+    }
+}
