@@ -4,6 +4,7 @@ import itertools
 import signal
 import socket
 import threading
+import time
 from collections.abc import Iterable
 
 from faults import FAULTS, Proxy
@@ -153,6 +154,26 @@ def old_server() -> None:
     worker.delete("old")
 
 
+def slow_server() -> None:
+    """Mosquitto leaves a gap between retained messages only by chance, so a stand-in leaves one."""
+    listener = socket.create_server(("127.0.0.1", 0))
+    connected, subscribed, retained = b"\x20\2\0\0", b"\x90\3\0\1\1", b"\x31\4\0\1a1"
+
+    def serve() -> None:
+        with listener.accept()[0] as connection:
+            for response in [connected, subscribed + retained]:
+                connection.recv(1000)
+                connection.sendall(response)
+            time.sleep(0.05)
+            connection.sendall(retained)
+            connection.recv(1000)
+
+    threading.Thread(target=serve, daemon=True).start()
+    options = {"mqtt.server.uri": f"tcp://127.0.0.1:{listener.getsockname()[1]}", "mqtt.protocol.version": "3.1.1", "mqtt.topics": "#"}
+    trial = worker.call("POST", "/connector-trials", options | {"name": "t", "connector.class": "mqtt-source"})
+    check("a trial reads on after a gap", (trial["records"], trial["problems"]), (2, []))
+
+
 def from_sql() -> None:
     received = server.subscribe("shop/#")
     cluster.produce("stock", [("1", '{"id":1,"price":12.50}'), ("2", '{"id":2}'), ("2", None)])
@@ -167,6 +188,7 @@ def from_sql() -> None:
 sessions()
 refusals()
 old_server()
+slow_server()
 from_sql()
 faults("5", qos=1)
 faults("3.1.1", qos=2)

@@ -175,6 +175,8 @@ async fn trial(context: Context) -> Result<Tried, Error> {
     source.committed().await?;
     // The first batch ends with the response to the subscription.
     let mut records = source.poll().await?.records;
+    // MQTT doesn't mark the last retained message, and a poll ends at the first gap between two.
+    tokio::time::sleep(POLL_WAIT).await;
     records.extend(source.poll().await?.records);
     Ok(Tried {
         records,
