@@ -54,8 +54,12 @@ def produce_kafka_python() -> None:
 def read_kafka_python() -> None:
     member = kafka.KafkaConsumer(**MEMBER)
     member.subscribe([TOPIC], listener=Listener())
-    for record in member:
-        read(record)
+    while True:
+        try:
+            read(next(member))
+        except kafka.errors.KafkaConnectionError as error:
+            # The client doesn't retry a refused connection for metadata while it looks for its coordinator.
+            note("error", "a", repr(error))
 
 
 async def produce_aiokafka() -> None:
