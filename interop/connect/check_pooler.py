@@ -15,7 +15,7 @@ SEEN = "concat_ws(' ', current_setting('transaction_isolation'), current_setting
 JSON = "org.apache.kafka.connect.json.JsonConverter"
 # These let the source log in. It can't stream through the pooler.
 IGNORED = """replication, IntervalStyle, extra_float_digits, bytea_output, statement_timeout, idle_in_transaction_session_timeout, \
-wal_sender_timeout, client_min_messages, jit, row_security"""
+wal_sender_timeout, client_min_messages, jit, row_security, tcp_keepalives_idle, tcp_keepalives_interval, tcp_keepalives_count"""
 
 postgres, cluster = Postgres(), Cluster()
 worker = Worker(cluster)
