@@ -22,7 +22,8 @@ use crate::interop::{Mainstem, Profile, TempDir, binary, free_port, must};
 const EXPECTED: &str = "crates/xtask/src/bench/instructions.toml";
 /// Timing decides how many batches share a sync, and how many records a step. A count that is this much lower fails too, so the file stays true.
 const TOLERANCE: f64 = 1.2;
-const START_MAX: Duration = Duration::from_secs(120);
+const START_MAX: Duration = Duration::from_secs(300);
+const WORKER: &str = "counted";
 const ORDERS: i64 = 100_000;
 const LOADS: [(&str, Shape, f64); 3] = [
     ("a batch of 128 KiB", LARGE, 1e8),
@@ -126,10 +127,15 @@ fn count_views(mainstem: &Mainstem) -> Result<Counts> {
     let dir = TempDir::new("bench-instructions-worker")?;
     let mut worker = Command::new(write_wrapper(dir.path(), &mainstem.binary)?);
     worker.args(["worker", "--bootstrap", &mainstem.bootstrap]);
+    worker.args(["--name", WORKER]);
     let worker = Process(worker.current_dir(dir.path()).spawn()?);
-    // This view waits for the worker's start, which must not count.
+    // The worker's start and its first view must not count.
     let first = "CREATE MATERIALIZED VIEW started AS SELECT count(*) AS n FROM orders";
     mainstem.run(&["sql", "--wait", "--timeout", "2m", "-e", first])?;
+    // Until the worker has joined, `mainstem sql` runs views itself, where nothing counts them.
+    wait("the counted worker has the view", START_MAX, || {
+        Ok(mainstem.run(&["sql", "-e", "SHOW JOBS"])?.contains(WORKER))
+    })?;
     mainstem.run(&["sql", "-e", "DROP MATERIALIZED VIEW started"])?;
     let mut counter = Counter {
         process: worker.0.id(),
