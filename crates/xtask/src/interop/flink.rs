@@ -9,7 +9,7 @@ pub mod events;
 mod time;
 
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 
@@ -22,8 +22,8 @@ pub use cluster::{Flink, Job};
 /// The heap of a task manager in MiB, and the time between checkpoints.
 const HEAP: u32 = 256;
 const INTERVAL: Duration = Duration::from_secs(1);
-/// How long the demo sends events.
-const SECONDS: &str = "60";
+/// How long the demo sends events. Flink must plan its job in this time, and then has [`START`] for the checkpoints.
+const SECONDS: &str = "150";
 /// The task manager is killed after this many checkpoints.
 const CHECKPOINTS: u64 = 3;
 /// Time limits for Flink: to complete these checkpoints, and to process the remaining events.
@@ -63,7 +63,8 @@ pub fn run(which: Which, profile: Profile) -> Result<()> {
 /// Runs the demo and the join, and compares their results.
 fn join(mainstem: &Mainstem, flink: &mut Flink) -> Result<()> {
     let demo = ["demo", "--headless", "--keep", "--seconds", SECONDS];
-    let mut demo = Run::start(&mut mainstem.command(&demo))?;
+    let mut demo = Run::start(mainstem.command(&demo).arg("--rate=400"))?;
+    let began = Instant::now();
     let topics = demo.wait_for(1, "topics ")?;
     let prefix = topics.trim_start_matches("topics ");
     let prefix = prefix.split('*').next().unwrap_or_default();
@@ -75,7 +76,8 @@ fn join(mainstem: &Mainstem, flink: &mut Flink) -> Result<()> {
     })?;
     ensure!(!demo.is_over()?, "the demo ended before the kill");
     drop(flink.workers.pop()); // SIGKILL
-    println!("  killed one of Flink's two task managers");
+    let seconds = began.elapsed().as_secs();
+    println!("  killed one of Flink's two task managers after {seconds} s of {SECONDS}");
     let printed = demo.finish()?;
     finish(mainstem, flink, job)?;
     let mut kept = printed

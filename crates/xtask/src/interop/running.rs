@@ -8,8 +8,8 @@ use anyhow::{Context, Result, bail, ensure};
 
 use super::deadline::Deadline;
 
-/// Time limit for each run of a program.
-const RUN: Duration = Duration::from_secs(240);
+/// Time limit for each run of a program. It exceeds the sum of the demo's own limits, whose errors name a cause.
+const RUN: Duration = Duration::from_secs(480);
 /// How often to check progress.
 const GLANCE: Duration = Duration::from_millis(200);
 
