@@ -133,13 +133,10 @@ async fn create(cx: &RequestContext, names: Vec<Str>) -> HashMap<Str, ErrorCode>
     }
 }
 
-async fn respond(
-    cx: &RequestContext,
-    request: &MetadataRequest,
-    failed: &HashMap<Str, ErrorCode>,
-) -> MetadataResponse {
-    let image = cx.node.metadata.load_full();
-    let brokers = image
+/// The nodes that serve. While none does, as after a power cut, this node lists itself: librdkafka takes an empty list at its word, forgets
+/// every address, and stops connecting.
+fn brokers(cx: &RequestContext, image: &MetadataImage) -> Vec<MetadataResponseBroker> {
+    let serving = image
         .brokers()
         .filter(|broker| !broker.fenced)
         .filter_map(|broker| {
@@ -151,8 +148,26 @@ async fn respond(
                 rack: broker.rack.clone(),
             })
         });
+    let mut brokers = Vec::from_iter(serving);
+    if brokers.is_empty() {
+        brokers.push(MetadataResponseBroker {
+            node_id: cx.node.node_id,
+            host: cx.told_host.clone(),
+            port: cx.listener.endpoint.port.into(),
+            rack: None,
+        });
+    }
+    brokers
+}
+
+async fn respond(
+    cx: &RequestContext,
+    request: &MetadataRequest,
+    failed: &HashMap<Str, ErrorCode>,
+) -> MetadataResponse {
+    let image = cx.node.metadata.load_full();
     let mut response = MetadataResponse {
-        brokers: brokers.collect(),
+        brokers: brokers(cx, &image),
         cluster_id: Some(cx.node.cluster_id.clone()),
         controller_id: controller_id(cx, &image),
         cluster_authorized_operations: cx.access.operations(

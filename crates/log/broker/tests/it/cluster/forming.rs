@@ -326,3 +326,24 @@ fn the_node_with_another_list_gives_up() {
     // A directory that has joined nothing can still serve a lone node.
     wire::node(&nodes.dir(1)).stop().unwrap();
 }
+
+/// A request that waits at the port is answered before the controller has let any node serve.
+#[test]
+fn the_first_response_of_a_node_lists_a_broker() {
+    let mut nodes = Nodes::new(&[]);
+    let clients = Nodes::IDS.map(|id| {
+        let address = nodes.address(id);
+        std::thread::spawn(move || {
+            until("a response", || {
+                Wire::try_at(address)?.try_ask(12, &MetadataRequest::default())
+            })
+        })
+    });
+    nodes.restart(&Nodes::IDS);
+    for client in clients {
+        let brokers = client.join().unwrap().brokers;
+        let first = brokers.first().expect("a broker is listed");
+        let address = format!("{}:{}", first.host, first.port);
+        assert_eq!(address, nodes.address(first.node_id).to_string());
+    }
+}
