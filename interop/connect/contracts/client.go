@@ -12,7 +12,7 @@ import (
 
 func main() {
 	ctx, topic, batches := context.Background(), os.Args[2], os.Args[3:]
-	client, err := kgo.NewClient(kgo.SeedBrokers(os.Args[1]), kgo.DefaultProduceTopic(topic), kgo.ManualFlushing(),
+	client, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(os.Args[1], ",")...), kgo.DefaultProduceTopic(topic), kgo.ManualFlushing(),
 		kgo.ConsumeTopics(topic), kgo.FetchMaxPartitionBytes(1))
 	if err != nil {
 		panic(err)

@@ -2,7 +2,7 @@
 import kafkajs from "kafkajs";
 
 const [bootstrap, topic, ...batches] = process.argv.slice(2);
-const kafka = new kafkajs.Kafka({ brokers: [bootstrap], logLevel: kafkajs.logLevel.NOTHING });
+const kafka = new kafkajs.Kafka({ brokers: bootstrap.split(","), logLevel: kafkajs.logLevel.NOTHING });
 const producer = kafka.producer();
 await producer.connect();
 for (const batch of batches) {
