@@ -35,7 +35,8 @@ const TOOLS: &[(&str, &str)] = &[
 pub fn run(place: &Place, cases: &Cases, group_protocol: &str) -> Result<Cases> {
     let tests = build()?.join("tests");
     let tools = tools()?;
-    let nodes = place.nodes()?;
+    // Apache Kafka's default. Test 0102 expects that both of its consumers are in the first rebalance.
+    let nodes = place.nodes_with(0, &[("group.initial.rebalance.delay.ms", "3000")])?;
     let config = place.logs.join("test.conf");
     let bootstrap = nodes.bootstrap();
     // With this mechanism, a session lasts only seconds, so every test also re-authenticates.

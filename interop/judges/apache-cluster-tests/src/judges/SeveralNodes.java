@@ -16,6 +16,8 @@ import kafka.server.KafkaBroker;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.FeatureUpdate;
 import org.apache.kafka.clients.admin.NewTopic;
+import org.apache.kafka.clients.admin.OffsetSpec;
+import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.requests.MetadataRequest;
 import org.apache.kafka.common.requests.MetadataResponse;
 import org.apache.kafka.common.test.api.ClusterConfig;
@@ -49,6 +51,14 @@ public final class SeveralNodes extends Cluster {
     private static final Set<String> NEED_PAGE_CACHE = Set.of(
         "testElrMemberShouldBeKickOutWhenUncleanShutdown",
         "testLastKnownLeaderShouldBeElectedIfEmptyElr");
+    /** These tests list all topics, and expect only their own. */
+    private static final Set<String> NEED_NO_TOPICS = Set.of(
+        "testAllTopicsRequest",
+        "testDescribeAtMinIsrPartitions",
+        "testDescribeUnderMinIsrPartitions",
+        "testDescribeUnderMinIsrPartitionsMixed",
+        "testDescribeUnderReplicatedPartitions");
+    private static final String URLS_TOPIC = "mainstem.nodes";
     /** The tests expect these, and a member of a cluster has other defaults. */
     private static final Map<String, String> KAFKAS_DEFAULTS = Map.of(
         "default.replication.factor", "1",
@@ -56,11 +66,13 @@ public final class SeveralNodes extends Cluster {
         "broker.session.timeout.ms", "9000");
 
     private final boolean hasSeparateVoters;
+    private final boolean needsNoTopics;
     private final List<Node> voters;
 
     public SeveralNodes(String test, ClusterConfig config) {
         super(config, config.numBrokers());
         hasSeparateVoters = brokers.size() < VOTERS || NEED_SEPARATE_VOTERS.contains(test);
+        needsNoTopics = NEED_NO_TOPICS.contains(test);
         voters = hasSeparateVoters
             ? IntStream.range(0, VOTERS).mapToObj(index -> new Node(TestKitDefaults.CONTROLLER_ID_OFFSET + index, config)).toList()
             : brokers.subList(0, VOTERS);
@@ -86,6 +98,21 @@ public final class SeveralNodes extends Cluster {
                 admin.updateFeatures(Map.of(feature.featureName(), update)).all().toCompletionStage().toCompletableFuture().join();
             }
         });
+        if (needsNoTopics) {
+            deleteUrls();
+        }
+    }
+
+    /** A node that hasn't stored its URLs yet would create their topic again. */
+    private void deleteUrls() {
+        var partition = new TopicPartition(URLS_TOPIC, 0);
+        await("all nodes have the topic of URLs", () -> nodes().stream().noneMatch(node -> partitions(node, URLS_TOPIC).isEmpty()));
+        try (Admin admin = admin()) {
+            await("all nodes have stored their URLs", () ->
+                admin.listOffsets(Map.of(partition, OffsetSpec.latest())).partitionResult(partition).get().offset() >= nodes().size());
+            admin.deleteTopics(List.of(URLS_TOPIC)).all().toCompletionStage().toCompletableFuture().join();
+        }
+        await("no node has the topic of URLs", () -> nodes().stream().allMatch(node -> partitions(node, URLS_TOPIC).isEmpty()));
     }
 
     @Override
