@@ -33,6 +33,7 @@ const DIFFERENCES: &str = "
 | | Mainstem | Apache Kafka |
 |---|---|---|
 | produced batches | checks every record of uncompressed batches, and the header of compressed ones; `record.validation=full` checks everything ([why](adr/0002-batches-are-opaque.md)) | checks every record |
+| the topics of a new cluster | `mainstem.nodes`, with [the URLs of its services](network.md#how-commands-find-the-services); a lone node has none | none |
 | compaction | takes internal topics first, then the dirtiest log | takes the dirtiest log first |
 | a log that can't be compacted | is tried again once retention has removed the bad segment, or the topic has a new configuration | is tried again after a restart |
 | `delete.retention.ms` | begins once compaction has removed the records before the tombstone | can begin earlier, if a pass ends before it gets to the tombstone |
