@@ -37,7 +37,9 @@ use crate::guard::strangers::{Eviction, Stranger};
 use crate::handlers::context::Tails;
 use crate::handlers::context::{RequestContext, Staged};
 use crate::handlers::{RequestError, dispatch};
-use crate::limits::{DECODE_BYTES_MAX, DRAIN_CONNECTION, DRAIN_REJECTED, GRACE_CHECK};
+use crate::limits::{
+    DECODE_BYTES_MAX, DRAIN_CONNECTION, DRAIN_REJECTED, GRACE_CHECK, REQUEST_TURN_BYTES,
+};
 use crate::node::Node;
 use crate::observe::metrics::Account;
 use crate::observe::telemetry::Origin;
@@ -63,6 +65,8 @@ struct Connection {
     closing: watch::Receiver<bool>,
     accounts: Accounts,
     frames: FrameReader,
+    /// Bytes of the frames since it last gave way.
+    handled: usize,
     responses: ResponseQueue,
     throttle: Throttle,
     share_sessions: SessionScope,
@@ -224,6 +228,7 @@ impl Connection {
                 accounts.main.clone(),
                 accounts.arriving.clone(),
             ),
+            handled: 0,
             accounts,
             responses: ResponseQueue::default(),
             share_sessions: node.queues.sessions.scope(),
@@ -261,6 +266,11 @@ impl Connection {
             let _ = tokio::time::timeout(DRAIN_CONNECTION, self.drain()).await;
             return Err(End::Quiet);
         }
+        // Tokio ends a turn only after 128 reads, however large they are. Heartbeats on the same core would wait for all of them.
+        if self.handled >= REQUEST_TURN_BYTES {
+            self.handled = 0;
+            tokio::task::yield_now().await;
+        }
         self.wait(need).await
     }
 
@@ -270,7 +280,10 @@ impl Connection {
         while (!self.throttle.is_muted() || self.frames.is_arriving()) && self.responses.has_room()
         {
             match self.frames.next(Instant::now())? {
-                Next::Frame(frame, charge) => self.handle(frame, charge).await?,
+                Next::Frame(frame, charge) => {
+                    self.handled += frame.len();
+                    self.handle(frame, charge).await?;
+                }
                 Next::Needs(need) => return Ok(Some(need)),
             }
         }

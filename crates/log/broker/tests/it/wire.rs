@@ -37,6 +37,7 @@ pub(crate) fn config(dir: &Path, options: &[&str]) -> NodeConfig {
     }
 }
 
+#[derive(Debug)]
 pub(crate) struct Wire(TcpStream);
 
 impl Wire {
