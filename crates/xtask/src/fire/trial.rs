@@ -188,7 +188,9 @@ impl Trial<'_> {
             .client(&format!("verify --json --duration {seconds}s {rate}"))?;
         wait("verify sends", PATIENCE, || {
             let groups = self.cluster.client("group list")?.finish()?;
-            Ok(verify.has_ended()? || groups.contains("verify-"))
+            // Its other groups appear while it prepares, and a fault at that time ends it.
+            let is_at_work = |line: &str| line.starts_with("verify-") && line.contains("classic");
+            Ok(verify.has_ended()? || groups.lines().any(is_at_work))
         })?;
         Ok(verify)
     }
