@@ -1,6 +1,6 @@
 //! `cargo xtask bench instructions`: counts what a node executes on its hot paths, and compares that with `instructions.toml`.
 //!
-//! Callgrind does the counting, so other work on the machine hardly matters. It sees neither the kernel nor cache misses.
+//! Callgrind does the counting, but timers add to a slow run, so it needs a quiet machine. It sees neither the kernel nor cache misses.
 
 use std::collections::BTreeMap;
 use std::fs::Permissions;
@@ -12,7 +12,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 
 use super::lean::{self, Shape};
-use super::loads::{LARGE, MEDIUM, SINGLE};
+use super::loads::{LARGE, SINGLE};
 use super::node::{self, Node};
 use super::sql::{queries::QUERIES, topics};
 use super::{CONTENDERS, builds};
@@ -25,9 +25,14 @@ const TOLERANCE: f64 = 1.2;
 const START_MAX: Duration = Duration::from_secs(300);
 const WORKER: &str = "counted";
 const ORDERS: i64 = 100_000;
+/// From 8 KiB on, timing decides whether the journal pauses, and so what a batch costs. A batch of over 64 KiB always bypasses it.
+const SMALL: Shape = Shape {
+    records: 6,
+    ..LARGE
+};
 const LOADS: [(&str, Shape, f64); 3] = [
     ("a batch of 128 KiB", LARGE, 1e8),
-    ("a batch of 16 KiB", MEDIUM, 1e8),
+    ("a batch of 6 KiB", SMALL, 4e7),
     ("a batch of one record", SINGLE, 2e7),
 ];
 
@@ -131,12 +136,10 @@ fn count_views(mainstem: &Mainstem) -> Result<Counts> {
     let worker = Process(worker.current_dir(dir.path()).spawn()?);
     // The worker's start and its first view must not count.
     let first = "CREATE MATERIALIZED VIEW started AS SELECT count(*) AS n FROM orders";
-    mainstem.run(&["sql", "--wait", "--timeout", "2m", "-e", first])?;
-    // Until the worker has joined, `mainstem sql` runs views itself, where nothing counts them.
-    wait("the counted worker has the view", START_MAX, || {
-        Ok(mainstem.run(&["sql", "-e", "SHOW JOBS"])?.contains(WORKER))
+    wait("the counted worker runs a view", START_MAX, || {
+        mainstem.run(&["sql", "--wait", "--timeout", "2m", "-e", first])?;
+        drop_view(mainstem, "started")
     })?;
-    mainstem.run(&["sql", "-e", "DROP MATERIALIZED VIEW started"])?;
     let mut counter = Counter {
         process: worker.0.id(),
         dir: dir.path(),
@@ -148,9 +151,20 @@ fn count_views(mainstem: &Mainstem) -> Result<Counts> {
             mainstem.run(&["sql", "--wait", "-e", &create])?;
             Ok(ORDERS.unsigned_abs())
         })?;
-        mainstem.run(&["sql", "-e", &format!("DROP MATERIALIZED VIEW result{at}")])?;
+        ensure!(
+            drop_view(mainstem, &format!("result{at}"))?,
+            "the counted worker didn't run the view; count on a quiet machine"
+        );
     }
     Ok(counter.counts)
+}
+
+/// Returns true if the view was running on the counted worker. While that is slow to join, `mainstem sql` runs views itself.
+fn drop_view(mainstem: &Mainstem, name: &str) -> Result<bool> {
+    let jobs = mainstem.run(&["sql", "-e", "SHOW JOBS"])?;
+    mainstem.run(&["sql", "-e", &format!("DROP MATERIALIZED VIEW {name}")])?;
+    let has = |field| jobs.split_whitespace().any(|it| it == field);
+    Ok(has(WORKER) && has("running"))
 }
 
 fn count_log(node: &mut Node, counter: &mut Counter<'_>) -> Result<()> {
@@ -176,7 +190,7 @@ fn count_log(node: &mut Node, counter: &mut Counter<'_>) -> Result<()> {
         counter.count(format!("produce: {what}"), || {
             Ok(lean::produce(load)?.latencies.len() as u64)
         })?;
-        if shape.records == MEDIUM.records {
+        if shape.records == SMALL.records {
             // The first run fills the page cache.
             lean::fetch(load, bytes)?;
             counter.count("fetch: 1 MiB".to_owned(), || {
