@@ -9,7 +9,7 @@ pub mod events;
 mod time;
 
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
@@ -64,7 +64,6 @@ pub fn run(which: Which, profile: Profile) -> Result<()> {
 fn join(mainstem: &Mainstem, flink: &mut Flink) -> Result<()> {
     let demo = ["demo", "--headless", "--keep", "--seconds", SECONDS];
     let mut demo = Run::start(mainstem.command(&demo).arg("--rate=400"))?;
-    let began = Instant::now();
     let topics = demo.wait_for(1, "topics ")?;
     let prefix = topics.trim_start_matches("topics ");
     let prefix = prefix.split('*').next().unwrap_or_default();
@@ -74,10 +73,10 @@ fn join(mainstem: &Mainstem, flink: &mut Flink) -> Result<()> {
     wait("Flink completes checkpoints", START, || {
         Ok(flink.checkpoints(&job)? >= CHECKPOINTS)
     })?;
-    ensure!(!demo.is_over()?, "the demo ended before the kill");
     drop(flink.workers.pop()); // SIGKILL
-    let seconds = began.elapsed().as_secs();
-    println!("  killed one of Flink's two task managers after {seconds} s of {SECONDS}");
+    let early = payments(mainstem, &format!("{prefix}payments"))?;
+    let count = early.lines().count();
+    println!("  killed one of Flink's two task managers after {count} payments");
     let printed = demo.finish()?;
     finish(mainstem, flink, job)?;
     let mut kept = printed
@@ -89,6 +88,8 @@ fn join(mainstem: &Mainstem, flink: &mut Flink) -> Result<()> {
     let rows = mainstem.run(&["sql", "-e", ROWS])?;
     same("the latest rows", &ledger, &rows)?;
     let sent = payments(mainstem, &format!("{prefix}payments"))?;
+    // That the demo still ran proves nothing: it also waits for its own views.
+    ensure!(early != sent, "no payment was sent after the kill");
     let copied = payments(mainstem, "flink.receipts")?;
     same("the copies of all payments", &sent, &copied)
 }
