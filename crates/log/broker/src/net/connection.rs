@@ -7,6 +7,7 @@
 //! - Anything that isn't a Kafka request closes the connection without a response, as in Apache Kafka.
 
 mod debt;
+mod lifetime;
 
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -17,23 +18,21 @@ use bytes::Bytes;
 use mainstem_access::Caller;
 use mainstem_protocol::frame::RequestHeader;
 use mainstem_protocol::{ApiKey, Chunks, DecodeError, Decoder, Str};
-use mainstem_security::tls::HandshakeError;
-use tokio::net::TcpStream;
 use tokio::sync::watch;
 
+pub(super) use self::lifetime::{resume, serve};
 use super::eviction::Evicted;
 use super::frame_reader::{FrameReader, InvalidLength, Need, Next, Room};
 use super::login::{Admission, Failure, Login, Rejection};
 use super::outgoing::{Response, ResponseQueue, WriteError, write_responses};
-use super::transport::{Established, Transport, TransportError, establish};
+use super::transport::{Established, Transport, TransportError};
 use crate::groups::queues::SessionScope;
 use crate::guard::authorization::ConnectionAccess;
-use crate::guard::connection_limits::OpenConnection;
 use crate::guard::listeners::OpenListener;
 use crate::guard::memory::{Charge, FrameClass, Memory, OverLimitPermit};
 use crate::guard::quota::{Throttle, measure};
 use crate::guard::response_budget::ResponseBudget;
-use crate::guard::strangers::{Eviction, Stranger};
+use crate::guard::strangers::Stranger;
 use crate::handlers::context::Tails;
 use crate::handlers::context::{RequestContext, Staged};
 use crate::handlers::{RequestError, dispatch};
@@ -124,78 +123,6 @@ impl From<WriteError> for End {
             WriteError::Socket(error) => Self::Socket(error),
         }
     }
-}
-
-/// Serves a connection until it ends.
-pub(super) async fn serve(
-    (node, core, listener): (Arc<Node>, usize, Arc<OpenListener>),
-    stream: std::net::TcpStream,
-    (_open, stranger): (OpenConnection, Option<(Stranger, Eviction)>),
-    peer: SocketAddr,
-    closing: watch::Receiver<bool>,
-) {
-    let Ok(stream) = TcpStream::from_std(stream) else {
-        return;
-    };
-    let (stranger, eviction) = stranger.unzip();
-    tokio::select! {
-        biased;
-        Some(()) = async { eviction?.await.ok() } => log_end(&node, End::Crowded, peer),
-        () = converse((node.clone(), core, listener), stream, stranger, peer, closing) => {}
-    }
-}
-
-fn log_end(node: &Node, end: End, peer: SocketAddr) {
-    let what = match end {
-        End::Quiet => return,
-        End::Socket(error)
-        | End::Transport(TransportError::Handshake(HandshakeError::Closed(error))) => {
-            tracing::debug!(%peer, %error, "connection lost");
-            return;
-        }
-        fault => fault.to_string(),
-    };
-    match node.connections.warnings.permit(Instant::now()) {
-        Some(0) => tracing::warn!(%peer, what, "connection closed"),
-        Some(more) => tracing::warn!(%peer, what, more, "connection closed, and others before it"),
-        None => {}
-    }
-}
-
-async fn converse(
-    (node, core, listener): (Arc<Node>, usize, Arc<OpenListener>),
-    stream: TcpStream,
-    stranger: Option<Stranger>,
-    peer: SocketAddr,
-    mut closing: watch::Receiver<bool>,
-) {
-    let established = tokio::select! {
-        biased;
-        established = establish(&listener, stream, peer, &node.audit) => established,
-        _ = closing.wait_for(|is_closing| *is_closing) => return,
-    };
-    match established {
-        Ok(established) => {
-            resume((node, core, listener), established, stranger, peer, closing).await;
-        }
-        Err(error) => log_end(&node, error.into(), peer),
-    }
-}
-
-/// Serves a connection after its handshake.
-pub(super) async fn resume(
-    place: (Arc<Node>, usize, Arc<OpenListener>),
-    established: Established,
-    stranger: Option<Stranger>,
-    peer: SocketAddr,
-    closing: watch::Receiver<bool>,
-) {
-    let mut connection = Connection::new(place, established, peer, closing);
-    connection.stranger = stranger.filter(|_| connection.login.is_some());
-    let end = connection.run().await;
-    // Log first, so that the reason is in the log by the time the peer notices.
-    log_end(&connection.node, end, peer);
-    connection.stream.close().await;
 }
 
 impl Connection {
