@@ -75,9 +75,9 @@ pub const SESSION_PARTITIONS_MAX: usize = 1_000_000;
 pub const READ_STEP_BYTES: usize = 1024 * 1024;
 /// Bytes of stored batches that are read and encrypted at a time. rustls buffers as many encrypted ones.
 pub const TLS_STEP_BYTES: usize = 64 * 1024;
-/// Bytes of requests that a connection handles before other tasks of the core get a turn.
-pub const REQUEST_TURN_BYTES: usize = 1024 * 1024;
-/// Bytes that a connection encrypts before other tasks of the core get a turn.
+/// Bytes that a connection reads, builds and writes before other tasks of the core get a turn.
+pub const PLAIN_TURN_BYTES: usize = 1024 * 1024;
+/// The same with TLS, where each byte costs more.
 pub const TLS_TURN_BYTES: usize = 512 * 1024;
 /// How often the files of keystores and truststores are checked for changes.
 pub const CERTIFICATE_CHECK: Duration = Duration::from_secs(1);

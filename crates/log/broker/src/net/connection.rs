@@ -26,6 +26,7 @@ use super::frame_reader::{FrameReader, InvalidLength, Need, Next, Room};
 use super::login::{Admission, Failure, Login, Rejection};
 use super::outgoing::{Response, ResponseQueue, WriteError, write_responses};
 use super::transport::{Established, Transport, TransportError};
+use super::turn::Turn;
 use crate::groups::queues::SessionScope;
 use crate::guard::authorization::ConnectionAccess;
 use crate::guard::listeners::OpenListener;
@@ -36,9 +37,7 @@ use crate::guard::strangers::Stranger;
 use crate::handlers::context::Tails;
 use crate::handlers::context::{RequestContext, Staged};
 use crate::handlers::{RequestError, dispatch};
-use crate::limits::{
-    DECODE_BYTES_MAX, DRAIN_CONNECTION, DRAIN_REJECTED, GRACE_CHECK, REQUEST_TURN_BYTES,
-};
+use crate::limits::{DECODE_BYTES_MAX, DRAIN_CONNECTION, DRAIN_REJECTED, GRACE_CHECK};
 use crate::node::Node;
 use crate::observe::metrics::Account;
 use crate::observe::telemetry::Origin;
@@ -64,8 +63,7 @@ struct Connection {
     closing: watch::Receiver<bool>,
     accounts: Accounts,
     frames: FrameReader,
-    /// Bytes of the frames since it last gave way.
-    handled: usize,
+    turn: Turn,
     responses: ResponseQueue,
     throttle: Throttle,
     share_sessions: SessionScope,
@@ -155,7 +153,7 @@ impl Connection {
                 accounts.main.clone(),
                 accounts.arriving.clone(),
             ),
-            handled: 0,
+            turn: Turn::new(&established.transport),
             accounts,
             responses: ResponseQueue::default(),
             share_sessions: node.queues.sessions.scope(),
@@ -193,11 +191,6 @@ impl Connection {
             let _ = tokio::time::timeout(DRAIN_CONNECTION, self.drain()).await;
             return Err(End::Quiet);
         }
-        // Tokio ends a turn only after 128 reads, however large they are. Heartbeats on the same core would wait for all of them.
-        if self.handled >= REQUEST_TURN_BYTES {
-            self.handled = 0;
-            tokio::task::yield_now().await;
-        }
         self.wait(need).await
     }
 
@@ -208,7 +201,8 @@ impl Connection {
         {
             match self.frames.next(Instant::now())? {
                 Next::Frame(frame, charge) => {
-                    self.handled += frame.len();
+                    self.turn.give_way().await;
+                    self.turn.count(frame.len());
                     self.handle(frame, charge).await?;
                 }
                 Next::Needs(need) => return Ok(Some(need)),
@@ -266,6 +260,7 @@ impl Connection {
             Staged::Ready(response) => {
                 let chunks = response?;
                 charge.add(chunks.memory_bytes());
+                self.turn.count(chunks.len());
                 self.responses.push(Response::Ready(chunks, charge));
             }
             Staged::Pending(response) => {
@@ -383,6 +378,7 @@ impl Connection {
             let memory = &self.accounts.main;
             let write = pin!(write_responses(
                 &mut self.stream,
+                &mut self.turn,
                 ready.chunks,
                 memory,
                 self.idle_max

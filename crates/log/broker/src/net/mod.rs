@@ -8,6 +8,7 @@ mod listener;
 mod login;
 mod outgoing;
 mod transport;
+mod turn;
 
 pub(crate) use entrance::{Entrance, answer_envelope};
 pub(crate) use listener::{accept, bind};

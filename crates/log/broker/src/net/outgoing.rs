@@ -17,13 +17,14 @@ use tokio::net::TcpStream;
 
 use super::eviction::Evicted;
 use super::transport::Transport;
+use super::turn::Turn;
 use crate::guard::memory::{Charge, Memory};
 use crate::guard::response_budget::ResponseBudget;
 use crate::handlers::RequestError;
 use crate::handlers::context::Boxed;
 use crate::limits::{
     FRAME_SMALL_BYTES, GRACE_CHECK, REQUESTS_IN_FLIGHT, RESPONSE_BYTES_MAX, RESPONSE_RATE_MIN,
-    TLS_STEP_BYTES, TLS_TURN_BYTES,
+    TLS_STEP_BYTES,
 };
 
 /// Chunks per write call.
@@ -164,6 +165,7 @@ impl ResponseQueue {
 /// while memory is short.
 pub(super) async fn write_responses(
     stream: &mut Transport,
+    turn: &mut Turn,
     chunks: Chunks,
     memory: &Arc<Memory>,
     idle: Duration,
@@ -195,9 +197,8 @@ pub(super) async fn write_responses(
         if written == 0 && !unwritten.chunks.is_empty() {
             return Err(WriteError::Socket(std::io::ErrorKind::WriteZero.into()));
         }
-        if has_tls && total % TLS_TURN_BYTES + written >= TLS_TURN_BYTES {
-            tokio::task::yield_now().await;
-        }
+        turn.count(written);
+        turn.give_way().await;
         total += written;
         last = Instant::now();
         unwritten.advance(written);

@@ -80,5 +80,6 @@ mod transactional_offsets;
 mod transactional_power_failure;
 mod transactional_producers;
 mod transactions;
+mod turns;
 mod users;
 mod wire;

@@ -15,9 +15,7 @@ use mainstem_protocol::{ErrorCode, Str};
 use super::hooked_disk::{Access, HookedDisk, Hooks};
 use super::metrics::commit;
 use super::serving::{fetch_request, fetched};
-use super::wire::{
-    Wire, batch, code, config, node, produce, produce_request, request_bytes, topic,
-};
+use super::wire::{Wire, batch, code, config, node, produce, request_bytes, topic};
 
 /// Makes reads of some files wait until it opens.
 #[derive(Debug, Default)]
@@ -180,65 +178,4 @@ pub(crate) fn forged(batch: &Bytes, fields: &[(usize, i32)]) -> Bytes {
     let crc = crc32c::crc32c(&forged[21..]);
     forged[17..21].copy_from_slice(&crc.to_be_bytes());
     Bytes::from(forged)
-}
-
-/// Notes which thread appends to which topic. In the middle of the topic `bulk`, other clients send a record each.
-#[derive(Debug, Default)]
-struct Turns {
-    appends: Mutex<Vec<(ThreadId, bool)>>,
-    others: Mutex<Vec<Wire>>,
-}
-
-impl Turns {
-    const OTHERS_AFTER: usize = 8;
-}
-
-impl Hooks for Turns {
-    fn before(&self, access: Access, path: &Path) -> io::Result<()> {
-        let is_in = |folder| path.ends_with(format!("{folder}/{:020}.log", 0));
-        if access == Access::Write && (is_in("bulk-0") || is_in("small-0")) {
-            let mut appends = self.appends.lock().unwrap();
-            appends.push((std::thread::current().id(), is_in("bulk-0")));
-            if appends.len() == Self::OTHERS_AFTER {
-                for other in self.others.lock().unwrap().iter_mut() {
-                    other.send(&request_bytes(9, &produce_request("small", batch(b"x"))));
-                }
-            }
-        }
-        Ok(())
-    }
-}
-
-#[test]
-fn a_producer_that_never_pauses_gives_other_connections_a_turn() {
-    const REQUESTS: usize = 100;
-    let (dir, turns) = (tempfile::tempdir().unwrap(), Arc::new(Turns::default()));
-    let node = start(NodeConfig {
-        disk: Some(Arc::new(HookedDisk(turns.clone()))),
-        ..config(dir.path(), &["durability=page-cache"])
-    })
-    .unwrap();
-    let mut producer = Wire::to(&node);
-    topic(&mut producer, "bulk");
-    for _ in 0..2 * std::thread::available_parallelism().unwrap().get() {
-        let mut other = Wire::to(&node);
-        topic(&mut other, "small");
-        turns.others.lock().unwrap().push(other);
-    }
-    let request = produce_request("bulk", batch(&vec![0; 256 * 1024]));
-    producer.send(&request_bytes(9, &request).repeat(REQUESTS));
-    for _ in 0..REQUESTS {
-        let response = producer.answer(9, &request);
-        assert_eq!(
-            code(&response.responses[0].partition_responses[0]),
-            ErrorCode::None
-        );
-    }
-    node.stop().unwrap();
-    let appends = turns.appends.lock().unwrap();
-    let (earlier, later) = appends.split_at(Turns::OTHERS_AFTER);
-    let core = earlier.last().unwrap().0;
-    let on_core = later.iter().filter(|(thread, _)| *thread == core);
-    let waited = on_core.take_while(|(_, is_bulk)| *is_bulk).count();
-    assert!(waited <= 12, "the others waited for {waited} appends");
 }
