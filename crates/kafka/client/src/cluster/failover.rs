@@ -260,7 +260,8 @@ impl Cluster {
             let mut metadata = self.metadata();
             metadata.take(&mut response, false, Instant::now());
             let is_listed = metadata.brokers.values().any(|listed| listed == address);
-            !is_listed && !metadata.brokers.is_empty()
+            // A broker that knows no controller may have just started. Its list says nothing about the others.
+            !is_listed && !metadata.brokers.is_empty() && metadata.controller >= 0
         })
     }
 

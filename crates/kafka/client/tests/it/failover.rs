@@ -47,6 +47,9 @@ struct World {
     fault: Option<Fault>,
     /// The brokers whose metadata lacks the topic.
     lagging: Vec<i32>,
+    /// In this many more responses, a broker lists only itself and no controller. Broker 1 holds commits meanwhile, and then falls silent.
+    starting: usize,
+    held_commits: usize,
 }
 
 impl World {
@@ -54,7 +57,19 @@ impl World {
         self.fault.map_or(1, |_| 2)
     }
 
-    fn reply(&self, id: i32, asked: &Asked) -> Reply {
+    fn reply(&mut self, id: i32, asked: &Asked) -> Reply {
+        if self.starting > 0 && asked.is(ApiKey::OffsetCommit) {
+            self.held_commits += 1;
+            return Reply::Silence;
+        }
+        if self.starting > 0 && id != 1 && asked.is(ApiKey::Metadata) {
+            let mut metadata = self.metadata(id);
+            metadata.brokers.retain(|broker| broker.node_id == id);
+            metadata.controller_id = -1;
+            self.starting -= 1;
+            self.fault = (self.starting == 0).then_some(Fault::Silent);
+            return asked.answer::<MetadataRequest>(&metadata);
+        }
         let is_leader = id == self.leader();
         match (self.fault, ApiKey::from_code(asked.header.api_key).unwrap()) {
             (Some(Fault::Killed), _) if id == 1 => Reply::Close,
@@ -216,6 +231,16 @@ async fn offsets_go_to_the_new_coordinator() {
         }
     })
     .await;
+}
+
+#[tokio::test]
+async fn a_broker_that_knows_no_controller_ends_no_request_to_another() {
+    let (cluster, world, stored) = start().await;
+    world.lock().unwrap().starting = 4;
+    let offsets = BTreeMap::from([((TOPIC, 0), 1)]);
+    cluster.set_committed("g", &offsets).await.unwrap();
+    assert_eq!(stored.group.committed(), offsets);
+    assert_eq!(world.lock().unwrap().held_commits, 1);
 }
 
 #[tokio::test]
