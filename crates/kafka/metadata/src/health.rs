@@ -61,7 +61,7 @@ impl Ailment {
             Self::HangingDisk => ("hanging-disk", "its disk doesn't respond", "Check the disk. The node returns once it responds."),
             Self::FullDisk => ("full-disk", "its disk is full", "Free space on the disk, or enlarge it. The node returns once there is room."),
             Self::SlowDisk => ("slow-disk", "its disk is slow", "Check the disk, and what else uses it. The node returns once its syncs are quick."),
-            Self::Unreachable => ("unreachable", "other nodes can't connect to it", "Check the firewall and the address of its cluster listener."),
+            Self::Unreachable => ("unreachable", "other nodes can't connect to it", "Check the firewall and the address of its cluster listener. Connections also time out if the nodes are short of CPU time."),
             Self::WrongClock => ("wrong-clock", "its clock differs from those of the other nodes", "Set the machine's clock, and run an NTP client."),
         }
     }
