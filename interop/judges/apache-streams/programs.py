@@ -17,6 +17,8 @@ from bench import TOOLS, Bench, Failed, Forwarder, expect
 
 STREAMS_TESTS = "org.apache.kafka.streams.tests."
 EXAMPLES = "org.apache.kafka.streams.examples."
+# The seconds without a record after which a topic counts as read. They include the consumer's join, which is slow on a busy machine.
+QUIET = 20
 
 CHECKS = {}
 
@@ -185,7 +187,7 @@ def transactional_copier(bench, options):
     end = [json.loads(line) for line in program.lines if line.startswith("{") and "ShutdownComplete" in line]
     expect(end, "no ShutdownComplete")
     expect(end[0]["remaining"] == 0 and end[0]["totalProcessed"] == 5000, f"it says {end[0]}")
-    values = bench.consume(target, 5001, seconds=10, committed=True)
+    values = bench.consume(target, 5001, seconds=QUIET, committed=True)
     expect(len(values) == 5000, f"{len(values)} committed records, not 5000")
     expect(values == [str(n) for n in range(5000)], "committed records are not the source's, in order")
 
@@ -206,7 +208,7 @@ def transactional_copier_fenced(bench):
     expect("ShutdownComplete" in second.text(), "the second copier printed no ShutdownComplete")
     # The second copier reads the committed offset before it fences the first. Whatever the first commits in between
     # is copied twice, on any broker (3 records on Apache Kafka). So only check that no record is missing.
-    values = {int(value) for value in bench.consume(target, 100000, seconds=10, committed=True)}
+    values = {int(value) for value in bench.consume(target, 100000, seconds=QUIET, committed=True)}
     expect(values == set(range(1000)), f"{len(values)} of 1000 values were committed")
 
 
@@ -378,7 +380,7 @@ def word_count_processor(bench, main):
         time.sleep(1.5)
         bench.produce("streams-plaintext-input", ["tick"])
     app.terminate(60)
-    rows = bench.consume("streams-wordcount-processor-output", 500, seconds=5, keys=True)
+    rows = bench.consume("streams-wordcount-processor-output", 500, seconds=QUIET, keys=True)
     expect(all(f"{word}\t{count}" in rows for word, count in COUNTS.items()), f"the output lacks counts: {rows[-10:]}")
 
 
@@ -400,10 +402,11 @@ def temperature(bench, port):
     bench.prepare("new:iot-temperature:1", "new:iot-temperature-max:1", "no:streams-temperature", "group:streams-temperature")
     app = bench.java(EXAMPLES + "temperature.TemperatureDemo")
     bench.produce("iot-temperature", ["10", "25", "31", "5"])
-    rows = bench.consume("iot-temperature-max", 1)
+    bench.consume("iot-temperature-max", 2)
     app.terminate(60)
-    rows = bench.consume("iot-temperature-max", 9, seconds=5)
-    expect(rows and rows[-1] == "31" and set(rows) <= {"25", "31"}, f"got {rows}")
+    # The last value repeats the maximum, unless a new window has begun.
+    rows = bench.consume("iot-temperature-max", 9, seconds=QUIET)
+    expect(rows in (["25", "31"], ["25", "31", "31"]), f"got {rows}")
 
 
 def page_view_input(bench, typed):
@@ -441,7 +444,7 @@ def page_view_untyped(bench, port):
     rows = []
     for _ in range(4):
         bench.java(EXAMPLES + "pageview.PageViewUntypedDemo").finish(300)
-        rows = bench.consume("streams-pageviewstats-untyped-output", 100, seconds=5, keys=True)
+        rows = bench.consume("streams-pageviewstats-untyped-output", 100, seconds=QUIET, keys=True)
         if len(rows) == 100:
             break
     regions = {json.loads(row.split("\t")[0])["region"] for row in rows}
