@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
     AccessExpr, ArrayElemTypeDef, DataType, Distinct, Expr, Ident, ObjectName, OrderByKind, Query,
-    Select, SelectItem, SetExpr, TableFactor, TrimWhereField, Visit, VisitorMut,
+    Select, SelectItem, SetExpr, TableFactor, TrimWhereField, VisitorMut,
 };
 use mainstem_sql::walk;
 use pgwire::api::Type;
@@ -103,7 +103,7 @@ fn name_body(body: &mut SetExpr, name: &mut dyn FnMut(&mut Select)) {
     }
 }
 
-fn columns_in(clause: &impl Visit) -> BTreeSet<String> {
+fn columns_in(clause: &impl walk::Node) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     let _ = walk::expressions(clause, |expr| {
         names.extend(column_name(expr));

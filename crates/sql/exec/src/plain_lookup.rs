@@ -97,9 +97,17 @@ impl PlainLookup {
         let mut equalities = Vec::new();
         add_equalities(select.selection.as_ref()?, &qualifier, &mut equalities)?;
         let items = match &select.projection[..] {
-            [SelectItem::Wildcard(options)] if *options == WildcardAdditionalOptions::default() => {
-                None
-            }
+            [
+                SelectItem::Wildcard(WildcardAdditionalOptions {
+                    wildcard_token: _,
+                    opt_ilike: None,
+                    opt_exclude: None,
+                    opt_except: None,
+                    opt_replace: None,
+                    opt_rename: None,
+                    opt_alias: None,
+                }),
+            ] => None,
             items => Some(named(items, &qualifier)?),
         };
         Some(Self {

@@ -6,31 +6,55 @@
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{
-    Expr, ObjectName, Query, Select, Statement, TableFactor, ValueWithSpan, Visit, VisitMut,
-    Visitor, VisitorMut,
+    Distinct, Expr, FunctionArg, GroupByExpr, NamedWindowDefinition, ObjectName, OrderBy,
+    OrderByExpr, Query, Select, SelectItem, SetExpr, Statement, TableFactor, TableFunctionArgs,
+    ValueWithSpan, Visit, VisitMut, Visitor, VisitorMut,
 };
 
+/// A part of a tree where a walk can start. Its methods aren't generic, so no optimised crate compiles the walker again.
+pub trait Node {
+    fn walk(&self, visitor: &mut dyn Visitor<Break = ()>) -> ControlFlow<()>;
+
+    fn walk_mut(&mut self, visitor: &mut dyn VisitorMut<Break = ()>) -> ControlFlow<()>;
+}
+
+macro_rules! nodes {
+    ($($node:ty),*) => {$(
+        #[expect(clippy::disallowed_methods, reason = "this is the one walker")]
+        impl Node for $node {
+            fn walk(&self, visitor: &mut dyn Visitor<Break = ()>) -> ControlFlow<()> {
+                Visit::visit(self, &mut Erased(visitor))
+            }
+
+            fn walk_mut(&mut self, visitor: &mut dyn VisitorMut<Break = ()>) -> ControlFlow<()> {
+                VisitMut::visit(self, &mut Erased(visitor))
+            }
+        }
+    )*};
+}
+
+nodes!(Query, Box<Query>, SetExpr, Select, Box<Select>);
+nodes!(SelectItem, Vec<SelectItem>);
+nodes!(Option<Distinct>, GroupByExpr, Option<OrderBy>, OrderByExpr);
+nodes!(Vec<NamedWindowDefinition>, Option<TableFunctionArgs>);
+nodes!(Expr, Box<Expr>, Option<Expr>, Vec<FunctionArg>);
+
 /// Passes all parts of `node` to a visitor.
-pub fn visit<V: Visitor>(node: &impl Visit, visitor: &mut V) -> ControlFlow<V::Break> {
+pub fn visit<V: Visitor>(node: &impl Node, visitor: &mut V) -> ControlFlow<V::Break> {
     let mut held = Held(visitor, None);
-    #[expect(clippy::disallowed_methods, reason = "this is the one walker")]
-    let _ = node.visit(&mut Erased(&mut held as &mut dyn Visitor<Break = ()>));
+    let _ = node.walk(&mut held);
     held.1.map_or(ControlFlow::Continue(()), ControlFlow::Break)
 }
 
-pub fn visit_mut<V: VisitorMut>(
-    node: &mut impl VisitMut,
-    visitor: &mut V,
-) -> ControlFlow<V::Break> {
+pub fn visit_mut<V: VisitorMut>(node: &mut impl Node, visitor: &mut V) -> ControlFlow<V::Break> {
     let mut held = Held(visitor, None);
-    #[expect(clippy::disallowed_methods, reason = "this is the one walker")]
-    let _ = node.visit(&mut Erased(&mut held as &mut dyn VisitorMut<Break = ()>));
+    let _ = node.walk_mut(&mut held);
     held.1.map_or(ControlFlow::Continue(()), ControlFlow::Break)
 }
 
 /// Visits each expression before its parts.
 pub fn expressions<B>(
-    node: &impl Visit,
+    node: &impl Node,
     mut each: impl FnMut(&Expr) -> ControlFlow<B>,
 ) -> ControlFlow<B> {
     visit(node, &mut Each(&mut each))
@@ -38,7 +62,7 @@ pub fn expressions<B>(
 
 /// Visits each expression after its parts.
 pub fn expressions_mut<B>(
-    node: &mut impl VisitMut,
+    node: &mut impl Node,
     mut each: impl FnMut(&mut Expr) -> ControlFlow<B>,
 ) -> ControlFlow<B> {
     visit_mut(node, &mut EachMut(&mut each))
@@ -46,14 +70,14 @@ pub fn expressions_mut<B>(
 
 /// Visits the name of each table.
 pub fn relations<B>(
-    node: &impl Visit,
+    node: &impl Node,
     mut each: impl FnMut(&ObjectName) -> ControlFlow<B>,
 ) -> ControlFlow<B> {
     visit(node, &mut Each(&mut each))
 }
 
 pub fn relations_mut<B>(
-    node: &mut impl VisitMut,
+    node: &mut impl Node,
     mut each: impl FnMut(&mut ObjectName) -> ControlFlow<B>,
 ) -> ControlFlow<B> {
     visit_mut(node, &mut EachMut(&mut each))

@@ -8,7 +8,7 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use datafusion::sql::sqlparser::ast::{
     BinaryOperator, Expr, FunctionArg, FunctionArgExpr, GroupByExpr, Ident, Join, JoinConstraint,
     JoinOperator, Query, Select, SelectItem, SetExpr, TableAlias, TableAliasColumnDef, TableFactor,
-    VisitMut, VisitorMut,
+    VisitorMut,
 };
 use mainstem_sql::{parse_postgres, walk};
 
@@ -173,7 +173,7 @@ fn is_correlated(select: &Select) -> bool {
 }
 
 /// DataFusion has `EXISTS` and `IN` with a subquery only in conditions. Elsewhere, they become subqueries with one value.
-pub(super) fn tests_as_values(clause: &mut impl VisitMut) {
+pub(super) fn tests_as_values(clause: &mut impl walk::Node) {
     let _ = walk::visit_mut(clause, &mut Tests { depth: 0 });
 }
 

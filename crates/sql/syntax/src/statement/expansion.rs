@@ -4,8 +4,8 @@ use std::collections::{HashMap, HashSet};
 use std::ops::ControlFlow::{self, Break, Continue};
 
 use sqlparser::ast::{
-    Expr, Ident, ObjectName, Query, Select, SelectItem, SetExpr, TableFactor, Value, Visit,
-    Visitor, WindowType,
+    Expr, Ident, ObjectName, Query, Select, SelectItem, SetExpr, TableFactor, Value, Visitor,
+    WindowType,
 };
 
 use crate::limits::{ARGUMENT_PARTS_MAX, PART_BYTES, QUERY_PARTS_MAX, TABLE_PARTS};
@@ -55,7 +55,7 @@ impl Parts {
     }
 
     /// In a clause such as ORDER BY, an alias or a position stands for a copy of the selected expression.
-    fn add_aliases(&mut self, select: &Select, clause: &impl Visit) -> ControlFlow<()> {
+    fn add_aliases(&mut self, select: &Select, clause: &impl walk::Node) -> ControlFlow<()> {
         let (mut aliases, sizes) = (HashMap::new(), select.projection.iter().map(written));
         let sizes: Vec<usize> = sizes.collect();
         for (item, size) in select.projection.iter().zip(&sizes) {
@@ -225,7 +225,7 @@ fn key(name: &Ident) -> String {
 }
 
 /// The parts of some syntax as it is written.
-pub fn written(syntax: &impl Visit) -> usize {
+pub fn written(syntax: &impl walk::Node) -> usize {
     let mut parts = 0;
     let _: ControlFlow<()> = walk::expressions(syntax, |expr| {
         parts += own(expr);
