@@ -245,15 +245,20 @@ impl Cluster {
     }
 
     /// One topic; `None` if it doesn't exist.
-    pub async fn find_topic(&self, name: &str) -> Result<Option<TopicDetail>, ClientError> {
-        let attempt = || async {
-            let Some(topic) = self.agreed_topic(name).await? else {
-                return Ok(None);
+    pub fn find_topic<'a>(
+        &'a self,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<Option<TopicDetail>, ClientError>> {
+        Box::pin(async move {
+            let attempt = || async {
+                let Some(topic) = self.agreed_topic(name).await? else {
+                    return Ok(None);
+                };
+                check(&format!("topic {name}"), topic.error_code, None)?;
+                Ok(Some(detail(topic)))
             };
-            check(&format!("topic {name}"), topic.error_code, None)?;
-            Ok(Some(detail(topic)))
-        };
-        retry(self.deadline(), attempt).await
+            retry(self.deadline(), attempt).await
+        })
     }
 
     /// A topic's configuration: name, value, and whether it is the default.

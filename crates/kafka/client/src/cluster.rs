@@ -115,25 +115,27 @@ impl Cluster {
         .await
     }
 
-    pub(crate) async fn connect_on(
+    pub(crate) fn connect_on(
         options: Arc<ClusterOptions>,
         lane: Arc<Lane>,
-    ) -> Result<Self, ClientError> {
-        let inner = Inner {
-            lane,
-            options,
-            metadata: Mutex::default(),
-            throttled_until: Mutex::default(),
-            lineages: Mutex::default(),
-            runtime: Handle::current(),
-        };
-        let cluster = Self {
-            inner: Arc::new(inner),
-        };
-        match cluster.refresh(Some(Vec::new()), false).await {
-            Ok(_) => Ok(cluster),
-            Err(error) => Err(diagnose(error, &cluster.inner.options).await),
-        }
+    ) -> BoxFuture<'static, Result<Self, ClientError>> {
+        Box::pin(async move {
+            let inner = Inner {
+                lane,
+                options,
+                metadata: Mutex::default(),
+                throttled_until: Mutex::default(),
+                lineages: Mutex::default(),
+                runtime: Handle::current(),
+            };
+            let cluster = Self {
+                inner: Arc::new(inner),
+            };
+            match cluster.refresh(Some(Vec::new()), false).await {
+                Ok(_) => Ok(cluster),
+                Err(error) => Err(diagnose(error, &cluster.inner.options).await),
+            }
+        })
     }
 
     /// The addresses that were given.
@@ -242,20 +244,22 @@ impl Cluster {
     }
 
     /// Fetches a topic's metadata. With `create`, the broker may create the topic.
-    async fn fetch_topic(
-        &self,
-        name: &str,
+    fn fetch_topic<'a>(
+        &'a self,
+        name: &'a str,
         create: bool,
-    ) -> Result<Arc<MetadataResponseTopic>, ClientError> {
-        let response = self.refresh(Some(vec![Str::from(name)]), create).await?;
-        let mut topics = response.topics.into_iter();
-        let found = topics.find(|topic| topic.name.as_deref() == Some(name));
-        let code = found.as_ref().map(|topic| topic.error_code);
-        let unknown = ErrorCode::UnknownTopicOrPartition;
-        match (code.map_or(unknown, ErrorCode::from_code), found) {
-            (ErrorCode::None, Some(topic)) => Ok(Arc::new(topic)),
-            (code, _) => Err(ClientError::refused(format!("topic {name}"), code, None)),
-        }
+    ) -> BoxFuture<'a, Result<Arc<MetadataResponseTopic>, ClientError>> {
+        Box::pin(async move {
+            let response = self.refresh(Some(vec![Str::from(name)]), create).await?;
+            let mut topics = response.topics.into_iter();
+            let found = topics.find(|topic| topic.name.as_deref() == Some(name));
+            let code = found.as_ref().map(|topic| topic.error_code);
+            let unknown = ErrorCode::UnknownTopicOrPartition;
+            match (code.map_or(unknown, ErrorCode::from_code), found) {
+                (ErrorCode::None, Some(topic)) => Ok(Arc::new(topic)),
+                (code, _) => Err(ClientError::refused(format!("topic {name}"), code, None)),
+            }
+        })
     }
 
     /// Fetches a topic again before its next use, because it was changed.

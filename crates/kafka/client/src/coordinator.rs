@@ -59,23 +59,25 @@ impl Coordinator {
     }
 
     /// Connects to the coordinator, found if necessary.
-    pub(crate) async fn connection(&self) -> Result<Connection, ClientError> {
-        let known = self.known().clone();
-        let address = match known {
-            Some(address) => address,
-            None => {
-                let found = self.find().await?;
-                *self.known() = Some(found.clone());
-                found
-            }
-        };
-        let connections = self.connections();
-        let broker = (connections, address.as_str());
-        let connecting = connections.to(&address);
-        let connection = self
-            .cluster
-            .unless_fenced(broker, Duration::ZERO, connecting);
-        connection.await.inspect_err(|_| self.forget())
+    pub(crate) fn connection(&self) -> BoxFuture<'_, Result<Connection, ClientError>> {
+        Box::pin(async move {
+            let known = self.known().clone();
+            let address = match known {
+                Some(address) => address,
+                None => {
+                    let found = self.find().await?;
+                    *self.known() = Some(found.clone());
+                    found
+                }
+            };
+            let connections = self.connections();
+            let broker = (connections, address.as_str());
+            let connecting = connections.to(&address);
+            let connection = self
+                .cluster
+                .unless_fenced(broker, Duration::ZERO, connecting);
+            connection.await.inspect_err(|_| self.forget())
+        })
     }
 
     fn connections(&self) -> &Connections {

@@ -93,27 +93,29 @@ fn member(member: DescribedGroupMember) -> Member {
 
 impl Cluster {
     /// Every group, as each broker lists those that it coordinates.
-    pub async fn groups(&self) -> Result<Vec<GroupListing>, ClientError> {
-        let attempt = || async {
-            let mut groups = Vec::new();
-            for broker in self.broker_ids().await? {
-                let response = self
-                    .ask_broker(broker, ListGroupsRequest::default())
-                    .await?;
-                check("groups", response.error_code, None)?;
-                groups.extend(response.groups.into_iter().map(|group| GroupListing {
-                    group: group.group_id.to_string(),
-                    protocol_type: group.protocol_type.to_string(),
-                    state: group.group_state.to_string(),
-                    kind: group.group_type.to_string(),
-                }));
-            }
-            // A group that moves between two requests is listed twice.
-            let mut names = HashSet::new();
-            groups.retain(|group: &GroupListing| names.insert(group.group.clone()));
-            Ok(groups)
-        };
-        retry(self.deadline(), attempt).await
+    pub fn groups(&self) -> BoxFuture<'_, Result<Vec<GroupListing>, ClientError>> {
+        Box::pin(async move {
+            let attempt = || async {
+                let mut groups = Vec::new();
+                for broker in self.broker_ids().await? {
+                    let response = self
+                        .ask_broker(broker, ListGroupsRequest::default())
+                        .await?;
+                    check("groups", response.error_code, None)?;
+                    groups.extend(response.groups.into_iter().map(|group| GroupListing {
+                        group: group.group_id.to_string(),
+                        protocol_type: group.protocol_type.to_string(),
+                        state: group.group_state.to_string(),
+                        kind: group.group_type.to_string(),
+                    }));
+                }
+                // A group that moves between two requests is listed twice.
+                let mut names = HashSet::new();
+                groups.retain(|group: &GroupListing| names.insert(group.group.clone()));
+                Ok(groups)
+            };
+            retry(self.deadline(), attempt).await
+        })
     }
 
     /// The coordinator of a group, for quick requests.
@@ -257,14 +259,16 @@ impl Cluster {
     }
 
     /// The same, with the leader epochs of the batches before the offsets.
-    pub async fn set_committed_after(
-        &self,
-        group: &str,
-        offsets: &BTreeMap<(Str, i32), i64>,
-        epochs: &Epochs,
-    ) -> Result<(), ClientError> {
-        self.commit_after(&GroupIdentity::outsider(group), offsets, epochs)
-            .await
+    pub fn set_committed_after<'a>(
+        &'a self,
+        group: &'a str,
+        offsets: &'a BTreeMap<(Str, i32), i64>,
+        epochs: &'a Epochs,
+    ) -> BoxFuture<'a, Result<(), ClientError>> {
+        Box::pin(async move {
+            self.commit_after(&GroupIdentity::outsider(group), offsets, epochs)
+                .await
+        })
     }
 
     /// Commits offsets of a group: for each partition the next one to read. Fails if the member's generation has ended.

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use mainstem_protocol::Str;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -57,29 +58,34 @@ impl LogTable {
     }
 
     /// Opens a table whose topic exists, and reads what it contains now.
-    pub async fn open(cluster: &Cluster, topic: &str) -> Result<Self, TableError> {
-        let name = Str::from(topic);
-        check(cluster, &name).await?;
-        let options = ConsumerOptions {
-            isolation: Isolation::ReadCommitted,
-            ..ConsumerOptions::default()
-        };
-        let mut consumer = Consumer::new(cluster, options);
-        consumer.assign(&name, 0, Start::Earliest).await?;
-        let first = consumer.positions().values().next().copied();
-        let contents = Arc::new(Contents {
-            topic: name,
-            entries: RwLock::default(),
-            position: watch::Sender::new(Ok(first.unwrap_or(0))),
-        });
-        let reading = cluster.runtime().spawn(read(consumer, contents.clone()));
-        let table = Self {
-            cluster: cluster.clone(),
-            contents,
-            _reading: Arc::new(Reading(reading)),
-        };
-        table.reach(OffsetSpec::LastStable).await?;
-        Ok(table)
+    pub fn open<'a>(
+        cluster: &'a Cluster,
+        topic: &'a str,
+    ) -> BoxFuture<'a, Result<Self, TableError>> {
+        Box::pin(async move {
+            let name = Str::from(topic);
+            check(cluster, &name).await?;
+            let options = ConsumerOptions {
+                isolation: Isolation::ReadCommitted,
+                ..ConsumerOptions::default()
+            };
+            let mut consumer = Consumer::new(cluster, options);
+            consumer.assign(&name, 0, Start::Earliest).await?;
+            let first = consumer.positions().values().next().copied();
+            let contents = Arc::new(Contents {
+                topic: name,
+                entries: RwLock::default(),
+                position: watch::Sender::new(Ok(first.unwrap_or(0))),
+            });
+            let reading = cluster.runtime().spawn(read(consumer, contents.clone()));
+            let table = Self {
+                cluster: cluster.clone(),
+                contents,
+                _reading: Arc::new(Reading(reading)),
+            };
+            table.reach(OffsetSpec::LastStable).await?;
+            Ok(table)
+        })
     }
 
     /// The value of a key. The changes of a transaction appear together.

@@ -1,8 +1,10 @@
 //! The registry for code in the same process, such as SQL. Ids are those of the default context.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
+use futures::future::BoxFuture;
 use mainstem_access::{Operation, Resource};
 use mainstem_schema::wire::SchemaId;
 use mainstem_schema::{Reference, Schema, SchemaType};
@@ -23,60 +25,67 @@ pub struct Latest {
 
 impl Registry {
     /// The schemas with these ids. An id is left out if it isn't registered now, if the caller may not read it, or if its schema can't be parsed.
-    pub async fn schemas(
+    pub fn schemas(
         &self,
-        ids: impl IntoIterator<Item = SchemaId>,
-    ) -> Result<Vec<(SchemaId, Arc<Schema>)>, RegistryError> {
-        let snapshot = self.store.refresh(Instant::now()).await?;
-        let state = &snapshot.state;
-        let is_readable = |version: &&Version| {
-            version.context() == DEFAULT_CONTEXT && visible::may_read(&self.rights, state, version)
-        };
-        let find = |id| {
-            let version = match id {
-                SchemaId::Number(number) => state.with_id(number).find(is_readable),
-                SchemaId::Guid(guid) => state.with_guid(guid).find(is_readable),
+        ids: BTreeSet<SchemaId>,
+    ) -> BoxFuture<'_, Result<BTreeMap<SchemaId, Arc<Schema>>, RegistryError>> {
+        Box::pin(async move {
+            let snapshot = self.store.refresh(Instant::now()).await?;
+            let state = &snapshot.state;
+            let is_readable = |version: &&Version| {
+                version.context() == DEFAULT_CONTEXT
+                    && visible::may_read(&self.rights, state, version)
             };
-            Some((id, snapshot.schema(version?.id).ok()?))
-        };
-        Ok(ids.into_iter().filter_map(find).collect())
+            let find = |id| {
+                let version = match id {
+                    SchemaId::Number(number) => state.with_id(number).find(is_readable),
+                    SchemaId::Guid(guid) => state.with_guid(guid).find(is_readable),
+                };
+                Some((id, snapshot.schema(version?.id).ok()?))
+            };
+            Ok(ids.into_iter().filter_map(find).collect())
+        })
     }
 
     /// The latest version of a subject.
-    pub async fn latest(&self, subject: &str) -> Result<Latest, RegistryError> {
-        let snapshot = self.store.refresh(Instant::now()).await?;
-        let subject = self.resolve(&snapshot.state, Operation::Describe, subject)?;
-        let latest = snapshot.state.latest(&subject, false)?;
-        Ok(Latest {
-            id: latest.id,
-            version: latest.number,
-            schema: snapshot.schema(latest.id)?,
+    pub fn latest<'a>(&'a self, subject: &'a str) -> BoxFuture<'a, Result<Latest, RegistryError>> {
+        Box::pin(async move {
+            let snapshot = self.store.refresh(Instant::now()).await?;
+            let subject = self.resolve(&snapshot.state, Operation::Describe, subject)?;
+            let latest = snapshot.state.latest(&subject, false)?;
+            Ok(Latest {
+                id: latest.id,
+                version: latest.number,
+                schema: snapshot.schema(latest.id)?,
+            })
         })
     }
 
     /// Registers a schema unless the subject has it already, and returns its id.
-    pub async fn register(
-        &self,
-        subject: &str,
+    pub fn register<'a>(
+        &'a self,
+        subject: &'a str,
         schema_type: SchemaType,
-        text: &str,
-        references: &[Reference],
-    ) -> Result<i32, RegistryError> {
-        let definition = Definition {
-            schema_type,
-            references: references.to_vec(),
-            text: text.to_owned(),
-            ..Definition::default()
-        };
-        let proposal = Proposal {
-            definition,
-            ..Proposal::default()
-        };
-        let decide = |state: &State| {
-            let subject = self.resolve(state, Operation::Write, subject)?;
-            decide::register(state, &subject, &proposal)
-        };
-        Ok(self.store.run(decide).await?.id)
+        text: &'a str,
+        references: &'a [Reference],
+    ) -> BoxFuture<'a, Result<i32, RegistryError>> {
+        Box::pin(async move {
+            let definition = Definition {
+                schema_type,
+                references: references.to_vec(),
+                text: text.to_owned(),
+                ..Definition::default()
+            };
+            let proposal = Proposal {
+                definition,
+                ..Proposal::default()
+            };
+            let decide = |state: &State| {
+                let subject = self.resolve(state, Operation::Write, subject)?;
+                decide::register(state, &subject, &proposal)
+            };
+            Ok(self.store.run(decide).await?.id)
+        })
     }
 
     /// An alias can lead to the subject of another topic, so the permission is checked for its target.

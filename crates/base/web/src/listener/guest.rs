@@ -59,25 +59,30 @@ impl Guest {
     }
 
     /// Checks a user and a password, or else the client's certificate.
-    pub async fn log_in(&self, given: Option<(&str, &Secret)>) -> Result<Visitor, ApiError> {
-        let mut headers = HeaderMap::new();
-        if let Some((user, password)) = given {
-            let header = match (user, password.reveal()) {
-                (TOKEN_USER, token) => format!("Bearer {token}"),
-                (user, password) => {
-                    let pair = BASE64_STANDARD.encode(format!("{user}:{password}"));
-                    format!("Basic {pair}")
-                }
-            };
-            let header = HeaderValue::try_from(header).map_err(|_| LoginError::Wrong)?;
-            headers.insert(AUTHORIZATION, header);
-        }
-        let connection = &self.connection;
-        let visitor = Visitor::new(connection.gate.clone(), connection.peer(), self.surface)
-            .identify(&Method::GET, &headers, connection.certificate())
-            .await?;
-        connection.note_login();
-        Ok(visitor)
+    pub fn log_in<'a>(
+        &'a self,
+        given: Option<(&'a str, &'a Secret)>,
+    ) -> BoxFuture<'a, Result<Visitor, ApiError>> {
+        Box::pin(async move {
+            let mut headers = HeaderMap::new();
+            if let Some((user, password)) = given {
+                let header = match (user, password.reveal()) {
+                    (TOKEN_USER, token) => format!("Bearer {token}"),
+                    (user, password) => {
+                        let pair = BASE64_STANDARD.encode(format!("{user}:{password}"));
+                        format!("Basic {pair}")
+                    }
+                };
+                let header = HeaderValue::try_from(header).map_err(|_| LoginError::Wrong)?;
+                headers.insert(AUTHORIZATION, header);
+            }
+            let connection = &self.connection;
+            let visitor = Visitor::new(connection.gate.clone(), connection.peer(), self.surface)
+                .identify(&Method::GET, &headers, connection.certificate())
+                .await?;
+            connection.note_login();
+            Ok(visitor)
+        })
     }
 
     /// Completes if a newcomer needs the place of this connection. That never happens after its login.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 use reqwest::{Method, StatusCode, Url, redirect};
@@ -94,35 +95,37 @@ impl Transport {
         Err(last)
     }
 
-    async fn send_to(
-        &self,
-        url: &str,
+    fn send_to<'a>(
+        &'a self,
+        url: &'a str,
         method: Method,
-        path: &str,
-        body: Option<&Value>,
-    ) -> Result<Vec<u8>, ClientError> {
-        let mut request = self.http.request(method, format!("{url}{path}"));
-        if let Some(authorization) = &self.authorization {
-            request = request.header(AUTHORIZATION, authorization);
-        }
-        if let Some(body) = body {
-            request = request.header(CONTENT_TYPE, MEDIA_TYPE).json(body);
-        }
-        let failed = |error| unreachable(url, &error);
-        let mut response = request.timeout(self.timeout).send().await.map_err(failed)?;
-        let mut body = Vec::new();
-        while let Some(chunk) = response.chunk().await.map_err(failed)? {
-            if body.len() + chunk.len() > RESPONSE_BYTES_MAX {
-                return Err(ClientError::TooLarge {
-                    url: url.to_owned(),
-                });
+        path: &'a str,
+        body: Option<&'a Value>,
+    ) -> BoxFuture<'a, Result<Vec<u8>, ClientError>> {
+        Box::pin(async move {
+            let mut request = self.http.request(method, format!("{url}{path}"));
+            if let Some(authorization) = &self.authorization {
+                request = request.header(AUTHORIZATION, authorization);
             }
-            body.extend_from_slice(&chunk);
-        }
-        match response.status() {
-            status if status.is_success() => Ok(body),
-            status => Err(refusal(status, &body)),
-        }
+            if let Some(body) = body {
+                request = request.header(CONTENT_TYPE, MEDIA_TYPE).json(body);
+            }
+            let failed = |error| unreachable(url, &error);
+            let mut response = request.timeout(self.timeout).send().await.map_err(failed)?;
+            let mut body = Vec::new();
+            while let Some(chunk) = response.chunk().await.map_err(failed)? {
+                if body.len() + chunk.len() > RESPONSE_BYTES_MAX {
+                    return Err(ClientError::TooLarge {
+                        url: url.to_owned(),
+                    });
+                }
+                body.extend_from_slice(&chunk);
+            }
+            match response.status() {
+                status if status.is_success() => Ok(body),
+                status => Err(refusal(status, &body)),
+            }
+        })
     }
 }
 

@@ -3,10 +3,11 @@
 //! A killed process closes its sockets, but a dead machine sends nothing. Only the other brokers can tell that from a slow response.
 //! Invariant: a lone broker gets no extra request from this module.
 
-use std::pin::{Pin, pin};
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures::future::BoxFuture;
 use mainstem_protocol::messages::MetadataRequest;
 use mainstem_protocol::messages::metadata_response::MetadataResponseTopic;
 use mainstem_protocol::{ErrorCode, Request, Str};
@@ -22,9 +23,6 @@ use crate::limits::{
 };
 use crate::pauses::Pauses;
 use crate::pool::Connections;
-
-/// A rare path on the heap, so that it doesn't add to the size of every caller's future.
-type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 impl Cluster {
     /// A connection to any broker. It is the same broker each time, until that one fails.
@@ -84,7 +82,7 @@ impl Cluster {
         &self,
         first: Option<String>,
         except: Option<&str>,
-    ) -> Boxed<'_, Result<Connection, ClientError>> {
+    ) -> BoxFuture<'_, Result<Connection, ClientError>> {
         Box::pin(self.race(self.candidates(first, except)))
     }
 
@@ -247,7 +245,7 @@ impl Cluster {
     }
 
     /// True if another broker no longer lists this one.
-    fn is_fenced<'a>(&'a self, address: &'a str) -> Boxed<'a, bool> {
+    fn is_fenced<'a>(&'a self, address: &'a str) -> BoxFuture<'a, bool> {
         Box::pin(async move {
             // A bootstrap address may be another name of a broker, and is in no list.
             if !self.metadata().seen.values().any(|seen| seen == address) {
@@ -266,7 +264,7 @@ impl Cluster {
     }
 
     /// A connection to another broker that has a topic which the source lacks.
-    fn witness<'a>(&'a self, topic: &'a str) -> Boxed<'a, Option<Connection>> {
+    fn witness<'a>(&'a self, topic: &'a str) -> BoxFuture<'a, Option<Connection>> {
         let mut others: Vec<String> = {
             let metadata = self.metadata();
             let brokers = metadata.brokers.values();
@@ -291,29 +289,31 @@ impl Cluster {
     }
 
     /// Asks for a topic's metadata. A topic that was just created or deleted exists on some brokers only, so this waits until they agree.
-    pub(crate) async fn agreed_topic(
-        &self,
-        name: &str,
-    ) -> Result<Option<MetadataResponseTopic>, ClientError> {
-        let (deadline, mut pauses) = (Instant::now() + METADATA_LAG, Pauses::new());
-        let mut is_final = self.is_lone();
-        loop {
-            let response = self.refresh(Some(vec![Str::from(name)]), false).await?;
-            let unknown = ErrorCode::UnknownTopicOrPartition.code();
-            let found = response.topics.into_iter().next();
-            let found = found.filter(|topic| topic.error_code != unknown);
-            if found.is_some() || is_final {
-                return Ok(found);
+    pub(crate) fn agreed_topic<'a>(
+        &'a self,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<Option<MetadataResponseTopic>, ClientError>> {
+        Box::pin(async move {
+            let (deadline, mut pauses) = (Instant::now() + METADATA_LAG, Pauses::new());
+            let mut is_final = self.is_lone();
+            loop {
+                let response = self.refresh(Some(vec![Str::from(name)]), false).await?;
+                let unknown = ErrorCode::UnknownTopicOrPartition.code();
+                let found = response.topics.into_iter().next();
+                let found = found.filter(|topic| topic.error_code != unknown);
+                if found.is_some() || is_final {
+                    return Ok(found);
+                }
+                let Some(witness) = self.witness(name).await else {
+                    return Ok(None);
+                };
+                is_final = Instant::now() >= deadline;
+                match is_final {
+                    true => self.prefer(&witness),
+                    false => sleep(pauses.next(chance())).await,
+                }
             }
-            let Some(witness) = self.witness(name).await else {
-                return Ok(None);
-            };
-            is_final = Instant::now() >= deadline;
-            match is_final {
-                true => self.prefer(&witness),
-                false => sleep(pauses.next(chance())).await,
-            }
-        }
+        })
     }
 }
 

@@ -105,51 +105,58 @@ impl Drop for TransactionalWriter {
 
 impl TransactionalWriter {
     /// Claims a transactional id: fences its previous owner, and aborts that owner's open transaction.
-    pub async fn claim(
-        cluster: &Cluster,
-        id: &str,
+    pub fn claim<'a>(
+        cluster: &'a Cluster,
+        id: &'a str,
         options: WriterOptions,
-    ) -> Result<Self, TransactionError> {
-        let id = Str::from(id);
-        let connections = cluster.transaction_connections();
-        let key = (KeyType::Transaction, id.clone());
-        let coordinator = Coordinator::new(cluster, Some(connections.clone()), key);
-        let unknown = Identity { id: -1, epoch: -1 };
-        let identity = claim(
-            &coordinator,
-            (&id, options.timeout),
-            unknown,
-            cluster.deadline(),
-        );
-        let identity = identity.await?;
-        let connection = retry(cluster.deadline(), || coordinator.connection()).await?;
-        let is_v2 = connection.has_transactions_v2();
-        let producer_options = ProducerOptions {
-            acks: -1,
-            idempotent: true,
-            ..options.producer
-        };
-        // The version of Produce decides which kind of transaction it belongs to.
-        let up_to = if is_v2 { i16::MAX } else { 11 };
-        let transaction = Some((id.clone(), up_to));
-        Ok(Self {
-            producer: Producer::start(cluster, connections.clone(), producer_options, transaction),
-            connections,
-            id,
-            cluster: cluster.clone(),
-            options,
-            coordinator,
-            groups: BTreeMap::new(),
-            identity,
-            is_v2,
-            phase: Phase::Idle,
-            has_begun: false,
-            began_at: Instant::now(),
-            known_partitions: BTreeSet::new(),
-            known_groups: BTreeSet::new(),
-            failure: None,
-            unknown: None,
-            needs_epoch: false,
+    ) -> BoxFuture<'a, Result<Self, TransactionError>> {
+        Box::pin(async move {
+            let id = Str::from(id);
+            let connections = cluster.transaction_connections();
+            let key = (KeyType::Transaction, id.clone());
+            let coordinator = Coordinator::new(cluster, Some(connections.clone()), key);
+            let unknown = Identity { id: -1, epoch: -1 };
+            let identity = claim(
+                &coordinator,
+                (&id, options.timeout),
+                unknown,
+                cluster.deadline(),
+            );
+            let identity = identity.await?;
+            let connection = retry(cluster.deadline(), || coordinator.connection()).await?;
+            let is_v2 = connection.has_transactions_v2();
+            let producer_options = ProducerOptions {
+                acks: -1,
+                idempotent: true,
+                ..options.producer
+            };
+            // The version of Produce decides which kind of transaction it belongs to.
+            let up_to = if is_v2 { i16::MAX } else { 11 };
+            let transaction = Some((id.clone(), up_to));
+            Ok(Self {
+                producer: Producer::start(
+                    cluster,
+                    connections.clone(),
+                    producer_options,
+                    transaction,
+                ),
+                connections,
+                id,
+                cluster: cluster.clone(),
+                options,
+                coordinator,
+                groups: BTreeMap::new(),
+                identity,
+                is_v2,
+                phase: Phase::Idle,
+                has_begun: false,
+                began_at: Instant::now(),
+                known_partitions: BTreeSet::new(),
+                known_groups: BTreeSet::new(),
+                failure: None,
+                unknown: None,
+                needs_epoch: false,
+            })
         })
     }
 
