@@ -15,6 +15,7 @@ use mainstem_metadata::MetadataImage;
 use mainstem_stdx::lock;
 use mainstem_storage::{CompactionLimits, CompactionStats};
 
+use super::clock_trust::trusts_clock;
 use crate::config::{Properties, effective};
 use crate::limits::COMPACTION_BACKOFF_MIN;
 use crate::replica::partition::{PartitionError, Pass, PassError};
@@ -158,6 +159,9 @@ impl Compactor {
     fn choose(&self, settings: &Settings) -> Option<Pass> {
         let _one_at_a_time = lock(&self.choosing);
         let now_ms = now_ms();
+        if !trusts_clock(&self.metadata.load(), self.node_id) {
+            return None;
+        }
         let partitions = self.partitions.all().into_iter();
         let due = partitions
             .filter_map(|partition| Some((partition.compaction_need(now_ms)?, partition)));

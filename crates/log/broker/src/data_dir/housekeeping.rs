@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
 use mainstem_metadata::MetadataImage;
-use mainstem_metadata::health::Ailment;
 use mainstem_storage::Tails;
 
+use super::clock_trust::trusts_clock;
 use crate::config::Properties;
 use crate::data_dir::ballast;
 use crate::data_dir::log_dirs::LogDirs;
@@ -130,9 +130,8 @@ impl Housekeeper {
         }
     }
 
-    /// By a wrong clock, records and producers may look expired that aren't.
     fn trusts_clock(&self) -> bool {
-        self.metadata.load().ailment(self.log_dirs.meta.node_id) != Some(Ailment::WrongClock)
+        trusts_clock(&self.metadata.load(), self.log_dirs.meta.node_id)
     }
 
     fn flush_tails(&self) {
