@@ -75,10 +75,10 @@ pub const SESSION_PARTITIONS_MAX: usize = 1_000_000;
 pub const READ_STEP_BYTES: usize = 1024 * 1024;
 /// Bytes of stored batches that are read and encrypted at a time. rustls buffers as many encrypted ones.
 pub const TLS_STEP_BYTES: usize = 64 * 1024;
-/// The wall clock has jumped if it gains more than this on the monotonic clock between two looks.
-pub const CLOCK_JUMP: Duration = Duration::from_secs(30);
-/// How long retention and compaction pause after that. The other nodes judge the clock meanwhile.
-pub const CLOCK_JUMP_DOUBT: Duration = Duration::from_secs(30);
+/// The wall clock has jumped if it gains or loses more than this on the monotonic clock between two looks.
+pub const CLOCK_JUMP_MS: i64 = 30_000;
+/// A lone node believes its clock so long after a jump. A member warns if its clock stays unconfirmed for so long.
+pub const CLOCK_DOUBT_MS: i64 = 30_000;
 /// Bytes that a connection reads, builds and writes before other tasks of the core get a turn.
 pub const PLAIN_TURN_BYTES: usize = 1024 * 1024;
 /// The same with TLS, where each byte costs more.

@@ -46,6 +46,7 @@ use crate::replica::partition::Leadership;
 use crate::replica::partitions::{Partitions, TopicKey};
 use crate::replica::sync::SyncQueue;
 use crate::runtime::offload::Offloads;
+use crate::runtime::trusted_clock::TrustedClock;
 use crate::runtime::warnings::Warnings;
 
 pub(crate) use mirrors::{MirrorHost, MirrorReport};
@@ -74,6 +75,7 @@ pub(crate) struct Node {
     pub(crate) producer_ids: Arc<ProducerIds>,
     pub(crate) housekeeping: Housekeeping,
     pub(crate) space: Arc<DiskSpace>,
+    pub(crate) clock: Arc<TrustedClock>,
     pub(crate) compaction: Arc<CompactionState>,
     pub(crate) connections: Arc<Connections>,
     pub(crate) memory: Arc<Memory>,

@@ -245,6 +245,7 @@ impl Controller {
         let response = HeartbeatResponse {
             response,
             metadata_offset: beat.report.as_ref().map(|_| committed),
+            doubts_clock: (self.sessions).doubts_clock(&self.draft.image, beat.request.broker_id),
         };
         match self.draft.decide(&records, self.sessions.cause(), now_ms) {
             Ok(()) if must_wait => {

@@ -29,9 +29,7 @@ impl Diagnosis {
         let wrong_before = before.as_ref().map_or(0, |it| it.wrong_clocks);
         let since = before.and_then(|it| it.ailing_since).unwrap_or(tick);
         let ahead_ms = report.clock_ms.saturating_sub(now_ms);
-        let others = self.0.values().map(|it| it.ahead_ms);
-        let differing = others.filter(|it| it.abs_diff(ahead_ms) > CLOCK_ERROR_MS_MAX);
-        let (differing, nodes) = (differing.count(), self.0.len() + 1);
+        let (differing, nodes) = (self.differing_from(ahead_ms), self.0.len() + 1);
         let wrong_clocks = match differing * 2 > nodes {
             true => wrong_before.saturating_add(1),
             // Two nodes that disagree can't tell which one is wrong.
@@ -47,6 +45,19 @@ impl Diagnosis {
             unreached: report.unreached.clone(),
         };
         self.0.insert(broker, signs);
+    }
+
+    fn differing_from(&self, ahead_ms: i64) -> usize {
+        let differs = |it: &&Signs| it.ahead_ms.abs_diff(ahead_ms) > CLOCK_ERROR_MS_MAX;
+        self.0.values().filter(differs).count()
+    }
+
+    /// True unless most nodes share a broker's clock. These are the ones that report, but at least `expected`.
+    pub(super) fn doubts_clock(&self, broker: i32, expected: usize) -> bool {
+        self.0.get(&broker).is_some_and(|own| {
+            let agreeing = self.0.len() - self.differing_from(own.ahead_ms);
+            agreeing * 2 <= self.0.len().max(expected)
+        })
     }
 
     pub(super) fn forget(&mut self, broker: i32) {

@@ -21,6 +21,8 @@ pub struct HeartbeatResponse {
     pub response: BrokerHeartbeatResponse,
     /// The offset of the controller's last committed record. `None` in version 0.
     pub metadata_offset: Option<i64>,
+    /// True unless most nodes have the clock of the report. False in version 0, which reports no clocks.
+    pub doubts_clock: bool,
 }
 
 /// What a node has seen of itself and of others.
@@ -180,6 +182,7 @@ impl Message for HeartbeatResponse {
         Ok(Self {
             response: BrokerHeartbeatResponse::decode(from, version)?,
             metadata_offset: (!from.is_empty()).then(|| from.i64()).transpose()?,
+            doubts_clock: !from.is_empty() && from.i8()? != 0,
         })
     }
 
@@ -187,6 +190,7 @@ impl Message for HeartbeatResponse {
         self.response.encode(to, version)?;
         if let Some(offset) = self.metadata_offset {
             to.put_i64(offset);
+            to.put_i8(self.doubts_clock.into());
         }
         Ok(())
     }

@@ -15,12 +15,11 @@ use mainstem_metadata::MetadataImage;
 use mainstem_stdx::lock;
 use mainstem_storage::{CompactionLimits, CompactionStats};
 
-use super::clock_trust::trusts_clock;
 use crate::config::{Properties, effective};
 use crate::limits::COMPACTION_BACKOFF_MIN;
 use crate::replica::partition::{PartitionError, Pass, PassError};
 use crate::replica::partitions::Partitions;
-use crate::runtime::clock::now_ms;
+use crate::runtime::trusted_clock::TrustedClock;
 use pace::Pace;
 
 /// What the threads share with the rest of the node. The counters begin when the node starts.
@@ -41,6 +40,7 @@ pub(crate) struct Compactor {
     pub(crate) properties: Properties,
     pub(crate) metadata: Arc<ArcSwap<MetadataImage>>,
     pub(crate) partitions: Arc<Partitions>,
+    pub(crate) clock: Arc<TrustedClock>,
     pub(crate) state: Arc<CompactionState>,
     /// Held while a thread chooses a log, so that no other thread chooses the same.
     pub(crate) choosing: Mutex<()>,
@@ -158,10 +158,7 @@ impl Compactor {
 
     fn choose(&self, settings: &Settings) -> Option<Pass> {
         let _one_at_a_time = lock(&self.choosing);
-        let now_ms = now_ms();
-        if !trusts_clock(&self.metadata.load(), self.node_id) {
-            return None;
-        }
+        let now_ms = self.clock.now_ms()?;
         let partitions = self.partitions.all().into_iter();
         let due = partitions
             .filter_map(|partition| Some((partition.compaction_need(now_ms)?, partition)));

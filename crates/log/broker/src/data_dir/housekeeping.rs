@@ -11,7 +11,6 @@ use arc_swap::ArcSwap;
 use mainstem_metadata::MetadataImage;
 use mainstem_storage::Tails;
 
-use super::clock_trust::trusts_clock;
 use crate::config::Properties;
 use crate::data_dir::ballast;
 use crate::data_dir::log_dirs::LogDirs;
@@ -20,6 +19,7 @@ use crate::limits::{CHECKPOINT, DISK_LOOK, PRODUCER_EXPIRY};
 use crate::replica::partition::{Lack, PartitionError};
 use crate::replica::partitions::Partitions;
 use crate::runtime::clock::now_ms;
+use crate::runtime::trusted_clock::TrustedClock;
 
 /// The longest interval. It's practically forever, but can still be added to an `Instant`.
 const FAR_AWAY: Duration = Duration::from_secs(3_600 * 24 * 365);
@@ -71,6 +71,7 @@ pub(crate) struct Housekeeper {
     pub(crate) partitions: Arc<Partitions>,
     pub(crate) log_dirs: Arc<LogDirs>,
     pub(crate) space: Arc<DiskSpace>,
+    pub(crate) clock: Arc<TrustedClock>,
     pub(crate) tails: Option<Arc<Tails>>,
     /// A member writes its ballast soon after its start. A lone node waits for a checkpoint, because many run only briefly.
     pub(crate) is_member: bool,
@@ -118,6 +119,8 @@ impl Housekeeper {
     fn tick(&self) {
         self.flush_tails();
         self.look_at_space();
+        // A lone node counts its doubt from the first look after a jump.
+        self.clock.now_ms();
         if self.is_member {
             self.keep_ballast();
         }
@@ -130,8 +133,9 @@ impl Housekeeper {
         }
     }
 
-    fn trusts_clock(&self) -> bool {
-        trusts_clock(&self.metadata.load(), self.log_dirs.meta.node_id)
+    /// Without a trusted time nothing has an age, but limits of size still hold.
+    fn expiry_time_ms(&self) -> i64 {
+        self.clock.now_ms().unwrap_or(0)
     }
 
     fn flush_tails(&self) {
@@ -151,11 +155,9 @@ impl Housekeeper {
     }
 
     fn expire_producers(&self) {
-        let now_ms = now_ms();
+        let now_ms = self.expiry_time_ms();
         for partition in self.partitions.all() {
-            if self.trusts_clock() {
-                partition.expire_producers(now_ms);
-            }
+            partition.expire_producers(now_ms);
         }
     }
 
@@ -171,9 +173,9 @@ impl Housekeeper {
     }
 
     fn retain(&self) {
-        let now_ms = now_ms();
+        let now_ms = self.expiry_time_ms();
         for partition in self.partitions.all() {
-            if !(partition.has_retired(now_ms) && self.trusts_clock()) {
+            if !partition.has_retired(now_ms) {
                 continue;
             }
             match partition.retire(now_ms) {

@@ -1,7 +1,6 @@
 //! The data directory, its free space, and the threads that work on all logs in it.
 
 pub(crate) mod ballast;
-mod clock_trust;
 pub(crate) mod compaction;
 pub(crate) mod housekeeping;
 pub(crate) mod journal;

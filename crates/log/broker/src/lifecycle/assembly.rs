@@ -25,6 +25,7 @@ use crate::replica::partitions::Partitions;
 use crate::replica::sync::SyncQueue;
 use crate::runtime::offload::Offloads;
 use crate::runtime::threads::{Core, core_count};
+use crate::runtime::trusted_clock::TrustedClock;
 use crate::runtime::wakeups::Wakeups;
 use crate::runtime::warnings::Warnings;
 
@@ -85,6 +86,7 @@ impl Assembly {
             partitions,
             sync: Arc::new(sync.with_tails(config.properties.tail_bytes())),
             bucket,
+            clock: Arc::new(TrustedClock::new(deployment.is_member())),
             deployment,
             producer_ids,
             vitals: Arc::default(),

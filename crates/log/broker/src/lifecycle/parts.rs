@@ -44,6 +44,7 @@ pub(super) fn housekeeper(node: &Node) -> Housekeeper {
         partitions: node.partitions.clone(),
         log_dirs: node.log_dirs.clone(),
         space: node.space.clone(),
+        clock: node.clock.clone(),
     }
 }
 
@@ -54,6 +55,7 @@ pub(super) fn compactor(node: &Node) -> Compactor {
         properties: node.config.properties.clone(),
         metadata: node.metadata.clone(),
         partitions: node.partitions.clone(),
+        clock: node.clock.clone(),
         state: node.compaction.clone(),
         choosing: Mutex::default(),
     }

@@ -6,5 +6,6 @@ pub(crate) mod disk_watch;
 pub(crate) mod offload;
 pub(crate) mod tasks;
 pub(crate) mod threads;
+pub(crate) mod trusted_clock;
 pub(crate) mod wakeups;
 pub(crate) mod warnings;

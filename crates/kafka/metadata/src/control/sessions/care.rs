@@ -33,6 +33,13 @@ impl Sessions {
         self.diagnosis.disk(broker)
     }
 
+    /// True unless most nodes have the clock of a broker's last report. Another ailment can hide a wrong clock, but doesn't change this verdict.
+    pub fn doubts_clock(&self, image: &MetadataImage, broker: i32) -> bool {
+        // A new controller counts the nodes that it may still hear as dissenting.
+        let expected = image.brokers().filter(|_| !self.has_heard_all());
+        self.diagnosis.doubts_clock(broker, expected.count())
+    }
+
     /// True if a broker runs, and has reported nothing against its disk.
     pub fn has_sound_disk(&self, broker: i32) -> bool {
         self.is_connected(broker) && self.diagnosis.disk(broker).is_none()

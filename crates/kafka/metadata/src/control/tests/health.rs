@@ -215,6 +215,33 @@ fn wrong_clocks_and_closed_ports_need_a_majority_of_witnesses() {
 }
 
 #[test]
+fn a_clock_is_doubted_unless_most_nodes_share_it() {
+    let mut cluster = Cluster::new("---");
+    let doubted = |cluster: &Cluster| {
+        Vec::from_iter((1..=3).filter(|id| cluster.sessions.doubts_clock(&cluster.image, *id)))
+    };
+    for command in format!("topic 123; {WELL}; report 1 slow-disk").split("; ") {
+        cluster.run(command);
+    }
+    cluster.reports.get_mut(&1).unwrap().clock_ms = 7_200_000;
+    cluster.run("tick 100");
+    assert_eq!(cluster.image.ailment(1), Some(Ailment::SlowDisk));
+    assert_eq!(doubted(&cluster), [1]);
+    for (commands, expected) in [
+        ("failover; beat 1 serve", &[1][..]),
+        ("beat 2 serve", &[1, 2]),
+        ("beat 3 serve", &[1]),
+        ("mute 3; tick 100", &[1, 2]),
+        ("report 1 clock 29000; tick 1", &[]),
+    ] {
+        for command in commands.split("; ") {
+            cluster.run(command);
+        }
+        assert_eq!(doubted(&cluster), expected, "after {commands}");
+    }
+}
+
+#[test]
 fn a_removed_node_is_no_witness() {
     for (is_removed, verdict) in [(false, Some(Ailment::Unreachable)), (true, None)] {
         let mut cluster = Cluster::new("----");

@@ -17,7 +17,8 @@ use super::limits::{CHECKUP, CONTROL_CALL, HEARTBEAT_EAGER};
 use crate::config::Halt;
 use crate::deployment::peers::hello::Purpose;
 use crate::deployment::peers::{Backoff, Link};
-use crate::runtime::clock::{now_ms, uptime_ms};
+use crate::runtime::clock::uptime_ms;
+use crate::runtime::trusted_clock::Reading;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Phase {
@@ -82,13 +83,14 @@ impl Heartbeats {
         );
         let mut deposed = std::pin::pin!(peers.dialer.deposed(&link));
         loop {
-            let beat = self.heartbeat(*phase.borrow_and_update(), link.version());
+            let now = Reading::now();
+            let beat = self.heartbeat(*phase.borrow_and_update(), link.version(), now);
             let answer = tokio::select! {
                 answer = self.call(&mut link, &beat) => answer,
                 () = &mut deposed => Err(End::Failed),
             };
-            let response = match answer {
-                Ok(answer) => answer.response,
+            let (response, doubts_clock) = match answer {
+                Ok(answer) => (answer.response, answer.doubts_clock),
                 Err(end) => return end,
             };
             match ErrorCode::from_code(response.error_code) {
@@ -96,7 +98,7 @@ impl Heartbeats {
                     self.phase.send_replace(Phase::Released);
                     return End::Done;
                 }
-                ErrorCode::None => {}
+                ErrorCode::None => node.clock.on_verdict(now, doubts_clock),
                 ErrorCode::StaleBrokerEpoch => {
                     self.end_replaced().await;
                     return End::Done;
@@ -185,7 +187,7 @@ impl Heartbeats {
         }
     }
 
-    fn heartbeat(&self, phase: Phase, version: i16) -> Heartbeat {
+    fn heartbeat(&self, phase: Phase, version: i16, now: Reading) -> Heartbeat {
         let Checkup { node, peers, .. } = &*self.checkup;
         let ailment = self.checkup.health().disk_ailment();
         let is_strained = self.checkup.health().is_strained();
@@ -203,7 +205,7 @@ impl Heartbeats {
         let report = (version >= 1).then(|| Report {
             is_strained,
             ailment,
-            clock_ms: now_ms(),
+            clock_ms: now.wall_ms,
             unreached: peers.reach.unreached(),
             replicas: node.partitions.reports.all(),
             damaged: node.partitions.reports.damaged(),

@@ -11,7 +11,6 @@ use futures::future::join_all;
 use mainstem_backup::ledger::{self, Advance, note};
 use mainstem_backup::{BucketError, Loss, Pending, Point, PointName, Shelf, Stamp, sweep};
 use mainstem_metadata::control::{Decision, TIER_FEATURE};
-use mainstem_metadata::health::Ailment;
 use mainstem_metadata::{Changed, MetadataImage, backup as keys};
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::messages::MetadataRecord;
@@ -307,19 +306,13 @@ impl<'a> Round<'a> {
     /// The sweep can run beside later rounds.
     pub(super) async fn begin_sweep(&self) -> Result<Pending<'static, Vec<Loss>>, RoundError> {
         let image = self.change(Box::new(|_| Vec::new())).await?;
-        let since_ms = now_ms() - self.bucket.config.retention.as_millis() as i64;
+        let retention_ms = self.bucket.config.retention.as_millis() as i64;
         // A generation is the time of a restore, which may have to be repeated from another point.
-        let keeps_all = since_ms < self.stamp.generation as i64
-            || image.ailment(self.node.node_id) == Some(Ailment::WrongClock);
+        let since_ms = (self.node.clock.now_ms().map(|it| it - retention_ms))
+            .filter(|it| *it >= self.stamp.generation as i64);
         let (store, folder) = (self.bucket.store.clone(), self.folder.clone());
         Ok(Box::pin(async move {
-            sweep(
-                &store,
-                &folder,
-                &image,
-                if keeps_all { 0 } else { since_ms },
-            )
-            .await
+            sweep(&store, &folder, &image, since_ms.unwrap_or(0)).await
         }))
     }
 

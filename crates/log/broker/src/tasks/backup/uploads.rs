@@ -9,7 +9,6 @@ use futures::{FutureExt, StreamExt, stream};
 use mainstem_backup::{
     BucketError, Head, Pending, Policy, Read, Shelf, Source, Stamp, Upload, ledger,
 };
-use mainstem_metadata::health::Ailment;
 use mainstem_metadata::{MetadataImage, backup as keys};
 use mainstem_stdx::lock;
 use serde::{Deserialize, Serialize};
@@ -21,8 +20,8 @@ use crate::bucket::Bucket;
 use crate::deployment::peers::asks::Named;
 use crate::node::Node;
 use crate::replica::partition::Pinned;
-use crate::runtime::clock::now_ms;
 use crate::runtime::tasks::spawn_blocking;
+use crate::runtime::trusted_clock::Reading;
 
 const BEHIND: &str = "the upload is still catching up";
 
@@ -95,9 +94,10 @@ pub(super) async fn upload_all(
 impl Uploads {
     async fn upload(&self, pinned: Pinned) -> Outcome {
         let (id, image, mut cut) = (pinned.led.id(), &*self.image, (*pinned.cut).clone());
+        let now = Reading::now();
         // By a wrong clock, records may look expired that aren't.
-        if let (Policy::Tiered { retention_ms, .. }, Some(Ailment::WrongClock)) =
-            (&mut cut.policy, image.ailment(self.node.node_id))
+        if let Policy::Tiered { retention_ms, .. } = &mut cut.policy
+            && !self.node.clock.confirms(now)
         {
             *retention_ms = -1;
         }
@@ -110,7 +110,7 @@ impl Uploads {
             stamp: self.stamp,
             cut: &cut,
             source: &PartitionSource(self, &pinned),
-            now_ms: now_ms(),
+            now_ms: now.wall_ms,
             complete_ms: keys::number(image, keys::COMPLETE).unwrap_or(0),
         };
         let old = ledger::head(image, id).unwrap_or_default();
