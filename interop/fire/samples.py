@@ -157,6 +157,13 @@ def expiring(sample: Sample) -> None:
     sample.write("filler", b"last")
 
 
+def young(sample: Sample) -> None:
+    """Records that look expired by a clock that is two hours ahead."""
+    sample.create({**QUICK, "retention.ms": "3600000"})
+    for number in range(20):
+        sample.write(str(number), os.urandom(200))
+
+
 def flip(topic: str, data: str, byte: str) -> None:
     with min(Path(data, f"{topic}-0").glob("*.log")).open("r+b", buffering=0) as segment:
         content, at = segment.read(), 0
@@ -219,7 +226,7 @@ def main() -> None:
         check(topic)
     else:
         sample = Sample(topic, rest)
-        {it.__name__: it for it in (large, busy, backlog, compacted, expiring)}[command](sample)
+        {it.__name__: it for it in (large, busy, backlog, compacted, expiring, young)}[command](sample)
         sample.producer.flush()
         if any(sample.errors):
             sys.exit(f"records weren't written: {set(map(str, sample.errors))}")

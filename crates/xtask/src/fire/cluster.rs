@@ -318,7 +318,7 @@ impl<'a> Cluster<'a> {
     }
 
     /// Lets a fault move the node's wall clock. Other nodes don't get libfaketime, because it slows every look at a clock.
-    pub fn restart_with_own_clock(&mut self, host: Host) -> Result<()> {
+    pub fn restart_with_own_clock(&mut self, host: Host, hours: i8) -> Result<()> {
         let library = format!(
             "/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1",
             std::env::consts::ARCH
@@ -328,7 +328,7 @@ impl<'a> Cluster<'a> {
             "{library} is missing; install libfaketime"
         );
         self.stop(host)?;
-        set_clock(host, 0)?;
+        set_clock(host, hours)?;
         let variables = [
             &format!("LD_PRELOAD={library}"),
             &format!("FAKETIME_TIMESTAMP_FILE={}", clock_file(host)),

@@ -85,7 +85,7 @@ impl Trial<'_> {
         self.cluster.await_health()?;
         self.check_samples()?;
         if let Action::Clock(_) = fault.action {
-            self.cluster.restart_with_own_clock(host)?;
+            self.cluster.restart_with_own_clock(host, 0)?;
             self.cluster.await_health()?;
         }
         Client::script(&format!("steady elect {TOPIC}"), "elect")?.finish()?;
@@ -121,6 +121,7 @@ impl Trial<'_> {
         let kinds: &[&str] = match fault.action {
             Action::Flip(_) | Action::FlipAll(_) | Action::Unclean(_) => &["large"],
             Action::Narrow => &["backlog"],
+            Action::Clock(1..) => &["young"],
             Action::Absence => &["expiring", "compacted"],
             _ => &[],
         };
@@ -140,12 +141,8 @@ impl Trial<'_> {
                 self.blame(fault, unready);
             }
             // Until then, the fault must not take the room that the start frees for itself.
-            Action::FullStart => {
-                let login = &self.cluster.login;
-                let is_ready = || Ok(login.get(host, "/readyz").is_ok_and(|it| it.0 == 200));
-                let started = wait("the node has started", PATIENCE, is_ready);
-                self.blame(fault, started);
-            }
+            Action::FullStart => self.blame(fault, self.await_start(host)),
+            Action::Clock(hours @ 1..) => self.hide_clock(host, hours)?,
             Action::Absence => self.finish_samples()?,
             Action::Narrow => {
                 self.finish_samples()?;
@@ -180,6 +177,28 @@ impl Trial<'_> {
             _ => {}
         }
         Ok(())
+    }
+
+    /// Takes away both signs of a wrong clock for a while: a full disk replaces its ailment, and a node that starts sees no jump.
+    fn hide_clock(&mut self, host: Host, hours: i8) -> Result<()> {
+        let full = Fault {
+            action: Action::Reserve,
+            hosts: vec![host],
+        };
+        self.await_ailment(host, "wrong-clock")?;
+        self.cluster.strike(&full)?;
+        self.await_ailment(host, "full-disk")?;
+        self.cluster.restart_with_own_clock(host, hours)?;
+        self.await_start(host)?;
+        // Retention runs every second.
+        sleep(3 * USUAL);
+        self.cluster.repair(&full)
+    }
+
+    fn await_start(&self, host: Host) -> Result<()> {
+        let login = &self.cluster.login;
+        let is_ready = || Ok(login.get(host, "/readyz").is_ok_and(|it| it.0 == 200));
+        wait("the node has started", PATIENCE, is_ready)
     }
 
     /// Runs once the fault has lasted for its own time.
