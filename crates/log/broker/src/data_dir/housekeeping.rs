@@ -133,11 +133,6 @@ impl Housekeeper {
         }
     }
 
-    /// Without a trusted time nothing has an age, but limits of size still hold.
-    fn expiry_time_ms(&self) -> i64 {
-        self.clock.now_ms().unwrap_or(0)
-    }
-
     fn flush_tails(&self) {
         for (topic, index) in self.tails.iter().flat_map(|tails| tails.tick()) {
             if let Some(partition) = self.partitions.by_id(topic, index) {
@@ -155,7 +150,7 @@ impl Housekeeper {
     }
 
     fn expire_producers(&self) {
-        let now_ms = self.expiry_time_ms();
+        let now_ms = self.clock.expiry_ms();
         for partition in self.partitions.all() {
             partition.expire_producers(now_ms);
         }
@@ -173,7 +168,7 @@ impl Housekeeper {
     }
 
     fn retain(&self) {
-        let now_ms = self.expiry_time_ms();
+        let now_ms = self.clock.expiry_ms();
         for partition in self.partitions.all() {
             if !partition.has_retired(now_ms) {
                 continue;

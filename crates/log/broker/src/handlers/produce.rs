@@ -32,6 +32,7 @@ use crate::limits::{RECORD_ERRORS_MAX, TURN_ENTRIES};
 use crate::observe::metrics::Volume;
 use crate::replica::partition::{Conditions, Lack, Leadership, PartitionError};
 use crate::replica::partitions::TopicKey;
+use crate::runtime::trusted_clock::Reading;
 use enforcement::append_checked;
 use verification::{Unverified, verify};
 
@@ -65,6 +66,11 @@ enum ProduceError {
     Unverified(#[from] Unverified),
     #[error("clients must not write to an internal topic")]
     InternalTopic,
+    /// Clients retry, and by then the node has given its leaderships away.
+    #[error(
+        "this node can't judge the records' timestamps, because most nodes don't confirm its clock"
+    )]
+    Clock,
     #[error(transparent)]
     DiskFull(#[from] DiskFull),
     #[error(transparent)]
@@ -86,6 +92,7 @@ impl ProduceError {
             Self::Acks => ErrorCode::InvalidRequiredAcks,
             Self::Unverified(error) => error.code(),
             Self::InternalTopic => ErrorCode::InvalidTopicException,
+            Self::Clock => ErrorCode::NotLeaderOrFollower,
             Self::DiskFull(error) => error.code(),
             Self::Contract(error) => error.code(),
             Self::Partition { cause, .. } => cause.code(),
@@ -330,6 +337,12 @@ async fn append(
         // A newer leader may have the missing batches, and this one too. The producer would send it again in a new epoch, as a duplicate.
         if error.code() == ErrorCode::OutOfOrderSequenceNumber && !cx.node.vitals.is_sure() {
             return ProduceError::NotHosted(ErrorCode::NotLeaderOrFollower);
+        }
+        if error.code() == ErrorCode::InvalidTimestamp
+            && cx.node.deployment.is_member()
+            && !cx.node.clock.confirms(Reading::now())
+        {
+            return ProduceError::Clock;
         }
         ProduceError::of_partition(&partition, error)
     })?;

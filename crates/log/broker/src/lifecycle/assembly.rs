@@ -60,12 +60,14 @@ impl Assembly {
         let (bucket, bucket_threads) = Bucket::start(&config)?.unzip();
         let partitions = Arc::new(Partitions::default());
         let producer_ids = Arc::new(ProducerIds::default());
+        let clock = Arc::new(TrustedClock::new(deployment.is_member()));
         let shards = ShardContext::new(
             &control.handle,
             &config.properties,
             &deployment,
             &partitions,
             &producer_ids,
+            &clock,
         );
         let share_states = ShareStates::new(&config.properties, shards.clone());
         let (groups, transactions) = coordinators(&config.properties, shards);
@@ -86,7 +88,7 @@ impl Assembly {
             partitions,
             sync: Arc::new(sync.with_tails(config.properties.tail_bytes())),
             bucket,
-            clock: Arc::new(TrustedClock::new(deployment.is_member())),
+            clock,
             deployment,
             producer_ids,
             vitals: Arc::default(),

@@ -48,6 +48,16 @@ impl TrustedClock {
         lock(&self.0).time_ms(Reading::now())
     }
 
+    /// For what expires by age. Without a trusted time, nothing is old.
+    pub(crate) fn expiry_ms(&self) -> i64 {
+        self.now_ms().unwrap_or(0)
+    }
+
+    /// For timers, which can't pause. Without a trusted time, they follow the wall clock.
+    pub(crate) fn timer_ms(&self) -> i64 {
+        self.now_ms().unwrap_or_else(now_ms)
+    }
+
     /// True if the wall clock showed the trusted time.
     pub(crate) fn confirms(&self, reading: Reading) -> bool {
         lock(&self.0).time_ms(reading) == Some(reading.wall_ms)

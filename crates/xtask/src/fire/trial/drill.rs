@@ -122,6 +122,7 @@ impl Trial<'_> {
             Action::Flip(_) | Action::FlipAll(_) | Action::Unclean(_) => &["large"],
             Action::Narrow => &["backlog"],
             Action::Clock(1..) => &["young"],
+            Action::Clock(_) => &["busy"],
             Action::Absence => &["expiring", "compacted"],
             _ => &[],
         };

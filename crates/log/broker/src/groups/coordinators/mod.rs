@@ -49,6 +49,7 @@ use crate::replica::partition::{Conditions, Leadership};
 use crate::replica::partitions::Partitions;
 use crate::runtime::offload::Offload;
 use crate::runtime::tasks::erased;
+use crate::runtime::trusted_clock::TrustedClock;
 
 /// What the driver needs to know about a state machine.
 pub(crate) trait Machine:
@@ -195,6 +196,7 @@ pub(crate) struct ShardContext {
     partitions: Arc<Partitions>,
     producer_ids: Arc<ProducerIds>,
     deployment: Deployment,
+    clock: Arc<TrustedClock>,
 }
 
 impl ShardContext {
@@ -204,6 +206,7 @@ impl ShardContext {
         deployment: &Deployment,
         partitions: &Arc<Partitions>,
         producer_ids: &Arc<ProducerIds>,
+        clock: &Arc<TrustedClock>,
     ) -> Self {
         Self {
             control: control.clone(),
@@ -216,6 +219,7 @@ impl ShardContext {
             partitions: partitions.clone(),
             producer_ids: producer_ids.clone(),
             deployment: deployment.clone(),
+            clock: clock.clone(),
         }
     }
 }
@@ -316,6 +320,7 @@ impl<M: Machine> Coordinator<M> {
             image,
             source: self.context.source.clone(),
             is_member: self.context.deployment.is_member(),
+            clock: self.context.clock.clone(),
             producer_ids: self.context.producer_ids.clone(),
             tools: self.tools.clone(),
             inputs: ShardInputs {

@@ -23,6 +23,7 @@ use crate::limits::{SHARD_COMMIT_WAIT, SHARD_LOAD_WAIT};
 use crate::replica::partition::{Conditions, Lack, Leadership};
 use crate::runtime::clock::{now_ms, random_bytes};
 use crate::runtime::offload::Offload;
+use crate::runtime::trusted_clock::TrustedClock;
 
 /// With fewer waiting requests than this, those of disconnected clients aren't removed.
 const WAITING_MIN: usize = 64;
@@ -38,6 +39,7 @@ pub(super) struct Start<M: Machine> {
     pub(super) source: Arc<ClusterSource>,
     /// A member's commits depend on other nodes, so its requests wait only for a limited time.
     pub(super) is_member: bool,
+    pub(super) clock: Arc<TrustedClock>,
     pub(super) producer_ids: Arc<ProducerIds>,
     pub(super) tools: M::Tools,
     pub(super) inputs: ShardInputs<M>,
@@ -92,6 +94,7 @@ struct Driver<M: Machine> {
     is_member: bool,
     shard: Shard<M>,
     source: Arc<ClusterSource>,
+    clock: Arc<TrustedClock>,
     producer_ids: Arc<ProducerIds>,
     tools: M::Tools,
     inputs: ShardInputs<M>,
@@ -133,6 +136,7 @@ pub(super) async fn run<M: Machine>(
         is_member: start.is_member,
         shard,
         source: start.source,
+        clock: start.clock,
         producer_ids: start.producer_ids,
         tools: start.tools,
         inputs: start.inputs,
@@ -216,7 +220,7 @@ impl<M: Machine> Driver<M> {
                 }
             }
             () = tokio::time::sleep(sleep) => {
-                for input in self.shard.due(Timestamp(now_ms())) {
+                for input in self.shard.due(Timestamp(self.clock.timer_ms())) {
                     self.input(input)?;
                 }
             }
@@ -266,7 +270,7 @@ impl<M: Machine> Driver<M> {
                 image: &image,
                 source: &self.source,
             },
-            now: Timestamp(now_ms()),
+            now: Timestamp(self.clock.timer_ms()),
             random: &mut random,
             next_producer_id: &mut || self.producer_ids.take(),
         };
@@ -317,7 +321,7 @@ impl<M: Machine> Driver<M> {
         let Some(Timestamp(at)) = self.shard.next_due() else {
             return IDLE;
         };
-        let left = u64::try_from(at.saturating_sub(now_ms())).unwrap_or(0);
+        let left = u64::try_from(at.saturating_sub(self.clock.timer_ms())).unwrap_or(0);
         Duration::from_millis(left).min(IDLE)
     }
 }

@@ -12,7 +12,6 @@ use crate::deployment::peers::Peers;
 use crate::deployment::peers::asks::Ask;
 use crate::limits::COMPACTION_BACKOFF_MIN;
 use crate::node::Node;
-use crate::runtime::clock::now_ms;
 
 pub(super) async fn follow(node: Arc<Node>, peers: Arc<Peers>) {
     loop {
@@ -41,8 +40,9 @@ pub(super) async fn follow(node: Arc<Node>, peers: Arc<Peers>) {
                 lowest[*at] = lowest[*at].min(offsets.get(nth).copied().unwrap_or(0));
             }
         }
+        let now_ms = node.clock.expiry_ms();
         for (partition, below) in partitions.iter().zip(lowest) {
-            partition.on_others_compacted(below, now_ms());
+            partition.on_others_compacted(below, now_ms);
         }
         let backoff_ms = node
             .effective(&node.metadata.load())

@@ -21,7 +21,7 @@ use crate::deployment::peers::Peers;
 use crate::deployment::peers::asks::Ask;
 use crate::node::Node;
 use crate::replica::partition::{Partition, PartitionError, PartitionId};
-use crate::runtime::clock::{now_ms, random_bytes};
+use crate::runtime::clock::random_bytes;
 use crate::runtime::tasks::spawn_blocking;
 
 /// Why a suspect segment isn't known to be sound.
@@ -263,7 +263,7 @@ pub(super) async fn tidy(node: Arc<Node>) {
                 .iter()
                 .filter(|_| round % TIDIES_PER_EXPIRY == 0)
             {
-                partition.expire_cuts(&*node.log_dirs.disk, now_ms());
+                partition.expire_cuts(&*node.log_dirs.disk, node.clock.expiry_ms());
             }
         })
         .await;
