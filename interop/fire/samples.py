@@ -159,9 +159,9 @@ def expiring(sample: Sample) -> None:
 
 def young(sample: Sample) -> None:
     """Records that look expired by a clock that is two hours ahead."""
-    sample.create({**QUICK, "retention.ms": "3600000"})
+    sample.create({"retention.ms": "3600000"})
     for number in range(20):
-        sample.write(str(number), os.urandom(200))
+        sample.write(str(number), os.urandom(20_000))
 
 
 def flip(topic: str, data: str, byte: str) -> None:
@@ -181,10 +181,10 @@ def difference(topic: str, node: Any, expected: dict[str, str]) -> str | None:
     consumer = Consumer({**settings(), **own, "statistics.interval.ms": 100, "stats_cb": statistics.append})
     try:
         consumer.assign([TopicPartition(topic, 0, OFFSET_BEGINNING)])
-        found = {}
+        found, sizes = {}, {}
         while (record := consumer.poll(20)) is not None and not record.error():
             key, value = (record.key() or b"").decode(errors="replace"), record.value()
-            found[key] = None if value is None else digest(value)
+            found[key], sizes[key] = None if value is None else digest(value), len(value or b"")
         error = record.error() if record is not None else None
         if error is None or error.code() != KafkaError._PARTITION_EOF:
             return f"the read ends after {len(found)} of {len(expected)} keys: {error or 'no response'}"
@@ -197,8 +197,12 @@ def difference(topic: str, node: Any, expected: dict[str, str]) -> str | None:
         statistics.clear()
         while not statistics:
             consumer.poll(0.1)
-        source = json.loads(statistics[-1])["topics"][topic]["partitions"]["0"]["broker"]
-        return None if source == node.id else f"node {source} has served the read instead"
+        last = json.loads(statistics[-1])
+        if (source := last["topics"][topic]["partitions"]["0"]["broker"]) != node.id:
+            return f"node {source} has served the read instead"
+        # The leader serves what lies before a follower's log start, and only then sends the consumer there.
+        received, needed = sum(it["rxbytes"] for it in last["brokers"].values() if it["nodeid"] == node.id), sum(sizes.values())
+        return None if received >= needed else f"it has served only {received} of {needed} bytes"
     finally:
         consumer.close()
 

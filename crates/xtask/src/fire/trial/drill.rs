@@ -180,17 +180,17 @@ impl Trial<'_> {
         Ok(())
     }
 
-    /// Takes away both signs of a wrong clock for a while: a full disk replaces its ailment, and a node that starts sees no jump.
+    /// Takes away both signs of a wrong clock for a while: a node that starts sees no jump, and a full disk replaces its ailment.
     fn hide_clock(&mut self, host: Host, hours: i8) -> Result<()> {
         let full = Fault {
             action: Action::Reserve,
             hosts: vec![host],
         };
         self.await_ailment(host, "wrong-clock")?;
-        self.cluster.strike(&full)?;
-        self.await_ailment(host, "full-disk")?;
         self.cluster.restart_with_own_clock(host, hours)?;
         self.await_start(host)?;
+        self.cluster.strike(&full)?;
+        self.await_ailment(host, "full-disk")?;
         // Retention runs every second.
         sleep(3 * USUAL);
         self.cluster.repair(&full)
