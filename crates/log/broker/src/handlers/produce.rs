@@ -32,7 +32,6 @@ use crate::limits::{RECORD_ERRORS_MAX, TURN_ENTRIES};
 use crate::observe::metrics::Volume;
 use crate::replica::partition::{Conditions, Lack, Leadership, PartitionError};
 use crate::replica::partitions::TopicKey;
-use crate::runtime::trusted_clock::Reading;
 use enforcement::append_checked;
 use verification::{Unverified, verify};
 
@@ -66,7 +65,7 @@ enum ProduceError {
     Unverified(#[from] Unverified),
     #[error("clients must not write to an internal topic")]
     InternalTopic,
-    /// Clients retry, and by then the node has given its leaderships away.
+    /// Clients retry. A node gives its leaderships away once most others have found its clock wrong.
     #[error(
         "this node can't judge the records' timestamps, because most nodes don't confirm its clock"
     )]
@@ -340,7 +339,7 @@ async fn append(
         }
         if error.code() == ErrorCode::InvalidTimestamp
             && cx.node.deployment.is_member()
-            && !cx.node.clock.confirms(Reading::now())
+            && !cx.node.clock.is_confirmed()
         {
             return ProduceError::Clock;
         }

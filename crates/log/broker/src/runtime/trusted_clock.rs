@@ -1,7 +1,9 @@
 //! The time by which records may be removed.
 //!
 //! By a clock that is ahead, records, tombstones and producers look older than they are. So a node remembers the last time that was confirmed, and
-//! counts on from there with the monotonic clock. The controller confirms a member's clock. A lone node believes its own, once it has stayed steady.
+//! counts on from there with the monotonic clock. The controller confirms a member's clock, and a lone node confirms its own.
+//!
+//! After a jump, no confirmation counts until the clock has stayed steady. A controller compares its own jump with reports from before it, and so confirms it.
 
 use std::sync::Mutex;
 
@@ -53,14 +55,15 @@ impl TrustedClock {
         self.now_ms().unwrap_or(0)
     }
 
-    /// For timers, which can't pause. Without a trusted time, they follow the wall clock.
-    pub(crate) fn timer_ms(&self) -> i64 {
-        self.now_ms().unwrap_or_else(now_ms)
+    /// For timers and stamps, which can't pause. It ignores a jump in either direction. Without any confirmation, it is the wall clock.
+    pub(crate) fn steady_ms(&self) -> i64 {
+        let now = Reading::now();
+        now.wall_ms - lock(&self.0).error_ms(now).unwrap_or(0)
     }
 
-    /// True if the wall clock showed the trusted time.
-    pub(crate) fn confirms(&self, reading: Reading) -> bool {
-        lock(&self.0).time_ms(reading) == Some(reading.wall_ms)
+    /// True if the wall clock shows the trusted time.
+    pub(crate) fn is_confirmed(&self) -> bool {
+        lock(&self.0).error_ms(Reading::now()) == Some(0)
     }
 
     /// Takes the controller's verdict on the reading in a heartbeat.
@@ -77,8 +80,11 @@ impl TrustedClock {
 struct Trust {
     is_member: bool,
     confirmed: Option<Reading>,
-    /// The first of the readings in a row that weren't confirmed.
-    doubted: Option<Reading>,
+    /// The last reading that got a verdict.
+    judged: Reading,
+    /// The uptimes of the last jump, and of the first doubt in a row.
+    jumped_ms: Option<i64>,
+    doubted_ms: Option<i64>,
     has_warned: bool,
 }
 
@@ -87,49 +93,49 @@ impl Trust {
         Self {
             is_member,
             confirmed: (!is_member).then_some(now),
-            doubted: None,
+            judged: now,
+            jumped_ms: None,
+            doubted_ms: None,
             has_warned: false,
         }
     }
 
     fn time_ms(&mut self, now: Reading) -> Option<i64> {
-        if !self.is_member {
-            self.judge_alone(now);
-        }
-        let confirmed = self.confirmed?;
-        let gain_ms = now.gain_ms(confirmed);
-        match now.continues(confirmed) {
-            true => Some(now.wall_ms),
-            false if gain_ms > 0 => Some(now.wall_ms - gain_ms),
-            // Either time may be the right one. The later removes records early, and the earlier gives tombstones early deadlines.
-            false => None,
-        }
+        // After a jump back, either time may be right. The later removes records early, and the earlier gives tombstones early deadlines.
+        let ahead_ms = self.error_ms(now).filter(|it| *it >= 0)?;
+        Some(now.wall_ms - ahead_ms)
     }
 
-    fn judge_alone(&mut self, now: Reading) {
-        let since = self.doubted.filter(|it| now.continues(*it)).unwrap_or(now);
-        let has_settled = now.uptime_ms - since.uptime_ms >= CLOCK_DOUBT_MS;
-        match has_settled || self.confirmed.is_some_and(|it| now.continues(it)) {
-            true => self.confirm(now),
-            false => self.doubted = Some(since),
+    /// How far the wall clock has jumped since it was confirmed.
+    fn error_ms(&mut self, now: Reading) -> Option<i64> {
+        if !self.is_member {
+            self.on_verdict(now, false);
         }
+        let confirmed = self.confirmed?;
+        Some(match now.continues(confirmed) {
+            true => 0,
+            false => now.gain_ms(confirmed),
+        })
     }
 
     /// Returns true once for each doubt that lasts. A new controller doubts all clocks for a moment.
-    fn on_verdict(&mut self, reading: Reading, is_doubted: bool) -> bool {
-        if !is_doubted {
-            self.confirm(reading);
-            return false;
+    fn on_verdict(&mut self, now: Reading, is_doubted: bool) -> bool {
+        if !now.continues(std::mem::replace(&mut self.judged, now)) {
+            self.jumped_ms = Some(now.uptime_ms);
         }
-        // A time from before a jump isn't the one in doubt.
-        self.confirmed.take_if(|it| reading.continues(*it));
-        let since = *self.doubted.get_or_insert(reading);
-        let lasts = reading.uptime_ms - since.uptime_ms >= CLOCK_DOUBT_MS;
-        lasts && !std::mem::replace(&mut self.has_warned, true)
-    }
-
-    fn confirm(&mut self, reading: Reading) {
-        (self.confirmed, self.doubted, self.has_warned) = (Some(reading), None, false);
+        let is_long_ago = |uptime_ms| now.uptime_ms - uptime_ms >= CLOCK_DOUBT_MS;
+        let is_same_time = self.confirmed.is_some_and(|it| now.continues(it));
+        if is_doubted {
+            // A time from before a jump isn't the one in doubt.
+            self.confirmed.take_if(|_| is_same_time);
+            let since_ms = *self.doubted_ms.get_or_insert(now.uptime_ms);
+            return is_long_ago(since_ms) && !std::mem::replace(&mut self.has_warned, true);
+        }
+        (self.doubted_ms, self.has_warned) = (None, false);
+        if is_same_time || self.jumped_ms.is_none_or(is_long_ago) {
+            self.confirmed = Some(now);
+        }
+        false
     }
 }
 
@@ -172,7 +178,12 @@ mod tests {
             // It starts with a wrong clock.
             (0, 9_000, silent, None),
             (1, 9_001, doubts, None),
+            (2, 1_002, confirms, None),
             (100, 1_100, confirms, Some(1_100)),
+            // It's the controller, and confirms its own jump.
+            (101, 9_000, confirms, Some(1_101)),
+            (102, 9_001, doubts, Some(1_102)),
+            (103, 1_103, confirms, Some(1_103)),
             // It's cut off, and then its clock jumps.
             (200, 1_200, silent, Some(1_200)),
             (900, 9_000, silent, Some(1_900)),
@@ -181,8 +192,9 @@ mod tests {
             (932, 9_032, doubts, Some(1_932)),
             (933, 100, doubts, None),
             // All clocks are set, and then the others are set back.
-            (940, 5_000, confirms, Some(5_000)),
-            (941, 5_001, doubts, None),
+            (940, 5_000, confirms, Some(1_940)),
+            (970, 5_030, confirms, Some(5_030)),
+            (971, 5_031, doubts, None),
         ] {
             let now = at(second, wall_second);
             if verdict.is_some_and(|it| trust.on_verdict(now, it)) {

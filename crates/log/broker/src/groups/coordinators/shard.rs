@@ -220,7 +220,7 @@ impl<M: Machine> Driver<M> {
                 }
             }
             () = tokio::time::sleep(sleep) => {
-                for input in self.shard.due(Timestamp(self.clock.timer_ms())) {
+                for input in self.shard.due(Timestamp(self.clock.steady_ms())) {
                     self.input(input)?;
                 }
             }
@@ -270,7 +270,7 @@ impl<M: Machine> Driver<M> {
                 image: &image,
                 source: &self.source,
             },
-            now: Timestamp(self.clock.timer_ms()),
+            now: Timestamp(self.clock.steady_ms()),
             random: &mut random,
             next_producer_id: &mut || self.producer_ids.take(),
         };
@@ -321,7 +321,7 @@ impl<M: Machine> Driver<M> {
         let Some(Timestamp(at)) = self.shard.next_due() else {
             return IDLE;
         };
-        let left = u64::try_from(at.saturating_sub(self.clock.timer_ms())).unwrap_or(0);
+        let left = u64::try_from(at.saturating_sub(self.clock.steady_ms())).unwrap_or(0);
         Duration::from_millis(left).min(IDLE)
     }
 }

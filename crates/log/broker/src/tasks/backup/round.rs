@@ -90,7 +90,7 @@ impl<'a> Round<'a> {
     }
 
     async fn attempt(&mut self) -> Result<(), RoundError> {
-        let (before, time_ms) = (self.claim().await?, now_ms());
+        let (before, time_ms) = (self.claim().await?, self.node.clock.steady_ms());
         let prepare = Step::Prepare(
             self.stamp,
             Shelf::of_probes(&self.bucket.store, &self.folder)

@@ -21,7 +21,6 @@ use crate::deployment::peers::asks::Named;
 use crate::node::Node;
 use crate::replica::partition::Pinned;
 use crate::runtime::tasks::spawn_blocking;
-use crate::runtime::trusted_clock::Reading;
 
 const BEHIND: &str = "the upload is still catching up";
 
@@ -94,10 +93,10 @@ pub(super) async fn upload_all(
 impl Uploads {
     async fn upload(&self, pinned: Pinned) -> Outcome {
         let (id, image, mut cut) = (pinned.led.id(), &*self.image, (*pinned.cut).clone());
-        let now = Reading::now();
+        let now_ms = self.node.clock.steady_ms();
         // By a wrong clock, records may look expired that aren't.
         if let Policy::Tiered { retention_ms, .. } = &mut cut.policy
-            && !self.node.clock.confirms(now)
+            && !self.node.clock.is_confirmed()
         {
             *retention_ms = -1;
         }
@@ -110,7 +109,7 @@ impl Uploads {
             stamp: self.stamp,
             cut: &cut,
             source: &PartitionSource(self, &pinned),
-            now_ms: now.wall_ms,
+            now_ms,
             complete_ms: keys::number(image, keys::COMPLETE).unwrap_or(0),
         };
         let old = ledger::head(image, id).unwrap_or_default();
