@@ -68,6 +68,10 @@ impl Diagnosis {
         self.0.get(&broker)?.disk
     }
 
+    pub(super) fn is_strained(&self, broker: i32) -> bool {
+        self.0.get(&broker).is_some_and(|it| it.is_strained)
+    }
+
     pub(super) fn ailing_since(&self, broker: i32) -> Option<u64> {
         self.0.get(&broker)?.ailing_since
     }

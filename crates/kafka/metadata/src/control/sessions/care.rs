@@ -40,9 +40,11 @@ impl Sessions {
         self.diagnosis.doubts_clock(broker, expected.count())
     }
 
-    /// True if a broker runs, and has reported nothing against its disk.
+    /// True if a broker runs, and has reported nothing against its disk. A strained one may only be late with its verdict.
     pub fn has_sound_disk(&self, broker: i32) -> bool {
-        self.is_connected(broker) && self.diagnosis.disk(broker).is_none()
+        let is_suspect =
+            self.diagnosis.disk(broker).is_some() || self.diagnosis.is_strained(broker);
+        self.is_connected(broker) && !is_suspect
     }
 
     /// The ailment for which a broker is fenced. `None` also if too few others could go on without it.

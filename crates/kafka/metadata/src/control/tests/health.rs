@@ -184,6 +184,17 @@ fn a_slow_disk_waits_a_while_for_the_verdict_on_a_strained_one() {
 }
 
 #[test]
+fn a_strained_disk_is_no_refuge_for_the_controller() {
+    let mut cluster = Cluster::new("---");
+    let commands = format!("topic 123; {WELL}; report 1 slow-disk; report 2 strained; tick 1");
+    for command in commands.split("; ") {
+        cluster.run(command);
+    }
+    let is_sound = [1, 2, 3].map(|id| cluster.sessions.has_sound_disk(id));
+    assert_eq!(is_sound, [false, false, true]);
+}
+
+#[test]
 fn if_all_disks_are_sick_the_last_copies_stay() {
     check(&format!(
         "

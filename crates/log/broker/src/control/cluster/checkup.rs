@@ -120,7 +120,9 @@ impl Checkup {
     fn patience_ms(&self) -> i64 {
         let image = self.node.metadata.load();
         let mut others = image.ailments().filter(|(id, _)| *id != self.node.node_id);
-        match others.any(|(_, it)| it.delays_writes()) {
+        // An active controller knows the other disks better than its image, whose update may be that very write.
+        let is_active = self.voter.status.borrow().is_active;
+        match is_active || others.any(|(_, it)| it.delays_writes()) {
             true => SHARED_HANG_MS,
             false => DISK_HANG_MS,
         }
