@@ -51,8 +51,9 @@ public final class SeveralNodes extends Cluster {
     private static final Set<String> NEED_PAGE_CACHE = Set.of(
         "testElrMemberShouldBeKickOutWhenUncleanShutdown",
         "testLastKnownLeaderShouldBeElectedIfEmptyElr");
-    /** These tests list all topics, and expect only their own. */
+    /** These tests list all topics or elect their leaders, and expect only their own. */
     private static final Set<String> NEED_NO_TOPICS = Set.of(
+        "testAllTopicPartition",
         "testAllTopicsRequest",
         "testDescribeAtMinIsrPartitions",
         "testDescribeUnderMinIsrPartitions",
