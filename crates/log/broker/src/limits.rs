@@ -77,7 +77,7 @@ pub const READ_STEP_BYTES: usize = 1024 * 1024;
 pub const TLS_STEP_BYTES: usize = 64 * 1024;
 /// The wall clock has jumped if it gains or loses more than this on the monotonic clock between two looks.
 pub const CLOCK_JUMP_MS: i64 = 30_000;
-/// A lone node believes its clock so long after a jump. A member warns if its clock stays unconfirmed for so long.
+/// No confirmation of a clock counts for so long after a jump. A member warns if the controller doubts its clock for so long.
 pub const CLOCK_DOUBT_MS: i64 = 30_000;
 /// Bytes that a connection reads, builds and writes before other tasks of the core get a turn.
 pub const PLAIN_TURN_BYTES: usize = 1024 * 1024;
