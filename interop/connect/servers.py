@@ -5,7 +5,30 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from harness import DIR, Postgres, Server, free_port
+import requests
+from harness import DIR, MAINSTEM, Clients, ConnectApi, Postgres, Server, free_port
+
+
+class Node(Server, Clients, ConnectApi):
+    """`mainstem server` with every service on a free port. Connect's API is at `url`. It may use files in `DIR`."""
+
+    def __init__(self, *options: str) -> None:
+        port = free_port()
+        self.bootstrap, self.data = f"127.0.0.1:{port}", DIR / f"node-{port}"
+        connect, registry, http, self.psql_address = (f"127.0.0.1:{free_port()}" for _ in range(4))
+        self.url, self.registry_url, self.console_url = (f"http://{address}" for address in (connect, registry, http))
+        addresses = ["--listen", self.bootstrap, "--connect", connect, "--registry", registry, "--http", http, "--psql", self.psql_address]
+        super().__init__("node", [MAINSTEM, "server", "--data-dir", self.data, "--lake", DIR / f"lake-{port}", "--files", DIR, *addresses, *options], port)
+
+    def is_ready(self) -> bool:
+        try:
+            return all(requests.get(url, timeout=60).ok for url in (f"{self.console_url}/readyz", f"{self.url}/connectors"))
+        except (requests.ConnectionError, requests.Timeout):
+            return False
+
+    def sql(self, text: str) -> str:
+        """Runs statements, and returns their output."""
+        return self.run("sql", "--timeout=120s", "-e", text)
 
 
 def conda(folder: Path, *packages: str) -> Path:
