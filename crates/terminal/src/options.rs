@@ -97,6 +97,9 @@ pub struct ProduceOptions {
     #[cfg(feature = "products")]
     #[arg(long, value_name = "ORDER", value_parser = ["mdy", "dmy", "ymd"], ignore_case = true)]
     pub(crate) dates: Option<String>,
+    /// Don't store the types of the columns with the topic. SQL then reads cells such as 1/31/2026, TRUE and NA as text.
+    #[arg(long, env = "MAINSTEM_NO_TYPES", value_parser = clap::builder::FalseyValueParser::new())]
+    pub(crate) no_types: bool,
     /// The array inside an object whose elements are the records, such as features or data.items (json).
     #[arg(long, value_name = "PATH")]
     pub(crate) rows: Option<String>,
@@ -141,7 +144,7 @@ pub struct ProduceOptions {
 impl ProduceOptions {
     /// True if SQL reads the numbers in a column of text, because the survey tells it to.
     pub(crate) fn surveys_cells(&self) -> bool {
-        cfg!(feature = "products") && !self.decimal_comma
+        cfg!(feature = "products") && !self.decimal_comma && !self.no_types
     }
 
     pub(crate) fn has_value_schema(&self) -> bool {

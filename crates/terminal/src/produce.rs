@@ -309,7 +309,8 @@ impl<'a> Sender<'a> {
     pub fn report_columns(&mut self) {
         #[cfg(feature = "products")]
         if self.columns.is_needed() || !self.options.files.is_empty() {
-            if let Some(line) = self.columns.line() {
+            let lines = [self.columns.line(), self.columns.way_to_text(self.options)];
+            for line in lines.into_iter().flatten() {
                 self.progress.suspend(|| (self.say)(&line));
             }
             self.columns.warnings().iter().for_each(|it| self.warn(it));
