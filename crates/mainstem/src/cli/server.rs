@@ -92,6 +92,15 @@ pub(crate) struct ServerOptions {
         default_value = "low"
     )]
     pub(crate) query_priority: QueryPriority,
+    /// Keep these behaviours of release 0.3, for clients that rely on them. Give every node the same list. See docs/upgrades.md.
+    #[cfg(feature = "products")]
+    #[arg(
+        long,
+        value_name = "NAME,…",
+        env = "MAINSTEM_LEGACY",
+        value_delimiter = ','
+    )]
+    pub(crate) legacy: Vec<LegacyBehaviour>,
     #[cfg(feature = "products")]
     #[command(flatten)]
     pub(crate) flink: super::flink::FlinkFlags,
@@ -130,4 +139,13 @@ pub(crate) enum QueryPriority {
     Idle,
     Low,
     Normal,
+}
+
+#[cfg(feature = "products")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum LegacyBehaviour {
+    HttpErrors,
+    TimeZone,
+    Transactions,
+    Sqlstate,
 }

@@ -3,12 +3,13 @@
 use mainstem_broker::NodeConfig;
 use mainstem_monitor::alerts::AlertOptions;
 use mainstem_server::{
-    FileOptions, NodeOptions, NodeProducts, Port, PrepareError, ServiceOptions, SqlOptions,
+    FileOptions, NodeOptions, NodeProducts, Port, PrepareError, PsqlLegacy, ServiceOptions,
+    SqlOptions,
 };
 
 use super::sql_process::SqlProcess;
 use crate::address::{Listen, is_local};
-use crate::cli::{self, AlertSources, ServerOptions};
+use crate::cli::{self, AlertSources, LegacyBehaviour, ServerOptions};
 use crate::failure::Failure;
 
 /// `is_secured` is true for a node with TLS and logins.
@@ -19,10 +20,16 @@ pub(super) fn of_node(
 ) -> Result<NodeProducts, Failure> {
     let listeners = config.listeners().unwrap_or_default();
     let settings = [&options.config, &options.flink.flink_client];
+    let keeps = |behaviour| options.legacy.contains(&behaviour);
     let options = NodeOptions {
         alerts: read_alerts(&options.alerts)?,
         services: services(&options.services),
         psql: port(options.psql),
+        psql_legacy: PsqlLegacy {
+            time_zone: keeps(LegacyBehaviour::TimeZone),
+            transactions: keeps(LegacyBehaviour::Transactions),
+            sqlstate: keeps(LegacyBehaviour::Sqlstate),
+        },
         sql: SqlOptions {
             arguments: SqlProcess::arguments(options),
             runs_jobs: !options.no_sql_jobs,
@@ -36,6 +43,7 @@ pub(super) fn of_node(
         },
         lake: options.lake.clone(),
         origins: options.allow_origin.clone(),
+        http_rejects_whole: keeps(LegacyBehaviour::HttpErrors),
         state_memory: options.state.state_memory,
         state_disk: options.state.disk(),
         flink: options.flink.read()?,

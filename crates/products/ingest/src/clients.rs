@@ -26,6 +26,8 @@ pub struct IngestOptions {
     pub connect_prefix: String,
     /// Changes whenever a topic may have changed.
     pub metadata_changes: watch::Receiver<()>,
+    /// As in release 0.3, a bad record fails its whole request, and a record that the broker rejects fails its whole batch.
+    pub rejects_whole: bool,
 }
 
 struct Described {
@@ -57,7 +59,7 @@ impl Clients {
         let login = options.cluster.working_for(rights, grants(options.node_id));
         let cluster = SharedConnections::new(login).connect().await?;
         Ok(Rc::new(Self {
-            batcher: Rc::new(Batcher::new(&cluster)),
+            batcher: Rc::new(Batcher::new(&cluster, options.rejects_whole)),
             cluster: Rc::new(cluster),
             options,
             rights: rights.clone(),

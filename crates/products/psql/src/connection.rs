@@ -16,6 +16,7 @@ use pgwire::messages::response::{EmptyQueryResponse, ReadyForQuery, TransactionS
 use pgwire::messages::startup::{BackendKeyData, ParameterStatus, SecretKey};
 
 use crate::error::{PsqlError, Result};
+use crate::legacy;
 use crate::limits::MESSAGE_BYTES_MAX;
 use crate::options::SessionOptions;
 use crate::output::Output;
@@ -161,7 +162,9 @@ impl<'a> Connection<'a> {
             return Err(error);
         }
         self.copying = None;
-        if let Some(transaction) = &mut self.transaction {
+        if let Some(transaction) = &mut self.transaction
+            && !self.settings.legacy.transactions
+        {
             transaction.has_failed |= !matches!(error, PsqlError::NotUndone);
         }
         if matches!(error, PsqlError::Cancelled | PsqlError::Timeout) {
@@ -171,7 +174,11 @@ impl<'a> Connection<'a> {
             self.session.lease = lease;
         }
         let error = self.with_effects(error);
-        self.output.error(&error, &self.source)?;
+        let code = match self.settings.legacy.sqlstate {
+            true => legacy::code(&error),
+            false => error.code(),
+        };
+        self.output.error(&error, code, &self.source)?;
         self.output.flush().await
     }
 

@@ -107,6 +107,10 @@ pub(crate) enum PsqlError {
     NoTable(String),
     #[error("{name} can't be \"{value}\"")]
     Setting { name: String, value: String },
+    #[error(
+        "mainstem.legacy is a connection option that lists any of time-zone, transactions and sqlstate: connect with options='-c mainstem.legacy=time-zone,sqlstate'"
+    )]
+    Legacy,
     #[error(transparent)]
     Arrow(#[from] ArrowError),
     #[error(transparent)]
@@ -196,7 +200,7 @@ impl PsqlError {
             Self::Parameter { .. } => "22P02",
             Self::NoSetting(_) => "42704",
             Self::NoTable(_) => "42P01",
-            Self::Setting { .. } => "22023",
+            Self::Setting { .. } | Self::Legacy => "22023",
             Self::Arrow(_) => "22000",
             Self::Wire(_) => "XX000",
         }

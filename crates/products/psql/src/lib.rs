@@ -10,6 +10,7 @@ mod connection;
 mod copy;
 mod cursor;
 mod error;
+mod legacy;
 mod limits;
 mod lookup;
 mod names;
@@ -30,6 +31,7 @@ mod values;
 mod words;
 mod zone;
 
+pub use legacy::PsqlLegacy;
 pub use options::PsqlOptions;
 pub use server::serve;
 pub use sessions::Sessions;

@@ -9,12 +9,16 @@ use mainstem_sql::{Files, Session};
 use mainstem_web::Gate;
 use tokio::sync::watch;
 
+use crate::PsqlLegacy;
+
 pub struct PsqlOptions {
     /// The process that runs [`crate::Sessions`].
     pub queries: Child,
     /// Gets a value after each change of a right.
     pub metadata_changes: watch::Receiver<()>,
     pub gate: Gate,
+    /// For connections that don't choose their own.
+    pub legacy: PsqlLegacy,
 }
 
 pub(crate) struct SessionOptions {

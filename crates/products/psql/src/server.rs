@@ -65,7 +65,8 @@ impl Server {
         }
         let (mut input, mut output) = halves(stream);
         let talk = async {
-            let login = startup::log_in(&first, guest, &mut input, &mut output);
+            let login =
+                startup::log_in(&first, guest, self.options.legacy, &mut input, &mut output);
             let (visitor, settings) = before_login(guest, deadline, login).await?;
             let rights = visitor.rights().ok_or(PsqlError::LoginEnded)?;
             let (changes, purpose) = (

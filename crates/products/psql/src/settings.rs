@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::error::{PsqlError, Result, check_limit};
+use crate::legacy::{LEGACY, PsqlLegacy};
 use crate::limits::{SETTING_BYTES_MAX, SETTINGS_MAX};
 use crate::zone::Zone;
 use mainstem_stdx::units::{HOUR, MILLISECOND, MINUTE, SECOND, milliseconds};
@@ -55,10 +56,17 @@ pub(crate) struct Settings {
     initial: BTreeMap<String, String>,
     /// About the settings of the login, until the client has got them.
     pub(crate) warnings: Vec<String>,
+    pub(crate) legacy: PsqlLegacy,
 }
 
 impl Settings {
-    pub(crate) fn new((user, database): (&str, &str), given: &[(String, String)]) -> Result<Self> {
+    pub(crate) fn new(
+        (user, database): (&str, &str),
+        given: &[(String, String)],
+        legacy: PsqlLegacy,
+    ) -> Result<Self> {
+        let chosen = given.iter().rfind(|it| it.0.eq_ignore_ascii_case(LEGACY));
+        let legacy = chosen.map_or(Ok(legacy), |(_, list)| PsqlLegacy::parse(list))?;
         let all = FIXED.iter().chain(&DEFAULTS);
         let mut settings = Self {
             user: user.to_owned(),
@@ -68,9 +76,13 @@ impl Settings {
                 .collect(),
             initial: BTreeMap::new(),
             warnings: Vec::new(),
+            legacy,
         };
         for (name, value) in given {
             let name = name.to_lowercase().replace('-', "_");
+            if name == LEGACY || name == ZONE && legacy.time_zone {
+                continue;
+            }
             match settings.set(&name, value) {
                 // Drivers send the zone of their machine unasked.
                 Err(_) if name == ZONE => settings.warnings.push(unknown_zone(value, "UTC")),
@@ -97,6 +109,13 @@ impl Settings {
         }
         let zone = (name == ZONE).then(|| Zone::named(value)).flatten();
         let checked = match name {
+            LEGACY => return Err(PsqlError::Legacy),
+            ZONE if self.legacy.time_zone && zone.as_deref() != Some("UTC") => {
+                return Ok(Some(
+                    "TimeZone is always UTC, because the legacy behaviour time-zone is on"
+                        .to_owned(),
+                ));
+            }
             ZONE if zone.is_none() && !value.contains('/') => {
                 return Ok(Some(unknown_zone(value, &self.values[ZONE])));
             }

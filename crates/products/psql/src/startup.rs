@@ -11,6 +11,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::error::{PsqlError, Result};
+use crate::legacy::PsqlLegacy;
 use crate::limits::LOGIN_BYTES_MAX;
 use crate::output::Output;
 use crate::request::{Fields, Input, body_length};
@@ -60,6 +61,7 @@ pub(crate) fn cancel_key(first: &[u8]) -> Result<Option<CancelKey>> {
 pub(crate) async fn log_in(
     first: &[u8],
     guest: &Guest,
+    legacy: PsqlLegacy,
     input: &mut Input,
     output: &mut Output,
 ) -> Result<(Visitor, Settings)> {
@@ -103,7 +105,7 @@ pub(crate) async fn log_in(
         .as_deref()
         .map_or(user, |it| it.strip_prefix("User:").unwrap_or(it));
     let database = if database.is_empty() { user } else { database };
-    Ok((visitor, Settings::new((user, database), &given)?))
+    Ok((visitor, Settings::new((user, database), &given, legacy)?))
 }
 
 /// The settings in `-c a=1 --b=2`. A backslash keeps the space after it in the value.

@@ -315,7 +315,12 @@ pub(super) fn respond(report: &Report, schemas: SchemaIds) -> Response {
                 Err(refusal) => {
                     entry.error_code =
                         Some(refusal.retry_after().map_or(NOT_RETRIABLE, |_| RETRIABLE));
-                    entry.error = reason.as_deref();
+                    entry.error = match refusal {
+                        Refusal::Rejected { index: bad, .. } if *bad != index => {
+                            Some("Another record for this partition is rejected.")
+                        }
+                        _ => reason.as_deref(),
+                    };
                 }
             }
         }

@@ -28,6 +28,8 @@ type Sent = (Run, Option<Result<Option<i64>, SendError>>);
 
 pub(crate) struct Batcher {
     producer: Producer,
+    /// True if a run fails with its blamed records, and isn't sent again.
+    rejects_whole: bool,
     /// A partition has a queue for as long as a task drains it.
     queues: RefCell<HashMap<Place, VecDeque<Waiting>>>,
 }
@@ -46,8 +48,9 @@ impl Waiting {
 }
 
 impl Batcher {
-    pub(crate) fn new(cluster: &Cluster) -> Self {
+    pub(crate) fn new(cluster: &Cluster, rejects_whole: bool) -> Self {
         Self {
+            rejects_whole,
             producer: Producer::new(cluster, producer_options()),
             queues: RefCell::default(),
         }
@@ -109,8 +112,9 @@ impl Batcher {
                 Some(Err(error)) => error,
             };
             let blamed = run.blamed(&error);
-            if blamed.is_empty() {
-                return Some((run, Err(error.into())));
+            if blamed.is_empty() || self.rejects_whole {
+                let refusal = run.explain(error);
+                return Some((run, Err(refusal)));
             }
             run.indexes.retain(|index| !blamed.contains_key(index));
             let mut rejections = rejections.borrow_mut();
