@@ -6,6 +6,8 @@ mod cluster;
 mod data;
 mod names;
 mod program;
+mod results;
+mod transcripts;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -18,10 +20,12 @@ use crate::node::{BINARY, Done, Node, run};
 const FROZEN: &[(&str, u32)] = &[
     ("1/log.zip", 4256104708),
     ("1/program.txt", 3754738116),
+    ("1/transcripts.zip", 3432059435),
     ("2/jobs.zip", 408769523),
     ("2/log.zip", 258148761),
     ("2/program.txt", 3040464832),
     ("2/security.zip", 3141893983),
+    ("2/transcripts.zip", 674368474),
     ("3/cluster.zip", 2127409812),
     ("3/disk.zip", 1599888486),
     ("3/groups.zip", 2768220500),
@@ -31,7 +35,22 @@ const FROZEN: &[(&str, u32)] = &[
     ("3/log.zip", 1717789023),
     ("3/program.txt", 1407744932),
     ("3/security.zip", 2623542134),
+    ("3/transcripts.zip", 989081064),
     ("3/views.zip", 1286032079),
+    ("4/bucket.zip", 966862664),
+    ("4/cluster.zip", 3832843488),
+    ("4/disk.zip", 466031277),
+    ("4/groups.zip", 1045822083),
+    ("4/jobs.zip", 630638230),
+    ("4/journal.zip", 118459857),
+    ("4/lake.zip", 295507739),
+    ("4/log.zip", 438874669),
+    ("4/mirror.zip", 2210400968),
+    ("4/program.txt", 2849449554),
+    ("4/security.zip", 3673333008),
+    ("4/transcripts.zip", 1839586373),
+    ("4/types.zip", 190789359),
+    ("4/views.zip", 3636758794),
 ];
 
 fn releases() -> PathBuf {
@@ -67,6 +86,13 @@ impl Shell {
     fn start(&mut self, options: &str) {
         self.kill();
         self.node = Some(self.spawn(".", 0, options));
+    }
+
+    /// Adds a node of another cluster in the folder `source`. The file `source/address` gets its address.
+    fn start_source(&mut self, options: &str) {
+        let source = self.spawn("source", 0, options);
+        std::fs::write(self.dir.path().join("source/address"), &source.address).unwrap();
+        self.others.nodes.push(source);
     }
 
     fn spawn(&self, folder: &str, port: u16, options: &str) -> Node {

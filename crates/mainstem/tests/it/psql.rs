@@ -55,7 +55,7 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    fn open(node: &Node, first: &[u8]) -> Self {
+    pub(crate) fn open(node: &Node, first: &[u8]) -> Self {
         let address = node.url("psql").unwrap().strip_prefix("postgresql://");
         let stream = TcpStream::connect(address.unwrap()).unwrap();
         stream

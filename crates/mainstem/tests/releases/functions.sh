@@ -11,6 +11,11 @@ node() { http "$1" "$NODE$2" "$3"; }
 registry() { http "$1" "$MAINSTEM_REGISTRY_URL$2" "$3"; }
 connect() { http "$1" "$MAINSTEM_CONNECT_URL$2" "$3"; }
 
+# proxy PATH BODY: sends JSON records as a client of the REST Proxy does.
+proxy() {
+    curl -s --noproxy '*' -w '\nstatus=%{http_code}\n' -H 'Content-Type: application/vnd.kafka.json.v2+json' "$NODE$1" --data-binary "$2"
+}
+
 # sql STATEMENTS
 sql() { mainstem sql --json -e "$1"; }
 

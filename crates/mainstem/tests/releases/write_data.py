@@ -6,24 +6,29 @@ from the input, never from Mainstem's output.
 
 import hashlib
 import json
-import os
+import re
 import socket
-import sqlite3
 import struct
-import subprocess
 import sys
-import tempfile
-import threading
 import time
-import zipfile
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator
-from contextlib import ExitStack, contextmanager
+from collections.abc import Callable, Iterable
+from contextlib import ExitStack
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+from archives import (
+    HERE,
+    OPTIONS,
+    Node,
+    Row,
+    pack,
+    recording,
+    relocate_lake,
+    working_directory,
+)
 from confluent_kafka import (
     AcknowledgeType,
     Consumer,
@@ -33,18 +38,6 @@ from confluent_kafka import (
 )
 from confluent_kafka.admin import AdminClient
 
-Row = dict[str, Any]
-
-# Sinks store absolute paths. This one is valid wherever the test unpacks the archive.
-HERE = "/proc/self/cwd"
-# Nothing may expire, however old the archive gets.
-OPTIONS = [
-    "log.retention.ms=-1",
-    "offsets.retention.minutes=2147483647",
-    "producer.id.expiration.ms=2147483647",
-    "offsets.topic.num.partitions=2",
-    "group.initial.rebalance.delay.ms=0",
-]
 TRANSACTION_OPTIONS = [
     "transactional.id.expiration.ms=2147483647",
     "transaction.state.log.num.partitions=2",
@@ -97,6 +90,21 @@ CREATE SOURCE moves (id BIGINT, n BIGINT) WITH (topic = 'stock');
 CREATE SINK present FROM stock WITH (connector = 'iceberg', warehouse = '{HERE}/lake', mode = 'upsert', commit.interval.ms = 100);
 CREATE SINK past FROM moves WITH (connector = 'iceberg', warehouse = '{HERE}/lake', commit.interval.ms = 100);
 """
+# No job calls `score`.
+DEFINITIONS = f"""
+CREATE FUNCTION score(n BIGINT) RETURNS DOUBLE LANGUAGE HTTP WITH (url = 'http://127.0.0.1:21999/score');
+CREATE FUNCTION scaled(n BIGINT) RETURNS BIGINT RETURN n * 2;
+CREATE MATERIALIZED VIEW doubled AS SELECT 'all' AS name, sum(scaled(n)) AS n FROM readings;
+CREATE OR REPLACE FUNCTION scaled(n BIGINT) RETURNS BIGINT RETURN n * 3;
+CREATE MATERIALIZED VIEW draft AS SELECT 'all' AS name, count(*) AS n FROM readings;
+CREATE OR REPLACE FORCE MATERIALIZED VIEW draft AS SELECT 'all' AS name, sum(scaled(n)) AS n FROM readings;
+ALTER MATERIALIZED VIEW draft RENAME TO tripled;
+CREATE MATERIALIZED VIEW middle AS SELECT CAST(approx_percentile_cont(0.5) WITHIN GROUP (ORDER BY n) AS BIGINT) AS n FROM readings;
+CREATE SINK kept FROM readings WITH (connector = 'sqlite', path = '{HERE}/kept.db');
+"""
+BUCKET = f"file://{HERE}/bucket"
+# The bucket keeps its backups for ten years, which is the maximum.
+BUCKET_OPTIONS = [f"backup.bucket={BUCKET}", "backup.retention.ms=315360000000", "log.retention.check.interval.ms=1000"]
 PIPELINE = """name: shop
 owner: team-shop
 topics:
@@ -104,49 +112,6 @@ topics:
 alerts:
   - {name: visit, topic: raw.shop.visits, summary: Somebody came.}
 """
-
-
-class Node:
-    """A node of the released binary, and the steps for a later one."""
-
-    def __init__(self, binary: Path, folder: Path, options: list[str], flags: Iterable[str] = ()) -> None:
-        self.binary, self.folder, self.options, self.flags = binary, folder, options, list(flags)
-        self.steps: list[Row] = []
-        self.ports: list[dict[str, int]] = []
-        self.env = os.environ | {f"MAINSTEM_{name}": "127.0.0.1:0" for name in ("REGISTRY", "CONNECT", "PSQL")}
-        # A busy machine leaves no idle time.
-        self.env["MAINSTEM_QUERY_PRIORITY"] = "normal"
-
-    def start(self, addresses: str = "--listen 127.0.0.1:0") -> None:
-        command = [str(self.binary), "server", "--data-dir", "data", "--http", "127.0.0.1:0", *addresses.split(), *self.flags]
-        command += [word for option in self.options for word in ("-o", option)]
-        self.process = subprocess.Popen(command, cwd=self.folder, env=self.env, stderr=subprocess.PIPE, text=True)
-
-    def await_banner(self) -> None:
-        variables = {"kafka": "MAINSTEM_BOOTSTRAP", "registry": "MAINSTEM_REGISTRY_URL", "connect": "MAINSTEM_CONNECT_URL"}
-        for line in self.process.stderr or []:
-            name, value, *_ = line.split()
-            if name == "ready":
-                break
-            if name in variables:
-                self.env[variables[name]] = value
-        threading.Thread(target=sys.stderr.writelines, args=[self.process.stderr], daemon=True).start()
-        self.client: Row = {"bootstrap.servers": self.env["MAINSTEM_BOOTSTRAP"]}
-
-    def run(self, arguments: str, text: str = "") -> str:
-        command = [str(self.binary), *arguments.split()]
-        return subprocess.run(command, cwd=self.folder, env=self.env, input=text, text=True, check=True, stdout=subprocess.PIPE).stdout
-
-    def kill(self) -> None:
-        self.process.kill()
-        self.process.wait()
-
-    def later(self, line: str | list[int], rows: Iterable[Row] = (), text: str = "", kind: str = "run") -> None:
-        """Adds a step: a shell line with its input, and the JSON rows that it must print. They may have more keys."""
-        self.steps.append({kind: line, "input": text, "rows": list(rows)})
-
-    def later_sql(self, query: str, rows: Iterable[Row]) -> None:
-        self.later("mainstem sql --wait --json", rows, query)
 
 
 def lines(rows: Iterable[Row]) -> str:
@@ -625,47 +590,96 @@ def write_cluster(nodes: list[Node]) -> None:
     first.later("for node in 1 2 3; do mainstem cluster may-stop $node --wait=90s >/dev/null || exit; done")
 
 
-def relocate_lake(folder: Path) -> None:
-    """Iceberg stores the real path of the lake. HERE is as long, so the files stay valid, once SQLite has emptied its checksummed log."""
-    for catalog in folder.glob("lake/catalog.db"):
-        connection = sqlite3.connect(catalog)
-        connection.execute("PRAGMA wal_checkpoint(TRUNCATE)")
-        connection.close()
-    for file in filter(Path.is_file, folder.glob("lake/**/*")):
-        file.write_bytes(file.read_bytes().replace(str(folder).encode(), HERE.encode()))
+def write_typed_topic(node: Node) -> None:
+    """A topic with the types of a file. Only the stored order of day and month can decide the date of the later file."""
+    (node.folder / "sales.csv").write_text("id,day,paid,n\n1,31/1/2026,TRUE,5\n2,1/2/2026,FALSE,NA\n")
+    (node.folder / "more.csv").write_text("id,day,paid,n\n3,3/4/2026,TRUE,NA\n")
+    node.run("produce sales sales.csv")
+    node.run("sql --wait", "CREATE MATERIALIZED VIEW sold AS SELECT * FROM sales; SELECT * FROM sold")
+    # The view has declared `sales`. The types of this topic are only in its property.
+    node.run("produce undeclared sales.csv")
+    cells = [("2026-01-31", True, 5), ("2026-02-01", False, None), ("2026-04-03", True, None)]
+    rows = [{"day": day, "paid": paid, "n": n} for day, paid, n in cells]
+    node.later("mainstem produce sales more.csv && mainstem produce undeclared more.csv")
+    node.later_sql("SELECT * FROM sold ORDER BY id; SELECT * FROM undeclared ORDER BY id", rows * 2)
 
 
-def pack(node: Node, archive: Path) -> None:
-    relocate_lake(node.folder)
-    real = str(node.folder).encode()
-    with zipfile.ZipFile(archive, "w", zipfile.ZIP_DEFLATED, compresslevel=9) as packed:
-        packed.writestr("steps.json", json.dumps({"options": node.options, "flags": node.flags, "ports": node.ports, "steps": node.steps}))
-        for file in sorted(it for it in node.folder.rglob("*") if it.is_file()):
-            name, content = file.relative_to(node.folder), file.read_bytes()
-            # Definitions, pipelines and a cluster's SQL workers note the temporary folder that they came from. Their jobs don't use it.
-            if real in content and not name.parent.name.startswith(("mainstem.definitions-", "mainstem.pipelines-", "__consumer_offsets-")):
-                sys.exit(f"{name} has a path of this machine")
-            packed.writestr(str(name), content)
+def write_definitions(node: Node) -> None:
+    """Functions, a view with an older version of one, a replaced and renamed view, and a percentile. Their input spans a restart."""
+    node.run("topic create readings --partitions 1")
+    node.run("produce readings", lines({"n": it} for it in range(10)))
+    node.run("sql --wait", DEFINITIONS)
+    node.kill()
+    node.start()
+    node.await_banner()
+    node.run("produce readings", lines({"n": it} for it in range(10, 20)))
+    results = "SELECT * FROM doubled; SELECT * FROM tripled; SELECT * FROM middle"
+    node.run("sql --wait", results)
+    logs = b"".join(it.read_bytes() for it in node.folder.glob("data/*/*.log"))
+    assert re.search(rb" readings 0 20 \d+\n", logs), "no position has a leader epoch"
+
+    total = sum(range(31))
+    node.later("mainstem produce readings", text=lines({"n": it} for it in range(20, 31)))
+    node.later_sql(f"{results}; SELECT scaled(1) AS n", [{"n": 2 * total}, {"n": 3 * total}, {"n": 15}, {"n": 3}])
+    node.later("sql 'SHOW FUNCTIONS' | sort", [{"name": "scaled"}, {"name": "score"}])
+    node.later("mainstem reconcile kept >/dev/null")
+    node.later("kept.db", ({"n": it} for it in range(31)), "SELECT json_object('n', n) FROM kept ORDER BY n", "sqlite")
 
 
-@contextmanager
-def working_directory() -> Iterator[Path]:
-    with tempfile.TemporaryDirectory(prefix="m", dir="/tmp") as folder:
-        assert len(folder) == len(HERE)
-        yield Path(folder)
+def write_bucket(node: Node) -> None:
+    """A backup with a view, a group and a deleted topic, and a tiered topic whose first segment is only in the bucket."""
+    node.run("topic create history --partitions 1 -o segment.bytes=1048576 -o remote.storage.enable=true -o local.retention.bytes=1")
+    history = "".join(f"{it} {'x' * 50_000}\n" for it in range(50))
+    node.run("produce history --codec none", history)
+    node.run("produce gone", "one\n")
+    node.run("topic create records --partitions 1")
+    node.run("produce records", lines({"id": it} for it in range(10)))
+    node.run("group reset billing --topic records --to-offset 4 --yes")
+    node.run("sql --wait", "CREATE MATERIALIZED VIEW summed AS SELECT sum(id) AS total FROM records; SELECT * FROM summed")
+    node.run("backup --wait")
+    node.run("topic delete gone --yes")
+    node.run("backup --wait")
+    until(lambda: not (node.folder / f"data/history-0/{0:020}.log").exists())
+
+    def expect(added: int) -> None:
+        node.later(f"mainstem consume history --until-end | sha256sum | grep -q {hashlib.sha256(history.encode()).hexdigest()}")
+        node.later("mainstem group describe billing --json", [{"committed": 4}])
+        node.later("mainstem produce records", text=lines([{"id": added}]))
+        node.later_sql("SELECT total FROM summed", [{"total": sum(range(10)) + added}])
+        node.later("mainstem backup --wait >/dev/null")
+
+    # The time excludes the backups of the later binary.
+    recorded = f"{datetime.fromtimestamp(time.time() + 1, UTC):%FT%TZ}"
+    expect(100)
+    node.later("mainstem topic restore gone >/dev/null && mainstem consume gone --until-end --json", [{"value": "one"}])
+    node.later(f"mainstem storage restore {BUCKET} --at {recorded} --data-dir restored >/dev/null")
+    node.later(node.arguments("restored"), kind="restart")
+    expect(1000)
 
 
-@contextmanager
-def recording(binary: Path, archive: Path, options: list[str], flags: Iterable[str] = ()) -> Iterator[Node]:
-    with working_directory() as folder:
-        node = Node(binary, folder, OPTIONS + options, flags)
-        node.start()
-        try:
-            node.await_banner()
-            yield node
-        finally:
-            node.kill()
-        pack(node, archive)
+def write_mirror(node: Node, source: Node) -> None:
+    """A mirrored topic with a group, and a promoted one. The mirror is paused, because its source gets another port in the test."""
+    for topic in ("following", "promoted"):
+        source.run(f"topic create {topic} --partitions 1")
+        source.run(f"produce {topic}", numbers(0, 10))
+    source.run("group reset billing --topic following --to-offset 4 --yes")
+    node.run(f"mirror create old --from {source.env['MAINSTEM_BOOTSTRAP']}")
+    until(lambda: "billing" in node.run("group list --json"))
+    node.run("mirror promote old --topics promoted")
+    node.run("mirror pause old")
+    source.run("produce following", numbers(10, 20))
+
+    records = [{"offset": it, "value": str(it)} for it in range(20)]
+    node.later("mainstem consume following --until-end --json", records[:10])
+    node.later("mainstem group describe billing --json", [{"committed": 4}])
+    node.later("! mainstem produce following", text="refused\n")
+    node.later("mainstem produce promoted", text="new\n")
+    node.later("mainstem consume promoted --until-end --json", [*records[:10], {"value": "new"}])
+    node.later(source.arguments("data"), kind="source")
+    node.later('mainstem mirror alter old --from "$(cat source/address)" >/dev/null && mainstem mirror resume old >/dev/null')
+    node.later("mainstem consume following --until-end --json", records, kind="until")
+    node.later("mainstem mirror promote old >/dev/null && mainstem produce following", text="new\n")
+    node.later("mainstem consume following --until-end --json", [*records, {"value": "new"}])
 
 
 def record_cluster(binary: Path, archive: Path) -> None:
@@ -709,6 +723,24 @@ def record_version_3(binary: Path, folder: Path) -> None:
         write_lake(node)
 
 
+def record_version_4(binary: Path, folder: Path) -> None:
+    options = [*TRANSACTION_OPTIONS, "journal.bytes=0"]
+    with recording(binary, folder / "types.zip", options) as node:
+        write_typed_topic(node)
+        write_definitions(node)
+    with recording(binary, folder / "bucket.zip", options + BUCKET_OPTIONS) as node:
+        write_bucket(node)
+    with recording(binary, folder / "mirror.zip", options) as node:
+        source = Node(binary, node.folder / "source", node.options)
+        source.folder.mkdir()
+        source.start()
+        try:
+            source.await_banner()
+            write_mirror(node, source)
+        finally:
+            source.kill()
+
+
 def main(binary: Path, version: int) -> None:
     folder = Path(__file__).parent / str(version)
     with recording(binary, folder / "log.zip", []) as node:
@@ -728,6 +760,8 @@ def main(binary: Path, version: int) -> None:
         expect_results(node)
     if version >= 3:
         record_version_3(binary, folder)
+    if version >= 4:
+        record_version_4(binary, folder)
 
 
 if __name__ == "__main__":

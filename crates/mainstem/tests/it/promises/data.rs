@@ -47,6 +47,10 @@ enum Action {
     Resend(String),
     /// A frame with the heartbeat of a group's member, which goes to its coordinator. The row has its `error`.
     Heartbeat(Vec<u8>),
+    /// Options with which the node starts again, after a kill.
+    Restart(String),
+    /// Options with which the source of a mirror starts.
+    Source(String),
 }
 
 fn check(archive: &str, grows: bool) {
@@ -69,7 +73,7 @@ fn check(archive: &str, grows: bool) {
     }
     for step in &steps {
         let what = format!("{archive}: {:?} {:.200}", step.action, step.input);
-        let lines = perform(&shell, step);
+        let lines = perform(&mut shell, step);
         for (line, expected) in lines.iter().zip(&step.rows) {
             let mut found: Map<String, Value> = serde_json::from_str(line).unwrap();
             found.retain(|key, _| expected.contains_key(key));
@@ -83,7 +87,7 @@ fn check(archive: &str, grows: bool) {
     }
 }
 
-fn perform(shell: &Shell, step: &Step) -> Vec<String> {
+fn perform(shell: &mut Shell, step: &Step) -> Vec<String> {
     match &step.action {
         Action::Run(line) => {
             let done = shell.run(line, &step.input);
@@ -107,6 +111,14 @@ fn perform(shell: &Shell, step: &Step) -> Vec<String> {
         Action::Resend(topic) => {
             let mut wire = Wire::to(shell.node.as_ref().unwrap());
             resend(&mut wire, topic, step.input.parse().unwrap());
+            Vec::new()
+        }
+        Action::Restart(options) => {
+            shell.start(options);
+            Vec::new()
+        }
+        Action::Source(options) => {
+            shell.start_source(options);
             Vec::new()
         }
         Action::Heartbeat(frame) => {
@@ -147,7 +159,7 @@ fn heartbeat(shell: &Shell, frame: &[u8]) -> ErrorCode {
 
 fn archives() -> impl Iterator<Item = &'static str> {
     let files = super::FROZEN.iter().map(|(name, _)| *name);
-    files.filter(|name| name.contains(".zip"))
+    files.filter(|name| name.contains(".zip") && !name.ends_with(super::transcripts::ARCHIVE))
 }
 
 #[test]
@@ -157,8 +169,16 @@ fn the_data_of_every_release_opens_whole() {
 
 #[test]
 fn the_data_of_every_release_grows_into_a_cluster() {
-    // Growth copies topics and metadata. These archives are a cluster already, or add only what is inside topics and files.
-    let left_out = ["cluster.zip", "disk.zip", "lake.zip", "views.zip"];
+    // Growth copies topics and metadata. These archives are a cluster already, start other nodes, or add only what is inside topics and files.
+    let left_out = [
+        "bucket.zip",
+        "cluster.zip",
+        "disk.zip",
+        "lake.zip",
+        "mirror.zip",
+        "types.zip",
+        "views.zip",
+    ];
     archives()
         .filter(|archive| !left_out.iter().any(|name| archive.ends_with(name)))
         .for_each(|archive| check(archive, true));

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `server OPTIONS` | none: it starts the node for the following calls |
 //! | `cluster OPTIONS` | none: it starts three nodes instead |
+//! | `source OPTIONS` | none: it also starts the source of a mirror, whose address is in the file `source/address` |
 //! | `run LINE` | the exit code of the shell line, HTTP statuses, and the keys and types of its JSON |
 //! | `until LINE` | the same, once the line succeeds |
 //! | `list KEY LINE` | the values of that key in its JSON |
@@ -20,6 +21,13 @@ use crate::connect::until;
 
 const INDENT: &str = "    ";
 const WIDTH: usize = 160;
+
+/// What a call has shown.
+struct Outcome {
+    call: String,
+    found: Names,
+    err: String,
+}
 
 /// The calls and comments of a file, each with its recorded names.
 fn calls(text: &str) -> Vec<(&str, Vec<&str>)> {
@@ -52,6 +60,10 @@ fn perform(shell: &mut Shell, call: &str) -> (Names, String) {
             cluster::start(shell, rest, &[]);
             Default::default()
         }
+        "source" => {
+            shell.start_source(rest);
+            Default::default()
+        }
         "run" => read(rest, &names::of_json),
         "until" => {
             let mut last = (Names::new(), String::new());
@@ -81,13 +93,22 @@ fn accepts(shell: &Shell, call: &str, name: &str) -> bool {
     name.starts_with('-') && ["", "=1s"].into_iter().any(|it| works(it).code == Some(0))
 }
 
-/// The calls that lost names.
-fn breaks(file: &str) -> Vec<String> {
+/// The calls that lost names. `outcomes` is the run of a later program, which also serves this one if it starts with the same calls.
+fn breaks(file: &str, outcomes: &mut Vec<Outcome>) -> Vec<String> {
     let text = std::fs::read_to_string(releases().join(file)).unwrap();
-    let (mut shell, mut breaks) = (Shell::new(), Vec::new());
-    for (call, mut lost) in calls(&text) {
-        let (found, err) = perform(&mut shell, call);
-        lost.retain(|name| !names::has(&found, name) && !accepts(&shell, call, name));
+    let (mut shell, mut breaks, mut calls) = (Shell::new(), Vec::new(), calls(&text));
+    calls.retain(|(call, _)| !call.is_empty() && !call.starts_with('#'));
+    let performed = outcomes.iter().take(calls.len()).map(|it| it.call.as_str());
+    if !performed.eq(calls.iter().map(|it| it.0)) {
+        outcomes.clear();
+        for &(call, _) in &calls {
+            let (found, err) = perform(&mut shell, call);
+            let call = call.to_owned();
+            outcomes.push(Outcome { call, found, err });
+        }
+    }
+    for ((_, mut lost), Outcome { call, found, err }) in calls.into_iter().zip(outcomes.iter()) {
+        lost.retain(|name| !names::has(found, name) && !accepts(&shell, call, name));
         if !lost.is_empty() {
             breaks.push(format!("{file}: {call}\n  lost {}\n{err}", lost.join(" ")));
         }
@@ -128,6 +149,10 @@ fn the_programs_of_every_release_keep_working() {
     }
     let files = FROZEN.iter().map(|(name, _)| *name);
     let files = files.filter(|name| name.ends_with("program.txt"));
-    let breaks: Vec<String> = files.flat_map(breaks).collect();
+    let mut outcomes = Vec::new();
+    let breaks: Vec<String> = files
+        .rev()
+        .flat_map(|file| breaks(file, &mut outcomes))
+        .collect();
     assert!(breaks.is_empty(), "{}", breaks.concat());
 }
