@@ -42,7 +42,7 @@ def main() -> None:
     parser.add_argument("--xtask", default="cargo xtask", help="the command that runs xtask")
     arguments = parser.parse_args()
     copy_source(mistakes)
-    build = ["cargo", "build", "--package", "mainstem", "--no-default-features", "--config", "profile.dev.debug=false"]
+    build = ["cargo", "build", "--package", "mainstem", "--no-default-features"]
     subprocess.run([*build, "--target-dir", str(TARGET)], cwd=COPY, check=True)
     results = [check(arguments.xtask, name, mistakes) for name in arguments.only or names]
     sys.exit(0 if all(results) else 1)

@@ -32,7 +32,7 @@ pub fn run(options: &Options) -> Result<()> {
     let mainstem = options
         .built
         .clone()
-        .map_or_else(|| binary(Profile::Checked), Ok)?;
+        .map_or_else(|| binary(Profile::Dev), Ok)?;
     let mainstem = std::path::absolute(mainstem)?;
     let assets = crate::root().join(ASSETS);
     let npm = |arguments: &[&str]| {

@@ -80,14 +80,6 @@ fn main() -> Result<()> {
     }
 }
 
-/// Cargo's options for the build that tests run on.
-const CHECKED: [&str; 3] = ["--release", "--config", ".cargo/checked.toml"];
-
-/// Where Cargo puts the programs of that build.
-fn checked_dir() -> PathBuf {
-    root().join("target/checked/release")
-}
-
 /// The root directory of the workspace.
 fn root() -> PathBuf {
     let mut path = PathBuf::from(env!("CARGO_MANIFEST_DIR"));

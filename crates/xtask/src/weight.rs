@@ -2,6 +2,8 @@
 //!
 //! It measures the build of the tests. Most of our crates are unoptimised there, so their size is what the compiler has to work through,
 //! with every copy of generic code.
+//!
+//! A single budget may be raised, but the sum of all code has a ceiling that `--update` doesn't move. Beyond it, one crate must shrink for another to grow.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::{Command, Stdio};
@@ -13,9 +15,13 @@ const FILE: &str = "budget.toml";
 const HEAD: &str = "\
 # What a first build may weigh: `dependencies` counts the crates of others. Each of our crates has KiB of x86-64 code in the build of the tests,
 # and `mainstem` is the whole binary. `cargo xtask weight` checks this file, and `--update` rewrites the lines that fail.
-# Raise a budget in a commit of its own, with the reason.
+# Raise a budget in a commit of its own, with the reason. The sum of all code has a fixed ceiling: see docs/contributing/builds.md.
 ";
 const DEPENDENCIES: &str = "dependencies";
+/// The limit of [`sum`]: 5 % above its value for release 0.4. It holds for all of release 0.5.
+const CEILING_KIB: u64 = 471_412;
+/// Code that `release` compiles at level 2 takes about this many times as long as unoptimised code.
+const OPTIMISED_FACTOR: u64 = 4;
 /// The budgets of crates are for x86-64. Other machines count only the dependencies.
 const WEIGHS_CODE: bool = cfg!(target_arch = "x86_64");
 
@@ -67,12 +73,35 @@ pub fn run(options: &Options) -> Result<()> {
         println!("| {name} | {weight} | {} |", allowed.unwrap_or(0));
         objections.extend(objection(name, *weight, allowed));
     }
+    let manifest = std::fs::read_to_string(crate::root().join("Cargo.toml"))?;
+    let manifest: toml::Value = toml::from_str(&manifest)?;
+    let sum = sum(&weights, &manifest);
+    println!("| the sum | {sum} | {CEILING_KIB} |");
+    ensure!(
+        sum <= CEILING_KIB,
+        "all code weighs {sum} KiB, above the fixed ceiling of {CEILING_KIB}; docs/contributing/builds.md says how to lose weight"
+    );
     ensure!(
         objections.is_empty(),
         "{}\ndocs/contributing/builds.md says how to lose weight; `cargo xtask weight --update` changes {FILE}",
         objections.join("\n")
     );
     Ok(())
+}
+
+/// Adds up all code. Crates at level 2 or 3 in the workspace's manifest count several times, so moving code into one raises the sum.
+fn sum(weights: &Weights, manifest: &toml::Value) -> u64 {
+    let packages = &manifest["profile"]["release"]["package"];
+    let level = |name: &str| {
+        let package = packages.get(format!("mainstem-{name}"))?;
+        package.get("opt-level")?.as_integer()
+    };
+    let code = weights.iter().filter(|(name, _)| *name != DEPENDENCIES);
+    code.map(|(name, weight)| match level(name) {
+        Some(2..) => weight * OPTIMISED_FACTOR,
+        _ => *weight,
+    })
+    .sum()
 }
 
 /// A new budget leaves room for ordinary work, but for no new dependency.
@@ -99,7 +128,6 @@ fn weigh() -> Result<Weights> {
     build
         .args(["build", "--quiet", "--bin", "mainstem"])
         .args(["--message-format", "json-render-diagnostics"])
-        .args(crate::CHECKED)
         .current_dir(crate::root());
     let (mut weights, mut dependencies) = (Weights::new(), BTreeSet::new());
     for line in output(&mut build)?.lines() {
@@ -148,6 +176,15 @@ mod tests {
     fn only_functions_count_and_each_once() {
         let symbols = "a.rlib[0.o]:\nf T 0 10\ng t 0 a\ndata R 0 100\nother U         \na.rlib[1.o]:\ng t 0 a\n";
         assert_eq!(code_bytes(symbols), 26);
+    }
+
+    #[test]
+    fn optimised_crates_count_four_times_in_the_sum() {
+        let manifest =
+            "[profile.release.package]\nmainstem-hot.opt-level = 2\nmainstem-cold.opt-level = 0";
+        let weights = "hot = 1000\ncold = 100\nunlisted = 10\ndependencies = 1";
+        let manifest = toml::from_str(manifest).unwrap();
+        assert_eq!(sum(&toml::from_str(weights).unwrap(), &manifest), 4110);
     }
 
     #[test]

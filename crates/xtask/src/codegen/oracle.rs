@@ -20,7 +20,7 @@ pub fn run(root: &Path, libs: &Path) -> Result<()> {
     let claims = cache_dir()?.join("codec-claims.txt");
     // Claims of an earlier run must not pass for new ones.
     std::fs::write(&claims, "")?;
-    // The options of the README's test command, so nothing is built again.
+    // All packages, because one alone would select other features of the dependencies, and build them again.
     let status = crate::cargo()
         .args(["tests", "--quiet", "--test", "it"])
         .args(["--", "--exact", TEST])

@@ -27,7 +27,7 @@ pub struct Options {
     #[arg(long, default_value = "mainstem")]
     against: Against,
     /// Build profile of the nodes.
-    #[arg(long, default_value = "checked")]
+    #[arg(long, default_value = "dev")]
     profile: Profile,
     /// Test this build of Mainstem instead of building one.
     #[arg(long, value_name = "PATH")]

@@ -50,7 +50,7 @@ pub fn run(options: Options) -> Result<()> {
         properties: options.properties,
         features: &[],
         options: options.server,
-        ..Settings::of(Profile::Checked)
+        ..Settings::of(Profile::Dev)
     };
     let mut nodes = if options.count == 1 {
         let dir = options.dir.join("node-1");

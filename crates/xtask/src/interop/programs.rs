@@ -229,7 +229,7 @@ impl Program {
             Self::Compaction => tool("LogCompactionTester", "--bootstrap-server")?,
             Self::Copier => tool("TransactionalMessageCopier", "--broker-list")?,
             Self::Verify => {
-                let mut command = Command::new(binary(Profile::Checked)?);
+                let mut command = Command::new(binary(Profile::Dev)?);
                 command.args(["verify", "--bootstrap"]);
                 command
             }
@@ -247,14 +247,11 @@ pub fn example(name: &str) -> Result<Command> {
     let example = ["--example", name];
     must(
         crate::cargo()
-            .args(["build", "--quiet"])
-            .args(crate::CHECKED)
+            .args(["build", "--quiet", "--workspace"])
             .args(example)
             .current_dir(crate::root()),
     )?;
-    Ok(Command::new(
-        crate::checked_dir().join("examples").join(name),
-    ))
+    Ok(Command::new(target_dir().join("debug/examples").join(name)))
 }
 
 /// Builds and runs a package of a Go module.

@@ -41,7 +41,7 @@ pub struct Options {
     #[arg(long, default_value = "mainstem")]
     against: Which,
     /// Build profile of the node.
-    #[arg(long, default_value = "checked")]
+    #[arg(long, default_value = "dev")]
     profile: Profile,
     /// Test this build of Mainstem instead of building one.
     #[arg(long, value_name = "PATH")]

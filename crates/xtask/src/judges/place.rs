@@ -119,7 +119,7 @@ impl Place {
         let settings = Settings {
             binary: self.mainstem.clone(),
             properties: PROPERTIES.iter().chain(more).map(owned).collect(),
-            ..Settings::of(Profile::Checked)
+            ..Settings::of(Profile::Dev)
         };
         let systems = match self.setup {
             Setup::Replicated => System::start_cluster(self.which, dir.path(), 3, &settings)?,

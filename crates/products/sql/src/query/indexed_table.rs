@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::SchemaRef;
-use datafusion::catalog::streaming::StreamingTable;
 use datafusion::catalog::{Session, TableProvider};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{
     BinaryExpr, Expr, Operator, TableProviderFilterPushDown, TableType,
 };
 use datafusion::physical_plan::ExecutionPlan;
+use datafusion::physical_plan::streaming::StreamingTableExec;
+use futures::future::BoxFuture;
 use mainstem_exec::history::History;
 use mainstem_exec::index::Key;
 use mainstem_rows::codec::RowWriter;
@@ -22,6 +23,22 @@ use crate::limits::LOOKUP_KEYS_MAX;
 pub(crate) struct IndexedTable(pub(crate) History);
 
 impl IndexedTable {
+    fn plan(
+        &self,
+        projection: Option<&Vec<usize>>,
+        filters: &[Expr],
+        limit: Option<usize>,
+    ) -> Result<Arc<dyn ExecutionPlan>> {
+        let history = Arc::new(History {
+            keys: self.keys(filters),
+            ..self.0.clone()
+        });
+        let (schema, is_infinite) = (self.schema(), false);
+        let scan =
+            StreamingTableExec::try_new(schema, vec![history], projection, [], is_infinite, limit)?;
+        Ok(Arc::new(scan))
+    }
+
     fn key_columns(&self) -> impl Iterator<Item = &Column> {
         let schema = &self.0.schema;
         schema.primary_key.iter().map(|at| &schema.columns[*at])
@@ -40,7 +57,6 @@ impl IndexedTable {
     }
 }
 
-#[async_trait::async_trait]
 impl TableProvider for IndexedTable {
     fn schema(&self) -> SchemaRef {
         self.0.visible.clone()
@@ -63,19 +79,16 @@ impl TableProvider for IndexedTable {
         Ok(filters.iter().map(support).collect())
     }
 
-    async fn scan(
-        &self,
-        state: &dyn Session,
-        projection: Option<&Vec<usize>>,
-        filters: &[Expr],
+    // This is the signature that `async_trait` generates. An `async` body would capture the filters, and under these bounds the compiler
+    // can't cache its slow proof that an `Expr` is `Send`.
+    fn scan<'table: 'scan, 'state: 'scan, 'projection: 'scan, 'filters: 'scan, 'scan>(
+        &'table self,
+        _: &'state dyn Session,
+        projection: Option<&'projection Vec<usize>>,
+        filters: &'filters [Expr],
         limit: Option<usize>,
-    ) -> Result<Arc<dyn ExecutionPlan>> {
-        let history = History {
-            keys: self.keys(filters),
-            ..self.0.clone()
-        };
-        let table = StreamingTable::try_new(self.schema(), vec![Arc::new(history)])?;
-        table.scan(state, projection, &[], limit).await
+    ) -> BoxFuture<'scan, Result<Arc<dyn ExecutionPlan>>> {
+        Box::pin(std::future::ready(self.plan(projection, filters, limit)))
     }
 }
 

@@ -11,10 +11,9 @@ use crate::interop::programs::{must, target_dir};
 /// A build of the node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Profile {
-    /// Unoptimised.
-    Debug,
-    /// The build of the tests, with assertions.
-    Checked,
+    /// What `cargo run` and the tests use: mostly unoptimised, with assertions.
+    #[value(alias = "checked", alias = "debug")]
+    Dev,
     /// What `cargo run --release` gives.
     Release,
     /// What the packages have.
@@ -22,7 +21,7 @@ pub enum Profile {
 }
 
 /// The binary of each profile.
-static BUILT: [OnceLock<PathBuf>; 4] = [const { OnceLock::new() }; 4];
+static BUILT: [OnceLock<PathBuf>; 3] = [const { OnceLock::new() }; 3];
 
 /// Makes [`binary`] return a finished build for every profile.
 pub fn use_built(path: &Path) {
@@ -43,8 +42,7 @@ pub fn binary(profile: Profile) -> Result<PathBuf> {
 
 fn build(profile: Profile) -> Result<PathBuf> {
     let (options, folder): (&[&str], _) = match profile {
-        Profile::Debug => (&[], target_dir().join("debug")),
-        Profile::Checked => (&crate::CHECKED, crate::checked_dir()),
+        Profile::Dev => (&[], target_dir().join("debug")),
         Profile::Release => (&["--release"], target_dir().join("release")),
         Profile::Dist => (&["--profile", "dist"], target_dir().join("dist")),
     };
