@@ -5,6 +5,7 @@ python interop/views/cost.py target/release/mainstem [CASE...]
 
 import json
 import statistics
+import subprocess
 import sys
 import tempfile
 import time
@@ -133,6 +134,8 @@ def measure(case: Callable[[Node, int], float], factor: int) -> float:
 
 
 if __name__ == "__main__":
+    if b"debug build" in subprocess.run([sys.argv[1], "--version"], capture_output=True, check=True).stderr:
+        sys.exit("benchmarks refuse a debug build; run `cargo build --release`, and measure target/release/mainstem")
     for chosen in sys.argv[2:] or CASES:
         usual, large = (measure(CASES[chosen], factor) for factor in (1, 10))
         print(f"{chosen}: {usual * 1000:.1f} ms, and {large * 1000:.1f} at ten times: {large / usual:.1f}", flush=True)

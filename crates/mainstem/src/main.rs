@@ -9,6 +9,7 @@ mod cli;
 mod colour;
 mod commands;
 mod confirm;
+mod debug_build;
 mod defaults;
 mod failure;
 mod huge_pages;
@@ -90,10 +91,13 @@ fn shown(asked: &clap::Error) -> std::process::ExitCode {
     };
     let mut out = streams::stdout();
     let printed = out.verbatim().write_all(text.as_bytes());
-    match printed.and_then(|()| out.flush()) {
-        Ok(()) => std::process::ExitCode::SUCCESS,
-        Err(error) => Failure::system(error).report(),
+    if let Err(error) = printed.and_then(|()| out.flush()) {
+        return Failure::system(error).report();
     }
+    if asked.kind() == clap::error::ErrorKind::DisplayVersion {
+        debug_build::print_notice();
+    }
+    std::process::ExitCode::SUCCESS
 }
 
 /// Runs a command that talks to a cluster.

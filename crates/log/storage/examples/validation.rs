@@ -21,6 +21,9 @@ const CPU_MIN: Duration = Duration::from_millis(400);
 const GB: f64 = 1e9;
 
 fn main() {
+    if cfg!(debug_assertions) {
+        panic!("benchmarks refuse a debug build; add --profile dist");
+    }
     println!("codec, record, batch bytes, ratio: header and CRC + records, CPU-seconds per GB");
     for codec in [
         Codec::None,

@@ -54,6 +54,7 @@ struct Run {
 }
 
 pub(crate) async fn run(global: &Global, options: &DemoOptions) -> Result<(), Failure> {
+    crate::debug_build::print_notice();
     match options.template {
         Some(Template::CDC_TO_WAREHOUSE) => templates::cdc_to_warehouse(global, options).await,
         _ if options.mariadb => Err(Failure::usage(

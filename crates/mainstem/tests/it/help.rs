@@ -45,6 +45,18 @@ fn the_version_names_the_commit_of_a_clone() {
 }
 
 #[test]
+fn only_a_debug_build_says_how_to_get_the_fast_one() {
+    let version = Command::new(BINARY).arg("--version").output().unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let node = crate::node::Node::start(dir.path());
+    for text in [&String::from_utf8(version.stderr).unwrap(), &node.banner] {
+        let is_notice = |line: &&str| line.contains("debug build") && line.contains("--release");
+        let notices = text.lines().filter(is_notice).count();
+        assert_eq!(notices, usize::from(cfg!(debug_assertions)), "{text}");
+    }
+}
+
+#[test]
 fn a_missing_command_shows_the_help_even_if_a_variable_is_set() {
     for words in [&[][..], &["topic"]] {
         let mut command = Command::new(BINARY);
@@ -109,6 +121,7 @@ fn help_lists_only_the_options_that_a_command_uses() {
         "--state-disk",
         "--no-sql-jobs",
         "--query-priority",
+        "--legacy",
         "--flink",
         "--flink-manager",
         "--flink-client",

@@ -63,6 +63,9 @@ fn steps(rows: i64, size: i64) -> Vec<Vec<Record>> {
 }
 
 fn main() {
+    if cfg!(debug_assertions) {
+        panic!("benchmarks refuse a debug build; add --profile dist");
+    }
     let rows: i64 = std::env::args()
         .nth(1)
         .map_or(300_000, |rows| rows.parse().expect("a number"));

@@ -55,10 +55,10 @@ pub(super) struct Options {
     #[arg(long)]
     quick: bool,
     /// Measure this file instead of building `release`.
-    #[arg(long, value_name = "PATH")]
+    #[arg(long, value_name = "PATH", value_parser = super::optimised::binary)]
     release: Option<PathBuf>,
     /// Measure this file instead of building `dist`.
-    #[arg(long, value_name = "PATH")]
+    #[arg(long, value_name = "PATH", value_parser = super::optimised::binary)]
     dist: Option<PathBuf>,
 }
 

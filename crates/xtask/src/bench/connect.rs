@@ -25,7 +25,7 @@ pub(super) struct Options {
     #[arg(long, value_parser = SEPARATE, conflicts_with = "only_file")]
     only: Option<String>,
     /// Measure this build of Mainstem instead of building one.
-    #[arg(long, value_name = "PATH")]
+    #[arg(long, value_name = "PATH", value_parser = super::optimised::binary)]
     built: Option<PathBuf>,
 }
 

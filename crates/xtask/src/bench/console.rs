@@ -67,7 +67,7 @@ pub struct Options {
     #[arg(long)]
     quick: bool,
     /// Measure this build of Mainstem instead of building one.
-    #[arg(long, value_name = "PATH")]
+    #[arg(long, value_name = "PATH", value_parser = super::optimised::binary)]
     built: Option<PathBuf>,
 }
 

@@ -10,7 +10,7 @@ use crate::interop::{Profile, binary, must};
 #[derive(Debug, clap::Args)]
 pub(super) struct Options {
     /// Measure this build of Mainstem instead of building one.
-    #[arg(long, value_name = "PATH")]
+    #[arg(long, value_name = "PATH", value_parser = super::optimised::binary)]
     built: Option<PathBuf>,
 }
 

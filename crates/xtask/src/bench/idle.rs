@@ -29,7 +29,7 @@ pub struct Options {
     #[arg(long)]
     quick: bool,
     /// Measure this build of Mainstem instead of building one.
-    #[arg(long, value_name = "PATH")]
+    #[arg(long, value_name = "PATH", value_parser = super::optimised::binary)]
     built: Option<PathBuf>,
     /// Compare with another build of Mainstem, too; may be repeated.
     #[arg(long = "binary", value_name = "NAME=PATH", value_parser = super::other_build)]

@@ -11,11 +11,11 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
-use super::lean::{self, Shape};
+use super::lean::{self, Connection, Shape, Target};
 use super::loads::{LARGE, SINGLE};
 use super::node::{self, Node};
 use super::sql::{queries::QUERIES, topics};
-use super::{CONTENDERS, builds};
+use super::{CONTENDERS, builds, security, wire};
 use crate::interop::running::{Process, wait};
 use crate::interop::{Mainstem, Profile, TempDir, binary, free_port, must};
 
@@ -25,6 +25,7 @@ const TOLERANCE: f64 = 1.2;
 const START_MAX: Duration = Duration::from_secs(300);
 const WORKER: &str = "counted";
 const ORDERS: i64 = 100_000;
+const HANDSHAKES: u64 = 200;
 /// From 8 KiB on, timing decides whether the journal pauses, and so what a batch costs. A batch of over 64 KiB always bypasses it.
 const SMALL: Shape = Shape {
     records: 6,
@@ -40,7 +41,7 @@ const LOADS: [(&str, Shape, f64); 3] = [
 #[derive(Debug, clap::Args)]
 pub(super) struct Options {
     /// Measure this file instead of building `release`.
-    #[arg(long, value_name = "PATH")]
+    #[arg(long, value_name = "PATH", value_parser = super::optimised::binary)]
     built: Option<PathBuf>,
     /// Store the counts as the expected ones.
     #[arg(long)]
@@ -124,7 +125,49 @@ fn count_all(binary: PathBuf) -> Result<Counts> {
         Ok(ORDERS.unsigned_abs())
     })?;
     node.system.stop()?;
-    Ok(counter.counts.into_iter().chain(views).collect())
+    let tls = count_handshakes(&mainstem.binary)?;
+    Ok(counter.counts.into_iter().chain(views).chain(tls).collect())
+}
+
+/// The cost of a handshake shows which implementation of the elliptic curves the build of aws-lc has selected.
+fn count_handshakes(binary: &Path) -> Result<Counts> {
+    let dir = TempDir::new("bench-instructions-tls")?;
+    let keystore = dir.path().join("node.pem");
+    let tls = security::certificate(&keystore)?;
+    let (wrapper, port) = (write_wrapper(dir.path(), binary)?, free_port()?);
+    let node = Node::start_with(CONTENDERS[0], dir.path().join("node"), |settings| {
+        settings.binary = Some(wrapper);
+        settings.options.push("--no-sql-jobs".to_owned());
+        settings.listeners = vec![("SSL", port)];
+        settings.properties.extend(node::owned(&[
+            ("ssl.keystore.type", "PEM"),
+            ("ssl.keystore.location", &keystore.to_string_lossy()),
+        ]));
+    })?;
+    wait("the node is ready", START_MAX, || {
+        Ok(node.system.http().is_ok())
+    })?;
+    let target = Target {
+        address: &node.system.address_of("SSL")?,
+        tls: Some(&tls),
+        login: None,
+    };
+    let connect = || {
+        for _ in 0..HANDSHAKES {
+            Connection::open(target)?.ask(&wire::api_versions())?;
+        }
+        Ok(HANDSHAKES)
+    };
+    // The first run seeds the random number generators.
+    connect()?;
+    let mut counter = Counter {
+        process: node.system.process(),
+        dir: dir.path(),
+        counts: Counts::new(),
+    };
+    counter.count("TLS: a handshake".to_owned(), connect)?;
+    node.system.stop()?;
+    Ok(counter.counts)
 }
 
 /// Views run in a worker, because Callgrind doesn't follow a node into its child processes.

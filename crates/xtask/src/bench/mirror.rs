@@ -16,7 +16,7 @@ pub(super) struct Options {
     #[arg(long, default_value_t = 10)]
     warm_up: u32,
     /// Measure this build of Mainstem instead of building one.
-    #[arg(long, value_name = "PATH")]
+    #[arg(long, value_name = "PATH", value_parser = super::optimised::binary)]
     built: Option<PathBuf>,
 }
 

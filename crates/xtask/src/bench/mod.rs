@@ -26,6 +26,7 @@ mod lookups;
 mod machine;
 mod mirror;
 mod node;
+mod optimised;
 mod partitions;
 mod process;
 mod report;
@@ -115,7 +116,7 @@ struct Beside {
     #[arg(long = "only", value_name = "CONTENDER")]
     only: Vec<String>,
     /// Measure this build of Mainstem instead of building one.
-    #[arg(long, value_name = "PATH")]
+    #[arg(long, value_name = "PATH", value_parser = optimised::binary)]
     built: Option<PathBuf>,
     /// Compare with another build of Mainstem, too; may be repeated.
     #[arg(long = "binary", value_name = "NAME=PATH", value_parser = other_build)]
@@ -233,7 +234,7 @@ fn with_limits(ended: Result<()>) -> Result<()> {
 
 fn other_build(text: &str) -> Result<(String, PathBuf)> {
     let (name, path) = text.split_once('=').context("expected NAME=PATH")?;
-    Ok((name.to_owned(), PathBuf::from(path)))
+    Ok((name.to_owned(), optimised::binary(path)?))
 }
 
 /// The chosen contenders. Each other build takes part with the settings of every contender that runs Mainstem.

@@ -110,7 +110,7 @@ pub(super) fn run(beside: &Beside) -> Result<Run> {
 }
 
 /// Writes a P-256 key and its certificate. Returns the settings of a client that trusts it, and never resumes a session.
-fn certificate(keystore: &Path) -> Result<Arc<ClientConfig>> {
+pub(super) fn certificate(keystore: &Path) -> Result<Arc<ClientConfig>> {
     let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()])?;
     std::fs::write(
         keystore,

@@ -7,6 +7,7 @@ use mainstem_broker::{Durability, Listener, Repair, RunningNode, StartReport};
 use mainstem_terminal::streams::stderr;
 
 use crate::cli::LogFormat;
+use crate::debug_build;
 use crate::defaults::BOOTSTRAP;
 use crate::failure::Failure;
 use crate::output::{counted, thousands};
@@ -115,6 +116,9 @@ fn text(
         (Some(url), _) => writeln!(out, "  backup     {url}")?,
         (None, _) => {}
     }
+    if let Some(notice) = debug_build::NOTICE {
+        writeln!(out, "  note       {notice}")?;
+    }
     for repair in &report.repairs {
         writeln!(out, "  repaired   {}", repaired(repair))?;
     }
@@ -166,6 +170,7 @@ fn log(node: &RunningNode, apis: &Apis, warnings: &[String]) {
         .collect();
     tracing::info!(
         version = VERSION,
+        note = debug_build::NOTICE,
         node_id = report.node_id,
         cluster_id = report.cluster_id,
         data_dir = %report.data_dir.display(),
