@@ -80,6 +80,7 @@ fn command(profile: &Path, arguments: &str) -> Command {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn a_keystore_logs_in_at_every_product_and_a_foreign_one_is_audited() {
     let (dir, trusted) = (tempfile::tempdir().unwrap(), issuer());
     let node = start(dir.path(), &trusted);

@@ -149,6 +149,7 @@ fn count(dir: &Path) -> (i64, i64) {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn tasks_move_and_each_row_counts_once_when_worker_and_node_are_killed() {
     let dir = tempfile::tempdir().unwrap();
     let node = start(dir.path(), "127.0.0.1:0");

@@ -11,6 +11,7 @@ fn the_demo_reconciles_and_cleans_up() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn everything_counts_once_while_everything_is_killed() {
     let out = check(&["--chaos", "--seconds", "6"]);
     assert!(out.contains("the node was killed"), "{out}");
@@ -29,6 +30,7 @@ fn everything_counts_once_while_everything_is_killed() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn everything_counts_once_while_nodes_of_a_cluster_die() {
     let out = check(&["--nodes", "3", "--chaos", "--seconds", "6"]);
     assert!(out.contains("node 1 up · node 2 up · node 3 up"), "{out}");
@@ -36,6 +38,7 @@ fn everything_counts_once_while_nodes_of_a_cluster_die() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn the_demo_writes_its_own_files_if_the_node_must_not() {
     let dir = tempfile::tempdir().unwrap();
     let mut server = Command::new(BINARY);
@@ -58,6 +61,8 @@ fn check(arguments: &[&str]) -> String {
     command.env("TMPDIR", dir.path());
     let done = run(command, "");
     assert_eq!(done.code, Some(0), "{done:?}");
+    let notices = done.err.matches("debug build").count();
+    assert_eq!(notices, usize::from(cfg!(debug_assertions)), "{done:?}");
     let marks = done
         .lines()
         .into_iter()

@@ -65,6 +65,7 @@ fn one_address_leads_to_all_services_even_after_a_death() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn a_login_and_an_authority_are_enough_for_a_secured_cluster() {
     let (_cluster, nodes) = start_all(&new_key());
     let as_alice = |arguments: &str| {

@@ -79,6 +79,7 @@ fn records_keep_their_order_after_a_kill() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn a_producer_survives_a_kill_without_lost_or_duplicate_records() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path());

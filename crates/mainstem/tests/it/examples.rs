@@ -210,8 +210,9 @@ impl Reader {
         for ((port, _), address) in SERVERS.iter().zip(&self.addresses) {
             shown = shown.replace(address, &usual(*port));
         }
-        let lines = shown.lines().flat_map(|line| [line.trim_end(), "\n"]);
-        lines.collect()
+        // The pages show the output of an optimised build.
+        let lines = shown.lines().filter(|line| !line.contains("debug build"));
+        lines.flat_map(|line| [line.trim_end(), "\n"]).collect()
     }
 }
 
@@ -330,6 +331,7 @@ fn the_page_about_orders_and_payments_works() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn the_page_about_anomalies_works() {
     check("docs/pipelines/anomaly-detection.md", 0);
 }
@@ -346,6 +348,7 @@ fn exploring_a_topic_works() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn adding_a_field_and_replaying_work() {
     check("docs/how-to/add-a-field.md", 0);
     check("docs/how-to/replay.md", 0);
@@ -410,6 +413,7 @@ fn the_introduction_to_sql_works() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn the_reference_of_sql_works() {
     check("docs/sql/reference.md", 0);
 }
@@ -476,6 +480,7 @@ fn the_semantics_of_sql_work() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn time_in_sql_works() {
     check("docs/sql/time.md", 0);
 }

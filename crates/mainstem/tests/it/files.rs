@@ -133,6 +133,7 @@ fn the_types_of_a_file_reach_sql() {
 
 #[cfg(feature = "products")]
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn a_footer_that_lies_gets_an_error() {
     let [data, files] = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let node = Node::start(data.path());

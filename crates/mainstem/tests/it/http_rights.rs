@@ -72,6 +72,7 @@ fn perform(secured: &Secured, line: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn every_service_obeys_the_rights_of_its_caller() {
     let dir = tempfile::tempdir().unwrap();
     let mut secured = start(dir.path(), "trace");

@@ -34,6 +34,7 @@ pub(crate) fn open(node: &Node, request: &str) -> TcpStream {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn rows_come_as_lines_of_json() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path());

@@ -126,6 +126,7 @@ fn requests_with_large_responses() -> Vec<(&'static str, Vec<u8>)> {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn a_response_over_its_budget_is_rejected_before_it_uses_memory() {
     for (what, bytes) in requests_with_large_responses() {
         let dir = tempfile::tempdir().unwrap();

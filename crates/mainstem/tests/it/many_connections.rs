@@ -178,6 +178,7 @@ fn announced_frames_that_never_arrive_block_nobody() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn requests_that_decode_to_much_memory_share_one_limit() {
     let dir = tempfile::tempdir().unwrap();
     let limit = 64 * MIB;

@@ -66,6 +66,7 @@ fn await_lines(dir: &Path, count: usize) {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn a_view_takes_one_connection() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path());
@@ -83,6 +84,7 @@ fn a_view_takes_one_connection() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn jobs_leave_descriptors_to_clients() {
     let dir = tempfile::tempdir().unwrap();
     let node = start_with_limit(dir.path(), 416);

@@ -230,6 +230,7 @@ fn a_sink_that_returns_after_a_restart_of_its_node_writes_no_row_twice() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn a_sink_that_starts_again_on_the_old_site_leaves_the_position_alone() {
     for is_reversed in [false, true] {
         let dir = tempfile::tempdir().unwrap();
@@ -267,6 +268,7 @@ fn a_sink_that_starts_again_on_the_old_site_leaves_the_position_alone() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn a_promotion_waits_for_a_group_that_would_read_records_again() {
     let dir = tempfile::tempdir().unwrap();
     let [a, b] = sites(dir.path());
@@ -302,6 +304,7 @@ fn a_promotion_waits_for_a_group_that_would_read_records_again() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn schemas_keep_their_ids_and_a_taken_one_pauses_the_link() {
     let dir = tempfile::tempdir().unwrap();
     let [a, b] = sites(dir.path());

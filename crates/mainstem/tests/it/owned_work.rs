@@ -61,6 +61,7 @@ fn scene(dir: &Path) -> Secured {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn work_has_the_quotas_and_the_rights_of_its_owner() {
     let dir = tempfile::tempdir().unwrap();
     let secured = scene(dir.path());
@@ -106,6 +107,7 @@ fn work_has_the_quotas_and_the_rights_of_its_owner() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn a_view_needs_no_rights_but_those_that_its_creation_checks() {
     let dir = tempfile::tempdir().unwrap();
     let secured = scene(dir.path());
@@ -183,6 +185,7 @@ fn a_redrive_has_the_quota_of_its_caller() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn a_worker_beside_the_node_runs_only_work_without_an_owner() {
     let dir = tempfile::tempdir().unwrap();
     let secured = scene(dir.path());

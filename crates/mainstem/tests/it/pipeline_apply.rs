@@ -94,6 +94,7 @@ fn disturbed_apply(bootstrap: String, disturb: impl FnOnce()) -> DeployError {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn a_pipeline_is_planned_changed_repaired_and_deleted() {
     let (dir, node) = shop();
     let run = |arguments| pipeline(&node, dir.path(), arguments);
@@ -211,6 +212,7 @@ fn the_lag_of_a_failed_sink_grows() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn applies_at_the_same_time_run_one_after_another() {
     let (dir, node) = shop();
     let run = |verb, version| {

@@ -181,6 +181,7 @@ async fn a_cancel_ends_its_tls_session_properly() {
 
 /// Parentheses send a value through the planner.
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn a_cast_in_an_insert_gives_what_the_planner_computes() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path());

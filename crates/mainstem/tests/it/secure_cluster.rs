@@ -64,6 +64,7 @@ fn check_idempotency_key(nodes: &[Secured]) {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn rights_sessions_the_audit_log_and_owned_work_outlive_each_node() {
     let (cluster, mut nodes) = start_all(&new_key());
     assert!(

@@ -101,6 +101,7 @@ fn a_crash_fails_running_queries_and_nothing_else() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn a_job_that_computes_at_every_crash_fails_and_the_others_go_on() {
     let dir = tempfile::tempdir().unwrap();
     let node = start(&dir, &[]);

@@ -36,12 +36,14 @@ fn play(dir: &Path, transcript: &str) -> Node {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn a_job_matches_its_columns_or_names_the_remedy() {
     let dir = tempfile::tempdir().unwrap();
     play(dir.path(), include_str!("sql_statements/jobs.txt"));
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn topics_need_no_declaration() {
     let dir = tempfile::tempdir().unwrap();
     play(dir.path(), include_str!("sql_statements/undeclared.txt"));
@@ -60,6 +62,7 @@ fn rows_are_inserted_and_deleted_under_the_keys_of_their_topic() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn a_guessed_type_widens_and_a_declared_one_stays() {
     let dir = tempfile::tempdir().unwrap();
     play(dir.path(), include_str!("sql_statements/widening.txt"));
@@ -69,6 +72,7 @@ fn a_guessed_type_widens_and_a_declared_one_stays() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn a_replacement_rebuilds_its_readers() {
     let dir = tempfile::tempdir().unwrap();
     play(dir.path(), include_str!("sql_statements/replace.txt"));
@@ -84,12 +88,14 @@ fn names_can_be_changed_dropped_and_used_again() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn a_view_keeps_the_version_of_its_functions() {
     let dir = tempfile::tempdir().unwrap();
     play(dir.path(), include_str!("sql_statements/functions.txt"));
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn a_view_equals_its_query_or_warns() {
     let dir = tempfile::tempdir().unwrap();
     play(dir.path(), include_str!("sql_statements/lasting.txt"));
@@ -128,6 +134,7 @@ fn the_shell_completes_describes_and_asks() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn each_statement_needs_the_rights_for_what_it_does() {
     let dir = tempfile::tempdir().unwrap();
     let secured = Secured::start(dir.path(), &[]);

@@ -56,6 +56,7 @@ fn waiting_includes_the_windows_that_close_when_partitions_are_idle() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn views_wait_for_their_topics() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path());

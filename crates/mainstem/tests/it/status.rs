@@ -154,6 +154,7 @@ fn all_commands_agree_that_a_connector_retries() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn all_commands_agree_that_a_sink_retries() {
     let dir = tempfile::tempdir().unwrap();
     let mut node = Node::spawn(start(dir.path(), &[]));

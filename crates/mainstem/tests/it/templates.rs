@@ -19,6 +19,7 @@ fn check(dir: &Path, arguments: &str, code: i32) -> Done {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn every_template_passes_lint_and_its_tests() {
     let dir = tempfile::tempdir().unwrap();
     for Template { name, .. } in Template::ALL {
@@ -57,6 +58,7 @@ fn each_service_handles_each_event_once_despite_copies() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn each_payment_is_scored_once_while_the_node_and_the_service_are_killed() {
     let dir = tempfile::tempdir().unwrap();
     let arguments = "demo --template fraud-features --chaos --duration 8s --rate 400";

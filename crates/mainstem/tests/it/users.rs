@@ -60,6 +60,7 @@ fn a_user_is_created_changed_and_deleted() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn check_agrees_with_the_node() {
     let dir = tempfile::tempdir().unwrap();
     let secured = Secured::start(dir.path(), &[]);

@@ -12,6 +12,7 @@ fn a_killed_node_passes_every_check() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn a_cluster_passes_every_check_while_a_node_dies() {
     check("3");
 }

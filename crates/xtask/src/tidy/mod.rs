@@ -5,7 +5,7 @@
 //! | head | every file starts with `//!` |
 //! | length | a file has at most 800 lines, except tables and generated code |
 //! | names | no file is called utils, common, helpers, impls, misc or types |
-//! | words | no unfinished code, no ignored tests, no fixed ports in tests |
+//! | words | no unfinished code, no ignored tests except slow ones, no fixed ports in tests |
 //! | sleeping | tests sleep on a simulated clock only |
 //! | queues | a channel has a capacity, or a comment says what else bounds it |
 //! | markup | the console's pages never turn text into markup |

@@ -246,23 +246,38 @@ fn the_table_of_checks_follows_the_scripts() {
     assert_eq!(checks::with_rows("no table\n", ""), None);
 }
 
+#[test]
+fn a_test_may_be_ignored_only_for_being_slow() {
+    let findings = |line: &str| text::check("a.rs", &format!("//! A.\n{line}\n")).len();
+    assert_eq!(findings(text::SLOW), 0);
+    assert_eq!(findings(&text::SLOW.replace("slow", "flaky")), 1);
+}
+
+/// The packages that Cargo selects with these options, each with its features.
+fn packages(options: &str) -> std::collections::BTreeSet<String> {
+    let mut cargo = std::process::Command::new(env!("CARGO"));
+    cargo.args(["tree", "--locked", "--prefix=none", "--format={p} {f}"]);
+    let output = cargo.args(options.split(' ')).output().expect("cargo runs");
+    assert!(output.status.success(), "{output:?}");
+    let tree = String::from_utf8(output.stdout).expect("names are text");
+    tree.lines().map(|line| line.replace(" (*)", "")).collect()
+}
+
 /// Everything above the log is an optional feature, so that work on the broker builds fast.
 #[test]
 fn a_build_without_sql_has_no_arrow() {
-    let tree = |features: &[&str]| {
-        let mut cargo = std::process::Command::new(env!("CARGO"));
-        cargo.args([
-            "tree",
-            "--locked",
-            "--package",
-            "mainstem",
-            "--edges",
-            "normal",
-        ]);
-        let output = cargo.args(features).output().expect("cargo runs");
-        assert!(output.status.success(), "{output:?}");
-        String::from_utf8(output.stdout).expect("names are text")
-    };
-    assert!(tree(&[]).contains("arrow"));
-    assert!(!tree(&["--no-default-features"]).contains("arrow"));
+    let has_arrow = |options| packages(options).iter().any(|it| it.contains("arrow"));
+    assert!(has_arrow("--package mainstem --edges normal"));
+    assert!(!has_arrow(
+        "--package mainstem --edges normal --no-default-features"
+    ));
+}
+
+/// One more feature for a test would make Cargo build that dependency twice, and everything above it.
+#[test]
+fn the_tests_reuse_every_library_of_the_binary() {
+    let binary = packages("--package mainstem --edges no-dev");
+    let tests = packages("--workspace");
+    let rebuilt = Vec::from_iter(binary.difference(&tests));
+    assert!(rebuilt.is_empty(), "tests change features of {rebuilt:?}");
 }

@@ -25,8 +25,20 @@ const WORDS: &[(&str, &str, &str)] = &[
     ("tod", "o!(", "implement it"),
     ("unimpl", "emented!(", "implement it"),
     ("db", "g!(", "remove it"),
-    ("#[ig", "nore", "fix the test or delete it"),
+    (
+        "#[ig",
+        "nore",
+        "fix the test or delete it; docs/contributing/builds.md says how to mark a slow test",
+    ),
+    (
+        "not(",
+        "test)",
+        "remove it, because the gate lints a crate in the build of its tests",
+    ),
 ];
+
+/// The one permitted way to leave a test out of `cargo test`. The gate runs these tests too.
+pub(super) const SLOW: &str = concat!("#[ig", "nore = \"slow: `cargo tests` runs all tests\"]");
 
 pub(super) fn check(path: &str, source: &str) -> Vec<Finding> {
     let mut found = Vec::new();
@@ -58,7 +70,7 @@ pub(super) fn check(path: &str, source: &str) -> Vec<Finding> {
     for (number, line) in (1..).zip(source.lines()) {
         let place = format!("{path}:{number}");
         for (head, tail, remedy) in WORDS {
-            if line.contains(&format!("{head}{tail}")) {
+            if line.contains(&format!("{head}{tail}")) && line.trim() != SLOW {
                 found.push(Finding::new(
                     place.clone(),
                     format!("found {head}{tail}: {remedy}"),

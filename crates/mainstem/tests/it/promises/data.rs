@@ -163,11 +163,13 @@ fn archives() -> impl Iterator<Item = &'static str> {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn the_data_of_every_release_opens_whole() {
     archives().for_each(|archive| check(archive, false));
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn the_data_of_every_release_grows_into_a_cluster() {
     // Growth copies topics and metadata. These archives are a cluster already, start other nodes, or add only what is inside topics and files.
     let left_out = [

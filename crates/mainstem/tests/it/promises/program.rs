@@ -143,6 +143,7 @@ fn record(file: &str) {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn the_programs_of_every_release_keep_working() {
     if let Ok(version) = std::env::var("RECORD") {
         return record(&format!("{version}/program.txt"));
