@@ -37,6 +37,23 @@ fn habits_from_other_databases_get_a_remedy() {
 }
 
 #[test]
+fn json_objectagg_takes_a_key_and_a_value_in_each_form() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    for arguments in [
+        "key VALUE value",
+        "'a' VALUE value",
+        "KEY coalesce(t.key, 'b') VALUE value + 0",
+        "key, value",
+    ] {
+        let query = format!(
+            "SELECT json_objectagg({arguments}) AS o FROM (VALUES ('a', 1)) t (key, value)"
+        );
+        check(&node, &query, &[r#"{"o":"{\"a\":1}"}"#]);
+    }
+}
+
+#[test]
 fn grouping_sets_can_have_exact_arithmetic() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path());

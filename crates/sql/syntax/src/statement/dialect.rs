@@ -58,8 +58,11 @@ impl Dialect for Mainstem {
 
     /// `user` is a usual name of a field. The generic dialect reads it as a function.
     fn parse_prefix(&self, parser: &mut Parser) -> Option<Result<Expr, ParserError>> {
-        let is_object = matches!(&parser.peek_token_ref().token, Token::Word(word) if word.value.eq_ignore_ascii_case("json_object"));
-        if is_object && parser.peek_nth_token_ref(1).token == Token::LParen {
+        let calls = |name: &str| {
+            matches!(&parser.peek_token_ref().token, Token::Word(word) if word.value.eq_ignore_ascii_case(name))
+                && parser.peek_nth_token_ref(1).token == Token::LParen
+        };
+        if calls("json_object") || calls("json_objectagg") && has_one_argument(parser) {
             return Some(json_object(parser));
         }
         let casts = [
@@ -158,12 +161,35 @@ fn array_of(element: &DataType, parser: &mut Parser) -> Option<DataType> {
     })
 }
 
+/// Tells `json_objectagg(key VALUE value)` from `json_objectagg(key, value)`, without parsing the key twice.
+fn has_one_argument(parser: &Parser) -> bool {
+    let mut depth = 0;
+    for index in parser.index().. {
+        match parser.token_at(index).token {
+            Token::Comma if depth == 1 => return false,
+            Token::RParen if depth == 1 => break,
+            Token::EOF => break,
+            Token::LParen | Token::LBracket | Token::LBrace => depth += 1,
+            Token::RParen | Token::RBracket | Token::RBrace => depth -= 1,
+            _ => {}
+        }
+    }
+    true
+}
+
 /// `JSON_OBJECT([KEY] 'a' VALUE 1, ... [ABSENT ON NULL])`. The parser's own option for this reads every argument of every call twice.
 fn json_object(parser: &mut Parser) -> Result<Expr, ParserError> {
     let mut call = super::call(&parser.parse_identifier()?.value, Vec::new());
     parser.expect_token(&Token::LParen)?;
     let member = |parser: &mut Parser| {
-        let _ = parser.parse_keyword(Keyword::KEY);
+        let [_, second, third, fourth] = parser.peek_tokens();
+        // In `key VALUE n` and `key VALUE value`, the first word is a column. In `KEY value VALUE n`, it isn't.
+        let starts_with_column = matches!(second, Token::Word(word) if word.keyword == Keyword::VALUE)
+            && matches!(third, Token::Word(_))
+            && matches!(fourth, Token::Comma | Token::RParen);
+        if !starts_with_column {
+            let _ = parser.parse_keyword(Keyword::KEY);
+        }
         let name = parser.parse_expr()?;
         parser.expect_keyword_is(Keyword::VALUE)?;
         let arg = FunctionArgExpr::Expr(parser.parse_expr()?);
