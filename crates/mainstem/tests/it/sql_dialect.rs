@@ -42,6 +42,8 @@ fn json_objectagg_takes_a_key_and_a_value_in_each_form() {
     let node = Node::start(dir.path());
     for arguments in [
         "key VALUE value",
+        "key VALUE t.value + 0",
+        "key VALUE 1",
         "'a' VALUE value",
         "KEY coalesce(t.key, 'b') VALUE value + 0",
         "key, value",

@@ -177,17 +177,26 @@ fn has_one_argument(parser: &Parser) -> bool {
     true
 }
 
+/// Columns may be called `key` and `value`. True for `key VALUE 1` and `key VALUE value`, but false for `KEY value VALUE 1`.
+fn is_column_before_value(parser: &Parser) -> bool {
+    let is_value = |token: &Token| matches!(token, Token::Word(it) if it.keyword == Keyword::VALUE);
+    let [_, second, third, fourth] = parser.peek_tokens();
+    is_value(&second)
+        && match third {
+            Token::Word(_) if is_value(&third) => matches!(fourth, Token::Comma | Token::RParen),
+            Token::Word(_) | Token::Number(..) | Token::SingleQuotedString(_) | Token::LParen => {
+                true
+            }
+            _ => false,
+        }
+}
+
 /// `JSON_OBJECT([KEY] 'a' VALUE 1, ... [ABSENT ON NULL])`. The parser's own option for this reads every argument of every call twice.
 fn json_object(parser: &mut Parser) -> Result<Expr, ParserError> {
     let mut call = super::call(&parser.parse_identifier()?.value, Vec::new());
     parser.expect_token(&Token::LParen)?;
     let member = |parser: &mut Parser| {
-        let [_, second, third, fourth] = parser.peek_tokens();
-        // In `key VALUE n` and `key VALUE value`, the first word is a column. In `KEY value VALUE n`, it isn't.
-        let starts_with_column = matches!(second, Token::Word(word) if word.keyword == Keyword::VALUE)
-            && matches!(third, Token::Word(_))
-            && matches!(fourth, Token::Comma | Token::RParen);
-        if !starts_with_column {
+        if !is_column_before_value(parser) {
             let _ = parser.parse_keyword(Keyword::KEY);
         }
         let name = parser.parse_expr()?;
