@@ -12,7 +12,7 @@ const SEPARATOR: &str = "   ";
 const CLUSTER: &[&str] = &["--bootstrap"];
 
 /// The commands that connect to something, and their options for addresses.
-const COMMANDS: [(&str, &[&str]); 22] = [
+const COMMANDS: [(&str, &[&str]); 23] = [
     ("mainstem user ", CLUSTER),
     ("mainstem acl ", CLUSTER),
     ("mainstem quota ", CLUSTER),
@@ -22,6 +22,7 @@ const COMMANDS: [(&str, &[&str]); 22] = [
     ("mainstem config list", CLUSTER),
     ("mainstem config get", CLUSTER),
     ("mainstem config set", CLUSTER),
+    ("mainstem config unset", CLUSTER),
     ("mainstem cluster", CLUSTER),
     ("mainstem produce ", CLUSTER),
     ("mainstem consume ", CLUSTER),

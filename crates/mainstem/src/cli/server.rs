@@ -148,4 +148,7 @@ pub(crate) enum LegacyBehaviour {
     TimeZone,
     Transactions,
     Sqlstate,
+    // An empty value is the usual way to turn a variable off.
+    #[value(name = "", hide = true)]
+    Nothing,
 }

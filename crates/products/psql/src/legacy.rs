@@ -29,6 +29,16 @@ impl PsqlLegacy {
         }
         Ok(legacy)
     }
+
+    /// The inverse of [`Self::parse`].
+    pub(crate) fn list(self) -> String {
+        let names = [
+            self.time_zone.then_some("time-zone"),
+            self.transactions.then_some("transactions"),
+            self.sqlstate.then_some("sqlstate"),
+        ];
+        Vec::from_iter(names.into_iter().flatten()).join(",")
+    }
 }
 
 const CODES: [(&str, &str); 8] = [

@@ -90,6 +90,11 @@ impl Settings {
                 other => drop(other?),
             }
         }
+        // As in PostgreSQL, a custom setting exists only if it is set.
+        let list = legacy.list();
+        if !list.is_empty() {
+            settings.values.insert(LEGACY.to_owned(), list);
+        }
         settings.initial = settings.values.clone();
         Ok(settings)
     }

@@ -203,6 +203,10 @@ fn plan(message: &str, tables: &[&str]) -> SqlError {
     if message.starts_with("Cannot infer common") || message.starts_with("Cannot coerce") {
         return SqlError::new(with_sql_types(message));
     }
+    if message.starts_with("There isn't a common type to coerce") {
+        return SqlError::new(with_sql_types(message))
+            .hint("use CAST(value AS TEXT); to keep the text of a file, load it with --no-types");
+    }
     if let Some(error) = foreign_function(message) {
         return error;
     }

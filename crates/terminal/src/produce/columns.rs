@@ -102,7 +102,7 @@ impl Columns {
         );
         match (self.survey.is_telling(), options.no_types) {
             (true, false) if self.records > 0 => Some(format!(
-                "if your queries expect text, load with --text COLUMN or --no-types, or run: {unset}"
+                "if your queries expect text, always load with --no-types, and remove these types: {unset}"
             )),
             (_, true) if !self.survey.fields().is_empty() => Some(format!(
                 "the topic keeps the types of an earlier file; to remove them: {unset}"
