@@ -86,7 +86,6 @@ fn serve(flink: Arc<Mutex<Flink>>, runtime: &tokio::runtime::Runtime) -> String 
 }
 
 #[test]
-#[ignore = "slow: `cargo tests` runs all tests"]
 fn a_view_has_one_job_at_a_time_and_never_starts_over() {
     let (dir, shared) = (tempfile::tempdir().unwrap(), Arc::<Mutex<Flink>>::default());
     let runtime = tokio::runtime::Runtime::new().unwrap();

@@ -15,7 +15,7 @@ pub(super) const LOGGING: [&str; 2] = [
     "-Dorg.slf4j.simpleLogger.log.kafka.coordinator.transaction.TransactionMarkerChannelManager=info",
 ];
 /// The launcher exits with this code if Apache Kafka skipped markers. A script that has failed passes it on.
-pub const EXIT_CODE: i32 = 75;
+const EXIT_CODE: i32 = 75;
 const SKIPPED: &str = "likely deleted already and hence can be skipped";
 /// The bug strikes in about one of three runs of `copier`.
 const ATTEMPTS: usize = 5;
@@ -25,12 +25,8 @@ static ARE_LOST: AtomicBool = AtomicBool::new(false);
 
 pub(super) fn look_in(log: &str) {
     if log.contains(SKIPPED) {
-        note();
+        ARE_LOST.store(true, Ordering::Relaxed);
     }
-}
-
-pub fn note() {
-    ARE_LOST.store(true, Ordering::Relaxed);
 }
 
 pub(super) fn exit_if_lost() {

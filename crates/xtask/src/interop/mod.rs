@@ -18,7 +18,7 @@ mod groups;
 mod kills;
 pub mod launcher;
 pub mod logins;
-pub mod lost_markers;
+mod lost_markers;
 mod permissions;
 mod ports;
 mod postgres;

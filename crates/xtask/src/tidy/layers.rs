@@ -72,7 +72,12 @@ pub(super) fn check(root: &Path) -> Result<Vec<Finding>> {
     for (name, layer) in &layers {
         let directory = layer.directory(name);
         let place = format!("{directory}/Cargo.toml");
-        for dependency in dependencies(&manifest(root, &directory)?, "dependencies") {
+        let manifest = manifest(root, &directory)?;
+        if manifest.get("lib").and_then(|it| it.get("test")).is_some() {
+            let what = "remove `test`, because the gate lints a crate in the build of its tests";
+            found.push(Finding::new(place.clone(), what));
+        }
+        for dependency in dependencies(&manifest, "dependencies") {
             let Some(ours) = dependency.strip_prefix("mainstem-") else {
                 continue;
             };
