@@ -296,7 +296,7 @@ fn check(path: &str, skipped: usize) {
 
 #[test]
 fn the_readme_works() {
-    check("README.md", 2);
+    check("README.md", 3);
 }
 
 #[test]
