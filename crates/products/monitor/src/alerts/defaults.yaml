@@ -1,4 +1,4 @@
-# The rules that are on by default. docs/monitoring.md explains each.
+# The rules that are on by default. docs/runbook.md explains each.
 rules:
   - name: cluster-unreachable
     metric: cluster_up
