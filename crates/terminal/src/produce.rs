@@ -314,6 +314,9 @@ impl<'a> Sender<'a> {
                 self.progress.suspend(|| (self.say)(&line));
             }
             self.columns.warnings().iter().for_each(|it| self.warn(it));
+            if self.options.no_types && self.options.dates.is_some() {
+                self.warn("--dates has no effect with --no-types");
+            }
         }
     }
 

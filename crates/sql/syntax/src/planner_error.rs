@@ -200,12 +200,13 @@ fn plan(message: &str, tables: &[&str]) -> SqlError {
         return SqlError::new(message)
             .hint("use a LEFT JOIN, or select an aggregate such as max()");
     }
-    if message.starts_with("Cannot infer common") || message.starts_with("Cannot coerce") {
+    let mismatches = [
+        "Cannot infer common",
+        "Cannot coerce",
+        "There isn't a common type",
+    ];
+    if mismatches.iter().any(|it| message.starts_with(it)) {
         return SqlError::new(with_sql_types(message));
-    }
-    if message.starts_with("There isn't a common type to coerce") {
-        return SqlError::new(with_sql_types(message))
-            .hint("use CAST(value AS TEXT); to keep the text of a file, load it with --no-types");
     }
     if let Some(error) = foreign_function(message) {
         return error;

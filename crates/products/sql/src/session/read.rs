@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
+use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::sql::sqlparser::ast;
+use futures::TryStreamExt;
 use mainstem_access::{AuditAction, Operation};
 use mainstem_client::when;
 use mainstem_dialect::meaning::cautions;
@@ -11,11 +13,11 @@ use mainstem_dialect::zone::session_zone;
 use mainstem_exec::changes;
 use mainstem_exec::result::Rows;
 use mainstem_jobs::redrive::{Owner, waiting};
-use mainstem_syntax::error::SqlError;
+use mainstem_syntax::error::{SqlError, refusal};
 use mainstem_syntax::planner_error::explain;
 use mainstem_syntax::statement::{Emit, Kind};
 
-use super::undeclared::{self, Resolved};
+use super::undeclared::{self, Resolved, with_way_to_text};
 use super::{GLANCE, Session, check_inputs, lakes, names_table, retention};
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::catalog::permission::{allows_topic, is_admin, require_topic};
@@ -72,6 +74,7 @@ impl Session {
             query,
             catalog,
             mut warnings,
+            typed_topics,
         } = self.resolve(query, catalog).await?;
         check_inputs(&query, &catalog)?;
         let mut topics = (*catalog.topics()).clone();
@@ -106,7 +109,20 @@ impl Session {
             }
         };
         let names: Vec<&str> = topics.keys().map(String::as_str).collect();
-        let mut rows = rows.map_err(|error| explain(&error, &names))?;
+        let mut rows =
+            rows.map_err(|error| with_way_to_text(explain(&error, &names), &typed_topics))?;
+        if !typed_topics.is_empty() {
+            // Types are also checked while the query runs.
+            let schema = rows.batches.schema();
+            let batches = rows.batches.map_err(move |error| {
+                let explained = explain(&error, &[]);
+                match with_way_to_text(explained.clone(), &typed_topics) {
+                    same if same == explained => error,
+                    hinted => refusal(hinted),
+                }
+            });
+            rows.batches = Box::pin(RecordBatchStreamAdapter::new(schema, batches));
+        }
         warnings.append(&mut rows.warnings);
         Ok(Some(Rows { warnings, ..rows }))
     }

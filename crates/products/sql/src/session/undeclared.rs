@@ -7,6 +7,7 @@ use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::sql::sqlparser::ast;
 use futures::future::LocalBoxFuture;
 use mainstem_access::Operation;
+use mainstem_access::own_names::COLUMNS_PROPERTY;
 use mainstem_dialect::computed::parse;
 use mainstem_rows::scalar::Number;
 use mainstem_rows::schema::{Column, ColumnType, Format, TopicSchema, identifier, quoted};
@@ -31,6 +32,8 @@ pub(super) struct Resolved {
     pub(super) query: Box<ast::Query>,
     pub(super) catalog: Catalog,
     pub(super) warnings: Vec<String>,
+    /// See [`Inferred::typed_topics`].
+    pub(super) typed_topics: Vec<String>,
 }
 
 /// Sources for undeclared topics.
@@ -38,6 +41,8 @@ pub(super) struct Resolved {
 pub(super) struct Inferred {
     pub(super) sources: Vec<(String, Definition)>,
     pub(super) warnings: Vec<String>,
+    /// The topics whose column types come from a loaded file.
+    pub(super) typed_topics: Vec<String>,
 }
 
 /// What a statement reads.
@@ -80,6 +85,7 @@ impl Session {
                 {
                     catalog = new.added_to(rest);
                     inferred.warnings.extend(new.warnings);
+                    inferred.typed_topics.extend(new.typed_topics);
                 }
             }
         }
@@ -90,6 +96,7 @@ impl Session {
             query,
             catalog: inferred.added_to(catalog),
             warnings: inferred.warnings,
+            typed_topics: inferred.typed_topics,
         })
     }
 
@@ -183,6 +190,9 @@ impl Session {
             if let (Inputs::Query(query), Format::Json | Format::Csv { .. }) = (inputs, rows.format)
             {
                 inferred.warnings.extend(doubts(query, &rows, &sample));
+            }
+            if !sample.survey.fields().is_empty() {
+                inferred.typed_topics.push(name.text.clone());
             }
             let kind = kind_of(&rows);
             let source = Definition {
@@ -278,6 +288,19 @@ pub(super) fn with_later_columns(
     );
     error.hint(format!(
         "{}{input} keeps the columns that it had for its first view or sink; to add one, see SHOW CREATE {input}, and use CREATE OR REPLACE SOURCE",
+        first.unwrap_or_default()
+    ))
+}
+
+/// Explains how to get a file's text back, if the query may have failed because it expects text.
+pub(super) fn with_way_to_text(error: SqlError, typed_topics: &[String]) -> SqlError {
+    let involves_text = error.fault == Fault::Text || error.message.contains("TEXT");
+    let Some(topic) = typed_topics.first().filter(|_| involves_text) else {
+        return error;
+    };
+    let first = error.hint.as_ref().map(|it| format!("{it}; "));
+    error.hint(format!(
+        "{}{topic} has the column types of a loaded file, so if the query expects the file's text, remove them: mainstem config unset --topic {topic} {COLUMNS_PROPERTY}",
         first.unwrap_or_default()
     ))
 }
