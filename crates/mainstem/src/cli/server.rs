@@ -142,6 +142,17 @@ pub(crate) enum QueryPriority {
 }
 
 #[cfg(feature = "products")]
+impl ServerOptions {
+    /// The value of `--legacy`, or `None` if it is empty.
+    pub(crate) fn legacy_list(&self) -> Option<String> {
+        let values = self.legacy.iter().filter_map(ValueEnum::to_possible_value);
+        let shown = values.filter(|it| !it.is_hide_set());
+        let names = Vec::from_iter(shown.map(|it| it.get_name().to_owned()));
+        (!names.is_empty()).then(|| names.join(","))
+    }
+}
+
+#[cfg(feature = "products")]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum LegacyBehaviour {
     HttpErrors,

@@ -95,6 +95,7 @@ fn serve(options: &ServerOptions) -> Result<(), Failure> {
     #[cfg(feature = "products")]
     let apis = banner::Apis {
         urls: products.urls.clone(),
+        legacy: options.legacy_list(),
         warnings: products.warnings.clone(),
     };
     #[cfg(not(feature = "products"))]

@@ -208,3 +208,16 @@ fn a_json_log_contains_only_json() {
         ["unexpected argument '--nonsense' found"]
     );
 }
+
+#[test]
+fn the_banner_shows_the_legacy_behaviours() {
+    for (list, shown) in [
+        ("sqlstate,time-zone", Some("sqlstate,time-zone")),
+        ("", None),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut command = Node::server(dir.path(), "127.0.0.1:0");
+        command.env("MAINSTEM_LEGACY", list);
+        assert_eq!(Node::spawn(command).url("legacy"), shown);
+    }
+}

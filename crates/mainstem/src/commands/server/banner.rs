@@ -26,6 +26,8 @@ pub(super) struct Wanted {
 pub(super) struct Apis {
     /// The name and the URL of each.
     pub(super) urls: Vec<(&'static str, String)>,
+    /// The list of `--legacy`, which must be the same on all nodes.
+    pub(super) legacy: Option<String>,
     pub(super) warnings: Vec<String>,
 }
 
@@ -105,8 +107,9 @@ fn text(
         writeln!(out, "  health     {scheme}://{http}/readyz")?;
         writeln!(out, "  metrics    {scheme}://{http}/metrics")?;
     }
-    for (name, url) in &apis.urls {
-        writeln!(out, "  {name:<10} {url}")?;
+    let legacy = apis.legacy.clone().map(|list| ("legacy", list));
+    for (name, value) in apis.urls.iter().chain(&legacy) {
+        writeln!(out, "  {name:<10} {value}")?;
     }
     match (node.bucket(), node.is_drill()) {
         (_, true) => writeln!(
@@ -182,6 +185,7 @@ fn log(node: &RunningNode, apis: &Apis, warnings: &[String]) {
         registry = url("registry"),
         connect = url("connect"),
         psql = url("psql"),
+        legacy = apis.legacy,
         took_ms = u64::try_from(report.took.as_millis()).unwrap_or(u64::MAX),
         "ready"
     );
