@@ -7,7 +7,7 @@ use mainstem_broker::RunningNode;
 use mainstem_connect::{Connect, ConnectOptions, Variables};
 use mainstem_jobs::{Priority, ServiceThread};
 use mainstem_registry::Registry;
-use mainstem_sql::{Files, WorkerOptions};
+use mainstem_sql::WorkerOptions;
 use mainstem_web::{Endpoint, Gate};
 
 use crate::error::PrepareError;
@@ -30,6 +30,8 @@ pub struct ServiceOptions {
     pub topic_prefix: String,
     /// The environment variables that connectors may read: names, or prefixes such as `DB_*`.
     pub variables: Vec<String>,
+    /// True if no other machine can reach a listener of this process.
+    pub is_private: bool,
     /// See [`ConnectOptions::set_log_filter`].
     pub set_log_filter: fn(&str),
 }
@@ -161,7 +163,7 @@ impl Sockets {
             connect_api: self.connect.endpoint(node),
             connect_configs: format!("{}-configs", self.options.topic_prefix),
             threads: Vec::new(),
-            variables: variables(self.options.variables, &gate, &worker.files),
+            variables: variables(self.options.variables, &gate, self.options.is_private),
         };
         let thread = ServiceThread::spawn("registry", Priority::Normal, async move |stop| {
             let listener = self.registry.listener.map(asynchronous).transpose()?;
@@ -211,11 +213,9 @@ impl Sockets {
     }
 }
 
-fn variables(names: Vec<String>, gate: &Gate, files: &Files) -> Variables {
-    // A node that serves other machines shares no directory by default. Anybody there may be able to write a configuration.
-    let is_private =
-        !gate.has_logins() && !matches!(files, Files::Below(shared) if shared.is_empty());
-    match names.is_empty() && is_private {
+/// Without authentication, anybody who reaches a node can write a connector's configuration to its topic, and so read the shared variables.
+fn variables(names: Vec<String>, gate: &Gate, is_private: bool) -> Variables {
+    match names.is_empty() && is_private && !gate.has_logins() {
         true => Variables::All,
         false => Variables::Only(names),
     }

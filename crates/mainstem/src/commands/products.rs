@@ -19,11 +19,12 @@ pub(super) fn of_node(
     is_secured: bool,
 ) -> Result<NodeProducts, Failure> {
     let listeners = config.listeners().unwrap_or_default();
+    let is_private = listeners.iter().all(|it| is_local(&it.host, it.port));
     let settings = [&options.config, &options.flink.flink_client];
     let keeps = |behaviour| options.legacy.contains(&behaviour);
     let options = NodeOptions {
         alerts: read_alerts(&options.alerts)?,
-        services: services(&options.services),
+        services: services(&options.services, is_private),
         psql: port(options.psql),
         psql_legacy: PsqlLegacy {
             time_zone: keeps(LegacyBehaviour::TimeZone),
@@ -39,7 +40,7 @@ pub(super) fn of_node(
             directories: options.files.clone(),
             settings: settings.into_iter().flatten().cloned().collect(),
             states: options.state.disk().directory,
-            is_private: listeners.iter().all(|it| is_local(&it.host, it.port)),
+            is_private,
         },
         lake: options.lake.clone(),
         origins: options.allow_origin.clone(),
@@ -59,12 +60,13 @@ fn port(chosen: Option<Listen>) -> Port {
     }
 }
 
-pub(super) fn services(options: &cli::ServiceOptions) -> ServiceOptions {
+pub(super) fn services(options: &cli::ServiceOptions, is_private: bool) -> ServiceOptions {
     ServiceOptions {
         registry: port(options.registry),
         connect: port(options.connect),
         topic_prefix: options.connect_topics.clone(),
         variables: options.connect_env.clone(),
+        is_private,
         set_log_filter: crate::logging::set_filter,
     }
 }

@@ -21,7 +21,7 @@ pub(crate) async fn run(global: &Global, options: &cli::WorkerOptions) -> Result
         state_memory: options.state.state_memory,
         state_disk: options.state.disk(),
         flink: options.flink.read()?,
-        services: services(&options.services),
+        services: services(&options.services, true),
     })?;
     let line = format!("{} works for {}", products.name(), global.bootstrap);
     let urls = products.urls();

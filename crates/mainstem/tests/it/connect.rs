@@ -228,3 +228,27 @@ fn the_apis_listen_on_loopback_only() {
         );
     }
 }
+
+#[test]
+fn a_node_that_serves_other_machines_shares_only_the_named_variables() {
+    for (listen, options, is_shared) in [
+        ("127.0.0.1:0", "--files .", true),
+        ("0.0.0.0:0", "--insecure --files .", false),
+        (
+            "0.0.0.0:0",
+            "--insecure --files . --connect-env SECRET",
+            true,
+        ),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut command = Node::server(&dir.path().join("data"), listen);
+        command.args(options.split(' ')).current_dir(dir.path());
+        command.env("SECRET", SECRET);
+        let node = Node::spawn(command);
+        let validate = r#"PUT /connector-plugins/file-sink/config/validate {"connector.class":"file-sink","name":"x","file":"x","topics":"${env:SECRET}"}"#;
+        let response = request(node.url("connect").unwrap(), validate, JSON);
+        assert!(response.ends_with(" 200"), "{response}");
+        let is_refused = response.contains("--connect-env SECRET");
+        assert_eq!(is_refused, !is_shared, "{options}: {response}");
+    }
+}
