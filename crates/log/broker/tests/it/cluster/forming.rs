@@ -87,8 +87,15 @@ fn nodes_name_the_missing_ones_and_then_form_one_cluster() {
             create(&mut nodes.wire(id % 3 + 1), &name).0,
             ErrorCode::TopicAlreadyExists
         );
-        let asked = wire::topic(&mut nodes.wire(id), &format!("asked-at-{id}"));
-        assert_eq!(asked.topics[0].partitions[0].replica_nodes.len(), 3);
+        // Metadata doesn't wait for a controller. Until this node has heard from one, it tells the client to ask again.
+        let asked = until("the topic is created on demand", || {
+            let mut asked = wire::topic(&mut nodes.wire(id), &format!("asked-at-{id}"));
+            let is_unknown =
+                asked.topics[0].error_code == ErrorCode::UnknownTopicOrPartition.code();
+            (!is_unknown).then(|| asked.topics.remove(0))
+        });
+        assert_eq!(asked.error_code, ErrorCode::None.code());
+        assert_eq!(asked.partitions[0].replica_nodes.len(), 3);
     }
 }
 
