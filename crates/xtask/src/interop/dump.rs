@@ -1,11 +1,10 @@
 //! Runs Apache Kafka's DumpLogSegments on every file of a stopped node.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 
-use super::programs::class_path;
+use super::programs::{class_path, short_lived_jvm};
 
 /// Files per run of the tool.
 const FILES_PER_RUN: usize = 150;
@@ -81,7 +80,7 @@ fn dump(files: &[PathBuf], options: &[&str]) -> Result<()> {
         .map(|path| path.display().to_string())
         .collect::<Vec<_>>()
         .join(",");
-    let output = Command::new("java")
+    let output = short_lived_jvm()
         .args([
             "-Xmx256m",
             "-cp",

@@ -46,7 +46,7 @@ pub fn property(text: &str) -> Result<(String, String)> {
 pub fn run(options: Options) -> Result<()> {
     let settings = Settings {
         binary: options.built,
-        heap: &["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"],
+        heap: &[],
         properties: options.properties,
         features: &[],
         options: options.server,

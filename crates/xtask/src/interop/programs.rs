@@ -293,11 +293,20 @@ pub fn node(program: Program, script: &str) -> Result<Command> {
     Ok(command)
 }
 
+/// Without its optimising compiler, a JVM that runs for seconds needs less CPU time. Benchmarks must not use these options.
+const SHORT_LIVED_JVM: [&str; 2] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
+
+pub fn short_lived_jvm() -> Command {
+    let mut command = Command::new("java");
+    command.args(SHORT_LIVED_JVM);
+    command
+}
+
 /// Runs a tool of Apache Kafka. The caller adds the address after the last argument.
 pub fn tool(class: &str, address: &str) -> Result<Command> {
-    let mut command = Command::new("java");
+    let mut command = short_lived_jvm();
     command
-        .args(["-Xmx256m", "-XX:TieredStopAtLevel=1", "-cp", &class_path()?])
+        .args(["-Xmx256m", "-cp", &class_path()?])
         .arg(format!("org.apache.kafka.tools.{class}"))
         .arg(address);
     Ok(command)
@@ -309,6 +318,7 @@ pub fn java(program: Program, class: &str, class_path: &str) -> Result<Command> 
     std::fs::create_dir_all(&classes)?;
     must(
         Command::new("javac")
+            .args(SHORT_LIVED_JVM.map(|option| format!("-J{option}")))
             .arg("-cp")
             .arg(class_path)
             .arg("-sourcepath")
@@ -317,7 +327,11 @@ pub fn java(program: Program, class: &str, class_path: &str) -> Result<Command> 
             .arg(&classes)
             .arg(program.folder().join(format!("{class}.java"))),
     )?;
-    let mut command = Command::new("java");
+    let mut command = match program {
+        // Benchmarks use these programs too.
+        Program::Flink => Command::new("java"),
+        _ => short_lived_jvm(),
+    };
     command
         .arg("-Xmx256m")
         .arg("-cp")

@@ -13,7 +13,7 @@ use anyhow::{Context, Result, bail, ensure};
 use super::PROGRAM;
 use super::deadline::Deadline;
 use super::dump;
-use super::programs::{Program, class_path, must};
+use super::programs::{Program, class_path, must, short_lived_jvm};
 use super::systems::{LOG, Profile, Settings, System, TempDir, Which};
 
 /// Minimum number of `CHECK` lines: the initial data, two swaps, and the work after each.
@@ -84,7 +84,7 @@ fn formatted(profile: Profile) -> Result<()> {
     let mut system = System::start_on_formatted(dir.path().to_owned(), settings)?;
     let bootstrap = system.bootstrap();
     let make = ["--create", "--topic", "orders", "--bootstrap-server"];
-    let mut topics = Command::new("java");
+    let mut topics = short_lived_jvm();
     topics.args(["-cp", &class_path()?, "org.apache.kafka.tools.TopicCommand"]);
     must(topics.args(make).arg(&bootstrap))?;
     system.terminate()?;

@@ -12,7 +12,9 @@ const GO_LIMIT: &str = "20m";
 pub(super) fn command(package: &str, cases: &Cases) -> Command {
     let mut command = Command::new("go");
     command
-        .args(["test", "-v", "-count=1", "-timeout", GO_LIMIT, package])
+        .args([
+            "test", "-v", "-count=1", "-vet=off", "-timeout", GO_LIMIT, package,
+        ])
         .args(["-run", &pattern(cases)]);
     command
 }

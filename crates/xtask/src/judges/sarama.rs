@@ -54,7 +54,7 @@ pub fn run(place: &Place, cases: &Cases) -> Result<Cases> {
     let mut nodes = place.nodes_with(1, &[("auto.create.topics.enable", "false")])?;
     let mut tests = go_test::command(".", cases);
     tests
-        .args(["-tags=functional", "-vet=off"])
+        .arg("-tags=functional")
         .current_dir(sources)
         .env("BOOTSTRAP", nodes.bootstrap())
         .env("KAFKA_VERSION", KAFKA_VERSION);

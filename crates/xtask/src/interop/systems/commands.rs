@@ -5,10 +5,11 @@ use std::process::{Child, Command, Stdio};
 
 use anyhow::Result;
 
+use super::build::Profile;
 use super::settings::{Settings, Which};
 use crate::interop::lost_markers;
 use crate::interop::ports::free_port;
-use crate::interop::programs::{class_path, must, telling_class_path};
+use crate::interop::programs::{class_path, must, short_lived_jvm, telling_class_path};
 
 /// The file with a system's output, in its directory.
 pub const LOG: &str = "log";
@@ -47,7 +48,11 @@ pub(super) fn spawn(which: Which, dir: &Path, settings: &Settings, port: u16) ->
             command
         }
         Which::Kafka => {
-            let mut command = Command::new("java");
+            // Nothing is measured beside a debug build.
+            let mut command = match settings.profile {
+                Profile::Dev => short_lived_jvm(),
+                _ => Command::new("java"),
+            };
             command.args(settings.heap);
             if !settings.exchangeable {
                 command.args(lost_markers::LOGGING);
@@ -94,7 +99,7 @@ pub(super) fn write_properties(dir: &Path, port: u16, settings: &Settings) -> Re
 
 /// Apache Kafka's tool for directories.
 fn storage_tool() -> Result<Command> {
-    let mut tool = Command::new("java");
+    let mut tool = short_lived_jvm();
     tool.args(["-cp", &class_path()?, "kafka.tools.StorageTool"]);
     Ok(tool)
 }
