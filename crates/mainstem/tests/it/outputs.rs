@@ -133,6 +133,8 @@ fn a_node_serves_and_stops_cleanly_without_a_reader_of_its_log() {
 fn produce(node: &Node, stderr: Stdio, shown: impl FnOnce()) {
     let mut child = node
         .command(&["produce", "t"])
+        // A terminal without a type gets no progress line, and containers often have no TERM.
+        .env("TERM", "xterm")
         .stdin(Stdio::piped())
         .stderr(stderr)
         .spawn()
