@@ -1,4 +1,4 @@
-"""Runs crates/dataflow/convert/cases.txt through Apache's and Debezium's Java classes. `cargo test` runs the same file through ours.
+"""Runs crates/dataflow/convert/cases.txt through Apache's and Debezium's Java classes. `cargo tests` runs the same file through ours.
 
 Every line of output must be the same. In a case whose comment starts with "Differs", every line must differ.
 """
