@@ -100,10 +100,7 @@ fn count_all(binary: PathBuf) -> Result<Counts> {
             files,
         ]);
     })?;
-    // The port opens before the node is ready.
-    wait("the node is ready", START_MAX, || {
-        Ok(node.system.http().is_ok())
-    })?;
+    wait_until_ready(&node)?;
     let mut counter = Counter {
         process: node.system.process(),
         dir: dir.path(),
@@ -129,6 +126,13 @@ fn count_all(binary: PathBuf) -> Result<Counts> {
     Ok(counter.counts.into_iter().chain(views).chain(tls).collect())
 }
 
+/// The port opens before the node is ready.
+fn wait_until_ready(node: &Node) -> Result<()> {
+    wait("the node is ready", START_MAX, || {
+        Ok(node.system.log()?.contains("\nready in "))
+    })
+}
+
 /// The cost of a handshake shows which implementation of the elliptic curves the build of aws-lc has selected.
 fn count_handshakes(binary: &Path) -> Result<Counts> {
     let dir = TempDir::new("bench-instructions-tls")?;
@@ -144,9 +148,7 @@ fn count_handshakes(binary: &Path) -> Result<Counts> {
             ("ssl.keystore.location", &keystore.to_string_lossy()),
         ]));
     })?;
-    wait("the node is ready", START_MAX, || {
-        Ok(node.system.http().is_ok())
-    })?;
+    wait_until_ready(&node)?;
     let target = Target {
         address: &node.system.address_of("SSL")?,
         tls: Some(&tls),
