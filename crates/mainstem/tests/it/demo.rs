@@ -41,12 +41,11 @@ fn everything_counts_once_while_nodes_of_a_cluster_die() {
 #[ignore = "slow: `cargo tests` runs all tests"]
 fn the_demo_writes_its_own_files_if_the_node_must_not() {
     let dir = tempfile::tempdir().unwrap();
-    let mut server = Command::new(BINARY);
-    server.args(["server", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0"]);
-    server.arg("--data-dir").arg(dir.path().join("data"));
+    let mut server = Node::server(&dir.path().join("data"), "127.0.0.1:0");
     // As if it were on another machine.
     server.arg("--files").arg(dir.path().join("elsewhere"));
-    let node = Node::spawn(server);
+    let mut node = Node::spawn(server);
+    node.listen();
     check(&["--seconds", "2", "--bootstrap", &node.address]);
 }
 

@@ -3,6 +3,7 @@
 use std::io::Write;
 use std::net::TcpStream;
 
+use crate::connect::until;
 use crate::node::Node;
 
 /// Sends a request, and returns the status code and the body's lines.
@@ -57,12 +58,12 @@ fn rows_come_as_lines_of_json() {
             r#"{"id":2,"d":10}"#
         ]
     );
-    let metrics = send(&node, "GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n");
-    assert!(
-        metrics.contains("mainstem_job_up{job=\"v\"} 1\n"),
-        "{metrics}"
-    );
-    assert!(metrics.contains("mainstem_job_written_records_total{job=\"v\"} 2\n"));
+    // The process of the jobs reports its counters to the node a moment later.
+    until("the view's metrics", || {
+        let metrics = send(&node, "GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n");
+        metrics.contains("mainstem_job_up{job=\"v\"} 1\n")
+            && metrics.contains("mainstem_job_written_records_total{job=\"v\"} 2\n")
+    });
 
     // Browsers send such requests for any web page.
     let text = "Host: localhost\r\nContent-Type: text/plain\r\n";

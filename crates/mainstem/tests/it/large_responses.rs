@@ -137,7 +137,7 @@ fn a_response_over_its_budget_is_rejected_before_it_uses_memory() {
         let mut wire = Wire::to(&node);
         assert!(wire.send(&bytes));
         assert!(wire.frame().is_none(), "{what}: answered");
-        let peak = node.peak_memory() - before;
+        let peak = node.peak_memory().saturating_sub(before);
         // The frame, 128 MiB for its decoded form, 128 MiB for the response, and some slack for the allocator.
         let limit = u64::try_from(bytes.len()).unwrap() + (128 + 128 + 8) * MIB;
         println!("{what}: {} of {} MiB", peak / MIB, limit / MIB);

@@ -12,8 +12,10 @@
 //! | `until LINE` | the same, once the line succeeds |
 //! | `list KEY LINE` | the values of that key in its JSON |
 //! | `help COMMAND` | subcommands, options, their choices and their variables |
-//! | `metrics LINE` | the families that it prints, with their types and labels |
+//! | `metrics LINE` | the families that it prints, with their types and labels, once the monitor has sampled them |
 //! | `openapi LINE` | the routes, parameters and schemas that it prints |
+
+use std::time::{Duration, Instant};
 
 use super::names::{self, Names};
 use super::{FROZEN, Shell, cluster, releases};
@@ -21,6 +23,8 @@ use crate::connect::until;
 
 const INDENT: &str = "    ";
 const WIDTH: usize = 160;
+/// Longer than the monitor's longest pause.
+const SAMPLE_WAIT: Duration = Duration::from_secs(70);
 
 /// What a call has shown.
 struct Outcome {
@@ -101,9 +105,18 @@ fn breaks(file: &str, outcomes: &mut Vec<Outcome>) -> Vec<String> {
     let performed = outcomes.iter().take(calls.len()).map(|it| it.call.as_str());
     if !performed.eq(calls.iter().map(|it| it.0)) {
         outcomes.clear();
-        for &(call, _) in &calls {
-            let (found, err) = perform(&mut shell, call);
-            let call = call.to_owned();
+        for (call, recorded) in &calls {
+            let began = Instant::now();
+            let (mut found, mut err) = perform(&mut shell, call);
+            // Some metrics come from the monitor, which samples them. A scrape doesn't wake it, but the console does.
+            while call.starts_with("metrics ")
+                && !recorded.iter().all(|name| names::has(&found, name))
+                && began.elapsed() < SAMPLE_WAIT
+            {
+                shell.run("node GET /api/counts", "");
+                (found, err) = perform(&mut shell, call);
+            }
+            let call = (*call).to_owned();
             outcomes.push(Outcome { call, found, err });
         }
     }
