@@ -77,6 +77,8 @@ pub enum Origin<K> {
 pub struct Context<'a> {
     /// The current time.
     pub now: Timestamp,
+    /// False if `now` may be far ahead. Timers still run, but nothing expires by age.
+    pub is_time_confirmed: bool,
     pub cluster: &'a dyn Cluster,
     pub random: &'a mut dyn FnMut() -> u64,
     /// Takes one of the driver's spare producer ids. `None` if there are none at the moment.

@@ -38,6 +38,7 @@ use crate::{Cluster, Context, Decision, Origin, RequestId, StateMachine, TimerCh
 /// The context of a decision, which collects its records, replies and timers.
 pub(crate) struct Turn<'a> {
     pub(crate) now_ms: i64,
+    is_time_confirmed: bool,
     pub(crate) random: &'a mut dyn FnMut() -> u64,
     pub(crate) cluster: &'a dyn Cluster,
     pub(crate) decision: Decision<Groups>,
@@ -90,6 +91,7 @@ impl StateMachine for Groups {
     fn decide(&self, soft: &mut Soft, input: GroupInput, cx: &mut Context<'_>) -> Decision<Self> {
         let mut turn = Turn {
             now_ms: cx.now.0,
+            is_time_confirmed: cx.is_time_confirmed,
             random: cx.random,
             cluster: cx.cluster,
             decision: Decision::default(),
@@ -210,7 +212,9 @@ impl Groups {
                 self.deadline_missed(soft, turn, &group, &member);
             }
             TimerKey::Expiry => {
-                self.expire_offsets(soft, turn);
+                if turn.is_time_confirmed {
+                    self.expire_offsets(soft, turn);
+                }
                 turn.arm(TimerKey::Expiry, self.settings().expiry_check_ms);
             }
         }

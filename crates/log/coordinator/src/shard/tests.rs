@@ -95,6 +95,7 @@ impl Fixture {
         let mut cx = Context {
             cluster: &crate::FixedCluster::default(),
             now: Timestamp(self.now),
+            is_time_confirmed: true,
             random: &mut || 4,
             next_producer_id: &mut || None,
         };

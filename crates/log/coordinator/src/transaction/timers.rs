@@ -25,7 +25,9 @@ impl Transactions {
                 turn.arm(TimerKey::Timeouts, self.settings().timeout_check_ms);
             }
             TimerKey::Expiry => {
-                self.expire_ids(turn);
+                if turn.cx.is_time_confirmed {
+                    self.expire_ids(turn);
+                }
                 turn.arm(TimerKey::Expiry, self.settings().expiry_check_ms);
             }
             TimerKey::Markers { transactional_id } => self.retry_markers(turn, &transactional_id),

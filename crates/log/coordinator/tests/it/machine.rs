@@ -27,6 +27,7 @@ pub(crate) struct Machine {
     shard: Shard<Groups>,
     log: Log,
     now_ms: i64,
+    is_clock_doubted: bool,
     random: u64,
 }
 
@@ -45,6 +46,7 @@ impl Default for Machine {
             shard: Shard::new(Groups::new(settings())),
             log: Log::default(),
             now_ms: 0,
+            is_clock_doubted: false,
             random: 0,
         };
         machine.input(GroupInput::Loaded);
@@ -65,6 +67,10 @@ impl Machine {
         let mut out = match expanded.split_whitespace().next() {
             Some("tick") => self.tick(&expanded),
             Some("reload") => self.reload(),
+            Some("clock") => {
+                self.is_clock_doubted = expanded == "clock doubted";
+                String::new()
+            }
             Some("disk") => {
                 self.log.is_full = expanded == "disk full";
                 String::new()
@@ -99,6 +105,7 @@ impl Machine {
         let mut cx = Context {
             cluster: &FixedCluster::default(),
             now: Timestamp(self.now_ms),
+            is_time_confirmed: !self.is_clock_doubted,
             random: &mut random,
             next_producer_id: &mut || None,
         };

@@ -66,6 +66,7 @@ transcripts! {
     refusals
     deletion_and_expiry
     expiry_in_rebalance
+    expiry_needs_a_confirmed_clock
     full_disk
     pending_offsets
     pending_offsets_removed

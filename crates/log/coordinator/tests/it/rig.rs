@@ -72,6 +72,7 @@ impl Rig {
         let mut cx = Context {
             cluster: &self.cluster,
             now: Timestamp(self.now_ms),
+            is_time_confirmed: true,
             random: &mut || {
                 self.counter += 1;
                 self.counter

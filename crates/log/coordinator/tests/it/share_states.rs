@@ -67,6 +67,7 @@ impl Rig {
     fn tell(&mut self, input: StateInput) -> Option<Result<StateReply, ErrorCode>> {
         let mut cx = Context {
             now: Timestamp(self.now_ms),
+            is_time_confirmed: true,
             cluster: &self.cluster,
             random: &mut || 0,
             next_producer_id: &mut || None,

@@ -32,6 +32,7 @@ fn give(shard: &mut Shard<Groups>, log: &mut Log, now_ms: i64, input: GroupInput
     let mut cx = Context {
         cluster: &FixedCluster::default(),
         now: Timestamp(now_ms),
+        is_time_confirmed: true,
         random: &mut random,
         next_producer_id: &mut || None,
     };

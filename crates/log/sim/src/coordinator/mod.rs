@@ -129,6 +129,7 @@ impl<M: Simulated> Coordinator for Shard<M> {
         cluster.settings.streams.initial_delay_ms = 0;
         let mut context = Context {
             now: Timestamp(0),
+            is_time_confirmed: true,
             cluster: &cluster,
             random: &mut || number,
             next_producer_id: &mut || Some(number.cast_signed()),

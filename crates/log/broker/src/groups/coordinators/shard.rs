@@ -271,6 +271,7 @@ impl<M: Machine> Driver<M> {
                 source: &self.source,
             },
             now: Timestamp(self.clock.steady_ms()),
+            is_time_confirmed: self.clock.now_ms().is_some(),
             random: &mut random,
             next_producer_id: &mut || self.producer_ids.take(),
         };

@@ -63,6 +63,7 @@ pub(super) struct Driver {
     pub(super) shard: Shard<Transactions>,
     pub(super) log: Log,
     pub(super) now_ms: i64,
+    pub(super) is_time_confirmed: bool,
     pub(super) next_producer_id: i64,
     pub(super) has_producer_ids: bool,
     pub(super) level: TransactionVersion,
@@ -76,6 +77,7 @@ impl Driver {
             shard: Shard::new(Transactions::new(settings.clone())),
             log: Log::default(),
             now_ms: 0,
+            is_time_confirmed: true,
             next_producer_id: 1_000,
             has_producer_ids: true,
             level: TransactionVersion::V2,
@@ -114,6 +116,7 @@ impl Driver {
         let mut cx = Context {
             cluster: &FixedCluster::default(),
             now: Timestamp(self.now_ms),
+            is_time_confirmed: self.is_time_confirmed,
             random: &mut random,
             next_producer_id: &mut next_producer_id,
         };

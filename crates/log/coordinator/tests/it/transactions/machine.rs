@@ -58,6 +58,10 @@ impl Machine {
     pub(super) fn perform(&mut self, command: &str) -> String {
         match command.split_whitespace().next().unwrap() {
             "tick" => self.tick(number(command, "ms").unwrap()),
+            "clock" => {
+                self.driver.is_time_confirmed = command == "clock confirmed";
+                String::new()
+            }
             "reload" => {
                 let step = self.driver.load();
                 self.show(step)
