@@ -2,7 +2,7 @@
 
 mod banner;
 mod cluster;
-mod secure;
+pub(crate) mod secure;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;

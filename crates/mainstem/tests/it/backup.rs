@@ -5,6 +5,7 @@ use std::path::Path;
 use crate::connect::until;
 use crate::examples::reserve_port;
 use crate::node::Node;
+use crate::secured::{Secured, fails};
 
 fn start(dir: &Path, name: &str) -> Node {
     let bucket = format!("backup.bucket=file://{}/bucket", dir.display());
@@ -189,4 +190,23 @@ fn a_tier_gets_no_backup_in_a_mistyped_bucket() {
     until("the cause", || {
         node.run("backup status").out.contains("Correct --bucket")
     });
+}
+
+#[test]
+fn the_copy_of_a_secured_node_needs_logins() {
+    let dir = tempfile::tempdir().unwrap();
+    let bucket = format!("backup.bucket=file://{}/bucket", dir.path().display());
+    let old = Secured::start(&dir.path().join("old"), &[&bucket]);
+    old.must("topic create orders");
+    old.must("backup --wait");
+    for (name, flag) in [("copy", "--drill"), ("new", "")] {
+        restore(&old.node, dir.path(), &format!("{name} {flag}"));
+        // The address is taken, so a node that passes the guard ends too.
+        let open = Node::server(&dir.path().join(name), &old.node.address);
+        fails(open, 2, &["was secured"]);
+    }
+    let mut command = Node::server(&dir.path().join("copy"), "127.0.0.1:0");
+    command.args(["--secure", "--reset-admin", "-o", &bucket]);
+    let copy = Secured::spawn(&dir.path().join("copy"), command);
+    assert!(copy.must("topic list").out.contains("orders"));
 }

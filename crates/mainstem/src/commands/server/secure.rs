@@ -11,6 +11,7 @@ use std::net::{Ipv4Addr, SocketAddr, ToSocketAddrs};
 use std::path::Path;
 
 use mainstem_broker::{NodeConfig, Properties, RunningNode, STANDARD_AUTHORIZER, SecurityProtocol};
+use mainstem_metadata::{AUDIT_TOPIC, MetadataImage};
 
 use super::banner::Apis;
 use super::{data_dir, given_properties};
@@ -19,7 +20,7 @@ use crate::cli::{LogFormat, ServerOptions};
 use crate::failure::Failure;
 use admin::{ADMIN, Admin};
 use certificates::Certificates;
-use files::{AUTHORITY_KEY, KEYSTORE};
+use files::{AUTHORITY_KEY, KEYSTORE, RESTORED};
 use mainstem_terminal::streams::stderr;
 
 const AUTHORIZER: &str = "authorizer.class.name";
@@ -78,7 +79,7 @@ fn check_stays_closed(
     properties: &Properties,
     dir: &Path,
 ) -> Result<(), Failure> {
-    let was_secured = [AUTHORITY_KEY, KEYSTORE]
+    let was_secured = [AUTHORITY_KEY, KEYSTORE, RESTORED]
         .iter()
         .any(|file| dir.join(file).exists());
     let has_acls = properties
@@ -94,6 +95,20 @@ fn check_stays_closed(
         ),
         "keep it secured: --secure   ·   open it all the same: --insecure",
     ))
+}
+
+/// A backup has no keys, so the copy of a secured cluster gets a marker instead. Returns true if the cluster was secured.
+///
+/// Only a cluster with an authorizer can create ACLs. With `--secure` it may have none, but it has its admin and an audit log.
+pub(crate) fn keep_copy_closed(dir: &Path, image: &MetadataImage) -> Result<bool, Failure> {
+    let has_admin = image.users().credentials(ADMIN).next().is_some();
+    let was_secured = !image.acls().is_empty() || has_admin && image.topic(AUDIT_TOPIC).is_some();
+    if was_secured {
+        files::make_private(dir)?;
+        let text = "This is a copy of a cluster with ACLs. A start needs --secure, an authorizer, or --insecure.\n";
+        files::write(dir, RESTORED, text)?;
+    }
+    Ok(was_secured)
 }
 
 /// HTTP reaches as far as `--listen` does. Addresses that the user gave stay.

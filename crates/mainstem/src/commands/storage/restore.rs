@@ -18,7 +18,7 @@ use tokio::runtime::Handle;
 use crate::cli::backup::RestoreOptions;
 use crate::cli::{Global, PlaceOptions};
 use crate::commands::bucket::{self, Backups};
-use crate::commands::server::{data_dir, read_properties};
+use crate::commands::server::{data_dir, read_properties, secure};
 use crate::failure::Failure;
 use crate::output::{Column, bytes, rows, say, warn};
 
@@ -58,13 +58,13 @@ pub(super) async fn run(global: &Global, options: RestoreOptions) -> Result<(), 
     let is_drill = options.drill;
     #[cfg(not(feature = "products"))]
     let is_drill = false;
+    let image = point.image.clone();
     let plan = mainstem_broker::RestoreOptions {
         dir: dir.clone(),
         properties,
         leap: Leap::find(&backups.store, name, &backups.all, options.gap, now_ms()).await?,
         store: backups.store,
         point,
-
         is_drill,
         emptied: options.empty.iter().cloned().collect(),
     };
@@ -75,6 +75,7 @@ pub(super) async fn run(global: &Global, options: RestoreOptions) -> Result<(), 
     };
     let restoration =
         blocking(move |runtime| Restoration::download(plan, runtime, &|| bar.inc(1))).await?;
+    let is_secured = secure::keep_copy_closed(&dir, &image)?;
     #[cfg(feature = "products")]
     if is_drill {
         pause(global, &restoration).await?;
@@ -88,7 +89,10 @@ pub(super) async fn run(global: &Global, options: RestoreOptions) -> Result<(), 
         bytes(global, restoration.bytes.cast_signed()),
     ];
     rows(global, COLUMNS, &[row])?;
-    say(global, &next_steps(&dir, &options.url, is_drill));
+    say(
+        global,
+        &next_steps(&dir, &options.url, is_drill, is_secured),
+    );
     Ok(())
 }
 
@@ -116,9 +120,10 @@ fn check(point: &Point, options: &RestoreOptions) -> Result<(), Failure> {
     Ok(())
 }
 
-fn next_steps(dir: &Path, url: &str, is_drill: bool) -> String {
+fn next_steps(dir: &Path, url: &str, is_drill: bool, is_secured: bool) -> String {
+    let secure = if is_secured { " --secure" } else { "" };
     let start = format!(
-        "mainstem server --data-dir {} --bucket {}",
+        "mainstem server{secure} --data-dir {} --bucket {}",
         quoted(&dir.to_string_lossy()),
         quoted(url)
     );

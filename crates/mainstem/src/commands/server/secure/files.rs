@@ -13,6 +13,8 @@ pub(super) const AUTHORITY: &str = "ca.pem";
 pub(super) const AUTHORITY_KEY: &str = "ca.key";
 /// The node's key and certificate.
 pub(super) const KEYSTORE: &str = "node.pem";
+/// Marks a directory that was restored from the backup of a secured cluster.
+pub(super) const RESTORED: &str = "secured.txt";
 /// The admin's client properties: for Java and Mainstem, and for librdkafka.
 pub(super) const JAVA: &str = "admin.properties";
 pub(super) const LIBRDKAFKA: &str = "admin.librdkafka.properties";
