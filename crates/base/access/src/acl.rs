@@ -119,7 +119,7 @@ impl Acl {
     }
 
     /// True if the ACL names the operation, or `ALL`.
-    pub(crate) fn names(&self, operation: Operation) -> bool {
+    pub fn names(&self, operation: Operation) -> bool {
         self.operation == operation || self.operation == Operation::All
     }
 

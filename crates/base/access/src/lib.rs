@@ -30,5 +30,5 @@ pub use policy::{Policy, Verdict};
 pub use principal::{Caller, Principal};
 pub use resource::{Operation, Resource, ResourceType};
 pub use rights::{Denied, Rights};
-pub use role::Role;
+pub use role::{Role, own_groups, own_transactional_ids};
 pub use sessions::{ChangeFuture, SessionChange, SessionStore};

@@ -33,6 +33,12 @@ pub const PREFIX: &str = "mainstem.";
 pub const COLUMNS_PROPERTY: &str = "mainstem.columns";
 /// A property that only DescribeConfigs has, on request: the topic's id, the id of the first topic that had its offsets, and its phase as a mirror.
 pub const ORIGIN_PROPERTY: &str = "mainstem.origin";
+/// A state in a ListGroups request, followed by a topic's name. It asks for the jobs that have read the topic. See `docs/adr/0064-replacing-a-topic.md`.
+pub const READERS_FILTER: &str = "mainstem.readers:";
+/// The `acks` of a Produce request that only validates its batches. Other brokers reject the value, so they append nothing either.
+pub const DRY_RUN_ACKS: i16 = i16::from_be_bytes(*b"dr");
+/// The group of a sink connector, unless an option renames it.
+pub const CONNECTOR_GROUP_PREFIX: &str = "connect-";
 
 /// What the node uses a name for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -121,4 +127,9 @@ pub fn is_reserved(topic: &str) -> bool {
 /// True for a folder that is named like a partition, but holds the metadata.
 pub fn is_own_folder(folder: &str) -> bool {
     folder.strip_suffix("-0").and_then(purpose) == Some(Purpose::Folder)
+}
+
+/// The view, sink or connector that commits its positions in this group.
+pub fn job_of_group(group: &str) -> Option<&str> {
+    (group.strip_prefix(PREFIX)).or(group.strip_prefix(CONNECTOR_GROUP_PREFIX))
 }

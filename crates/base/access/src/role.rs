@@ -137,16 +137,7 @@ fn operator(principal: &Principal) -> Vec<Acl> {
         acls.extend(changes.map(|operation| deny(operation, pattern.clone())));
     }
     acls.extend(own_groups().map(|pattern| deny(Delete, pattern)));
-    // A second writer with one of these ids would fence the node's.
-    acls.extend([
-        deny(
-            Write,
-            Pattern::literal(TransactionalId, "mainstem-registry"),
-        ),
-        deny(Write, Pattern::prefixed(TransactionalId, CONNECT)),
-        deny(Write, Pattern::prefixed(TransactionalId, RENAMED_CONNECT)),
-        deny(Write, Pattern::prefixed(TransactionalId, JOBS)),
-    ]);
+    acls.extend(own_transactional_ids().map(|pattern| deny(Write, pattern)));
     acls
 }
 
@@ -168,11 +159,21 @@ fn admin(principal: &Principal) -> Vec<Acl> {
 }
 
 /// The groups of the node's products. A foreign member would take their work away.
-fn own_groups() -> [Pattern; 4] {
+pub fn own_groups() -> [Pattern; 4] {
     [
         Pattern::literal(Group, CONNECT),
         Pattern::prefixed(Group, RENAMED_CONNECT),
         Pattern::literal(Group, "mainstem-jobs"),
         Pattern::prefixed(Group, JOBS),
+    ]
+}
+
+/// The transactional ids of the node's products. A second writer with one of them would fence the node's.
+pub fn own_transactional_ids() -> [Pattern; 4] {
+    [
+        Pattern::literal(TransactionalId, "mainstem-registry"),
+        Pattern::prefixed(TransactionalId, CONNECT),
+        Pattern::prefixed(TransactionalId, RENAMED_CONNECT),
+        Pattern::prefixed(TransactionalId, JOBS),
     ]
 }

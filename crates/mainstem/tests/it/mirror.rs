@@ -5,7 +5,7 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::connect::{JSON, request, until};
-use crate::node::{Done, Node};
+use crate::node::{Done, Node, run};
 use crate::secured::{Secured, fails, succeeded};
 
 const ORDER: &str = r#"{"type":"record","name":"Order","fields":[{"name":"n","type":"long"}]}"#;
@@ -421,4 +421,38 @@ fn only_who_may_alter_the_cluster_gives_orders() {
             .out
             .starts_with("orders\t")
     );
+}
+
+#[test]
+fn copied_acls_leave_the_own_groups_closed() {
+    let dir = tempfile::tempdir().unwrap();
+    let acls = [
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "super.users=User:ANONYMOUS",
+    ];
+    let source = Node::start_with(&dir.path().join("a"), "127.0.0.1:0", &acls);
+    source.must("topic create orders");
+    for acl in ["read topic:orders", "all group:*", "all transactional-id:*"] {
+        source.must(&format!("acl allow app {acl}"));
+    }
+    let here = Secured::start(&dir.path().join("b"), &[]);
+    let create = format!("mirror create old --from {}", source.address);
+    let planned = here.must(&format!("{create} --dry-run")).out;
+    assert!(
+        planned.contains("DENYs for this cluster's own groups"),
+        "{planned}"
+    );
+    here.must(&create);
+    let is_allowed =
+        |what: &str| run(here.admin(&format!("acl check app {what}")), "").code == Some(0);
+    until("the ACLs", || {
+        is_allowed("read group:new") && is_allowed("write transactional-id:new")
+    });
+    for what in [
+        "delete group:mainstem.totals",
+        "read group:mainstem-jobs",
+        "write transactional-id:mainstem.totals",
+    ] {
+        assert!(!is_allowed(what), "{what}");
+    }
 }

@@ -63,8 +63,13 @@ pub fn survey<'a>(
                     .map(|it| it.name.as_str())
                     .filter(|it| !mirrored.contains(it)),
             );
-            let compared =
-                acls::compare((source, cluster), &mirrored, &others, &mut survey.found).await?;
+            let compared = acls::compare(
+                (source, cluster),
+                (&mirrored, &others),
+                &[],
+                &mut survey.found,
+            )
+            .await?;
             let wanted = compared.into_iter().flat_map(|it| it.0);
             survey
                 .follows

@@ -1,18 +1,20 @@
 //! Copies the ACLs that concern the mirrored topics.
 //!
-//! Invariants: an ACL of the source allows nothing on another topic of this cluster. No step allows more than its start or its end.
-//! A link deletes only what it has created.
+//! Invariants: an ACL of the source allows nothing on another topic of this cluster, or on the groups and transactional ids of its jobs.
+//! No step allows more than its start or its end. A link deletes only what it has created.
+
+mod guards;
 
 use std::collections::BTreeSet;
 
-use mainstem_access::own_names::{PREFIX, TOPICS};
+use mainstem_access::own_names::{CONNECTOR_GROUP_PREFIX, PREFIX, TOPICS};
 use mainstem_access::{
     Acl, AclFilter, Host, Operation, Pattern, PatternType, Permission, Principal, Resource,
     ResourceType,
 };
 use mainstem_client::Cluster;
 use mainstem_link::status::Status;
-use mainstem_link::{Memo, Order};
+use mainstem_link::{Link, Memo, Order};
 
 use super::{Both, Findings};
 use crate::error::{MirrorError, Side};
@@ -20,10 +22,11 @@ use crate::limits::ITEMS_PER_REQUEST;
 use crate::source::Source;
 
 /// What the source has that should follow, and what this cluster has. `None` if there is nothing to compare.
+/// `copied` are the ACLs that links have created here.
 pub(crate) async fn compare(
     (source, cluster): (&Source, &Cluster),
-    mirrored: &[&str],
-    others: &[&str],
+    (mirrored, others): (&[&str], &[&str]),
+    copied: &[Acl],
     found: &mut Findings,
 ) -> Result<Option<(BTreeSet<Acl>, BTreeSet<Acl>)>, MirrorError> {
     let theirs = match source.cluster.acls_if_any(&AclFilter::default()).await {
@@ -36,8 +39,8 @@ pub(crate) async fn compare(
     let Some(theirs) = theirs else {
         return Ok(None);
     };
-    let wanted = select(&theirs, mirrored, others);
-    let principals = BTreeSet::from_iter(wanted.iter().map(|it| &it.principal));
+    let mut wanted = select(&theirs, mirrored, others);
+    let principals = BTreeSet::from_iter(wanted.iter().map(|it| it.principal.clone()));
     let Some(ours) = cluster.acls_if_any(&AclFilter::default()).await.here()? else {
         let why = "its ACLs stay behind, because this cluster has none and allows everything";
         principals
@@ -67,7 +70,43 @@ pub(crate) async fn compare(
             "it has ACLs, but no password here; no API returns passwords: mainstem user create";
         found.note_of(("principal", principal.as_str()), why);
     }
+    let named = theirs.iter().chain(&ours).map(|it| it.principal.clone());
+    let named = named.chain(users.iter().map(|it| Principal::user(it)));
+    let local = guards::Local {
+        acls: Vec::from_iter(ours.iter().filter(|it| !copied.contains(it)).cloned()),
+        groups: own_connector_groups(source, cluster).await?,
+        principals: named.filter(|it| it.name() != "*").collect(),
+    };
+    for principal in guards::add(&mut wanted, &local) {
+        let why = match principal.name() {
+            "*" => {
+                "its ACLs would open this cluster's own groups or transactional ids, so each known user gets them with DENYs"
+            }
+            _ => "its ACLs get DENYs for this cluster's own groups and transactional ids",
+        };
+        found.note_of(("principal", principal.as_str()), why);
+    }
     Ok(Some((wanted, ours.into_iter().collect())))
+}
+
+/// The groups of connectors that the source doesn't have. The others belong to workers that may move here.
+async fn own_connector_groups(
+    source: &Source,
+    cluster: &Cluster,
+) -> Result<Vec<String>, MirrorError> {
+    let here = cluster
+        .groups()
+        .await
+        .here()?
+        .into_iter()
+        .map(|it| it.group);
+    let mut own = BTreeSet::from_iter(here.filter(|it| it.starts_with(CONNECTOR_GROUP_PREFIX)));
+    if !own.is_empty() {
+        for theirs in source.cluster.groups().await.at_source()? {
+            own.remove(&theirs.group);
+        }
+    }
+    Ok(own.into_iter().collect())
 }
 
 pub(super) async fn follow(
@@ -89,11 +128,13 @@ pub(super) async fn follow(
     let others = image.topics().map(|it| it.name.as_str());
     let others = Vec::from_iter(others.filter(|it| !status.topics.contains_key(*it)));
     let cluster = both.site.cluster().await?;
-    let Some((wanted, ours)) = compare((both.source, cluster), &mirrored, &others, found).await?
-    else {
+    let made_by = |link: &str| Vec::from_iter(Memo::all(&image, link).iter().filter_map(from_memo));
+    let copied = Vec::from_iter(Link::names(&image).flat_map(|it| made_by(it)));
+    let compared = compare((both.source, cluster), (&mirrored, &others), &copied, found).await?;
+    let Some((wanted, ours)) = compared else {
         return Ok(());
     };
-    let made = Vec::from_iter(Memo::all(&image, both.name).iter().filter_map(from_memo));
+    let made = made_by(both.name);
     // The source's rights are revoked once its topics have moved.
     let kept = select(&made, &promoted, &[]);
     let is_kept = |it: &Acl| {
