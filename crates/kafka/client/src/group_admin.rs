@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, HashSet};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use mainstem_access::own_names::READERS_FILTER;
 use mainstem_protocol::messages::describe_groups_response::DescribedGroupMember;
 use mainstem_protocol::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -116,6 +117,30 @@ impl Cluster {
             };
             retry(self.deadline(), attempt).await
         })
+    }
+
+    /// True if a view, sink or connector has read the topic, and this client may not describe its group. Only Mainstem can tell, so other
+    /// brokers give false.
+    pub async fn has_hidden_readers(&self, topic: &str) -> Result<bool, ClientError> {
+        let request = ListGroupsRequest {
+            states_filter: vec![format!("{READERS_FILTER}{topic}").into()],
+            ..ListGroupsRequest::default()
+        };
+        let attempt = || async {
+            for broker in self.broker_ids().await? {
+                let response = match self.ask_broker(broker, request.clone()).await {
+                    // Apache Kafka has the filter since 2.6.
+                    Err(ClientError::Encode { .. }) => continue,
+                    response => response?,
+                };
+                check(&format!("topic {topic}"), response.error_code, None)?;
+                if response.groups.iter().any(|it| it.group_id.is_empty()) {
+                    return Ok(true);
+                }
+            }
+            Ok(false)
+        };
+        retry(self.deadline(), attempt).await
     }
 
     /// The coordinator of a group, for quick requests.

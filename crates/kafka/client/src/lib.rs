@@ -78,7 +78,7 @@ pub use offsets::OffsetSpec;
 pub use options::ClusterOptions;
 pub use origin::Origin;
 pub use producer::{
-    Delivered, Deliveries, Delivery, HeaderSlices, NewRecord, Producer, ProducerOptions,
+    Delivered, Deliveries, Delivery, DryRun, HeaderSlices, NewRecord, Producer, ProducerOptions,
     RejectedRecord, SendError,
 };
 pub use quota_admin::{Quota, QuotaEntity};

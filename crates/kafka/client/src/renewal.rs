@@ -58,6 +58,23 @@ impl Renewal {
         self
     }
 
+    /// Fails if `user` couldn't create the topic again. A setting can need more permissions than the topic itself.
+    pub async fn check(&self, user: &Cluster) -> Result<(), ClientError> {
+        match user.create_topic(&self.new_topic(), true).await {
+            Err(error) if error.code() != Some(ErrorCode::TopicAlreadyExists) => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    fn new_topic(&self) -> NewTopic {
+        NewTopic {
+            name: self.topic.clone(),
+            partitions: self.partitions.try_into().ok(),
+            replication_factor: self.replicas,
+            configs: self.configs.clone().into_iter().collect(),
+        }
+    }
+
     /// `user` deletes and creates the topic.
     pub async fn apply(&self, cluster: &Cluster, user: &Cluster) -> Result<(), ClientError> {
         let is_old = async || {
@@ -65,14 +82,10 @@ impl Renewal {
             found.map(|it| it.is_some_and(|it| it.id == self.id))
         };
         if is_old().await? {
+            self.check(user).await?;
             user.delete_topic(&self.topic).await?;
         }
-        let new = NewTopic {
-            name: self.topic.clone(),
-            partitions: self.partitions.try_into().ok(),
-            replication_factor: self.replicas,
-            configs: self.configs.clone().into_iter().collect(),
-        };
+        let new = self.new_topic();
         let began = Instant::now();
         while is_old().await? {
             if began.elapsed() > LAG_MAX {

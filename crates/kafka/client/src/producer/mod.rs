@@ -5,6 +5,7 @@
 
 mod buffer;
 mod delivery;
+mod dry_run;
 mod error;
 mod sender;
 
@@ -26,6 +27,7 @@ use buffer::Buffer;
 
 pub(crate) use buffer::Identity;
 pub use delivery::{Delivered, Deliveries, Delivery};
+pub use dry_run::DryRun;
 pub use error::{RejectedRecord, SendError};
 
 /// How to produce.

@@ -2,7 +2,7 @@
 //!
 //! Stage one validates and appends, in request order. The first batch of a transaction in a partition also waits for the transaction coordinator.
 //! With acks = all, stage two waits until the batches are committed. The response reports failures for each partition. With acks = 0 there is no
-//! response, and a failure closes the connection.
+//! response, and a failure closes the connection. With [`DRY_RUN_ACKS`], an extension, the batches are only validated.
 
 mod enforcement;
 mod verification;
@@ -11,6 +11,7 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use mainstem_access::Operation::Write;
+use mainstem_access::own_names::DRY_RUN_ACKS;
 use mainstem_metadata::{AUDIT_TOPIC, is_internal};
 use mainstem_protocol::batch::says_transactional;
 use mainstem_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
@@ -32,7 +33,7 @@ use crate::limits::{RECORD_ERRORS_MAX, TURN_ENTRIES};
 use crate::observe::metrics::Volume;
 use crate::replica::partition::{Conditions, Lack, Leadership, PartitionError};
 use crate::replica::partitions::TopicKey;
-use enforcement::append_checked;
+use enforcement::{append_checked, dry_run};
 use verification::{Unverified, verify};
 
 /// Memory for one partition of the response.
@@ -167,7 +168,7 @@ impl Rules {
         if records.is_none_or(|records| records.is_empty()) {
             return Err(ProduceError::NoBatch);
         }
-        if !matches!(self.acks, -1..=1) {
+        if !matches!(self.acks, -1..=1 | DRY_RUN_ACKS) {
             return Err(ProduceError::Acks);
         }
         let may_write_internal = match partition.topic == AUDIT_TOPIC {
@@ -301,6 +302,11 @@ async fn append(
     let partition = rules.partition(cx, topic, &data)?;
     let records = data.records.and_then(RecordBatches::into_memory);
     let records = records.unwrap_or_default();
+    if rules.acks == DRY_RUN_ACKS {
+        let checked = Box::pin(dry_run(cx, &partition, records)).await;
+        checked.map_err(|error| ProduceError::Contract(Box::new(error)))?;
+        return Ok((partition, refused(data.index, ErrorCode::None, None), -1));
+    }
     let bytes = records.len();
     let space = &cx.node.space;
     let has_reserve = cx.listener.is_cluster()

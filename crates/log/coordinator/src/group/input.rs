@@ -190,6 +190,11 @@ pub enum GroupInput {
     List {
         id: RequestId,
     },
+    /// Lists the groups that have committed an offset after a record of the topic.
+    ListReaders {
+        id: RequestId,
+        topic: Str,
+    },
     /// DescribeGroups, for one group.
     Describe {
         id: RequestId,
@@ -221,6 +226,7 @@ impl GroupInput {
             | Self::DeleteOffsets { id, .. }
             | Self::Delete { id, .. }
             | Self::List { id }
+            | Self::ListReaders { id, .. }
             | Self::Describe { id, .. } => Origin::Request(*id),
             Self::Loaded | Self::TopicsRemoved { .. } => Origin::Event,
             Self::Timer(key) => Origin::Timer(key.clone()),

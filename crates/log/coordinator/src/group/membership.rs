@@ -70,6 +70,15 @@ impl Groups {
         groups.collect()
     }
 
+    pub(super) fn list_readers(&self, soft: &Soft, topic: &Str) -> Vec<GroupOverview> {
+        let mut groups = self.list(soft);
+        groups.retain(|it| {
+            let mut offsets = self.offsets_of(&it.group).into_iter().flatten();
+            offsets.any(|((read, _), committed)| read == topic && committed.offset > 0)
+        });
+        groups
+    }
+
     /// Writes the tombstones of a group, but not those of its offsets.
     pub(super) fn remove_group(&self, soft: &mut Soft, turn: &mut Turn<'_>, group: &Str) {
         if self.group(group).is_some() {

@@ -159,6 +159,9 @@ impl Groups {
             }
             GroupInput::Delete { id, group } => self.delete(soft, turn, id, &group),
             GroupInput::List { id } => turn.reply(id, GroupReply::List(self.list(soft))),
+            GroupInput::ListReaders { id, topic } => {
+                turn.reply(id, GroupReply::List(self.list_readers(soft, &topic)));
+            }
             GroupInput::Describe { id, group } => self.describe(soft, turn, id, &group),
             GroupInput::TopicsRemoved { ids, names } => {
                 self.topics_removed(turn, &ids, &names);

@@ -34,6 +34,53 @@ pub(super) async fn append_checked(
     if let Some(stored) = partition.find_duplicate(&batch)? {
         return Ok(stored);
     }
+    let (verdict, inspection) = inspect(cx, partition, contract, batch).await?;
+    let batch = match verdict {
+        Verdict::Accept => inspection.batch,
+        Verdict::Divert(diversion) => {
+            divert(cx, partition, &inspection.contract, *diversion).await?
+        }
+        Verdict::Reject(violations) => {
+            partition.count_violations(violations.records.len());
+            log_rejection(cx, &violations);
+            return Err(ContractError::Violated(violations));
+        }
+        Verdict::LacksSchema => return Err(ContractError::NoSchemas),
+    };
+    Ok(partition.append_after_roll(&batch, now_ms()).await?)
+}
+
+/// Fails if the topic's settings or its contract would reject the batch. It appends, logs and counts nothing.
+pub(super) async fn dry_run(
+    cx: &RequestContext,
+    partition: &Leadership,
+    records: Bytes,
+) -> Result<(), ContractError> {
+    let batch = partition.validate(records, now_ms(), &cx.node.offloads.unpacking);
+    let batch = batch.await?;
+    let Some(contract) = partition.contract() else {
+        return Ok(());
+    };
+    match inspect(cx, partition, contract, batch).await?.0 {
+        Verdict::Accept => Ok(()),
+        Verdict::Divert(diversion) => {
+            let Diversion {
+                topic, violations, ..
+            } = *diversion;
+            may_divert(cx, &topic).map_err(|_| ContractError::DeniedTopic { topic, violations })
+        }
+        Verdict::Reject(violations) => Err(ContractError::Violated(violations)),
+        Verdict::LacksSchema => Err(ContractError::NoSchemas),
+    }
+}
+
+/// If a schema is missing, it lets the registry catch up, and checks the batch again.
+async fn inspect(
+    cx: &RequestContext,
+    partition: &Leadership,
+    contract: Arc<Contract>,
+    batch: ValidBatch,
+) -> Result<(Verdict, Inspection), ContractError> {
     let checker = timeout(CONTRACT_WAIT, cx.node.checker.wait()).await;
     let checker = checker.map_err(|_| ContractError::NoSchemas)?;
     let mut inspection = Inspection {
@@ -44,27 +91,18 @@ pub(super) async fn append_checked(
         batch,
         has_caught_up: false,
     };
-    let batch = loop {
+    loop {
         let of_thread = inspection.clone();
         let verdict = cx.node.offloads.contracts.run(move || of_thread.run());
         match verdict.await.map_err(|_| PartitionError::NotValidated)?? {
-            Verdict::Accept => break inspection.batch,
-            Verdict::Divert(diversion) => {
-                break divert(cx, partition, &inspection.contract, *diversion).await?;
-            }
-            Verdict::Reject(violations) => {
-                partition.count_violations(violations.records.len());
-                log_rejection(cx, &violations);
-                return Err(ContractError::Violated(violations));
-            }
             Verdict::LacksSchema => {
                 let read = timeout(CONTRACT_WAIT, checker.catch_up()).await;
                 read.map_err(|_| ContractError::NoSchemas)?;
                 inspection.has_caught_up = true;
             }
+            verdict => return Ok((verdict, inspection)),
         }
-    };
-    Ok(partition.append_after_roll(&batch, now_ms()).await?)
+    }
 }
 
 /// Many clients drop the message of a response, so the log may be the only place that shows the reason.
