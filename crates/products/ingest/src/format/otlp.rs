@@ -118,10 +118,7 @@ fn decode_protobuf(body: &[u8], repair: &mut Repair) -> Result<ExportLogsService
 }
 
 fn decode_json(body: &[u8], repair: &mut Repair) -> Result<ExportLogsServiceRequest, Refusal> {
-    let parts = body
-        .iter()
-        .filter(|byte| matches!(byte, b'{' | b'[' | b','));
-    Refusal::unless_within(parts.count(), OTLP_PARTS_MAX, "fields")?;
+    Refusal::unless_within(count_json_fields(body), OTLP_PARTS_MAX, "fields")?;
     let malformed = |error| Refusal::malformed("OTLP in JSON", error);
     let mut json = serde_json::from_slice::<serde_json::Value>(body)
         .or_else(|_| serde_json::from_slice(&repair.json_text(body)))
@@ -136,6 +133,21 @@ fn decode_json(body: &[u8], repair: &mut Repair) -> Result<ExportLogsServiceRequ
     }
     repair.json_logs(&mut json);
     ExportLogsServiceRequest::deserialize(&json).map_err(malformed)
+}
+
+/// Counts the members and elements at all levels, without parsing. An empty object or array counts as if it had one.
+fn count_json_fields(body: &[u8]) -> usize {
+    let (mut count, mut is_text, mut is_escaped) = (0, false, false);
+    for byte in body {
+        match byte {
+            _ if is_escaped => is_escaped = false,
+            b'\\' => is_escaped = is_text,
+            b'"' => is_text = !is_text,
+            b'{' | b'[' | b',' if !is_text => count += 1,
+            _ => {}
+        }
+    }
+    count
 }
 
 /// Rewrites what Protobuf's JSON allows and `opentelemetry-proto` refuses: nulls, omitted defaults, and doubles in quotes.

@@ -21,7 +21,7 @@ use crate::catalog;
 use crate::command::Command;
 use crate::copy::Copy;
 use crate::error::{PsqlError, Result, check_limit};
-use crate::limits::{COLUMNS_MAX, FLUSH_DELAY, PORTALS_MAX};
+use crate::limits::{COLUMNS_MAX, FLUSH_DELAY, PORTALS_MAX, ROW_BYTES_MAX};
 use crate::request::Formats;
 use crate::statement::{Action, Source};
 use crate::values::type_of;
@@ -116,8 +116,14 @@ impl Cursor {
         out: &mut BytesMut,
     ) -> Result<()> {
         let row = self.unsent.next().expect("it has a next row");
-        let mut columns = self.columns.iter().enumerate();
-        columns.try_for_each(|(at, column)| column.write(row, is_binary(at), out))
+        let mut bytes = 0;
+        for (at, column) in self.columns.iter().enumerate() {
+            let start = out.len() + size_of::<i32>();
+            column.write(row, is_binary(at), out)?;
+            bytes += out.len() - start;
+            check_limit("bytes in a row", bytes, ROW_BYTES_MAX)?;
+        }
+        Ok(())
     }
 
     fn of_listing(names: &[&str], rows: &[Vec<Value>]) -> Result<Self> {

@@ -63,7 +63,6 @@ impl Column {
             true => self.binary(row, out)?,
             false => out.put_slice(self.text(row)?.as_bytes()),
         }
-        check_size(out.len())?;
         let length = (out.len() - start - 4) as u32;
         out[start..start + 4].copy_from_slice(&length.to_be_bytes());
         Ok(())
