@@ -26,7 +26,8 @@ use std::fs::File;
 use std::io::{BufReader, Read};
 use std::path::Path;
 
-use crate::limits::{READ_BYTES, RECOGNISED_LINES};
+use crate::limits::{LOSSLESS_LINE_BYTES_MAX, READ_BYTES, RECOGNISED_LINES};
+use crate::lossless;
 use crate::mistake::Mistake;
 use crate::options::{InputFormat, ProduceOptions};
 use open::{Input, Opened};
@@ -42,6 +43,16 @@ pub(crate) struct InputRecord {
     pub(crate) key: Option<Vec<u8>>,
     /// `None` is a tombstone.
     pub(crate) value: Option<Vec<u8>>,
+    /// Only the lossless format has this.
+    pub(crate) original: Option<Box<Original>>,
+}
+
+/// What a saved record has beside its key and value.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Original {
+    pub(crate) partition: i32,
+    pub(crate) timestamp: i64,
+    pub(crate) headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
 }
 
 /// What the pieces so far have given. The warnings are to be shown before the records are sent.
@@ -112,6 +123,13 @@ pub(crate) fn split(
             }
         };
     }
+    if options.format.is_none() && !options.raw {
+        let text = Opened::peek(input, 1)?;
+        if text.start.starts_with(lossless::SIGNATURE) {
+            known = Some(InputFormat::Lossless);
+        }
+        input = text.whole();
+    }
     let (format, input) = match known {
         Some(format) => (format, input),
         None => {
@@ -140,6 +158,10 @@ fn split_as(
             let input = BufReader::with_capacity(READ_BYTES, input);
             lines::split(input, limit, options.raw, take)
         }
+        InputFormat::Lossless => {
+            let input = BufReader::with_capacity(READ_BYTES, input);
+            lines::split(input, LOSSLESS_LINE_BYTES_MAX, true, take)
+        }
         InputFormat::Json => {
             let window = window::Window::new(input);
             let mut values = values::Values { window, limit };
@@ -152,19 +174,22 @@ fn split_as(
             let is_tsv = format == InputFormat::Tsv;
             rows::Rows::new(window::Window::new(input), limit, is_tsv).split(options, take)
         }
-        InputFormat::Parquet | InputFormat::Avro => split_binary(format, input, origin, take),
+        InputFormat::Parquet | InputFormat::Avro => {
+            split_binary(format, options, input, origin, take)
+        }
     }
 }
 
 #[cfg(feature = "products")]
 fn split_binary(
     format: InputFormat,
+    options: &ProduceOptions,
     input: Input<'_>,
     origin: Origin<'_>,
     take: Take<'_>,
 ) -> Result<(), SplitError> {
     match format {
-        InputFormat::Parquet => columnar::split(input, origin, take),
+        InputFormat::Parquet => columnar::split(input, options.copied_bytes_max(), origin, take),
         _ => avro::split(input, take),
     }
 }
@@ -172,6 +197,7 @@ fn split_binary(
 #[cfg(not(feature = "products"))]
 fn split_binary(
     format: InputFormat,
+    _: &ProduceOptions,
     _: Input<'_>,
     _: Origin<'_>,
     _: Take<'_>,
@@ -184,6 +210,7 @@ enum Format {
     Lines(lines::Lines),
     Json(json::Json),
     Csv(Box<table::Table>),
+    Lossless,
 }
 
 /// Converts pieces to records.
@@ -203,7 +230,10 @@ impl<'a> Converter<'a> {
             format: Format::Lines(lines::Lines::new(options)),
             fixed_key: options.fixed_key.clone().map(String::into_bytes),
         };
-        if let Some(input) = recognise::by_options(options) {
+        // Standard input may turn out to be in the lossless format.
+        let known = recognise::by_options(options);
+        if let Some(input) = known.filter(|_| options.format.is_some() || !options.keep_partitions)
+        {
             converter.set_format(input)?;
         }
         Ok(converter)
@@ -215,6 +245,7 @@ impl<'a> Converter<'a> {
         self.input = input;
         self.format = match input {
             InputFormat::Lines => Format::Lines(lines::Lines::new(options)),
+            InputFormat::Lossless => Format::Lossless,
             InputFormat::Json | InputFormat::Parquet | InputFormat::Avro => {
                 Format::Json(json::Json::new(options.key.clone()))
             }
@@ -237,6 +268,9 @@ impl<'a> Converter<'a> {
             (Format::Lines(lines), Piece::Line { line, bytes }) => {
                 out.records.push(lines.record(line, bytes)?);
             }
+            (Format::Lossless, Piece::Line { line, bytes }) => {
+                out.records.extend(lossless::parse(line, &bytes)?);
+            }
             (
                 Format::Json(json),
                 Piece::Value {
@@ -256,7 +290,7 @@ impl<'a> Converter<'a> {
     /// True while pieces wait for later ones: rows for the types of their columns, or an array for the end of the input.
     pub(crate) fn is_waiting(&self) -> bool {
         match &self.format {
-            Format::Lines(_) => false,
+            Format::Lines(_) | Format::Lossless => false,
             Format::Json(json) => json.is_waiting(),
             Format::Csv(table) => table.is_waiting(),
         }
@@ -266,7 +300,7 @@ impl<'a> Converter<'a> {
     pub(crate) fn settle(&mut self, has_ended: bool, out: &mut Output) -> Result<(), Mistake> {
         let before = out.records.len();
         match &mut self.format {
-            Format::Lines(_) => {}
+            Format::Lines(_) | Format::Lossless => {}
             Format::Json(json) => json.settle(has_ended, out)?,
             Format::Csv(table) => table.settle(out)?,
         }
@@ -285,8 +319,12 @@ impl<'a> Converter<'a> {
 
 /// Rejects options that have no effect with this format. Otherwise, the records would differ from what the user expects.
 fn check(options: &ProduceOptions, format: InputFormat) -> Result<(), Mistake> {
-    use InputFormat::{Csv, Lines, Tsv};
+    use InputFormat::{Csv, Lines, Lossless, Tsv};
     let for_fields = "for lines use --key-separator TEXT, or --fixed-key TEXT for one key";
+    let unsaved = (
+        format != Lossless,
+        "saved records are sent as they are: leave it out",
+    );
     let for_columns = match format {
         Lines => "add --format csv",
         _ => "it is for csv and tsv: leave it out",
@@ -294,6 +332,18 @@ fn check(options: &ProduceOptions, format: InputFormat) -> Result<(), Mistake> {
     let lines = (format == Lines, "leave it out");
     let cells = (matches!(format, Csv | Tsv), for_columns);
     let rules = [
+        (options.key.is_some(), "--key", unsaved),
+        (options.key_separator.is_some(), "--key-separator", unsaved),
+        (options.has_key_schema(), "--key-schema", unsaved),
+        (options.has_value_schema(), "--schema", unsaved),
+        (
+            options.keep_partitions,
+            "--keep-partitions",
+            (
+                format == Lossless,
+                "it is for the output of consume --lossless",
+            ),
+        ),
         (
             options.key_separator.is_some(),
             "--key-separator",

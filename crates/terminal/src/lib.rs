@@ -4,6 +4,7 @@
 
 mod input;
 pub mod limits;
+pub mod lossless;
 mod mistake;
 mod options;
 pub mod printer;

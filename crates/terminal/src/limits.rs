@@ -10,6 +10,13 @@ pub(crate) const WAITING_GROUPS: usize = 8;
 pub(crate) const WAITING_BYTES: usize = 32 * 1024 * 1024;
 /// The largest line of the input. Nodes accept no larger requests (`socket.request.max.bytes`).
 pub(crate) const LINE_BYTES_MAX: usize = 100 * 1024 * 1024;
+/// A line of the lossless format. Escapes can double a record's size.
+pub(crate) const LOSSLESS_LINE_BYTES_MAX: usize = 2 * LINE_BYTES_MAX;
+/// With `--replace`, a pipe's records wait in memory until it ends, up to this size and for this long.
+pub(crate) const HELD_BYTES_MAX: usize = 256 * 1024 * 1024;
+pub(crate) const HELD_TIME_MAX: Duration = Duration::from_secs(30);
+/// A batch of a dry run, if its topic allows that much.
+pub(crate) const DRY_RUN_BATCH_BYTES: usize = 1024 * 1024;
 /// The input is read in steps of this size.
 pub(crate) const READ_BYTES: usize = 256 * 1024;
 /// A row that doesn't fit the header may be the real header, if it comes at most this many lines later.
@@ -48,6 +55,9 @@ pub(crate) const PARQUET_MEMORY_MAX: u64 = 512 * 1024 * 1024;
 /// Levels of folders below one with Parquet files.
 #[cfg(feature = "products")]
 pub(crate) const FOLDER_DEPTH_MAX: usize = 16;
+/// A file from the console, and an uploaded Parquet file after gzip or zstd is unpacked.
+#[cfg(feature = "products")]
+pub const UPLOAD_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// A record from the console: what a topic takes by default.
 #[cfg(feature = "products")]
 pub(crate) const UPLOADED_RECORD_BYTES_MAX: usize = 1_048_000;

@@ -20,6 +20,8 @@ pub enum InputFormat {
     Parquet,
     /// Each value of an object container file becomes JSON.
     Avro,
+    /// The output of `consume --lossless`: records with their keys, headers and timestamps.
+    Lossless,
 }
 
 impl InputFormat {
@@ -31,6 +33,7 @@ impl InputFormat {
             Self::Tsv => "tsv",
             Self::Parquet => "parquet",
             Self::Avro => "avro",
+            Self::Lossless => "lossless",
         }
     }
 }
@@ -121,6 +124,9 @@ pub struct ProduceOptions {
     /// Send to this partition. Without it, the key decides.
     #[arg(long, short = 'p', value_name = "NUMBER")]
     pub(crate) partition: Option<i32>,
+    /// Send each record to the partition that it came from (lossless).
+    #[arg(long, conflicts_with = "partition")]
+    pub(crate) keep_partitions: bool,
     /// How batches are compressed.
     #[arg(long, short = 'z', default_value = "none")]
     pub(crate) codec: CodecName,
@@ -145,6 +151,19 @@ impl ProduceOptions {
     /// True if SQL reads the numbers in a column of text, because the survey tells it to.
     pub(crate) fn surveys_cells(&self) -> bool {
         cfg!(feature = "products") && !self.decimal_comma && !self.no_types
+    }
+
+    /// The most that a packed Parquet file may take in `TMPDIR`. An upload uses the node's disk.
+    #[cfg(feature = "products")]
+    pub(crate) fn copied_bytes_max(&self) -> Option<u64> {
+        (self.for_console.is_some()).then_some(crate::limits::UPLOAD_BYTES_MAX as u64)
+    }
+
+    pub(crate) fn has_key_schema(&self) -> bool {
+        #[cfg(feature = "products")]
+        return self.key_schema.is_some();
+        #[cfg(not(feature = "products"))]
+        false
     }
 
     pub(crate) fn has_value_schema(&self) -> bool {

@@ -1,4 +1,4 @@
-//! Prints records as text in a given layout, or as JSON.
+//! Prints records as text in a given layout, as JSON, or in the lossless format.
 
 #[cfg(feature = "products")]
 mod decoder;
@@ -12,18 +12,29 @@ use mainstem_client::when::rfc3339;
 use mainstem_protocol::Str;
 use serde_json::{Value, json};
 
+use crate::lossless::Line;
 use crate::mistake::Mistake;
 use crate::spelling::Layout;
-use crate::streams::{Escaping, stdout};
+use crate::streams::{Escaping, stdout, stdout_is_terminal, warn};
 #[cfg(feature = "products")]
 pub use decoder::Decoder;
 
 /// An offset for each partition.
 pub type Offsets = BTreeMap<(Str, i32), i64>;
 
+pub enum Style {
+    /// A line for each record.
+    Lines(Layout),
+    /// The user's own layout.
+    Custom(Layout),
+    Json,
+    Lossless,
+}
+
 pub struct Printer {
-    /// `None` prints JSON.
-    layout: Option<Layout>,
+    style: Style,
+    /// True once the user knows that the output isn't exact.
+    has_warned: bool,
     /// The text for a null key or value.
     null: &'static [u8],
     /// The number of records that may still be printed.
@@ -41,14 +52,15 @@ fn text(bytes: Option<&bytes::Bytes>) -> Value {
 }
 
 impl Printer {
-    /// Without a layout, it prints JSON. `null` is the text for a null key or value.
+    /// `null` is the text for a null key or value.
     pub fn new(
-        layout: Option<Layout>,
+        style: Style,
         null: &'static [u8],
         #[cfg(feature = "products")] decoder: Decoder,
     ) -> Self {
         Self {
-            layout,
+            style,
+            has_warned: false,
             null,
             left: u64::MAX,
             delivery_count: None,
@@ -61,6 +73,11 @@ impl Printer {
     /// Prints keys and values as they are: without decoding, and without escapes.
     pub fn keep_raw(&mut self) {
         self.out.is_on = false;
+        self.keep_encoded();
+    }
+
+    /// Leaves keys and values with a schema id as they are.
+    pub fn keep_encoded(&mut self) {
         #[cfg(feature = "products")]
         self.decoder.disable();
     }
@@ -102,9 +119,47 @@ impl Printer {
     }
 
     fn print_one(&mut self, record: &Record) -> std::io::Result<()> {
-        if let Some(layout) = &self.layout {
-            return layout.write(&mut self.out, record, self.null);
+        if !self.has_warned
+            && let Some(loss) = self.loss(record)
+        {
+            self.has_warned = true;
+            let (partition, offset) = (record.partition, record.offset);
+            warn(&format!(
+                "offset {offset} of partition {partition} {loss}\n  to save records exactly, so that produce can read them: --lossless"
+            ));
         }
+        match &self.style {
+            Style::Lines(layout) | Style::Custom(layout) => {
+                layout.write(&mut self.out, record, self.null)
+            }
+            Style::Json => self.print_json(record),
+            Style::Lossless => {
+                let line = serde_json::to_string(&Line::of(record))?;
+                writeln!(self.out, "{line}")
+            }
+        }
+    }
+
+    /// Why the record's bytes can't be recovered from the output.
+    fn loss(&self, record: &Record) -> Option<&'static str> {
+        match self.style {
+            Style::Json => {
+                let parts = record.key.iter().chain(&record.value);
+                let headers = record.headers.iter();
+                let headers = headers.flat_map(|(key, value)| value.iter().chain([key]));
+                let is_binary = parts.chain(headers).any(|it| str::from_utf8(it).is_err());
+                is_binary.then_some("has bytes that aren't UTF-8, and JSON shows them as U+FFFD")
+            }
+            Style::Lines(_) if !stdout_is_terminal() => {
+                let value = record.value.as_deref().unwrap_or_default();
+                let is_split = memchr::memchr(b'\n', value).is_some();
+                is_split.then_some("contains a line feed, so its output looks like several records")
+            }
+            _ => None,
+        }
+    }
+
+    fn print_json(&mut self, record: &Record) -> std::io::Result<()> {
         let headers: Vec<Value> = record
             .headers
             .iter()

@@ -6,9 +6,11 @@ pub mod columns;
 mod encoder;
 #[cfg(feature = "products")]
 mod folder;
+mod outgoing;
 #[cfg(feature = "products")]
 pub mod printed;
 mod queue;
+mod replacement;
 mod size;
 mod source;
 pub mod topic;
@@ -17,12 +19,12 @@ use std::pin::Pin;
 use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
-use mainstem_client::{ClientError, Cluster, Deliveries, NewRecord, Producer, ProducerOptions};
+use mainstem_client::{ClientError, Cluster, Deliveries, Producer, ProducerOptions};
+use mainstem_protocol::ErrorCode;
 use mainstem_protocol::compress::Codec;
-use mainstem_protocol::{ErrorCode, Str};
 
 use crate::input::{Converter, InputRecord, Output, Piece};
-use crate::limits::SAMPLE_WAIT;
+use crate::limits::{GROUP_PIECES, SAMPLE_WAIT};
 use crate::mistake::Mistake;
 use crate::options::{CodecName, InputFormat, ProduceOptions};
 use crate::streams::warn;
@@ -30,6 +32,8 @@ use crate::topics::chosen_partitions;
 use crate::words::thousands;
 #[cfg(feature = "products")]
 pub use encoder::{Encoder, Target};
+use outgoing::Outgoing;
+use replacement::Replacement;
 use size::SizeLimit;
 pub use source::{Source, progress};
 
@@ -50,8 +54,11 @@ pub struct Sender<'a> {
     say: &'a dyn Fn(&str),
     options: &'a ProduceOptions,
     cluster: Cluster,
-    topic: Str,
-    headers: Vec<(&'a [u8], Option<&'a [u8]>)>,
+    outgoing: Outgoing<'a>,
+    /// The number of the topic's partitions, once it exists.
+    partitions: Option<i32>,
+    /// `Some` until the old records are deleted.
+    replacement: Option<Replacement>,
     #[cfg(feature = "products")]
     pub encoder: Encoder,
     #[cfg(feature = "products")]
@@ -79,25 +86,25 @@ impl<'a> Sender<'a> {
     ) -> Result<Self, Mistake> {
         let found = cluster.find_topic(&options.topic).await?;
         let exists = found.is_some();
-        if let Some(old) = found.filter(|_| options.replace) {
-            let count = i32::try_from(old.partitions.len()).unwrap_or(i32::MAX);
+        let partitions = found.map(|it| i32::try_from(it.partitions.len()).unwrap_or(i32::MAX));
+        let mut dry_run = None;
+        if let Some(count) = partitions.filter(|_| options.replace) {
             chosen_partitions(&options.topic, count, options.partition)?;
-            topic::check_unread(&cluster, &options.topic).await?;
+            dry_run =
+                topic::prepare_replacement(&cluster, &options.topic, codec(options.codec)).await?;
         }
         #[cfg(feature = "products")]
         let stored = match exists && !options.replace {
             true => columns::Columns::stored(&cluster, &options.topic).await,
             false => None,
         };
-        let headers = options.header.iter();
-        let headers =
-            headers.map(|(name, value)| (name.as_bytes(), value.as_ref().map(String::as_bytes)));
         let mut sender = Self {
             timeout,
             say,
             options,
-            topic: Str::from(&options.topic),
-            headers: headers.collect(),
+            outgoing: Outgoing::new(options),
+            partitions,
+            replacement: dry_run.map(Replacement::new),
             #[cfg(feature = "products")]
             encoder: Encoder::default(),
             #[cfg(feature = "products")]
@@ -233,12 +240,12 @@ impl<'a> Sender<'a> {
             }
             #[cfg(feature = "products")]
             let record = self.encoder.encode(record, format)?;
-            self.limit.check(&record, &self.headers)?;
+            self.check(&record)?;
             if self.needs_keys && record.key.is_none() {
                 return Err(Mistake::with_hint(
                     format!(
                         "line {} has no key, but topic {} is compacted",
-                        record.line, self.topic
+                        record.line, self.options.topic
                     ),
                     "give each record a key, with --key FIELD or --key-separator TEXT",
                 ));
@@ -247,31 +254,81 @@ impl<'a> Sender<'a> {
             Ok(())
         });
         self.done += ready.len() as u64;
-        if pass != Pass::Check && !ready.is_empty() {
+        if self.replacement.is_some() {
+            Box::pin(self.validate(ready, pass, checked.is_ok())).await?;
+        } else if pass != Pass::Check && !ready.is_empty() {
             self.hand_over(&ready).await?;
         }
         self.show_count();
         checked
     }
 
+    fn check(&self, record: &InputRecord) -> Result<(), Mistake> {
+        let own_headers = self.outgoing.own_headers(std::slice::from_ref(record));
+        self.limit
+            .check(record, self.outgoing.headers_of(&own_headers))?;
+        let kept = record
+            .original
+            .as_ref()
+            .filter(|_| self.options.keep_partitions);
+        match (kept, self.partitions) {
+            (Some(original), Some(count)) if !(0..count).contains(&original.partition) => {
+                let (line, topic, index) = (record.line, &self.options.topic, original.partition);
+                Err(Mistake::with_hint(
+                    format!(
+                        "line {line} is from partition {index}, which topic {topic} doesn't have"
+                    ),
+                    format!(
+                        "add partitions: mainstem topic alter {topic} --partitions N   ·   or leave out --keep-partitions"
+                    ),
+                ))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Lets the broker judge records while the topic still has its old ones. `is_intact` is false if an invalid record follows them.
+    async fn validate(
+        &mut self,
+        records: Vec<InputRecord>,
+        pass: Pass,
+        is_intact: bool,
+    ) -> Result<(), Mistake> {
+        let Some(replacement) = &mut self.replacement else {
+            return Ok(());
+        };
+        let own_headers = self.outgoing.own_headers(&records);
+        for record in self.outgoing.records(&records, &own_headers) {
+            if let Err(error) = replacement.dry_run.add(&record).await {
+                return Err(self.failure(error));
+            }
+        }
+        if pass == Pass::Check {
+            return Ok(());
+        }
+        let may_wait = replacement.hold(records);
+        let is_unchecked = self.options.no_check && !replacement.held.is_empty();
+        if is_intact && (is_unchecked || !may_wait) {
+            if !is_unchecked {
+                self.warn("the input is too long to wait for its end, so the old records are deleted before the rest is checked");
+            }
+            self.open_topic().await?;
+        }
+        Ok(())
+    }
+
     async fn hand_over(&mut self, records: &[InputRecord]) -> Result<(), Mistake> {
         if self.producer.is_none() {
             Box::pin(self.open_topic()).await?;
-            // Only now is the limit of a new topic known.
-            records
-                .iter()
-                .try_for_each(|it| self.limit.check(it, &self.headers))?;
+            // Only now are the limit and the partitions of a new topic known.
+            records.iter().try_for_each(|it| self.check(it))?;
         }
-        let blank = NewRecord {
-            partition: self.options.partition,
-            headers: &self.headers,
-            ..NewRecord::new(&self.topic, None, None)
-        };
-        let records = Vec::from_iter(records.iter().map(|it| NewRecord {
-            key: it.key.as_deref(),
-            value: it.value.as_deref(),
-            ..blank
-        }));
+        self.produce(records).await
+    }
+
+    async fn produce(&mut self, records: &[InputRecord]) -> Result<(), Mistake> {
+        let own_headers = self.outgoing.own_headers(records);
+        let records = self.outgoing.records(records, &own_headers);
         let producer = self.producer.as_ref().expect("the topic is open");
         let sent = producer.send_all(&records, &mut self.deliveries).await;
         sent.map_err(|error| self.failure(error.into()))
@@ -280,6 +337,12 @@ impl<'a> Sender<'a> {
     async fn open_topic(&mut self) -> Result<(), Mistake> {
         if self.producer.is_some() {
             return Ok(());
+        }
+        let mut held = Vec::new();
+        if let Some(mut replacement) = self.replacement.take() {
+            let accepted = replacement.dry_run.flush().await;
+            accepted.map_err(|error| self.failure(error))?;
+            held = replacement.held;
         }
         let (cluster, options) = (&self.cluster, self.options);
         let tell = |text: &str| self.progress.suspend(|| (self.say)(text));
@@ -291,12 +354,16 @@ impl<'a> Sender<'a> {
         }
         let count = topic::find_or_create(cluster, &options.topic, tell).await?;
         chosen_partitions(&options.topic, count, options.partition)?;
+        self.partitions = Some(count);
         if !self.limit.exists {
             self.limit = SizeLimit::of_topic(cluster, options, true).await;
         }
         let mut settings = producer_options(self.timeout, options);
         settings.batch_bytes = settings.batch_bytes.min(self.limit.batch_bytes);
         self.producer = Some(Producer::new(cluster, settings));
+        for records in held.chunks(GROUP_PIECES) {
+            self.produce(records).await?;
+        }
         Ok(())
     }
 
@@ -350,7 +417,7 @@ impl<'a> Sender<'a> {
     }
 
     fn failure(&self, error: ClientError) -> Mistake {
-        let topic = &self.topic;
+        let topic = &self.options.topic;
         match error.code() {
             // The topic existed when the command started, so it was deleted.
             Some(ErrorCode::UnknownTopicOrPartition) => Mistake::with_hint(
@@ -359,7 +426,7 @@ impl<'a> Sender<'a> {
             ),
             _ => Mistake::Request {
                 error,
-                topic: Some(topic.to_string()),
+                topic: Some(topic.clone()),
             },
         }
     }

@@ -21,6 +21,9 @@ pub(crate) const AUTHORIZATION_BYTES_MAX: usize = 16 * 1024;
 pub(crate) const USER_BYTES_MAX: usize = 512;
 /// Bytes of a body that the server reads from a peer without a login.
 pub(crate) const ANONYMOUS_BODY_BYTES_MAX: usize = 16 * 1024;
+/// The lowest average rate of an upload, and how far it may lag behind that.
+pub(crate) const UPLOAD_BYTES_PER_SECOND_MIN: usize = 32 * 1024;
+pub(crate) const UPLOAD_GRACE: Duration = Duration::from_secs(30);
 /// Passwords that are checked at the same time. Each check takes milliseconds of CPU time.
 pub(crate) const PASSWORD_CHECKS_MAX: usize = 2;
 /// Accepted passwords in the cache.

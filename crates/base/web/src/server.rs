@@ -6,6 +6,7 @@
 //! - A large body is read only after the login.
 
 use std::io;
+use std::time::Duration;
 
 use axum::Router;
 use axum::body::{Body, HttpBody};
@@ -17,8 +18,9 @@ use futures::StreamExt;
 use futures::future::BoxFuture;
 use mainstem_access::Surface;
 use tokio::net::TcpListener;
+use tokio::time::{Instant, timeout_at};
 
-use crate::limits::ANONYMOUS_BODY_BYTES_MAX;
+use crate::limits::{ANONYMOUS_BODY_BYTES_MAX, UPLOAD_BYTES_PER_SECOND_MIN, UPLOAD_GRACE};
 use crate::listener::Connection;
 use crate::{ApiError, Gate, LimitedListener, Limits, Visitor, guard};
 
@@ -29,6 +31,8 @@ pub struct Door {
     pub surface: Surface,
     /// The size of a request's body.
     pub body_bytes_max: usize,
+    /// True if a caller with rights may send a body at [`UPLOAD_BYTES_PER_SECOND_MIN`], however long that takes.
+    pub is_upload: bool,
     /// True for a method and path that need no login. With logins, such a request gets no `Rights`.
     pub is_public: fn(&Method, &str) -> bool,
 }
@@ -39,6 +43,7 @@ impl Door {
         Self {
             surface,
             body_bytes_max,
+            is_upload: false,
             is_public: |_, _| false,
         }
     }
@@ -101,7 +106,8 @@ pub async fn admit(request: Request, door: Door) -> Result<Request, ApiError> {
         Some(_) => door.body_bytes_max,
         None => door.body_bytes_max.min(ANONYMOUS_BODY_BYTES_MAX),
     };
-    let body = read(body, bytes_max).await?;
+    let upload = (door.is_upload && rights.is_some()).then_some(&connection);
+    let body = read(body, bytes_max, upload).await?;
     // Records come with any content type. Browsers send `Origin` with every POST, and that has been checked.
     if !body.is_empty() && door.surface != Surface::Ingest {
         guard::check_body(&parts.headers)?;
@@ -135,20 +141,44 @@ async fn identify(parts: &Parts, connection: &Connection, door: Door) -> Result<
 async fn discard_if_small(body: Body) {
     let bytes = body.size_hint().exact();
     if bytes.is_some_and(|bytes| bytes <= ANONYMOUS_BODY_BYTES_MAX as u64) {
-        let _ = read(body, 0).await;
+        let _ = read(body, 0, None).await;
     }
 }
 
-/// Reads even an oversized body to its end. Otherwise the peer would see a reset connection instead of the error.
-async fn read(body: Body, bytes_max: usize) -> Result<Vec<u8>, ApiError> {
+/// Reads even an oversized body to its end, but doesn't keep it. Otherwise the peer would see a reset connection instead of the error.
+///
+/// The connection of an `upload` has no fixed deadline: each byte below the limit earns more time.
+async fn read(
+    body: Body,
+    bytes_max: usize,
+    upload: Option<&Connection>,
+) -> Result<Vec<u8>, ApiError> {
+    let is_oversized = body.size_hint().lower() > bytes_max as u64;
     let (mut chunks, mut body, mut bytes) = (body.into_data_stream(), Vec::new(), 0_usize);
-    while let Some(chunk) = chunks.next().await {
+    let began = Instant::now();
+    loop {
+        let chunk = match upload {
+            None => chunks.next().await,
+            Some(connection) => {
+                // A "100 Continue" sets the deadline again, so once isn't enough.
+                connection.work();
+                let earned = (bytes.min(bytes_max) / UPLOAD_BYTES_PER_SECOND_MIN) as u64;
+                let deadline = began + UPLOAD_GRACE + Duration::from_secs(earned);
+                timeout_at(deadline, chunks.next()).await.map_err(|_| {
+                    let message = format!(
+                        "The upload has stalled after {bytes} bytes. It needs at least {UPLOAD_BYTES_PER_SECOND_MIN} bytes a second."
+                    );
+                    ApiError::with_status(StatusCode::REQUEST_TIMEOUT, message)
+                })?
+            }
+        };
+        let Some(chunk) = chunk else { break };
         let chunk = chunk.map_err(|error| {
             let message = format!("The request body is incomplete: {error}");
             ApiError::with_status(StatusCode::BAD_REQUEST, message)
         })?;
         bytes = bytes.saturating_add(chunk.len());
-        if bytes <= bytes_max {
+        if bytes <= bytes_max && !is_oversized {
             body.extend_from_slice(&chunk);
         }
     }

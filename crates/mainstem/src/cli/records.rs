@@ -120,6 +120,9 @@ pub(crate) struct ConsumeOptions {
     /// Print keys and values as they are. Without it, those with a schema id are decoded into JSON, and a terminal shows control characters as escapes.
     #[arg(long)]
     pub(crate) raw: bool,
+    /// Print each record exactly, with its key, headers and timestamp, as a line that `produce` reads back.
+    #[arg(long, conflicts_with_all = ["layout", "key_separator", "show_null"])]
+    pub(crate) lossless: bool,
     #[cfg(feature = "products")]
     #[command(flatten)]
     pub(crate) registry: super::RegistryOptions,

@@ -10,7 +10,7 @@ use mainstem_client::when::rfc3339;
 use mainstem_client::{Consumer, GroupConsumer, GroupKind, GroupOptions, Record, Start};
 #[cfg(feature = "products")]
 use mainstem_terminal::printer::Decoder;
-use mainstem_terminal::printer::Printer;
+use mainstem_terminal::printer::{Printer, Style};
 
 use super::connect;
 use crate::cli::{ConsumeOptions, Global};
@@ -64,10 +64,14 @@ fn printer(global: &Global, options: &ConsumeOptions) -> Result<Printer, Failure
             "--json prints all parts of a record; leave out one of the two",
         ));
     }
-    let given = options.layout.clone();
-    let layout = given.unwrap_or_else(|| Layout::lines(options.key_separator.as_ref()));
+    let style = match &options.layout {
+        _ if options.lossless => Style::Lossless,
+        _ if global.json => Style::Json,
+        Some(layout) => Style::Custom(layout.clone()),
+        None => Style::Lines(Layout::lines(options.key_separator.as_ref())),
+    };
     let mut printer = Printer::new(
-        (!global.json).then_some(layout),
+        style,
         if options.show_null { b"NULL" } else { b"" },
         #[cfg(feature = "products")]
         decoder(global, options)?,
@@ -75,6 +79,8 @@ fn printer(global: &Global, options: &ConsumeOptions) -> Result<Printer, Failure
     printer.left = options.max.unwrap_or(u64::MAX);
     if options.raw {
         printer.keep_raw();
+    } else if options.lossless {
+        printer.keep_encoded();
     }
     Ok(printer)
 }

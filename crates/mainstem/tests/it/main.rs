@@ -50,7 +50,10 @@ mod invalid_arguments;
 mod jobs;
 mod kill;
 mod large_responses;
+#[cfg(feature = "products")]
+mod limits;
 mod log;
+mod lossless;
 mod man;
 mod many_connections;
 #[cfg(feature = "products")]
@@ -75,6 +78,8 @@ mod providers;
 mod psql;
 mod psql_catalog;
 mod records;
+#[cfg(feature = "products")]
+mod replace;
 mod saved_files;
 #[cfg(feature = "products")]
 mod schema_records;

@@ -78,6 +78,8 @@ pub(crate) fn router() -> Router {
         .route("/sql", get(assets::serve).post(sql::objects::run))
         .method_not_allowed_fallback(no_such_method)
         .fallback_service(get(assets::serve).fallback(no_such_call))
+        // The gateway has applied the limits.
+        .layer(axum::extract::DefaultBodyLimit::disable())
 }
 
 async fn no_such_call(method: Method, uri: Uri) -> ApiError {

@@ -25,6 +25,7 @@ use crate::{Console, api};
 const DOOR: Door = Door {
     surface: Surface::Console,
     body_bytes_max: BODY_BYTES_MAX,
+    is_upload: false,
     is_public,
 };
 
@@ -93,6 +94,7 @@ async fn forward(console: &mpsc::Sender<Exchange>, request: Request) -> Result<R
         request,
         Door {
             body_bytes_max,
+            is_upload: is_file,
             ..DOOR
         },
     )

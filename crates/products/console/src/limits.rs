@@ -147,7 +147,7 @@ pub(crate) const DETAIL_VIEW: ViewLimits = ViewLimits {
 };
 
 /// A file that is loaded into a topic. It is in memory while it arrives.
-pub(crate) const FILE_BYTES_MAX: usize = 256 << 20;
+pub(crate) use mainstem_terminal::limits::UPLOAD_BYTES_MAX as FILE_BYTES_MAX;
 /// The files that arrive or are loaded at once.
 pub(crate) const FILES_MAX: usize = 2;
 /// How long it may take to check and load one.

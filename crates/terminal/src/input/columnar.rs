@@ -9,7 +9,7 @@ mod thrift;
 
 use std::fmt::Display;
 use std::fs::File;
-use std::io;
+use std::io::{self, Read};
 use std::sync::Arc;
 
 use arrow::array::{Array, StructArray};
@@ -25,24 +25,36 @@ use crate::mistake::Mistake;
 
 /// The schema is at the end of the file. So an input that isn't a plain file is copied to one.
 pub(super) fn split(
-    mut input: Input<'_>,
+    input: Input<'_>,
+    copied_bytes_max: Option<u64>,
     origin: Origin<'_>,
     take: Take<'_>,
 ) -> Result<(), SplitError> {
     let file = match origin.file {
         Some(file) => file.try_clone()?,
-        None => {
-            let copied = tempfile::tempfile()
-                .and_then(|mut copy| io::copy(&mut input, &mut copy).map(|_| copy));
-            copied.map_err(|error| {
-                Mistake::with_hint(
-                    format!("the Parquet file can't be copied to a temporary file: {error}"),
-                    "name a file that isn't compressed, or choose another directory with TMPDIR",
-                )
-            })?
-        }
+        None => copy(input, copied_bytes_max.unwrap_or(u64::MAX))?,
     };
     Ok(read(file, origin, take)?)
+}
+
+fn copy(input: Input<'_>, bytes_max: u64) -> Result<File, Mistake> {
+    let mut input = input.take(bytes_max.saturating_add(1));
+    let copied = tempfile::tempfile()
+        .and_then(|mut copy| io::copy(&mut input, &mut copy).map(|bytes| (copy, bytes)));
+    let (file, bytes) = copied.map_err(|error| {
+        Mistake::with_hint(
+            format!("the Parquet file can't be copied to a temporary file: {error}"),
+            "name a file that isn't compressed, or choose another directory with TMPDIR",
+        )
+    })?;
+    if bytes > bytes_max {
+        let message = format!(
+            "the Parquet file has more than {} MiB when it is unpacked",
+            bytes_max >> 20
+        );
+        return Err(Mistake::with_hint(message, "load it with mainstem produce"));
+    }
+    Ok(file)
 }
 
 fn read(file: File, origin: Origin<'_>, take: Take<'_>) -> Result<(), Mistake> {

@@ -102,7 +102,12 @@ impl Json {
             None => None,
         };
         let value = Some(text.into_bytes());
-        out.records.push(InputRecord { line, key, value });
+        out.records.push(InputRecord {
+            line,
+            key,
+            value,
+            original: None,
+        });
         Ok(())
     }
 }

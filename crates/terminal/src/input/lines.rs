@@ -43,6 +43,7 @@ impl Lines {
             line,
             key: key.filter(|key| !is_null(key)),
             value: Some(value).filter(|value| !is_null(value)),
+            original: None,
         })
     }
 }

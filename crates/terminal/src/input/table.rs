@@ -279,6 +279,7 @@ impl Table {
             line,
             key,
             value: Some(object),
+            original: None,
         });
         Ok(())
     }

@@ -47,7 +47,7 @@ impl Columns {
     pub(super) fn add(&mut self, out: &mut Output, format: InputFormat, options: &ProduceOptions) {
         let strings = match format {
             _ if options.has_value_schema() || options.no_types => return,
-            InputFormat::Lines => return,
+            InputFormat::Lines | InputFormat::Lossless => return,
             InputFormat::Csv | InputFormat::Tsv if options.surveys_cells() => Strings::Cells,
             InputFormat::Csv | InputFormat::Tsv | InputFormat::Json => Strings::Dates,
             InputFormat::Parquet | InputFormat::Avro => Strings::Plain,

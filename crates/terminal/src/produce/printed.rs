@@ -80,6 +80,11 @@ async fn read(options: &ProduceOptions, source: &Source, take: Take<'_>) -> Resu
             Some(Err(SplitError::Failed(failure))) => return Err(failure),
             None => converter.settle(true, &mut out)?,
         }
+        if converter.input == InputFormat::Lossless {
+            let message =
+                "the file has saved records, and the console can't send their keys and headers";
+            return Err(Mistake::with_hint(message, other_way()));
+        }
         let mut records = out.records.iter();
         if let Some(large) = records.find(|it| {
             it.value

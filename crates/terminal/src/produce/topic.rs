@@ -1,9 +1,11 @@
 //! Creates or empties the topic that gets the records.
 
-use mainstem_access::own_names::{COLUMNS_PROPERTY, PREFIX, purpose};
-use mainstem_client::{Cluster, ConfigTarget, NewTopic, Renewal, when};
+use mainstem_access::own_names::{COLUMNS_PROPERTY, job_of_group, purpose};
+use mainstem_client::{Cluster, ConfigTarget, DryRun, Renewal, when};
 use mainstem_protocol::ErrorCode;
+use mainstem_protocol::compress::Codec;
 
+use crate::limits::DRY_RUN_BATCH_BYTES;
 use crate::mistake::Mistake;
 use crate::topics::existing_topic;
 use crate::words::{counted, quoted};
@@ -53,8 +55,59 @@ pub(super) async fn is_compacted(cluster: &Cluster, topic: &str) -> bool {
     policy.is_some_and(|it| it.contains("compact"))
 }
 
+/// Fails if the topic can't be replaced. Returns the dry run that its new records must pass, or `None` if it doesn't exist.
+pub async fn prepare_replacement(
+    cluster: &Cluster,
+    topic: &str,
+    codec: Codec,
+) -> Result<Option<DryRun>, Mistake> {
+    if plan(cluster, topic).await?.is_none() {
+        return Ok(None);
+    }
+    let limit = property(cluster, topic, "max.message.bytes").await;
+    let limit = limit.and_then(|it| it.parse().ok()).unwrap_or(usize::MAX);
+    let batch_bytes = DRY_RUN_BATCH_BYTES.min(limit);
+    Ok(Some(DryRun::new(cluster, topic, codec, batch_bytes)))
+}
+
+/// Deletes a topic, and creates it with the same partitions and settings. Returns false if it doesn't exist.
+pub async fn empty(cluster: &Cluster, topic: &str) -> Result<bool, Mistake> {
+    // Checking the new records takes time, in which a view may have started.
+    let Some(renewal) = plan(cluster, topic).await? else {
+        return Ok(false);
+    };
+    renewal.apply(cluster, cluster).await?;
+    Ok(true)
+}
+
+async fn plan(cluster: &Cluster, topic: &str) -> Result<Option<Renewal>, Mistake> {
+    let Some(renewal) = Renewal::plan(cluster, topic, &[]).await? else {
+        return Ok(None);
+    };
+    check_unread(cluster, topic).await?;
+    // The new topic would lose the settings.
+    if property(cluster, topic, "cleanup.policy").await.is_none() {
+        let message =
+            format!("topic {topic} can't be replaced, because you may not read its settings");
+        return Err(Mistake::with_hint(
+            message,
+            "that needs the right DESCRIBE_CONFIGS",
+        ));
+    }
+    let renewal = renewal.without(COLUMNS_PROPERTY);
+    match renewal.check(cluster).await {
+        Err(error) if error.is_denied() => Err(Mistake::with_hint(
+            format!(
+                "topic {topic} can't be replaced, because you may not create it with its settings: {error}"
+            ),
+            "that needs CREATE on the topic, and the permissions to set its properties, such as mainstem.contract.divert.topic",
+        )),
+        checked => Ok(checked.map(|()| Some(renewal))?),
+    }
+}
+
 /// Fails if the node, a view or a sink has read the topic. It would keep the old rows, and get the new ones too.
-pub async fn check_unread(cluster: &Cluster, topic: &str) -> Result<(), Mistake> {
+async fn check_unread(cluster: &Cluster, topic: &str) -> Result<(), Mistake> {
     if purpose(topic).is_some() {
         return Err(Mistake::with_hint(
             format!("topic {topic} can't be replaced, because the node uses it"),
@@ -64,19 +117,22 @@ pub async fn check_unread(cluster: &Cluster, topic: &str) -> Result<(), Mistake>
     let mut readers = Vec::new();
     for listed in cluster.groups().await? {
         let group = &listed.group;
-        let Some(name) = group
-            .strip_prefix(PREFIX)
-            .or(group.strip_prefix("connect-"))
-        else {
+        let Some(name) = job_of_group(group) else {
             continue;
         };
-        let positions = cluster.committed(group).await?;
+        let positions = match cluster.committed(group).await {
+            Err(error) if error.is_denied() => continue, // the node checks this group below
+            positions => positions?,
+        };
         if positions
             .iter()
             .any(|((read, _), next)| **read == *topic && *next > 0)
         {
             readers.push(name.to_owned());
         }
+    }
+    if readers.is_empty() && cluster.has_hidden_readers(topic).await? {
+        readers.push("a view, sink or connector whose group you may not describe".to_owned());
     }
     if readers.is_empty() {
         return Ok(());
@@ -91,31 +147,4 @@ pub async fn check_unread(cluster: &Cluster, topic: &str) -> Result<(), Mistake>
             "load into another topic   ·   or remove them first, views and sinks with: mainstem sql -e {drop}"
         ),
     ))
-}
-
-/// Deletes a topic, and creates it with the same partitions and settings. Returns false if it doesn't exist.
-pub async fn empty(cluster: &Cluster, topic: &str) -> Result<bool, Mistake> {
-    let Some(renewal) = Renewal::plan(cluster, topic, &[]).await? else {
-        return Ok(false);
-    };
-    // Each of these would fail only after the deletion, or lose the topic's settings.
-    if property(cluster, topic, "cleanup.policy").await.is_none() {
-        let message =
-            format!("topic {topic} can't be replaced, because you may not read its settings");
-        return Err(Mistake::with_hint(
-            message,
-            "that needs the right DESCRIBE_CONFIGS",
-        ));
-    }
-    let probe = NewTopic::with_one_partition(topic, []);
-    if let Err(error) = cluster.create_topic(&probe, true).await
-        && error.is_denied()
-    {
-        return Err(error.into());
-    }
-    renewal
-        .without(COLUMNS_PROPERTY)
-        .apply(cluster, cluster)
-        .await?;
-    Ok(true)
 }

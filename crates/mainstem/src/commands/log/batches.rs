@@ -16,6 +16,7 @@ use mainstem_protocol::batch::{
 use mainstem_protocol::messages::{
     GroupKey, GroupValue, MetadataRecord, TransactionKey, TransactionValue,
 };
+use mainstem_terminal::lossless::Data;
 use serde_json::{Value, json};
 
 use super::Sink;
@@ -168,18 +169,20 @@ fn show_records(
 
 type Fields = Vec<(&'static str, Value)>;
 
-/// Key, value and headers as text, with replacement characters for invalid UTF-8.
+/// Key, value and headers as text, with replacement characters for invalid UTF-8. Such a part also gets a field with its exact bytes.
 fn plain(record: &RecordRef<'_>) -> Fields {
-    let text = |bytes: Option<&[u8]>| match bytes {
-        Some(bytes) => json!(String::from_utf8_lossy(bytes)),
-        None => Value::Null,
+    let parts = |key: Option<&[u8]>, value: Option<&[u8]>| {
+        let text = |bytes: Option<&[u8]>| json!(bytes.map(String::from_utf8_lossy));
+        let mut fields = vec![("key", text(key)), ("value", text(value))];
+        for (name, bytes) in [("key_bytes", key), ("value_bytes", value)] {
+            let binary = bytes.filter(|it| str::from_utf8(it).is_err());
+            fields.extend(binary.map(|it| (name, json!(Data::of(it)))));
+        }
+        fields
     };
-    let headers = record
-        .headers
-        .iter()
-        .map(|header| json!({"key": text(Some(header.key)), "value": text(header.value)}));
-    let headers: Vec<Value> = headers.collect();
-    let mut fields = vec![("key", text(record.key)), ("value", text(record.value))];
+    let headers = record.headers.iter();
+    let headers = Vec::from_iter(headers.map(|it| Value::from_iter(parts(Some(it.key), it.value))));
+    let mut fields = parts(record.key, record.value);
     if !headers.is_empty() {
         fields.push(("headers", Value::Array(headers)));
     }

@@ -9,6 +9,7 @@ use mainstem_client::{
     ClientError, Cluster, Deliveries, NewRecord, OffsetSpec, Producer, ProducerOptions,
 };
 use mainstem_protocol::Str;
+use mainstem_protocol::compress::Codec;
 use mainstem_terminal::Mistake;
 use mainstem_terminal::produce::columns::{self, Columns};
 use mainstem_terminal::produce::printed::Summary;
@@ -80,7 +81,12 @@ struct FileColumn {
 struct Reader {
     child: Child,
     output: BufReader<ChildStdout>,
-    _folder: tempfile::TempDir,
+}
+
+/// The file on the node's disk.
+struct Upload {
+    folder: tempfile::TempDir,
+    name: String,
 }
 
 pub(super) fn routes(routes: Routes) -> Routes {
@@ -126,9 +132,11 @@ async fn load(
         FileAction::Add => Columns::stored(cluster, topic).await,
         FileAction::Check | FileAction::Replace => None,
     };
-    let mut reader = Reader::start(options, &stored.unwrap_or_default(), file)
-        .await
-        .map_err(internal)?;
+    let (upload, stored) = (
+        Upload::store(options, file).await.map_err(internal)?,
+        stored.unwrap_or_default(),
+    );
+    let mut reader = Reader::start(options, &stored, &upload).map_err(internal)?;
     let summary = reader.next().await?.unwrap_or_default();
     let Summary {
         records,
@@ -163,8 +171,8 @@ async fn load(
         return Ok(loaded);
     }
     if options.action == FileAction::Replace {
-        topic::check_unread(cluster, topic).await.map_err(refusal)?;
-        topic::empty(cluster, topic).await.map_err(refusal)?;
+        let again = Reader::start(options, &stored, &upload).map_err(internal)?;
+        replace(cluster, topic, again).await?;
     }
     let tell = |note: &str| loaded.notes.push(note.to_owned());
     topic::find_or_create(cluster, topic, tell)
@@ -177,6 +185,23 @@ async fn load(
     }
     send(cluster, &topic.into(), first, &mut reader).await?;
     Ok(loaded)
+}
+
+/// Empties the topic, if it would accept all of the reader's records.
+async fn replace(cluster: &Cluster, topic: &str, mut reader: Reader) -> Result<(), ApiError> {
+    let prepared = topic::prepare_replacement(cluster, topic, Codec::None).await;
+    let Some(mut dry_run) = prepared.map_err(refusal)? else {
+        return Ok(());
+    };
+    let rejected = |error| ApiError::from(error).remedy("The topic still has its old records.");
+    let (name, _summary) = (Str::from(topic), reader.next().await?);
+    while let Some(value) = reader.next().await? {
+        let record = NewRecord::new(&name, None, Some(&value));
+        dry_run.add(&record).await.map_err(rejected)?;
+    }
+    dry_run.flush().await.map_err(rejected)?;
+    topic::empty(cluster, topic).await.map_err(refusal)?;
+    Ok(())
 }
 
 async fn has_records(cluster: &Cluster, topic: &str) -> Result<bool, ClientError> {
@@ -228,8 +253,8 @@ async fn send(
     result.map_err(|error| error.remedy(format!("The topic has got at least {stored} of the records. Look at it before you load the file again.")))
 }
 
-impl Reader {
-    async fn start(options: &FileOptions, stored: &str, file: Bytes) -> std::io::Result<Self> {
+impl Upload {
+    async fn store(options: &FileOptions, file: Bytes) -> std::io::Result<Self> {
         let is_plain = |it: char| it.is_ascii_alphanumeric() || it == '.';
         let endings = options
             .name
@@ -242,6 +267,13 @@ impl Reader {
         );
         let path = folder.path().join(&name);
         tokio::task::spawn_blocking(move || std::fs::write(path, file)).await??;
+        Ok(Self { folder, name })
+    }
+}
+
+impl Reader {
+    fn start(options: &FileOptions, stored: &str, upload: &Upload) -> std::io::Result<Self> {
+        let Upload { folder, name } = upload;
         let skipped = options.skip_lines.map(|it| it.to_string());
         let named = [
             ("for-console", Some(stored)),
@@ -259,7 +291,7 @@ impl Reader {
         });
         let mut child = Command::new(mainstem_os::system().program()?)
             .arg0("mainstem")
-            .args(["produce", "topic", &name])
+            .args(["produce", "topic", name])
             .args(
                 named
                     .iter()
@@ -280,7 +312,6 @@ impl Reader {
         Ok(Self {
             child,
             output: BufReader::new(output),
-            _folder: folder,
         })
     }
 

@@ -1,0 +1,131 @@
+//! The lossless format: one record in each line of JSON. `consume --lossless` writes it, and `produce` reads it back.
+//!
+//! Invariant: key, value, headers and timestamp come back byte for byte. A null differs from an empty value.
+
+use std::borrow::Cow;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use mainstem_client::Record;
+use serde::{Deserialize, Serialize};
+
+use crate::input::{InputRecord, Original};
+use crate::mistake::Mistake;
+
+/// Every line starts with this, so `produce` needs no option.
+pub(crate) const SIGNATURE: &[u8] = br#"{"mainstem_record":"#;
+const VERSION: u8 = 1;
+
+/// `Option::deserialize` makes a field mandatory. Otherwise a line without a value would be a tombstone.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Line<'a> {
+    mainstem_record: u8,
+    #[serde(default)]
+    topic: Cow<'a, str>,
+    partition: i32,
+    #[serde(default)]
+    offset: i64,
+    timestamp: i64,
+    #[serde(deserialize_with = "Option::deserialize")]
+    key: Option<Data<'a>>,
+    #[serde(deserialize_with = "Option::deserialize")]
+    value: Option<Data<'a>>,
+    headers: Vec<Header<'a>>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Header<'a> {
+    key: Data<'a>,
+    #[serde(deserialize_with = "Option::deserialize")]
+    value: Option<Data<'a>>,
+}
+
+/// Bytes in JSON.
+#[derive(Serialize, Deserialize)]
+#[serde(
+    untagged,
+    expecting = r#"expected a string, null or {"base64": "..."}"#
+)]
+pub enum Data<'a> {
+    Text(Cow<'a, str>),
+    Binary { base64: String },
+}
+
+impl<'a> Data<'a> {
+    /// Text with control characters counts as binary, because each would take six bytes.
+    pub fn of(bytes: &'a [u8]) -> Self {
+        let is_control = |byte: &u8| *byte < b' ' && !b"\t\n\r".contains(byte);
+        match str::from_utf8(bytes) {
+            Ok(text) if !bytes.iter().any(is_control) => Self::Text(text.into()),
+            _ => Self::Binary {
+                base64: BASE64_STANDARD.encode(bytes),
+            },
+        }
+    }
+
+    fn into_bytes(self) -> Result<Vec<u8>, String> {
+        match self {
+            Self::Text(text) => Ok(text.into_owned().into_bytes()),
+            Self::Binary { base64 } => {
+                (BASE64_STANDARD.decode(base64)).map_err(|error| format!("invalid Base64: {error}"))
+            }
+        }
+    }
+}
+
+impl<'a> Line<'a> {
+    pub(crate) fn of(record: &'a Record) -> Self {
+        let headers = record.headers.iter().map(|(key, value)| Header {
+            key: Data::of(key),
+            value: value.as_deref().map(Data::of),
+        });
+        Self {
+            mainstem_record: VERSION,
+            topic: record.topic.as_str().into(),
+            partition: record.partition,
+            offset: record.offset,
+            timestamp: record.timestamp,
+            key: record.key.as_deref().map(Data::of),
+            value: record.value.as_deref().map(Data::of),
+            headers: headers.collect(),
+        }
+    }
+
+    fn into_record(self, line: u64) -> Result<InputRecord, String> {
+        if self.mainstem_record != VERSION {
+            return Err(format!(
+                "it has version {}, and this build reads version {VERSION}",
+                self.mainstem_record
+            ));
+        }
+        let bytes = |data: Option<Data<'_>>| data.map(Data::into_bytes).transpose();
+        let headers = self.headers.into_iter();
+        let headers = headers.map(|it| Ok((it.key.into_bytes()?, bytes(it.value)?)));
+        Ok(InputRecord {
+            line,
+            key: bytes(self.key)?,
+            value: bytes(self.value)?,
+            original: Some(Box::new(Original {
+                partition: self.partition,
+                timestamp: self.timestamp,
+                headers: headers.collect::<Result<_, String>>()?,
+            })),
+        })
+    }
+}
+
+/// `None` for a blank line.
+pub(crate) fn parse(line: u64, bytes: &[u8]) -> Result<Option<InputRecord>, Mistake> {
+    // Files that are joined with `cat` can each have a byte-order mark.
+    let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
+    if bytes.trim_ascii().is_empty() {
+        return Ok(None);
+    }
+    let parsed = serde_json::from_slice::<Line<'_>>(bytes);
+    let parsed = parsed.map_err(|error| error.to_string().replace(" line 1 column", " column"));
+    parsed.and_then(|it| it.into_record(line)).map(Some).map_err(|cause| {
+        Mistake::with_hint(
+            format!("line {line} isn't a record in the lossless format: {cause}"),
+            "check that the file is complete; mainstem consume TOPIC --lossless writes the format",
+        )
+    })
+}
