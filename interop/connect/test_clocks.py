@@ -67,11 +67,13 @@ def test_only_a_confirmed_clock_deletes(eventually):
     try:
         nodes.restart(0, 0, 0)
         nodes.run("topic", "create", "young", "--partitions=6", f"--set=retention.ms={DAY_MS}")
-        lags = [f"--set={name}={DAY_MS}" for name in ("min.compaction.lag.ms", "max.compaction.lag.ms")]
-        nodes.run("topic", "create", "compacted", "--partitions=6", "--set=cleanup.policy=compact", *lags)
+        compaction = ["--set=cleanup.policy=compact", f"--set=min.compaction.lag.ms={DAY_MS}", "--set=segment.ms=1"]
+        nodes.run("topic", "create", "compacted", "--partitions=6", *compaction)
         keys = [f"key-{number}" for number in range(60)]
         nodes.produce("young", [(key, "x") for key in keys])
-        nodes.produce("compacted", [(key, value) for value in ("old", "new") for key in keys])
+        # Each round starts new segments. Compaction leaves the last ones alone.
+        for value in ("old", "new", "last"):
+            nodes.produce("compacted", [(key, value) for key in keys])
         for group in GROUPS:
             nodes.run("group", "reset", group, "--topic=compacted", "--to-offset=1", "--yes")
         for _ in range(2):

@@ -125,7 +125,7 @@ pub(crate) fn split(
     }
     if options.format.is_none() && !options.raw {
         let text = Opened::peek(input, 1)?;
-        if text.start.starts_with(lossless::SIGNATURE) {
+        if lossless::is_in(&text.start) {
             known = Some(InputFormat::Lossless);
         }
         input = text.whole();

@@ -11,8 +11,6 @@ use serde::{Deserialize, Serialize};
 use crate::input::{InputRecord, Original};
 use crate::mistake::Mistake;
 
-/// Every line starts with this, so `produce` needs no option.
-pub(crate) const SIGNATURE: &[u8] = br#"{"mainstem_record":"#;
 const VERSION: u8 = 1;
 
 /// `Option::deserialize` makes a field mandatory. Otherwise a line without a value would be a tombstone.
@@ -113,6 +111,11 @@ impl<'a> Line<'a> {
     }
 }
 
+/// True if the start of an input has our first field. Tools such as `jq` may have moved it, and the records must not be sent as plain JSON then.
+pub(crate) fn is_in(start: &[u8]) -> bool {
+    memchr::memmem::find(start, br#""mainstem_record":"#).is_some()
+}
+
 /// `None` for a blank line.
 pub(crate) fn parse(line: u64, bytes: &[u8]) -> Result<Option<InputRecord>, Mistake> {
     // Files that are joined with `cat` can each have a byte-order mark.
@@ -125,7 +128,7 @@ pub(crate) fn parse(line: u64, bytes: &[u8]) -> Result<Option<InputRecord>, Mist
     parsed.and_then(|it| it.into_record(line)).map(Some).map_err(|cause| {
         Mistake::with_hint(
             format!("line {line} isn't a record in the lossless format: {cause}"),
-            "check that the file is complete; mainstem consume TOPIC --lossless writes the format",
+            "each line must be one whole record, as consume --lossless prints it   ·   to send the text itself, add --format",
         )
     })
 }

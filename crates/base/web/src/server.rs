@@ -31,7 +31,7 @@ pub struct Door {
     pub surface: Surface,
     /// The size of a request's body.
     pub body_bytes_max: usize,
-    /// True if a caller with rights may send a body at [`UPLOAD_BYTES_PER_SECOND_MIN`], however long that takes.
+    /// True if a caller with rights may send a body slowly but steadily, however long that takes.
     pub is_upload: bool,
     /// True for a method and path that need no login. With logins, such a request gets no `Rights`.
     pub is_public: fn(&Method, &str) -> bool,
