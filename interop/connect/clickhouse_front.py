@@ -5,6 +5,7 @@ It passes statements, settings and data on unchanged. It has no logins.
 
 import re
 import sys
+import tempfile
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qsl, urlsplit
@@ -25,9 +26,10 @@ def run(body: bytes, settings: dict[str, str]) -> bytes:
             escaped = value.replace("\\", "\\\\").replace("'", "\\'")
             connection.query(f"SET {name} = '{escaped}'")
         if insert := re.match(rb"(INSERT INTO .*?) FORMAT (RowBinary\w*)\n", body, re.DOTALL):
-            with connection.send_insert(insert[1].decode(), insert[2].decode()) as stream:
-                stream.append(body[insert.end() :])
-                stream.finish()
+            # chdb's `send_insert` reports success for an insert that the engine refuses.
+            with tempfile.NamedTemporaryFile(buffering=0) as file:
+                file.write(body[insert.end() :])
+                connection.query(f"{insert[1].decode()} FROM INFILE '{file.name}' FORMAT {insert[2].decode()}")
             return b""
         query = re.fullmatch(r"(.*?)(?: FORMAT (\w+))?\s*", body.decode(), re.DOTALL)
         assert query
