@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use mainstem_plugin::{Error, Problem};
+use mainstem_security::http::{self, Peer, Trust};
 use reqwest::header::HeaderMap;
 use reqwest::{Client, RequestBuilder, Url};
 
@@ -18,6 +19,8 @@ pub enum HttpError {
         "no response from {origin}: {cause}; check the address, and that the service is running"
     )]
     NoResponse { origin: String, cause: String },
+    #[error("no response from {origin}: the request has timed out")]
+    TimedOut { origin: String },
     #[error("a response is larger than {RESPONSE_BYTES_MAX} bytes; check the address")]
     TooLarge,
 }
@@ -27,14 +30,11 @@ impl From<reqwest::Error> for HttpError {
         let origin = error.url().map_or("the target".to_owned(), |url| {
             url.origin().ascii_serialization()
         });
-        let mut cause: &dyn std::error::Error = &error.without_url();
-        while let Some(source) = cause.source() {
-            cause = source;
+        if error.is_timeout() && !error.is_connect() {
+            return Self::TimedOut { origin };
         }
-        Self::NoResponse {
-            origin,
-            cause: cause.to_string(),
-        }
+        let cause = http::root_cause(&error.without_url());
+        Self::NoResponse { origin, cause }
     }
 }
 
@@ -45,8 +45,7 @@ pub struct Response {
 }
 
 pub fn client(timeout: Duration) -> Result<Client, Error> {
-    Client::builder()
-        .redirect(reqwest::redirect::Policy::none())
+    http::client(Peer::SinkApi, &[], Trust::System)
         .connect_timeout(CONNECT_TIMEOUT)
         .timeout(timeout)
         .build()

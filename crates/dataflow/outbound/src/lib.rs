@@ -1,9 +1,8 @@
 //! Requests to other systems: the HTTP client of the connectors, and the one for addresses that users choose.
 //!
-//! Invariant: a [`service::Service`] reaches only addresses that the [`guard`] allows, and no error shows a secret.
+//! Invariant: a [`service::Service`] reaches only addresses that its guard allows, and no error shows a secret.
 
 pub mod function;
-pub mod guard;
 pub mod http;
 mod limits;
 pub mod options;

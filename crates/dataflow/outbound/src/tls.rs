@@ -1,7 +1,9 @@
 //! TLS for connectors whose options name Java's keystores.
 
 use mainstem_plugin::{Context, Error};
+use mainstem_security::http::{Trust, uses_tls};
 use mainstem_security::tls::{TlsConnector, TlsSettings};
+use reqwest::Url;
 
 const PROPERTIES: [&str; 5] = [
     "ssl.truststore.location",
@@ -10,6 +12,14 @@ const PROPERTIES: [&str; 5] = [
     "ssl.keystore.password",
     "ssl.key.password",
 ];
+
+/// Whom an HTTP client for these URLs trusts. It reads the stores only if it needs them.
+pub fn trust(context: &Context, options: [&str; 5], urls: &[Url]) -> Result<Trust<'static>, Error> {
+    match uses_tls(urls) {
+        true => connector(context, options).map(Trust::Stores),
+        false => Ok(Trust::Nobody),
+    }
+}
 
 /// Reads the stores. `options` has the connector's name for each of [`PROPERTIES`].
 pub fn connector(context: &Context, options: [&str; 5]) -> Result<TlsConnector, Error> {

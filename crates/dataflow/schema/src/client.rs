@@ -25,7 +25,7 @@ use crate::{Reference, Schema, SchemaType};
 pub use cache::SchemaCache;
 pub use error::ClientError;
 use limits::{IMPORTS_BYTES_MAX, IMPORTS_MAX, TIMEOUT};
-pub use security::{HttpSecurity, root_cause};
+pub use security::HttpSecurity;
 use transport::{Transport, escape};
 pub use verdict::{Reason, Verdict};
 

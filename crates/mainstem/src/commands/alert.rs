@@ -5,7 +5,8 @@ use std::path::PathBuf;
 use mainstem_client::when::rfc3339;
 use mainstem_monitor::alerts::RuleSet;
 use mainstem_monitor::split_urls;
-use mainstem_schema::client::{HttpSecurity, root_cause};
+use mainstem_schema::client::HttpSecurity;
+use mainstem_security::http::root_cause;
 use reqwest::Url;
 use serde_json::Value;
 

@@ -8,6 +8,7 @@
 //! | words | no unfinished code, no ignored tests except slow ones, no fixed ports in tests |
 //! | sleeping | tests sleep on a simulated clock only |
 //! | queues | a channel has a capacity, or a comment says what else bounds it |
+//! | HTTP clients | only `mainstem_security::http` builds one |
 //! | markup | the console's pages never turn text into markup |
 //! | layers | crates depend on lower layers only; core crates use no clock, files, threads or randomness |
 //! | cycles | modules of a crate import each other in one direction |
@@ -22,6 +23,7 @@ mod checks;
 mod cycles;
 mod documents;
 mod examples;
+mod http_clients;
 mod layers;
 mod markup;
 mod queues;
@@ -72,6 +74,7 @@ fn check(root: &Path) -> Result<Vec<Finding>> {
         let path = path.to_string_lossy().into_owned();
         found.extend(text::check(&path, &source));
         found.extend(queues::check(&path, &source));
+        found.extend(http_clients::check(&path, &source));
         read.push((path, source));
     }
     found.extend(sleeping::check(&read));

@@ -100,7 +100,7 @@ impl TlsConnector {
         Ok(connector.connect(name, stream).await?)
     }
 
-    /// For HTTP clients: reqwest's `use_preconfigured_tls` takes this.
+    /// For clients that do their own handshake.
     pub fn config(&self) -> ClientConfig {
         (**self.config.load()).clone()
     }

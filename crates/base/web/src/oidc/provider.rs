@@ -3,14 +3,14 @@
 use std::error::Error;
 use std::io::Read;
 
+use mainstem_security::http::{self, Peer, Trust, is_loopback, root_cause};
 use mainstem_security::tls::{TlsConnector, TlsSettings};
 use reqwest::header::ACCEPT;
-use reqwest::{Client, Method, RequestBuilder, StatusCode, Url, redirect};
+use reqwest::{Client, Method, RequestBuilder, StatusCode, Url};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::task::spawn_blocking;
 
-use crate::host::is_local;
 use crate::limits::{PROVIDER_BYTES_MAX, PROVIDER_TIMEOUT, QUOTED_BYTES_MAX};
 
 /// How the node reaches an identity provider.
@@ -76,7 +76,7 @@ impl Provider {
         match url.scheme() {
             _ if !url.username().is_empty() || url.password().is_some() => Err(UrlError::Form),
             "https" => Ok(url),
-            "http" if self.allows_http || is_on_this_machine(&url) => Ok(url),
+            "http" if self.allows_http || is_loopback(&url) => Ok(url),
             "http" => Err(UrlError::Unencrypted),
             _ => Err(UrlError::Form),
         }
@@ -108,21 +108,17 @@ impl Provider {
 
 /// Requests are rare, and come from many runtimes. So each gets its own client, which also picks up a renewed truststore.
 fn client(tls: &TlsSettings, url: &Url) -> Result<Client, Problem> {
-    let mut builder = Client::builder()
-        .user_agent("mainstem")
-        .tls_built_in_root_certs(false)
-        .redirect(redirect::Policy::none())
-        .timeout(PROVIDER_TIMEOUT);
-    if url.scheme() == "https" {
-        let connector = TlsConnector::new(tls).map_err(|error| Problem::Transport {
+    let trust = match url.scheme() {
+        "https" => Trust::Stores(TlsConnector::new(tls).map_err(|error| Problem::Transport {
             cause: error.to_string(),
-        })?;
-        builder = builder.use_preconfigured_tls(connector.config());
-    }
-    if is_on_this_machine(url) {
-        builder = builder.no_proxy();
-    }
-    builder.build().map_err(transport)
+        })?),
+        _ => Trust::Nobody,
+    };
+    http::client(Peer::IdentityProvider, std::slice::from_ref(url), trust)
+        .user_agent("mainstem")
+        .timeout(PROVIDER_TIMEOUT)
+        .build()
+        .map_err(transport)
 }
 
 async fn send(request: RequestBuilder) -> Result<Vec<u8>, Problem> {
@@ -158,16 +154,8 @@ fn read_file(url: &Url) -> Result<Vec<u8>, Problem> {
 
 /// The innermost error names the cause, such as a refused connection.
 fn transport(error: impl Error) -> Problem {
-    let mut cause: &dyn Error = &error;
-    while let Some(inner) = cause.source() {
-        cause = inner;
-    }
-    let cause = cause.to_string();
+    let cause = root_cause(&error);
     Problem::Transport { cause }
-}
-
-fn is_on_this_machine(url: &Url) -> bool {
-    is_local(url.host_str().unwrap_or_default().trim_matches(['[', ']']))
 }
 
 pub(super) fn shortened(text: &str) -> String {

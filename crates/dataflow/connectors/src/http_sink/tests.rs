@@ -4,8 +4,8 @@ use reqwest::Method;
 
 use super::*;
 use crate::fixtures::{config, origin, record};
-use mainstem_outbound::guard::Guard;
 use mainstem_outbound::verdict::{Verdict, retry_after};
+use mainstem_security::http::Guard;
 
 fn options(more: &str) -> Config {
     config(&CONNECTOR, &format!("http.api.url=http://a {more}"))

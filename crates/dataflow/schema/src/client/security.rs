@@ -2,15 +2,14 @@
 //!
 //! Invariant: a password goes only to the servers that it was given for, and never unencrypted to another machine.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use mainstem_security::http::{self, Peer, Trust};
 use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderValue};
-use reqwest::{Certificate, ClientBuilder, Url, redirect};
+use reqwest::{ClientBuilder, Url, redirect};
 use rustls::client::ResolvesClientCert;
 use rustls::pki_types::CertificateDer;
-use rustls::{ClientConfig, RootCertStore};
 
 /// By default, a client trusts the system's certificate authorities and doesn't log in.
 #[derive(Clone, Debug, Default)]
@@ -39,34 +38,25 @@ impl HttpSecurity {
         let urls = urls
             .split(',')
             .filter_map(|url| Url::parse(url.trim()).ok());
-        let logins = urls.filter(is_private).map(|url| (url, basic(user_info)));
+        let logins = urls
+            .filter(http::is_confidential)
+            .map(|url| (url, basic(user_info)));
         self.logins.extend(logins);
     }
 
     /// Starts a client that sends requests only to these URLs.
     pub fn client(&self, urls: &[Url]) -> ClientBuilder {
-        let mut builder = reqwest::Client::builder()
-            // Loading the system's certificates takes longer than a request.
-            .tls_built_in_root_certs(urls.iter().any(|url| url.scheme() == "https"))
-            .no_proxy();
-        if let Some(keystore) = self.keystore_for(urls) {
-            let tls = self.tls_with(keystore.clone());
-            return builder
-                .use_preconfigured_tls(tls)
-                .redirect(redirect::Policy::none());
-        }
-        // With rustls, this only copies the bytes. A damaged certificate fails when the client is built.
-        for authority in self
-            .authorities
-            .iter()
-            .flat_map(|der| Certificate::from_der(der))
-        {
-            builder = builder.add_root_certificate(authority);
-        }
+        let keystore = self.keystore_for(urls);
+        let trust = Trust::Extended {
+            authorities: &self.authorities,
+            keystore: keystore.cloned(),
+        };
+        let builder = http::client(Peer::Platform, urls, trust);
         match self.login_for(urls) {
             Some(login) => builder
                 .default_headers(HeaderMap::from_iter([(AUTHORIZATION, login.clone())]))
                 .redirect(redirect::Policy::none()),
+            None if keystore.is_some() => builder.redirect(redirect::Policy::none()),
             None => builder,
         }
     }
@@ -75,20 +65,9 @@ impl HttpSecurity {
     fn keystore_for(&self, urls: &[Url]) -> Option<&Arc<dyn ResolvesClientCert>> {
         let has_password =
             self.login_for(urls).is_some() || urls.iter().any(|url| url.password().is_some());
-        let has_tls = urls.iter().any(|url| url.scheme() == "https");
-        self.keystore.as_ref().filter(|_| has_tls && !has_password)
-    }
-
-    /// Trusts the same servers as a client without a certificate. reqwest's own identities can't use a key that is already loaded.
-    fn tls_with(&self, keystore: Arc<dyn ResolvesClientCert>) -> ClientConfig {
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        roots.add_parsable_certificates(self.authorities.iter().cloned());
-        ClientConfig::builder_with_provider(rustls::crypto::aws_lc_rs::default_provider().into())
-            .with_safe_default_protocol_versions()
-            .expect("the default provider has the default versions")
-            .with_root_certificates(roots)
-            .with_client_cert_resolver(keystore)
+        self.keystore
+            .as_ref()
+            .filter(|_| http::uses_tls(urls) && !has_password)
     }
 
     /// The login, if all URLs have the same one.
@@ -103,27 +82,11 @@ impl HttpSecurity {
     }
 }
 
-/// True if nobody on the network can read a request to this URL.
-fn is_private(url: &Url) -> bool {
-    let host = url.host_str().unwrap_or_default();
-    let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
-    url.scheme() == "https" || host == "localhost" || address.is_ok_and(|ip| ip.is_loopback())
-}
-
 pub(super) fn basic(user_info: &str) -> HeaderValue {
     let text = format!("Basic {}", BASE64_STANDARD.encode(user_info));
     let mut value = HeaderValue::try_from(text).expect("Base64 is valid in a header");
     value.set_sensitive(true);
     value
-}
-
-/// The innermost cause of an error. The outer ones only say "error sending request".
-pub fn root_cause(error: &reqwest::Error) -> String {
-    let mut cause: &dyn std::error::Error = error;
-    while let Some(source) = cause.source() {
-        cause = source;
-    }
-    cause.to_string()
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use mainstem_security::http::root_cause;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 use reqwest::{Method, StatusCode, Url, redirect};
@@ -13,7 +14,7 @@ use serde_json::Value;
 
 use super::ClientError;
 use super::limits::{IDLE_TIMEOUT, RESPONSE_BYTES_MAX};
-use super::security::{HttpSecurity, basic, root_cause};
+use super::security::{HttpSecurity, basic};
 
 const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');

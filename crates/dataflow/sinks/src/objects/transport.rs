@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use http_body_util::BodyExt;
+use mainstem_security::http::{Peer, Trust, client};
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
 };
@@ -31,9 +32,8 @@ pub(super) struct Transport {
 
 impl Transport {
     pub(super) fn new(retries: usize) -> Result<Self, StoreError> {
-        let builder = reqwest::Client::builder()
-            .redirect(reqwest::redirect::Policy::none())
-            .connect_timeout(CONNECT_PATIENCE);
+        let builder =
+            client(Peer::ObjectStore, &[], Trust::System).connect_timeout(CONNECT_PATIENCE);
         let client = builder.build().map_err(StoreError::setup)?;
         Ok(Self {
             client,

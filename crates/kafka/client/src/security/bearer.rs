@@ -2,15 +2,15 @@
 //!
 //! Invariant: the client's secret goes only to the configured URL, and never unencrypted to another machine.
 
-use std::net::IpAddr;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use mainstem_security::http::{self, Peer, Trust};
 use mainstem_security::providers::{Shared, read_whole};
 use mainstem_security::sasl::JaasModule;
 use mainstem_stdx::Secret;
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
-use reqwest::{Certificate, Url, redirect};
+use reqwest::Url;
 use serde_json::Value;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
@@ -68,7 +68,7 @@ impl Tokens {
         let (user, source) = match token_file(text) {
             Some(path) => (path.clone(), Source::File(path)),
             None => {
-                let url = Url::parse(text.trim()).ok().filter(is_private);
+                let url = Url::parse(text.trim()).ok().filter(http::is_confidential);
                 let url = url.ok_or(SettingsError::TokenUrl)?;
                 let login =
                     value("client.id", "clientId").zip(value("client.secret", "clientSecret"));
@@ -139,17 +139,12 @@ async fn request(
     authorities: &[Vec<u8>],
     timeout: Duration,
 ) -> Result<(Secret, Duration), String> {
-    let mut client = reqwest::Client::builder()
-        .tls_built_in_root_certs(url.scheme() == "https")
-        .redirect(redirect::Policy::none())
-        .no_proxy()
-        .timeout(timeout);
-    for authority in authorities
-        .iter()
-        .flat_map(|der| Certificate::from_der(der))
-    {
-        client = client.add_root_certificate(authority);
-    }
+    let trust = Trust::Extended {
+        authorities: &Vec::from_iter(authorities.iter().map(|der| der.clone().into())),
+        keystore: None,
+    };
+    let client =
+        http::client(Peer::TokenEndpoint, std::slice::from_ref(url), trust).timeout(timeout);
     let mut form = "grant_type=client_credentials".to_owned();
     form.extend(
         scope
@@ -184,17 +179,6 @@ async fn request(
     ))
 }
 
-/// The innermost cause. The outer ones only say that a request has failed.
 fn cause(error: reqwest::Error) -> String {
-    let error: &dyn std::error::Error = &error.without_url();
-    let causes = std::iter::successors(Some(error), |it| it.source());
-    causes.last().unwrap_or(error).to_string()
-}
-
-/// True if nobody on the network can read a request to this URL.
-fn is_private(url: &Url) -> bool {
-    let host = url.host_str().unwrap_or_default();
-    let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
-    let is_local = host == "localhost" || address.is_ok_and(|it| it.is_loopback());
-    url.scheme() == "https" || (url.scheme() == "http" && is_local)
+    http::root_cause(&error.without_url())
 }

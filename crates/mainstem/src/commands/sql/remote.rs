@@ -1,7 +1,7 @@
 //! Runs statements on a node, which applies the user's permissions. Only admins may read the definitions themselves.
 
 use mainstem_monitor::split_urls;
-use mainstem_schema::client::root_cause;
+use mainstem_security::http::root_cause;
 use mainstem_sql::{Place, SqlError};
 use reqwest::Url;
 use serde_json::{Value, json};

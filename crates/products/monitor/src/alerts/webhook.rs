@@ -1,10 +1,9 @@
 //! Posts to a webhook. Its URL is a secret: only the host appears in names, errors and the log.
 
-use std::error::Error;
 use std::fmt;
 
-use reqwest::redirect::Policy;
-use reqwest::{Client, StatusCode, Url};
+use mainstem_security::http::{self, Peer, Trust};
+use reqwest::{StatusCode, Url};
 use serde_json::Value;
 
 use super::limits::WEBHOOK_TIMEOUT;
@@ -35,13 +34,15 @@ impl Webhook {
     }
 
     pub(super) async fn post(&self, body: &Value) -> Result<(), PostError> {
-        // Notifications are rare, so no client is kept. A redirect would turn the request into a GET without a body.
-        let client = Client::builder()
-            .timeout(WEBHOOK_TIMEOUT)
-            .redirect(Policy::none())
-            .tls_built_in_root_certs(self.url.scheme() == "https")
-            .user_agent(concat!("Mainstem/", env!("CARGO_PKG_VERSION")))
-            .build()?;
+        // Notifications are rare, so no client is kept.
+        let client = http::client(
+            Peer::Webhook,
+            std::slice::from_ref(&self.url),
+            Trust::System,
+        )
+        .timeout(WEBHOOK_TIMEOUT)
+        .user_agent(concat!("Mainstem/", env!("CARGO_PKG_VERSION")))
+        .build()?;
         match client
             .post(self.url.clone())
             .json(body)
@@ -63,13 +64,8 @@ impl fmt::Debug for Webhook {
 
 impl From<reqwest::Error> for PostError {
     fn from(error: reqwest::Error) -> Self {
-        let error = error.without_url();
-        let mut cause: &dyn Error = &error;
-        while let Some(source) = cause.source() {
-            cause = source;
-        }
         Self::Unreachable {
-            cause: cause.to_string(),
+            cause: http::root_cause(&error.without_url()),
         }
     }
 }

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use mainstem_schema::client::{HttpSecurity, root_cause};
+use mainstem_schema::client::HttpSecurity;
+use mainstem_security::http::root_cause;
 use mainstem_stdx::nearest;
 use reqwest::{Method, StatusCode, Url};
 use serde_json::Value;

@@ -3,9 +3,9 @@
 //! Invariant: no error contains a URL or a secret of the client properties.
 
 use std::collections::BTreeMap;
-use std::error::Error;
 use std::time::Instant;
 
+use mainstem_security::http::{self, Peer, Trust};
 use reqwest::{Client, Method};
 use serde_json::{Value, json};
 
@@ -43,13 +43,8 @@ pub(super) fn connect(options: &FlinkOptions) -> Result<(Gateway, Manager), Flin
         .flat_map(|(_, value)| [value.replace('\'', "''"), value.clone()])
         .collect();
     let api = |service, url: &str| {
-        // A proxy or a redirect would get the passwords in the statements.
-        let client = Client::builder()
-            .no_proxy()
-            .redirect(reqwest::redirect::Policy::none());
-        let client = client
-            .timeout(FLINK_REQUEST)
-            .tls_built_in_root_certs(url.starts_with("https"));
+        let client = http::client(Peer::Flink, url.parse().ok().as_slice(), Trust::System)
+            .timeout(FLINK_REQUEST);
         Ok::<_, FlinkError>(Api {
             service,
             url: url.trim_end_matches('/').to_owned(),
@@ -66,11 +61,9 @@ pub(super) fn connect(options: &FlinkOptions) -> Result<(Gateway, Manager), Flin
 }
 
 fn unreachable(service: &'static str, error: reqwest::Error) -> FlinkError {
-    let error = error.without_url();
-    let causes = std::iter::successors(Some(&error as &dyn Error), |cause| (*cause).source());
     FlinkError::Unreachable {
         service,
-        cause: causes.last().map(ToString::to_string).unwrap_or_default(),
+        cause: http::root_cause(&error.without_url()),
     }
 }
 
