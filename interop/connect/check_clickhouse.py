@@ -1,7 +1,9 @@
-"""The ClickHouse sink, judged by ClickHouse's own engine: appends and upserts through kills, values, SQL and `reconcile`."""
+"""The ClickHouse sink, judged by ClickHouse's own engine: appends and upserts through kills, values, TTLs, partitions, views, SQL and `reconcile`."""
 
 import json
 import subprocess
+import sys
+import uuid
 
 from faults import Proxy
 from harness import KILLS, RANDOM, Cluster, Worker, check, wait
@@ -115,7 +117,77 @@ def check_sql():
     check("reconcile agrees with SQL's sinks", [differs("all_orders"), differs("city_totals")], [False, False])
 
 
-check_values()
-check_replay()
-check_sql()
-check_kills()
+def check_refusal():
+    house.sql("CREATE TABLE days (day Date) ENGINE = MergeTree PARTITION BY day ORDER BY day")
+    cluster.produce("days", [(None, json.dumps({"day": day})) for day in range(20_000, 20_120)])
+    sink("capped", topics="days", clickhouseSettings="max_partitions_per_insert_block=100")
+    check("an insert with too many partitions fails its task", "larger partitions" in worker.wait_for("capped", "FAILED")[0]["trace"])
+    sink("days")
+    wait("the backfill", lambda: is_done("days"), seconds=20)
+    check("unless the sink may raise the limit", rows("SELECT count() FROM days"), [[120]])
+
+
+def check_optional_fields():
+    columns = "id Int32, status String, note String, mood Enum('a' = 1, 'b' = 2), base Int32 DEFAULT 5, n Nullable(Int32) DEFAULT base + id"
+    house.sql(f"CREATE TABLE states ({columns}) ENGINE = ReplacingMergeTree ORDER BY id")
+    sent = [{"id": 1, "status": "new", "note": "x", "mood": "b", "n": 0}, {"id": 1, "status": "paid"}, {"id": 2, "n": None}]
+    cluster.produce("states", [(None, json.dumps(it)) for it in sent])
+    sink("states")
+    wait("the states", lambda: is_done("states"))
+    check("rows keep their order and get their defaults", rows("SELECT * FROM states FINAL ORDER BY id"), [[1, "paid", "", "a", 5, 6], [2, "", "", "a", 5, None]])
+    house.sql("CREATE TABLE derived (id Int32, next Int32 ALIAS id + 1, n Int32 DEFAULT next) ENGINE = MergeTree ORDER BY id")
+    cluster.produce("derived", [(None, json.dumps(it)) for it in [{"id": 1, "n": 0}, {"id": 2}]])
+    sink("derived")
+    wait("the derived rows", lambda: is_done("derived"))
+    check("a default may use an alias", rows("SELECT id, n FROM derived ORDER BY id"), [[1, 0], [2, 3]])
+
+
+def check_deletes():
+    keys = {
+        "Int32": lambda n: -n,
+        "String": lambda n: f"é'\"\\\n{n}",
+        "UUID": lambda n: str(uuid.UUID(int=n)),
+        "DateTime": lambda n: f"2026-01-01T00:00:0{n}Z",
+    }
+    clauses = ["TTL at + INTERVAL 1 YEAR", "PARTITION BY toYYYYMM(at)", "PARTITION BY toYYYYMM(day) TTL day + INTERVAL 1 YEAR", "PARTITION BY toYYYYMM(at)"]
+    for at, ((kind, key), clause) in enumerate(zip(keys.items(), clauses, strict=True)):
+        name, columns = f"aging{at}", f"id {kind}, part UInt8, n Int32, at DateTime, day Date MATERIALIZED toDate(at), _version UInt64, _deleted UInt8"
+        fields = ["id", "part"][: 1 + at % 2]
+        house.sql(f"CREATE TABLE {name} ({columns}) ENGINE = ReplacingMergeTree(_version, _deleted) ORDER BY ({', '.join(fields)}) {clause}")
+        ids = [{field: {"id": key(n), "part": 1}[field] for field in fields} for n in range(4)]
+        sink(name, insert_mode="upsert")
+        # The deleted keys have rows in two partitions.
+        for month, changed in [(1, range(4)), (2, [1, 2]), (None, [1, 2])]:
+            cluster.produce(name, [(json.dumps(ids[n]), month and json.dumps(ids[n] | {"n": n, "at": f"2100-0{month}-01T00:00:00Z"})) for n in changed])
+            wait(f"the changes of {name}", lambda name=name: is_done(name))
+        check(f"reconcile agrees with {clause}", differs(name), False)
+        house.sql(f"ALTER TABLE {name} MATERIALIZE TTL SETTINGS mutations_sync = 1" if "TTL" in clause else "SELECT 1")
+        found = rows(f"SELECT n FROM {name} FINAL ORDER BY n SETTINGS do_not_merge_across_partitions_select_final = 1")
+        check(f"rows with a key of {kind} stay deleted with {clause}", found, [[0], [3]])
+
+
+def check_expired():
+    house.sql("CREATE TABLE brief (at DateTime) ENGINE = MergeTree ORDER BY at TTL at + INTERVAL 1 DAY")
+    cluster.produce("brief", [(None, json.dumps({"at": f"{year}-01-01T00:00:00Z"})) for year in [2001, 2100]])
+    sink("brief")
+    wait("the rows", lambda: is_done("brief"))
+    house.sql("OPTIMIZE TABLE brief FINAL")
+    check("reconcile can't tell after a TTL has removed a row", "can't tell" in cluster.refusal("reconcile", "brief", "--connect-url", worker.url))
+
+
+def check_views():
+    window = "SETTINGS non_replicated_deduplication_window = 100"
+    house.sql(f"CREATE TABLE clicks (id Int32) ENGINE = MergeTree ORDER BY id {window}")
+    house.sql("CREATE MATERIALIZED VIEW counts ENGINE = SummingMergeTree ORDER BY id AS SELECT id, count() AS n FROM clicks GROUP BY id")
+    cluster.produce("clicks", [(None, json.dumps({"id": 1}))])
+    sink("clicks", exactlyOnce=True)
+    trace = worker.wait_for("clicks", "FAILED")[0]["trace"]
+    house.sql(trace.split("or run: ")[1].split(";")[0])
+    worker.call("POST", "/connectors/clicks/tasks/0/restart")
+    wait("the click", lambda: rows("SELECT sum(n) FROM counts") == [[1]])
+    check("a view without a window fails the sink, and the remedy works", rows("SELECT count() FROM clicks"), [[1]])
+
+
+for scenario in [check_values, check_refusal, check_optional_fields, check_deletes, check_expired, check_views, check_replay, check_sql, check_kills]:
+    if scenario.__name__.removeprefix("check_") in sys.argv[1:] or not sys.argv[1:]:
+        scenario()

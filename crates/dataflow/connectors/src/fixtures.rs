@@ -1,12 +1,51 @@
 //! Starts tasks and builds records for tests.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use mainstem_convert::json::read_plain;
 use mainstem_plugin::{
     Commit, Config, Connector, Context, Datum, Direction, Error, Origin, Partition, Position,
     Record, Sink, Source, SourceOffset,
 };
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::TcpListener;
+
+/// An HTTP request that [`serve`] has got.
+#[derive(Clone, Debug)]
+pub struct Request {
+    pub head: String,
+    pub body: Vec<u8>,
+}
+
+/// Starts an HTTP server. `respond` gives the status with further headers, and the body. Returns the URL, and the requests so far.
+pub async fn serve(
+    mut respond: impl FnMut(&Request) -> (String, String) + Send + 'static,
+) -> (String, Arc<Mutex<Vec<Request>>>) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let requests = Arc::new(Mutex::new(Vec::new()));
+    let seen = requests.clone();
+    tokio::spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            let (mut stream, mut head) = (BufReader::new(stream), String::new());
+            while !head.ends_with("\r\n\r\n") {
+                assert!(stream.read_line(&mut head).await.unwrap() > 0, "{head}");
+            }
+            let length = head
+                .lines()
+                .find_map(|it| it.strip_prefix("content-length: "));
+            let mut body = vec![0; length.map_or(0, |it| it.parse().unwrap())];
+            stream.read_exact(&mut body).await.unwrap();
+            let request = Request { head, body };
+            let (status, body) = respond(&request);
+            seen.lock().unwrap().push(request);
+            let framing = format!("connection: close\r\ncontent-length: {}", body.len());
+            let response = format!("HTTP/1.1 {status}\r\n{framing}\r\n\r\n{body}");
+            stream.write_all(response.as_bytes()).await.unwrap();
+        }
+    });
+    (url, requests)
+}
 
 /// Parses options such as `a=1 b=2`.
 pub fn config(connector: &Connector, options: &str) -> Config {

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use mainstem_plugin::{Context, Error};
+use mainstem_security::http::{self, Peer};
 use reqwest::Url;
 use serde_json::Value;
 
@@ -10,9 +12,17 @@ use super::config::{Settings, TRUSTSTORE};
 use super::limits::MESSAGE_CHARS;
 use crate::http::HttpError;
 
-/// The codes of errors that pass: timeouts, the network, memory, too many queries or parts, a full disk, replicas, quorums and Keeper.
-const TRANSIENT: [u32; 19] = [
-    3, 32, 159, 202, 203, 209, 210, 225, 236, 241, 242, 243, 252, 285, 286, 319, 394, 439, 999,
+/// The codes of errors that pass.
+#[rustfmt::skip]
+const TRANSIENT: &[u32] = &[
+    // Timeouts and the network.
+    3, 32, 95, 96, 159, 198, 209, 210, 279, 297, 1000,
+    // Quotas, memory, and too many queries or parts.
+    201, 202, 203, 241, 252, 439, 473, 745,
+    // Disks, object stores, and a server that stops.
+    236, 243, 394, 425, 499, 500,
+    // Replicas, quorums and Keeper.
+    225, 242, 285, 286, 319, 999,
 ];
 
 pub(super) struct Client {
@@ -36,16 +46,16 @@ pub(super) fn literal(text: &str) -> String {
 impl Client {
     pub(super) fn new(context: &Context, settings: &Settings) -> Result<Self, Error> {
         let timeout = Duration::from_secs(context.config.number("timeoutSeconds"));
-        let mut http = reqwest::Client::builder()
-            .no_proxy()
-            .redirect(reqwest::redirect::Policy::none())
-            .connect_timeout(timeout)
-            .read_timeout(timeout)
-            // The server closes an idle connection after 10 seconds, in older versions after 3.
-            .pool_idle_timeout(Duration::from_secs(2));
-        if settings.server.scheme() == "https" {
-            http = http.use_preconfigured_tls(crate::tls::connector(context, TRUSTSTORE)?.config());
-        }
+        let urls = std::slice::from_ref(&settings.server);
+        let http = http::client(
+            Peer::ClickHouse,
+            urls,
+            crate::tls::trust(context, TRUSTSTORE, urls)?,
+        )
+        .connect_timeout(timeout)
+        .read_timeout(timeout)
+        // The server closes an idle connection after 10 seconds, in older versions after 3.
+        .pool_idle_timeout(Duration::from_secs(2));
         let mut url = settings.server.clone();
         url.query_pairs_mut()
             .append_pair("database", &settings.database);
@@ -61,7 +71,7 @@ impl Client {
     /// Sends a statement, with its data after it. Returns a successful response before its body is read.
     pub(super) async fn send(
         &self,
-        body: Vec<u8>,
+        body: Bytes,
         settings: &[(&str, &str)],
     ) -> Result<reqwest::Response, Error> {
         let request = self.http.post(self.url.clone()).query(settings);
@@ -94,7 +104,7 @@ impl Client {
     }
 
     /// Runs a statement without a result. Its response is empty unless it has failed.
-    pub(super) async fn run(&self, body: Vec<u8>, settings: &[(&str, &str)]) -> Result<(), Error> {
+    pub(super) async fn run(&self, body: Bytes, settings: &[(&str, &str)]) -> Result<(), Error> {
         let settings = [settings, &[("wait_end_of_query", "1")]].concat();
         match self
             .send(body, &settings)

@@ -11,6 +11,7 @@ use mainstem_plugin::{
 use super::Server;
 use super::client::{lost, quote, unexpected};
 use super::encode::{Encoder, show};
+use super::expiry::Expiry;
 use super::limits::LINE_BYTES_MAX;
 use super::row::Row;
 use super::table::Table;
@@ -28,6 +29,9 @@ struct Compared {
     /// The columns that the first record has filled. The server fills the others.
     form: Option<Form>,
     has_other_columns: bool,
+    expiry: Option<Expiry>,
+    /// True if its TTL may have removed a row of the records.
+    has_expired_rows: bool,
 }
 
 struct Form {
@@ -105,6 +109,8 @@ impl Tables {
             self.tables.insert(
                 name.to_owned(),
                 Compared {
+                    expiry: table.as_ref().and_then(Expiry::of),
+                    has_expired_rows: false,
                     table,
                     form: None,
                     has_other_columns: false,
@@ -124,19 +130,13 @@ impl Tables {
             ))
         });
         Ok(Some(encoded.map(|(cells, is_deleted)| {
-            let starts = [0].into_iter().chain(cells.ends.iter().copied());
-            let bytes = starts
-                .zip(&cells.ends)
-                .map(|(start, end)| &cells.bytes[start..*end]);
-            let all = cells
-                .columns
-                .iter()
-                .copied()
-                .zip(bytes)
-                .filter(|(at, _)| !own.contains(&Some(*at)));
+            let all = cells.iter().filter(|(at, _)| !own.contains(&Some(*at)));
             let columns = Vec::from_iter(all.clone().map(|(at, _)| at));
             if is_deleted {
                 return Form::new(table, columns, true).print(table, all, true);
+            }
+            if let Some(expiry) = &mut compared.expiry {
+                expiry.note(table, &cells, record.timestamp);
             }
             let form = compared
                 .form
@@ -160,6 +160,8 @@ impl Tables {
             Compared {
                 table: Some(table),
                 form,
+                expiry,
+                has_expired_rows,
                 ..
             },
         )) = left.next()
@@ -186,6 +188,10 @@ impl Tables {
             if is_upsert { " FINAL" } else { "" }
         );
         let response = self.server.client.send(query.into(), &[]).await?;
+        // The scan has chosen its parts, so a row that expires from here on is in it.
+        if let Some(expiry) = expiry {
+            *has_expired_rows = expiry.has_passed(&self.server.client, table).await?;
+        }
         self.scanned.insert(name.clone());
         self.scan = Some(Scan {
             table: name.clone(),
@@ -266,6 +272,13 @@ impl Copied for Tables {
             } => Some((
                 name.clone(),
                 "some records leave a column to its default, and others fill it".to_owned(),
+            )),
+            Compared {
+                has_expired_rows: true,
+                ..
+            } => Some((
+                name.clone(),
+                "its TTL may have removed rows that the topics still have".to_owned(),
             )),
             _ => None,
         };

@@ -239,31 +239,55 @@ pub(super) fn length(mut length: usize, out: &mut Vec<u8>) {
     out.push(length as u8);
 }
 
+/// The content of an encoded `String`.
+pub(super) fn without_length(bytes: &[u8]) -> &[u8] {
+    let last = bytes.iter().position(|byte| *byte < 0x80);
+    &bytes[last.map_or(0, |last| last + 1)..]
+}
+
+/// Reads an integer of at most 8 bytes.
+fn number(bytes: &[u8], is_signed: bool) -> i128 {
+    let is_negative = is_signed && bytes.last().is_some_and(|last| *last >= 0x80);
+    let shift = |high: i128, byte: &u8| high << 8 | i128::from(*byte);
+    bytes.iter().rfold(-i128::from(is_negative), shift)
+}
+
+/// The time of a cell since 1970. `None` for another type.
+pub(super) fn nanoseconds(kind: &Kind, bytes: &[u8]) -> Option<i128> {
+    let (unit, is_signed) = match kind {
+        Kind::Date | Kind::Date32 => (DAY_SECONDS * 1_000_000_000, *kind == Kind::Date32),
+        Kind::DateTime => (1_000_000_000, false),
+        Kind::DateTime64(digits) => (10_i128.pow(9 - digits), true),
+        _ => return None,
+    };
+    (bytes.len() <= 8).then(|| number(bytes, is_signed) * unit)
+}
+
 /// A cell as people can read it, for the keys of `reconcile`. `None` for NULL.
 pub(super) fn show(kind: &Kind, bytes: &[u8]) -> Option<String> {
-    Some(match (kind, bytes) {
-        (Kind::Nullable(_), [1]) => return None,
-        (Kind::Nullable(of), [_, rest @ ..]) => return show(of, rest),
+    let time = nanoseconds(kind, bytes).and_then(|it| {
+        let (seconds, rest) = (it / 1_000_000_000, it % 1_000_000_000);
+        jiff::Timestamp::new(seconds.try_into().ok()?, rest.try_into().ok()?).ok()
+    });
+    Some(match (kind, bytes, time) {
+        (Kind::Nullable(_), [1], _) => return None,
+        (Kind::Nullable(of), [_, rest @ ..], _) => return show(of, rest),
         (
             &Kind::Int {
                 bytes: ..=8,
                 is_signed,
             },
-            [.., last],
-        ) => {
-            let sign = if is_signed && *last >= 0x80 { -1 } else { 0 };
-            bytes
-                .iter()
-                .rfold(sign, |high: i128, byte| high << 8 | i128::from(*byte))
-                .to_string()
+            ..,
+        ) => number(bytes, is_signed).to_string(),
+        (Kind::String, ..) => {
+            str::from_utf8(without_length(bytes)).map_or_else(|_| hex(bytes), str::to_owned)
         }
-        (Kind::String, _) => {
-            let start = bytes
-                .iter()
-                .position(|byte| *byte < 0x80)
-                .map_or(0, |last| last + 1);
-            str::from_utf8(&bytes[start..]).map_or_else(|_| hex(bytes), str::to_owned)
-        }
+        (Kind::Date | Kind::Date32, _, Some(time)) => time.strftime("%Y-%m-%d").to_string(),
+        (.., Some(time)) => time.to_string(),
+        (Kind::Uuid, ..) => match bytes.try_into().map(u128::from_le_bytes) {
+            Ok(bits) => uuid::Uuid::from_u128(bits.rotate_right(64)).to_string(),
+            Err(_) => hex(bytes),
+        },
         _ => hex(bytes),
     })
 }

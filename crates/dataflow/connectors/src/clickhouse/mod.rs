@@ -6,16 +6,21 @@
 mod client;
 mod config;
 mod copied;
+mod deletes;
 mod encode;
+mod expiry;
+mod insert;
 mod kind;
 mod limits;
 mod row;
 mod table;
+mod views;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use mainstem_outbound::service::idempotency_key;
 use mainstem_plugin::{
     BadRecord, Commit, Connector, Context, Direction, Error, Extras, FarEnd, Guarantee, Origin,
@@ -24,10 +29,15 @@ use mainstem_plugin::{
 
 use client::{Client, quote};
 use config::Settings;
+use deletes::Deletes;
 use encode::Encoder;
-use limits::ROWS_MAX;
+use insert::Rows;
+use limits::{PARTITIONS_MAX, REMEMBERED_INSERTS, ROWS_MAX};
 use row::Row;
 use table::Table;
+use views::Views;
+
+const PARTITIONS_SETTING: &str = "max_partitions_per_insert_block";
 
 pub static CONNECTOR: Connector = Connector {
     class: "com.clickhouse.kafka.connect.ClickHouseSinkConnector",
@@ -65,12 +75,25 @@ struct Server {
     encoder: Encoder,
     /// Its defaults for the windows of tables.
     windows: BTreeMap<String, String>,
+    /// True if it has a format with both types and defaults.
+    has_typed_defaults: bool,
+}
+
+/// What happens to a repeated insert.
+#[derive(Default)]
+struct Repeats {
+    /// Set if a crash can double rows.
+    warning: Option<String>,
+    /// True if the table has materialized views, and they can all drop it.
+    are_dropped_by_views: bool,
 }
 
 impl Server {
     async fn connect(context: &Context) -> Result<Self, Error> {
         const YEARS: &str = "SELECT toString(toDate32('9999-12-31')) = '9999-12-31' AND toYear(toDateTime64('0001-01-01 00:00:00', 6, 'UTC')) = 1 AS all_years";
         const WINDOWS: &str = "SELECT name, value FROM system.merge_tree_settings WHERE name LIKE '%deduplication_window'";
+        const FORMAT: &str =
+            "SELECT name FROM system.formats WHERE name = 'RowBinaryWithNamesAndTypesAndDefaults'";
         let settings = Settings::read(&context.config)?;
         let client = Client::new(context, &settings)?;
         let has_all_years = client
@@ -85,6 +108,10 @@ impl Server {
             ],
             rows => rows?,
         };
+        let has_typed_defaults = match client.rows(FORMAT).await {
+            Err(Error::Fatal(_)) => false,
+            rows => !rows?.is_empty(),
+        };
         let window = |row: &serde_json::Value| {
             Some((
                 row["name"].as_str()?.to_owned(),
@@ -94,6 +121,7 @@ impl Server {
         Ok(Self {
             client,
             settings,
+            has_typed_defaults,
             encoder: Encoder {
                 has_all_years,
                 has_emptied: false,
@@ -102,27 +130,36 @@ impl Server {
         })
     }
 
-    /// Fails if the table doesn't suit the options. Returns a warning if a crash can double its rows.
-    fn check(&self, table: &Table, key: &[&str]) -> Result<Option<String>, Error> {
+    /// Fails if the table doesn't suit the options.
+    async fn check(&self, table: &Table, key: &[&str]) -> Result<Repeats, Error> {
         if self.settings.is_upsert {
-            return table.check_upserts(key).map(|()| None);
+            return table.check_upserts(key).map(|()| Repeats::default());
         }
-        let warning = format!(
-            "table {} can't drop a repeated insert, so a crash can double rows; use a replicated MergeTree, or run: ALTER TABLE {} MODIFY SETTING non_replicated_deduplication_window = {}",
-            table.name,
-            quote(&table.name),
-            limits::REMEMBERED_INSERTS
-        );
-        match (
-            table.drops_repeats(&self.windows),
-            self.settings.demands_once,
-        ) {
-            (true, _) => Ok(None),
-            (false, true) => Err(Error::fatal(format!(
-                "{warning}; or accept this with exactlyOnce=false"
-            ))),
-            (false, false) => Ok(Some(warning)),
-        }
+        let views = match table.drops_repeats(&self.windows) {
+            true => views::check(&self.client, table, &self.windows).await?,
+            false => Views::Repeat(quote(&table.name)),
+        };
+        let warning = match &views {
+            Views::DropRepeats => None,
+            Views::Unknown(view) => Some(format!(
+                "the sink can't check the materialized view {view}, so a crash may double its rows; grant SHOW TABLES on the view and on its table"
+            )),
+            Views::Repeat(name) => {
+                let warning = format!(
+                    "table {name} gets the sink's rows and can't drop a repeated insert, so a crash can double rows; use a replicated MergeTree, or run: ALTER TABLE {name} MODIFY SETTING non_replicated_deduplication_window = {REMEMBERED_INSERTS}"
+                );
+                if self.settings.demands_once {
+                    return Err(Error::fatal(format!(
+                        "{warning}; or accept this with exactlyOnce=false"
+                    )));
+                }
+                Some(warning)
+            }
+        };
+        Ok(Repeats {
+            are_dropped_by_views: warning.is_none() && !table.views.is_empty(),
+            warning,
+        })
     }
 
     /// The [`Table::engine_columns`], if the sink fills them.
@@ -146,7 +183,7 @@ async fn trial(context: Context, sample: Sample) -> Result<Tried, Error> {
         ) {
             (Err(cause), _) => tried.refused.push(cause),
             (Ok(Some(mut row)), Some(table)) => {
-                server.check(&table, &row.key)?;
+                server.check(&table, &row.key).await?;
                 row.fields.retain(|(field, _)| {
                     !settings.may_evolve || table.columns.iter().any(|it| it.name == *field)
                 });
@@ -182,12 +219,15 @@ struct ClickHouseSink {
     warnings: BTreeMap<(String, &'static str), String>,
 }
 
-/// Rows of one table that have the same columns.
+/// What a commit sends to one table.
 struct Insert {
-    /// See [`label`].
+    /// See [`Rows::label`].
     label: String,
-    statement: Vec<u8>,
-    rows: Vec<u8>,
+    body: Vec<u8>,
+    /// See [`Repeats::are_dropped_by_views`].
+    deduplicates_views: bool,
+    /// See [`Deletes`].
+    deletes: Vec<String>,
 }
 
 async fn start(context: Context) -> Result<Box<dyn Sink>, Error> {
@@ -208,7 +248,7 @@ async fn start(context: Context) -> Result<Box<dyn Sink>, Error> {
 impl ClickHouseSink {
     /// Encodes all records. Returns the inserts, and the indexes of the records that a table can't take.
     async fn encode(&mut self) -> Result<(Vec<Insert>, Vec<(usize, BadRecord)>), Error> {
-        let (mut inserts, mut refused) = (Vec::new(), Vec::new());
+        let (mut inserts, mut refused) = (Vec::<Insert>::new(), Vec::new());
         let Server {
             client,
             settings,
@@ -216,18 +256,7 @@ impl ClickHouseSink {
             ..
         } = &self.server;
         let mut encoder = Encoder { ..*encoder };
-        let mut tables: BTreeMap<&str, Vec<(usize, Row<'_>)>> = BTreeMap::new();
-        for (at, record) in self.records.iter().enumerate() {
-            let row = Row::of(record, settings)
-                .ok()
-                .flatten()
-                .expect("`put` has accepted it");
-            tables
-                .entry(settings.table_of(&record.topic))
-                .or_default()
-                .push((at, row));
-        }
-        for (name, rows) in tables {
+        for (name, rows) in by_table(&self.records, settings) {
             let all = Vec::from_iter(rows.iter().map(|(_, row)| row));
             let Some(table) = Table::prepare(client, name, &all, settings).await? else {
                 refused.extend(
@@ -237,8 +266,10 @@ impl ClickHouseSink {
                 continue;
             };
             let own = self.server.own_columns(&table);
-            let mut groups = BTreeMap::<_, Vec<u8>>::new();
-            match self.server.check(&table, &all[0].key)? {
+            let (mut encoded, mut deletes) = (BTreeMap::<_, Rows>::new(), Deletes::new(&table));
+            let all_or_none = table.all_or_none_columns();
+            let repeats = self.server.check(&table, &all[0].key).await?;
+            match repeats.warning {
                 Some(warning) => self.warnings.insert((name.to_owned(), "repeats"), warning),
                 None => self.warnings.remove(&(name.to_owned(), "repeats")),
             };
@@ -253,26 +284,28 @@ impl ClickHouseSink {
                 };
                 match cells {
                     Ok(cells) => {
-                        if let Some(column) = cells.emptied.map(|at| &table.columns[at].name) {
-                            let warning = || {
-                                format!(
-                                    "column {column} of table {name} can't hold NULL, so such a value has become an empty one"
-                                )
-                            };
-                            self.warnings
-                                .entry((name.to_owned(), "nulls"))
-                                .or_insert_with(warning);
+                        if let Some(at) = cells.emptied {
+                            let entry = self.warnings.entry((name.to_owned(), "nulls"));
+                            entry.or_insert_with(|| emptied(&table, at));
                         }
-                        groups.entry(cells.columns).or_default().extend(cells.bytes);
+                        deletes.note(&cells, row.is_deleted);
+                        let group =
+                            Vec::from_iter(all_or_none.iter().map(|at| cells.columns.contains(at)));
+                        encoded.entry(group).or_default().push(cells);
                     }
                     Err(cause) => refused.push((*at, cause)),
                 }
             }
-            inserts.extend(groups.into_iter().map(|(columns, rows)| Insert {
-                label: label(&table, &columns),
-                statement: statement(&table, &columns),
-                rows,
+            *version += 1;
+            inserts.extend(encoded.into_values().map(|rows| Insert {
+                label: rows.label(&table),
+                body: rows.into_body(&table, self.server.has_typed_defaults),
+                deduplicates_views: repeats.are_dropped_by_views,
+                deletes: Vec::new(),
             }));
+            if let Some(last) = inserts.last_mut() {
+                last.deletes.extend(deletes.statements(*version));
+            }
         }
         Ok((inserts, refused))
     }
@@ -298,18 +331,61 @@ impl ClickHouseSink {
                 ("insert_deduplication_token", &token),
             ]);
         }
-        settings.extend(
-            self.server
-                .settings
-                .for_inserts
-                .iter()
-                .map(|(name, value)| (&**name, &**value)),
-        );
-        self.server
-            .client
-            .run([insert.statement, insert.rows].concat(), &settings)
-            .await
+        if insert.deduplicates_views {
+            settings.push(("deduplicate_blocks_in_dependent_materialized_views", "1"));
+        }
+        let own = self.server.settings.for_inserts.iter();
+        settings.extend(own.map(|(name, value)| (&**name, &**value)));
+        self.run(insert.body, &settings).await?;
+        for statement in insert.deletes {
+            self.run(statement.into(), &settings).await?;
+        }
+        Ok(())
     }
+
+    /// A backfill can span more partitions than the server allows in one insert. Smaller inserts would make even more parts, so it raises that limit.
+    async fn run(&self, body: Vec<u8>, settings: &[(&str, &str)]) -> Result<(), Error> {
+        // This error has the code of too many parts, but it doesn't pass.
+        let is_too_wide = |error: &Error| error.to_string().contains("Too many partitions");
+        let (client, body, most) = (
+            &self.server.client,
+            Bytes::from(body),
+            PARTITIONS_MAX.to_string(),
+        );
+        let mut outcome = client.run(body.clone(), settings).await;
+        if outcome.as_ref().is_err_and(is_too_wide)
+            && settings.iter().all(|it| it.0 != PARTITIONS_SETTING)
+        {
+            outcome = client
+                .run(body, &[settings, &[(PARTITIONS_SETTING, &most)]].concat())
+                .await;
+        }
+        outcome.map_err(|error| match is_too_wide(&error) {
+            true => Error::fatal(format!("{error}; give the table larger partitions, or raise {PARTITIONS_SETTING} in clickhouseSettings")),
+            false => error,
+        })
+    }
+}
+
+/// The rows of each table, with the indexes of their records.
+fn by_table<'a>(
+    records: &'a [Record],
+    settings: &'a Settings,
+) -> BTreeMap<&'a str, Vec<(usize, Row<'a>)>> {
+    let mut tables = BTreeMap::<_, Vec<_>>::new();
+    for (at, record) in records.iter().enumerate() {
+        let row = Row::of(record, settings).ok().flatten();
+        let rows = tables.entry(settings.table_of(&record.topic)).or_default();
+        rows.push((at, row.expect("`put` has accepted it")));
+    }
+    tables
+}
+
+fn emptied(table: &Table, column: usize) -> String {
+    format!(
+        "column {} of table {} can't hold NULL, so such a value has become an empty one",
+        table.columns[column].name, table.name
+    )
 }
 
 /// The last version that a table has got. An offset would be none: a key moves when its topic gets more partitions.
@@ -343,36 +419,6 @@ async fn next_version<'a>(
     let version = versions.entry(table.name.clone()).or_insert(stored);
     *version = jiff::Timestamp::now().as_microsecond().max(*version);
     Ok(version)
-}
-
-/// Tells the inserts of one commit apart. It must survive a change of the table, so it has no types, and no column that every insert has.
-fn label(table: &Table, columns: &[usize]) -> String {
-    let columns = columns.iter().map(|at| &table.columns[*at]);
-    let names = columns
-        .filter(|it| !it.is_always_sent())
-        .map(|it| quote(&it.name));
-    format!("{} {}", quote(&table.name), String::from_iter(names))
-}
-
-/// The start of an insert. It has the types, so the server refuses the rows if a column has changed meanwhile.
-fn statement(table: &Table, columns: &[usize]) -> Vec<u8> {
-    let columns = Vec::from_iter(columns.iter().map(|at| &table.columns[*at]));
-    let names = Vec::from_iter(columns.iter().map(|it| quote(&it.name))).join(", ");
-    let mut bytes = format!(
-        "INSERT INTO {} ({names}) FORMAT RowBinaryWithNamesAndTypes\n",
-        quote(&table.name)
-    )
-    .into_bytes();
-    encode::length(columns.len(), &mut bytes);
-    for text in columns
-        .iter()
-        .map(|it| &it.name)
-        .chain(columns.iter().map(|it| &it.type_name))
-    {
-        encode::length(text.len(), &mut bytes);
-        bytes.extend(text.bytes());
-    }
-    bytes
 }
 
 impl Sink for ClickHouseSink {

@@ -24,20 +24,31 @@ pub(super) struct Table {
     /// With its arguments and its settings.
     definition: String,
     pub(super) sorting_key: BTreeSet<String>,
+    /// The materialized views that get its inserts.
+    pub(super) views: Vec<QualifiedName>,
 }
+
+/// A database, and a table or view in it.
+pub(super) type QualifiedName = (String, String);
 
 pub(super) struct Column {
     pub(super) name: String,
     pub(super) type_name: String,
     /// `None` if the sink can't write it.
     pub(super) kind: Option<Kind>,
-    has_default: bool,
+    /// How the server fills it, such as `DEFAULT` or `MATERIALIZED`. Empty if it has no expression.
+    pub(super) default_kind: String,
+    default_expression: String,
 }
 
 impl Column {
+    fn is_filled_by_server(&self) -> bool {
+        !self.default_kind.is_empty() || self.kind.is_none()
+    }
+
     /// True if a row without this field gets an explicit NULL. So every insert has the column.
     pub(super) fn is_always_sent(&self) -> bool {
-        matches!(self.kind, Some(Kind::Nullable(_))) && !self.has_default
+        matches!(self.kind, Some(Kind::Nullable(_))) && self.default_kind.is_empty()
     }
 }
 
@@ -52,19 +63,28 @@ pub(super) struct Cells {
     pub(super) emptied: Option<usize>,
 }
 
+impl Cells {
+    /// Each cell, with the index of its column.
+    pub(super) fn iter(&self) -> impl Iterator<Item = (usize, &[u8])> + Clone {
+        let starts = [0].into_iter().chain(self.ends.iter().copied());
+        let bytes = starts
+            .zip(&self.ends)
+            .map(|(start, end)| &self.bytes[start..*end]);
+        self.columns.iter().copied().zip(bytes)
+    }
+}
+
 impl Table {
     pub(super) async fn load(client: &Client, name: &str) -> Result<Option<Self>, Error> {
         let own = literal(name);
         let query = format!(
-            "SELECT engine, engine_full, sorting_key FROM system.tables WHERE database = currentDatabase() AND name = {own}"
+            "SELECT engine, engine_full, sorting_key, dependencies_database, dependencies_table FROM system.tables WHERE database = currentDatabase() AND name = {own}"
         );
         let Some(table) = client.rows(&query).await?.pop() else {
             return Ok(None);
         };
-        let text =
-            |row: &serde_json::Value, key: &str| row[key].as_str().unwrap_or_default().to_owned();
         let query = format!(
-            "SELECT name, type, default_kind FROM system.columns WHERE database = currentDatabase() AND table = {own} ORDER BY position"
+            "SELECT name, type, default_kind, default_expression FROM system.columns WHERE database = currentDatabase() AND table = {own} ORDER BY position"
         );
         let column = |row: &serde_json::Value| {
             let (type_name, default) = (text(row, "type"), text(row, "default_kind"));
@@ -72,23 +92,23 @@ impl Table {
                 name: text(row, "name"),
                 kind: Kind::parse(&type_name)
                     .filter(|_| !matches!(&*default, "MATERIALIZED" | "ALIAS")),
-                has_default: !default.is_empty(),
+                default_kind: default,
+                default_expression: text(row, "default_expression"),
                 type_name,
             }
         };
         let columns = client.rows(&query).await?.iter().map(column).collect();
-        Ok(Some(Self::new(
-            name,
-            columns,
-            ["engine", "engine_full", "sorting_key"].map(|key| text(&table, key)),
-        )))
+        Ok(Some(Self::new(name, columns, &table)))
     }
 
-    fn new(
-        name: &str,
-        columns: Vec<Column>,
-        [engine, definition, sorting_key]: [String; 3],
-    ) -> Self {
+    /// `row` is its row in `system.tables`.
+    pub(super) fn new(name: &str, columns: Vec<Column>, row: &serde_json::Value) -> Self {
+        let [engine, definition, sorting_key] =
+            ["engine", "engine_full", "sorting_key"].map(|key| text(row, key));
+        let [databases, views] = ["dependencies_database", "dependencies_table"].map(|key| {
+            let names = row[key].as_array().into_iter().flatten();
+            names.filter_map(|it| it.as_str().map(str::to_owned))
+        });
         // The server keeps the brackets around a single column.
         let bare = sorting_key
             .strip_prefix('(')
@@ -100,6 +120,7 @@ impl Table {
                 .into_iter()
                 .map(plain_name)
                 .collect(),
+            views: databases.zip(views).collect(),
             columns,
             engine,
             definition,
@@ -188,6 +209,80 @@ impl Table {
         [columns.next().flatten(), columns.next().flatten()]
     }
 
+    /// The indexes of the columns that some SQL names.
+    pub(super) fn columns_in(&self, mut sql: &str) -> BTreeSet<usize> {
+        let (mut found, is_letter) = (BTreeSet::new(), |it: char| {
+            it.is_alphanumeric() || it == '_'
+        });
+        while let Some(start) = sql.find(|it| is_letter(it) || it == '`' || it == '\'') {
+            sql = &sql[start..];
+            let (name, rest) = kind::unquote(sql).unwrap_or_else(|| {
+                let end = sql.find(|it| !is_letter(it)).unwrap_or(sql.len());
+                let (word, rest) = sql.split_at(end.max(1));
+                (word.to_owned(), rest)
+            });
+            if !sql.starts_with('\'') && !rest.starts_with('(') {
+                found.extend(self.by_name.get(&name));
+            }
+            sql = rest;
+        }
+        found
+    }
+
+    /// The columns that the default of a column depends on, also through their own defaults.
+    pub(super) fn inputs_of(&self, column: usize) -> BTreeSet<usize> {
+        let (mut found, mut next) = (BTreeSet::new(), vec![column]);
+        while let Some(at) = next.pop() {
+            let named = self.columns_in(&self.columns[at].default_expression);
+            next.extend(named.into_iter().filter(|it| found.insert(*it)));
+        }
+        found
+    }
+
+    /// The columns whose default depends on one that no insert may list. The server computes it only for a whole insert, not for single cells.
+    pub(super) fn all_or_none_columns(&self) -> Vec<usize> {
+        let is_computed =
+            |at: &usize| matches!(&*self.columns[*at].default_kind, "MATERIALIZED" | "ALIAS");
+        let all = 0..self.columns.len();
+        all.filter(|at| self.inputs_of(*at).iter().any(is_computed))
+            .collect()
+    }
+
+    /// The columns outside the key that decide in which partition a row is, and when it expires.
+    pub(super) fn placing_columns(&self) -> Vec<usize> {
+        let clauses = self
+            .definition
+            .split(" SETTINGS ")
+            .next()
+            .unwrap_or_default();
+        let (own, mut all) = (self.engine_columns(), self.columns_in(clauses));
+        all.retain(|at| {
+            !own.contains(&Some(*at)) && !self.sorting_key.contains(&self.columns[*at].name)
+        });
+        Vec::from_iter(all)
+    }
+
+    /// The expressions for the times at which its TTL removes a row.
+    pub(super) fn expiries(&self) -> Vec<&str> {
+        let clauses = self
+            .definition
+            .split(" SETTINGS ")
+            .next()
+            .unwrap_or_default();
+        let rules = clauses.split_once(" TTL ").map_or("", |(_, rules)| rules);
+        // The keys of a GROUP BY have commas too, and such a rule is usually the last.
+        let rules = rules.split(" GROUP BY ").next().unwrap_or_default();
+        let keeps_rows = |rule: &&str| {
+            [" TO DISK ", " TO VOLUME ", " RECOMPRESS "]
+                .iter()
+                .any(|it| rule.contains(it))
+        };
+        let removing = kind::split(rules).into_iter().filter(|it| !keeps_rows(it));
+        removing
+            .filter_map(|it| it.split(" WHERE ").next())
+            .collect()
+    }
+
     /// Fails unless a row with this key replaces exactly the earlier one.
     pub(super) fn check_upserts(&self, key: &[&str]) -> Result<(), Error> {
         let is_same = self
@@ -248,11 +343,7 @@ impl Table {
             let value = match value {
                 None if column.is_always_sent() => Typed::NULL,
                 None => continue,
-                Some(it)
-                    if it.value.is_null()
-                        && !is_nullable
-                        && (column.has_default || column.kind.is_none()) =>
-                {
+                Some(it) if it.value.is_null() && !is_nullable && column.is_filled_by_server() => {
                     continue;
                 }
                 Some(it) => it,
@@ -282,6 +373,10 @@ impl Table {
             false => Ok(cells),
         }
     }
+}
+
+pub(super) fn text(row: &serde_json::Value, key: &str) -> String {
+    row[key].as_str().unwrap_or_default().to_owned()
 }
 
 fn plain_name(name: &str) -> String {
@@ -341,13 +436,14 @@ mod tests {
                 name: name.to_owned(),
                 type_name: "UInt64".to_owned(),
                 kind: None,
-                has_default: false,
+                default_kind: String::new(),
+                default_expression: String::new(),
             };
             let engine = definition.split([' ', '(']).next().unwrap();
             let table = Table::new(
                 "t",
                 vec![column("id"), column("v")],
-                [engine, definition, "(id)"].map(str::to_owned),
+                &serde_json::json!({"engine": engine, "engine_full": definition, "sorting_key": "(id)"}),
             );
             assert_eq!(
                 table.drops_repeats(&defaults),

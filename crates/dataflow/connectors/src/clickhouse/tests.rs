@@ -1,13 +1,13 @@
 //! Values, their bytes and their tokens, without a real server. `interop/connect/check_clickhouse.py` lets ClickHouse read them.
 
 use mainstem_convert::json::read_plain;
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::TcpListener;
+use serde_json::{Value, json};
 
 use super::encode::show;
 use super::kind::Kind;
 use super::*;
 use crate::columns::Typed;
+use crate::fixtures::{self, Request};
 
 /// A type, a value as JSON, and its bytes. Those are empty if the value is refused.
 #[rustfmt::skip]
@@ -48,7 +48,7 @@ fn a_value_is_written_exactly_or_refused() {
             &mut out,
         );
         let found = written.map_or(String::new(), |()| {
-            show(&Kind::Uuid, &out).unwrap().replace("\\x", "")
+            show(&Kind::Bool, &out).unwrap().replace("\\x", "")
         });
         assert_eq!(found, *wanted, "{json} in {name}");
     }
@@ -85,54 +85,239 @@ fn a_url_stands_for_the_options_of_the_server() {
     }
 }
 
-/// Plays a server whose table has these columns. Returns the token of the first insert.
-async fn serve(listener: &TcpListener, columns: &[&str]) -> String {
-    loop {
-        let mut stream = BufReader::new(listener.accept().await.unwrap().0);
-        let mut head = String::new();
-        while !head.ends_with("\r\n\r\n") {
-            assert!(stream.read_line(&mut head).await.unwrap() > 0, "{head}");
+const WINDOW: &str = "MergeTree ORDER BY id SETTINGS non_replicated_deduplication_window = 9";
+
+/// A server with the table `t`.
+#[derive(Clone, Default)]
+struct Mock {
+    engine: &'static str,
+    /// Such as `id Int8, n Int8`.
+    columns: &'static str,
+    /// The engine of the table of a materialized view. Empty if the user can't see it.
+    view: Option<&'static str>,
+    /// The code and the text of the error for each insert, unless it raises the limit on partitions.
+    error: Option<(u32, &'static str)>,
+}
+
+impl Mock {
+    fn new(engine: &'static str, columns: &'static str) -> Self {
+        Self {
+            engine,
+            columns,
+            ..Self::default()
         }
-        let after = |name: &str| {
-            let (_, rest) = head.split_once(name).expect(name);
-            rest.split(['&', ' ', '\r']).next().unwrap().to_owned()
-        };
-        let mut query = vec![0_u8; after("content-length: ").parse().unwrap()];
-        stream.read_exact(&mut query).await.unwrap();
-        let query = String::from_utf8_lossy(&query);
-        let rows = if query.contains("system.tables") {
-            r#"{"engine":"MergeTree"}"#.to_owned()
-        } else if query.contains("system.columns") {
-            let row = |name: &&str| format!(r#"{{"name":"{name}","type":"Nullable(Int64)"}}"#);
-            columns.iter().map(row).collect()
-        } else {
-            String::new()
-        };
-        let response = format!(
-            "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{rows}",
-            rows.len()
+    }
+
+    fn rows(&self, query: &str) -> Vec<Value> {
+        let table = |engine: &str, views: &[&str]| json!({"engine": engine.split([' ', '(']).next(), "engine_full": engine, "sorting_key": "id", "dependencies_database": ["d"], "dependencies_table": views});
+        let column =
+            |text: &str| json!({"name": text.split(' ').next(), "type": text.split(' ').nth(1)});
+        match query {
+            _ if query.contains("system.columns") => self.columns.split(", ").map(column).collect(),
+            _ if query.contains("name = 't'") => {
+                vec![table(self.engine, self.view.map(|_| "v").as_slice())]
+            }
+            _ if query.contains("name = 'v'") => vec![
+                json!({"create_table_query": "CREATE MATERIALIZED VIEW d.v TO d.`s s` (`n` Int8) AS SELECT"}),
+            ],
+            _ if query.contains("name = 's s'") => Vec::from_iter(
+                self.view
+                    .filter(|it| !it.is_empty())
+                    .map(|it| table(it, &[])),
+            ),
+            _ if query.contains("max(") => vec![json!({"last": "0"})],
+            _ if query.contains("mainstem_passed") => {
+                vec![json!({"mainstem_passed": u8::from(query.contains("toDateTime64(86400, 0)"))})]
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    async fn start(self) -> (String, Arc<std::sync::Mutex<Vec<Request>>>) {
+        fixtures::serve(move |request| {
+            let query = String::from_utf8_lossy(&request.body);
+            match self.error.filter(|_| {
+                query.starts_with("INSERT") && !request.head.contains(PARTITIONS_SETTING)
+            }) {
+                Some((code, text)) => (
+                    format!("500 X\r\nx-clickhouse-exception-code: {code}"),
+                    text.to_owned(),
+                ),
+                None => (
+                    "200 X".to_owned(),
+                    self.rows(&query).iter().map(Value::to_string).collect(),
+                ),
+            }
+        })
+        .await
+    }
+
+    /// Commits records, given as key and value. Returns the sink's warning, and its inserts.
+    async fn store(
+        self,
+        options: &str,
+        records: &[(&str, &str)],
+    ) -> Result<(Option<String>, Vec<Request>), Error> {
+        let (url, requests) = self.start().await;
+        let mut sink = fixtures::sink(&CONNECTOR, &format!("clickhouse.url={url} {options}")).await;
+        let records = records
+            .iter()
+            .map(|(key, value)| fixtures::record(key, value));
+        assert_eq!(fixtures::store(&mut *sink, records).await?, "");
+        let mut inserts = requests.lock().unwrap().clone();
+        inserts.retain(|it| it.body.starts_with(b"INSERT"));
+        Ok((sink.warning(), inserts))
+    }
+}
+
+const ONE: &[(&str, &str)] = &[("null", r#"{"id":1}"#)];
+
+#[tokio::test]
+async fn a_repeated_insert_keeps_its_token_after_the_table_gains_a_column() {
+    let mut tokens = Vec::new();
+    for columns in [
+        "id Nullable(Int64)",
+        "id Nullable(Int64), b Nullable(Int64)",
+    ] {
+        let (_, inserts) = Mock::new(WINDOW, columns).store("", ONE).await.unwrap();
+        let (_, rest) = inserts[0]
+            .head
+            .split_once("insert_deduplication_token=")
+            .unwrap();
+        tokens.extend(rest.split(['&', ' ']).next().map(str::to_owned));
+    }
+    assert_eq!(tokens[0], tokens[1]);
+}
+
+#[tokio::test]
+async fn rows_with_different_fields_are_one_insert_in_their_order() {
+    let records = [r#"{"id":1,"n":7}"#, r#"{"id":2}"#, r#"{"id":3,"n":9}"#].map(|it| ("null", it));
+    let (_, inserts) = Mock::new(WINDOW, "id Int8, n Int8")
+        .store("", &records)
+        .await
+        .unwrap();
+    let bodies = Vec::from_iter(inserts.iter().map(|it| String::from_utf8_lossy(&it.body)));
+    assert_eq!(
+        bodies,
+        [
+            "INSERT INTO `t` (`id`, `n`) FORMAT RowBinaryWithDefaults\n\0\x01\0\x07\0\x02\x01\0\x03\0\x09"
+        ]
+    );
+}
+
+#[tokio::test]
+async fn a_delete_copies_the_columns_of_the_ttl_and_the_partition() {
+    let records = [
+        ("1", "null"),
+        ("2", "null"),
+        ("3", "null"),
+        ("2", r#"{"id":2}"#),
+    ];
+    for (engine, wanted) in [
+        (
+            "ReplacingMergeTree(v, d) PARTITION BY intDiv(id, 9) ORDER BY id",
+            None,
+        ),
+        (
+            "ReplacingMergeTree(v, d) PARTITION BY toYYYYMM(at) ORDER BY id",
+            Some("(`id`, `at`, `v`, `d`)"),
+        ),
+        (
+            "ReplacingMergeTree(v, d) ORDER BY id TTL `at` + toIntervalYear(1) WHERE n != 'secret'",
+            Some("(`id`, `at`, `n`, `v`, `d`)"),
+        ),
+    ] {
+        let mock = Mock::new(
+            engine,
+            "id Int8, at DateTime, n String, secret String, v UInt64, d UInt8",
         );
-        stream.write_all(response.as_bytes()).await.unwrap();
-        if query.starts_with("INSERT") {
-            return after("insert_deduplication_token=");
+        let (_, inserts) = mock
+            .store("insert.mode=upsert pk.fields=id", &records)
+            .await
+            .unwrap();
+        let mut bodies = inserts.iter().map(|it| String::from_utf8_lossy(&it.body));
+        let copy = bodies.find(|it| it.contains(" SELECT "));
+        assert_eq!(copy.is_some(), wanted.is_some(), "{engine}");
+        for (copy, columns) in copy.iter().zip(wanted) {
+            assert!(
+                copy.contains(columns) && copy.contains(" IN ((1),(3)) "),
+                "{copy}"
+            );
         }
     }
 }
 
 #[tokio::test]
-async fn a_repeated_insert_keeps_its_token_after_the_table_gains_a_column() {
-    let mut tokens = Vec::new();
-    for columns in [vec!["a"], vec!["a", "b"]] {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let options = format!("clickhouse.url=http://{}", listener.local_addr().unwrap());
-        let insert = async {
-            let mut sink = crate::fixtures::sink(&CONNECTOR, &options).await;
-            let record = crate::fixtures::record("null", r#"{"a":1}"#);
-            let refused = crate::fixtures::store(&mut *sink, [record]).await;
-            assert_eq!(refused.unwrap(), "");
+async fn the_table_of_a_view_must_drop_repeats_too() {
+    for (view, wanted) in [
+        (WINDOW, "Ok(None)"),
+        ("Null", "Ok(None)"),
+        (
+            "SummingMergeTree ORDER BY id",
+            "Err(Fatal(\"table `d`.`s s` gets",
+        ),
+        (
+            "",
+            "Ok(Some(\"the sink can't check the materialized view `d`.`v`",
+        ),
+    ] {
+        let mock = Mock {
+            view: Some(view),
+            ..Mock::new(WINDOW, "id Int8")
         };
-        let ((), token) = tokio::join!(insert, serve(&listener, &columns));
-        tokens.push(token);
+        let found = format!(
+            "{:?}",
+            mock.store("exactlyOnce=true", ONE).await.map(|it| it.0)
+        );
+        assert!(found.starts_with(wanted), "{view}: {found}");
     }
-    assert_eq!(tokens[0], tokens[1]);
+}
+
+#[tokio::test]
+async fn only_an_error_that_can_pass_is_retried() {
+    let passing = [201, 252, 279, 425, 499, 745].map(|code| ((code, "later"), "Err(Retry"));
+    let others = [
+        ((497, "Not enough privileges"), "Err(Fatal"),
+        (
+            (252, "Too many partitions for single INSERT block"),
+            "Ok(2)",
+        ),
+    ];
+    for (error, wanted) in passing.into_iter().chain(others) {
+        let mock = Mock {
+            error: Some(error),
+            ..Mock::new(WINDOW, "id Int8")
+        };
+        let found = format!("{:?}", mock.store("", ONE).await.map(|it| it.1.len()));
+        assert!(found.starts_with(wanted), "{error:?}: {found}");
+    }
+}
+
+#[tokio::test]
+async fn reconcile_cannot_tell_once_a_row_may_have_expired() {
+    for (time, has_expired) in [
+        ("1970-01-02T00:00:00Z", true),
+        ("2100-01-01T00:00:00Z", false),
+    ] {
+        let mock = Mock::new(
+            "MergeTree ORDER BY id TTL at + toIntervalDay(1)",
+            "at DateTime",
+        );
+        let config = fixtures::config(
+            &CONNECTOR,
+            &format!("clickhouse.url={}", mock.start().await.0),
+        );
+        let mut tables = copied::open(Context::single("test", config)).await.unwrap();
+        let record = fixtures::record("null", &json!({ "at": time }).to_string());
+        let prints = tables
+            .expect(vec![(fixtures::origin(0), record)])
+            .await
+            .unwrap();
+        while tables.scan().await.unwrap().is_some() {}
+        let found = (
+            &*prints[0].1.as_ref().unwrap().key,
+            tables.unchecked().contains_key("t"),
+        );
+        assert_eq!(found, (&*format!("at={time}"), has_expired));
+    }
 }
