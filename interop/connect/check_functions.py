@@ -15,13 +15,16 @@ cluster = Cluster(options=("--no-sql-jobs",))
 worker = Worker(cluster, LOOPBACK | {"MAINSTEM_TOKEN": "open-sesame"})
 # Each answer differs from all others, so a second output of one input would show.
 serial, seen, keys = itertools.count(), {}, {}
-is_flaky, released = threading.Event(), threading.Event()
+is_flaky, released, only_one = threading.Event(), threading.Event(), threading.Lock()
 
 
 def respond(request):
     body = json.loads(request.body)
     if request.path == "/hang":
         released.wait()
+    if request.path == "/serial":
+        with only_one:
+            time.sleep(0.1)
     if request.path.startswith("/busy"):
         return 429, {"Retry-After": "86400"}, f"slow down, {request.path}".encode()
     if request.headers["Authorization"] != "Bearer open-sesame":
@@ -129,6 +132,14 @@ def check_limits():
     check("and once the jobs run again", [len(seen["/daily"]), len(seen["/capped"])], [150, 150])
 
 
+def check_slow_service():
+    """It handles one request at a time, also after the client has left. The last of 16 waits longer than the timeout."""
+    send("serial_in", range(8000))
+    job("serial", ", http.request.timeout.ms = 1000, retry.backoff.ms = 10")
+    wait("the answers of the slow service", lambda: len(values("serial")) == 8000, seconds=60, pause=1)
+    check("a slow service computes few rows twice", len(seen["/serial"]) < 16_000)
+
+
 def check_types():
     echo = Service(lambda request: (200, {}, json.dumps({"results": [row["v"] for row in json.loads(request.body)["rows"]]}).encode()))
     cases = {"TIMESTAMP": "9999-12-31T00:00:00Z", "TIMESTAMPTZ": "0001-01-01T00:00:00.000001Z", "DATE": "2026-01-31", "BYTEA": "aGk=", "VARCHAR(3)": "abcdef"}
@@ -163,5 +174,6 @@ def check_refusals():
 
 check_types()
 check_limits()
+check_slow_service()
 check_kills()
 check_refusals()

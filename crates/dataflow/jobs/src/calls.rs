@@ -105,7 +105,8 @@ impl Questions<'_> {
 
 /// How many of the first calls send at most `left` rows, and how many rows that is.
 fn fitting(function: &dyn Function, calls: &[Call], left: usize) -> (usize, usize) {
-    let mut sending = (0..calls.len()).filter(|at| function.sends(&calls[*at]));
+    let is_sent = |call: &Call| call.answer.is_none() && function.sends(call);
+    let mut sending = (0..calls.len()).filter(|at| is_sent(&calls[*at]));
     let sent = sending.by_ref().take(left).count();
     (sending.next().unwrap_or(calls.len()), sent)
 }

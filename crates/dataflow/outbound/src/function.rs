@@ -3,6 +3,8 @@
 //! Invariant: an answer goes to the call at its own place, so the order of responses doesn't matter.
 
 mod api;
+mod load;
+mod model_errors;
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -15,11 +17,10 @@ use reqwest::header::HeaderValue;
 use tokio::time::Instant;
 
 use self::api::Api;
-use crate::limits::{
-    BATCH_BYTES_MAX, BATCH_CALLS_MAX, IN_FLIGHT_MAX, ROUND_REQUESTS, ROUND_SECONDS,
-};
+use self::load::Load;
+use crate::limits::{BATCH_BYTES_MAX, BATCH_CALLS_MAX, IN_FLIGHT_MAX, ROUND_SECONDS};
 use crate::options;
-use crate::service::{Request, Service, idempotency_key};
+use crate::service::{Request, Service, idempotency_key, is_timeout};
 use crate::verdict::Rules;
 
 const TEXT: OptionType = OptionType::String;
@@ -65,6 +66,11 @@ const OWN: &[OptionDef] = &[
         Double,
         "For a chat, how freely the model chooses.",
     ),
+    OptionDef::optional(
+        "request.fields",
+        TEXT,
+        "For an API of OpenAI, a JSON object with more fields for each request, such as `{\"max_completion_tokens\": 500}`.",
+    ),
     OptionDef::new(
         "batch.max.size",
         Int(1, BATCH_CALLS_MAX),
@@ -75,7 +81,7 @@ const OWN: &[OptionDef] = &[
         "max.in.flight.requests",
         Int(1, IN_FLIGHT_MAX),
         "16",
-        "How many requests run at a time. The results keep the order of their rows.",
+        "The most requests at a time. Timeouts lower that for a while. The results keep the order of their rows.",
     ),
     OptionDef::optional(
         "calls.per.second",
@@ -120,8 +126,9 @@ pub fn connect(context: Context) -> Pending<'static, Box<dyn Function>> {
     Box::pin(async move {
         let config = &context.config;
         let (api, mut rules) = (Api::new(config)?, Rules::new(config, false)?);
-        // llama.cpp says so about a text that is too long for its model. No retry would pass.
-        rules.refusal = api.takes_one_text().then_some("is too large to process");
+        if api.takes_one_text() {
+            rules.recognize = model_errors::recognize;
+        }
         let url = api.url(config.text("url"))?;
         let mut service = Service::new(&context, &url, rules, "application/json").await?;
         service.outlives_errors = true;
@@ -134,8 +141,11 @@ pub fn connect(context: Context) -> Pending<'static, Box<dyn Function>> {
             .min(api.batch_max());
         Ok(Box::new(Remote {
             url: url.into(),
-            batch: batch.min(per_second.unwrap_or(usize::MAX)),
-            in_flight: config.number("max.in.flight.requests"),
+            load: Cell::new(Load::new(
+                batch.min(per_second.unwrap_or(usize::MAX)),
+                config.number("max.in.flight.requests"),
+            )),
+            timeout: Duration::from_millis(config.number("http.request.timeout.ms")),
             per_day: Some(config.number("calls.per.day")).filter(|it| *it > 0),
             name: context.connector.clone(),
             free_at: Cell::new(Instant::now()),
@@ -151,8 +161,8 @@ struct Remote {
     url: String,
     api: Api,
     service: Service,
-    batch: usize,
-    in_flight: usize,
+    load: Cell<Load>,
+    timeout: Duration,
     per_second: Option<usize>,
     per_day: Option<u64>,
     /// When the rate allows the next request.
@@ -162,7 +172,7 @@ struct Remote {
 impl Function for Remote {
     fn round(&self) -> usize {
         let by_rate = self.per_second.map_or(usize::MAX, |it| it * ROUND_SECONDS);
-        by_rate.min(self.batch * self.in_flight * ROUND_REQUESTS)
+        by_rate.min(self.load.get().round())
     }
 
     fn calls_per_day(&self) -> Option<u64> {
@@ -175,34 +185,64 @@ impl Function for Remote {
 
     fn call<'a>(&'a self, calls: &'a mut [Call]) -> Pending<'a, ()> {
         Box::pin(async move {
-            // After a failure, the requests in flight still end: their answers may cost money.
-            let failure = Cell::new(None);
-            let has_failed = Cell::new(false);
-            let send = async |batch| {
-                if !has_failed.get()
-                    && let Err(error) = self.answer(batch).await
-                {
-                    has_failed.set(true);
-                    failure.set(Some(error));
-                }
-            };
-            stream::iter(self.batches(calls))
-                .for_each_concurrent(self.in_flight, send)
-                .await;
-            failure.take().map_or(Ok(()), Err)
+            let mut left = calls;
+            while let Some(first) = left.iter().position(|call| call.answer.is_none()) {
+                let unanswered = &mut std::mem::take(&mut left)[first..];
+                let count = self.load.get().round().min(unanswered.len());
+                let round;
+                (round, left) = unanswered.split_at_mut(count);
+                self.answer_round(round).await?;
+            }
+            Ok(())
         })
     }
 }
 
 impl Remote {
-    fn batches<'a>(&self, calls: &'a mut [Call]) -> Vec<Vec<&'a mut Call>> {
+    /// Answers some calls under the current load, and adapts that to the outcome.
+    async fn answer_round(&self, calls: &mut [Call]) -> Result<(), Error> {
+        // After a failure, the requests in flight still end: their answers may cost money.
+        let (failure, has_failed) = (Cell::new(None), Cell::new(false));
+        let (load, slowest) = (self.load.get(), Cell::new(None));
+        let send = async |batch| {
+            if has_failed.get() {
+                return;
+            }
+            match self.answer(batch).await {
+                Ok(time) => slowest.set(slowest.get().max(Some(time))),
+                Err(error) => {
+                    if is_timeout(&error) {
+                        self.load.set(load.after_timeout());
+                    }
+                    has_failed.set(true);
+                    failure.set(Some(error));
+                }
+            }
+        };
+        stream::iter(self.batches(calls, load.batch()))
+            .for_each_concurrent(load.in_flight(), send)
+            .await;
+        match (failure.take(), slowest.get()) {
+            (Some(error), _) if is_timeout(&error) => Err(Error::retry(format!(
+                "{error}, so the service gets fewer rows at a time; if this recurs, lower max.in.flight.requests or raise http.request.timeout.ms"
+            ))),
+            (Some(error), _) => Err(error),
+            (None, Some(slowest)) => {
+                self.load.set(load.after_round(slowest, self.timeout));
+                Ok(())
+            }
+            (None, None) => Ok(()),
+        }
+    }
+
+    fn batches<'a>(&self, calls: &'a mut [Call], size: usize) -> Vec<Vec<&'a mut Call>> {
         let (mut batches, mut bytes) = (Vec::<Vec<_>>::new(), 0);
         for call in calls.iter_mut().filter(|call| call.answer.is_none()) {
             call.answer = self.api.foregone(&call.row);
             bytes += call.row.len();
             match batches.last_mut() {
                 _ if call.answer.is_some() => {}
-                Some(batch) if batch.len() < self.batch && bytes <= BATCH_BYTES_MAX => {
+                Some(batch) if batch.len() < size && bytes <= BATCH_BYTES_MAX => {
                     batch.push(call);
                 }
                 _ => {
@@ -214,12 +254,15 @@ impl Remote {
         batches
     }
 
-    /// A refused batch is halved until the refused rows are alone.
-    async fn answer(&self, batch: Vec<&mut Call>) -> Result<(), Error> {
-        let mut parts = vec![batch];
+    /// A refused batch is halved until the refused rows are alone. Returns the longest wait for a response.
+    async fn answer(&self, batch: Vec<&mut Call>) -> Result<Duration, Error> {
+        let (mut parts, mut slowest) = (vec![batch], Duration::ZERO);
         while let Some(mut part) = parts.pop() {
             self.pace(part.len()).await;
-            match self.service.deliver(&self.request(&part)).await? {
+            let sent_at = Instant::now();
+            let delivered = self.service.deliver(&self.request(&part)).await?;
+            slowest = slowest.max(sent_at.elapsed());
+            match delivered {
                 Ok(response) => {
                     let answers =
                         self.api
@@ -241,7 +284,7 @@ impl Remote {
                 }
             }
         }
-        Ok(())
+        Ok(slowest)
     }
 
     async fn pace(&self, calls: usize) {

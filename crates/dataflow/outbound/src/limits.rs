@@ -14,7 +14,9 @@ pub const BATCH_CALLS_MAX: i64 = 10_000;
 /// Their bytes. A larger row is sent alone.
 pub const BATCH_BYTES_MAX: usize = 1 << 20;
 pub const IN_FLIGHT_MAX: i64 = 128;
-/// A job commits after each connection has had this many requests. More would keep the connections busier, and a crash would repeat more.
+/// A job commits after each connection has had at most this many requests. More would keep the connections busier, and a crash would repeat more.
 pub const ROUND_REQUESTS: usize = 8;
+/// The load doubles only while responses take less than the timeout divided by this. So twice the time still leaves a margin.
+pub const TIMEOUT_HEADROOM: u32 = 4;
 /// With a limit on the rate, it commits after the calls of this many seconds.
 pub const ROUND_SECONDS: usize = 2;

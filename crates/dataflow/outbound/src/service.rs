@@ -1,15 +1,15 @@
 //! Sends requests to the service: login, retries and pauses.
 //!
-//! Invariant: the client uses no proxy and follows no redirect, because either would get around the [`Guard`].
+//! Invariant: the client follows no redirect, and uses a proxy only if the operator asks for that, because either gets around the [`Guard`].
 
 use std::cell::Cell;
-use std::sync::Arc;
 use std::time::Duration;
 
 use aws_lc_rs::digest;
 use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD, Engine};
 use bytes::Bytes;
 use mainstem_plugin::{BadRecord, Config, Context, Error};
+use mainstem_security::http::{Guard, GuardError, Peer, client};
 use mainstem_stdx::{Backoff, HIDDEN};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use reqwest::dns::Resolve;
@@ -18,11 +18,10 @@ use reqwest::{Client, Method, Url};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use crate::guard::{Guard, GuardError};
 use crate::http::{self, HttpError, Response};
 use crate::limits::{BACKOFF_MAX, EXCERPT_CHARS, TOKEN_MARGIN};
 use crate::options::{self, TOKEN_URL};
-use crate::verdict::{Rules, Verdict, retry_after};
+use crate::verdict::{KnownError, Rules, Verdict, retry_after};
 
 /// What a part of a URL must escape.
 pub const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
@@ -112,22 +111,23 @@ impl Service {
         if config.text("auth.type") == "OAUTH2" {
             urls.push(http::base_url(TOKEN_URL, config.text(TOKEN_URL))?);
         }
+        let peer = Peer::Service(guard.clone());
         for url in &urls {
-            check_host(&guard, url).await?;
+            match check_host(&guard, url).await {
+                // Often only the proxy can resolve public names.
+                Err(Error::Retry(_)) if peer.uses_proxy(&urls) => {}
+                checked => checked?,
+            }
         }
         let millis = |option| Duration::from_millis(config.number(option));
-        let mut client = Client::builder()
-            .no_proxy()
-            .redirect(reqwest::redirect::Policy::none())
-            .dns_resolver(Arc::new(guard))
-            .tls_built_in_root_certs(false)
-            .user_agent(concat!("Mainstem/", env!("CARGO_PKG_VERSION")))
-            .connect_timeout(millis("http.connect.timeout.ms"))
-            .timeout(millis("http.request.timeout.ms"));
-        if urls.iter().any(|url| url.scheme() == "https") {
-            client = client
-                .use_preconfigured_tls(crate::tls::connector(context, options::STORES)?.config());
-        }
+        let client = client(
+            peer,
+            &urls,
+            crate::tls::trust(context, options::STORES, &urls)?,
+        )
+        .user_agent(concat!("Mainstem/", env!("CARGO_PKG_VERSION")))
+        .connect_timeout(millis("http.connect.timeout.ms"))
+        .timeout(millis("http.request.timeout.ms"));
         let mut headers = options::headers(config)?;
         headers
             .entry(CONTENT_TYPE)
@@ -165,6 +165,8 @@ impl Service {
                 {
                     return failure;
                 }
+                // The service may still be working on the request, so the caller must lower the load first.
+                Err(error) if self.outlives_errors && is_timeout(&error) => return Err(error),
                 Err(Error::Retry(_)) => {
                     tokio::time::sleep(backoff.next(uuid::Uuid::new_v4().as_u64_pair().1)).await;
                 }
@@ -194,19 +196,27 @@ impl Service {
             token = self.token_after(stale).await?;
             response = self.send(request, token.as_deref()).await?;
         }
+        let known = (self.rules.recognize)(response.status, &response.body);
+        if let Some(KnownError::Status(status)) = known {
+            response.status = status;
+        }
         let failure = |remedy| ServiceError::Status {
             origin: self.origin.clone(),
             status: response.status,
             excerpt: self.excerpt(&response, token.as_deref()),
             remedy,
         };
-        let verdict = match response.status {
-            500 if self.rules.is_refusal(&response.body) => Verdict::Refused,
-            status => self.rules.judge(&request.method, status),
+        let (verdict, reason) = match known {
+            Some(KnownError::Refused(reason)) => (Verdict::Refused, Some(reason)),
+            Some(KnownError::Retry(remedy)) => (Verdict::Retry, Some(remedy)),
+            Some(KnownError::Fatal(remedy)) => (Verdict::Fatal(remedy), None),
+            _ => (self.rules.judge(&request.method, response.status), None),
         };
         match verdict {
             Verdict::Stored => Ok(Ok(response)),
-            Verdict::Refused => Ok(Err(BadRecord::new(failure("it refuses the record")))),
+            Verdict::Refused => Ok(Err(BadRecord::new(failure(
+                reason.unwrap_or("it refuses the record"),
+            )))),
             Verdict::Fatal(remedy) => Err(Error::fatal(failure(remedy))),
             Verdict::Retry => {
                 let header = response
@@ -220,7 +230,7 @@ impl Service {
                         .set(self.paused_until.get().max(Instant::now() + wait));
                 }
                 Err(Error::retry(failure(
-                    "retry.on.status.codes has this status",
+                    reason.unwrap_or("retry.on.status.codes has this status"),
                 )))
             }
         }
@@ -267,7 +277,7 @@ impl Service {
         sent.map_err(|error| match error {
             // A retry would get the same response, and a service may bill it again.
             HttpError::TooLarge => Error::fatal(format!("{error}, or lower batch.max.size")),
-            HttpError::NoResponse { .. } => Error::retry(error),
+            HttpError::NoResponse { .. } | HttpError::TimedOut { .. } => Error::retry(error),
         })
     }
 
@@ -339,6 +349,14 @@ impl Service {
             renew_at: life.and_then(|life| asked_at.checked_add(life - TOKEN_MARGIN.min(life / 2))),
         })
     }
+}
+
+/// True if the service has got a request, and hasn't responded in time.
+pub(crate) fn is_timeout(error: &Error) -> bool {
+    let Error::Retry(cause) = error else {
+        return false;
+    };
+    matches!(cause.downcast_ref(), Some(HttpError::TimedOut { .. }))
 }
 
 /// Fails before the first record. The guard checks a name again for each connection.

@@ -19,11 +19,23 @@ pub enum Verdict {
     Fatal(&'static str),
 }
 
+/// The meaning of a response whose status alone would mislead.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum KnownError {
+    /// A record of the request is wrong, for this reason.
+    Refused(&'static str),
+    /// It passes once the user has applied this remedy at the service.
+    Retry(&'static str),
+    Fatal(&'static str),
+    /// A successful response has an error with this status in its body.
+    Status(u16),
+}
+
 pub struct Rules {
     retried: Vec<RangeInclusive<u16>>,
     has_key_in_url: bool,
-    /// With this text in its body, a 500 is the fault of a record.
-    pub(crate) refusal: Option<&'static str>,
+    /// Gets the status and the body of each response. Only an API whose errors have a known form sets it.
+    pub(crate) recognize: fn(u16, &[u8]) -> Option<KnownError>,
 }
 
 impl Rules {
@@ -45,13 +57,8 @@ impl Rules {
                 )
             })?,
             has_key_in_url,
-            refusal: None,
+            recognize: |_, _| None,
         })
-    }
-
-    pub(crate) fn is_refusal(&self, body: &[u8]) -> bool {
-        self.refusal
-            .is_some_and(|text| String::from_utf8_lossy(body).contains(text))
     }
 
     pub fn judge(&self, method: &Method, status: u16) -> Verdict {

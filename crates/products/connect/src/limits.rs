@@ -16,6 +16,8 @@ pub(crate) const CAUSE_CHARS_MAX: usize = 4000;
 pub(crate) const TOPICS_MAX: usize = 10_000;
 /// A source ends its step after this much memory for records.
 pub(crate) const STEP_BYTES: usize = 4 * 1024 * 1024;
+/// The rows and answers of functions that a task keeps until their commit. After a retry, it asks for any others again.
+pub(crate) const KEPT_ANSWERS_BYTES: usize = 128 << 20;
 /// A batch of several records, in the search for those that a topic refuses.
 pub(crate) const PROBE_BYTES: usize = 512 * 1024;
 /// After a crash, the transaction of such a batch holds back readers for this long.

@@ -4,6 +4,7 @@
 //! positions.
 
 pub(crate) mod alter;
+mod answers;
 mod calling;
 mod calls;
 mod inputs;
@@ -122,6 +123,7 @@ pub(crate) struct Task {
     pub(crate) release: Option<mainstem_plugin::Release>,
     pub(crate) status: Arc<Status>,
     pub(crate) notes: Arc<Mutex<Notes>>,
+    pub(crate) answers: Mutex<answers::KeptAnswers>,
 }
 
 impl Task {

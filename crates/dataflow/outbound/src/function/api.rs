@@ -10,11 +10,37 @@ use serde_json::{Value, json};
 
 type Answer = Result<String, BadRecord>;
 
+const FIELDS: &str = "request.fields";
+/// The fields that carry the rows, or that change the form of a response.
+const OWN_FIELDS: [&str; 4] = ["input", "messages", "stream", "encoding_format"];
+/// The fields with which a user asks for a text to be cut off.
+const TOKEN_LIMITS: [&str; 2] = ["max_tokens", "max_completion_tokens"];
+/// The values of `finish_reason` for a whole text, as various servers spell them. Some give none.
+const FINISHED: [&str; 8] = [
+    "",
+    "stop",
+    "stop_sequence",
+    "end_turn",
+    "eos",
+    "eos_token",
+    "tool_calls",
+    "function_call",
+];
+/// Those for a text that has reached a limit on tokens.
+const CUT_OFF: [&str; 3] = ["length", "max_tokens", "model_length"];
+
 /// Each API, and the options that mean nothing to it.
 const FOREIGN: [(&str, &[&str]); 3] = [
     (
         "rows",
-        &["model", "dimensions", "prompt", "max.tokens", "temperature"],
+        &[
+            "model",
+            "dimensions",
+            "prompt",
+            "max.tokens",
+            "temperature",
+            FIELDS,
+        ],
     ),
     (
         "openai-embeddings",
@@ -57,7 +83,8 @@ struct Embeddings<'a> {
 
 #[derive(Deserialize)]
 struct Embedding<'a> {
-    index: usize,
+    /// Gemini omits an index of 0.
+    index: Option<usize>,
     #[serde(borrow)]
     embedding: &'a RawValue,
 }
@@ -86,11 +113,12 @@ impl Api {
                 fields[field] = config.number::<u64>(option).into();
             }
         }
-        if name == "openai-embeddings" {
-            return Ok(Self::Embeddings(fields));
-        }
         if config.get("temperature").is_some() {
             fields["temperature"] = config.number::<f64>("temperature").into();
+        }
+        add_fields(&mut fields, config.get(FIELDS).unwrap_or("{}"))?;
+        if name == "openai-embeddings" {
+            return Ok(Self::Embeddings(fields));
         }
         let system = config
             .get("prompt")
@@ -154,13 +182,29 @@ impl Api {
                 Vec::from_iter(all.results.iter().map(|it| Ok(it.get().to_owned())))
             }
             Self::Embeddings(fields) => embeddings(body, fields["dimensions"].as_u64())?,
-            Self::Chat(fields) => vec![reply(body, !fields["max_tokens"].is_null())?],
+            Self::Chat(fields) => vec![reply(
+                body,
+                TOKEN_LIMITS.iter().any(|it| !fields[it].is_null()),
+            )?],
         };
         match answers.len() {
             found if found == wanted => Ok(answers),
             found => Err(Unusable::Count { found, wanted }),
         }
     }
+}
+
+fn add_fields(fields: &mut Value, json: &str) -> Result<(), Problem> {
+    let more: BTreeMap<String, Value> =
+        serde_json::from_str(json).map_err(|_| Problem::new(FIELDS, "expected a JSON object"))?;
+    for (name, value) in more {
+        if OWN_FIELDS.contains(&&*name) || !fields[&name].is_null() {
+            let message = format!("Mainstem or another option decides on {name}; remove it");
+            return Err(Problem::new(FIELDS, message));
+        }
+        fields[name] = value;
+    }
+    Ok(())
 }
 
 /// The only argument of a row. One that isn't text counts as its JSON.
@@ -171,9 +215,11 @@ fn text(row: &str) -> Option<String> {
 }
 
 fn embeddings(body: &[u8], dimensions: Option<u64>) -> Result<Vec<Answer>, Unusable> {
-    let mut all: Embeddings = serde_json::from_slice(body).map_err(|_| Unusable::Form("data"))?;
-    all.data.sort_by_key(|it| it.index);
-    let answer = |(at, Embedding { index, embedding }): (usize, Embedding<'_>)| {
+    let all: Embeddings = serde_json::from_slice(body).map_err(|_| Unusable::Form("data"))?;
+    let all = all.data.into_iter().enumerate();
+    let mut all = Vec::from_iter(all.map(|(at, it)| (it.index.unwrap_or(at), it.embedding)));
+    all.sort_by_key(|(index, _)| *index);
+    let answer = |(at, (index, embedding)): (usize, (usize, &RawValue))| {
         // A server writes null for NaN.
         let numbers = serde_json::from_str::<Vec<f64>>(embedding.get());
         match (numbers.map(|it| it.len()), dimensions) {
@@ -187,18 +233,31 @@ fn embeddings(body: &[u8], dimensions: Option<u64>) -> Result<Vec<Answer>, Unusa
             _ => Ok(Ok(embedding.get().to_owned())),
         }
     };
-    all.data.into_iter().enumerate().map(answer).collect()
+    all.into_iter().enumerate().map(answer).collect()
 }
 
 fn reply(body: &[u8], may_be_cut: bool) -> Result<Answer, Unusable> {
     let body: Value = serde_json::from_slice(body).unwrap_or_default();
     let choice = body["choices"].get(0).ok_or(Unusable::Form("choices"))?;
     let content = &choice["message"]["content"];
-    Ok(match choice["finish_reason"].as_str() {
-        Some("length") if !may_be_cut => Err(BadRecord::new(
+    let reason = choice["finish_reason"]
+        .as_str()
+        .unwrap_or_default()
+        .to_lowercase();
+    let is_cut = CUT_OFF.contains(&&*reason);
+    Ok(match &*reason {
+        _ if is_cut && !may_be_cut => Err(BadRecord::new(
             "the model has cut its text off; to accept that, set max.tokens",
         )),
-        Some("content_filter") => Err(BadRecord::new("the model's filter has withheld its text")),
+        _ if is_cut && content.as_str().is_none_or(|it| it.trim().is_empty()) => {
+            Err(BadRecord::new(
+                "the model has used all its tokens before its text began, as reasoning can; raise the limit",
+            ))
+        }
+        "content_filter" => Err(BadRecord::new("the model's filter has withheld its text")),
+        _ if !is_cut && !FINISHED.contains(&&*reason) => Err(BadRecord(format!(
+            "the model's text may be incomplete, because its finish_reason is \"{reason:.40}\""
+        ))),
         _ if content.is_string() => Ok(content.to_string()),
         _ => Err(BadRecord::new("the model has replied without a text")),
     })
@@ -219,6 +278,11 @@ mod tests {
         ("dimensions", "2"),
     ];
     const CHAT: &[(&str, &str)] = &[("api", "openai-chat"), ("model", "m"), ("prompt", "p")];
+    const SHORT: &[(&str, &str)] = &[
+        ("api", "openai-chat"),
+        ("model", "m"),
+        (FIELDS, r#"{"max_completion_tokens": 5}"#),
+    ];
 
     #[test]
     fn rows_become_requests() {
@@ -234,6 +298,11 @@ mod tests {
                 json!({"model": "m", "dimensions": 2, "input": ["a\"b"]}),
             ),
             (
+                SHORT,
+                "http://a/v1/chat/completions?k=1",
+                json!({"model": "m", "max_completion_tokens": 5, "messages": [{"role": "user", "content": "a\"b"}]}),
+            ),
+            (
                 CHAT,
                 "http://a/v1/chat/completions?k=1",
                 json!({"model": "m", "messages": [{"role": "system", "content": "p"}, {"role": "user", "content": "a\"b"}]}),
@@ -245,6 +314,12 @@ mod tests {
             let sent = api.body(&["k".to_owned()], &[r#"{"t":"a\"b"}"#]);
             assert_eq!(sent.parse::<Value>().unwrap(), body);
             assert_eq!(api.foregone(r#"{"t":null}"#).is_some(), !options.is_empty());
+        }
+        for fields in ["[]", r#"{"stream": true}"#, r#"{"model": "other"}"#] {
+            assert!(
+                api(&[CHAT, &[(FIELDS, fields)]].concat()).is_err(),
+                "{fields}"
+            );
         }
         assert!(api(&[("model", "m")]).is_err() && api(&EMBED[..1]).is_err());
     }
@@ -270,6 +345,11 @@ mod tests {
             (EMBED, 1, r#"{"data": [{"index": 0, "embedding": [3]}]}"#, "has an embedding of 1 numbers, and the option dimensions asks for 2"),
             (CHAT, 1, r#"{"choices": [{"finish_reason": "stop", "message": {"content": "a"}}]}"#, r#""a""#),
             (CHAT, 1, r#"{"choices": [{"finish_reason": "length", "message": {"content": "a"}}]}"#, "refused"),
+            (CHAT, 1, r#"{"choices": [{"message": {"content": ""}}]}"#, r#""""#),
+            (CHAT, 1, r#"{"choices": [{"finish_reason": "abort", "message": {"content": "a"}}]}"#, "refused"),
+            (SHORT, 1, r#"{"choices": [{"finish_reason": "length", "message": {"content": "a"}}]}"#, r#""a""#),
+            (SHORT, 1, r#"{"choices": [{"finish_reason": "length", "message": {"content": ""}}]}"#, "refused"),
+            (EMBED, 2, r#"{"data": [{"embedding": [1,2]}, {"index": 1, "embedding": [3,4]}]}"#, "[1,2] [3,4]"),
         ];
         for (options, rows, body, wanted) in cases {
             let shown = match api(options).unwrap().answers(body.as_bytes(), rows) {

@@ -7,7 +7,7 @@ use mainstem_plugin::{Call, Context, Error, Function};
 
 use super::outbox::Outbox;
 use super::stages::Stages;
-use super::{Task, TaskError};
+use super::{Task, TaskError, lock};
 use crate::topics::offsets::{Object, Offsets};
 
 const SPENT: &str = "spent";
@@ -37,6 +37,7 @@ impl<'a> Calls<'a> {
         stages: &mut Stages,
         counts: Offsets,
     ) -> Result<Self, Error> {
+        lock(&task.answers).note_start();
         let (mut functions, stored) = (BTreeMap::new(), counts.all());
         for (at, step) in task.plan.transforms.iter().enumerate() {
             let Some(caller) = stages.caller(at) else {
@@ -102,11 +103,14 @@ impl<'a> Calls<'a> {
                     other => JobError::Body(other.into()),
                 })
         };
+        lock(&task.answers).recall(transform, calls);
         let questions = Questions {
             name: &format!("the transform {}", task.plan.transforms[transform].name),
             function: &**function,
-            calls,
+            calls: &mut *calls,
         };
-        questions.answer(&task.status, spent, store).await
+        let answered = questions.answer(&task.status, spent, store).await;
+        lock(&task.answers).keep(transform, calls);
+        answered
     }
 }

@@ -197,6 +197,7 @@ impl Sink<Rejection> for Converting<'_> {
         let refused = self.outlet.commit(positions).await?;
         if refused.is_empty() {
             self.committed_at = Instant::now();
+            lock(&self.task.answers).note_commit();
             let dropped = self.outlet.take_dropped();
             lock(&self.task.notes).dropped += dropped as u64;
             self.dropped += dropped;

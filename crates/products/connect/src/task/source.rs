@@ -153,6 +153,7 @@ impl Running<'_> {
             .topics
             .extend(self.outbox.topics().map(|topic| (topic.clone(), began)));
         self.outbox.commit(task, log, &step.offsets).await?;
+        lock(&task.answers).note_commit();
         let written = step.written.saturating_sub(self.outbox.take_refused());
         task.status.note_committed(written, began, log.now());
         self.source.committed().await?;

@@ -169,6 +169,7 @@ fn task(class: &str, options: &[(&str, &str)]) -> Task {
         files: Files::Anywhere,
         status: Arc::default(),
         notes: Arc::default(),
+        answers: Mutex::default(),
     }
 }
 

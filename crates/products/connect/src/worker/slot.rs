@@ -211,6 +211,7 @@ pub(crate) fn spawn(
             files: service.environment.files.clone(),
             status,
             notes,
+            answers: Mutex::default(),
         };
         let done = work(&task, &mut log).await;
         done.map_err(|error| task.describe(&error))
