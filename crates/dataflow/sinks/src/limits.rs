@@ -97,3 +97,7 @@ pub const UNORDERED_ROWS_MAX: usize = 100_000;
 
 /// SQLite turns a decimal into a floating-point number, which keeps this many digits. A longer one is stored as text.
 pub const SQLITE_DIGITS_MAX: u8 = 15;
+/// The name of a column in Glue's entry of a table.
+pub(crate) const GLUE_NAME_BYTES_MAX: usize = 255;
+/// Its type, with the names of all nested fields.
+pub(crate) const GLUE_TYPE_BYTES_MAX: usize = 131_072;

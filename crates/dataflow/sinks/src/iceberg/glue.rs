@@ -1,6 +1,7 @@
 //! AWS Glue as a catalogue. It stores only where a table's metadata file is, so the sink writes that file.
 //!
-//! Invariant: a commit names the version of the table that it has read. Glue refuses it if another writer came first.
+//! Invariant: a commit names the version of the table that it has read. Glue refuses it if another writer came first. A refusal
+//! doesn't prove that the commit has failed, because a proxy may have sent the request twice. So only Glue's entry decides which file is unused.
 
 use std::fmt;
 use std::sync::Mutex;
@@ -17,6 +18,7 @@ use serde_json::{Value, json};
 use super::document::Document;
 use super::upkeep::{self, retention};
 use super::{Loaded, RemoteCatalog, Update};
+use crate::limits::{GLUE_NAME_BYTES_MAX, GLUE_TYPE_BYTES_MAX};
 use crate::{Objects, Signer};
 
 const LOCATION: &str = "metadata_location";
@@ -24,8 +26,10 @@ const MISSING: &str = "EntityNotFoundException";
 const EXISTS: &str = "AlreadyExistsException";
 const CONFLICT: &str = "ConcurrentModificationException";
 /// These pass, as do the statuses from 500.
-const TRANSIENT: [&str; 4] = [
+const TRANSIENT: [&str; 6] = [
     CONFLICT,
+    "ResourceNotReadyException",
+    "FederationSourceRetryableException",
     "ThrottlingException",
     "OperationTimeoutException",
     "ExpiredTokenException",
@@ -154,6 +158,20 @@ impl Glue {
         Ok(Some((entry, document)))
     }
 
+    /// True if the table has taken a metadata file despite a conflict. It deletes the file if another commit has replaced `version`.
+    async fn resolve(&self, name: &TableIdent, version: &str, file: &str) -> bool {
+        let Ok(Some((entry, now))) = self.read(name).await else {
+            return false;
+        };
+        let mut earlier = now.metadata.metadata_log().iter();
+        let is_applied = now.location() == file || earlier.any(|it| it.metadata_file == file);
+        // While the version is the same, a copy of the request can still succeed.
+        if !is_applied && entry["VersionId"].as_str().is_some_and(|it| it != version) {
+            upkeep::discard(&self.files, vec![file.to_owned()]).await;
+        }
+        is_applied
+    }
+
     /// The folder of a new table. It creates the database if that is missing.
     async fn folder(&self, database: &str, table: &str) -> Result<String> {
         let found = self
@@ -209,10 +227,12 @@ impl RemoteCatalog for Glue {
         let folder = self.folder(&database, name.name()).await?;
         let (metadata, location) = Document::create(&self.files, folder, table).await?;
         let request = json!({"DatabaseName": database, "TableInput": input(&name, &Value::Null, &metadata, &location)});
-        if self.unless(EXISTS, "CreateTable", request).await?.is_none() {
+        self.unless(EXISTS, "CreateTable", request).await?;
+        let found = self.load(&name).await?.ok_or_else(|| gone(&name))?.table;
+        if found.metadata().uuid() != metadata.uuid() {
             upkeep::discard(&self.files, vec![location]).await;
         }
-        Ok(self.load(&name).await?.ok_or_else(|| gone(&name))?.table)
+        Ok(found)
     }
 
     async fn update(&self, name: &TableIdent, update: &Update) -> Result<()> {
@@ -235,11 +255,9 @@ impl RemoteCatalog for Glue {
             // Otherwise Glue keeps each version, and refuses commits once it has too many.
             "SkipArchive": self.properties.get("glue.skip-archive").is_none_or(|it| it != "false"),
         });
-        if let Err(refusal) = self.call("UpdateTable", request).await? {
-            // After any other error, the table may point to the file.
-            if refusal.code == CONFLICT {
-                upkeep::discard(&self.files, vec![new.location().to_owned()]).await;
-            }
+        if let Err(refusal) = self.call("UpdateTable", request).await?
+            && !(refusal.code == CONFLICT && self.resolve(name, version, new.location()).await)
+        {
             return Err(refusal.error);
         }
         upkeep::discard(
@@ -295,9 +313,19 @@ fn input(name: &TableIdent, old: &Value, metadata: &TableMetadata, location: &st
         column
     };
     let fields = metadata.current_schema().as_struct().fields();
-    table["StorageDescriptor"]["Columns"] = fields.iter().map(column).collect();
+    table["StorageDescriptor"]["Columns"] =
+        fields.iter().filter(|it| fits(it)).map(column).collect();
     table["StorageDescriptor"]["Location"] = json!(metadata.location());
     table
+}
+
+/// False for a column that Glue would refuse to list. The table has it anyway.
+fn fits(field: &NestedFieldRef) -> bool {
+    let fits = |text: &str, bytes_max| {
+        text.len() <= bytes_max && !text.contains(|it| it < ' ' && it != '\t')
+    };
+    fits(&field.name, GLUE_NAME_BYTES_MAX)
+        && fits(&type_name(&field.field_type), GLUE_TYPE_BYTES_MAX)
 }
 
 /// As Hive spells it.
@@ -326,3 +354,6 @@ fn type_name(of: &Type) -> String {
         other => other.to_string().replace(' ', ""),
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -9,7 +9,7 @@ use iceberg::spec::{MAIN_BRANCH, SnapshotRef, TableMetadata};
 
 use crate::iceberg::mark::JOB_PREFIX;
 use crate::iceberg::snapshot::{ancestry, is_ours};
-use crate::iceberg::{DELETED, Loaded};
+use crate::iceberg::{DELETED, Loaded, names};
 use crate::limits::{EXPIRED_MAX, GUEST_SNAPSHOTS_KEPT, SNAPSHOTS_KEPT};
 
 pub(crate) const KEPT: &str = "mainstem.snapshots-kept";
@@ -122,11 +122,14 @@ fn due(now: &Loaded, now_ms: i64) -> (Vec<&SnapshotRef>, usize) {
 }
 
 /// The metadata files that have left the log of earlier versions, if they may be deleted.
+///
+/// A table that was registered from a file of another table has that table's files in its log, so only those in its own folders count.
 pub(crate) fn unused_metadata(old: &TableMetadata, new: &TableMetadata) -> Vec<String> {
     let log = old.metadata_log().iter();
     let unused =
         log.take_while(|entry| deletes_metadata(new) && !new.metadata_log().contains(entry));
-    unused.map(|entry| entry.metadata_file.clone()).collect()
+    let files = unused.map(|entry| entry.metadata_file.clone());
+    files.filter(|file| names::is_inside(new, file)).collect()
 }
 
 fn flag(metadata: &TableMetadata, name: &str) -> Option<bool> {

@@ -347,6 +347,36 @@ async fn a_sweep_deletes_only_our_old_orphans() {
 }
 
 #[tokio::test]
+async fn a_sweep_that_cannot_read_a_snapshot_deletes_nothing() {
+    let mut shop = Shop::new(&[OFF]).await;
+    shop.put(0..1).await;
+    shop.put(0..1).await;
+    let table = shop.target().await.0;
+    let newest = table.metadata().current_snapshot().unwrap();
+    let list = newest.manifest_list().replace("file://", "");
+    std::fs::write(list, "").unwrap();
+    let (stored, home) = (shop.stored(), shop.home().await);
+    let swept = garbage::sweep(&home, &table, &Inventory::default(), i64::MAX / 2).await;
+    assert!(swept.is_err());
+    assert_eq!(shop.stored(), stored);
+}
+
+#[tokio::test]
+async fn old_metadata_in_the_folder_of_another_table_stays() {
+    let new = Shop::new(&[("write.metadata.delete-after-commit.enabled", "true")])
+        .await
+        .target()
+        .await
+        .0;
+    let own = format!("{}/metadata/1.metadata.json", new.metadata().location());
+    let mut json = serde_json::to_value(new.metadata()).unwrap();
+    let entry = |file: &str| serde_json::json!({"metadata-file": file, "timestamp-ms": 1});
+    json["metadata-log"] = vec![entry("file:///other/0.metadata.json"), entry(&own)].into();
+    let old = crate::read_metadata(&json).unwrap();
+    assert_eq!(retention::unused_metadata(&old, new.metadata()), [own]);
+}
+
+#[tokio::test]
 async fn a_guest_expires_only_what_precedes_the_history_of_others() {
     let table = Shop::new(&[]).await.target().await.0;
     let mut json = serde_json::to_value(table.metadata()).unwrap();
