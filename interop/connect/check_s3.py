@@ -118,6 +118,12 @@ def nothing_is_overwritten():
     worker.delete("stale")
     check("a shorter file doesn't replace a longer one", files("bytes"), old)
 
+    s3.put_object(Bucket="lake", Key="shared/lines/partition=0/lines+0+0000000000.bin", Body=b"theirs\n")
+    connect("shared", options | {"flush.size": 3})
+    wait_for_offset("shared", 3)
+    worker.delete("shared")
+    check("the file of another program stays", sorted(files("shared").values()), [b"old\n\xff\nend\n", b"theirs\n"])
+
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
     admin.delete_topics(["lines"])["lines"].result()
     cluster.produce("lines", [(None, b"new")])

@@ -1,7 +1,7 @@
 //! Names files and uploads them.
 //!
 //! Invariant: an upload never removes records from the bucket. Each object has its topic id and last offset as metadata. An object of an earlier
-//! topic with the same name stays, and so does an object that reaches further than the upload.
+//! topic or of another program stays, and so does an object that reaches further than the upload.
 
 use std::borrow::Cow;
 use std::hash::{BuildHasher, RandomState};
@@ -29,7 +29,7 @@ pub struct Store {
 
 struct Object<'a> {
     key: String,
-    /// The key to use if an earlier topic has taken the usual one.
+    /// The key to use if an earlier topic or another program has taken the usual one.
     key_with_id: String,
     topic_id: &'a str,
     last_offset: i64,
@@ -94,7 +94,7 @@ impl Store {
     async fn place(&self, object: &Object<'_>) -> Result<(), StoreError> {
         let mut key = &object.key;
         let mut found = self.bucket.head(key).await?;
-        if attribute(&found, TOPIC_ID).is_some_and(|id| id != object.topic_id) {
+        if found.is_some() && attribute(&found, TOPIC_ID) != Some(object.topic_id) {
             key = &object.key_with_id;
             found = self.bucket.head(key).await?;
         }

@@ -1,4 +1,4 @@
-//! Files without a store. `interop/connect/check_s3.py` uploads them, and other programs read them.
+//! Files without a real store. `interop/connect/check_s3.py` uploads them, and other programs read them.
 
 use std::collections::BTreeMap;
 
@@ -280,5 +280,49 @@ fn parquet_infers_the_columns_of_a_whole_file() {
         let mut batches = ParquetRecordBatchReader::try_new(bytes::Bytes::from(file), 100).unwrap();
         let rows = fixtures::show(&batches.next().unwrap().unwrap()).join(" ");
         assert_eq!((&*rows, &*refused), (expected, expected_refused));
+    }
+}
+
+#[tokio::test]
+async fn an_upload_replaces_only_its_own_object() {
+    const USUAL: &str = "0000000000.json";
+    const WITH_ID: &str = "0000000000%2Bid.json";
+    // The response about the usual name, and the name of the upload.
+    for (found, wanted) in [
+        ("404 X", Some(USUAL)),
+        ("200 X\r\nx-amz-meta-topic-id: id", Some(USUAL)),
+        (
+            "200 X\r\nx-amz-meta-topic-id: id\r\nx-amz-meta-last-offset: 9",
+            None,
+        ),
+        ("200 X\r\nx-amz-meta-topic-id: earlier", Some(WITH_ID)),
+        ("200 X", Some(WITH_ID)),
+        ("403 X", None),
+    ] {
+        let (url, requests) = fixtures::serve(move |request| {
+            let (status, body) = match request.head.split(' ').next() {
+                Some("HEAD") if request.head.contains(USUAL) => (found, ""),
+                Some("HEAD") => ("404 X", ""),
+                _ => ("200 X", "<ListBucketResult></ListBucketResult>"),
+            };
+            let headers = "etag: 1\r\nlast-modified: Thu, 01 Jan 2026 00:00:00 GMT";
+            (format!("{status}\r\n{headers}"), body.to_owned())
+        })
+        .await;
+        let options = format!(
+            "s3.bucket.name=b flush.size=1 format.class={JSON} store.url={url} s3.region=us-east-1 aws.access.key.id=id aws.secret.access.key=secret"
+        );
+        let mut sink = fixtures::sink(&CONNECTOR, &options).await;
+        let stored = fixtures::store(&mut *sink, [record("null", "1")]).await;
+        assert_eq!(stored.is_err(), found == "403 X", "{found}: {stored:?}");
+        let requests = requests.lock().unwrap();
+        let upload = requests.iter().find(|it| it.head.starts_with("PUT"));
+        let name = upload.map(|it| {
+            [USUAL, WITH_ID]
+                .into_iter()
+                .find(|name| it.head.contains(name))
+                .expect(&it.head)
+        });
+        assert_eq!(name, wanted, "{found}");
     }
 }
