@@ -15,6 +15,7 @@ from openlineage.client.generated import (
     base,
     column_lineage_dataset,
     job_type_job,
+    processing_engine_run,
     schema_dataset,
 )
 from peers import Service
@@ -72,3 +73,9 @@ check("the events are posted", lineage("semantic-search", "--post", f"{service.u
 check("each with the token", [(it.path, it.headers["Authorization"], bool(summary(json.loads(it.body)))) for it in taken], [("/api/v1/lineage", "Bearer key", True)] * 3)
 service.respond = lambda _: (401, {}, b"")
 check("a refusal is reported", "took 0 of 3 events: status 401" in lineage("semantic-search", "--post", service.url).stderr)
+
+for event in map(json.loads, lineage("semantic-search", "--run-events").stdout.splitlines()):
+    judge(event, "schemaURL", base.RunEvent)
+    facet(event["run"]["facets"]["processing_engine"], processing_engine_run.ProcessingEngineRunFacet)
+    taken.append(base.RunEvent(eventTime=event["eventTime"], run=base.Run(**event["run"]), job=base.Job(**event["job"]), eventType=base.EventType(event["eventType"])))
+check("each job can be a run", [it.eventType for it in taken[-3:]], [base.EventType.COMPLETE] * 3)

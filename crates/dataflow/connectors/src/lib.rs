@@ -30,6 +30,7 @@ use mainstem_plugin::{Connector, Extras};
 
 pub use columns::PRECISION;
 pub use iceberg::{CONNECTOR as ICEBERG_SINK, lake_writer};
+pub use jdbc::jdbc_table;
 pub use text::DATE_TEXT;
 
 /// All connectors, in the order of the docs.

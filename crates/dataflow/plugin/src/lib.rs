@@ -28,7 +28,7 @@ pub use print::{Effect, Heading, Keys, Print, Prints};
 pub use record::{Header, Record};
 pub use sink::{Commit, Origin, Partition, Position, Sink};
 pub use source::{Batch, Source, SourceOffset};
-pub use stages::{ConvertError, Converter, Part, Plugin, Predicate, Transform};
+pub use stages::{ConvertError, Converter, Part, Plugin, Predicate, Transform, is_called};
 pub use trial::{Finding, Sample, Tried};
 
 /// The result of an operation that waits. Each task has its own thread, so the future needn't be `Send`.

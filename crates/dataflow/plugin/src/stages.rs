@@ -27,6 +27,15 @@ pub struct Plugin<T: ?Sized> {
     pub new: fn(&Config, Part) -> Result<Box<T>, Problem>,
 }
 
+/// True if Kafka Connect accepts a name for a class. `a.b.FileSinkConnector` is also called `FileSinkConnector` and `FileSink`.
+pub fn is_called(class: &str, name: &str) -> bool {
+    let simple = class.rsplit('.').next().unwrap_or(class);
+    let short = simple
+        .strip_suffix("Connector")
+        .or(simple.strip_suffix("Converter"));
+    name == class || name == simple || Some(name) == short
+}
+
 /// Why a converter has no result.
 #[derive(Debug, PartialEq, Eq)]
 pub enum ConvertError {

@@ -119,6 +119,21 @@ pub(crate) struct LineageOptions {
     /// Send the events to this endpoint instead, with the token in OPENLINEAGE_API_KEY.
     #[arg(long, value_name = "URL", requires = "openlineage")]
     pub(crate) post: Option<reqwest::Url>,
+    /// Make each event a completed run, for a catalog that rejects job events.
+    #[arg(long, requires = "openlineage")]
+    pub(crate) run_events: bool,
+    /// Name tables in AWS Glue as other tools do, below arn:aws:glue:REGION:ACCOUNT.
+    #[arg(long, value_name = "ARN", requires = "openlineage", value_parser = glue_arn)]
+    pub(crate) glue_arn: Option<String>,
+}
+
+fn glue_arn(text: &str) -> Result<String, &'static str> {
+    match Vec::from_iter(text.split(':'))[..] {
+        ["arn", _, "glue", region, account] if !region.is_empty() && !account.is_empty() => {
+            Ok(text.to_owned())
+        }
+        _ => Err("write arn:aws:glue:REGION:ACCOUNT"),
+    }
 }
 
 fn variable(text: &str) -> Result<(String, String), &'static str> {

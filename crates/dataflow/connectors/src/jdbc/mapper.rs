@@ -244,11 +244,7 @@ impl Mapper {
     }
 
     fn table_name(&self, record: &Record) -> Result<String, BadRecord> {
-        let (format, topic) = (&self.settings.table, &*record.topic);
-        match self.settings.class {
-            Class::Confluent => Ok(format.replace("${topic}", topic)),
-            Class::Debezium => debezium::table_name(format, topic, Typed::of(&record.value)),
-        }
+        super::naming::table_name(&self.settings, record)
     }
 
     /// The index of the shape that has the current signature.

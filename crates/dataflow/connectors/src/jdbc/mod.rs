@@ -8,6 +8,7 @@ mod copied;
 pub(crate) mod debezium;
 mod limits;
 mod mapper;
+mod naming;
 mod shape;
 mod trial;
 mod url;
@@ -25,6 +26,7 @@ use buffer::Buffer;
 use class::Class;
 use config::{KeyMode, Settings};
 use mapper::Mapper;
+pub use naming::jdbc_table;
 use url::Url;
 
 pub(crate) static CONNECTOR: Connector = CONFLUENT;

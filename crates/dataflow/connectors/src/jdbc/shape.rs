@@ -156,7 +156,7 @@ impl<'a> Parts<'a> {
     }
 }
 
-fn spell(settings: &Settings, name: &str) -> String {
+pub(super) fn spell(settings: &Settings, name: &str) -> String {
     match settings.has_lowercase_names {
         true => name.to_ascii_lowercase(),
         false => name.to_owned(),

@@ -1,7 +1,7 @@
 //! `mainstem pipeline lineage`: prints the flow of a pipeline or of one column, or exports it.
 
-use mainstem_pipeline::lineage::{Graph, open_lineage};
-use mainstem_schema::client::root_cause;
+use mainstem_pipeline::lineage::{ExportOptions, Graph, open_lineage};
+use mainstem_security::http::{self, Peer, Trust, root_cause};
 use reqwest::Url;
 use serde_json::Value;
 
@@ -13,11 +13,13 @@ use crate::output::{counted, print, say};
 pub(super) async fn run(global: &Global, options: &LineageOptions) -> Result<(), Failure> {
     let pipeline = super::load(global, &options.folder)?;
     if options.openlineage {
-        let events = open_lineage(
-            &pipeline,
-            &global.bootstrap,
-            &jiff::Timestamp::now().to_string(),
-        );
+        let export = ExportOptions {
+            bootstrap: &global.bootstrap,
+            time: &jiff::Timestamp::now().to_string(),
+            glue_arn: options.glue_arn.as_deref(),
+            as_runs: options.run_events,
+        };
+        let events = open_lineage(&pipeline, export);
         return match &options.post {
             Some(url) => post(global, url, &events).await,
             None => events.iter().try_for_each(|it| print(&format!("{it}\n"))),
@@ -41,9 +43,7 @@ pub(super) async fn run(global: &Global, options: &LineageOptions) -> Result<(),
 }
 
 async fn post(global: &Global, url: &Url, events: &[Value]) -> Result<(), Failure> {
-    // After a redirect, a POST would arrive as a GET without its event.
-    let http = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none());
-    let http = http
+    let http = http::client(Peer::LineageCatalog, &[], Trust::System)
         .timeout(global.timeout)
         .build()
         .map_err(|error| Failure::no(error.to_string()))?;
@@ -55,7 +55,7 @@ async fn post(global: &Global, url: &Url, events: &[Value]) -> Result<(), Failur
         let cause = match request.send().await {
             Ok(response) if response.status().is_success() => continue,
             Ok(response) => format!("status {}", response.status()),
-            Err(error) => root_cause(&error.without_url()).to_string(),
+            Err(error) => root_cause(&error.without_url()),
         };
         let (place, all) = (url.origin().ascii_serialization(), events.len());
         return Err(Failure::with_hint(

@@ -1,18 +1,9 @@
 //! Finds plugins by the names that Kafka Connect accepts for a class.
 
-use mainstem_plugin::{Connector, Direction, Part, Plugin};
+use mainstem_plugin::{Connector, Direction, Part, Plugin, is_called};
 
 /// The connectors that a worker has.
 pub(crate) type Connectors = &'static [&'static Connector];
-
-/// `a.b.FileSinkConnector` is also called `FileSinkConnector` and `FileSink`.
-fn is_called(class: &str, name: &str) -> bool {
-    let simple = class.rsplit('.').next().unwrap_or(class);
-    let short = simple
-        .strip_suffix("Connector")
-        .or(simple.strip_suffix("Converter"));
-    name == class || name == simple || Some(name) == short
-}
 
 pub(crate) fn connector(connectors: Connectors, name: &str) -> Option<&'static Connector> {
     let name = name.trim();

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use crate::limits::PATHS_MAX;
 
-pub use open_lineage::open_lineage;
+pub use open_lineage::{ExportOptions, open_lineage};
 
 /// The parts of a pipeline, and the flow between them. Nodes are identified by their indexes.
 #[derive(Clone, Debug, Default)]

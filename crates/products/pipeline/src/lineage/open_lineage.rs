@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use mainstem_connectors::jdbc_table;
 use mainstem_sql::{Destination, Kind, Planned, Statement};
 use reqwest::Url;
 use serde_json::{Value, json};
@@ -17,30 +18,45 @@ const SPEC: &str = "https://openlineage.io/spec";
 /// A namespace and a name, as OpenLineage's conventions spell them.
 type Dataset = (String, String);
 
+/// How [`open_lineage`] writes its events.
+#[derive(Clone, Copy, Default)]
+pub struct ExportOptions<'a> {
+    /// It names the cluster.
+    pub bootstrap: &'a str,
+    /// In RFC 3339.
+    pub time: &'a str,
+    /// The namespace of tables in AWS Glue, as `arn:aws:glue:REGION:ACCOUNT`. A pipeline's files rarely have those two.
+    pub glue_arn: Option<&'a str>,
+    /// Makes each event a completed run, for a catalog that rejects job events.
+    pub as_runs: bool,
+}
+
 struct Export<'a> {
+    options: ExportOptions<'a>,
     pipeline: &'a Pipeline,
     graph: Graph,
     /// The namespace of topics.
     cluster: String,
 }
 
-/// One event for each job. `bootstrap` names the cluster, and `time` is in RFC 3339.
-pub fn open_lineage(pipeline: &Pipeline, bootstrap: &str, time: &str) -> Vec<Value> {
+/// One event for each job.
+pub fn open_lineage(pipeline: &Pipeline, options: ExportOptions<'_>) -> Vec<Value> {
     let export = Export {
+        options,
         pipeline,
         graph: Graph::of(pipeline),
         cluster: format!(
             "kafka://{}",
-            bootstrap.split(',').next().unwrap_or_default()
+            options.bootstrap.split(',').next().unwrap_or_default()
         ),
     };
     (0..export.graph.nodes.len())
-        .filter_map(|at| export.event(at, time))
+        .filter_map(|at| export.event(at))
         .collect()
 }
 
 impl Export<'_> {
-    fn event(&self, at: usize, time: &str) -> Option<Value> {
+    fn event(&self, at: usize) -> Option<Value> {
         let node = &self.graph.nodes[at];
         let mut inputs = self.inputs(at);
         let outputs: Vec<Value> = match node.kind {
@@ -55,8 +71,11 @@ impl Export<'_> {
                         .then_some(*to)
                         .or((*to == at).then_some(*from))
                 });
-                let pairs =
-                    topics.map(|topic| (topic, outside(connector, &self.graph.nodes[topic].name)));
+                let table = |topic: usize| {
+                    let in_glue = self.in_glue(|| glue_table(connector));
+                    in_glue.unwrap_or_else(|| outside(connector, &self.graph.nodes[topic].name))
+                };
+                let pairs = topics.map(|topic| (topic, table(topic)));
                 pairs
                     .map(|(topic, table)| self.copy(connector, topic, table, &mut inputs))
                     .collect()
@@ -67,7 +86,9 @@ impl Export<'_> {
                 let origins =
                     |column: &String| (column.clone(), self.origins(&(at, Some(column.clone()))));
                 vec![dataset(
-                    &output.or_else(|| destination(job))?,
+                    &output
+                        .or_else(|| self.in_glue(|| sink_glue_table(job)))
+                        .or_else(|| destination(job))?,
                     node.columns.iter().map(origins),
                 )]
             }
@@ -75,14 +96,32 @@ impl Export<'_> {
         };
         let kind = json!({"processingType": "STREAMING", "integration": "MAINSTEM", "jobType": node.kind.name().to_uppercase()});
         let named = |(namespace, name): &Dataset| json!({"namespace": namespace, "name": name});
-        Some(json!({
-            "eventTime": time,
+        let mut event = json!({
+            "eventTime": self.options.time,
             "producer": PRODUCER,
             "schemaURL": format!("{SPEC}/2-0-2/OpenLineage.json#/$defs/JobEvent"),
             "job": {"namespace": self.pipeline.name, "name": node.name, "facets": {"jobType": facet("2-0-4", "JobTypeJobFacet", kind)}},
             "inputs": Value::from_iter(inputs.iter().map(named)),
             "outputs": outputs,
-        }))
+        });
+        if self.options.as_runs {
+            let engine = json!({"name": "mainstem", "version": env!("CARGO_PKG_VERSION")});
+            let facets =
+                json!({"processing_engine": facet("1-1-1", "ProcessingEngineRunFacet", engine)});
+            event["schemaURL"] = format!("{SPEC}/2-0-2/OpenLineage.json#/$defs/RunEvent").into();
+            event["eventType"] = "COMPLETE".into();
+            event["run"] = json!({"runId": uuid::Uuid::new_v4().to_string(), "facets": facets});
+        }
+        Some(event)
+    }
+
+    /// OpenLineage's name for `DATABASE.TABLE` in Glue, if the user has asked for it.
+    fn in_glue(&self, table: impl FnOnce() -> Option<String>) -> Option<Dataset> {
+        let namespace = self.options.glue_arn?.to_owned();
+        Some((
+            namespace,
+            format!("table/{}", table()?.replacen('.', "/", 1)),
+        ))
     }
 
     /// The output of a connector for one topic. A transform may change any field, so only a plain copy has columns.
@@ -188,6 +227,25 @@ fn dataset(
     dataset
 }
 
+/// The table of a SQL sink, if it is in Glue.
+fn sink_glue_table(sink: &Planned) -> Option<String> {
+    let (Some(Destination::Table { table, .. }), Statement::CreateSink { options, .. }) =
+        (&sink.destination, &sink.parsed.statement)
+    else {
+        return None;
+    };
+    let (catalog, _) = options.clone().take("catalog")?;
+    catalog.eq_ignore_ascii_case("glue").then(|| table.clone())
+}
+
+/// The table of an Iceberg sink, if it is in Glue.
+fn glue_table(connector: &Connector) -> Option<String> {
+    let option = |name: &str| connector.config.get(name).map_or("", |it| it.trim());
+    let is_glue = option("iceberg.catalog.type").eq_ignore_ascii_case("glue")
+        || option("iceberg.catalog.catalog-impl").ends_with(".GlueCatalog");
+    is_glue.then(|| option("iceberg.tables").to_owned())
+}
+
 /// The table of a SQL sink.
 fn destination(sink: &Planned) -> Option<Dataset> {
     let (Some(Destination::Table { system, table, .. }), Statement::CreateSink { options, .. }) =
@@ -225,6 +283,7 @@ fn outside(connector: &Connector, topic: &str) -> Dataset {
             host: option("database.hostname")?.to_owned(),
             port: option("database.port").and_then(|it| it.parse().ok()),
             database: option("database.dbname").unwrap_or_default().to_owned(),
+            schema: None,
         };
         let system = ["postgres", "mysql", "mariadb"]
             .into_iter()
@@ -233,11 +292,12 @@ fn outside(connector: &Connector, topic: &str) -> Dataset {
     };
     let written = || {
         let url = option("connection.url")?.strip_prefix("jdbc:")?;
-        // Some drivers have the login after a semicolon. The parser would take it for a part of the host.
-        let url = Url::parse(url.split(';').next()?).ok()?;
-        let table = option("table.name.format")
-            .unwrap_or("${topic}")
-            .replace("${topic}", topic);
+        let (table, mut url) = (jdbc_table(&connector.config, topic)?, Url::parse(url).ok()?);
+        for name in ["currentSchema", "options"] {
+            let value = option(&format!("connection.{name}"));
+            url.query_pairs_mut()
+                .extend_pairs(value.map(|it| (name, it)));
+        }
         Some(table_at(url.scheme(), Address::of(&url), &table))
     };
     let table = match connector.direction {
@@ -251,11 +311,33 @@ struct Address {
     host: String,
     port: Option<u16>,
     database: String,
+    /// The first schema of PostgreSQL's search path, if the URL sets that.
+    schema: Option<String>,
 }
 
 impl Address {
     fn of(url: &Url) -> Option<Self> {
+        let paths = url.query_pairs().filter_map(|(name, value)| match &*name {
+            "currentSchema" => Some(value.into_owned()),
+            "options" => Some(
+                value
+                    .rsplit_once("search_path=")?
+                    .1
+                    .split(' ')
+                    .next()?
+                    .to_owned(),
+            ),
+            _ => None,
+        });
+        let schema =
+            paths.last().map(
+                |path| match path.split(',').next().unwrap_or_default().trim() {
+                    name if name.starts_with('"') => name.trim_matches('"').to_owned(),
+                    name => name.to_lowercase(),
+                },
+            );
         Some(Self {
+            schema,
             host: url.host_str()?.to_owned(),
             port: url.port_or_known_default(),
             database: url.path().trim_matches('/').to_owned(),
@@ -268,16 +350,22 @@ fn table_at(system: &str, address: Option<Address>, table: &str) -> Dataset {
         host,
         port,
         database,
+        schema,
     }) = address
     else {
         return (system.to_owned(), table.to_owned());
     };
     let is_qualified = table.contains('.');
     let (system, usual_port, name) = match system {
-        "postgres" | "postgresql" if is_qualified => {
-            ("postgres", 5432, format!("{database}.{table}"))
+        "postgres" | "postgresql" => {
+            let all = [&*database, schema.as_deref().unwrap_or("public")];
+            let missing = all.len().saturating_sub(table.matches('.').count());
+            (
+                "postgres",
+                5432,
+                [&all[..missing], &[table]].concat().join("."),
+            )
         }
-        "postgres" | "postgresql" => ("postgres", 5432, format!("{database}.public.{table}")),
         "mysql" | "mariadb" if is_qualified => ("mysql", 3306, table.to_owned()),
         "mysql" | "mariadb" => ("mysql", 3306, format!("{database}.{table}")),
         "clickhouse" if !database.is_empty() => (system, 8123, format!("{database}.{table}")),

@@ -2,7 +2,7 @@
 
 use mainstem_stdx::transcript;
 
-use super::Graph;
+use super::{ExportOptions, Graph};
 use crate::load::tests::{golden, load};
 
 fn draw(graph: &Graph, form: &str) -> String {
@@ -45,6 +45,35 @@ sinks:
   out: {connector.class: JdbcSinkConnector, topics: o, connection.url: "jdbc:sqlserver://db;user=ann"}
 "#,
     );
-    let events = super::open_lineage(&pipeline.unwrap(), "a:1", "2026-01-01T00:00:00Z");
-    assert_eq!(events[0]["outputs"][0]["namespace"], "sqlserver://db");
+    let events = super::open_lineage(&pipeline.unwrap(), ExportOptions::default());
+    assert_eq!(events[0]["outputs"][0]["namespace"], "connector://out");
+}
+
+#[test]
+fn an_event_names_the_table_that_the_sink_writes() {
+    const JDBC: &str = "connector.class: jdbc-sink, connection.url: 'jdbc:postgresql://db/shop";
+    const ROUTER: &str = "transforms: r, transforms.r.regex: '.*[.](.*)', transforms.r.replacement: $1, transforms.r.type";
+    #[rustfmt::skip]
+    let cases = [
+        (format!("{JDBC}'"), "postgres://db:5432 shop.public.orders"),
+        (format!("{JDBC}?currentSchema=eu,us', table.name.format: t"), "postgres://db:5432 shop.eu.t"),
+        (format!("{JDBC}', {ROUTER}: RegexRouter, connection.currentSchema: eu"), "postgres://db:5432 shop.eu.orders"),
+        (format!("{JDBC}', {ROUTER}: TimestampRouter"), "connector://out shop.public.orders"),
+        (format!("{}'", JDBC.replace("jdbc-sink", "debezium-jdbc-sink")), "postgres://db:5432 shop.public.shop_public_orders"),
+        ("connector.class: iceberg-sink, iceberg.catalog.type: glue, iceberg.tables: a.b".to_owned(), "arn table/a/b"),
+    ];
+    for (options, wanted) in cases {
+        let pipeline = load(&format!(
+            "name: p\ntopics: {{shop.public.orders: {{}}}}\nsinks:\n  out: {{topics: shop.public.orders, {options}}}\n"
+        ));
+        let export = ExportOptions {
+            glue_arn: Some("arn"),
+            as_runs: true,
+            ..ExportOptions::default()
+        };
+        let event = &super::open_lineage(&pipeline.unwrap(), export)[0];
+        let found = ["namespace", "name"].map(|key| event["outputs"][0][key].as_str().unwrap());
+        assert_eq!(found.join(" "), wanted, "{options}");
+        assert!(event["eventType"] == "COMPLETE" && event["run"]["runId"].is_string());
+    }
 }
