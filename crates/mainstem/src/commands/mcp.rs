@@ -10,10 +10,12 @@ mod tools;
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, Read};
+use std::sync::Mutex;
 
-use futures::StreamExt;
 use futures::future::{AbortHandle, Abortable};
 use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
+use mainstem_stdx::lock;
 use serde_json::Value;
 use tokio::sync::mpsc;
 
@@ -22,40 +24,60 @@ use crate::cli::mcp::McpOptions;
 use crate::failure::Failure;
 use crate::output::print;
 use limits::{CALL_TIME, CALLS_MAX, MESSAGE_BYTES_MAX};
-use protocol::Action;
+use protocol::{Action, Decision};
 
 /// Ends once the input has ended and each request has its response.
 pub(crate) async fn run(global: &Global, options: &McpOptions) -> Result<(), Failure> {
     let (sender, mut lines) = mpsc::channel(1);
     std::thread::spawn(move || read_lines(&sender));
-    let (mut calls, mut handles) = (
-        FuturesUnordered::new(),
-        BTreeMap::<String, AbortHandle>::new(),
-    );
-    let reply = |message: Value| print(&format!("{message}\n"));
+    let handles = &Mutex::new(BTreeMap::<String, AbortHandle>::new());
+    // The future gives the response. A call can be cancelled from now on, even if it runs later.
+    let begin = |action| {
+        let (handle, registration) = AbortHandle::new_pair();
+        match &action {
+            Action::Call(id, ..) => drop(lock(handles).insert(id.to_string(), handle)),
+            Action::Cancel(id) => lock(handles)
+                .remove(&id.to_string())
+                .iter()
+                .for_each(AbortHandle::abort),
+            Action::Nothing | Action::Reply(_) => {}
+        }
+        let respond = async move {
+            let (id, tool, arguments) = match action {
+                Action::Call(id, tool, arguments) => (id, tool, arguments),
+                Action::Reply(message) => return Some(message),
+                Action::Nothing | Action::Cancel(_) => return None,
+            };
+            let outcome =
+                tokio::time::timeout(CALL_TIME, call::run(global, options, tool, &arguments)).await;
+            lock(handles).remove(&id.to_string());
+            let outcome = outcome.unwrap_or_else(|_| Err(tool.lateness()));
+            Some(protocol::response(&id, result::of(outcome)))
+        };
+        Abortable::new(Box::pin(respond), registration).map(Result::unwrap_or_default)
+    };
+    let mut calls = FuturesUnordered::new();
     loop {
         tokio::select! {
-            Some(line) = lines.recv(), if calls.len() < CALLS_MAX => match protocol::decide(&line, options.allow_changes) {
-                Action::Nothing => {}
-                Action::Reply(message) => reply(message)?,
-                Action::Cancel(id) => handles.remove(&id.to_string()).iter().for_each(AbortHandle::abort),
-                Action::Call(id, tool, arguments) => {
-                    let (handle, registration) = AbortHandle::new_pair();
-                    handles.insert(id.to_string(), handle);
-                    let call = async move {
-                        let outcome = tokio::time::timeout(CALL_TIME, call::run(global, options, tool, &arguments)).await;
-                        (id, outcome.unwrap_or_else(|_| Err(tool.lateness())))
-                    };
-                    calls.push(Abortable::new(Box::pin(call), registration));
-                }
-            },
-            Some(call) = calls.next() => if let Ok((id, outcome)) = call {
-                handles.remove(&id.to_string());
-                reply(protocol::response(&id, result::of(outcome)))?;
+            Some(line) = lines.recv(), if calls.len() < CALLS_MAX => calls.push(match protocol::decide(&line, options.allow_changes) {
+                Decision::Single(action) => begin(action).left_future(),
+                Decision::Batch(actions) => in_order(actions.into_iter().map(begin).collect()).right_future(),
+            }),
+            Some(response) = calls.next() => if let Some(response) = response {
+                print(&format!("{response}\n"))?;
             },
             else => return Ok(()),
         }
     }
+}
+
+/// The response to a batch. One that has only notifications gets none.
+async fn in_order(calls: Vec<impl Future<Output = Option<Value>>>) -> Option<Value> {
+    let mut responses = Vec::new();
+    for call in calls {
+        responses.extend(call.await);
+    }
+    (!responses.is_empty()).then(|| responses.into())
 }
 
 /// A line that is too long arrives cut off, so it isn't JSON.

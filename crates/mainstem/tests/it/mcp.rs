@@ -34,6 +34,12 @@ fn an_assistant_reads_and_changes_only_with_the_flag() {
         ),
         (
             None,
+            "sample_records",
+            &json!({"topic": "notes", "limit": 5.0}),
+            r#""records_read":1"#,
+        ),
+        (
+            None,
             "describe_topic",
             &json!({"topic": "no/such"}),
             r#""isError":true"#,
@@ -54,4 +60,21 @@ fn an_assistant_reads_and_changes_only_with_the_flag() {
             "{request}: {done:?}"
         );
     }
+}
+
+#[test]
+fn a_batch_gets_one_array_of_responses() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    let notification = json!({"jsonrpc": "2.0", "method": "notifications/initialized"});
+    let batch = json!([
+        {"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": "query", "arguments": {"sql": "SELECT 7"}}},
+        notification,
+        {"jsonrpc": "2.0", "id": 2, "method": "ping"},
+    ]);
+    let words = ["mcp", "--console-url", node.url("console").unwrap()];
+    let done = node.run_with(&words, &format!("[{notification}]\n{batch}\n"));
+    let responses: Vec<Value> = serde_json::from_str(&done.out).expect(&done.out);
+    assert_eq!(Vec::from_iter(responses.iter().map(|it| &it["id"])), [1, 2]);
+    assert!(done.out.contains(r#""rows":[["7"]]"#), "{done:?}");
 }

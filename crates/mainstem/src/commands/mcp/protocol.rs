@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::limits::MESSAGE_BYTES_MAX;
+use super::limits::{BATCH_MAX, MESSAGE_BYTES_MAX};
 use super::tools::{self, Tool};
 
 /// The newest first. Only the first has no `initialize`.
@@ -24,18 +24,34 @@ pub(super) enum Action {
     Call(Value, &'static Tool, Map<String, Value>),
 }
 
-pub(super) fn decide(line: &[u8], allows_changes: bool) -> Action {
-    if line.trim_ascii().is_empty() {
-        return Action::Nothing;
-    }
-    let Ok(message) = serde_json::from_slice::<Value>(line) else {
-        return error(
-            &Value::Null,
-            -32700,
-            &format!("expected one line of JSON, of at most {MESSAGE_BYTES_MAX} bytes"),
-            None,
-        );
-    };
+/// What a line needs.
+pub(super) enum Decision {
+    Single(Action),
+    /// The responses go into one array. Only version 2025-03-26 has batches.
+    Batch(Vec<Action>),
+}
+
+pub(super) fn decide(line: &[u8], allows_changes: bool) -> Decision {
+    Decision::Single(match serde_json::from_slice(line) {
+        Ok(Value::Array(all)) if (1..=BATCH_MAX).contains(&all.len()) => {
+            let actions = all.iter().map(|message| action(message, allows_changes));
+            return Decision::Batch(actions.collect());
+        }
+        Ok(Value::Array(_)) => {
+            let expected = format!("expected a batch of 1 to {BATCH_MAX} messages");
+            error(&Value::Null, -32600, &expected, None)
+        }
+        Ok(message) => action(&message, allows_changes),
+        Err(_) if line.trim_ascii().is_empty() => Action::Nothing,
+        Err(_) => {
+            let expected =
+                format!("expected one line of JSON, of at most {MESSAGE_BYTES_MAX} bytes");
+            error(&Value::Null, -32700, &expected, None)
+        }
+    })
+}
+
+fn action(message: &Value, allows_changes: bool) -> Action {
     let (id, params) = (&message["id"], &message["params"]);
     let method = match (message["method"].as_str(), message.get("id")) {
         (Some("notifications/cancelled"), None) => {
@@ -145,7 +161,10 @@ mod tests {
             (r#"{"id": 1, "method": "tools/call", "params": {"name": "execute_sql"}}"#, "-32602"),
         ];
         for (line, wanted) in cases {
-            let found = match decide(line.as_bytes(), false) {
+            let Decision::Single(action) = decide(line.as_bytes(), false) else {
+                panic!("{line} is no batch");
+            };
+            let found = match action {
                 Action::Nothing => "nothing".to_owned(),
                 Action::Cancel(id) => format!("cancel {id}"),
                 Action::Call(_, tool, _) => format!("call {}", tool.name),

@@ -133,7 +133,11 @@ impl Tool {
         for (at, name) in names.iter().enumerate() {
             let value = match given.get(*name) {
                 Some(Value::String(text)) if !text.is_empty() => text.clone(),
-                Some(Value::Number(number)) => number.to_string(),
+                // In JSON Schema, 5.0 is an integer. A float prints it as 5.
+                Some(Value::Number(number)) => match number.as_f64() {
+                    Some(float) if number.is_f64() && NUMBERS.contains(name) => float.to_string(),
+                    _ => number.to_string(),
+                },
                 None | Some(Value::Null | Value::String(_)) if at >= self.required => continue,
                 _ => {
                     return Err(wrong(format!(
