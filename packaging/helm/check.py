@@ -22,6 +22,7 @@ POD = f"{SPEC} template spec"
 NODE = f"{POD} containers 0"
 ANTI_AFFINITY = f"{POD} affinity podAntiAffinity"
 ZONE = {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 1, "preference": {"matchExpressions": [{"key": "ssd", "operator": "Exists"}]}}]}
+ZONE_LABEL = {"fieldPath": "metadata.labels['topology.kubernetes.io/zone']"}
 TOLERATIONS = [{"key": "dedicated", "operator": "Equal", "value": "log", "effect": "NoSchedule"}]
 
 # Values, and their changes to the manifests. None removes a field, and a path that ends with + extends a list.
@@ -54,6 +55,7 @@ CHANGES: list[tuple[str, dict[str, Any]]] = [
     ("onePodPerMachine: false", {f"{POD} affinity": None}),
     (f"nodeAffinity: {json.dumps(ZONE)}", {f"{POD} affinity nodeAffinity": ZONE}),
     (f"{{onePodPerMachine: false, nodeAffinity: {json.dumps(ZONE)}}}", {f"{POD} affinity nodeAffinity": ZONE, ANTI_AFFINITY: None}),
+    ("zoneAsRack: true", {f"{NODE} args +": ["--set=broker.rack=$(NODE_ZONE)"], f"{NODE} env +": [{"name": "NODE_ZONE", "valueFrom": {"fieldRef": ZONE_LABEL}}]}),
     ("nodeSelector: {disk: ssd}", {f"{POD} nodeSelector": {"disk": "ssd"}}),
     (f"tolerations: {json.dumps(TOLERATIONS)}", {f"{POD} tolerations": TOLERATIONS}),
     ("priorityClassName: high", {f"{POD} priorityClassName": "high"}),
@@ -87,6 +89,7 @@ MISTAKES = [
     ("properties: {log.dirs: /data}", "properties can't have log.dirs"),
     ("properties: {num: {partitions: 6}}", "escape the dots"),
     ("properties: {log.retention.ms: 9223372036854775807}", "Put it in quotes"),
+    ("{zoneAsRack: true, properties: {broker.rack: a}}", "Remove yours"),
     ("env: {MAINSTEM_CLUSTER: x}", "env can't have MAINSTEM_CLUSTER"),
     ("extraArgs: [--insecure]", "extraArgs can't have --insecure"),
     ("extraArgs: ['--http=off']", "extraArgs can't have --http=off"),
@@ -170,6 +173,7 @@ def main() -> None:
     for release in ("a.b", "1st", "a" * 53):
         check_error("", "becomes a host name", release=release)
     check_error("", "requires kubeVersion", "--kube-version=1.30.0")
+    check_error("zoneAsRack: true", "needs Kubernetes 1.35", "--kube-version=1.34.2-eks")
     print(f"{len(MISTAKES)} mistakes in values are rejected")
 
 

@@ -47,6 +47,8 @@ podAnnotations: {}
 
 # With false, pods may share a machine, whose loss can then take all copies of a record. Use that only for a trial.
 onePodPerMachine: true
+# Sets broker.rack to the zone of each pod, so that the replicas of a partition are in different zones. It needs Kubernetes 1.35.
+zoneAsRack: false
 # These are as in a pod's spec.
 nodeSelector: {}
 nodeAffinity: {}

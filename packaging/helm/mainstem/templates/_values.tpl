@@ -44,6 +44,13 @@
         {{- fail (printf "properties can't have %s, because the chart gives each pod its id and its directory" $name) }}
       {{- end }}
     {{- end }}
+    {{- if .zoneAsRack }}
+      {{- if semverCompare "<1.35.0-0" $.Capabilities.KubeVersion.Version }}
+        {{- fail "zoneAsRack needs Kubernetes 1.35, which gives each pod the zone of its machine" }}
+      {{- else if or (hasKey (.properties | default dict) "broker.rack") (hasKey (.env | default dict) "NODE_ZONE") }}
+        {{- fail "zoneAsRack sets the property broker.rack and the variable NODE_ZONE. Remove yours" }}
+      {{- end }}
+    {{- end }}
     {{- range $name, $_ := .env }}
       {{- if regexMatch "^(NODE_ID|NAMESPACE|DOMAIN|MAINSTEM_(CLUSTER|CLUSTER_KEY|CLUSTER_LISTEN|ADVERTISE|LISTEN|HTTP|PSQL))$" $name }}
         {{- fail (printf "env can't have %s, because the chart sets the nodes' ids, addresses and key" $name) }}

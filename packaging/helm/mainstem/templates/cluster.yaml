@@ -111,6 +111,9 @@ spec:
             - --files=/mainstem-data/files
             - --psql=0.0.0.0:9432
             - --set=node.id=$(NODE_ID)
+            {{- if .Values.zoneAsRack }}
+            - --set=broker.rack=$(NODE_ZONE)
+            {{- end }}
             {{- range $key, $value := .Values.properties }}
             - {{ printf "--set=%s=%s" $key (include "mainstem.text" (list (print "properties." $key) $value)) | quote }}
             {{- end }}
@@ -134,6 +137,12 @@ spec:
               value: {{ $name }}-$(NODE_ID).$(DOMAIN)
             - name: MAINSTEM_CLUSTER_KEY
               value: /etc/mainstem/cluster.key
+            {{- if .Values.zoneAsRack }}
+            # Kubernetes copies this label from the machine to the pod.
+            - name: NODE_ZONE
+              valueFrom:
+                fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" }
+            {{- end }}
             {{- range $key, $value := .Values.env }}
             - name: {{ quote $key }}
               value: {{ include "mainstem.text" (list (print "env." $key) $value) | quote }}
