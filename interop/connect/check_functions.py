@@ -106,8 +106,9 @@ def check_kills():
 
 
 def check_limits():
-    job("hang")
+    # A job that starts before its topic exists counts as retrying until its first commit.
     send("hang_in", [1])
+    job("hang")
     job("busy", query="?token=in-the-query")
     send("busy_in", [1])
     job("daily", ", calls.per.day = 150")
