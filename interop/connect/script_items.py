@@ -16,7 +16,7 @@ import pytest
 SYSTEMS = ("mainstem", "kafka")
 # These check something that Apache Kafka doesn't have, or that doesn't depend on the log.
 MAINSTEM_ONLY = {
-    "attach", "avro", "backup", "binlog", "binlog_drift", "clickhouse", "contracts", "endurance", "full_disk", "functions", "glue", "http",
+    "attach", "avro", "backup", "binlog", "binlog_drift", "clickhouse", "contracts", "dead_link", "endurance", "full_disk", "functions", "glue", "http",
     "http_sink", "identities", "java_connector", "jdbc_debezium", "jdbc_mysql", "lake_faults", "leftovers", "lives", "mcp", "merges", "mirror",
     "mirror_rights", "mirror_traps", "models", "mqtt", "mysql_debezium", "mysql_values", "openapi", "openlineage", "pooler", "psql", "published",
     "queries", "reconcile", "replace", "schedules", "shared_lake", "shippers", "signals", "stores", "surface", "tier", "tools", "topic_tables",

@@ -29,6 +29,8 @@ pub const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 pub const SILENCE_MAX: Duration = Duration::from_secs(120);
 /// The idle time before, and between, TCP keepalive probes. They end a query whose server has vanished.
 pub const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
+/// The server ends a session whose data isn't acknowledged or read for this long, because the worker's machine may be dead.
+pub const ABANDONED_AFTER: Duration = Duration::from_secs(60);
 /// How often the slot and the list of tables are checked.
 pub const MONITOR_INTERVAL: Duration = Duration::from_secs(10);
 /// How long the server may take to flush an asynchronous commit: three times the default `wal_writer_delay`.

@@ -20,7 +20,8 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::error::{CaptureError, Result};
 use super::limits::{
-    CLOSE_TIMEOUT, CONNECT_TIMEOUT, KEEPALIVE_INTERVAL, MESSAGE_BYTES_MAX, READ_BYTES,
+    ABANDONED_AFTER, CLOSE_TIMEOUT, CONNECT_TIMEOUT, KEEPALIVE_INTERVAL, MESSAGE_BYTES_MAX,
+    READ_BYTES,
 };
 use super::pgoutput;
 use crate::cdc::forms::to_hex;
@@ -62,8 +63,11 @@ const PARAMETERS: &[(&str, &str)] = &[
 ];
 
 /// Older servers would refuse these timeouts at the login. If a pooler has dropped the parameters, this must not change its shared connection.
-const END_TIMEOUTS: &str = "SELECT current_setting('row_security'), count(set_config(name, '0', false)) FROM pg_settings
-    WHERE name IN ('transaction_timeout', 'idle_session_timeout') AND current_setting('row_security') = 'off'";
+///
+/// TCP sends no keepalives while it has unacknowledged data, as in a snapshot. So `tcp_user_timeout` becomes `$1`, and the others end.
+const SET_TIMEOUTS: &str = "SELECT current_setting('row_security'),
+        count(set_config(name, CASE name WHEN 'tcp_user_timeout' THEN '$1' ELSE '0' END, false)) FROM pg_settings
+    WHERE name IN ('transaction_timeout', 'idle_session_timeout', 'tcp_user_timeout') AND current_setting('row_security') = 'off'";
 
 /// Where and how to connect. It holds the password, so it isn't `Debug`.
 pub struct Login {
@@ -120,7 +124,8 @@ impl Session {
             };
             session.authenticate(login).await?;
             session.finish().await?;
-            match session.row(END_TIMEOUTS).await? {
+            let timeouts = SET_TIMEOUTS.replace("$1", &ABANDONED_AFTER.as_millis().to_string());
+            match session.row(&timeouts).await? {
                 [row_security, _] if row_security == "off" => Ok(session),
                 _ => Err(CaptureError::Pooler(
                     "ignores the settings of the login".to_owned(),
