@@ -239,7 +239,7 @@ impl Ledger {
                         "remove the table from the publication: the connector adds it again, sends a truncate event and copies it"
                     }
                     false => {
-                        "run mainstem reconcile NAME --repair. Or stop the connector, empty the copies, delete its offsets and resume it for a new snapshot"
+                        "stop the connector, empty the copies, delete its offsets and resume it for a new snapshot. mainstem reconcile NAME --repair corrects the rows without one, but this warning then stays"
                     }
                 };
                 let names = groups.entry((*drift, repair)).or_default();
