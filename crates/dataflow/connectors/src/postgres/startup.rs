@@ -82,10 +82,10 @@ pub async fn check_server(session: &mut Session, config: &Config) -> Result<()> 
     }
 }
 
-/// Drops the slot if it exists.
+/// Drops the slot if it exists. All databases of a server share the names of slots.
 pub async fn drop_slot(session: &mut Session, settings: &Settings) -> Result<()> {
     let name = literal(&settings.slot);
-    session.execute(&format!("SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = {name}")).await
+    session.execute(&format!("SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = {name} AND database = current_database()")).await
 }
 
 /// Replaces a lost slot. PostgreSQL first waits for all open transactions that have written.
