@@ -8,6 +8,8 @@ use regex::Regex;
 
 use super::options::{SIGNAL_TABLE, UNSUPPORTED};
 
+pub const TABLE_LIST: &str = "table.include.list";
+
 pub struct Rules {
     /// For the options that are read once per start or per table.
     pub config: Config,
@@ -63,6 +65,26 @@ impl Rules {
 
     pub fn captures_column(&self, table: &str, column: &str) -> bool {
         self.is_signal_table(table) || self.columns.allows(&format!("{table}.{column}"))
+    }
+
+    /// The entries of an include list that match none of these names.
+    pub fn unmatched(&self, option: &str, names: &[String]) -> Vec<&str> {
+        let has_match = |entry: &&str| {
+            pattern(option, entry).is_ok_and(|it| names.iter().any(|name| it.is_match(name)))
+        };
+        self.entries(option)
+            .filter(|entry| !has_match(entry))
+            .collect()
+    }
+
+    /// True if `table.include.list` names each table in full, so that no other table can be wanted.
+    pub fn lists_all_tables(&self) -> bool {
+        self.tables.is_include && self.entries(TABLE_LIST).all(is_plain_name)
+    }
+
+    fn entries(&self, option: &str) -> impl Iterator<Item = &str> + use<'_> {
+        let entries = self.config.text(option).split(',').map(str::trim);
+        entries.filter(|entry| !entry.is_empty())
     }
 
     pub fn is_in_snapshot(&self, table: &str) -> bool {
@@ -155,6 +177,17 @@ impl Filter {
     pub fn allows(&self, name: &str) -> bool {
         self.patterns.iter().any(|pattern| pattern.is_match(name)) == self.is_include
     }
+}
+
+/// True for a pattern that stands for one name, such as `shop.orders` or `shop\.orders`.
+pub fn is_plain_name(pattern: &str) -> bool {
+    let name = pattern
+        .trim_start_matches('^')
+        .trim_end_matches('$')
+        .replace("\\.", ".")
+        .replace("[.]", ".");
+    name.chars()
+        .all(|it| it.is_alphanumeric() || "._- ".contains(it))
 }
 
 fn is_topic_character(character: char) -> bool {

@@ -9,7 +9,8 @@ use mainstem_plugin::{
 
 use super::changes::{Changes, Tables};
 use super::chunks::{ChunkState, Chunks};
-use super::ddl::TableId;
+use super::ddl::{TableId, quote};
+use super::error::code;
 use super::history::History;
 use super::position::{Point, Position};
 use super::server::Server;
@@ -18,6 +19,7 @@ use super::settings::Settings;
 use crate::cdc::incremental::{Cursor, Database, Setback, TableCopy};
 use crate::cdc::limits::{CHUNK_ROWS_FIRST, SCAN_ROWS_MAX};
 use crate::cdc::prints::Printing;
+use crate::cdc::rules::TABLE_LIST;
 
 struct Reading {
     settings: Settings,
@@ -48,8 +50,8 @@ pub(super) async fn open(
     let mut session = Session::open(&login).await?;
     let server = Server::inspect(&mut session, &settings).await?;
     let now = server.describe(&mut session, &settings).await?;
+    let (mut tables, mut unchecked) = (Vec::new(), hidden(&mut session, &settings).await?);
     let (mut history, mut converters) = (History::new(now.catalog), Tables::default());
-    let (mut tables, mut unchecked) = (Vec::new(), Unchecked::new());
     for id in now
         .captured
         .into_keys()
@@ -91,6 +93,57 @@ pub(super) async fn open(
         cursor: None,
         rows: CHUNK_ROWS_FIRST,
     }))
+}
+
+/// What the options may ask for, but the user can't see. The server lists only the tables to which a user has some right.
+async fn hidden(session: &mut Session, settings: &Settings) -> Result<Unchecked, Error> {
+    const DATABASE_LIST: &str = "database.include.list";
+    let (rules, mut hidden) = (&settings.rules, Unchecked::new());
+    let tables = session
+        .rows("SELECT table_schema, table_name FROM information_schema.tables")
+        .await?;
+    let names = Vec::from_iter(
+        tables
+            .iter()
+            .map(|[database, name]| format!("{database}.{name}")),
+    );
+    let databases = session
+        .rows::<1>("SELECT schema_name FROM information_schema.schemata")
+        .await?
+        .into_flattened();
+    for (option, names) in [(TABLE_LIST, &names), (DATABASE_LIST, &databases)] {
+        for entry in rules.unmatched(option, names) {
+            let why = format!(
+                "{option} names it, but it doesn't exist, or database.user lacks SELECT on it"
+            );
+            hidden.insert(entry.to_owned(), why);
+        }
+    }
+    for database in databases
+        .iter()
+        .filter(|it| !rules.lists_all_tables() && settings.captures_database(it))
+    {
+        let is_wanted = |[of, name]: &[String; 2]| of == database && rules.captures(of, name);
+        if !rules.config.text(TABLE_LIST).is_empty() && !tables.iter().any(is_wanted) {
+            continue;
+        }
+        // Only a user who may read all tables of a database learns that one doesn't exist.
+        let probe = format!(
+            "SELECT 1 FROM {}.`mainstem: no such table`",
+            quote(database)
+        );
+        match session.execute(&probe).await {
+            Err(error) if error.has_code(&code::DENIED) => {
+                let why = format!(
+                    "database.user may not see all its tables; grant SELECT on the database, or name each table in {TABLE_LIST}"
+                );
+                hidden.insert(database.clone(), why);
+            }
+            Err(error) if error.has_code(&code::NO_SUCH_OBJECT) => {}
+            probed => probed?,
+        }
+    }
+    Ok(hidden)
 }
 
 impl Reading {

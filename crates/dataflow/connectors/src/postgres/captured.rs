@@ -1,5 +1,6 @@
 //! The captured tables for `reconcile`. It reads them in ranges of their keys, with the connector's own login.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use jiff::Timestamp;
@@ -8,7 +9,7 @@ use mainstem_plugin::{
 };
 use pgwire_replication::Lsn;
 
-use super::catalog;
+use super::catalog::{self, TableEntry, TableName};
 use super::error::Result;
 use super::events::Events;
 use super::limits::COMMIT_DELAY_MAX;
@@ -20,6 +21,7 @@ use super::settings::Settings;
 use super::snapshot::Scan;
 use crate::cdc::limits::{CHUNK_BYTES_MAX, CHUNK_ROWS_FIRST, CHUNK_TIMEOUT, SCAN_ROWS_MAX};
 use crate::cdc::prints::Printing;
+use crate::cdc::rules::{TABLE_LIST, is_plain_name};
 
 struct Tables {
     settings: Settings,
@@ -44,8 +46,10 @@ pub(super) async fn open(context: Context) -> Result<Box<dyn Captured>, Error> {
             "SET statement_timeout = {millis}; SET default_transaction_read_only = on"
         ))
         .await?;
-    let (mut scans, mut unchecked) = (Vec::new(), Unchecked::new());
-    for entry in catalog::tables(&mut session, &settings.publication, None).await? {
+    let entries = catalog::tables(&mut session, &settings.publication, None).await?;
+    let unlogged = catalog::unlogged(&mut session).await?;
+    let (mut scans, mut unchecked) = (Vec::new(), absent(&settings, &entries, &unlogged));
+    for entry in entries {
         let topic = settings.topic(&entry.schema, &entry.name);
         if settings.is_signal_table(&entry.full_name()) {
             continue;
@@ -73,6 +77,55 @@ pub(super) async fn open(context: Context) -> Result<Box<dyn Captured>, Error> {
         rows: CHUNK_ROWS_FIRST,
         end: Lsn::default(),
     }))
+}
+
+/// The tables that the options ask for, but that no publication can have.
+fn absent(settings: &Settings, entries: &[TableEntry], unlogged: &[TableName]) -> Unchecked {
+    let mut absent = Unchecked::new();
+    let mut names = Vec::from_iter(entries.iter().map(TableEntry::full_name));
+    for TableName { schema, name } in unlogged {
+        names.push(format!("{schema}.{name}"));
+        if settings.captures(schema, name) {
+            absent.insert(
+                settings.topic(schema, name),
+                "the table is unlogged".to_owned(),
+            );
+        }
+    }
+    // The catalog shows every table, so a wider pattern without a match misses none.
+    for entry in settings.unmatched(TABLE_LIST, &names) {
+        if is_plain_name(entry) {
+            absent.insert(
+                entry.to_owned(),
+                format!("{TABLE_LIST} names it, but there is no such table"),
+            );
+        }
+    }
+    let mut parents = BTreeSet::new();
+    for entry in entries.iter().filter(|it| it.is_wanted(settings)) {
+        let mut next = Some(entry);
+        while let Some(table) = next.filter(|it| parents.insert(it.oid)) {
+            next = table
+                .parent
+                .and_then(|oid| entries.iter().find(|it| it.oid == oid));
+        }
+    }
+    for root in entries
+        .iter()
+        .filter(|it| it.is_partitioned && !it.is_partition)
+    {
+        let has_partitions = || entries.iter().any(|it| it.parent == Some(root.oid));
+        if settings.captures(&root.schema, &root.name)
+            && !parents.contains(&root.oid)
+            && has_partitions()
+        {
+            absent.insert(
+                root.full_name(),
+                "none of its partitions is captured".to_owned(),
+            );
+        }
+    }
+    absent
 }
 
 impl Tables {
