@@ -44,16 +44,17 @@ impl Commit<'_> {
     }
 
     async fn attempt(&self, driver: &mut dyn Driver) -> Result<(), SinkError> {
-        driver.begin().await?;
-        let written = self.write_net(driver).await;
-        match end(driver, written).await {
-            Err(error) if self.is_refusal(&error) => {
-                driver.begin().await?;
-                let written = self.write_history(driver).await;
-                end(driver, written).await
+        if !plan::may_have_aliases(self.tables, self.changes) {
+            driver.begin().await?;
+            let written = self.write_net(driver).await;
+            match end(driver, written).await {
+                Err(error) if self.is_refusal(&error) => {}
+                done => return done,
             }
-            done => done,
         }
+        driver.begin().await?;
+        let written = self.write_history(driver).await;
+        end(driver, written).await
     }
 
     async fn make_room(&self, driver: &mut dyn Driver) -> Result<(), SinkError> {

@@ -120,6 +120,33 @@ pub(super) fn history<'a>(tables: &'a [Table], changes: &'a [Change<'a>]) -> Vec
         .collect()
 }
 
+/// True if the database may take two different keys of these changes for one, such as `bob` and `Bob`. Then [`net`] would reorder the changes of a row.
+///
+/// The only equality that is assumed of such a column is that of ASCII letters and digits.
+pub(super) fn may_have_aliases(tables: &[Table], changes: &[Change<'_>]) -> bool {
+    let is_loose = Vec::from_iter(tables.iter().map(|it| it.key_warning().is_some()));
+    let mut seen = BTreeMap::new();
+    let mut loose = changes.iter().filter(|it| is_loose[it.table]);
+    loose.any(|change| {
+        let (mut folded, mut is_ascii) = (String::new(), true);
+        for text in key(tables, change).map(Cell::to_string) {
+            is_ascii &= text.is_ascii();
+            // 1.1 and 1.10 are one number.
+            let text = if text.contains('.') {
+                text.trim_end_matches('0')
+            } else {
+                &text
+            };
+            let kept = text.chars().filter(char::is_ascii_alphanumeric);
+            folded.extend(kept.map(|it| it.to_ascii_lowercase()).chain([' ']));
+        }
+        let first = seen
+            .entry((&tables[change.table].name, folded))
+            .or_insert(change);
+        !is_ascii || key(tables, first).ne(key(tables, change))
+    })
+}
+
 /// Emits what remains of the changes of one key. Round 0 deletes. Writes that have different columns can't be merged, so each gets its own round.
 fn reduce<'a>(
     changes: &'a [Change<'a>],
