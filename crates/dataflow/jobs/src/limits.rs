@@ -142,6 +142,8 @@ pub const REPAIRS_MAX: usize = 100_000;
 pub const DIFFERENCES_LISTED: usize = 1000;
 /// The records that one repair holds.
 pub const REPAIR_BYTES: usize = 32 * 1024 * 1024;
+/// Characters of a copy's name in the name of the topic with its saved rows.
+pub const JOURNAL_NAME_CHARS: usize = 200;
 /// How often a repair starts again, because newer records have arrived meanwhile.
 pub const OVERTAKES_MAX: usize = 10;
 /// How long `reconcile` waits for a sink to catch up. Then it compares the rows that the sink has reached.

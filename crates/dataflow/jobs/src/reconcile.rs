@@ -6,6 +6,8 @@
 //!
 //! [`tally`] and [`judge`] are pure, apart from a temporary file. This file drives them over some [`Ends`].
 
+mod doubts;
+mod journal;
 mod judge;
 mod outcome;
 mod reading;
@@ -13,14 +15,16 @@ mod repair;
 mod tally;
 #[cfg(test)]
 mod tests;
+mod undo;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use mainstem_access::Rights;
 use mainstem_client::when::now_ms;
 use mainstem_client::{Cluster, Isolation, OffsetSpec, Record};
-use mainstem_plugin::{Error, Keys, Pending, Print, Prints, Unchecked};
+use mainstem_plugin::{Error, Keys, Pending, Print, Prints, SavedRows, Unchecked, Undone, Writer};
 use mainstem_protocol::Str;
 use mainstem_stdx::lock;
 use serde::{Deserialize, Serialize};
@@ -29,12 +33,15 @@ use crate::limits::{
     ARRIVAL_PATIENCE, DIFFERENCES_LISTED, IDLE_WAIT, PRINT_CHUNK, RECONCILE_RATE, SINK_PATIENCE,
 };
 use crate::log::Place;
+pub use journal::{is_journal, journal_topic};
 use judge::Rules;
 pub use outcome::{Difference, Kind, Outcome, Verdict};
 pub(crate) use reading::{Reading, cleanup_policy};
-pub use reading::{has_lost_records, has_reached, offsets};
+pub use reading::{has_reached, offsets, shortened};
 pub use repair::REPAIR_HEADER;
 use tally::{Side, Tally};
+
+const NO_UNDO: &str = "the saved rows are those of another kind of copy";
 
 /// A next offset for each partition.
 pub type Offsets = BTreeMap<Place, i64>;
@@ -71,10 +78,25 @@ pub trait Ends {
         false
     }
 
-    /// Begins a transaction that corrects these keys of the copy. `history` has the records that decide their rows.
-    fn rewrite<'a>(&'a mut self, history: Vec<Record>, keys: &'a Keys) -> Pending<'a, ()>;
+    /// See [`mainstem_plugin::Copied::writers`].
+    fn writers(&mut self) -> Pending<'_, Vec<Writer>> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
 
-    /// Ends the transaction of [`Self::rewrite`].
+    /// Begins a transaction that corrects these keys of the copy. `history` has the records that decide their rows. Only [`Flow::Out`] returns rows.
+    fn rewrite<'a>(&'a mut self, history: Vec<Record>, keys: &'a Keys) -> Pending<'a, SavedRows>;
+
+    /// Undoes a repair of [`Flow::Out`]. See [`mainstem_plugin::Copied::restore`].
+    fn restore(&mut self, _: SavedRows) -> Pending<'_, Undone> {
+        Box::pin(async { Err(Error::fatal(NO_UNDO)) })
+    }
+
+    /// Undoes a repair of [`Flow::In`]. Begins a transaction that appends the earlier records, and deletes the rows of the added ones.
+    fn revert(&mut self, _earlier: Vec<Record>, _added: Vec<Record>) -> Pending<'_, ()> {
+        Box::pin(async { Err(Error::fatal(NO_UNDO)) })
+    }
+
+    /// Ends the transaction of [`Self::rewrite`] or [`Self::revert`].
     fn conclude(&mut self, _commits: bool) -> Pending<'_, ()> {
         Box::pin(async { Ok(()) })
     }
@@ -85,7 +107,10 @@ pub trait Ends {
 pub struct Request {
     /// Rows of the far end per second.
     pub rate: u64,
+    /// True for a repair, and for an undo.
     pub repairs: bool,
+    /// With this, nothing is compared.
+    pub undo: Option<Undo>,
     /// What the user has agreed to repair. Without it, every difference counts.
     pub preview: Option<Outcome>,
     pub progress: Arc<Mutex<Progress>>,
@@ -96,10 +121,18 @@ impl Default for Request {
         Self {
             rate: RECONCILE_RATE,
             repairs: false,
+            undo: None,
             preview: None,
             progress: Arc::default(),
         }
     }
+}
+
+/// Which repair to undo.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Undo {
+    /// `None` for the last one.
+    pub repair_id: Option<String>,
 }
 
 /// How far a comparison is.
@@ -118,6 +151,10 @@ pub type Excused = BTreeSet<(Place, i64)>;
 /// What the ends themselves don't show.
 #[derive(Default)]
 pub struct Context {
+    /// Such as `connector orders` or `sink orders`.
+    pub name: String,
+    /// The caller's, if the node lends it the right to the [`journal_topic`].
+    pub rights: Option<Rights>,
     pub excused: Excused,
     /// Another sink that may write to the same table.
     pub sharer: Option<String>,
@@ -161,10 +198,16 @@ struct Round {
     unreadable: Option<(String, u64)>,
     /// The lowest timestamp after the settled offsets.
     oldest_in_flight: Option<i64>,
+    /// The topics that have a record.
+    seen: BTreeSet<Str>,
 }
 
 impl Run<'_> {
     async fn all(&mut self) -> Result<Outcome, Error> {
+        let request = self.request;
+        if let Some(undo) = request.undo.as_ref().filter(|_| request.repairs) {
+            return self.undo(undo.repair_id.as_deref()).await;
+        }
         let (mut outcome, mut settled) = self.compare().await?;
         // A database shows a commit a moment after it has sent it, and a view skips results that last for less than a step.
         if outcome.differences > 0 && matches!(self.ends.flow(), Flow::In) {
@@ -172,17 +215,14 @@ impl Run<'_> {
             (outcome, settled) = self.compare().await?;
             outcome.confirm(&first);
         }
-        if self.request.repairs && outcome.differences > 0 {
-            let repaired = match outcome.agreed(self.request.preview.as_ref()) {
-                Some(agreed) => self.repair(&agreed, &settled).await,
-                None => Err(Error::retry("more keys differ than in the preview")),
-            };
-            match repaired {
-                Ok(keys) => outcome.repaired = keys as u64,
-                Err(error) => outcome
-                    .unchecked
-                    .push(format!("nothing was repaired: {error}")),
-            }
+        if request.repairs
+            && outcome.differences > 0
+            && let Err(error) = self.repair(&mut outcome, &settled).await
+        {
+            outcome.unchecked.push(match outcome.repair_id {
+                Some(_) => format!("the repair may not have been committed: {error}"),
+                None => format!("nothing was repaired: {error}"),
+            });
         }
         Ok(outcome)
     }
@@ -218,8 +258,8 @@ impl Run<'_> {
         self.read(&mut reading, end, &mut round).await?;
         let rules = Rules {
             is_log_copy: matches!(flow, Flow::In),
-            strangers: self.strangers().await?,
-            unchecked: self.ends.unchecked(),
+            strangers: self.doubts().await?.strangers,
+            unchecked: self.unchecked(&round.seen).await?,
         };
         let mut outcome = judge::all(round.tally, rules).await?;
         if !has_arrived && outcome.differences > 0 {
@@ -237,18 +277,19 @@ impl Run<'_> {
         Ok((outcome, round.settled))
     }
 
-    /// Why the far end may have rows without any record.
-    async fn strangers(&self) -> Result<Option<String>, Error> {
-        let is_partial =
-            self.ends.starts_late() || has_lost_records(self.cluster, &self.topics).await?;
-        let shared = self
-            .context
-            .sharer
-            .as_ref()
-            .map(|other| format!("{other} may have written them"));
-        Ok(shared.or(is_partial.then(|| {
-            "they may be older than its first record; a compacted topic keeps every row".to_owned()
-        })))
+    /// Only records name the tables of a sink, so those of an expired topic aren't scanned.
+    async fn unchecked(&self, seen: &BTreeSet<Str>) -> Result<Unchecked, Error> {
+        let mut unchecked = self.ends.unchecked();
+        if matches!(self.ends.flow(), Flow::Out(_)) && self.topics.len() > 1 {
+            let why = "all its records have expired, so its rows weren't compared";
+            for topic in shortened(self.cluster, &self.topics)
+                .await?
+                .difference(seen)
+            {
+                unchecked.insert(format!("topic {topic}"), why.to_owned());
+            }
+        }
+        Ok(unchecked)
     }
 
     /// Reads the topics up to their present ends.
@@ -291,6 +332,8 @@ impl Run<'_> {
 impl Round {
     fn add(&mut self, records: &[Record], prints: Prints, excused: &Excused) -> Result<(), Error> {
         let mut last: Option<(Place, u32, i64)> = None;
+        let runs = records.chunk_by(|a, b| a.topic == b.topic);
+        self.seen.extend(runs.map(|run| run[0].topic.clone()));
         for (at, print) in prints {
             let record = &records[at];
             last.take_if(|(place, ..)| place.1 != record.partition || place.0 != record.topic);

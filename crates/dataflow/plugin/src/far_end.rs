@@ -2,7 +2,7 @@
 //!
 //! Invariant: only a repair changes that system. Reading takes no lock, and no transaction outlasts one call.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::print::{Keys, Print, Prints};
@@ -18,6 +18,30 @@ pub enum FarEnd {
 /// The tables that can't be compared, each with the reason.
 pub type Unchecked = BTreeMap<String, String>;
 
+/// The rows that a repair changes, each as it was before and after. Only their target reads them.
+pub type SavedRows = Vec<Vec<u8>>;
+
+/// What became of the rows of a repair that is undone. Those that are as before already count for neither.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Undone {
+    pub restored: u64,
+    /// Rows that have changed since, or that the target refuses.
+    pub kept: u64,
+}
+
+/// A sink that has written to some tables, according to their database.
+#[derive(Clone, Debug, Default)]
+pub struct Writer {
+    /// Such as `connector orders` or `sink orders`.
+    pub name: String,
+    /// The names and ids of the topics that it has copied.
+    pub topics: BTreeSet<(String, String)>,
+    /// False if the database doesn't show which tables it has written.
+    pub is_certain: bool,
+    /// True if a table had rows before it wrote its first one.
+    pub has_earlier_rows: bool,
+}
+
 /// The tables that a sink writes.
 pub trait Copied {
     /// What the sink does with these records.
@@ -28,14 +52,24 @@ pub trait Copied {
 
     fn unchecked(&self) -> Unchecked;
 
+    /// All that have written to the scanned tables, this sink too. Empty if the target doesn't record that.
+    fn writers(&mut self) -> Pending<'_, Vec<Writer>> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
+
     /// Begins a transaction that gives these keys the rows of these records. It deletes the keys that have no record.
-    fn rewrite<'a>(&'a mut self, _: Vec<(Origin, Record)>, _: &'a Keys) -> Pending<'a, ()> {
+    fn rewrite<'a>(&'a mut self, _: Vec<(Origin, Record)>, _: &'a Keys) -> Pending<'a, SavedRows> {
         Box::pin(async { Err(Error::fatal(NO_REPAIR)) })
     }
 
     /// Ends the transaction of [`Self::rewrite`].
     fn conclude(&mut self, _commits: bool) -> Pending<'_, ()> {
         Box::pin(async { Ok(()) })
+    }
+
+    /// Gives these rows their earlier values in one transaction, unless they have changed since.
+    fn restore(&mut self, _: SavedRows) -> Pending<'_, Undone> {
+        Box::pin(async { Err(Error::fatal(NO_REPAIR)) })
     }
 }
 

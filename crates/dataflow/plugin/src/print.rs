@@ -48,6 +48,8 @@ pub struct Print {
     pub effect: Effect,
     /// Such as `id=7, region=eu`.
     pub key: String,
+    /// Empty, unless different spellings name one row. Then this is for people, and `key` is the same for all spellings.
+    pub label: String,
     /// One for each column of the heading, or none.
     pub cells: Vec<u32>,
 }
@@ -62,6 +64,7 @@ impl Print {
             heading: heading.clone(),
             effect,
             key: String::new(),
+            label: String::new(),
             cells: Vec::with_capacity(heading.columns.len()),
         }
     }

@@ -14,6 +14,7 @@ pub(crate) mod claims;
 pub(crate) mod commit;
 pub(crate) mod dialect;
 mod fit;
+mod identity;
 mod job_claim;
 mod literal;
 pub(crate) mod mysql;
@@ -21,6 +22,7 @@ mod mysql_kind;
 pub(crate) mod plan;
 pub(crate) mod postgres;
 mod retype;
+mod saved;
 mod scan;
 pub(crate) mod server;
 pub(crate) mod sqlite;
@@ -28,6 +30,7 @@ mod stored;
 pub(crate) mod survey;
 pub(crate) mod table;
 pub(crate) mod tables;
+mod writers;
 
 use std::time::Duration;
 
@@ -75,7 +78,7 @@ pub(crate) trait Driver: Send {
     /// Empty if the table doesn't exist.
     async fn columns(&mut self, table: &Table) -> Result<Vec<Column>, SinkError>;
 
-    /// Runs a query outside of any transaction. `columns` are its first results, and any others are texts.
+    /// Runs a query, in the open transaction or in one of its own. `columns` are its first results, and any others are texts.
     async fn select(
         &mut self,
         sql: &str,

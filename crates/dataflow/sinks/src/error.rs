@@ -6,7 +6,7 @@ pub(crate) mod mysql_codes;
 pub(crate) use causes::is_busy;
 use causes::{describe, is_disk_full, is_missing_row, is_retryable, may_pass};
 
-use crate::limits::UNORDERED_ROWS_MAX;
+use crate::limits::{SAVED_BYTES_MAX, UNORDERED_ROWS_MAX};
 use crate::rows::Job;
 
 /// The format of the positions that this release reads and writes, in every kind of sink.
@@ -62,6 +62,23 @@ pub enum SinkError {
     Unordered { table: String },
     #[error("table {table} has no key, so a repair can't name its rows")]
     Keyless { table: String },
+    #[error(
+        "table {table} has several rows with one key, so a repair can't name them; delete the wrong ones"
+    )]
+    RepeatedKey { table: String },
+    #[error("the rows of table {table} that differ have more than {} MiB, which is too much to save; copy the topic to a new table", SAVED_BYTES_MAX >> 20)]
+    TooMuchToSave { table: String },
+    #[error(
+        "deleting rows of table {table} would change rows of table {child} through a foreign key, and those can't be saved; delete them first"
+    )]
+    Cascade { table: String, child: String },
+    #[error("a saved row can't be read; it is damaged, or from a newer release")]
+    UnreadableSavedRow,
+    /// A refill or a truncate would delete the rows of another sink.
+    #[error(
+        "table {table} wasn't emptied, because {other} has copied another topic to it; give each sink its own table, or, if that one is gone, delete its rows from mainstem_positions or mainstem_connector_positions"
+    )]
+    SharedTable { table: String, other: String },
     /// A column has a type that the sink can't store.
     #[error("column \"{column}\" has type {data_type}, which this sink can't store")]
     Type { column: String, data_type: String },

@@ -8,6 +8,10 @@ pub const CONNECT_PATIENCE: Duration = Duration::from_secs(10);
 pub const KEEPALIVE_IDLE: Duration = Duration::from_secs(30);
 /// How long a database may work on one statement of a sink. A commit has up to 100,000 rows.
 pub const STATEMENT_PATIENCE: Duration = Duration::from_secs(60);
+/// Keys that one query of a repair or a comparison names.
+pub const QUERY_KEYS_MAX: usize = 200;
+/// Memory for the rows of one table that a repair or an undo reads.
+pub const SAVED_BYTES_MAX: usize = 256 << 20;
 /// Rows of a commit that a database may refuse. The next commit finds the others.
 pub const REFUSED_MAX: usize = 1000;
 /// How often a transaction is tried that other transactions get in the way of.

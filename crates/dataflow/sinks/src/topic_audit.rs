@@ -6,7 +6,7 @@ use arrow_array::RecordBatch;
 use futures::TryStreamExt;
 use futures::future::LocalBoxFuture;
 use futures::stream::BoxStream;
-use mainstem_plugin::{Files, Keys, Print, Unchecked};
+use mainstem_plugin::{Files, Keys, Print, SavedRows, Unchecked, Undone, Writer};
 
 use crate::iceberg::DELETED;
 use crate::topic_table::by_row;
@@ -143,15 +143,34 @@ impl TopicAudit {
         }
     }
 
-    /// See [`Audit::rewrite`]. False for a lake, which can't be repaired.
-    pub fn rewrite<'a>(&'a mut self, changes: &'a Changes, keys: &'a Keys) -> Later<'a, bool> {
+    /// See [`Audit::rewrite`]. `None` for a lake, which can't be repaired.
+    pub fn rewrite<'a>(
+        &'a mut self,
+        changes: &'a Changes,
+        keys: &'a Keys,
+    ) -> Later<'a, Option<SavedRows>> {
         Box::pin(async move {
             let End::Database(audit, table) = &mut self.0 else {
-                return Ok(false);
+                return Ok(None);
             };
             let changes = by_row(&table[0], changes)?;
-            audit.rewrite(table, &changes, keys).await.map(|()| true)
+            audit.rewrite(table, &changes, keys).await.map(Some)
         })
+    }
+
+    /// See [`Audit::restore`]. `None` for a lake.
+    pub fn restore(&mut self, rows: SavedRows) -> Later<'_, Option<Undone>> {
+        match &mut self.0 {
+            End::Database(audit, _) => Box::pin(async { audit.restore(rows).await.map(Some) }),
+            End::Lake(_) => Box::pin(async { Ok(None) }),
+        }
+    }
+
+    pub fn writers(&mut self) -> Later<'_, Vec<Writer>> {
+        match &mut self.0 {
+            End::Database(audit, _) => audit.writers(),
+            End::Lake(_) => Box::pin(async { Ok(Vec::new()) }),
+        }
     }
 
     pub fn conclude(&mut self, commits: bool) -> Later<'_, ()> {

@@ -76,6 +76,9 @@ impl TopicTable {
                     let positions = database.claim(partitions).await?;
                     database.fit(table, true, Permits::ALL).await?;
                     table.check_columns()?;
+                    if positions.is_empty() {
+                        database.note_earlier_rows(table).await?;
+                    }
                     positions
                 }
                 Writer::Lake(lake, copy) => {

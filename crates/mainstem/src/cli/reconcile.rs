@@ -10,15 +10,22 @@ use super::CONNECTION;
     before_help = "Examples:
   mainstem reconcile shop
   mainstem reconcile orders-to-postgres --rate 10000
-  mainstem reconcile orders-to-postgres --repair",
+  mainstem reconcile orders-to-postgres --repair
+  mainstem reconcile orders-to-postgres --undo",
     after_help = "The exit code is 0 if everything is equal, 1 if a key differs, and 3 if it can't tell."
 )]
 pub(crate) struct ReconcileOptions {
     #[command(flatten)]
     pub(crate) subject: SubjectOptions,
-    /// Show the differences, and then copy those rows again.
+    /// Show the differences, save those rows, and then copy them again.
     #[arg(long)]
     pub(crate) repair: bool,
+    /// Give the rows of the last repair their saved values, unless they have changed since.
+    #[arg(long, conflicts_with = "repair")]
+    pub(crate) undo: bool,
+    /// With --undo, the repair to undo instead of the last one.
+    #[arg(long, value_name = "ID", requires = "undo")]
+    pub(crate) repair_id: Option<String>,
     /// The most rows per second that it reads from a database, lake or query.
     #[arg(long, value_name = "N", default_value_t = RECONCILE_RATE, value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) rate: u64,

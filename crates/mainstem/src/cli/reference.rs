@@ -24,7 +24,7 @@ If the reader closes standard output, a command ends without a message. `demo` r
 | 0 | success |
 | 1 | the command failed, or its result is no |
 | 2 | wrong usage |
-| 3 | the cluster can't be reached |
+| 3 | the cluster can't be reached, or [`reconcile`](reconcile.md) can't tell whether a copy is equal |
 | 130 | interrupted |
 ";
 

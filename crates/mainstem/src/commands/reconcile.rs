@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use indicatif::{HumanCount, ProgressBar, ProgressStyle};
 use mainstem_client::when::rfc3339;
-use mainstem_jobs::reconcile::{Outcome, Progress, Request, Verdict};
+use mainstem_jobs::reconcile::{Outcome, Progress, Request, Undo, Verdict};
 use mainstem_monitor::model::{ConnectorState, JobKind, JobState, Part};
 use mainstem_sql::Session;
 use mainstem_stdx::lock;
@@ -46,12 +46,12 @@ pub(crate) async fn run(global: &Global, options: &ReconcileOptions) -> Result<(
         .map_err(cant_tell)?;
     let (global, name) = (&subjects.global, &options.subject.name);
     let (copies, mut unknown) = match copies(subjects, name) {
-        Err(_) if subjects.snapshot.mirrors.iter().any(|it| it.name == *name) => {
+        Err(_) if !options.undo && subjects.snapshot.mirrors.iter().any(|it| it.name == *name) => {
             return super::mirror::reconcile(global, options).await;
         }
         copies => copies?,
     };
-    if options.repair && copies.iter().any(|(noun, _)| *noun == "sink") {
+    if (options.repair || options.undo) && copies.iter().any(|(noun, _)| *noun == "sink") {
         refuse_in_drill(global).await.map_err(cant_tell)?;
     }
     let mut comparer = Comparer {
@@ -60,6 +60,9 @@ pub(crate) async fn run(global: &Global, options: &ReconcileOptions) -> Result<(
         global,
         subjects,
     };
+    if options.undo {
+        return comparer.undo(&copies, options).await;
+    }
     let mut differs = false;
     for copy @ (noun, name) in copies {
         let mut outcome = comparer.compare(copy, None).await;
@@ -167,7 +170,83 @@ impl Comparer<'_> {
             let why = "some rows were written again, but still differ; look for a constraint, a missing column, a trigger, or a converter that replaces NULL";
             after.unchecked.push(why.to_owned());
         }
+        if after.verdict == Verdict::Different {
+            // Only the repair has the reasons for the keys that it has left alone.
+            let reasons = repair
+                .unchecked
+                .into_iter()
+                .filter(|it| !after.unchecked.contains(it));
+            after.unchecked.extend(Vec::from_iter(reasons));
+        }
+        after.repair_id = repair.repair_id;
         after
+    }
+
+    async fn undo(
+        &mut self,
+        copies: &[Copy<'_>],
+        options: &ReconcileOptions,
+    ) -> Result<(), Failure> {
+        let (global, repair_id) = (self.global, options.repair_id.clone());
+        let &[copy @ (noun, name)] = copies else {
+            let names = Vec::from_iter(copies.iter().map(|(_, name)| *name)).join(", ");
+            return Err(Failure::usage(
+                "--undo takes one connector or sink",
+                format!("name one of these: {names}"),
+            ));
+        };
+        let which = repair_id
+            .as_ref()
+            .map_or("the last repair".to_owned(), |id| format!("repair {id}"));
+        confirm(
+            global,
+            &format!("undo {which} of the copy that {noun} {name} writes"),
+        )
+        .await?;
+        let request = Request {
+            repairs: true,
+            undo: Some(Undo { repair_id }),
+            ..Request::default()
+        };
+        let outcome = self.ask(copy, &request).await?;
+        let (Some(id), Some(restored), Some(kept)) =
+            (outcome.repair_id, outcome.restored, outcome.kept)
+        else {
+            return Err(Failure::no(format!(
+                "the undo failed: {}",
+                outcome.unchecked.join("; ")
+            )));
+        };
+        match global.json {
+            true => print(&format!(
+                "{}\n",
+                json!({ "kind": noun, "name": name, "repair_id": id, "restored": restored, "kept": kept })
+            ))?,
+            false => say(
+                global,
+                &format!(
+                    "{noun} {name}: restored {} of repair {id}",
+                    counted(restored.cast_signed(), "row")
+                ),
+            ),
+        }
+        match kept {
+            0 => Ok(()),
+            _ => Err(Failure::no(format!(
+                "rows that weren't restored, because they have changed since the repair, or a constraint refuses them: {kept}"
+            ))),
+        }
+    }
+
+    async fn ask(&mut self, (noun, name): Copy<'_>, request: &Request) -> Result<Outcome, Failure> {
+        match noun {
+            CONNECTOR => self.ask_worker(name, request).await,
+            _ => self
+                .session
+                .reconcile(name, request)
+                .await
+                .map_err(|error| super::sql::failure(&error, "")),
+        }
     }
 
     /// With a preview, it repairs those keys.
@@ -206,18 +285,8 @@ impl Comparer<'_> {
                 )));
             }
         };
-        let work = async {
-            match noun {
-                CONNECTOR => self.ask_worker(name, &request).await,
-                _ => self
-                    .session
-                    .reconcile(name, &request)
-                    .await
-                    .map_err(|error| super::sql::failure(&error, "")),
-            }
-        };
         let outcome = tokio::select! {
-            outcome = work => outcome,
+            outcome = self.ask(copy, &request) => outcome,
             never = draw => never,
         };
         bar.finish_and_clear();
@@ -260,8 +329,12 @@ impl Comparer<'_> {
             &self.subjects.connect,
             ["connectors", name, "reconciliations"],
         );
-        let wanted =
-            json!({ "rate": request.rate, "repair": request.repairs, "preview": request.preview });
+        let wanted = match &request.undo {
+            Some(undo) => json!({ "undo": undo }),
+            None => {
+                json!({ "rate": request.rate, "repair": request.repairs, "preview": request.preview })
+            }
+        };
         let Some(started) = api.send(Method::POST, &path, "", Some(&wanted)).await? else {
             return Ok(Outcome::unknown(
                 "its worker is Apache's, or an older Mainstem",
@@ -321,5 +394,13 @@ fn show(global: &Global, (noun, name): Copy<'_>, outcome: &Outcome) -> Result<()
         .unchecked
         .iter()
         .for_each(|cause| say(global, &format!("  {cause}")));
+    if let Some(id) = &outcome.repair_id {
+        say(
+            global,
+            &format!(
+                "  the earlier rows are saved; to restore them: mainstem reconcile {name} --undo --repair-id {id}"
+            ),
+        );
+    }
     Ok(())
 }

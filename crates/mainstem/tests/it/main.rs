@@ -79,6 +79,8 @@ mod psql;
 mod psql_catalog;
 mod records;
 #[cfg(feature = "products")]
+mod repair;
+#[cfg(feature = "products")]
 mod replace;
 mod saved_files;
 #[cfg(feature = "products")]

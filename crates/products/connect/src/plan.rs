@@ -144,6 +144,8 @@ impl Plan {
     /// True if this sink reads the topic. It never reads its own dead letters.
     pub(crate) fn reads(&self, topic: &str) -> bool {
         match &self.pattern {
+            // A sink must not copy the rows that its own repair has saved.
+            Some(_) if mainstem_jobs::reconcile::is_journal(topic) => false,
             Some(pattern) => {
                 // Otherwise two sinks with broad patterns would pass a bad record back and forth until the disk is full.
                 let is_meant =

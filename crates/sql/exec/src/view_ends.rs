@@ -225,7 +225,11 @@ impl Ends for ViewEnds<'_> {
             .collect()
     }
 
-    fn rewrite<'a>(&'a mut self, _: Vec<Record>, _: &'a Keys) -> Pending<'a, ()> {
+    fn rewrite<'a>(
+        &'a mut self,
+        _: Vec<Record>,
+        _: &'a Keys,
+    ) -> Pending<'a, mainstem_plugin::SavedRows> {
         let why =
             "a view's rows follow from its state; drop it, delete its topic, and create it again";
         Box::pin(async move { Err(Error::fatal(why)) })

@@ -285,7 +285,11 @@ impl Copied for Tables {
         self.tables.iter().filter_map(why).collect()
     }
 
-    fn rewrite<'a>(&'a mut self, _: Vec<(Origin, Record)>, _: &'a Keys) -> Pending<'a, ()> {
+    fn rewrite<'a>(
+        &'a mut self,
+        _: Vec<(Origin, Record)>,
+        _: &'a Keys,
+    ) -> Pending<'a, mainstem_plugin::SavedRows> {
         let why = "ClickHouse has no transaction in which the sink could wait for a repair; let the sink copy its topics to a new table";
         Box::pin(async move { Err(Error::fatal(why)) })
     }

@@ -1,7 +1,8 @@
 //! The sink's tables for `reconcile`. It maps records to rows as a task does.
 
 use mainstem_plugin::{
-    BadRecord, Context, Copied, Error, Keys, Origin, Pending, Print, Prints, Record, Unchecked,
+    BadRecord, Context, Copied, Error, Keys, Origin, Pending, Print, Prints, Record, SavedRows,
+    Unchecked, Undone, Writer,
 };
 use mainstem_sinks::{Action, Audit, Change};
 
@@ -90,7 +91,7 @@ impl Copied for Tables {
         &'a mut self,
         records: Vec<(Origin, Record)>,
         keys: &'a Keys,
-    ) -> Pending<'a, ()> {
+    ) -> Pending<'a, SavedRows> {
         Box::pin(async move {
             let changes = self.map(&records).changes;
             let written = self
@@ -99,6 +100,14 @@ impl Copied for Tables {
                 .await;
             written.map_err(Error::fatal)
         })
+    }
+
+    fn writers(&mut self) -> Pending<'_, Vec<Writer>> {
+        Box::pin(async { self.audit.writers().await.map_err(failure) })
+    }
+
+    fn restore(&mut self, rows: SavedRows) -> Pending<'_, Undone> {
+        Box::pin(async { self.audit.restore(rows).await.map_err(Error::fatal) })
     }
 
     fn conclude(&mut self, commits: bool) -> Pending<'_, ()> {

@@ -35,6 +35,7 @@ const CASES: &[(&str, &str, &str, &str, &str)] = &[
     ("", "CREATE TABLE t (a REAL)", "1={'a':'1e12345678901'} 2={'a':'25e-1'}", "2.5", "0: the value 1e12345678901 doesn't fit"),
     ("", "CREATE TABLE t (a TEXT)", "1={'a':'1e5'} 2={'a':0.30000000000000004}", "'1e5' '0.30000000000000004'", ""),
     (MIRROR, "", "1=null | 2=null 3={'a':1} 3={'a':2}", "3,2", ""),
+    (MIRROR, "CREATE TABLE t (id TEXT COLLATE NOCASE PRIMARY KEY, a)", r#""b"={'a':1} "e"={'a':2} "B"={'a':3} "E"=null"#, "'b',3", ""),
     (MIRROR, STRICT, "null={'a':1}", "", "0: field \"id\": a primary key can't be null"),
     (MIRROR, STRICT, "1={'a':1,'b':1} 1={'a':'_','b':2} | 1={'a':['_'],'b':'Xw=='}", "1,1,2", ""),
     (MIRROR, STRICT, "1={'a':'_','b':2}", "", "0: the change omits unchanged values"),
@@ -101,6 +102,22 @@ async fn a_truncate_needs_one_partition() {
     sink.claim(&[second.into()]).await.unwrap();
     let refused = sink.put(fixtures::origin(0), record("null={@'op':'t'}"));
     assert!(refused.unwrap_err().0.contains("several partitions"));
+}
+
+#[tokio::test]
+async fn a_truncate_keeps_the_rows_of_another_sink() {
+    for (topic, expected) in [("other", "1"), ("t", "")] {
+        let dir = TempDir::new().unwrap();
+        let (mut sink, _) = open(&dir, "truncate.enabled=true").await;
+        store(&mut *sink, [record("1={'a':1}")]).await.unwrap();
+        let second = format!(
+            "INSERT INTO mainstem_connector_positions VALUES ('second', '', 't', -1, 0, NULL), ('second', '{topic}', 'id', 0, 1, 1)"
+        );
+        connect(&dir).execute_batch(&second).unwrap();
+        let refused = store(&mut *sink, [record("null={@'op':'t'}")]).await;
+        assert_eq!(refused.unwrap().contains("connector second"), topic != "t");
+        assert_eq!(rows(&dir), expected);
+    }
 }
 
 #[tokio::test]

@@ -1,12 +1,15 @@
 //! Decides for each key whether the two ends agree.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use mainstem_plugin::{Effect, Error, Print, Unchecked};
 
 use super::outcome::{Difference, Kind, Outcome};
 use super::tally::{Entry, Side, Table, Tally};
 use crate::limits::{BUCKET_KEYS_MAX, PRINT_BUCKETS, REPAIRS_MAX};
+
+pub(super) const DISPUTED: &str =
+    "their records in several partitions disagree, and partitions have no common order";
 
 /// What the prints don't show.
 #[derive(Default)]
@@ -24,6 +27,8 @@ struct Row {
     cells: Cells,
     /// True if all other columns are null. Otherwise they may have any value.
     is_whole: bool,
+    /// True if it follows a delete, or is an insert. Then the records of other partitions may have left nothing.
+    is_exclusive: bool,
 }
 
 /// All that is known of one key.
@@ -40,6 +45,8 @@ struct Key {
     is_excused: bool,
     found: Option<Cells>,
     times_found: u64,
+    /// See [`Print::label`].
+    label: Vec<u8>,
 }
 
 enum Finding {
@@ -51,6 +58,8 @@ enum Finding {
     Dismissed,
     /// Only the far end has it, and the topics have no record of it.
     Unrecorded(u64),
+    /// The far end fits one of several versions, and any of them may be the newest.
+    Disputed,
     OnlyInLog,
     OnlyFar,
     Changed(Vec<u32>),
@@ -72,7 +81,7 @@ pub(super) async fn all(tally: Tally, mut rules: Rules) -> Result<Outcome, Error
             .iter()
             .map(|it| !rules.unchecked.contains_key(&it.name)),
     );
-    let (mut outcome, mut unrecorded) = (Outcome::default(), 0);
+    let (mut outcome, mut unrecorded, mut disputed) = (Outcome::default(), 0, 0);
     let mut keys: HashMap<(usize, Box<[u8]>), Key> = HashMap::new();
     for bucket in 0..PRINT_BUCKETS {
         tally.visit(bucket, &mut |entry| {
@@ -95,7 +104,13 @@ pub(super) async fn all(tally: Tally, mut rules: Rules) -> Result<Outcome, Error
             let table = &tally.tables[table];
             match key.judge(table.is_in_flight) {
                 Finding::Unrecorded(rows) if rules.strangers.is_some() => unrecorded += rows,
-                finding => note(&mut outcome, (table, &name), finding, rules.is_log_copy),
+                Finding::Disputed => disputed += 1,
+                finding => note(
+                    &mut outcome,
+                    (table, &name, &key),
+                    finding,
+                    rules.is_log_copy,
+                ),
             }
         }
         tokio::task::yield_now().await;
@@ -109,14 +124,22 @@ pub(super) async fn all(tally: Tally, mut rules: Rules) -> Result<Outcome, Error
     outcome.unchecked.extend(
         why.map(|why| format!("rows without a record in their topic: {unrecorded}; {why}")),
     );
+    outcome.unchecked.extend(
+        (disputed > 0).then(|| format!("keys whose newest row is unknown: {disputed}; {DISPUTED}")),
+    );
     Ok(outcome)
 }
 
-fn note(outcome: &mut Outcome, (table, key): (&Table, &[u8]), finding: Finding, is_log_copy: bool) {
+fn note(
+    outcome: &mut Outcome,
+    (table, name, key): (&Table, &[u8], &Key),
+    finding: Finding,
+    is_log_copy: bool,
+) {
     let (kind, columns) = match finding {
         Finding::Equal(rows) => return outcome.equal += rows,
         Finding::InFlight => return outcome.in_flight += 1,
-        Finding::Gone => return,
+        Finding::Gone | Finding::Disputed => return,
         Finding::Dismissed => return outcome.dismissed += 1,
         Finding::OnlyInLog if is_log_copy => (Kind::Extra, Vec::new()),
         Finding::OnlyInLog => (Kind::Missing, Vec::new()),
@@ -127,9 +150,16 @@ fn note(outcome: &mut Outcome, (table, key): (&Table, &[u8]), finding: Finding, 
     };
     outcome.differences += 1;
     if outcome.listed.len() < REPAIRS_MAX {
+        let label = if key.label.is_empty() {
+            name
+        } else {
+            &key.label
+        };
         outcome.listed.push(Difference {
             table: table.name.clone(),
-            key: String::from_utf8_lossy(key).into_owned(),
+            key: String::from_utf8_lossy(label).into_owned(),
+            identity: String::from_utf8_lossy(name).into_owned(),
+            is_disputed: key.is_disputed(),
             kind,
             columns: Vec::from_iter(columns.iter().map(|at| table.columns[*at as usize].clone())),
         });
@@ -139,6 +169,7 @@ fn note(outcome: &mut Outcome, (table, key): (&Table, &[u8]), finding: Finding, 
 impl Key {
     fn add(&mut self, entry: Entry<'_>) {
         self.is_keyless |= entry.effect == Effect::Add;
+        entry.label.clone_into(&mut self.label);
         match entry.side {
             Side::Far => (self.found, self.times_found) = (Some(entry.cells), self.times_found + 1),
             Side::InFlight => (self.is_in_flight, self.possible) = (true, self.possible + 1),
@@ -146,12 +177,20 @@ impl Key {
             Side::Settled if self.is_keyless => self.added += 1,
             Side::Settled => {
                 let known = self.versions.iter().position(|it| it.0 == entry.partition);
-                let old = known.and_then(|at| self.versions.swap_remove(at).1);
+                let old = known.map(|at| self.versions.swap_remove(at).1);
+                let is_exclusive = entry.effect == Effect::Insert
+                    || old
+                        .as_ref()
+                        .is_some_and(|it| it.as_ref().is_none_or(|row| row.is_exclusive));
                 // What the record leaves unchanged may be from the excused one.
                 let was_excused = std::mem::take(&mut self.is_excused);
-                let old = old.filter(|_| !was_excused);
-                self.versions
-                    .push((entry.partition, apply(old, entry.effect, entry.cells)));
+                let old = old.flatten().filter(|_| !was_excused);
+                let row = apply(old, entry.effect, entry.cells);
+                let row = row.map(|row| Row {
+                    is_exclusive,
+                    ..row
+                });
+                self.versions.push((entry.partition, row));
             }
         }
     }
@@ -176,16 +215,51 @@ impl Key {
             _ if self.is_excused => Finding::Dismissed,
             _ if found > 1 => Finding::Repeated,
             (Some(_), []) => Finding::Unrecorded(1),
-            (None, all) if all.iter().any(|it| it.1.is_none()) => Finding::Gone,
+            (None, _) if self.rows().next().is_none() => Finding::Gone,
+            (None, all) if all.iter().any(|it| it.1.is_none()) => Finding::Disputed,
             (None, _) => Finding::OnlyInLog,
-            (Some(found), all) => {
-                let rows = all.iter().filter_map(|it| it.1.as_ref());
-                match rows.map(|row| row.differences(found)).min_by_key(Vec::len) {
-                    None => Finding::OnlyFar,
-                    Some(columns) if columns.is_empty() => Finding::Equal(1),
-                    Some(columns) => Finding::Changed(columns),
+            (Some(_), _) if self.rows().next().is_none() => Finding::OnlyFar,
+            (Some(found), _) => match self.differences(found) {
+                columns if !columns.is_empty() => Finding::Changed(columns),
+                _ if self.is_disputed() => Finding::Disputed,
+                _ => Finding::Equal(1),
+            },
+        }
+    }
+
+    fn rows(&self) -> impl Iterator<Item = &Row> + Clone {
+        self.versions.iter().filter_map(|it| it.1.as_ref())
+    }
+
+    /// The columns whose cell is in none of the versions that set them.
+    fn differences(&self, found: &Cells) -> Vec<u32> {
+        let all = self.rows().flat_map(|row| &row.cells).chain(found);
+        let differs = |column: &u32| {
+            let cell = cell_of(found, *column).unwrap_or(Print::NULL);
+            let mut known = self.rows().filter_map(|row| row.cell(*column)).peekable();
+            let may_be_lost = |row: &Row| row.is_exclusive && row.cell(*column).is_none();
+            known.peek().is_some() && known.all(|it| it != cell) && !self.rows().any(may_be_lost)
+        };
+        Vec::from_iter(BTreeSet::from_iter(all.map(|it| it.0).filter(differs)))
+    }
+
+    /// True if the row depends on the order of its partitions. It doesn't if they agree, or set different columns.
+    fn is_disputed(&self) -> bool {
+        let disagrees = |first: &Row, second: &Row| {
+            first.cells.iter().any(|(column, _)| {
+                match (first.cell(*column), second.cell(*column)) {
+                    (Some(first), Some(second)) => first != second,
+                    (Some(_), None) => second.is_exclusive,
+                    (None, _) => false,
                 }
-            }
+            })
+        };
+        match (self.versions.len(), self.rows().count()) {
+            (1, _) | (_, 0) => false,
+            (versions, rows) if rows < versions => true,
+            _ => self
+                .rows()
+                .any(|first| self.rows().any(|second| disagrees(first, second))),
         }
     }
 }
@@ -210,18 +284,18 @@ fn apply(old: Option<Row>, effect: Effect, mut cells: Cells) -> Option<Row> {
             cells.sort_unstable();
         }
     }
-    Some(Row { cells, is_whole })
+    Some(Row {
+        cells,
+        is_whole,
+        is_exclusive: false,
+    })
 }
 
 impl Row {
-    fn differences(&self, found: &Cells) -> Vec<u32> {
-        let known = self.cells.iter().filter(|it| it.1 != Print::UNCHANGED);
-        let changed = known.filter(|it| it.1 != cell_of(found, it.0).unwrap_or(Print::NULL));
-        let others = found
-            .iter()
-            .filter(|it| self.is_whole && cell_of(&self.cells, it.0).is_none());
-        let all = changed.chain(others.filter(|it| it.1 != Print::NULL));
-        all.map(|it| it.0).collect()
+    /// `None` if the column may have any value.
+    fn cell(&self, column: u32) -> Option<u32> {
+        let cell = cell_of(&self.cells, column).or(self.is_whole.then_some(Print::NULL));
+        cell.filter(|it| *it != Print::UNCHANGED)
     }
 }
 

@@ -30,6 +30,14 @@ pub struct Outcome {
     /// Some of them, if there are many.
     pub listed: Vec<Difference>,
     pub repaired: u64,
+    /// Names the saved rows of a repair.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub repair_id: Option<String>,
+    /// After an undo: the rows that are as before the repair again, and those that it has left alone.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restored: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kept: Option<u64>,
     /// What wasn't compared, and why.
     pub unchecked: Vec<String>,
 }
@@ -41,6 +49,12 @@ pub struct Difference {
     pub kind: Kind,
     /// The columns of a changed row that differ.
     pub columns: Vec<String>,
+    /// The key of its prints.
+    #[serde(skip)]
+    pub(super) identity: String,
+    /// True if its records in several partitions disagree, so they don't show which row is right.
+    #[serde(skip)]
+    pub(super) is_disputed: bool,
 }
 
 /// What is wrong with a row of the copy.
@@ -52,6 +66,12 @@ pub enum Kind {
     Changed,
     /// Several rows have the key.
     Repeated,
+}
+
+impl Difference {
+    fn shown(&self) -> (&str, &str, Kind, &[String]) {
+        (&self.table, &self.key, self.kind, &self.columns)
+    }
 }
 
 impl Outcome {
@@ -91,7 +111,8 @@ impl Outcome {
         let mut agreed = self.listed.clone();
         match preview {
             Some(shown) if shown.listed.len() as u64 == shown.differences => {
-                agreed.retain(|it| shown.listed.contains(it));
+                let shown = BTreeSet::from_iter(shown.listed.iter().map(Difference::shown));
+                agreed.retain(|it| shown.contains(&it.shown()));
             }
             Some(shown) if shown.differences < self.differences => return None,
             _ => {}

@@ -1,5 +1,6 @@
 //! Reads topics up to given offsets, and tells how far others have read them.
 
+use std::collections::BTreeSet;
 use std::time::Instant;
 
 use mainstem_client::{Cluster, Consumer, ConsumerOptions, Isolation, OffsetSpec, Record, Start};
@@ -104,18 +105,11 @@ pub async fn has_reached(cluster: &Cluster, group: &str, ends: &Offsets) -> Resu
         .all(|(place, end)| committed.get(place).unwrap_or(&0) >= end))
 }
 
-/// True if retention or a user has deleted records. Compaction alone keeps every row.
-pub async fn has_lost_records(cluster: &Cluster, topics: &[Str]) -> Result<bool, Error> {
-    let mut starts = offsets(cluster, topics, OffsetSpec::Earliest).await?;
-    starts.retain(|_, start| *start > 0);
-    let mut moved = Vec::from_iter(starts.keys().map(|place| &place.0));
-    moved.dedup();
-    for topic in moved {
-        if cleanup_policy(cluster, topic).await.as_deref() != Some("compact") {
-            return Ok(true);
-        }
-    }
-    Ok(false)
+/// The topics whose oldest records retention or a user has deleted. Compaction doesn't move the log start offset.
+pub async fn shortened(cluster: &Cluster, topics: &[Str]) -> Result<BTreeSet<Str>, Error> {
+    let starts = offsets(cluster, topics, OffsetSpec::Earliest).await?;
+    let moved = starts.into_iter().filter(|(_, start)| *start > 0);
+    Ok(moved.map(|((topic, _), _)| topic).collect())
 }
 
 /// `None` if the topic's settings can't be read.

@@ -1,38 +1,110 @@
 //! Corrects the keys that differ, while data flows.
 //!
 //! Invariant: a repair never overwrites a newer row. It writes first, and then looks for records that have arrived for its keys. If there are
-//! any, it rolls back and leaves those keys to the job.
+//! any, it rolls back and leaves those keys to the job. Otherwise it saves what it has replaced in the [`Journal`], and only then commits.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use mainstem_client::{Isolation, OffsetSpec, Record};
 use mainstem_plugin::{Effect, Error, Keys, Print};
 
-use super::{Difference, Offsets, Reading, Run, offsets};
+use super::journal::{Journal, Saved, Summary};
+use super::judge::DISPUTED;
+use super::{Difference, Flow, Kind, Offsets, Outcome, Reading, Run, offsets};
 use crate::limits::{OVERTAKES_MAX, PRINT_CHUNK, REPAIR_BYTES};
 
 /// The header of the records that a repair writes to a topic.
 pub const REPAIR_HEADER: &str = "__mainstem.repair";
+pub(super) const KEEP_CHANGING: &str = "the rows keep changing; try again";
 
-/// The records that decide each row, and the number of cells of the last one.
+/// The records that decide each row. In each partition, they have the last value of every column.
 #[derive(Default)]
 struct History {
-    records: BTreeMap<(String, String), (Vec<Record>, usize)>,
+    records: BTreeMap<(String, String), Vec<Deciding>>,
     bytes: usize,
 }
 
+struct Deciding {
+    record: Record,
+    print: Print,
+}
+
 impl Run<'_> {
-    /// Returns how many keys it has written.
+    /// Notes what it has done in the outcome.
     pub(super) async fn repair(
         &mut self,
-        differences: &[Difference],
+        outcome: &mut Outcome,
         settled: &Offsets,
-    ) -> Result<usize, Error> {
-        let mut keys = Keys::from_iter(
-            differences
-                .iter()
-                .map(|it| (it.table.clone(), it.key.clone())),
-        );
+    ) -> Result<(), Error> {
+        let agreed = outcome.agreed(self.request.preview.as_ref());
+        let mut agreed =
+            agreed.ok_or_else(|| Error::retry("more keys differ than in the preview"))?;
+        let is_sink = matches!(self.ends.flow(), Flow::Out(_));
+        let mut leave = |why: &str, is_unsafe: fn(&Difference) -> bool| {
+            let count = agreed.extract_if(.., |it| is_unsafe(it)).count();
+            let note = (count > 0).then(|| format!("keys that weren't repaired: {count}; {why}"));
+            outcome.unchecked.extend(note);
+        };
+        if is_sink {
+            leave(DISPUTED, |it| it.is_disputed);
+        }
+        if let Some(rival) = self.doubts().await?.rival {
+            let why = format!("{rival} writes the same table, so their rows may be newer");
+            leave(&why, |it| it.kind != Kind::Missing);
+        }
+        let place = |it: &Difference| (it.table.clone(), it.identity.clone());
+        let mut keys = Keys::from_iter(agreed.iter().map(place));
+        if keys.is_empty() {
+            return Ok(());
+        }
+        let (mut history, mut later) = self.history(&mut keys, settled).await?;
+        // A sink deletes a key without records. These had some, which have expired since the comparison.
+        for difference in agreed.iter().filter(|it| is_sink && it.kind != Kind::Extra) {
+            if !history.records.contains_key(&place(difference)) {
+                keys.remove(&place(difference));
+            }
+        }
+        for _ in 0..OVERTAKES_MAX {
+            history.records.retain(|key, _| keys.contains(key));
+            let from = later.positions().clone();
+            let rows = self.ends.rewrite(history.in_order(), &keys).await?;
+            let saving = async {
+                if self.is_overtaken(&mut later, &mut keys).await? {
+                    return Ok(None);
+                }
+                let changed = if is_sink { rows.len() } else { keys.len() };
+                let saved = Saved {
+                    rows,
+                    records: if is_sink {
+                        Vec::new()
+                    } else {
+                        history.in_order()
+                    },
+                    summary: Summary::new(changed, &from, later.positions()),
+                };
+                if changed > 0 {
+                    let journal = Journal::of(self.cluster, &self.context.name);
+                    outcome.repair_id = Some(journal.save(&saved).await?);
+                }
+                Ok::<_, Error>(Some(()))
+            };
+            let saved = saving.await;
+            self.ends.conclude(matches!(saved, Ok(Some(())))).await?;
+            if saved?.is_some() {
+                outcome.repaired = keys.len() as u64;
+                return Ok(());
+            }
+        }
+        Err(Error::retry(KEEP_CHANGING))
+    }
+
+    /// Removes the keys that have later records. Also returns a reader of the records after those.
+    async fn history(
+        &mut self,
+        keys: &mut Keys,
+        settled: &Offsets,
+    ) -> Result<(History, Reading), Error> {
         let starts = offsets(self.cluster, &self.topics, OffsetSpec::Earliest).await?;
         let mut reading = Reading::new(self.cluster, &starts, Isolation::ReadCommitted);
         let mut history = History::default();
@@ -44,42 +116,40 @@ impl Run<'_> {
                     settled.get(&(record.topic.clone(), record.partition)) > Some(&record.offset);
                 match print.effect {
                     Effect::Truncate if is_settled => history.truncate(&print.heading.table),
-                    _ if !is_settled => drop(overtake(&mut keys, print)),
-                    _ if keys.contains(&print.place()) => history.add(record, print, &mut keys),
+                    _ if !is_settled => drop(overtake(keys, print)),
+                    _ if keys.contains(&print.place()) => history.add(record, print, keys),
                     _ => {}
                 }
             },
         )
         .await?;
         // An open transaction may commit, so its records count too.
-        let mut later = Reading::new(
+        let later = Reading::new(
             self.cluster,
             reading.positions(),
             Isolation::ReadUncommitted,
         );
-        for _ in 0..OVERTAKES_MAX {
-            history.records.retain(|key, _| keys.contains(key));
-            let records = history
-                .records
-                .values()
-                .flat_map(|(records, _)| records.clone());
-            self.ends.rewrite(records.collect(), &keys).await?;
-            let mut is_overtaken = false;
-            let mut look = |record: &Record, print: &Print| {
-                let is_ours = record.headers.iter().any(|(name, _)| name == REPAIR_HEADER);
-                is_overtaken |= !is_ours && overtake(&mut keys, print);
-            };
-            let looked = self.follow(&mut later, OffsetSpec::Latest, &mut look).await;
-            self.ends.conclude(looked.is_ok() && !is_overtaken).await?;
-            looked?;
-            if !is_overtaken {
-                return Ok(keys.len());
-            }
-        }
-        Err(Error::retry("the rows keep changing; try again"))
+        Ok((history, later))
     }
 
-    async fn follow(
+    /// Removes the keys that have got a record meanwhile.
+    pub(super) async fn is_overtaken(
+        &mut self,
+        later: &mut Reading,
+        keys: &mut Keys,
+    ) -> Result<bool, Error> {
+        let mut is_overtaken = false;
+        // To a sink, the records of a source's repair are like any others.
+        let writes_records = matches!(self.ends.flow(), Flow::In);
+        let mut look = |record: &Record, print: &Print| {
+            let is_ours = writes_records && is_of_repair(record);
+            is_overtaken |= !is_ours && overtake(keys, print);
+        };
+        self.follow(later, OffsetSpec::Latest, &mut look).await?;
+        Ok(is_overtaken)
+    }
+
+    pub(super) async fn follow(
         &mut self,
         reading: &mut Reading,
         end: OffsetSpec,
@@ -97,8 +167,12 @@ impl Run<'_> {
     }
 }
 
+pub(super) fn is_of_repair(record: &Record) -> bool {
+    record.headers.iter().any(|(name, _)| name == REPAIR_HEADER)
+}
+
 /// Removes the keys that a newer record changes. True if there were any.
-fn overtake(keys: &mut Keys, print: &Print) -> bool {
+pub(super) fn overtake(keys: &mut Keys, print: &Print) -> bool {
     let before = keys.len();
     match print.effect {
         Effect::Truncate => keys.retain(|(table, _)| *table != print.heading.table),
@@ -107,39 +181,72 @@ fn overtake(keys: &mut Keys, print: &Print) -> bool {
     keys.len() < before
 }
 
+/// A copy that doesn't share the memory of its whole fetch.
+pub(super) fn detached(record: &Record) -> Record {
+    let copy = |part: &Bytes| Bytes::copy_from_slice(part);
+    let headers = record.headers.iter();
+    Record {
+        key: record.key.as_ref().map(copy),
+        value: record.value.as_ref().map(copy),
+        headers: headers
+            .map(|(name, value)| (copy(name), value.as_ref().map(copy)))
+            .collect(),
+        topic: record.topic.clone(),
+        ..*record
+    }
+}
+
+/// True if nothing of an earlier record matters after a later one.
+fn supersedes(later: &Print, earlier: &Print) -> bool {
+    fn set(print: &Print) -> impl Iterator<Item = &String> {
+        let cells = print.heading.columns.iter().zip(&print.cells);
+        cells.filter(|it| *it.1 != Print::UNCHANGED).map(|it| it.0)
+    }
+    let is_patch = |print: &Print| print.cells.contains(&Print::UNCHANGED);
+    match later.effect {
+        Effect::Delete => true,
+        // A patch can't create its row.
+        _ if is_patch(later) && !is_patch(earlier) => earlier.effect == Effect::Delete,
+        Effect::Put if !is_patch(later) => true,
+        _ => BTreeSet::from_iter(set(later)).is_superset(&set(earlier).collect()),
+    }
+}
+
 impl History {
     /// A key that doesn't fit is left to the next repair.
     fn add(&mut self, record: &Record, print: &Print, keys: &mut Keys) {
-        let (records, cells) = self.records.entry(print.place()).or_default();
-        let has_all = print.cells.len() >= *cells && !print.cells.contains(&Print::UNCHANGED);
-        if print.effect == Effect::Insert && !records.is_empty() {
+        let records = self.records.entry(print.place()).or_default();
+        let is_earlier = |it: &Deciding| {
+            it.record.partition == record.partition && it.record.topic == record.topic
+        };
+        let has_row = |it: &Deciding| is_earlier(it) && it.print.effect != Effect::Delete;
+        if print.effect == Effect::Insert && records.iter().any(has_row) {
             return;
         }
-        if has_all || print.effect == Effect::Delete {
-            self.bytes -= records.drain(..).map(|it| it.size()).sum::<usize>();
-        }
+        let needless = records.extract_if(.., |it| is_earlier(it) && supersedes(print, &it.print));
+        self.bytes -= needless.map(|it| it.record.size()).sum::<usize>();
         if self.bytes + record.size() > REPAIR_BYTES {
             keys.remove(&print.place());
             return;
         }
-        // A copy, because the record shares the memory of its whole fetch.
-        let copy = |part: &bytes::Bytes| bytes::Bytes::copy_from_slice(part);
-        let headers = record.headers.iter();
-        records.push(Record {
-            key: record.key.as_ref().map(copy),
-            value: record.value.as_ref().map(copy),
-            headers: headers
-                .map(|(name, value)| (copy(name), value.as_ref().map(copy)))
-                .collect(),
-            topic: record.topic.clone(),
-            ..*record
+        self.bytes += record.size();
+        records.push(Deciding {
+            record: detached(record),
+            print: print.clone(),
         });
-        (*cells, self.bytes) = (print.cells.len(), self.bytes + record.size());
     }
 
     fn truncate(&mut self, table: &str) {
         self.records.retain(|(other, _), _| other != table);
-        let records = self.records.values().flat_map(|(records, _)| records);
-        self.bytes = records.map(Record::size).sum();
+        let records = self.records.values().flatten();
+        self.bytes = records.map(|it| it.record.size()).sum();
+    }
+
+    /// In the order of their offsets. A record that moves a row decides two keys, but comes once.
+    fn in_order(&self) -> Vec<Record> {
+        let records = self.records.values().flatten().map(|it| &it.record);
+        let sorted =
+            BTreeMap::from_iter(records.map(|it| ((&it.topic, it.partition, it.offset), it)));
+        sorted.into_values().cloned().collect()
     }
 }

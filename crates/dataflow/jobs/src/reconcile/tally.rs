@@ -57,6 +57,7 @@ pub(super) struct Entry<'a> {
     /// The truncates of its table before it.
     pub(super) truncates: u32,
     pub(super) key: &'a [u8],
+    pub(super) label: &'a [u8],
     /// Indexes of the table's columns in ascending order, with their cells.
     pub(super) cells: Vec<(u32, u32)>,
 }
@@ -103,11 +104,12 @@ impl Tally {
         let bucket = &mut self.buckets[xxh3_64(print.key.as_bytes()) as usize % PRINT_BUCKETS];
         let out = &mut bucket.rest;
         out.extend([side as u8, print.effect as u8]);
-        let lengths = [print.key.len(), print.cells.len()].map(|it| it as u32);
-        for number in [heading, partition, table.truncates, lengths[0], lengths[1]] {
-            out.put_u32_le(number);
+        let lengths = [print.key.len(), print.label.len(), print.cells.len()].map(|it| it as u32);
+        for number in [[heading, partition, table.truncates], lengths].as_flattened() {
+            out.put_u32_le(*number);
         }
         out.extend(print.key.as_bytes());
+        out.extend(print.label.as_bytes());
         print.cells.iter().for_each(|cell| out.put_u32_le(*cell));
         // The margin keeps the buffer from doubling.
         if out.len() < BUCKET_BYTES - BUCKET_BYTES / 16 {
@@ -193,10 +195,11 @@ impl Tally {
                 SIDES[usize::from(bytes.get_u8())],
                 EFFECTS[usize::from(bytes.get_u8())],
             );
-            let [heading, partition, truncates, key_bytes, count] =
-                [(); 5].map(|()| bytes.get_u32_le());
-            let key;
+            let [heading, partition, truncates, key_bytes, label_bytes, count] =
+                [(); 6].map(|()| bytes.get_u32_le());
+            let (key, label);
             (key, bytes) = bytes.split_at(key_bytes as usize);
+            (label, bytes) = bytes.split_at(label_bytes as usize);
             let (table, columns) = &self.headings[heading as usize];
             let columns = columns[..count as usize].iter();
             let mut cells = Vec::from_iter(columns.map(|column| (*column, bytes.get_u32_le())));
@@ -208,6 +211,7 @@ impl Tally {
                 partition,
                 truncates,
                 key,
+                label,
                 cells,
             })?;
         }

@@ -73,7 +73,17 @@ const CASES: &[(&str, bool, &str)] = &[
     ("s put 1 a=1; f put 1 a=1; f put 1 a=1", false, "Repeated k=1"),
     ("s put 1 a=1; s put 2 a=1; f put 1 a=7; f put 2 a=1; m put 1 a=2", false, "equal"),
     ("m put 1 a=2", false, "unknown"),
-    ("s put 1 a=1; s2 put 1 a=2; f put 1 a=1", false, "equal"),
+    ("s put 1 a=1; s2 put 1 a=1; f put 1 a=1", false, "equal"),
+    ("s put 1 a=1; s2 put 1 a=2; f put 1 a=1", false, "unknown"),
+    ("s put 1 a=1; s2 put 1 a=2; f put 1 a=3", false, "Changed k=1 a disputed"),
+    ("s put 1 a=1; s2 put 1 a=2", false, "Missing k=1  disputed"),
+    ("s put 1 a=1; s2 delete 1", false, "unknown"),
+    ("s put 1 a=1; s2 delete 1; f put 1 a=1", false, "unknown"),
+    ("s delete 1; s2 delete 1; f put 1 a=1", false, "Extra k=1"),
+    ("s merge 1 a=1; s2 merge 1 b=2; f put 1 a=1 b=2", false, "equal"),
+    ("s merge 1 a=1; s2 merge 1 b=2; f put 1 a=1 b=9", false, "Changed k=1 b"),
+    ("s delete 1; s merge 1 a=1; s2 merge 1 b=2; f put 1 a=1 b=-", false, "unknown"),
+    ("s insert 1 a=1; s2 insert 1 b=2; f put 1 a=1 b=-", false, "unknown"),
     ("s put 1 a=1; x put 1 a=2; f put 1 a=1", false, "equal"),
     ("x put 1 a=2; s put 1 a=3; f put 1 a=1", false, "Changed k=1 a"),
     ("s put 1 a=1; s truncate; s put 2 a=1; f put 2 a=1", false, "equal"),
@@ -94,7 +104,8 @@ async fn only_settled_keys_can_differ() {
         let outcome = judged(tally, is_partial).await;
         let found = match (outcome.verdict, &outcome.listed[..]) {
             (Verdict::Different, [it]) => {
-                format!("{:?} {} {}", it.kind, it.key, it.columns.join(" "))
+                let doubt = if it.is_disputed { "disputed" } else { "" };
+                format!("{:?} {} {} {doubt}", it.kind, it.key, it.columns.join(" "))
             }
             (verdict, _) => format!("{verdict:?}").to_lowercase(),
         };

@@ -2,24 +2,27 @@
 //!
 //! The driver spells each change as its column would store it. So `12.5` equals the `12.50` of a `numeric(10,2)`.
 
+mod rewrite;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use mainstem_plugin::{Effect, Heading, Keys, Print, Unchecked};
+use mainstem_plugin::{Effect, Heading, Print, SavedRows, Unchecked, Undone, Writer};
 
 use super::action::Action;
 use super::cell::Cell;
-use super::commit::{Commit, Seal, is_about_row};
+use super::commit::is_about_row;
 use super::dialect::Dialect;
+use super::identity::identities;
 use super::plan::Change;
 use super::scan::Scan;
 use super::survey::Survey;
 use super::table::{Column, RowColumn, Table};
-use super::{Driver, end};
+use super::{Driver, saved, writers};
 use crate::SinkError;
 
-/// A connection that compares tables with changes. Only [`Self::rewrite`] writes.
+/// A connection that compares tables with changes. Only [`Self::rewrite`] and [`Self::restore`] write.
 pub struct Audit {
     driver: Box<dyn Driver>,
     tables: BTreeMap<String, Audited>,
@@ -44,6 +47,13 @@ struct Form {
     cells: Vec<usize>,
 }
 
+/// The cells of one column.
+struct Texts {
+    spelled: Vec<Option<String>>,
+    /// For a column of the key in which different spellings can be equal.
+    identities: Option<Vec<Option<String>>>,
+}
+
 impl Form {
     /// Without a key, the whole row is one.
     fn new(table: &str, names: &[&str], key: &[String]) -> Self {
@@ -61,14 +71,27 @@ impl Form {
         }
     }
 
-    /// `texts` has a list for each column.
-    fn print(&self, effect: Effect, texts: &[Vec<Option<String>>], row: usize) -> Print {
+    fn print(&self, effect: Effect, texts: &[Texts], row: usize) -> Print {
         let mut print = Print::new(&self.heading, effect);
         for (name, at) in &self.key {
-            print.add_key(name, texts[*at][row].as_deref());
+            print.add_key(name, texts[*at].spelled[row].as_deref());
+        }
+        if self
+            .key
+            .iter()
+            .any(|(_, at)| texts[*at].identities.is_some())
+        {
+            print.label = std::mem::take(&mut print.key);
+            for (name, at) in &self.key {
+                let identities = texts[*at]
+                    .identities
+                    .as_ref()
+                    .unwrap_or(&texts[*at].spelled);
+                print.add_key(name, identities[row].as_deref());
+            }
         }
         for at in self.cells.iter().filter(|_| effect != Effect::Delete) {
-            print.add_cell(texts[*at][row].as_deref());
+            print.add_cell(texts[*at].spelled[row].as_deref());
         }
         print
     }
@@ -120,7 +143,18 @@ impl Audit {
                             .iter()
                             .map(|row| changes[*row].cells[at].in_column(data_type)),
                     );
-                    texts.push(self.spell(table.find(column), &cells).await?);
+                    let found = table.find(column);
+                    let spelled = self.spell(found, &cells).await?;
+                    let identities = match found.filter(|_| table.key.contains(&at)) {
+                        Some(found) => {
+                            identities(&mut *self.driver, (table, found), &cells, &spelled).await?
+                        }
+                        None => None,
+                    };
+                    texts.push(Texts {
+                        spelled,
+                        identities,
+                    });
                 }
                 for (row, at) in indexes.into_iter().enumerate() {
                     let mut print = form.print(self.effect(table, changes[at].action), &texts, row);
@@ -251,8 +285,8 @@ impl Audit {
                 .iter()
                 .filter(|it| audited.written.contains(&it.name));
             let columns = Vec::from_iter(columns.cloned());
+            let table = audited.key_table(self.driver.dialect(), &name)?;
             if scan.is_none() && !columns.is_empty() {
-                let table = audited.key_table(self.driver.dialect(), &name)?;
                 *scan = Some(Scan::new(&mut *self.driver, &table, columns.clone()).await?);
             }
             let rows = match scan {
@@ -276,11 +310,21 @@ impl Audit {
             let mut texts = Vec::new();
             for (at, column) in columns.iter().enumerate() {
                 let cells = Vec::from_iter(rows.iter().map(|row| &row[at]));
-                texts.push(match self.driver.dialect() {
+                let spelled: Vec<_> = match self.driver.dialect() {
                     Dialect::Mysql => self.driver.spell(column, &cells).await?,
                     Dialect::Postgres | Dialect::Sqlite => {
                         cells.iter().map(|cell| cell.text()).collect()
                     }
+                };
+                let identities = match audited.key.contains(&column.name) {
+                    true => {
+                        identities(&mut *self.driver, (&table, column), &cells, &spelled).await?
+                    }
+                    false => None,
+                };
+                texts.push(Texts {
+                    spelled,
+                    identities,
                 });
             }
             let rows = rows.iter_mut().enumerate().map(|(at, row)| {
@@ -294,88 +338,17 @@ impl Audit {
         }
     }
 
-    /// Begins a transaction that makes the changes of these keys again, and deletes the keys without a change.
-    pub fn rewrite<'a>(
-        &'a mut self,
-        tables: &'a mut [Table],
-        changes: &'a [Change<'a>],
-        keys: &'a Keys,
-    ) -> BoxFuture<'a, Result<(), SinkError>> {
+    /// The sinks that have written to the tables that have had changes.
+    pub fn writers(&mut self) -> BoxFuture<'_, Result<Vec<Writer>, SinkError>> {
         Box::pin(async move {
-            for name in BTreeSet::from_iter(keys.iter().map(|(table, _)| table)) {
-                let (audited, table) = (&self.tables[name], name.clone());
-                match (&audited.found[..], &audited.key[..]) {
-                    ([], _) => return Err(SinkError::NoTable { table }),
-                    (_, []) => return Err(SinkError::Keyless { table }),
-                    _ => {}
-                }
-            }
-            let (mut others, mut repeated) = (keys.clone(), Vec::new());
-            for (print, change) in self.expect(tables, changes).await?.into_iter().zip(changes) {
-                if let Some(place) = print.map(|it| it.place()).filter(|it| keys.contains(it)) {
-                    others.remove(&place);
-                    let action = if change.action == Action::Insert {
-                        Action::Upsert
-                    } else {
-                        change.action
-                    };
-                    repeated.push(Change {
-                        action,
-                        ..change.clone()
-                    });
-                }
-            }
-            let (key_tables, deletes) = self.deletes(&others).await?;
-            self.driver.begin().await?;
-            for (tables, changes) in [(&key_tables[..], &deletes[..]), (&*tables, &repeated[..])] {
-                let commit = Commit {
-                    tables,
-                    changes,
-                    seal: Seal {
-                        job: "",
-                        refill: None,
-                        steps: Vec::new(),
-                    },
-                    awaits_references: false,
-                };
-                if let Err(error) = commit.write_what_fits(&mut *self.driver).await {
-                    return end(&mut *self.driver, Err(error)).await;
-                }
-            }
-            Ok(())
+            let names = Vec::from_iter(self.tables.keys().map(String::as_str));
+            writers::writers(&mut *self.driver, &names).await
         })
     }
 
-    /// A print has only the text of a key, so another scan finds its cells.
-    async fn deletes(
-        &mut self,
-        keys: &Keys,
-    ) -> Result<(Vec<Table>, Vec<Change<'static>>), SinkError> {
-        let names = Vec::from_iter(BTreeSet::from_iter(
-            keys.iter().map(|(table, _)| table.clone()),
-        ));
-        let tables = names
-            .iter()
-            .map(|name| self.tables[name].key_table(self.driver.dialect(), name));
-        let (tables, mut deletes) = (tables.collect::<Result<_, _>>()?, Vec::new());
-        self.scanning = Some((names.clone().into(), None));
-        while let Some(rows) = self.next_rows().await? {
-            let rows = rows
-                .into_iter()
-                .filter(|(print, _)| keys.contains(&print.place()));
-            deletes.extend(rows.map(|(print, cells)| Change {
-                table: names.partition_point(|name| *name < print.heading.table),
-                action: Action::Delete,
-                cells,
-            }));
-        }
-        Ok((tables, deletes))
-    }
-
-    /// Ends the transaction of [`Self::rewrite`].
-    pub fn conclude(&mut self, commits: bool) -> BoxFuture<'_, Result<(), SinkError>> {
-        self.driver
-            .end_with(if commits { "COMMIT" } else { "ROLLBACK" })
+    /// Undoes what [`Self::rewrite`] has returned, in one transaction.
+    pub fn restore(&mut self, rows: SavedRows) -> BoxFuture<'_, Result<Undone, SinkError>> {
+        Box::pin(saved::restore(&mut *self.driver, rows))
     }
 }
 

@@ -1,4 +1,7 @@
 //! The positions of a connector. Each partition has its own epoch, because it can move between tasks.
+//!
+//! Each table that a connector has written has a row there too, with its name as `topic_id`. So others can tell who writes a table, and no sink
+//! needs a further right for that.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,8 +16,21 @@ use super::plan::Step;
 use super::stored::Stored;
 use super::table::TABLE_OPTIONS;
 use super::table::Table;
+use super::writers::check_unshared;
 use super::{Driver, create_own, end};
 use crate::SinkError;
+
+/// The `partition` of a row that names a table.
+pub(super) const TABLE_PARTITION: i64 = -1;
+
+/// What a table had before a connector's first row. This is the `epoch` of the row that names it.
+#[derive(Clone, Copy)]
+pub(super) enum Past {
+    Empty = 0,
+    Rows = 1,
+    /// The connector had positions before it named any table, so the rows may be its own.
+    Unknown = 2,
+}
 
 /// `next_offset` is null until the first commit.
 pub(crate) const CREATE: &str = "CREATE TABLE IF NOT EXISTS mainstem_connector_positions (
@@ -41,6 +57,8 @@ const CLAIM_IN_MYSQL: &str = "INSERT INTO mainstem_connector_positions (connecto
 pub(crate) struct Claims {
     connector: String,
     table: Table,
+    /// The same table, for the rows that name tables.
+    written: Table,
     epochs: BTreeMap<Arc<Partition>, i64>,
 }
 
@@ -66,6 +84,12 @@ impl Claims {
         create_own(driver, &table, &create).await?;
         Ok(Self {
             connector: connector.to_owned(),
+            written: Table::own(
+                driver.dialect(),
+                &table.name,
+                &key[..3],
+                &[key[3], ("topic", "text")],
+            ),
             table,
             epochs: BTreeMap::new(),
         })
@@ -109,6 +133,61 @@ impl Claims {
         end(driver, claimed).await?;
         self.epochs = epochs;
         Ok(positions)
+    }
+
+    /// What to store for a table. `None` if it has its row. Read `has_rows` first, because another task may store both meanwhile.
+    pub(super) async fn past(
+        &self,
+        driver: &mut dyn Driver,
+        table: &str,
+        has_rows: bool,
+    ) -> Result<Option<Past>, SinkError> {
+        let partition = driver.dialect().quote("partition");
+        let sql = format!(
+            "SELECT CASE WHEN topic_id = $1 THEN epoch END, CASE WHEN {partition} = {TABLE_PARTITION} THEN epoch END FROM {}
+            WHERE connector = $2 AND ({partition} = {TABLE_PARTITION} OR next_offset <> 0)",
+            self.table.quoted
+        );
+        let rows = driver.query(&sql, &[table, &self.connector]).await?;
+        let others = Vec::from_iter(rows.iter().filter_map(|row| row[1]));
+        let is_older =
+            others.contains(&(Past::Unknown as i64)) || (others.is_empty() && !rows.is_empty());
+        Ok(match has_rows {
+            _ if rows.iter().any(|row| row[0].is_some()) => None,
+            _ if is_older => Some(Past::Unknown),
+            true => Some(Past::Rows),
+            false => Some(Past::Empty),
+        })
+    }
+
+    /// The step that names these tables as the connector's.
+    pub(super) fn written<'a>(&'a self, tables: &'a BTreeMap<String, Past>) -> Step<'a> {
+        let rows = tables.iter().map(|(table, past)| {
+            let (connector, table) = (Cell::from(&*self.connector), Cell::from(&**table));
+            vec![
+                connector,
+                table,
+                Cell::Int(TABLE_PARTITION),
+                Cell::Int(*past as i64),
+                Cell::from(""),
+            ]
+        });
+        Step::own(&self.written, Action::Upsert, rows)
+    }
+
+    /// Fails if emptying the table would delete the rows of another sink.
+    pub(super) async fn check_unshared(
+        &self,
+        driver: &mut dyn Driver,
+        table: &str,
+    ) -> Result<(), SinkError> {
+        let topics = Vec::from_iter(self.epochs.keys().map(|it| &*it.topic));
+        check_unshared(
+            driver,
+            table,
+            (&format!("connector {}", self.connector), &topics),
+        )
+        .await
     }
 
     pub(crate) fn seal<'a>(&'a self, positions: &'a [Position]) -> Result<Seal<'a>, SinkError> {

@@ -7,12 +7,14 @@ use mainstem_plugin::{Partition, Position};
 
 use super::action::Action;
 use super::cell::Cell;
+use super::claims::TABLE_PARTITION;
 use super::commit::Seal;
 use super::dialect::Dialect;
 use super::plan::Step;
 use super::stored::Stored;
 use super::table::TABLE_OPTIONS;
 use super::table::Table;
+use super::writers::check_unshared;
 use super::{Driver, create_own, end};
 use crate::{Job, SinkError, positions};
 
@@ -70,6 +72,8 @@ pub(super) struct JobClaim {
     pub(super) misfit: Option<SinkError>,
     /// True if the table has the rows of an earlier topic. The next commit replaces them, so no reader finds it empty.
     pub(super) is_refilling: bool,
+    /// True if the table had rows before the job's first one. The next commit stores that as the position of the partition -1.
+    pub(super) has_earlier_rows: bool,
 }
 
 impl JobClaim {
@@ -89,6 +93,7 @@ impl JobClaim {
             epoch: 0,
             misfit: None,
             is_refilling: false,
+            has_earlier_rows: false,
         })
     }
 
@@ -116,6 +121,8 @@ impl JobClaim {
         let (epoch, stored) = end(driver, claimed).await?;
         self.epoch = epoch;
         if self.is_refilling {
+            let name = format!("sink {}", self.job.name);
+            check_unshared(driver, &self.table.name, (&name, &[&self.job.topic])).await?;
             return Ok(Vec::new());
         }
         Ok(positions::of(partitions, &stored))
@@ -202,11 +209,18 @@ impl JobClaim {
             let partition = Cell::Int(it.partition.index.into());
             vec![id(), partition, Cell::Int(it.next)]
         };
+        let earlier = self
+            .has_earlier_rows
+            .then(|| vec![id(), Cell::Int(TABLE_PARTITION), Cell::Int(0)]);
         Seal {
             job: &self.job.name,
             refill: self.is_refilling.then_some(self),
             steps: vec![
-                Step::own(&self.positions, Action::Upsert, positions.iter().map(row)),
+                Step::own(
+                    &self.positions,
+                    Action::Upsert,
+                    positions.iter().map(row).chain(earlier),
+                ),
                 Step::own(
                     &self.jobs,
                     Action::Patch,

@@ -88,7 +88,9 @@ impl Mysql {
         };
         let seconds = server.patience.as_secs();
         let locks = format!("lock_wait_timeout = {seconds}, innodb_lock_wait_timeout = {seconds}");
-        let settings = format!("{SESSION}, {locks}; {IDLE}");
+        // These end a session whose worker vanishes in the middle of a packet, whatever the server's defaults are.
+        let network = format!("net_read_timeout = {seconds}, net_write_timeout = {seconds}");
+        let settings = format!("{SESSION}, {locks}, {network}; {IDLE}");
         driver.script(&settings).await?;
         let packet = driver.query("SELECT @@max_allowed_packet", &[]).await?;
         if let [Some(bytes)] = packet.concat()[..] {

@@ -19,9 +19,9 @@ use super::fit::Fit;
 use super::plan::{Row, Statement};
 use super::server::{PostgresServer, SYSTEM};
 use super::table::{Column, Table};
-use super::{Driver, end, literal, within};
+use super::{Driver, literal, within};
 use crate::SinkError;
-use crate::limits::{CONNECT_PATIENCE, DEFINITION_PATIENCE};
+use crate::limits::{CONNECT_PATIENCE, DEFINITION_PATIENCE, KEEPALIVE_IDLE};
 
 /// Follows each domain to its base type, because a cast to a domain applies its limits without an error.
 /// An array of a domain keeps its own type for the cast, which reads each item like a literal.
@@ -79,9 +79,13 @@ impl Postgres {
         let (limit, patience) = (patience * 2, patience.as_millis());
         // Without the limits, a lost worker could hold locks for hours. And each statement must see what was committed before it.
         // A time without an offset is in UTC, whatever the database's own zone is.
+        // Only TCP's limits end a session whose worker vanishes in the middle of a message. PostgreSQL 11 lacks `tcp_user_timeout`.
+        let idle = KEEPALIVE_IDLE.as_secs();
         let begin = format!(
             "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL TimeZone = 'UTC';
-             SET LOCAL statement_timeout = {patience}; SET LOCAL idle_in_transaction_session_timeout = {patience}"
+             SET LOCAL statement_timeout = {patience}; SET LOCAL idle_in_transaction_session_timeout = {patience};
+             SET LOCAL tcp_keepalives_idle = {idle}; SET LOCAL tcp_keepalives_interval = {idle};
+             SELECT set_config('tcp_user_timeout', '{patience}', true) WHERE current_setting('tcp_user_timeout', true) IS NOT NULL"
         );
         Ok(Self {
             client,
@@ -91,8 +95,18 @@ impl Postgres {
         })
     }
 
-    async fn begin_reading(&mut self) -> Result<(), SinkError> {
-        self.script(&format!("{}; {READING}", self.begin)).await
+    /// Returns the statement that ends it. A repair reads while its own transaction is open, and keeps the locks that it takes.
+    async fn begin_reading(&mut self) -> Result<fn(bool) -> &'static str, SinkError> {
+        if self.is_writing {
+            self.script(&format!("SAVEPOINT reading; {READING}"))
+                .await?;
+            return Ok(|is_ok| match is_ok {
+                true => "SET LOCAL row_security = DEFAULT; RELEASE reading",
+                false => "ROLLBACK TO reading; RELEASE reading",
+            });
+        }
+        self.script(&format!("{}; {READING}", self.begin)).await?;
+        Ok(|_| "ROLLBACK")
     }
 }
 
@@ -188,10 +202,11 @@ impl Driver for Postgres {
         sql: &str,
         _: &[Column],
     ) -> Result<Vec<Vec<Cell<'static>>>, SinkError> {
-        self.begin_reading().await?;
+        let end = self.begin_reading().await?;
         let messages = within(SYSTEM, self.limit, self.client.simple_query(sql)).await;
-        let rows = end(self, messages)
-            .await?
+        let ended = self.script(end(messages.is_ok())).await;
+        let rows = messages
+            .and_then(|messages| ended.map(|()| messages))?
             .into_iter()
             .filter_map(|message| {
                 let SimpleQueryMessage::Row(row) = message else {
@@ -242,15 +257,7 @@ impl Driver for Postgres {
             "SELECT cell::{}::{limited}::text FROM unnest($1::text[]) WITH ORDINALITY AS cells (cell, place) ORDER BY place",
             column.cast
         );
-        // A repair spells later records while its own transaction is open.
-        let (begin, end) = match self.is_writing {
-            true => (
-                "SAVEPOINT spell".to_owned(),
-                "ROLLBACK TO spell; RELEASE spell",
-            ),
-            false => (self.begin.clone(), "ROLLBACK"),
-        };
-        self.script(&format!("{begin}; {READING}")).await?;
+        let end = self.begin_reading().await?;
         let parameters = typed(&array, &Type::TEXT_ARRAY);
         let rows = within(
             SYSTEM,
@@ -258,7 +265,7 @@ impl Driver for Postgres {
             self.client.query_typed(&sql, &parameters),
         )
         .await;
-        self.script(end).await?;
+        self.script(end(rows.is_ok())).await?;
         rows?.iter().map(|row| Ok(row.try_get(0)?)).collect()
     }
 }

@@ -1,7 +1,7 @@
 //! Reads a table in ranges of its key. Each query is short, takes no lock, and is a transaction of its own.
 
 use super::Driver;
-use super::cell::Cell;
+use super::cell::{Cell, Double};
 use super::dialect::Dialect;
 use super::mysql::literal::Literals;
 use super::mysql_kind::Kind;
@@ -158,7 +158,7 @@ impl Scan {
             (Rest::Keys(_), Some(last)) if rows.len() == self.rows => {
                 let key = self.columns.iter().zip(last).skip(self.wanted);
                 let key = key.map(|(column, cell)| literal(self.dialect, column, cell));
-                self.rest = Rest::Keys(Some(key.collect::<Result<_, _>>()?));
+                self.rest = Rest::Keys(Some(key.collect()));
                 let bytes: usize = rows.iter().flatten().map(size).sum();
                 self.rows = (self.rows * RANGE_BYTES / bytes.max(1))
                     .clamp(1, RANGE_ROWS_MAX.min(2 * self.rows));
@@ -173,14 +173,18 @@ impl Scan {
     }
 
     fn result(&self, column: &Column) -> String {
-        self.name(column)
-            + match (self.dialect, Kind::of(&column.data_type)) {
-                (Dialect::Postgres, _) => "::text",
-                // The server prints only six digits of a FLOAT.
-                (Dialect::Mysql, Kind::Float { .. }) => " + 0e0",
-                (Dialect::Mysql, Kind::Bits) => " + 0",
-                _ => "",
-            }
+        self.name(column) + exactly(self.dialect, column)
+    }
+}
+
+/// What follows a column in a query, so that the result has its exact value.
+pub(super) fn exactly(dialect: Dialect, column: &Column) -> &'static str {
+    match (dialect, Kind::of(&column.data_type)) {
+        (Dialect::Postgres, _) => "::text",
+        // The server prints only six digits of a FLOAT.
+        (Dialect::Mysql, Kind::Float { .. }) => " + 0e0",
+        (Dialect::Mysql, Kind::Bits) => " + 0",
+        _ => "",
     }
 }
 
@@ -197,27 +201,54 @@ fn after(dialect: Dialect, order: &[String], last: &[String]) -> String {
     format!("WHERE {condition}")
 }
 
-fn literal(dialect: Dialect, column: &Column, cell: &Cell<'_>) -> Result<String, SinkError> {
-    let mut literal = String::new();
-    match (dialect, cell) {
-        (Dialect::Mysql, _) => Literals::new(&column.data_type).write(cell, &mut literal)?,
-        (_, Cell::Text(text)) => literal = text_literal(dialect, text),
-        (_, Cell::Bytes(_)) => literal = format!("X'{}'", &cell.to_string()[2..]),
-        _ => literal = cell.to_string(),
+/// The value of a cell in a column. In PostgreSQL, the cell must have the column's own spelling.
+pub(super) fn literal(dialect: Dialect, column: &Column, cell: &Cell<'_>) -> String {
+    let mut typed = String::new();
+    // A stored value may be one that a sink refuses, such as the date 0000-00-00.
+    if dialect == Dialect::Mysql
+        && Literals::new(&column.data_type)
+            .write(cell, &mut typed)
+            .is_ok()
+    {
+        return typed;
     }
-    Ok(literal)
+    match (dialect, cell.in_column(&column.data_type)) {
+        (_, Cell::Null | Cell::Unchanged) => "NULL".to_owned(),
+        (Dialect::Sqlite | Dialect::Mysql, bytes @ Cell::Bytes(_)) => {
+            format!("X'{}'", &bytes.to_string()[2..])
+        }
+        (Dialect::Sqlite, Cell::Boolean(value)) => u8::from(*value).to_string(),
+        (Dialect::Sqlite, Cell::Int(value)) => value.to_string(),
+        (Dialect::Sqlite, Cell::Double(Double(value))) if !value.is_nan() => {
+            format!("{value:?}").replace("inf", "9e999")
+        }
+        (_, cell) => text_literal(dialect, &cell.to_string()),
+    }
 }
 
-fn text_literal(dialect: Dialect, text: &str) -> String {
+pub(super) fn text_literal(dialect: Dialect, text: &str) -> String {
     let text = text.replace('\'', "''");
     match dialect {
-        // This form doesn't depend on `standard_conforming_strings`.
-        Dialect::Postgres => format!("E'{}'", text.replace('\\', "\\\\")),
-        _ => format!("'{text}'"),
+        // This form doesn't depend on `standard_conforming_strings`. The server refuses the NUL as a value.
+        Dialect::Postgres => format!("E'{}'", text.replace('\\', "\\\\").replace('\0', "\\000")),
+        Dialect::Mysql => format!("'{}'", text.replace('\\', "\\\\")),
+        Dialect::Sqlite => format!("'{}'", text.replace('\0', "' || char(0) || '")),
     }
 }
 
-fn size(cell: &Cell<'_>) -> usize {
+/// Runs a query whose results are texts. NULL is empty.
+pub(super) async fn texts<const N: usize>(
+    driver: &mut dyn Driver,
+    sql: &str,
+) -> Result<Vec<[String; N]>, SinkError> {
+    let rows = driver.select(sql, &[]).await?.into_iter();
+    let text = |row: &[Cell], at: usize| row.get(at).and_then(Cell::text).unwrap_or_default();
+    Ok(rows
+        .map(|row| std::array::from_fn(|at| text(&row, at)))
+        .collect())
+}
+
+pub(super) fn size(cell: &Cell<'_>) -> usize {
     size_of::<Cell>()
         + match cell {
             Cell::Text(text) => text.len(),

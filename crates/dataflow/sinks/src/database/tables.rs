@@ -1,13 +1,14 @@
 //! The writer of all databases. It writes to any number of tables, and the rows decide which tables and columns are needed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use mainstem_plugin::{Partition, Position};
 
-use super::claims::Claims;
+use super::action::Action;
+use super::claims::{Claims, Past};
 use super::commit::Commit;
 use super::job_claim::JobClaim;
 use super::mysql::Mysql;
@@ -43,7 +44,7 @@ pub(crate) enum Owner<'a> {
 }
 
 enum Claim {
-    Connector(Claims),
+    Connector(Box<Claims>),
     Job(Box<JobClaim>),
 }
 
@@ -53,6 +54,10 @@ pub struct Database {
     claim: Claim,
     /// The columns of tables, as they were last read.
     known: BTreeMap<String, Arc<[Column]>>,
+    /// The tables that a connector's positions name, or will name after the next commit.
+    written: BTreeSet<String>,
+    /// Those that the next commit adds.
+    unnamed: BTreeMap<String, Past>,
 }
 
 impl Database {
@@ -100,7 +105,9 @@ impl Database {
         owner: Owner<'_>,
     ) -> Result<Self, SinkError> {
         let claim = match owner {
-            Owner::Connector(name) => Claim::Connector(Claims::open(&mut *driver, name).await?),
+            Owner::Connector(name) => {
+                Claim::Connector(Box::new(Claims::open(&mut *driver, name).await?))
+            }
             Owner::Job { job, table } => {
                 Claim::Job(Box::new(JobClaim::new(driver.dialect(), table, job)?))
             }
@@ -109,6 +116,8 @@ impl Database {
             driver,
             claim,
             known: BTreeMap::new(),
+            written: BTreeSet::new(),
+            unnamed: BTreeMap::new(),
         })
     }
 
@@ -195,6 +204,7 @@ impl Database {
         Box::pin(async move {
             if self.known.len() > TABLES_MAX {
                 self.known.clear();
+                self.written.clear();
             }
             let mut is_written = vec![None; tables.len()];
             for change in changes {
@@ -203,13 +213,27 @@ impl Database {
             for (table, is_written) in tables.iter_mut().zip(is_written) {
                 if let Some(is_written) = is_written {
                     self.fit(table, is_written, permits).await?;
+                    self.name(table).await?;
                 }
             }
             let mut problems = Vec::new();
-            for table in tables {
+            for table in tables.iter_mut() {
                 // Later rows may have created or widened the table.
                 table.found = self.known.get(&table.name).cloned().unwrap_or_default();
                 problems.push(table.check_columns().err());
+            }
+            for change in changes.iter().filter(|it| it.action == Action::Truncate) {
+                if let Claim::Connector(claims) = &self.claim {
+                    match claims
+                        .check_unshared(&mut *self.driver, &tables[change.table].name)
+                        .await
+                    {
+                        Err(shared @ SinkError::SharedTable { .. }) => {
+                            problems[change.table] = Some(shared);
+                        }
+                        checked => checked?,
+                    }
+                }
             }
             let refused = changes.iter().enumerate().filter_map(|(row, change)| {
                 Some(RefusedRow::new(row, problems[change.table].as_ref()?))
@@ -228,7 +252,11 @@ impl Database {
         Box::pin(async move {
             let (seal, awaits_references) = match &self.claim {
                 // This task may be the one that has yet to read the row that a foreign key refers to.
-                Claim::Connector(claims) => (claims.seal(positions)?, false),
+                Claim::Connector(claims) => {
+                    let mut seal = claims.seal(positions)?;
+                    seal.steps.push(claims.written(&self.unnamed));
+                    (seal, false)
+                }
                 // A job has only one table, so another sink writes that row.
                 Claim::Job(claim) => (claim.seal(positions), true),
             };
@@ -249,11 +277,40 @@ impl Database {
                 }
                 done => done?,
             }
+            self.unnamed.clear();
             if let Claim::Job(claim) = &mut self.claim {
-                claim.is_refilling = false;
+                (claim.is_refilling, claim.has_earlier_rows) = (false, false);
             }
             Ok(())
         })
+    }
+
+    /// Makes the next commit of a connector name a table among its positions.
+    async fn name(&mut self, table: &Table) -> Result<(), SinkError> {
+        if table.found.is_empty() || self.written.contains(&table.name) {
+            return Ok(());
+        }
+        let has_rows = !self.is_empty(table).await?;
+        if let Claim::Connector(claims) = &self.claim {
+            let past = claims
+                .past(&mut *self.driver, &table.name, has_rows)
+                .await?;
+            self.unnamed
+                .extend(past.map(|past| (table.name.clone(), past)));
+        }
+        self.written.insert(table.name.clone());
+        Ok(())
+    }
+
+    /// For a job without positions: makes its next commit store whether its table has rows already.
+    pub(crate) async fn note_earlier_rows(&mut self, table: &Table) -> Result<(), SinkError> {
+        if !self.is_refilling()
+            && !self.is_empty(table).await?
+            && let Claim::Job(claim) = &mut self.claim
+        {
+            claim.has_earlier_rows = true;
+        }
+        Ok(())
     }
 
     /// Creates or widens a table, as far as that is permitted.

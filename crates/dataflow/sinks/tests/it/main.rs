@@ -73,6 +73,31 @@ scenarios!(
 );
 
 #[tokio::test]
+async fn a_refill_keeps_the_rows_of_another_sink() -> Result<()> {
+    let target = Sqlite(tempfile::tempdir()?);
+    for (id, name) in [(1, "eu"), (2, "us")] {
+        let topic = name.to_owned();
+        let mut sink = target.open("t", Job { topic, ..job(name) }, orders(&[0]))?;
+        sink.claim(&partitions()).await?;
+        sink.commit(&changes(&[(id, Some(name))]), &at(1)).await?;
+    }
+    let refill = Job {
+        topic: "eu".to_owned(),
+        topic_id: "b".to_owned(),
+        refills: true,
+        ..job("eu")
+    };
+    let claimed = target
+        .open("t", refill, orders(&[0]))?
+        .claim(&partitions())
+        .await;
+    let error = claimed.expect_err("shared").to_string();
+    ensure!(error.contains("because sink us has copied"), "{error}");
+    ensure!(target.query("SELECT * FROM t").await?.len() == 2);
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_key_that_merges_texts_gets_a_warning() -> Result<()> {
     for (key, warns) in [
         ("TEXT PRIMARY KEY", false),

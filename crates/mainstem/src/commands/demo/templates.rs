@@ -172,6 +172,8 @@ impl Deployment {
             from_config: None,
             subject,
             repair: false,
+            undo: false,
+            repair_id: None,
             rate: RECONCILE_RATE,
         };
         reconcile::run(&global, &options).await

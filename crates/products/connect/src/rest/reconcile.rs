@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use mainstem_jobs::background;
 use mainstem_jobs::limits::{LOOK, RECONCILE_RATE};
-use mainstem_jobs::reconcile::{Outcome, Request};
+use mainstem_jobs::reconcile::{Outcome, Request, Undo};
 use mainstem_stdx::lock;
 use mainstem_web::{Json, Path};
 use serde::Deserialize;
@@ -25,6 +25,7 @@ pub(super) struct Wanted {
     #[serde(default)]
     repair: bool,
     preview: Option<Outcome>,
+    undo: Option<Undo>,
 }
 
 pub(super) async fn start(
@@ -36,7 +37,8 @@ pub(super) async fn start(
     let run = Arc::new(Run {
         request: Request {
             rate: wanted.rate.unwrap_or(RECONCILE_RATE),
-            repairs: wanted.repair,
+            repairs: wanted.repair || wanted.undo.is_some(),
+            undo: wanted.undo,
             preview: wanted.preview,
             ..Request::default()
         },
@@ -47,7 +49,7 @@ pub(super) async fn start(
     let key = (name.clone(), id.clone());
     admit(&call.service.reconciles, key.clone(), run.clone())?;
     call.audit(
-        if wanted.repair {
+        if run.request.repairs {
             "connector.repair"
         } else {
             "connector.reconcile"

@@ -84,15 +84,17 @@ impl Comparison {
             ));
         }
         let id = format!("{}-{}-repair", self.topics.names.group, self.name);
-        let grants = vec![Grant::new(Operation::All, Resource::transactional_id(&id))];
+        let name = format!("connector {}", self.name);
+        let grants = vec![
+            Grant::new(Operation::All, Resource::transactional_id(&id)),
+            Grant::new(
+                Operation::All,
+                Resource::topic(&reconcile::journal_topic(&name)),
+            ),
+        ];
         let options = self.service.options.cluster.working_for(rights, grants);
         let cluster = Cluster::connect(options).await.map_err(Error::retry)?;
-        let mut stages = Stages::new(plan)?;
-        if stages.transforms.iter_mut().any(|it| it.caller().is_some()) {
-            return Err(Error::fatal(
-                "a transform calls a service, which may give other results the next time",
-            ));
-        }
+        let stages = repeatable_stages(plan)?;
         let context = Context {
             files: self.service.environment.files.clone(),
             ..Context::single(&self.name, plan.config.clone())
@@ -106,16 +108,7 @@ impl Comparison {
                 has_records: false,
             }),
             FarEnd::Captured(open) => {
-                if let Some(option) = plan.omitting_option() {
-                    return Err(Error::fatal(format!(
-                        "{option} leaves changes out on purpose"
-                    )));
-                }
-                if let Some(class) = plan.opaque_transform() {
-                    return Err(Error::fatal(format!(
-                        "it can't follow the transform {class}"
-                    )));
-                }
+                check_followable(plan)?;
                 Box::new(
                     source::SourceEnds::new(
                         self,
@@ -128,6 +121,8 @@ impl Comparison {
             }
         };
         let context = reconcile::Context {
+            name,
+            rights: Some(rights.clone()),
             excused: self.excused(plan).await.map_err(Error::retry)?,
             sharer: self.sharer(),
         };
@@ -170,6 +165,31 @@ impl Comparison {
         Ok(mailbox
             .excused(Owner::Connector(&self.name), &until)
             .await?)
+    }
+}
+
+/// Fails unless the topics of a source are meant to equal its tables.
+fn check_followable(plan: &Plan) -> Result<(), Error> {
+    if let Some(option) = plan.omitting_option() {
+        return Err(Error::fatal(format!(
+            "{option} leaves changes out on purpose"
+        )));
+    }
+    match plan.opaque_transform() {
+        Some(class) => Err(Error::fatal(format!(
+            "it can't follow the transform {class}"
+        ))),
+        None => Ok(()),
+    }
+}
+
+fn repeatable_stages(plan: &Plan) -> Result<Stages, Error> {
+    let mut stages = Stages::new(plan)?;
+    match stages.transforms.iter_mut().any(|it| it.caller().is_some()) {
+        true => Err(Error::fatal(
+            "a transform calls a service, which may give other results the next time",
+        )),
+        false => Ok(stages),
     }
 }
 

@@ -431,6 +431,7 @@ fn a_pattern_matches_dead_letters_only_if_it_names_them() {
     for (pattern, topic, is_read) in [
         (".*orders", "shop.orders", true),
         (".*orders", "connect-dlq.orders", false),
+        (".*", "mainstem.connector.c.repairs", false),
         ("connect-dlq.*", "connect-dlq.orders", true),
         ("connect-dlq.*", "connect-dlq.c", false),
     ] {

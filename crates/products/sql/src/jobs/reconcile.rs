@@ -10,7 +10,7 @@ use mainstem_exec::secret::hide_passwords;
 use mainstem_exec::sink::Destination;
 use mainstem_exec::view_ends::ViewEnds;
 use mainstem_jobs::Status;
-use mainstem_jobs::reconcile::{self, Context, Excused, Outcome, Request, has_lost_records};
+use mainstem_jobs::reconcile::{self, Context, Excused, Outcome, Request, shortened};
 use mainstem_jobs::redrive::{Mailbox, Owner, Progress, RedriveError, StoredProgress};
 use mainstem_plugin::Error;
 use mainstem_registry::Registry;
@@ -95,6 +95,8 @@ impl Comparison {
         };
         let mut ends = sink.ends(registry, &self.files).await?;
         let context = Context {
+            name: format!("sink {}", self.name),
+            rights: None,
             excused: self
                 .excused(&cluster, &sink.dead_letters)
                 .await
@@ -131,7 +133,9 @@ impl Comparison {
                 "its rows depend on time, or on the order in which records arrive, so no query repeats them",
             ),
             (
-                has_lost_records(cluster, &[&job.tables[..], &job.streams].concat()).await?,
+                !shortened(cluster, &[&job.tables[..], &job.streams].concat())
+                    .await?
+                    .is_empty(),
                 "its inputs have lost records that it has used",
             ),
         ];

@@ -6,7 +6,7 @@ use mainstem_client::Record;
 use mainstem_jobs::reconcile::{Ends, Flow};
 use mainstem_plugin::{
     Context, Copied, Error, FarEnd, Files, Keys, NO_REPAIR, Origin, Partition, Pending, Print,
-    Prints, Unchecked,
+    Prints, SavedRows, Unchecked, Undone, Writer,
 };
 use mainstem_protocol::Str;
 use mainstem_registry::Registry;
@@ -73,17 +73,26 @@ impl Ends for SinkEnds<'_> {
         self.audit.unchecked()
     }
 
-    fn rewrite<'a>(&'a mut self, history: Vec<Record>, keys: &'a Keys) -> Pending<'a, ()> {
+    fn rewrite<'a>(&'a mut self, history: Vec<Record>, keys: &'a Keys) -> Pending<'a, SavedRows> {
         Box::pin(async move {
             let (changes, _) = self.decoding.decode(&history).await?;
             let changes = self.job.visible(changes).map_err(Error::fatal)?;
-            let is_database = self
-                .audit
-                .rewrite(&changes, keys)
-                .await
-                .map_err(Error::fatal)?;
-            is_database
-                .then_some(())
+            let saved = self.audit.rewrite(&changes, keys).await;
+            saved
+                .map_err(Error::fatal)?
+                .ok_or_else(|| Error::fatal(NO_REPAIR))
+        })
+    }
+
+    fn writers(&mut self) -> Pending<'_, Vec<Writer>> {
+        Box::pin(async { self.audit.writers().await.map_err(Error::fatal) })
+    }
+
+    fn restore(&mut self, rows: SavedRows) -> Pending<'_, Undone> {
+        Box::pin(async {
+            let undone = self.audit.restore(rows).await;
+            undone
+                .map_err(Error::fatal)?
                 .ok_or_else(|| Error::fatal(NO_REPAIR))
         })
     }
@@ -181,7 +190,7 @@ impl Ends for ConnectorEnds<'_> {
         }
     }
 
-    fn rewrite<'a>(&'a mut self, _: Vec<Record>, keys: &'a Keys) -> Pending<'a, ()> {
+    fn rewrite<'a>(&'a mut self, _: Vec<Record>, keys: &'a Keys) -> Pending<'a, SavedRows> {
         // No connector of SQL can repair, and each says why.
         self.tables.rewrite(Vec::new(), keys)
     }

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use mainstem_client::Record;
 use mainstem_jobs::reconcile::{Ends, Flow};
 use mainstem_plugin::{
-    self as plugin, Copied, Error, Keys, Origin, Partition, Pending, Print, Prints, Unchecked,
+    self as plugin, Copied, Error, Keys, Origin, Partition, Pending, Print, Prints, SavedRows,
+    Unchecked, Undone, Writer,
 };
 use mainstem_protocol::Str;
 
@@ -89,11 +90,19 @@ impl Ends for SinkEnds {
         }
     }
 
-    fn rewrite<'a>(&'a mut self, history: Vec<Record>, keys: &'a Keys) -> Pending<'a, ()> {
+    fn rewrite<'a>(&'a mut self, history: Vec<Record>, keys: &'a Keys) -> Pending<'a, SavedRows> {
         Box::pin(async move {
             let records = self.convert(&history).await?.records;
             self.tables.rewrite(records, keys).await
         })
+    }
+
+    fn writers(&mut self) -> Pending<'_, Vec<Writer>> {
+        self.tables.writers()
+    }
+
+    fn restore(&mut self, rows: SavedRows) -> Pending<'_, Undone> {
+        self.tables.restore(rows)
     }
 
     fn conclude(&mut self, commits: bool) -> Pending<'_, ()> {

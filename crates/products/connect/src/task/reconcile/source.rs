@@ -9,7 +9,8 @@ use mainstem_client::{
 };
 use mainstem_jobs::reconcile::{Ends, Flow, REPAIR_HEADER};
 use mainstem_plugin::{
-    self as plugin, BadRecord, Captured, Error, Keys, Part, Pending, Print, Prints, Unchecked,
+    self as plugin, BadRecord, Captured, Error, Keys, Part, Pending, Print, Prints, SavedRows,
+    Unchecked,
 };
 use mainstem_protocol::Str;
 
@@ -119,7 +120,25 @@ impl SourceEnds {
         }
     }
 
-    async fn append(&mut self, records: Vec<plugin::Record>) -> Result<(), Error> {
+    /// Begins a transaction with copies of stored records, and with new ones.
+    async fn append(
+        &mut self,
+        stored: &[Record],
+        records: Vec<plugin::Record>,
+    ) -> Result<(), Error> {
+        let appended = self.write(stored, records).await;
+        if appended.is_err() {
+            // An open transaction would hold back all readers.
+            let _ = self.conclude(false).await;
+        }
+        appended
+    }
+
+    async fn write(
+        &mut self,
+        stored: &[Record],
+        records: Vec<plugin::Record>,
+    ) -> Result<(), Error> {
         let mut encoded = Vec::new();
         for record in &records {
             let parts = verdict(self.stages.encode(record).await)?.map_err(Error::fatal)?;
@@ -135,6 +154,20 @@ impl SourceEnds {
             self.writer.insert(claimed.map_err(Error::retry)?),
             Deliveries::default(),
         );
+        for record in stored {
+            let own = record.headers.iter().filter(|it| it.0 != REPAIR_HEADER);
+            let mut headers = Vec::from_iter(own.map(|it| (&it.0[..], it.1.as_deref())));
+            headers.push((REPAIR_HEADER.as_bytes(), None));
+            let copy = NewRecord {
+                headers: &headers,
+                ..NewRecord::new(
+                    &record.topic,
+                    record.key.as_deref(),
+                    record.value.as_deref(),
+                )
+            };
+            deliveries.push(writer.append(copy).await.map_err(Error::retry)?);
+        }
         for (topic, [key, value]) in &encoded {
             let record = NewRecord {
                 headers: &[(REPAIR_HEADER.as_bytes(), None)],
@@ -223,15 +256,22 @@ impl Ends for SourceEnds {
         self.starts_late
     }
 
-    fn rewrite<'a>(&'a mut self, history: Vec<Record>, keys: &'a Keys) -> Pending<'a, ()> {
+    fn rewrite<'a>(&'a mut self, history: Vec<Record>, keys: &'a Keys) -> Pending<'a, SavedRows> {
         Box::pin(async move {
             let corrections = self.corrections(&history, keys).await?;
-            let appended = self.append(corrections).await;
-            if appended.is_err() {
-                // An open transaction would hold back all readers.
-                let _ = self.conclude(false).await;
+            self.append(&[], corrections).await?;
+            Ok(SavedRows::new())
+        })
+    }
+
+    fn revert(&mut self, earlier: Vec<Record>, added: Vec<Record>) -> Pending<'_, ()> {
+        Box::pin(async move {
+            let mut deletions = Vec::new();
+            for stored in &added {
+                let record = verdict(self.decode(stored).await)?.map_err(Error::fatal)?;
+                deletions.extend(self.tables.deletion(record));
             }
-            appended
+            self.append(&earlier, deletions).await
         })
     }
 

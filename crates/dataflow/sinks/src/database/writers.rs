@@ -1,0 +1,188 @@
+//! Asks a database which sinks have written to some tables.
+//!
+//! The id of a SQL sink has its table. A connector has a row among its positions for each of its tables; see [`super::claims`]. A connector
+//! without such rows was last run by release 0.4 or earlier, and may have written to any table.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use mainstem_plugin::Writer;
+
+use super::claims::{Past, TABLE_PARTITION};
+use super::dialect::Dialect;
+use super::scan::{text_literal, texts};
+use super::{Driver, postgres};
+use crate::SinkError;
+use crate::error::mysql_codes;
+
+const CONNECTORS: &str = "mainstem_connector_positions";
+const JOBS: &str = "mainstem_jobs";
+
+/// Where the wanted tables and the tables of positions are. Sinks with other settings keep their positions in other schemas.
+struct Places {
+    dialect: Dialect,
+    /// Schemas and folded names.
+    existing: BTreeSet<(String, String)>,
+    wanted: BTreeSet<(String, String)>,
+}
+
+pub(super) async fn writers(
+    driver: &mut dyn Driver,
+    tables: &[&str],
+) -> Result<Vec<Writer>, SinkError> {
+    let (places, mut writers) = (Places::read(driver, tables).await?, Vec::new());
+    for (schema, table) in &places.existing {
+        let found = match table.as_str() {
+            CONNECTORS => places.connectors(driver, schema).await,
+            JOBS => places.jobs(driver, schema).await,
+            _ => continue,
+        };
+        match found {
+            Err(error) if is_denied(&error) => writers.push(Writer {
+                name: format!("a sink in {schema}.{table}, which this user can't read,"),
+                ..Writer::default()
+            }),
+            found => writers.extend(found?),
+        }
+    }
+    Ok(writers)
+}
+
+/// Fails if a sink with another name has copied other topics to the table.
+pub(super) async fn check_unshared(
+    driver: &mut dyn Driver,
+    table: &str,
+    (name, topics): (&str, &[&str]),
+) -> Result<(), SinkError> {
+    let is_rival = |it: &Writer| {
+        it.is_certain
+            && it.name != name
+            && it
+                .topics
+                .iter()
+                .any(|(topic, _)| !topics.contains(&&**topic))
+    };
+    match writers(driver, &[table]).await?.into_iter().find(is_rival) {
+        Some(other) => Err(SinkError::SharedTable {
+            table: table.to_owned(),
+            other: other.name,
+        }),
+        None => Ok(()),
+    }
+}
+
+impl Places {
+    async fn read(driver: &mut dyn Driver, tables: &[&str]) -> Result<Self, SinkError> {
+        let dialect = driver.dialect();
+        let names = tables.iter().map(|name| split(dialect, name).1);
+        let names = names
+            .chain([CONNECTORS, JOBS])
+            .map(|name| text_literal(dialect, name));
+        let names = Vec::from_iter(names).join(", ");
+        // The third result is 1 if a name without a schema means this table.
+        let sql = match dialect {
+            Dialect::Postgres => format!(
+                "SELECT nspname, relname, pg_table_is_visible(pg_class.oid)::int FROM pg_class
+                JOIN pg_namespace ON pg_namespace.oid = relnamespace WHERE relname IN ({names})"
+            ),
+            Dialect::Mysql => format!(
+                "SELECT table_schema, table_name, table_schema = database() FROM information_schema.tables WHERE table_name IN ({names})"
+            ),
+            Dialect::Sqlite => "SELECT 'main', name, 1 FROM sqlite_master".to_owned(),
+        };
+        let (mut existing, mut wanted) = (BTreeSet::new(), BTreeSet::new());
+        for [schema, name, is_default] in texts(driver, &sql).await? {
+            let is_meant = |table: &&str| {
+                let (of, table) = split(dialect, table);
+                dialect.fold(table) == dialect.fold(&name)
+                    && of.map_or(is_default == "1", |of| {
+                        dialect.fold(of) == dialect.fold(&schema)
+                    })
+            };
+            let place = (schema.clone(), dialect.fold(&name));
+            wanted.extend(tables.iter().any(is_meant).then(|| place.clone()));
+            existing.insert(place);
+        }
+        Ok(Self {
+            dialect,
+            existing,
+            wanted,
+        })
+    }
+
+    /// True if a sink whose positions are in the schema `home` may mean a wanted table by this name.
+    fn is_wanted(&self, home: &str, name: &str) -> bool {
+        let (dialect, (schema, name)) = (self.dialect, split(self.dialect, name));
+        let name = dialect.fold(name);
+        // Its search path may lead to any other schema.
+        let is_anywhere = dialect == Dialect::Postgres
+            && schema.is_none()
+            && !self.existing.contains(&(home.to_owned(), name.clone()));
+        let schema = dialect.fold(schema.unwrap_or(home));
+        let mut wanted = self.wanted.iter();
+        wanted.any(|it| it.1 == name && (is_anywhere || dialect.fold(&it.0) == schema))
+    }
+
+    async fn connectors(
+        &self,
+        driver: &mut dyn Driver,
+        schema: &str,
+    ) -> Result<Vec<Writer>, SinkError> {
+        let (partition, from) = (self.dialect.quote("partition"), self.dialect.quote(schema));
+        let sql = format!(
+            "SELECT DISTINCT connector, topic, topic_id, CASE WHEN {partition} = {TABLE_PARTITION} THEN epoch END
+            FROM {from}.{CONNECTORS} WHERE {partition} = {TABLE_PARTITION} OR next_offset <> 0"
+        );
+        let mut all = BTreeMap::<String, (Writer, bool)>::new();
+        for [connector, topic, id, past] in texts(driver, &sql).await? {
+            let (writer, has_tables) = all.entry(connector).or_default();
+            if let Ok(past) = past.parse::<i64>() {
+                *has_tables = true;
+                let is_wanted = self.is_wanted(schema, &id);
+                writer.is_certain |= is_wanted;
+                writer.has_earlier_rows |= is_wanted && past == Past::Rows as i64;
+            } else {
+                writer.topics.insert((topic, id));
+            }
+        }
+        all.retain(|_, (writer, has_tables)| writer.is_certain || !*has_tables);
+        let named = all.into_iter().map(|(name, (writer, _))| Writer {
+            name: format!("connector {name}"),
+            ..writer
+        });
+        Ok(named.collect())
+    }
+
+    async fn jobs(&self, driver: &mut dyn Driver, schema: &str) -> Result<Vec<Writer>, SinkError> {
+        let from = self.dialect.quote(schema);
+        let sql = format!(
+            "SELECT job, topic, topic_id, min(stored_at.partition) FROM {from}.{JOBS} JOIN {from}.mainstem_positions stored_at USING (job)
+            GROUP BY job, topic, topic_id HAVING max(next_offset) > 0"
+        );
+        let jobs = texts(driver, &sql).await?.into_iter();
+        let jobs = jobs.filter_map(|[job, topic, id, first]| {
+            let (table, name) = job.rsplit_once('/')?;
+            self.is_wanted(schema, table).then(|| Writer {
+                name: format!("sink {name}"),
+                topics: BTreeSet::from([(topic, id)]),
+                is_certain: true,
+                has_earlier_rows: first.parse() == Ok(TABLE_PARTITION),
+            })
+        });
+        Ok(jobs.collect())
+    }
+}
+
+/// The schema, if the name has one, and the rest.
+fn split(dialect: Dialect, name: &str) -> (Option<&str>, &str) {
+    match name.rsplit_once('.').filter(|_| dialect != Dialect::Sqlite) {
+        Some((schemas, name)) => (schemas.rsplit('.').next(), name),
+        None => (None, name),
+    }
+}
+
+fn is_denied(error: &SinkError) -> bool {
+    match error {
+        SinkError::Postgres(error) => postgres::is_denied(error),
+        _ => error.mysql_code() == Some(mysql_codes::ACCESS_DENIED_TO_TABLE),
+    }
+}
