@@ -3,7 +3,9 @@
 //! It runs once for each statement, so it isn't optimised. It plans nothing.
 
 pub mod casts;
+mod dialect;
 pub mod error;
+mod expressions;
 mod fault;
 pub mod hide;
 pub mod limits;

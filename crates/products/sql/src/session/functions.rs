@@ -1,16 +1,20 @@
 //! `CREATE FUNCTION`, `DROP FUNCTION` and `SHOW FUNCTIONS`. A function reads no table, so everybody may see and call it.
 //!
-//! A service is for admins. Its jobs follow its newest options, because a new job would make all its calls again.
+//! A service is for admins, and only they see its options. Its jobs follow its newest options, because a new job would make all its calls again.
 
+use mainstem_access::Rights;
 use mainstem_exec::secret::{hide_passwords, hide_sure_passwords};
 use mainstem_rows::schema::identifier;
 use mainstem_syntax::error::{Fault, SqlError};
+use mainstem_syntax::hide::without_options;
 use mainstem_syntax::statement::{Function, Name, generated, same_text};
 use serde_json::Value;
 
 use super::{Outcome, Session};
 use crate::catalog::definitions::{Catalog, Change, Definition, OWN_RESTART};
-use crate::catalog::permission::{Refusal, check_drop, check_new, require_admin};
+use crate::catalog::permission::{
+    Refusal, check_drop, check_new, is_admin, require_admin, visible,
+};
 use crate::define::function::{check_alone, key};
 
 const STORED_SECRET: &str = "everybody who can read the cluster can read this secret; ${env:MAINSTEM_API_KEY} in its place keeps it on the worker";
@@ -105,23 +109,15 @@ impl Session {
                 false => Err(error.hint("SHOW FUNCTIONS lists them")),
             };
         };
-        // A job has its own copy of an expression.
-        let is_service = Function::stored(&old.statement).is_ok_and(|it| it.service.is_some());
-        let calls = |(_, it): &(&str, &Definition)| {
-            (is_service || !it.is_job()) && it.functions.contains_key(&name.text)
-        };
-        if let Some((view, caller)) = shown.in_order().into_iter().find(calls) {
-            let error = SqlError::new(format!("{view} calls {}", name.text)).at(name.place);
-            return Err(error.hint(format!("first: DROP {} {}", caller.kind, identifier(view))));
-        }
         let decide = async |catalog: &Catalog| -> Result<Vec<Change>, SqlError> {
             let Some(old) = catalog.asides.get(&key(name)) else {
                 return Ok(Vec::new());
             };
             check_drop(&rights, &name.text, old)?;
+            check_uncalled((name, old), catalog, &rights)?;
             Ok(vec![(key(name), None)])
         };
-        decide(&shown).await?;
+        decide(&self.connected().await?.definitions.catalog().await?).await?;
         self.connected().await?.definitions.change(decide).await?;
         self.audit("sql.drop", &key(name), Some(&old.statement), None);
         Ok(Outcome::Done(format!("dropped function {}", name.text)))
@@ -131,10 +127,53 @@ impl Session {
         let catalog = self.catalog().await?;
         let rows = catalog.functions().into_iter();
         let rows = rows.map(|(name, statement)| {
-            vec![Value::from(name), Value::from(hide_passwords(statement))]
+            // No rule finds every secret in a URL or a header.
+            let is_closed = !is_admin(&self.rights) && is_service(statement);
+            let shown = if is_closed {
+                without_options(statement)
+            } else {
+                statement
+            };
+            vec![Value::from(name), Value::from(hide_passwords(shown))]
         });
         Ok(Outcome::Listing(&["name", "statement"], rows.collect()))
     }
+}
+
+/// True also if the statement can't be read, because then it may be one.
+fn is_service(statement: &str) -> bool {
+    !Function::stored(statement).is_ok_and(|it| it.service.is_none())
+}
+
+/// Fails if a definition needs the function, even one that the user may not see.
+fn check_uncalled(
+    (name, function): (&Name, &Definition),
+    all: &Catalog,
+    rights: &Rights,
+) -> Result<(), SqlError> {
+    let is_service = is_service(&function.statement);
+    // A job has its own copy of an expression.
+    let calls =
+        |it: &Definition| (is_service || !it.is_job()) && it.functions.contains_key(&name.text);
+    let needs = |(_, it): &(&str, &Definition)| {
+        calls(it) || it.next.as_ref().is_some_and(|next| calls(&next.definition))
+    };
+    let Some((view, caller)) = all.in_order().into_iter().find(needs) else {
+        return Ok(());
+    };
+    let error = match visible(rights, all.clone()).get(view) == Some(caller) {
+        true => SqlError::new(format!("{view} calls {}", name.text)).hint(format!(
+            "first: DROP {} {}",
+            caller.kind,
+            identifier(view)
+        )),
+        false => SqlError::new(format!(
+            "something that you may not see calls {}",
+            name.text
+        ))
+        .hint("ask an admin"),
+    };
+    Err(error.at(name.place))
 }
 
 /// Gives the jobs that call a service its new statement, and starts them again at their positions.

@@ -219,6 +219,12 @@ fn the_passwords_of_connectors_are_hidden() {
         ("redis.password = '${env:A}'", "redis.password = '${env:A}'"),
         ("url = 'redis://:abc@cache'", "url = 'redis://:***@cache'"),
         ("WHERE password = 'abc'", "WHERE password = 'abc'"),
+        ("api.key /* ä */ = 'abc'", "api.key /* ä */ = '***'"),
+        ("api.key = -- it's\n 'a b'", "api.key = -- it's\n '***'"),
+        ("api . \"key\" = /**/ 'open", "api . \"key\" = /**/ '****"),
+        ("-- api.key = 'old'", "-- api.key = '***'"),
+        ("can't use api.key = 'abc'", "can't use api.key = '***'"),
+        ("url = 'redis://a:b c@d'", "url = 'redis://a:***@d'"),
     ] {
         assert_eq!(hide_passwords(text), wanted);
     }

@@ -9,8 +9,8 @@ use std::ops::ControlFlow;
 use sqlparser::ast::{Expr, Ident, Query, TableFactor, Visitor};
 use sqlparser::tokenizer::{Token, Tokenizer};
 
-use super::dialect::Mainstem;
 use super::normal;
+use crate::dialect::Mainstem;
 use crate::walk;
 
 /// Gives a name its other spelling if only that one is among the `columns` of the query's tables.

@@ -10,10 +10,10 @@ use sqlparser::ast::{
 };
 use sqlparser::tokenizer::Token;
 
-use super::dialect::Mainstem;
 use super::input::{Input, check_size};
 use super::service::Service;
 use super::{Name, arguments_of, call, cast, generated, normal, place};
+use crate::dialect::Mainstem;
 use crate::error::SqlError;
 use crate::limits::{CALL_DEPTH_MAX, CALL_PARTS_MAX, CALLED_PARTS_MAX, CALLS_NESTED_MAX};
 use crate::walk;

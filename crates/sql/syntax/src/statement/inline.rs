@@ -8,12 +8,12 @@ use sqlparser::ast::{
 };
 use sqlparser::tokenizer::Span;
 
-use super::dialect::Mainstem;
 use super::input::{Input, check_size};
 use super::relations::uses;
 use super::{
     Statement, generated, hide_system_columns, names_system_column, normal, relations, statement,
 };
+use crate::dialect::Mainstem;
 use crate::error::SqlError;
 use crate::walk;
 

@@ -5,8 +5,8 @@ use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Span, Token, TokenWithSpan, Tokenizer};
 
-use super::dialect::Mainstem;
 use super::{Emit, Modifiers, Name, operators, size, windows};
+use crate::dialect::Mainstem;
 use crate::error::{Fault, Place, SqlError};
 use crate::limits::{DEPTH_MAX, OPERATORS_MAX, QUERY_PARTS_MAX, TABLES_MAX};
 

@@ -5,9 +5,7 @@ mod columns;
 mod computed;
 mod connector;
 mod create;
-mod dialect;
 mod expansion;
-mod expressions;
 mod first_word;
 mod function;
 mod inline;
@@ -32,14 +30,15 @@ use serde::{Deserialize, Serialize};
 use sqlparser::ast::Query;
 use sqlparser::keywords::Keyword;
 
+use crate::dialect::Mainstem;
 use crate::error::{Place, SqlError};
+pub use crate::expressions::{arguments_of, call, cast, constant, take};
 pub use capitals::fold_capitals;
 pub use columns::{enclose, hide_system_columns, names_column, names_system_column, with_names};
 use computed::AddColumns;
 pub use computed::Computed;
 pub use connector::SERVERS_OPTION;
 pub use create::missing_columns;
-pub use expressions::{arguments_of, call, cast, constant, take};
 use first_word::{kind, statement};
 pub use function::{Function, expand_calls};
 pub use inline::inline;
@@ -274,10 +273,9 @@ pub struct Modifiers {
 
 /// Parses statements that are separated by semicolons.
 pub fn parse_with(text: &str, add: AddColumns) -> Result<Vec<Parsed>, SqlError> {
-    match parse_in(text, &dialect::Mainstem::Strict, add) {
+    match parse_in(text, &Mainstem::Strict, add) {
         Err(error) if error.message != input::TOO_DEEP => {
-            parse_in(text, &dialect::Mainstem::Lenient, add)
-                .map_err(|error| advise_quotes(error, text))
+            parse_in(text, &Mainstem::Lenient, add).map_err(|error| advise_quotes(error, text))
         }
         parsed => parsed,
     }
@@ -303,7 +301,7 @@ fn advise_quotes(error: SqlError, text: &str) -> SqlError {
 
 fn parse_in(
     text: &str,
-    dialect: &'static dialect::Mainstem,
+    dialect: &'static Mainstem,
     add: AddColumns,
 ) -> Result<Vec<Parsed>, SqlError> {
     let mut input = Input::new(text, dialect)?;

@@ -3,10 +3,10 @@
 use mainstem_rows::schema::identifier;
 use sqlparser::tokenizer::{Span, Token, TokenWithSpan};
 
-use super::dialect::Mainstem;
 use super::input::Input;
 use super::relations::uses;
 use super::{Statement, line_starts, offset, place, statement};
+use crate::dialect::Mainstem;
 use crate::error::{Place, SqlError};
 
 /// A `CREATE` statement with another name. If it names no topic, it gets `topic`.

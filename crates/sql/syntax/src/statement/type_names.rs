@@ -8,8 +8,8 @@ use sqlparser::ast::{ArrayElemTypeDef, DataType, ExactNumberInfo, Expr, Query, T
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 
-use super::dialect::Mainstem;
 use super::input::{Input, normal};
+use crate::dialect::Mainstem;
 use crate::error::SqlError;
 use crate::walk;
 

@@ -3,9 +3,9 @@
 use mainstem_rows::schema::quoted;
 use sqlparser::ast::{Query, SetExpr};
 
-use super::dialect::Mainstem;
 use super::input::{Input, prepare};
 use super::{Options, Statement};
+use crate::dialect::Mainstem;
 use crate::error::SqlError;
 
 /// Continues after `INSERT`.

@@ -12,7 +12,7 @@ use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
 
 #[derive(Debug)]
-pub(super) enum Mainstem {
+pub(crate) enum Mainstem {
     /// `CASE` and `NOT` always begin an expression.
     Strict,
     /// They are names of columns if no valid expression follows. That hides any error in the expression, even that it is too deep.
@@ -193,7 +193,7 @@ fn is_column_before_value(parser: &Parser) -> bool {
 
 /// `JSON_OBJECT([KEY] 'a' VALUE 1, ... [ABSENT ON NULL])`. The parser's own option for this reads every argument of every call twice.
 fn json_object(parser: &mut Parser) -> Result<Expr, ParserError> {
-    let mut call = super::call(&parser.parse_identifier()?.value, Vec::new());
+    let mut call = crate::expressions::call(&parser.parse_identifier()?.value, Vec::new());
     parser.expect_token(&Token::LParen)?;
     let member = |parser: &mut Parser| {
         if !is_column_before_value(parser) {
