@@ -52,6 +52,8 @@ const EXCHANGES: &[(&[u8], &str)] = &[
 pub(crate) struct Client {
     stream: TcpStream,
     cancel_key: Vec<u8>,
+    /// The fields of the last error.
+    error: String,
 }
 
 impl Client {
@@ -64,6 +66,7 @@ impl Client {
         let mut client = Self {
             stream,
             cancel_key: Vec::new(),
+            error: String::new(),
         };
         client.send(&[], first);
         client
@@ -94,6 +97,9 @@ impl Client {
             let [kind, length @ ..] = head;
             let mut body = vec![0; u32::from_be_bytes(length) as usize - 4];
             self.stream.read_exact(&mut body).unwrap();
+            if kind == b'E' {
+                self.error = String::from_utf8_lossy(&body).into_owned();
+            }
             let detail: &[u8] = match kind {
                 b'D' => &body[6..],
                 b'E' => body
@@ -138,6 +144,55 @@ fn each_request_gets_its_responses() {
             requests.escape_ascii()
         );
     }
+}
+
+#[test]
+fn eight_cursors_can_be_open() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    let mut client = Client::log_in(&node);
+    let declare = |at| format!("DECLARE c{at} CURSOR WITH HOLD FOR SELECT {at}\0");
+    for at in 1..=9 {
+        client.send(b"Q", declare(at).as_bytes());
+        let expected = if at <= 8 { "C ZI" } else { "E54000 ZI" };
+        assert_eq!(client.responses(b'Z'), expected, "{at}");
+    }
+    for request in b"P\0FETCH c8\0\0\0|B\0\0\0\0\0\0\0\0|E\0\0\0\0\0|S".split(|it| *it == b'|') {
+        client.send(&request[..1], &request[1..]);
+    }
+    assert_eq!(client.responses(b'Z'), "1 2 D8 C ZI");
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_short_copy_is_stored_whole_or_not_at_all() {
+    const ROWS: usize = 900;
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    // With these names, 7 KiB of input are more than 32 MiB of JSON.
+    let columns = Vec::from_iter((0..4).map(|at| format!("{}{at} INT", "c".repeat(10_000))));
+    crate::sql::check(
+        &node,
+        &format!("CREATE SOURCE t ({})", columns.join(", ")),
+        &[],
+    );
+    node.must("topic create t");
+    let row = ["1"; 4].join("\t") + "\n";
+    let copy = |last: &str| {
+        let mut client = Client::log_in(&node);
+        client.send(b"Q", b"COPY t FROM STDIN\0");
+        for part in [&row.repeat(ROWS / 2), &row.repeat(ROWS / 2 - 1), last] {
+            client.send(b"d", part.as_bytes());
+        }
+        client.send(b"c", b"");
+        let copied = client.responses(b'Z');
+        client.send(b"Q", b"SELECT count(*) FROM t\0");
+        (copied + " " + &client.responses(b'Z'), client.error)
+    };
+    let (responses, error) = copy(&row.replacen('1', "x", 1));
+    assert_eq!(responses, "G E22P02 ZI T D0 C ZI");
+    assert!(error.contains(&format!("row {ROWS}:")), "{error}");
+    assert_eq!(copy(&row).0, format!("G C ZI T D{ROWS} C ZI"));
 }
 
 #[test]

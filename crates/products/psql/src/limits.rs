@@ -40,7 +40,9 @@ pub const RECENT_MAX: usize = 16;
 pub const RECENT_BYTES_MAX: usize = 2048;
 /// The savepoints of a transaction.
 pub(crate) const SAVEPOINTS_MAX: usize = 256;
-/// `COPY FROM` writes its rows once they have this size as JSON. So a mistake in a shorter input writes none.
+/// `COPY FROM` checks this much of its input before it writes the rows. So a mistake in a shorter input writes none.
 pub(crate) const COPY_BYTES: usize = 32 << 20;
+/// It holds that many bytes of rows as JSON, which can be much larger than the input.
+pub(crate) const COPY_BATCH_BYTES: usize = 32 << 20;
 /// How long `CREATE MATERIALIZED VIEW` waits for the view's rows.
 pub(crate) const FILL_TIME_MAX: Duration = Duration::from_secs(30);

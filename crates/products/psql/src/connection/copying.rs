@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use bytes::{BufMut, BytesMut};
-use mainstem_sql::Name;
+use mainstem_sql::{CopyBatch, Name};
 use pgwire::messages::response::CommandComplete;
 
 use super::Connection;
@@ -11,7 +11,7 @@ use super::portal::Portal;
 use crate::copy::read::Reader;
 use crate::copy::{Format, Layout, SIGNATURE};
 use crate::error::{PsqlError, Result, check_limit};
-use crate::limits::{COLUMNS_MAX, COPY_BYTES};
+use crate::limits::{COLUMNS_MAX, COPY_BATCH_BYTES, COPY_BYTES};
 use crate::names::shown;
 use crate::relay::COPY_DONE;
 use crate::request::{COPY_DATA, Fields};
@@ -26,10 +26,29 @@ pub(super) struct Copying {
     table: Name,
     columns: Vec<Name>,
     reader: Reader,
-    unwritten: Vec<String>,
-    bytes: usize,
+    /// Stands before the first unwritten row. It repeats the rows if they were too many to keep.
+    replay: Reader,
+    /// The input since the last write.
+    unwritten_bytes: usize,
+    /// The last rows that were read, and their size.
+    batch: Vec<String>,
+    batch_bytes: usize,
     /// The statements after it. `None` in the extended protocol.
     pub(super) rest: Option<VecDeque<Portal>>,
+}
+
+impl Copying {
+    /// Reads rows into the batch. Returns true if it is full, and false if the input has no more.
+    fn fill(&mut self, is_last: bool) -> Result<bool> {
+        while self.batch_bytes < COPY_BATCH_BYTES {
+            let Some(row) = self.reader.next(is_last)? else {
+                return Ok(false);
+            };
+            self.batch_bytes += row.len() + size_of::<String>();
+            self.batch.push(row);
+        }
+        Ok(true)
+    }
 }
 
 impl Connection<'_> {
@@ -90,12 +109,15 @@ impl Connection<'_> {
         self.check_writable()?;
         let found = self.session.copied_columns(&table, &columns).await?;
         self.begin_copy(COPY_IN, &layout, found.len())?;
+        let reader = Reader::new(layout, found, self.settings.zone());
         self.copying = Some(Copying {
             table,
             columns,
-            reader: Reader::new(layout, found, self.settings.zone()),
-            unwritten: Vec::new(),
-            bytes: 0,
+            replay: reader.clone(),
+            reader,
+            unwritten_bytes: 0,
+            batch: Vec::new(),
+            batch_bytes: 0,
             rest: None,
         });
         self.output.flush().await
@@ -129,24 +151,46 @@ impl Connection<'_> {
 
     async fn take_data(&mut self, copying: &mut Copying, data: &[u8], is_last: bool) -> Result<()> {
         copying.reader.push(data);
-        loop {
-            let row = copying.reader.next(is_last)?;
-            let has_more = row.is_some();
-            copying.bytes += row.as_ref().map_or(0, |it| it.len() + size_of::<String>());
-            copying.unwritten.extend(row);
-            if copying.bytes >= COPY_BYTES || (is_last && !has_more && copying.bytes > 0) {
-                let rows = std::mem::take(&mut copying.unwritten);
-                self.copied += self
-                    .session
-                    .copy((&copying.table, &copying.columns), rows)
-                    .await?;
-                copying.bytes = 0;
-                self.note_change()?;
-                self.output.warn(self.session.take_warnings())?;
-            }
-            if !has_more {
-                return Ok(());
+        copying.replay.push(data);
+        copying.unwritten_bytes += data.len();
+        while copying.fill(is_last)? {
+            self.take_batch(copying, false).await?;
+        }
+        if !is_last && copying.unwritten_bytes <= COPY_BYTES {
+            return Ok(());
+        }
+        if copying.replay.rows() + copying.batch.len() < copying.reader.rows() {
+            self.take_batch(copying, false).await?;
+            std::mem::swap(&mut copying.reader, &mut copying.replay);
+            while copying.fill(is_last)? {
+                self.take_batch(copying, true).await?;
             }
         }
+        self.take_batch(copying, true).await?;
+        (copying.replay, copying.unwritten_bytes) = (copying.reader.clone(), 0);
+        Ok(())
+    }
+
+    /// Checks the rows of the batch, and drops them unless it `writes` them.
+    async fn take_batch(&mut self, copying: &mut Copying, writes: bool) -> Result<()> {
+        let objects = std::mem::take(&mut copying.batch);
+        copying.batch_bytes = 0;
+        if objects.is_empty() {
+            return Ok(());
+        }
+        let batch = CopyBatch {
+            first_row: copying.reader.rows() - objects.len() + 1,
+            objects,
+            writes,
+        };
+        let place = (&copying.table, &*copying.columns);
+        self.copied += self.session.copy(place, batch).await?;
+        // A row that is only checked comes again, with its warnings.
+        let warnings = self.session.take_warnings();
+        if writes {
+            self.note_change()?;
+            self.output.warn(warnings)?;
+        }
+        Ok(())
     }
 }

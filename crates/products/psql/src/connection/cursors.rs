@@ -19,8 +19,7 @@ impl Connection<'_> {
         if self.portals.contains_key(&cursor.name) {
             return Err(PsqlError::CursorExists(cursor.name));
         }
-        // One is left for the FETCH.
-        check_limit("open results", self.portals.len() + 1, PORTALS_MAX - 1)?;
+        check_limit("open results", self.portals.len() + 1, PORTALS_MAX)?;
         let formats = if cursor.is_binary {
             Formats::binary()
         } else {

@@ -167,11 +167,14 @@ impl Connection<'_> {
             Some(lookup) if Lookup::takes(&values) => Action::Lookup(lookup.bind(values).into()),
             _ => prepared.with(&values)?,
         };
+        // FETCH, CLOSE and COMMIT must work while all cursors are open.
+        let spare = matches!(action, Action::Fetch(_) | Action::Command(_));
         let mut portal = Portal::new(action, self.source.clone(), Formats::read(&mut fields)?);
         portal.promised = Some(prepared.promised.clone());
         self.portals
             .retain(|other, portal| other != name && portal.is_open());
-        check_limit("open results", self.portals.len() + 1, PORTALS_MAX)?;
+        let count = self.portals.len() + 1 - usize::from(spare);
+        check_limit("open results", count, PORTALS_MAX)?;
         self.portals.insert(name.to_owned(), portal);
         self.output.send(&BindComplete::new())
     }

@@ -12,6 +12,7 @@ use crate::values::read::{Value, elements, read};
 use crate::values::{element_of, type_of};
 use crate::zone::Zone;
 
+#[derive(Clone)]
 pub(crate) struct Reader {
     layout: Layout,
     columns: Vec<(String, Type)>,
@@ -80,6 +81,11 @@ impl Reader {
         let object = format!("{{{}}}", Vec::from_iter(members).join(","));
         self.rows += 1;
         Ok(Some(object))
+    }
+
+    /// How many rows it has returned.
+    pub(crate) fn rows(&self) -> usize {
+        self.rows
     }
 
     fn wrong(&self, cause: &'static str) -> PsqlError {

@@ -57,6 +57,7 @@ use mainstem_syntax::error::{Fault, SqlError};
 use mainstem_syntax::planner_error::explain;
 use mainstem_syntax::statement::{Kind, Name, Parsed, Statement, normal};
 use mainstem_syntax::walk;
+pub use write::CopyBatch;
 
 /// How often to check the progress of a job.
 const GLANCE: Duration = Duration::from_millis(10);

@@ -31,6 +31,15 @@ pub(super) struct Inserting {
     target: Target,
 }
 
+/// Some rows of a `COPY`, as JSON objects.
+pub struct CopyBatch {
+    pub objects: Vec<String>,
+    /// The number of the first one in the whole input, for errors.
+    pub first_row: usize,
+    /// If not, they are only checked.
+    pub writes: bool,
+}
+
 struct Outgoing {
     partition: Option<i32>,
     key: Option<Vec<u8>>,
@@ -77,12 +86,15 @@ impl Session {
             }
             self.warnings.extend(found.all_warnings());
         }
-        let outcome = self
-            .insert_objects((into, columns), target, values.fill(&computed))
-            .await?;
+        let objects = (values.fill(&computed), 1);
+        let records = self.encode((into, columns), target, objects).await?;
+        let count = self.insert_records(into, target, &records).await?;
         // The first record can decide the form of later ones.
         self.inserting = Some(inserting).filter(|it| it.target.newest.is_some());
-        Ok(outcome)
+        Ok(Outcome::Done(format!(
+            "inserted {count} into {}",
+            into.text
+        )))
     }
 
     /// The columns that rows for a source or table have, or else the named ones. Fails if the user may not write there.
@@ -94,33 +106,39 @@ impl Session {
         Box::pin(async move { values::columns(&self.target(into).await?.rows, named) })
     }
 
-    /// Inserts JSON objects with these columns. Returns their number.
+    /// Takes rows with these columns. Returns how many it has inserted.
     pub fn copy<'a>(
         &'a mut self,
         place: (&'a Name, &'a [Name]),
-        objects: Vec<String>,
+        batch: CopyBatch,
     ) -> LocalBoxFuture<'a, Result<usize, SqlError>> {
         Box::pin(async move {
             self.checked.clear();
             let mut target = self.target(place.0).await?;
-            self.insert_objects(place, &mut target, objects).await?;
+            let objects = (batch.objects, batch.first_row);
+            let records = self.encode(place, &mut target, objects).await?;
+            if !batch.writes {
+                return Ok(0);
+            }
+            self.insert_records(place.0, &mut target, &records).await?;
             Ok(self.changed_rows)
         })
     }
 
-    async fn insert_objects(
+    /// Checks JSON objects, and turns them into records.
+    async fn encode(
         &mut self,
         (into, columns): (&Name, &[Name]),
         target: &mut Target,
-        objects: Vec<String>,
-    ) -> Result<Outcome, SqlError> {
+        (objects, first_row): (Vec<String>, usize),
+    ) -> Result<Vec<Outgoing>, SqlError> {
         self.warnings.append(&mut target.hiding);
         if !target.rows.is_table() && target.newest.as_ref().is_some_and(|it| it.key.is_some()) {
             let warning = "the topic's records have keys, but only rows of a TABLE get one";
             self.warnings.push(warning.to_owned());
         }
         let objects = in_zone(objects, &target.rows, self.time_zone.as_deref())?;
-        let batch = self.decode(&target.declared, columns, objects)?;
+        let batch = self.decode(&target.declared, columns, (objects, first_row))?;
         if target.producer.is_none() {
             self.learn_keys(target).await?;
         }
@@ -141,12 +159,19 @@ impl Session {
         if target.foreign.is_some() {
             self.check_encoded(&target.rows, &records, &batch).await?;
         }
-        let count = self.send(target, &records).await?;
+        Ok(records)
+    }
+
+    /// Returns their count in words.
+    async fn insert_records(
+        &mut self,
+        into: &Name,
+        target: &mut Target,
+        records: &[Outgoing],
+    ) -> Result<String, SqlError> {
+        let count = self.send(target, records).await?;
         self.audit("sql.insert", &into.text, None, Some(&count));
-        Ok(Outcome::Done(format!(
-            "inserted {count} into {}",
-            into.text
-        )))
+        Ok(count)
     }
 
     /// `rows` selects the table's columns, `_key` and `_partition`.
@@ -239,13 +264,13 @@ impl Session {
         &mut self,
         rows: &TopicSchema,
         columns: &[Name],
-        objects: Vec<String>,
+        (objects, first_row): (Vec<String>, usize),
     ) -> Result<RecordBatch, SqlError> {
         let mut decoder = Decoder::declared(TopicSchema {
             format: Format::Json,
             ..rows.clone()
         });
-        for (object, number) in objects.into_iter().zip(1..) {
+        for (object, number) in objects.into_iter().zip(first_row..) {
             let record = record(&rows.topic, object.into_bytes());
             let unfit = |cause| {
                 let fault = if matches!(cause, Cause::Missing { .. }) {
