@@ -2,7 +2,7 @@
 
 use mainstem_jobs::redrive::{Mailbox, Owner, Redriven, settle};
 use mainstem_monitor::flow::{self, FlowKind, FlowNode};
-use mainstem_monitor::model::Part;
+use mainstem_monitor::model::{Claim, Part};
 use mainstem_terminal::words::quoted;
 use reqwest::Method;
 use serde::Deserialize;
@@ -51,10 +51,7 @@ pub(crate) async fn run(global: &Global, options: &RedriveOptions) -> Result<(),
         Some((owner, letters.filter(|it| *it > 0)?, topic?))
     }));
     if all.is_empty() {
-        say(
-            global,
-            &format!("no dead letter of {} waits", options.subject.name),
-        );
+        report_none(&subjects, &options.subject.name)?;
     }
     for (owner, letters, topic) in all {
         let ((noun, name), letters) =
@@ -78,6 +75,37 @@ pub(crate) async fn run(global: &Global, options: &RedriveOptions) -> Result<(),
             report(global, &done);
         }
     }
+    Ok(())
+}
+
+/// Fails if the name may stand for something that couldn't be listed.
+fn report_none(subjects: &Subjects, name: &str) -> Result<(), Failure> {
+    let is_found = subjects.jobs().next().is_some()
+        || subjects.connectors().next().is_some()
+        || subjects.snapshot.diverted(name).is_some();
+    let is_missing = |it: &Claim| match &*it.kind {
+        "connector" => subjects.connectors().all(|found| found.name != it.name),
+        "definition" => subjects.snapshot.failure(Part::Jobs).is_some(),
+        _ => false,
+    };
+    let is_whole = match subjects.claims().next() {
+        Some(_) => !subjects.claims().any(is_missing),
+        None => is_found,
+    };
+    if let Some(cause) = subjects.unseen.last().filter(|_| !is_whole) {
+        let message = format!("can't tell whether dead letters of {name} wait");
+        return Err(Failure::with_hint(message, cause));
+    }
+    let scope = match is_found {
+        true => "",
+        false => {
+            "; redrive knows only the DLQs of Mainstem's views, sinks, connectors and contracts, and not those of applications"
+        }
+    };
+    say(
+        &subjects.global,
+        &format!("no dead letter of {name} waits{scope}"),
+    );
     Ok(())
 }
 
