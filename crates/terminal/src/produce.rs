@@ -384,6 +384,8 @@ impl<'a> Sender<'a> {
             if self.options.no_types && self.options.dates.is_some() {
                 self.warn("--dates has no effect with --no-types");
             }
+        } else if let Some(warning) = self.columns.left_out() {
+            self.warn(&warning);
         }
     }
 

@@ -11,6 +11,8 @@ pub const FIELD_NAME_BYTES_MAX: usize = 128;
 /// Columns that are guessed for a topic, and the bytes of each name.
 pub const GUESSED_COLUMNS_MAX: usize = 200;
 pub const GUESSED_NAME_BYTES_MAX: usize = 128;
+/// A survey keeps one more field, which shows that some get no column.
+pub const SURVEYED_FIELDS_MAX: usize = GUESSED_COLUMNS_MAX + 1;
 /// Objects with more different fields are guessed to be TEXT, because their names are probably data.
 pub const GUESSED_FIELDS_MAX: usize = 64;
 /// The texts that may stand for NULL in one column.

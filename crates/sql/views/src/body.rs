@@ -228,6 +228,13 @@ impl ViewBody {
         }
     }
 
+    /// See [`Decoder::has_raw_keys`].
+    pub fn set_raw_keys(&mut self, has_raw_keys: bool) {
+        for (_, decoder) in &mut self.decoders {
+            decoder.has_raw_keys = has_raw_keys;
+        }
+    }
+
     /// Lets the view read topics with schemas, and write its result in `format`.
     pub fn with_registry(self, registry: Registry, format: Format) -> Self {
         Self {

@@ -2,7 +2,7 @@
 
 use mainstem_access::own_names::COLUMNS_PROPERTY;
 use mainstem_client::{ClientError, Cluster, ConfigChange};
-use mainstem_rows::guess::{Doubt, Guess, Guessed, Strings, Survey, can_be_column, column_name};
+use mainstem_rows::guess::{Doubt, Guess, Guessed, Strings, Survey, column_name, retain_columns};
 use mainstem_rows::schema::ColumnType;
 use mainstem_rows::spelling::Order;
 use serde::{Deserialize, Serialize};
@@ -72,9 +72,20 @@ impl Columns {
         self.stored.is_some() || self.survey.is_telling() || self.records > SAMPLED_RECORDS
     }
 
-    pub fn shown(&self) -> Vec<Shown> {
+    /// The fields that get a column, and the warning for the others.
+    fn kept(&self) -> (Vec<Guessed>, Option<String>) {
         let mut all = self.survey.fields();
-        all.retain(|it| self.records > 0 && can_be_column(&it.field));
+        all.retain(|_| self.records > 0);
+        let left_out = retain_columns(&mut all);
+        (all, left_out)
+    }
+
+    pub(super) fn left_out(&self) -> Option<String> {
+        self.kept().1
+    }
+
+    pub fn shown(&self) -> Vec<Shown> {
+        let (all, _) = self.kept();
         let shown = all.iter().map(|it| Shown {
             field: it.field.clone(),
             name: column_name(&it.field, &all),
@@ -146,7 +157,7 @@ impl Columns {
                 it.field, it.column_type
             )
         });
-        warnings.chain(losses).collect()
+        warnings.chain(losses).chain(self.left_out()).collect()
     }
 
     /// The topic's new property. Fails with the cause if the survey doesn't fit into one.

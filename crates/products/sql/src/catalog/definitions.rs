@@ -87,6 +87,12 @@ pub(crate) struct Definition {
     /// True for a source that nobody has declared. It is removed with the last definition that uses it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_inferred: bool,
+    /// For such a source: the warning for the fields of its records that have no column.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) left_out: Option<String>,
+    /// False for a job whose state may have a `_key` with NUL characters. It keeps that spelling, or one key would become two.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_hex_keys: bool,
     /// The name whose replacement has begun. Its job must not run, because its state or its input may be gone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) waits_for: Option<String>,
@@ -168,6 +174,8 @@ impl Definition {
             edition: Edition::PostgreSql,
             views: Vec::new(),
             is_inferred: false,
+            left_out: None,
+            has_hex_keys: false,
             waits_for: None,
             is_rebuilt: false,
             narrower: Vec::new(),
@@ -224,6 +232,12 @@ impl Definition {
                 "{name} is being replaced; if that was interrupted, run its CREATE OR REPLACE again"
             ),
         })
+    }
+
+    /// The warning for an inferred source that lacks fields of its records.
+    pub(crate) fn missing_columns(&self, name: &str) -> Option<String> {
+        let left_out = self.left_out.as_ref().filter(|_| self.is_inferred)?;
+        Some(format!("in topic {name}, {left_out}"))
     }
 
     /// False for a job that keeps an earlier version of a function.

@@ -2,7 +2,7 @@
 
 mod lines;
 
-use mainstem_rows::guess::{Guessed, Survey, can_be_column, column_name};
+use mainstem_rows::guess::{Guessed, Survey, column_name, retain_columns};
 use mainstem_rows::schema::{TopicSchema, identifier};
 use mainstem_rows::spelling::Spelling;
 use mainstem_schema::SchemaType;
@@ -14,15 +14,26 @@ pub(crate) struct Proposed {
     pub(crate) statement: String,
     /// False if the record key doesn't name the primary key. Then the statement uses the first column.
     pub(crate) is_key_known: bool,
+    /// The warning for fields that have no column in the statement.
+    pub(crate) left_out: Option<String>,
 }
 
 impl Proposed {
+    pub(crate) fn new(statement: String, left_out: Option<String>) -> Self {
+        Self {
+            statement,
+            is_key_known: true,
+            left_out,
+        }
+    }
+
     pub(crate) fn hint(&self) -> String {
         let why = match self.is_key_known {
             true => "this fits the newest records",
             false => "the record keys don't name the PRIMARY KEY, so check it",
         };
-        format!("{why}: {}", self.statement)
+        let left_out = self.left_out.iter().map(|it| format!("{it}; "));
+        format!("{}{why}: {}", String::from_iter(left_out), self.statement)
     }
 }
 
@@ -45,16 +56,16 @@ pub(crate) fn for_values<V: AsRef<[u8]>>(
     values: &[V],
     firsts: &[V],
     survey: Survey,
-) -> String {
+) -> Proposed {
     let source = |columns: &str, options: &[(&str, &str)]| {
         statement(Kind::Source, name, &format!(" ({columns})"), topic, options)
     };
     let mut fields = guess_rows(values, survey);
-    fields.retain(|it| can_be_column(&it.field));
+    let left_out = retain_columns(&mut fields);
     if !fields.is_empty() {
-        return source(&columns(&fields), &[]);
+        return Proposed::new(source(&columns(&fields), &[]), left_out);
     }
-    match lines::guess(values, firsts) {
+    let statement = match lines::guess(values, firsts) {
         Some((delimiter, fields)) => {
             let plain = |(field, column_type)| Guessed {
                 field,
@@ -69,7 +80,8 @@ pub(crate) fn for_values<V: AsRef<[u8]>>(
             )
         }
         None => source("line TEXT", &[("format", "text")]),
-    }
+    };
+    Proposed::new(statement, None)
 }
 
 /// For Debezium's events, and the record key of one of them. `None` if no event has a row.
@@ -80,7 +92,7 @@ pub(crate) fn for_changes(
     key: Option<&[u8]>,
 ) -> Option<Proposed> {
     let mut fields = guess_changes(events);
-    fields.retain(|it| can_be_column(&it.field));
+    let left_out = retain_columns(&mut fields);
     let mut key = key.map(key_fields).unwrap_or_default();
     let is_column = |part: &String| fields.iter().any(|it| it.field == *part);
     let is_key_known = !key.is_empty() && key.iter().all(is_column);
@@ -92,6 +104,7 @@ pub(crate) fn for_changes(
     Some(Proposed {
         statement: statement(Kind::Table, name, &list, topic, &[("format", "debezium")]),
         is_key_known,
+        left_out,
     })
 }
 
@@ -235,7 +248,7 @@ mod tests {
             ("1,2 [3]", "(line TEXT) WITH (format = 'text')"),
         ] {
             let values: Vec<&str> = values.split(' ').collect();
-            let proposed = for_values("t", "t", &values, &values[..1], Survey::default());
+            let proposed = for_values("t", "t", &values, &values[..1], Survey::default()).statement;
             assert_eq!(proposed, format!("CREATE SOURCE t {columns};"));
             let parsed = parse(&proposed).unwrap().remove(0).statement;
             assert!(

@@ -107,14 +107,8 @@ fn no_record_makes_the_decoder_panic() {
     drive(2000, input, |(sample, record)| {
         let values = record.value.as_slice();
         let changes = proposal::for_changes("t", "t", values, record.key.as_deref());
-        parse(&proposal::for_values(
-            "t",
-            "t",
-            values,
-            values,
-            Default::default(),
-        ))
-        .unwrap();
+        parse(&proposal::for_values("t", "t", values, values, Default::default()).statement)
+            .unwrap();
         parse(&changes.map(|table| table.statement).unwrap_or_default()).unwrap();
         let mut decoder = Decoder::new(samples[*sample].0.clone());
         let is_row = decoder.push(record).is_ok();

@@ -10,7 +10,7 @@ use mainstem_exec::secret::hide_passwords;
 use mainstem_exec::sink::Destination;
 use mainstem_exec::view_ends::ViewEnds;
 use mainstem_jobs::Status;
-use mainstem_jobs::reconcile::{self, Context, Excused, Outcome, Request, shortened};
+use mainstem_jobs::reconcile::{self, Context, Excused, Outcome, Request, Verdict, shortened};
 use mainstem_jobs::redrive::{Mailbox, Owner, Progress, RedriveError, StoredProgress};
 use mainstem_plugin::Error;
 use mainstem_registry::Registry;
@@ -22,9 +22,6 @@ use super::subject::Subject;
 use super::view::View;
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::query;
-
-/// A comparison reads whatever topics have the names now.
-static UNPINNED: std::collections::BTreeMap<String, String> = std::collections::BTreeMap::new();
 
 /// Parts of a query whose results may depend on the order of its rows.
 const SUMS: &[&str] = &[
@@ -58,6 +55,8 @@ pub(crate) struct Comparison {
     pub(crate) files: Files,
     /// See [`Context::sharer`].
     pub(crate) sharer: Option<String>,
+    /// See [`uncopied`].
+    pub(crate) uncopied: Option<String>,
 }
 
 impl Comparison {
@@ -78,10 +77,14 @@ impl Comparison {
     }
 
     pub(crate) async fn run(&self, request: &Request) -> Outcome {
-        let outcome = self.compare(request).await;
-        outcome
-            .unwrap_or_else(Outcome::unknown)
-            .hiding(&hide_passwords)
+        let mut outcome = self.compare(request).await.unwrap_or_else(Outcome::unknown);
+        if let Some(cause) = &self.uncopied {
+            outcome.unchecked.push(cause.clone());
+            if outcome.verdict == Verdict::Equal {
+                outcome.verdict = Verdict::Unknown;
+            }
+        }
+        outcome.hiding(&hide_passwords)
     }
 
     async fn compare(&self, request: &Request) -> Result<Outcome, Error> {
@@ -150,7 +153,7 @@ impl Comparison {
                 Vec::new(),
                 user,
                 (Arc::new(()), false, None),
-                &UNPINNED,
+                query::Notes::default(),
             );
             Box::pin(async { rows.await.map_err(Error::fatal) }) as _
         };
@@ -175,6 +178,12 @@ impl Comparison {
             }),
         })
     }
+}
+
+/// The fields of its records that a sink doesn't copy, although nobody has chosen to leave them out.
+pub(crate) fn uncopied(job: &Definition, catalog: &Catalog) -> Option<String> {
+    let input = job.reads.first().filter(|_| job.kind == Kind::Sink)?;
+    catalog.get(input)?.missing_columns(input)
 }
 
 /// Another sink that writes to a table of the same name in the same kind of system.

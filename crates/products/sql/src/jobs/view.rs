@@ -71,6 +71,8 @@ pub(crate) struct Surroundings {
     pub(crate) upstream: BTreeMap<String, Vec<Relay>>,
     /// Its inputs whose columns nobody has declared.
     pub(crate) guessed: BTreeSet<String>,
+    /// The opposite of the definition's `has_hex_keys`.
+    pub(crate) has_raw_keys: bool,
     /// For a next version: the topic that will get its rows, and the topics of the replacement, which no ACL of its owner covers.
     pub(crate) beside: Option<(String, Vec<String>)>,
 }
@@ -251,8 +253,12 @@ impl View {
             Ok(_) => "its results can differ from those of the same SELECT".to_owned(),
             Err(error) => error.message,
         };
+        let remedy = match self.into {
+            Some(_) => "drop it and create it again",
+            None => "replace it with a statement that differs in at least one word",
+        };
         Some(format!(
-            "{} keeps the rules of the older version that created it, and {cause}; to correct that, drop it, delete its topic and create it again",
+            "{} keeps the rules of the older version that created it, and {cause}; to correct that, {remedy}",
             self.name
         ))
     }
@@ -308,6 +314,7 @@ impl View {
         let Surroundings {
             upstream,
             guessed,
+            has_raw_keys,
             beside,
         } = &self.surroundings;
         first.wait_for(upstream);
@@ -327,6 +334,7 @@ impl View {
             let (mut body, _) = planned.expect("the same query was planned before");
             body.wait_for(upstream);
             body.set_guessed(guessed, outgrowth.as_ref());
+            body.set_raw_keys(*has_raw_keys);
             if let Some((topic, _)) = beside {
                 body.subjects.clone_from(topic);
             }

@@ -42,14 +42,32 @@ use mainstem_views::broken::Broken;
 
 use crate::query::indexed_table::IndexedTable;
 
-/// Starts a query over these sources, tables and views, and over tables in lakes. It fails if a topic has another id than in `ids`.
+/// What a session has found out about the topics of a query.
+pub(crate) struct Notes<'a> {
+    /// The query fails if a topic has another id.
+    pub(crate) ids: &'a BTreeMap<String, String>,
+    /// Adds a hint to an error that occurs while the query runs.
+    pub(crate) hint: Box<dyn Fn(SqlError) -> SqlError + Send>,
+}
+
+impl Default for Notes<'_> {
+    fn default() -> Self {
+        static NONE: BTreeMap<String, String> = BTreeMap::new();
+        Self {
+            ids: &NONE,
+            hint: Box::new(|error| error),
+        }
+    }
+}
+
+/// Starts a query over these sources, tables and views, and over tables in lakes.
 pub(crate) async fn start(
     mut query: Box<ast::Query>,
     topics: &BTreeMap<String, TopicSchema>,
     lakes: Vec<(String, LakeTable)>,
     (cluster, rights): (&ClusterOptions, &Rights),
     (lease, has_indexes, zone): (Lease, bool, Option<Tz>),
-    ids: &BTreeMap<String, String>,
+    Notes { ids, hint }: Notes<'_>,
 ) -> Result<Rows> {
     let broken = Arc::new(Broken::default());
     let scanned = Arc::new(Scanned::default());
@@ -102,12 +120,13 @@ pub(crate) async fn start(
     let casts = Casts::of(&query);
     let named = on_own_thread(schema.clone(), lease, work)?.map_err(move |error| {
         let explained = explain(&error, &[]);
-        match casts.name(&explained.message) {
-            message if message == explained.message => error,
-            message => refusal(SqlError {
-                message,
-                ..explained
-            }),
+        let message = casts.name(&explained.message);
+        match hint(SqlError {
+            message,
+            ..explained.clone()
+        }) {
+            same if same == explained => error,
+            better => refusal(better),
         }
     });
     let batches = Box::pin(RecordBatchStreamAdapter::new(schema, named));
@@ -190,14 +209,13 @@ mod tests {
                 }
                 mainstem_syntax::statement::Statement::Query(query) => {
                     let user = (&ClusterOptions::default(), &Rights::UNRESTRICTED);
-                    let ids = BTreeMap::new();
                     let rows = start(
                         query,
                         &topics,
                         Vec::new(),
                         user,
                         (Arc::new(()), false, None),
-                        &ids,
+                        Notes::default(),
                     );
                     return rows.await.expect(sql);
                 }
@@ -252,14 +270,13 @@ mod tests {
         let (lease, mut ended) = tokio::sync::mpsc::channel::<()>(1);
         let (topics, cluster) = (BTreeMap::new(), ClusterOptions::default());
         let user = (&cluster, &Rights::UNRESTRICTED);
-        let ids = BTreeMap::new();
         let rows = start(
             query,
             &topics,
             Vec::new(),
             user,
             (Arc::new(lease), false, None),
-            &ids,
+            Notes::default(),
         );
         let mut rows = rows.await.unwrap();
         rows.batches.next().await.unwrap().unwrap();

@@ -92,11 +92,12 @@ impl Session {
             Err(error) if error.is_retriable() => return Err(sql_error(error)),
             Err(_) => None,
         };
-        let statement = match kind {
+        Ok(Some(match kind {
             // A JSON Schema also describes records without a schema id.
-            Some(kind) if !is_plain || kind == SchemaType::Json => {
-                proposal::with_schema(name, topic, kind, format.is_debezium())
-            }
+            Some(kind) if !is_plain || kind == SchemaType::Json => Proposed::new(
+                proposal::with_schema(name, topic, kind, format.is_debezium()),
+                None,
+            ),
             _ if values.is_empty() => return Ok(None),
             _ => proposal::for_values(
                 name,
@@ -105,10 +106,6 @@ impl Session {
                 &sample.firsts(),
                 sample.survey.clone(),
             ),
-        };
-        Ok(Some(Proposed {
-            statement,
-            is_key_known: true,
         }))
     }
 }

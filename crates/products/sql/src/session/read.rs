@@ -3,9 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::sql::sqlparser::ast;
-use futures::TryStreamExt;
 use mainstem_access::{AuditAction, Operation};
 use mainstem_client::when;
 use mainstem_dialect::meaning::cautions;
@@ -13,7 +11,7 @@ use mainstem_dialect::zone::session_zone;
 use mainstem_exec::changes;
 use mainstem_exec::result::Rows;
 use mainstem_jobs::redrive::{Owner, waiting};
-use mainstem_syntax::error::{SqlError, refusal};
+use mainstem_syntax::error::SqlError;
 use mainstem_syntax::planner_error::explain;
 use mainstem_syntax::statement::{Emit, Kind};
 
@@ -97,13 +95,18 @@ impl Session {
                 changes::start(&plan, Emit::limit(&query), user, lease)
             }
             None => {
+                let typed = typed_topics.clone();
+                let notes = query::Notes {
+                    ids: &ids,
+                    hint: Box::new(move |error| with_way_to_text(error, &typed)),
+                };
                 query::start(
                     query,
                     &topics,
                     lakes,
                     user,
                     (lease, self.has_indexes, zone),
-                    &ids,
+                    notes,
                 )
                 .await
             }
@@ -111,18 +114,6 @@ impl Session {
         let names: Vec<&str> = topics.keys().map(String::as_str).collect();
         let mut rows =
             rows.map_err(|error| with_way_to_text(explain(&error, &names), &typed_topics))?;
-        if !typed_topics.is_empty() {
-            // Types are also checked while the query runs.
-            let schema = rows.batches.schema();
-            let batches = rows.batches.map_err(move |error| {
-                let explained = explain(&error, &[]);
-                match with_way_to_text(explained.clone(), &typed_topics) {
-                    same if same == explained => error,
-                    hinted => refusal(hinted),
-                }
-            });
-            rows.batches = Box::pin(RecordBatchStreamAdapter::new(schema, batches));
-        }
         warnings.append(&mut rows.warnings);
         Ok(Some(Rows { warnings, ..rows }))
     }

@@ -6,7 +6,7 @@ use mainstem_security::Files;
 use mainstem_syntax::error::SqlError;
 
 use super::Session;
-use crate::jobs::reconcile::{Comparison, sharer};
+use crate::jobs::reconcile::{Comparison, sharer, uncopied};
 use crate::jobs::subject::Subject;
 
 impl Session {
@@ -33,6 +33,7 @@ impl Session {
                 rights: self.rights.clone(),
                 files: Files::Anywhere,
                 sharer: sharer(name, &catalog),
+                uncopied: uncopied(job, &catalog),
             };
             Ok(comparison.run(request).await)
         })

@@ -76,7 +76,8 @@ impl Session {
         let mut inferred = self.infer(Inputs::Query(&query), &catalog).await?;
         // The columns that were stored for somebody's view must not hide newer records from a query.
         for name in relations(&query) {
-            if catalog.get(&name.text).is_some_and(|it| it.is_inferred) {
+            if let Some(stored) = catalog.get(&name.text).filter(|it| it.is_inferred) {
+                let outdated = stored.missing_columns(&name.text);
                 let rest = catalog.without(|other| other == name.text);
                 let only = self.infer_names(vec![name], Inputs::Query(&query), &rest);
                 // The stored ones still serve if the topic is empty now.
@@ -84,6 +85,7 @@ impl Session {
                     && !new.sources.is_empty()
                 {
                     catalog = new.added_to(rest);
+                    inferred.warnings.retain(|it| Some(it) != outdated.as_ref());
                     inferred.warnings.extend(new.warnings);
                     inferred.typed_topics.extend(new.typed_topics);
                 }
@@ -150,7 +152,12 @@ impl Session {
             Inputs::Query(query) => relations(query),
         };
         let texts = names.iter().map(|name| name.text.clone()).collect();
+        let stored = names
+            .iter()
+            .filter_map(|it| catalog.get(&it.text)?.missing_columns(&it.text));
+        let stored = Vec::from_iter(stored);
         let mut inferred = self.infer_names(names, inputs, catalog).await?;
+        inferred.warnings.extend(stored);
         inferred
             .warnings
             .extend(self.hidden_topics(texts, catalog).await?);
@@ -177,7 +184,7 @@ impl Session {
             }
             let sample = self.sample(&name.text).await?;
             let found = self.source_for(&name.text, &sample).await;
-            let (statement, rows) = found.map_err(|error| SqlError {
+            let (source, rows) = found.map_err(|error| SqlError {
                 place: name.place,
                 ..error
             })?;
@@ -194,24 +201,18 @@ impl Session {
             if !sample.survey.fields().is_empty() {
                 inferred.typed_topics.push(name.text.clone());
             }
-            let kind = kind_of(&rows);
-            let source = Definition {
-                statement,
-                schema: Some(rows),
-                is_inferred: true,
-                ..Definition::new(kind)
-            };
+            inferred.warnings.extend(source.missing_columns(&name.text));
             inferred.sources.push((name.text, source));
         }
         Ok(inferred)
     }
 
-    /// The statement that declares a topic under its own name, and its rows.
+    /// The source that declares a topic under its own name, and its rows.
     async fn source_for(
         &self,
         topic: &str,
         sample: &Sample,
-    ) -> Result<(String, TopicSchema), SqlError> {
+    ) -> Result<(Definition, TopicSchema), SqlError> {
         let unknown = || {
             SqlError::new(format!(
                 "topic {topic} has no schema and no records that show its columns"
@@ -231,7 +232,15 @@ impl Session {
         }
         let parsed = parse(&proposed.statement)?.pop().ok_or_else(unknown)?;
         let rows = self.rows_of(parsed.statement).await?;
-        Ok((parsed.text, rows.ok_or_else(unknown)?))
+        let rows = rows.ok_or_else(unknown)?;
+        let source = Definition {
+            statement: parsed.text,
+            schema: Some(rows.clone()),
+            is_inferred: true,
+            left_out: proposed.left_out,
+            ..Definition::new(kind_of(&rows))
+        };
+        Ok((source, rows))
     }
 
     /// The rows that a `CREATE SOURCE` or `CREATE TABLE` declares.

@@ -141,10 +141,14 @@ async fn plan(
     let new = (&statement, text.trim_end_matches(';'));
     let (mut steps, after) = rebuild::plan(source, new, all, Readers::Continued)?;
     (steps[0].new.owner, steps[0].new.is_inferred) = (old.owner.clone(), true);
+    steps[0].new.left_out.clone_from(&old.left_out);
     for step @ Step { name, .. } in &steps {
         let refuse = |cause: String| Err(SqlError::new(cause));
-        if !step.is_beside {
+        if step.old.is_on_flink {
             return refuse("a view on Flink reads it".to_owned());
+        }
+        if let Some(cause) = step.old.hold() {
+            return refuse(cause);
         }
         let Some(query) = &step.query else {
             continue;

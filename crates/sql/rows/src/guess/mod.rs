@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use crate::json;
 use crate::limits::{
     GUESSED_COLUMNS_MAX, GUESSED_NAME_BYTES_MAX, NULL_MARKS_MAX, SURVEY_BYTES_MAX,
+    SURVEYED_FIELDS_MAX,
 };
 use crate::scalar::time;
 use crate::scalar::value::Scalar;
@@ -92,7 +93,7 @@ impl Survey {
     /// Reads the property of a topic. Whatever else it may hold counts as no survey.
     pub fn parse(property: &str) -> Self {
         let mut survey: Self = serde_json::from_str(property).unwrap_or_default();
-        survey.0.truncate(GUESSED_COLUMNS_MAX);
+        survey.0.truncate(SURVEYED_FIELDS_MAX);
         survey
     }
 
@@ -159,7 +160,7 @@ impl Survey {
                 .position(|it| it.name == name)
                 .unwrap_or(all.len()),
         };
-        if at == all.len() && at < GUESSED_COLUMNS_MAX {
+        if at == all.len() && at < SURVEYED_FIELDS_MAX {
             let name = name.to_owned();
             all.push(Found {
                 name,
@@ -294,11 +295,53 @@ pub fn column_name(field: &str, all: &[Guessed]) -> String {
     }
 }
 
-/// Whoever writes the topic chooses the names, and a terminal shows them.
+/// Removes the fields that get no column. Returns which they are and why, for the user.
+#[must_use]
+pub fn retain_columns(fields: &mut Vec<Guessed>) -> Option<String> {
+    const NAMED_FIELDS: usize = 3;
+    const NAME_CHARS: usize = 40;
+    let quote =
+        |it: &Guessed| format!("{:?}", String::from_iter(it.field.chars().take(NAME_CHARS)));
+    let excess = fields.get(GUESSED_COLUMNS_MAX).map(|first| {
+        let first = quote(first);
+        format!("{first} and all later fields, because at most {GUESSED_COLUMNS_MAX} columns are inferred")
+    });
+    fields.truncate(GUESSED_COLUMNS_MAX);
+    let unfit = fields
+        .iter()
+        .filter_map(|it| Some(format!("{}, because {}", quote(it), unfit_name(&it.field)?)));
+    let mut causes = Vec::from_iter(unfit);
+    if let more @ 1.. = causes.len().saturating_sub(NAMED_FIELDS) {
+        causes.truncate(NAMED_FIELDS);
+        causes.push(format!("{more} more with such names"));
+    }
+    causes.extend(excess);
+    fields.retain(|it| can_be_column(&it.field));
+    (!causes.is_empty()).then(|| {
+        format!(
+            "SQL has no column for {}. To read them, declare the topic with CREATE SOURCE, or rename the fields",
+            causes.join("; ")
+        )
+    })
+}
+
 pub fn can_be_column(field: &str) -> bool {
-    (1..=GUESSED_NAME_BYTES_MAX).contains(&field.len())
-        && !field.contains(char::is_control)
-        && !SYSTEM_COLUMNS
-            .iter()
-            .any(|(system, _)| system.eq_ignore_ascii_case(field))
+    unfit_name(field).is_none()
+}
+
+/// Whoever writes the topic chooses the names, and a terminal shows them.
+fn unfit_name(field: &str) -> Option<String> {
+    let mut system = SYSTEM_COLUMNS.iter();
+    if field.is_empty() {
+        Some("it has no name".to_owned())
+    } else if field.len() > GUESSED_NAME_BYTES_MAX {
+        Some(format!(
+            "its name has more than {GUESSED_NAME_BYTES_MAX} bytes"
+        ))
+    } else if field.contains(char::is_control) {
+        Some("its name has a line break or another control character".to_owned())
+    } else {
+        let is_taken = system.any(|(name, _)| name.eq_ignore_ascii_case(field));
+        is_taken.then(|| "a system column has that name".to_owned())
+    }
 }

@@ -88,6 +88,8 @@ pub struct Decoder {
     pub is_guessed: bool,
     /// Set if the columns may still become wider.
     pub outgrowth: Option<Outgrowth>,
+    /// True if a key with a NUL character counts as text, because a view has stored it so.
+    pub has_raw_keys: bool,
 }
 
 impl Decoder {
@@ -132,6 +134,7 @@ impl Decoder {
             has_own_time,
             is_guessed: false,
             outgrowth: None,
+            has_raw_keys: false,
         }
     }
 
@@ -287,13 +290,18 @@ impl Decoder {
 
     /// The column `_key`. A key with a schema id is decoded.
     fn key_text<'a>(&self, key: Part<'a>, json: &'a mut Vec<u8>) -> Cow<'a, str> {
-        match self
+        let text = match self
             .writers
             .read(key, json)
             .and_then(|(json, _)| json::text(json))
         {
             Ok(Scalar::Text(text)) => text,
             _ => readable(key.bytes),
+        };
+        // A small binary number is valid UTF-8 by accident, and must look like a larger one.
+        match text.contains('\0') && !self.has_raw_keys {
+            true => hexadecimal(key.bytes).into(),
+            false => text,
         }
     }
 
@@ -343,17 +351,19 @@ fn stand_in<'a>(origin: &'a Origin, record: &'a Record) -> Result<Option<Scalar<
     }
 }
 
-/// A key or header as text. Bytes that aren't UTF-8 are shown in hexadecimal, as in PostgreSQL.
+/// A key or header as text. Bytes that aren't UTF-8 are shown in hexadecimal.
 fn readable(key: &[u8]) -> Cow<'_, str> {
+    std::str::from_utf8(key).map_or_else(|_| hexadecimal(key).into(), Cow::Borrowed)
+}
+
+/// Bytes as PostgreSQL shows them.
+pub fn hexadecimal(bytes: &[u8]) -> String {
     use std::fmt::Write as _;
-    match std::str::from_utf8(key) {
-        Ok(text) => Cow::Borrowed(text),
-        Err(_) => Cow::Owned(key.iter().fold("\\x".to_owned(), |mut out, byte| {
-            // Writing to a string can't fail.
-            let _ = write!(out, "{byte:02x}");
-            out
-        })),
-    }
+    bytes.iter().fold("\\x".to_owned(), |mut out, byte| {
+        // Writing to a string can't fail.
+        let _ = write!(out, "{byte:02x}");
+        out
+    })
 }
 
 #[cfg(test)]

@@ -65,6 +65,7 @@ impl Decoder {
         self.follower.clone_from(&other.follower);
         self.writers.clone_from(&other.writers);
         self.outgrowth.clone_from(&other.outgrowth);
+        self.has_raw_keys = other.has_raw_keys;
     }
 
     fn read_piece(

@@ -22,7 +22,7 @@ use crate::catalog::definitions::next::Role;
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::jobs::flink::{NOT_CONNECTED, Supervisor};
 use crate::jobs::growing::{Growth, Widen};
-use crate::jobs::reconcile::{Comparison, sharer};
+use crate::jobs::reconcile::{Comparison, sharer, uncopied};
 use crate::jobs::report::{JobState, Report};
 use crate::jobs::subject::Subject;
 use crate::jobs::switch;
@@ -329,6 +329,7 @@ fn spawn(
         rights: owner.clone(),
         files: files.clone(),
         sharer: sharer(name, catalog),
+        uncopied: uncopied(definition, catalog),
     };
     let (shared, is_owned) = ((host.clone(), registry.clone()), owner.caller().is_some());
     let noted = move |ended: Result<(), JobError>| {

@@ -10,7 +10,7 @@ use mainstem_rows::schema::{Format, TopicSchema, named};
 use mainstem_schema::wire;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::Name;
-use mainstem_views::decode::{Decoder, Part};
+use mainstem_views::decode::{Decoder, Part, hexadecimal};
 use mainstem_views::registry::{AvroIds, avro_record, sql_error};
 use serde_json::Value;
 
@@ -224,7 +224,9 @@ impl Target {
         row: usize,
     ) -> Result<KeyForm, SqlError> {
         for form in [self.key, KeyForm::Text, KeyForm::Json, KeyForm::Object] {
-            if self.key(form, batch, row)? == key {
+            let own = self.key(form, batch, row)?;
+            // `key` may come from the column `_key`.
+            if own == key || (own.contains(&0) && hexadecimal(&own).as_bytes() == key) {
                 return Ok(form);
             }
         }
