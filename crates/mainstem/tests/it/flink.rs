@@ -1,13 +1,16 @@
 //! The life of a view on Flink, against a mock of its gateway and job manager. `cargo xtask interop flink` uses a real one.
 
 use std::collections::BTreeMap;
+use std::path::Path;
+use std::process::{Child, Stdio};
 use std::sync::{Arc, Mutex};
 
 use axum::http::{StatusCode, Uri};
 use serde_json::{Value, json};
 
+use crate::connect::until;
 use crate::node::Node;
-use crate::sql::{check_error, sql};
+use crate::sql::{check, check_error, sql};
 use crate::sql_jobs::await_jobs;
 
 #[derive(Default)]
@@ -18,18 +21,25 @@ struct Flink {
     jobs: BTreeMap<String, &'static str>,
     /// The savepoint that each job started from.
     starts: Vec<Value>,
+    /// Those of the last session.
+    statements: String,
+    checkpoints: u64,
     refuses: bool,
+    is_down: bool,
 }
 
 impl Flink {
     fn respond(&mut self, path: &str, body: &Value) -> (u16, Value) {
         let found = match Vec::from_iter(path.split('/').skip(2))[..] {
+            _ if self.is_down => return (503, json!({"errors": ["down"]})),
             ["sessions"] => {
+                self.statements.clear();
                 self.settings = body["properties"].clone();
                 json!({"sessionHandle": "s"})
             }
             ["sessions", _] => json!({"properties": {"execution.checkpointing.dir": "dir"}}),
             [.., "statements"] => {
+                self.statements += body["statement"].as_str().unwrap();
                 if body["statement"].as_str().unwrap().starts_with("EXECUTE") {
                     self.jobs.insert(
                         self.settings["$internal.pipeline.job-id"]
@@ -57,6 +67,10 @@ impl Flink {
             ["jobs", id, "checkpoints"] if self.jobs.get(id) == Some(&"FINISHED") => {
                 json!({"latest": {"savepoint": {"id": 1, "checkpoint_type": "SYNC_SAVEPOINT", "external_path": "saved"}}})
             }
+            ["jobs", _, "checkpoints"] => {
+                self.checkpoints += 1;
+                json!({"latest": {"completed": {"id": 0, "external_path": self.checkpoints.to_string()}}})
+            }
             ["jobs", id, "stop"] => {
                 self.jobs.insert(id.to_owned(), "FINISHED");
                 json!({"request-id": "r"})
@@ -65,6 +79,17 @@ impl Flink {
             _ => json!({}),
         };
         (200, found)
+    }
+
+    /// The values of an option in the last script.
+    fn options(&self, name: &str) -> Vec<String> {
+        let start = format!("'{name}' = '");
+        let rests = self.statements.split(&start).skip(1);
+        Vec::from_iter(rests.map(|it| it.split('\'').next().unwrap().to_owned()))
+    }
+
+    fn running(&self) -> usize {
+        self.jobs.values().filter(|it| **it == "RUNNING").count()
     }
 }
 
@@ -118,7 +143,7 @@ fn a_view_has_one_job_at_a_time_and_never_starts_over() {
     must(&(create("v") + "RESTART v; PAUSE v"));
     assert_eq!(Vec::from_iter(flink().jobs.values()), [&"FINISHED"]);
     must("RESUME v");
-    crate::connect::until("a second job", || flink().starts.len() == 2);
+    until("a second job", || flink().starts.len() == 2);
     must("DROP MATERIALIZED VIEW v");
     assert_eq!(Vec::from_iter(flink().jobs.values()), [&"FINISHED"; 2]);
 
@@ -128,4 +153,126 @@ fn a_view_has_one_job_at_a_time_and_never_starts_over() {
     check_error(&node, "RESTART w", "Flink has lost job");
     must("DROP MATERIALIZED VIEW w");
     assert_eq!(flink().starts, [Value::Null, "saved".into(), Value::Null]);
+}
+
+const TOTALS: &str = "CREATE SOURCE s (k TEXT, n BIGINT); INSERT INTO s VALUES ('a', 1);
+    CREATE MATERIALIZED VIEW v AS SELECT k, sum(n) AS n FROM s GROUP BY k;
+    CREATE MATERIALIZED VIEW w AS SELECT sum(n) AS n FROM v;";
+const TO_FLINK: &str = "CREATE OR REPLACE FORCE MATERIALIZED VIEW v WITH (engine = 'flink') AS SELECT k, sum(n) AS n FROM s GROUP BY k";
+
+fn start(dir: &Path, url: &str) -> Node {
+    let mut server = Node::server(dir, "127.0.0.1:0");
+    server.args(["--flink", url, "--flink-manager", url]);
+    let mut node = Node::spawn(server);
+    drop(node.listen());
+    node
+}
+
+/// Adds 1 to the input, and checks the total at the end of both views.
+fn check_grows(node: &Node, total: i64) {
+    let script = "INSERT INTO s VALUES ('a', 1); SELECT n FROM w";
+    check(node, script, &[&format!(r#"{{"n":{total}}}"#)]);
+}
+
+fn begin(node: &Node, statement: &str) -> Child {
+    let mut command = node.command(&["sql", "-e", statement]);
+    command.stderr(Stdio::null()).spawn().unwrap()
+}
+
+/// Does the work of Flink's last job: it writes a row, and commits the end of its input.
+fn catch_up(node: &Node, flink: &Mutex<Flink>, row: &str) {
+    let [topics, groups] =
+        ["topic", "properties.group.id"].map(|it| flink.lock().unwrap().options(it));
+    let done = node.run_with(&["produce", &topics[1], "--key-separator", "|"], row);
+    assert_eq!(done.code, Some(0), "{done:?}");
+    node.must(&format!(
+        "group reset {} --topic {} --to-latest --yes",
+        groups[0], topics[0]
+    ));
+}
+
+#[test]
+fn a_node_without_flink_keeps_the_old_view() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    check(&node, TOTALS, &[]);
+    check_error(&node, TO_FLINK, "no worker is connected to Flink");
+    check_grows(&node, 2);
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn the_old_view_serves_until_flink_has_caught_up() {
+    let (dir, shared) = (tempfile::tempdir().unwrap(), Arc::<Mutex<Flink>>::default());
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let (url, flink) = (serve(shared.clone(), &runtime), || shared.lock().unwrap());
+    let node = start(dir.path(), &url);
+    check(&node, TOTALS, &[]);
+
+    flink().refuses = true;
+    check_error(&node, TO_FLINK, "Flink refuses the script");
+    check_grows(&node, 2);
+    *flink() = Flink {
+        is_down: true,
+        ..Flink::default()
+    };
+    check_error(&node, TO_FLINK, "returned status 503");
+    check_grows(&node, 3);
+    flink().is_down = false;
+
+    let mut cancelled = begin(&node, TO_FLINK);
+    until("the first job", || flink().running() == 1);
+    check(&node, "CANCEL v", &[]);
+    assert!(!cancelled.wait().unwrap().success());
+    assert_eq!(flink().running(), 0);
+
+    let mut interrupted = begin(&node, TO_FLINK);
+    until("the second job", || flink().running() == 1);
+    check_grows(&node, 4);
+    node.kill();
+    interrupted.kill().unwrap();
+    interrupted.wait().unwrap();
+    let node = start(dir.path(), &url);
+    check_grows(&node, 5);
+    catch_up(&node, &shared, r#"{"k":"a"}|{"k":"a","n":50}"#);
+    check(
+        &node,
+        &format!("{TO_FLINK}; SELECT n FROM w"),
+        &[r#"{"n":50}"#],
+    );
+    assert_eq!(flink().starts, [Value::Null, Value::Null, "saved".into()]);
+    assert_eq!(flink().options("topic"), ["s", "v", "dlq.v"]);
+
+    check(&node, &TO_FLINK.replace("WITH (engine = 'flink')", ""), &[]);
+    assert_eq!(flink().running(), 0);
+    check_grows(&node, 6);
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_reader_on_flink_is_proven_before_it_starts_anew() {
+    let (dir, shared) = (tempfile::tempdir().unwrap(), Arc::<Mutex<Flink>>::default());
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let (url, flink) = (serve(shared.clone(), &runtime), || shared.lock().unwrap());
+    let node = start(dir.path(), &url);
+    let create = "CREATE MATERIALIZED VIEW f WITH (engine = 'flink') AS SELECT k, n FROM v";
+    assert_eq!(sql(&node, &[], &format!("{TOTALS} {create}")).code, Some(0));
+    catch_up(&node, &shared, r#"{"k":"a"}|{"k":"a","n":1}"#);
+    let rows = || sql(&node, &[], "SELECT n FROM v; SELECT n FROM f").out;
+
+    let replace = "CREATE OR REPLACE FORCE MATERIALIZED VIEW v AS SELECT k, sum(n) * 2 AS n FROM s GROUP BY k";
+    flink().refuses = true;
+    check_error(&node, replace, "Flink refuses the script");
+    assert_eq!((rows(), flink().running()), ("1\n1\n".to_owned(), 1));
+    flink().refuses = false;
+
+    let mut replacing = begin(&node, replace);
+    until("both jobs", || flink().running() == 2);
+    let built = "consume mainstem.v.next.rows --from-beginning --until-end";
+    until("the new input", || node.run(built).lines().len() == 1);
+    catch_up(&node, &shared, r#"{"k":"a"}|{"k":"a","n":2}"#);
+    assert!(replacing.wait().unwrap().success());
+    assert_eq!(flink().starts, [const { Value::Null }; 3]);
+    assert_eq!(flink().options("topic"), ["v", "f", "dlq.f"]);
+    assert_eq!((rows(), flink().running()), ("2\n".to_owned(), 1));
 }

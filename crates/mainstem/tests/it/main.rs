@@ -107,6 +107,9 @@ mod sql_jobs;
 mod sql_live;
 #[cfg(feature = "products")]
 mod sql_processes;
+#[cfg(feature = "products")]
+mod sql_rights;
+#[cfg(feature = "products")]
 mod sql_statements;
 #[cfg(feature = "products")]
 mod sql_time;

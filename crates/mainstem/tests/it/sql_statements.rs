@@ -82,6 +82,61 @@ fn a_replacement_rebuilds_its_readers() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_replacement_names_what_it_would_lose() {
+    let dir = tempfile::tempdir().unwrap();
+    play(dir.path(), include_str!("sql_statements/losses.txt"));
+    let copy = rusqlite::Connection::open(dir.path().join("live.db")).unwrap();
+    let rows = copy.query_row("SELECT group_concat(k || n) FROM copy", [], |row| {
+        row.get(0)
+    });
+    assert_eq!(rows, Ok("b7".to_owned()));
+}
+
+#[test]
+fn a_field_without_a_column_is_named() {
+    let dir = tempfile::tempdir().unwrap();
+    let (long, many) = (
+        "q".repeat(129),
+        (0..200).map(|at| format!(r#","c{at}":{at}"#)),
+    );
+    let record = format!(r#"{{"a\nb":5,"{long}":6{}}}"#, String::from_iter(many));
+    let warnings = r#"~ "a\nb", because its name has a line break
+~ because its name has more than 128 bytes
+~ "c198" and all later fields"#;
+    let sink = |name| {
+        format!(
+            "> CREATE SINK {name} FROM t WITH (connector = 'sqlite', path = 'DIR/{name}.db')\n{warnings}"
+        )
+    };
+    let steps = [
+        format!("$ produce t --format json < {record}\n{warnings}"),
+        format!("> SELECT * FROM t LIMIT 0\n{warnings}"),
+        sink("first"),
+        sink("second"),
+        format!("> CREATE MATERIALIZED VIEW v AS SELECT * FROM t\n{warnings}"),
+        format!("$ reconcile second\n! can't tell\n{warnings}"),
+    ];
+    let node = play(dir.path(), &steps.join("\n"));
+    let declared = format!(
+        "CREATE SOURCE d (\"a\nb\" INT, {long} INT, c199 INT) WITH (topic = 't'); SELECT * FROM d"
+    );
+    assert_eq!(node.run_with(&["sql"], &declared).out, "5\t6\t199\n");
+}
+
+#[test]
+fn a_binary_key_has_one_spelling() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    let records = "\0\0\0\0\0\0\0\x01|{\"n\":1}\na\x01é|{\"n\":2}\n";
+    node.run_with(&["produce", "t", "--key-separator", "|"], records);
+    let rows = [r#"{"k":"\\x0000000000000001"}"#, r#"{"k":"a\u0001é"}"#];
+    crate::sql::check(&node, "SELECT _key AS k FROM t", &rows);
+    let view = "CREATE MATERIALIZED VIEW v AS SELECT _key AS k FROM t; SELECT k FROM v";
+    crate::sql::check(&node, view, &rows);
+}
+
+#[test]
 fn names_can_be_changed_dropped_and_used_again() {
     let dir = tempfile::tempdir().unwrap();
     play(dir.path(), include_str!("sql_statements/names.txt"));

@@ -40,17 +40,20 @@ type Result<T> = std::result::Result<T, HandoverError>;
 pub struct Side {
     pub job: Job,
     pub rows: Str,
+    /// If not, a topic with that name isn't the view's.
+    pub has_late_topic: bool,
 }
 
 impl Side {
-    fn topics(&self) -> [Str; 4] {
-        let job = &self.job;
-        [
-            job.state_topic(),
-            self.rows.clone(),
-            job.dead_letters.clone(),
-            job.late_topic(),
-        ]
+    /// The topics for its dead letters and its late records.
+    fn side_topics(&self) -> Vec<Str> {
+        let late = self.has_late_topic.then(|| self.job.late_topic());
+        Vec::from_iter([self.job.dead_letters.clone()].into_iter().chain(late))
+    }
+
+    /// All its topics except for the state. Two sides of a view have them in the same order.
+    pub fn topics(&self) -> Vec<Str> {
+        [vec![self.rows.clone()], self.side_topics()].concat()
     }
 }
 
@@ -83,6 +86,7 @@ struct Versions {
 }
 
 impl Claim {
+    /// It reads and writes with the rights of `cluster`. See [`crate::grants::handover_grants`].
     pub async fn new(cluster: &Cluster, job: &Job) -> Result<Self> {
         let id = job.id();
         let claim = async |timeout| {
@@ -116,8 +120,8 @@ impl Claim {
     }
 
     async fn write(&mut self, what: &Handover<'_>) -> Result<()> {
-        let ([state, rows, sides @ ..], [own_state, own_rows, own_sides @ ..]) =
-            (what.from.topics(), what.to.topics());
+        let [(state, rows, sides), (own_state, own_rows, own_sides)] = [what.from, what.to]
+            .map(|it| (it.job.state_topic(), it.rows.clone(), it.side_topics()));
         let cluster = self.cluster.clone();
         cluster
             .create_topic_if_missing(&new_state_topic(&own_state))

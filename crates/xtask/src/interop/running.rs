@@ -75,10 +75,6 @@ impl Run {
         }
     }
 
-    pub fn is_over(&mut self) -> Result<bool> {
-        Ok(self.process.0.try_wait()?.is_some())
-    }
-
     pub fn kill(&mut self) -> Result<()> {
         self.process.0.kill()?;
         self.process.0.wait()?;

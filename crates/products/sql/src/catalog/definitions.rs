@@ -22,7 +22,7 @@ use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::Kind;
 use serde::{Deserialize, Serialize};
 
-use next::{Next, Role};
+use next::{Next, Phase, Role};
 pub(crate) use store::Definitions;
 
 /// The topic with all definitions. It is also the transactional id of those who change it.
@@ -223,6 +223,11 @@ impl Definition {
         self.uses().chain(next)
     }
 
+    /// True while a replacement waits for the end of its job on Flink. Only a paused supervisor can stop that job.
+    pub(crate) fn is_leaving_flink(&self) -> bool {
+        self.is_on_flink && (self.next.as_ref()).is_some_and(|it| it.phase == Phase::Draining)
+    }
+
     /// Why its job must not run, if a replacement holds it.
     pub(crate) fn hold(&self) -> Option<String> {
         let name = self.waits_for.as_ref()?;
@@ -265,7 +270,8 @@ impl Definition {
 
     /// True if its job connects to another system.
     pub(crate) fn reaches_outside(&self) -> bool {
-        self.kind == Kind::Sink || self.is_on_flink || self.calls_services
+        let moves = (self.next.as_ref()).is_some_and(|it| it.definition.is_on_flink);
+        self.kind == Kind::Sink || self.is_on_flink || self.calls_services || moves
     }
 
     /// True if a query for `name` gets other rows than those of the topic with that name.

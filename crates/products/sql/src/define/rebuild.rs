@@ -23,8 +23,10 @@ pub(crate) struct Step {
     pub(crate) query: Option<Query>,
     /// The table that a sink empties, in words.
     pub(crate) emptied: Option<String>,
-    /// Whether the new version is built beside the old one. A job on Flink can't hand its state over, so then the old rows go first.
-    pub(crate) is_beside: bool,
+    /// The user whose rights the switch has.
+    pub(crate) author: Option<String>,
+    /// Flink's state has the offsets of its inputs. So a view on Flink that reads a rebuilt one can't keep its state, and neither can its readers.
+    pub(crate) starts_anew: bool,
 }
 
 impl Step {
@@ -42,7 +44,9 @@ impl Step {
     /// The same if that topic is emptied. It gets only the difference if its old records stay readable, and new ones can replace them.
     pub(crate) fn renewed(&self) -> Option<&str> {
         let (old, new) = self.old.schema.as_ref().zip(self.new.schema.as_ref())?;
-        let can_correct = self.is_beside
+        // Flink spells keys in its own way, so the deletion of an old key could remove a new row.
+        let can_correct = !(self.old.is_on_flink || self.new.is_on_flink || self.starts_anew)
+            && self.old.waits_for.is_none()
             && (old.is_table() && new.is_table())
             && (old.format == new.format && old.has_room_for(new))
             && old.columns.iter().all(|it| is_readable(it, new));
@@ -115,9 +119,6 @@ pub(crate) fn plan(
     let affected = affected(name, before);
     let mut after = before.without(|other| affected.iter().any(|(name, _)| *name == other));
     let mut steps: Vec<Step> = Vec::new();
-    let mut is_beside = affected
-        .iter()
-        .all(|(_, old)| !old.is_on_flink && old.waits_for.is_none());
     for (other, old) in affected {
         before.check_readable(other)?;
         let blocked = |error: SqlError| {
@@ -133,10 +134,17 @@ pub(crate) fn plan(
             Some(new) => (new, None),
             None => again(old, &after).map_err(blocked)?,
         };
-        is_beside &= !new.is_on_flink;
         if old.is_held && new.is_on_flink {
-            (new.is_held, new.is_paused) = (true, true);
+            let message =
+                format!("a drill has paused {other}, so Flink can't build its new version");
+            return Err(SqlError::new(message).hint("leave out engine = 'flink'"));
         }
+        let is_input = |step: &&Step| {
+            let mut inputs = new.reads.iter().filter_map(|it| after.topic_of(it));
+            inputs.any(|topic| (step.query.as_ref()).is_some_and(|it| it.result.topic == topic))
+        };
+        let mut rebuilt = steps.iter().filter(is_input);
+        let starts_anew = query.is_some() && rebuilt.any(|it| new.is_on_flink || it.starts_anew);
         let emptied = match old.kind {
             Kind::Sink => emptied(&mut new, (before, &after), &steps).map_err(blocked)?,
             _ => None,
@@ -148,7 +156,8 @@ pub(crate) fn plan(
             new,
             query,
             emptied,
-            is_beside,
+            author: old.owner.clone(),
+            starts_anew,
         });
     }
     Ok((steps, after))

@@ -36,7 +36,7 @@ impl Owners {
         catalog: &Catalog,
     ) -> Result<Rights, String> {
         let job = match &job.1.role {
-            // The statement has checked the rights for what it does.
+            // It connects as each step's author when it touches users' topics.
             Some(Role::Switches(..)) => return Ok(Rights::UNRESTRICTED),
             Some(Role::Builds(view)) => {
                 let next = catalog.get(view).and_then(|it| it.next.as_ref());
@@ -44,17 +44,26 @@ impl Owners {
             }
             None => job,
         };
-        let (owner, authority) = match (job.1.owner.as_deref(), self) {
+        let rights = self.rights(job.1.owner.as_deref())?;
+        check_job(&rights, job, catalog).map_err(|refusal| {
+            format!("its owner has lost a right: {refusal}; it continues when the right is back")
+        })?;
+        Ok(rights)
+    }
+
+    /// The rights of a stored user. Work without one has no limits.
+    pub(crate) fn rights(&self, owner: Option<&str>) -> Result<Rights, String> {
+        let (owner, authority) = match (owner, self) {
             (None, _) | (_, Self::OfNode(None)) => return Ok(Rights::UNRESTRICTED),
             (_, Self::Unknown) => return Err("this worker can't act as its owner".to_owned()),
             (Some(owner), Self::OfNode(Some(authority))) => (owner, authority.clone()),
         };
         let owner = Caller::parse(owner).ok_or("its owner can't be read")?;
-        let rights = Rights::of(Arc::new(Unaudited(authority)), owner, Surface::Console);
-        check_job(&rights, job, catalog).map_err(|refusal| {
-            format!("its owner has lost a right: {refusal}; it continues when the right is back")
-        })?;
-        Ok(rights)
+        Ok(Rights::of(
+            Arc::new(Unaudited(authority)),
+            owner,
+            Surface::Console,
+        ))
     }
 }
 

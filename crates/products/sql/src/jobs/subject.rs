@@ -60,6 +60,20 @@ impl Subject {
         Ok(Self::View(view.into()))
     }
 
+    pub(crate) fn into_view(self) -> Result<View, SqlError> {
+        match self {
+            Self::View(view) => Ok(*view),
+            Self::Sink(_) => Err(SqlError::new("this isn't a view")),
+        }
+    }
+
+    /// A view as it will run after its replacement.
+    pub(crate) fn successor(name: &str, catalog: &Catalog) -> Result<View, SqlError> {
+        let next = catalog.get(name).and_then(|it| it.next.as_ref());
+        let next = next.ok_or_else(|| SqlError::new(format!("{name} has no next version")))?;
+        Self::of((name, &next.definition), &catalog.after(&next.root.0))?.into_view()
+    }
+
     /// The next version of a view. It reads and writes the topics of the next versions, and has the same state as it will have later.
     fn next_version(name: &str, catalog: &Catalog) -> Result<Self, SqlError> {
         let missing = || SqlError::new(format!("{name} has no next version"));
@@ -71,16 +85,14 @@ impl Subject {
             catalog.after(&next.root.0),
             next.built.clone().ok_or_else(missing)?,
         );
-        let Self::View(mut view) = Self::of((name, &next.definition), &after)? else {
-            return Err(missing());
-        };
+        let mut view = Self::of((name, &next.definition), &after)?.into_view()?;
         let mut granted = vec![own.rows.clone(), own.dead_letters.clone()];
         granted.extend(next.definition.has_late_topic.then(|| late_topic(&own.job)));
         let (mut topics, mut ids) = (BTreeMap::new(), BTreeMap::new());
         for (other, _, next) in catalog.replaced(&next.root.0) {
             if let (Some(built), Some(topic)) = (&next.built, after.topic_of(other)) {
                 topics.insert(topic, built.rows.clone());
-                ids.insert(Job::new(other, &[]).id(), built.side().job.id());
+                ids.insert(Job::new(other, &[]).id(), Job::new(&built.job, &[]).id());
             }
         }
         let moved = |topic: &str| topics.get(topic).map_or(topic, String::as_str).to_owned();
@@ -97,7 +109,7 @@ impl Subject {
         let topic = std::mem::replace(&mut view.topic, own.rows);
         view.surroundings.beside = Some((topic, granted));
         (view.name, view.dead_letters, view.reconcile) = (own.job, own.dead_letters, None);
-        Ok(Self::View(view))
+        Ok(Self::View(view.into()))
     }
 }
 

@@ -1,23 +1,29 @@
 //! Takes a replacement through its [phases](Phase). It runs as a job, so it outlasts its session and its worker.
 //!
 //! Invariant: each phase can be repeated from its start. So after a crash or an error, it continues with the stored phase.
+//! It reads, writes and deletes users' topics only with the rights of the statement's author.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use mainstem_access::{Operation, Rights};
 use mainstem_client::{Cluster, ClusterOptions, LogTable, Renewal, when};
+use mainstem_exec::grants::handover_grants;
 use mainstem_exec::handover::{Claim, Handover, HandoverError};
 use mainstem_exec::topics;
 use mainstem_jobs::{Job, Place, Status, grow_topic};
 use mainstem_protocol::Str;
 use mainstem_syntax::error::SqlError;
 
+use super::owners::Owners;
 use super::report::{JobState, Report, read_reports};
-use super::traces;
+use super::subject::Subject;
+use super::{flink, traces};
 use crate::catalog::definitions::next::{Built, Next, Phase};
 use crate::catalog::definitions::{Catalog, Change, Definition, Definitions};
-use crate::limits::{CATCH_UP_TIME, DRAIN_TIME_MAX};
+use crate::catalog::permission::{allows_topic, check_job, require_topic};
+use crate::limits::{CATCH_UP_TIME, DRAIN_TIME_MAX, FLINK_OPERATION};
 
 /// The pause after an error.
 const RETRY: Duration = Duration::from_secs(1);
@@ -31,6 +37,7 @@ type Step<'a> = (&'a str, &'a Definition, &'a Next);
 
 pub(crate) async fn run(
     options: ClusterOptions,
+    owners: Owners,
     root: (String, u64),
     status: Arc<Status>,
 ) -> Result<(), SqlError> {
@@ -40,6 +47,8 @@ pub(crate) async fn run(
         let mut switch = Switch {
             definitions: Definitions::new(cluster.clone()),
             cluster,
+            options: options.clone(),
+            owners: owners.clone(),
             reports: None,
             root: root.clone(),
         };
@@ -59,6 +68,8 @@ pub(crate) async fn run(
 
 struct Switch {
     cluster: Cluster,
+    options: ClusterOptions,
+    owners: Owners,
     definitions: Definitions,
     reports: Option<LogTable>,
     root: (String, u64),
@@ -66,7 +77,7 @@ struct Switch {
 
 fn steps<'a>(catalog: &'a Catalog, root: &(String, u64)) -> Vec<Step<'a>> {
     let mut steps = catalog.replaced(&root.0);
-    steps.retain(|(.., next)| next.root == *root);
+    steps.retain(|(.., next)| next.root == *root && !next.is_cancelled);
     steps
 }
 
@@ -89,6 +100,18 @@ fn inputs<'a>(next: &'a Next, steps: &'a [Step<'a>], after: &'a Catalog) -> Vec<
     moved.collect()
 }
 
+/// How much longer a catch-up takes on Flink, which shows its progress only with checkpoints.
+fn checkpoint_time(steps: &[Step<'_>], after: &Catalog) -> Duration {
+    /// One may be in progress, one has the records, and one has the windows that they close.
+    const CHECKPOINTS: u64 = 3;
+    let on_flink = views(steps).filter(|(_, next, _)| next.definition.is_on_flink);
+    let intervals = on_flink.filter_map(|(name, next, _)| {
+        let view = Subject::of((name, &next.definition), after).and_then(Subject::into_view);
+        Some(view.ok()?.flink?.interval.unsigned_abs())
+    });
+    Duration::from_micros(CHECKPOINTS * intervals.sum::<u64>())
+}
+
 impl Switch {
     /// Completes the stored phase. Returns false once the replacement has ended.
     async fn advance(&mut self) -> Result<bool, SqlError> {
@@ -106,17 +129,29 @@ impl Switch {
             Phase::Building => {
                 let began = Instant::now();
                 self.catch_up(&steps, &after).await?;
-                if began.elapsed() <= CATCH_UP_TIME {
+                if began.elapsed() <= CATCH_UP_TIME + checkpoint_time(&steps, &after) {
+                    // Without the rights, the old version isn't even paused.
+                    self.renewals(&steps, &after).await?;
                     self.enter(phase, Phase::Draining).await?;
                 }
             }
             Phase::Draining => {
-                match tokio::time::timeout(DRAIN_TIME_MAX, self.drain(&steps, &after)).await {
-                    Ok(Ok(())) => self.commit(&steps).await?,
+                let has_savepoint =
+                    |(_, old, next): &Step<'_>| old.is_on_flink || next.definition.is_on_flink;
+                let limit = match steps.iter().any(has_savepoint) {
+                    true => DRAIN_TIME_MAX + checkpoint_time(&steps, &after) + FLINK_OPERATION,
+                    false => DRAIN_TIME_MAX,
+                };
+                let drained = async {
+                    self.drain(&steps, &after).await?;
+                    self.renewals(&steps, &after).await
+                };
+                match tokio::time::timeout(limit, drained).await {
+                    Ok(Ok(renewals)) => self.commit(&renewals).await?,
                     // The old version must not stand still for long.
                     ended => {
                         self.enter(phase, Phase::Building).await?;
-                        ended.unwrap_or(Ok(()))?;
+                        ended.ok().transpose()?;
                     }
                 }
             }
@@ -159,7 +194,7 @@ impl Switch {
     async fn prepare(&self, steps: &[Step<'_>]) -> Result<(), SqlError> {
         let cluster = &self.cluster;
         for (name, next, built) in views(steps) {
-            discard(cluster, next).await?;
+            discard(cluster, name, next).await?;
             let own = Built::of(name, &next.definition).rows;
             let settings: &[_] = match next
                 .definition
@@ -235,7 +270,12 @@ impl Switch {
         settles: bool,
     ) -> Result<(), SqlError> {
         let (Some(ends), began) = (ends, Instant::now()) else {
-            return Ok(());
+            return match next.definition.is_on_flink {
+                true => Err(SqlError::new(
+                    "Flink can't start while an input topic is missing",
+                )),
+                false => Ok(()),
+            };
         };
         let all = ends.values().sum::<i64>().unsigned_abs();
         loop {
@@ -268,10 +308,30 @@ impl Switch {
             .await?)
     }
 
+    /// Waits until the paused supervisor with this `run` has stopped its job on Flink.
+    async fn stop_on_flink(
+        &mut self,
+        job: &str,
+        run: (u64, u64),
+    ) -> Result<flink::Course, SqlError> {
+        let began = Instant::now();
+        let rests =
+            |it: Report| it.run == run && matches!(it.state, JobState::Paused | JobState::Failed);
+        while began.elapsed() < STOP && !self.report(job).await?.is_some_and(rests) {
+            tokio::time::sleep(GLANCE.0).await;
+        }
+        flink::await_rest(&self.cluster, job, FLINK_OPERATION).await
+    }
+
     /// Stops all jobs. Each new one has then read at least what the old one has, and all rows of the new ones before it.
     async fn drain(&mut self, steps: &[Step<'_>], after: &Catalog) -> Result<(), SqlError> {
         for (name, old, _) in steps.iter().filter(|(_, old, _)| old.is_job()) {
-            self.stop(name, Some(old.run())).await?;
+            // The job in the state of a drill is production's.
+            if old.is_on_flink && !old.is_held {
+                self.stop_on_flink(name, old.run()).await?;
+            } else {
+                self.stop(name, Some(old.run())).await?;
+            }
         }
         let mut goals = Vec::new();
         for (_, next, _) in views(steps) {
@@ -293,21 +353,60 @@ impl Switch {
                 })
                 .await?;
             }
-            self.stop(&built.job, None).await?;
+            if !next.definition.is_on_flink {
+                self.stop(&built.job, None).await?;
+            } else if !self
+                .stop_on_flink(&built.job, next.definition.run())
+                .await?
+                .is_saved()
+            {
+                let message =
+                    format!("Flink couldn't stop the new version of {name} with a savepoint");
+                return Err(SqlError::new(message));
+            }
             topics::wait_until_visible(&self.cluster, &built.rows).await?;
         }
         Ok(())
     }
 
-    /// Passes the point of no return.
-    async fn commit(&mut self, steps: &[Step<'_>]) -> Result<(), SqlError> {
-        let mut renewals: BTreeMap<&str, Vec<Renewal>> = BTreeMap::new();
-        for (name, _, next) in steps {
+    fn rights(&self, next: &Next) -> Result<Rights, SqlError> {
+        let rights = self.owners.rights(next.author.as_deref());
+        rights.map_err(SqlError::new)
+    }
+
+    /// The topics that the switch empties for each view. Fails unless the author still has the rights to finish the switch.
+    async fn renewals(
+        &self,
+        steps: &[Step<'_>],
+        after: &Catalog,
+    ) -> Result<BTreeMap<String, Vec<Renewal>>, SqlError> {
+        let mut renewals = BTreeMap::<_, Vec<_>>::new();
+        for &(name, old, next) in steps.iter().filter(|it| it.2.built.is_some()) {
+            let (rights, own) = (
+                self.rights(next)?,
+                renewals.entry(name.to_owned()).or_default(),
+            );
+            // One engine can't read the other's state, not even its tombstones.
+            if old.is_on_flink != next.definition.is_on_flink {
+                let state = Job::new(name, &[]).state_topic();
+                own.extend(Renewal::plan(&self.cluster, &state, &[]).await?);
+            }
+            check_job(&rights, (name, &next.definition), after)?;
             for (topic, changed) in &next.emptied {
-                let planned = Renewal::plan(&self.cluster, topic, changed).await?;
-                renewals.entry(name).or_default().extend(planned);
+                if after.topic_of(name) == Some(topic) {
+                    require_topic(&rights, Operation::Delete, topic)?;
+                }
+                // Old dead letters and late records stay if the author may not delete them.
+                if allows_topic(&rights, Operation::Delete, topic) {
+                    own.extend(Renewal::plan(&self.cluster, topic, changed).await?);
+                }
             }
         }
+        Ok(renewals)
+    }
+
+    /// Passes the point of no return.
+    async fn commit(&mut self, renewals: &BTreeMap<String, Vec<Renewal>>) -> Result<(), SqlError> {
         let now = when::now_ms();
         self.change(Phase::Draining, |name, old| {
             let mut new = old.in_phase(Some(Phase::Switching), now);
@@ -319,35 +418,72 @@ impl Switch {
         .await
     }
 
+    /// Gives a view the rows and the state that were built for it. Returns a client with its author's rights, or `None` if the switch has ended.
+    async fn take_over(
+        &mut self,
+        (name, old, next): Step<'_>,
+        handover: &Handover<'_>,
+    ) -> Result<Option<Cluster>, SqlError> {
+        let (cluster, job) = (self.cluster.clone(), &handover.to.job);
+        let failed = |error: HandoverError| SqlError::new(error.to_string());
+        let grants = handover_grants(handover, next.built == Some(Built::beside(name)));
+        let user = Cluster::connect(self.options.working_for(&self.rights(next)?, grants)).await?;
+        let mut claim = Claim::new(&user, job).await.map_err(failed)?;
+        // If the switch ends after this check, the new job fences the claim.
+        let now = self.definitions.catalog().await?;
+        if now
+            .get(name)
+            .and_then(|it| it.next.as_deref())
+            .is_none_or(|it| it.root != self.root)
+        {
+            return Ok(None);
+        }
+        if old.is_on_flink {
+            flink::clean_up(&cluster, name, old.number).await?;
+        }
+        for renewal in &next.renewals {
+            renewal.apply(&cluster, &user).await?;
+        }
+        if next.starts_anew {
+            discard(&cluster, name, next).await?;
+            traces::delete_state(&cluster, name).await?;
+        } else {
+            claim.hand_over(handover).await.map_err(failed)?;
+            traces::delete_offsets(&cluster, job).await?;
+        }
+        Ok(Some(user))
+    }
+
     async fn switch(&mut self, steps: &[Step<'_>], after: &Catalog) -> Result<(), SqlError> {
         let (cluster, mut copies) = (self.cluster.clone(), BTreeMap::<Str, Str>::new());
-        let failed = |error: HandoverError| SqlError::new(error.to_string());
-        for (name, next, built) in views(steps) {
+        let mut copied = Vec::new();
+        for step @ (name, _, next) in steps {
+            let (Some(built), view) = (&next.built, &next.definition) else {
+                continue;
+            };
             // After a RENAME, this is the view's old job.
             self.stop(&built.job, None).await?;
-            let (from, to) = (built.side(), Built::of(name, &next.definition).side());
-            let mut claim = Claim::new(&cluster, &to.job).await.map_err(failed)?;
-            // If the switch ends after this check, the new job fences the claim.
-            if self::steps(&self.definitions.catalog().await?, &self.root).len() != steps.len() {
-                return Ok(());
-            }
-            for renewal in &next.renewals {
-                renewal.apply(&cluster, &cluster).await?;
-            }
+            let (from, to) = (built.side(view), Built::of(name, view).side(view));
             let handover = Handover {
                 from: &from,
                 to: &to,
-                has_keys: next
-                    .definition
-                    .schema
-                    .as_ref()
-                    .is_some_and(|it| it.is_table()),
+                has_keys: view.schema.as_ref().is_some_and(|it| it.is_table()),
                 inputs: &copies,
                 number: self.root.1,
             };
-            claim.hand_over(&handover).await.map_err(failed)?;
-            traces::delete_offsets(&cluster, &to.job).await?;
+            let Some(user) = self.take_over(*step, &handover).await? else {
+                return Ok(());
+            };
+            let mut topics = from.topics();
+            topics.retain(|it| !to.topics().contains(it));
+            copied.push((user, &built.job, topics));
             copies.insert(from.rows, to.rows);
+        }
+        for (user, job, topics) in copied {
+            traces::delete_state(&cluster, job).await?;
+            for topic in topics {
+                traces::delete_topic(&user, &topic).await?;
+            }
         }
         let mut refilled = BTreeMap::new();
         for (name, _, next) in steps {
@@ -360,7 +496,6 @@ impl Switch {
                 traces::delete_state(&cluster, name).await?;
                 refilled.insert(*name, topics::find(&cluster, input).await?.id);
             }
-            discard(&cluster, next).await?;
         }
         let root = &self.root;
         let decide = async |catalog: &Catalog| -> Result<Vec<Change>, SqlError> {
@@ -377,22 +512,20 @@ impl Switch {
     }
 }
 
-/// Deletes what the job of a next version has written, except for the topics that the view itself uses.
-pub(crate) async fn discard(cluster: &Cluster, next: &Next) -> Result<(), SqlError> {
-    let Some(built) = &next.built else {
+/// Deletes what the job of a next version has written. After a `RENAME`, that job is the view's old one, and its topics may have the only copy of the rows.
+pub(crate) async fn discard(cluster: &Cluster, name: &str, next: &Next) -> Result<(), SqlError> {
+    let (Some(built), view) = (&next.built, &next.definition) else {
         return Ok(());
     };
-    let (job, view) = (built.side().job, &next.definition);
-    cluster.fence_producer(&job.id()).await?;
+    let side = built.side(view);
+    cluster.fence_producer(&side.job.id()).await?;
+    if view.is_on_flink {
+        flink::clean_up(cluster, name, view.number).await?;
+    }
     traces::delete_state(cluster, &built.job).await?;
-    let late = view.has_late_topic.then(|| job.late_topic());
-    let kept = Built::of("", view);
-    for topic in [&*built.rows, &*built.dead_letters]
-        .into_iter()
-        .chain(late.as_deref())
-    {
-        if topic != kept.rows && topic != kept.dead_letters {
-            traces::delete_topic(cluster, topic).await?;
+    if *built == Built::beside(name) {
+        for topic in side.topics() {
+            traces::delete_topic(cluster, &topic).await?;
         }
     }
     Ok(())

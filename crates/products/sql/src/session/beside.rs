@@ -1,21 +1,39 @@
 //! Starts, follows and cancels a replacement that builds the new versions beside the old ones. A job does the rest: see [`crate::jobs::switch`].
 
 use std::collections::BTreeMap;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use mainstem_client::{Cluster, when};
+use mainstem_client::{Cluster, OffsetSpec, when};
+use mainstem_rows::schema::TopicSchema;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::Name;
 
 use super::replace::{changed_settings, check_inputs_unchanged};
 use super::store::new_sources;
 use super::undeclared::Inferred;
-use super::{GLANCE, Outcome, Session, missing};
+use super::{GLANCE, Outcome, Session, missing, places, retention};
 use crate::catalog::definitions::next::{Built, Next, Phase, switch_job};
 use crate::catalog::definitions::{Catalog, Change, Definition};
 use crate::catalog::permission::{Refusal, check_drop};
 use crate::define::rebuild::Step;
-use crate::jobs::switch;
+use crate::jobs::report::{JobState, Report};
+use crate::jobs::{flink, switch};
+use crate::limits::{FLINK_FIRST_CONTACT, OBSTACLE_TIME_MAX};
+
+/// When a replacement first had an obstacle, and when last. Retries make an obstacle come and go, so only a long pause resets this.
+#[derive(Default)]
+struct Hindered(Option<(Instant, Instant)>);
+
+impl Hindered {
+    /// Notes an obstacle, and returns for how long there have been some.
+    fn note(&mut self) -> Duration {
+        let now = Instant::now();
+        let recent = self.0.filter(|(_, last)| now - *last < OBSTACLE_TIME_MAX);
+        let first = recent.map_or(now, |(first, _)| first);
+        self.0 = Some((first, now));
+        now - first
+    }
+}
 
 impl Session {
     /// Stores the next versions.
@@ -36,6 +54,9 @@ impl Session {
                 built: step.query.as_ref().map(|_| Built::beside(&step.name)),
                 emptied,
                 refills: step.emptied.is_some(),
+                author: step.author.clone(),
+                starts_anew: step.starts_anew,
+                held_for: step.old.waits_for.clone(),
                 ..Next::new((name.to_owned(), 0), step.new.clone(), when::now_ms())
             });
             // A view that keeps its topic must not get other settings before the switch.
@@ -91,7 +112,7 @@ impl Session {
 
     /// Returns the jobs that have new definitions now. If a next version fails, this cancels the replacement.
     pub(super) async fn await_switch(&mut self, root: &str) -> Result<Vec<String>, SqlError> {
-        let (began, mut first) = (Instant::now(), None);
+        let (began, mut first, mut hindered) = (Instant::now(), None, Hindered::default());
         loop {
             let all = self.connected().await?.definitions.catalog().await?;
             let steps = all.replaced(root);
@@ -100,20 +121,50 @@ impl Session {
             };
             let names = steps.iter().map(|(name, ..)| (*name).to_owned());
             first.get_or_insert((next.definition.number, names.collect()));
+            if next.is_cancelled {
+                let error =
+                    SqlError::new(format!("somebody is cancelling the replacement of {root}"));
+                return Err(error.hint(format!("if that was interrupted: CANCEL {root}")));
+            }
             let reports = self.reports().await?;
+            let obstacle = obstacle(root, &steps, &reports);
+            let duration = obstacle
+                .as_ref()
+                .map_or(Duration::ZERO, |_| hindered.note());
             for (name, _, next) in &steps {
-                let report = next.built.as_ref().and_then(|it| reports.get(&it.job));
-                let report = report.filter(|it| it.run == next.definition.run());
-                if let Some(cause) = report.and_then(|it| it.failure()) {
+                if let Some(cause) = self.failure_of(next, &reports, duration).await? {
                     self.abandon(root).await?;
                     let error =
                         SqlError::new(format!("the new version of {name} has failed: {cause}"));
                     return Err(error.hint("nothing has changed, and the old version runs on"));
                 }
             }
+            if let Some(cause) = obstacle.filter(|_| duration > OBSTACLE_TIME_MAX) {
+                let error = SqlError::new(format!("{root} isn't replaced yet: {cause}"));
+                return Err(error.hint("it continues once that is mended; see SHOW JOBS"));
+            }
             self.provide_worker(root, began).await?;
             tokio::time::sleep((began.elapsed() / 20).clamp(GLANCE, 25 * GLANCE)).await;
         }
+    }
+
+    /// Why a next version won't catch up. One that Flink has never accepted has nothing to lose, so it gets only a short time to retry.
+    async fn failure_of(
+        &mut self,
+        next: &Next,
+        reports: &BTreeMap<String, Report>,
+        hindered: Duration,
+    ) -> Result<Option<String>, SqlError> {
+        let Some((built, report)) = next.built.as_ref().zip(report_of(next, reports)) else {
+            return Ok(None);
+        };
+        let is_unanswered = next.definition.is_on_flink
+            && report.state == JobState::Retrying
+            && hindered > FLINK_FIRST_CONTACT
+            && flink::is_untried(&self.connected().await?.cluster, &built.job).await?;
+        let cause = report.failure();
+        let cause = cause.or(report.problem.as_deref().filter(|_| is_unanswered));
+        Ok(cause.map(|it| it.trim_end_matches("; retrying").to_owned()))
     }
 
     pub(super) async fn cancel(&mut self, name: &Name) -> Result<Outcome, SqlError> {
@@ -136,7 +187,7 @@ impl Session {
     /// Ends a replacement with the old versions, and deletes the new ones.
     async fn abandon(&mut self, root: &str) -> Result<(), SqlError> {
         let rights = self.rights.clone();
-        let decide = async |catalog: &Catalog| -> Result<Vec<Change>, SqlError> {
+        let end = |catalog: &Catalog, is_final: bool| -> Result<Vec<Change>, SqlError> {
             let mut changes = Vec::new();
             for (name, old, next) in catalog.replaced(root) {
                 check_drop(&rights, root, &next.definition)?;
@@ -145,7 +196,10 @@ impl Session {
                         "{root} is switching to its new version already"
                     )));
                 }
-                changes.push((name.to_owned(), Some(old.in_phase(None, 0))));
+                let phase = (!is_final).then(|| next.phase.min(Phase::Building));
+                let mut old = old.in_phase(phase, when::now_ms());
+                old.next.iter_mut().for_each(|it| it.is_cancelled = true);
+                changes.push((name.to_owned(), Some(old)));
             }
             match changes.is_empty() {
                 true => Err(SqlError::new(format!(
@@ -154,19 +208,101 @@ impl Session {
                 false => Ok(catalog.with_unused_sources(changes)),
             }
         };
-        let definitions = &mut self.connected().await?.definitions;
-        let before = definitions.catalog().await?;
-        decide(&before).await?;
-        definitions.change(decide).await?;
+        let before = self.connected().await?.definitions.catalog().await?;
+        end(&before, true)?;
+        let mut on_flink = before.replaced(root);
+        // The job in the state of a drill is production's.
+        on_flink.retain(|(_, old, next)| next.definition.is_on_flink && !old.is_held);
+        if !on_flink.is_empty() {
+            let pause = async |catalog: &Catalog| end(catalog, false);
+            self.connected().await?.definitions.change(pause).await?;
+        }
+        for built in on_flink.iter().filter_map(|(.., next)| next.built.as_ref()) {
+            self.await_pause_on_flink(&built.job).await?;
+        }
+        let remove = async |catalog: &Catalog| end(catalog, true);
+        self.connected().await?.definitions.change(remove).await?;
         self.await_removal(&switch_job(root)).await?;
-        for (.., next) in before.replaced(root) {
+        for (name, _, next) in before.replaced(root) {
             if let Some(built) = &next.built {
                 self.await_removal(&built.job).await?;
-                switch::discard(&self.connected().await?.cluster, next).await?;
+                switch::discard(&self.connected().await?.cluster, name, next).await?;
             }
         }
         Ok(())
     }
+}
+
+fn report_of<'a>(next: &Next, reports: &'a BTreeMap<String, Report>) -> Option<&'a Report> {
+    let report = reports.get(&next.built.as_ref()?.job);
+    report.filter(|it| it.run == next.definition.run())
+}
+
+/// The problem of the switch, or of a job on Flink that it waits for.
+fn obstacle<'a>(
+    root: &str,
+    steps: &[(&str, &Definition, &Next)],
+    reports: &'a BTreeMap<String, Report>,
+) -> Option<&'a str> {
+    let on_flink = steps.iter().flat_map(|(name, old, next)| {
+        let new = report_of(next, reports).filter(|_| next.definition.is_on_flink);
+        let old = reports.get(*name).filter(|_| old.is_leaving_flink());
+        new.into_iter().chain(old)
+    });
+    let mut all = on_flink.filter(|it| it.state != JobState::Running);
+    let switch = reports.get(&switch_job(root));
+    let switch = switch.filter(|it| it.state == JobState::Retrying);
+    all.find_map(|it| it.problem.as_deref())
+        .or_else(|| switch?.problem.as_deref())
+}
+
+/// The rows that a name has after the steps.
+pub(super) fn new_rows<'a>(
+    name: &str,
+    steps: &'a [Step],
+    all: &'a Catalog,
+) -> Option<&'a TopicSchema> {
+    let own = steps.iter().find(|it| it.name == name);
+    own.map(|it| &it.new).or(all.get(name))?.schema.as_ref()
+}
+
+/// True if one of the steps computes this topic.
+pub(super) fn is_built(topic: &str, steps: &[Step]) -> bool {
+    let mut queries = steps.iter().filter_map(|it| it.query.as_ref());
+    queries.any(|it| it.result.topic == topic)
+}
+
+/// What a job that starts over can't read again, as items of the confirmation.
+pub(super) async fn losses(
+    cluster: &Cluster,
+    step: &Step,
+    steps: &[Step],
+    all: &Catalog,
+) -> Result<Vec<String>, SqlError> {
+    let (name, mut losses) = (&step.name, Vec::new());
+    for rows in step
+        .new
+        .reads
+        .iter()
+        .filter_map(|it| new_rows(it, steps, all))
+    {
+        let (topic, places) = (&rows.topic, places(cluster, &rows.topic).await?);
+        if places.is_empty() || is_built(topic, steps) {
+            continue;
+        }
+        let starts = cluster.offsets(&places, OffsetSpec::Earliest).await?;
+        if starts.values().any(|start| *start > 0) {
+            losses.push(format!(
+                "lose what {name} got from records that topic {topic} no longer has"
+            ));
+        } else if !rows.is_table() && retention::compacts(cluster, topic).await? {
+            // Compaction doesn't move the start, so nothing shows whether it has removed records.
+            losses.push(format!(
+                "lose what {name} got from records that compaction may have removed from topic {topic}"
+            ));
+        }
+    }
+    Ok(losses)
 }
 
 /// The inputs from which a new version can't get all rows, as items of the confirmation.
@@ -178,6 +314,9 @@ pub(super) async fn gaps(
     let (mut gaps, own) = (Vec::new(), |name: &str| {
         steps.iter().find(|it| it.name == name)
     });
+    for step in steps.iter().filter(|it| it.starts_over()) {
+        gaps.extend(losses(cluster, step, steps, all).await?);
+    }
     for step in steps.iter().filter(|it| it.query.is_some()) {
         let name = &step.name;
         for input in &step.new.reads {

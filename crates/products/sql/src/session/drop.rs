@@ -103,7 +103,7 @@ impl Session {
         self.audit("sql.drop", &name.text, Some(&found.statement), None);
         self.clean_up_after_flink(&name.text, found).await?;
         if let Some(next) = &found.next {
-            switch::discard(&self.connected().await?.cluster, next).await?;
+            switch::discard(&self.connected().await?.cluster, &name.text, next).await?;
         }
         match found.is_job() {
             true => self.remove_state(name).await,

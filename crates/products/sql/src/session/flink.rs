@@ -1,15 +1,13 @@
-//! Stops a view on Flink before it is dropped or replaced. Its job doesn't end with a worker, and would go on writing.
+//! Stops a view on Flink before it is dropped. Its job doesn't end with a worker, and would go on writing.
 
 use std::time::Instant;
 
-use mainstem_client::LogTable;
-use mainstem_jobs::Job;
 use mainstem_syntax::error::SqlError;
 
 use super::jobs::STOP;
 use super::{GLANCE, Session};
 use crate::catalog::definitions::Definition;
-use crate::jobs::flink::{Course, clean_up};
+use crate::jobs::flink::{await_rest, clean_up};
 use crate::jobs::report::JobState;
 use crate::limits::FLINK_WAIT;
 
@@ -29,6 +27,11 @@ impl Session {
             ..found
         })
         .await?;
+        self.await_pause_on_flink(name).await
+    }
+
+    /// Waits until the supervisor of a paused job has stopped it.
+    pub(super) async fn await_pause_on_flink(&mut self, name: &str) -> Result<(), SqlError> {
         let began = Instant::now();
         // After this, no supervisor submits a new job.
         while began.elapsed() < STOP
@@ -44,35 +47,8 @@ impl Session {
     }
 
     pub(super) async fn await_end_on_flink(&mut self, name: &str) -> Result<(), SqlError> {
-        let (cluster, topic) = (
-            &self.connected().await?.cluster,
-            Job::new(name, &[]).state_topic(),
-        );
-        if cluster.find_topic(&topic).await?.is_none() {
-            return Ok(());
-        }
-        let state = LogTable::open(cluster, &topic)
-            .await
-            .map_err(|error| SqlError::new(error.to_string()))?;
-        let began = Instant::now();
-        loop {
-            let course = Course::read(&state).map_err(|error| {
-                SqlError::new(format!("the state of {name} can't be read: {error}"))
-            })?;
-            match course.active_job() {
-                None => return Ok(()),
-                Some(_) if began.elapsed() < FLINK_WAIT => tokio::time::sleep(GLANCE).await,
-                Some(job) => {
-                    let hint = format!(
-                        "see SHOW JOBS, and try again; if that Flink is gone for good, first: mainstem topic delete {topic}"
-                    );
-                    return Err(SqlError::new(format!(
-                        "{name} is paused, but Flink hasn't stopped its job {job} yet"
-                    ))
-                    .hint(hint));
-                }
-            }
-        }
+        let cluster = &self.connected().await?.cluster;
+        await_rest(cluster, name, FLINK_WAIT).await.map(drop)
     }
 
     /// Call it only once the view can't be resumed.

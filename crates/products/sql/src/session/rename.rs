@@ -52,7 +52,10 @@ impl Session {
                     name.text
                 )));
             }
-            let (new, readers) = renamed((&name.text, old), &to.text, all)?;
+            let (mut new, readers) = renamed((&name.text, old), &to.text, all)?;
+            if let Some(next) = &mut new.next {
+                next.author = rights.caller().map(ToString::to_string);
+            }
             check_new(
                 &rights,
                 (&to.text, &new),
@@ -68,7 +71,13 @@ impl Session {
             .expect("the second change has the new name");
         let hiding = check_new_name(&cluster, &rights, &to.text, new).await?;
         let mut done = format!("renamed {} to {}", name.text, to.text);
-        let (from, into) = (Built::of("", old), Built::of("", new));
+        let (from, into) = (Built::of(&name.text, old), Built::of(&to.text, new));
+        if old.is_job() {
+            let (from, into) = (from.side(old).topics(), into.side(new).topics());
+            for topic in from.iter().filter(|it| !into.contains(it)) {
+                self.check_movable(&cluster, topic).await?;
+            }
+        }
         if old.is_job() && from.rows != into.rows {
             self.create_copy(&cluster, (&from, &into), &all).await?;
             done += &format!(", and moved its rows to topic {}", into.rows);
@@ -89,6 +98,15 @@ impl Session {
         Ok(Outcome::Done(done))
     }
 
+    /// The switch copies the topic as the user, and then deletes it.
+    async fn check_movable(&self, cluster: &Cluster, topic: &str) -> Result<(), SqlError> {
+        if cluster.find_topic(topic).await?.is_some() {
+            require_topic(&self.rights, Operation::Read, topic)?;
+            require_topic(&self.rights, Operation::Delete, topic)?;
+        }
+        Ok(())
+    }
+
     /// Creates the topic that a view moves to.
     async fn create_copy(
         &self,
@@ -96,23 +114,18 @@ impl Session {
         (from, into): (&Built, &Built),
         all: &Catalog,
     ) -> Result<(), SqlError> {
-        for topic in [&from.rows, &from.dead_letters] {
-            if *topic != into.dead_letters && cluster.find_topic(topic).await?.is_some() {
-                require_topic(&self.rights, Operation::Delete, topic)?;
-            }
-        }
+        let user = Cluster::connect(self.options.with_rights(&self.rights)).await?;
         let old = Renewal::plan(cluster, &from.rows, &[]).await?;
         let mut copy =
             old.ok_or_else(|| SqlError::new(format!("topic {} doesn't exist", from.rows)))?;
         if is_leftover(cluster, &into.rows, all).await? {
             require_topic(&self.rights, Operation::Delete, &into.rows)?;
-            traces::delete_topic(cluster, &into.rows).await?;
+            traces::delete_topic(&user, &into.rows).await?;
         } else if cluster.find_topic(&into.rows).await?.is_some() {
             check_empty(cluster, &into.rows).await?;
             require_topic(&self.rights, Operation::AlterConfigs, &into.rows)?;
         }
         copy.topic.clone_from(&into.rows);
-        let user = Cluster::connect(self.options.with_rights(&self.rights)).await?;
         Ok(copy.apply(cluster, &user).await?)
     }
 }
@@ -208,6 +221,7 @@ fn moved(
     }
     let (from, into) = (Built::of(name, old), Built::of(to, &new));
     let mut touched = vec![late_topic(name), late_topic(to)];
+    touched.retain(|_| old.has_late_topic);
     touched.extend(
         (from.rows != into.rows)
             .then(|| [from.rows.clone(), into.rows.clone()])

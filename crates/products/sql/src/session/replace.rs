@@ -1,31 +1,24 @@
 //! `CREATE OR REPLACE`: says what it rebuilds, and does that once it is confirmed.
 //!
-//! Views are built [beside](super::beside) their old versions. With a view on Flink, this holds the old jobs, deletes their states and results, and then
-//! stores all new definitions at once. An interruption of that loses no definition, and never mixes old and new rows: the jobs stay held until the
-//! statement runs again.
-
-use std::time::Instant;
+//! Invariant: it deletes nothing. New versions are built [beside](super::beside) the old ones, which serve until the switch.
 
 use mainstem_access::{Operation, Rights};
-use mainstem_client::{Cluster, OffsetSpec, Renewal};
+use mainstem_client::Cluster;
 use mainstem_dialect::meaning::cautions;
 use mainstem_exec::topics;
-use mainstem_jobs::Job;
 use mainstem_rows::schema::identifier;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::{Kind, Name, Parsed, Statement, same_text};
 
-use super::beside::gaps;
+use super::beside::{gaps, is_built, new_rows};
 use super::hiding::check_new_name;
-use super::jobs::STOP;
 use super::output::{check_empty, has_records};
 use super::store::new_sources;
 use super::undeclared::{Inferred, Inputs};
-use super::{GLANCE, Outcome, Session, places, retention};
-use crate::catalog::definitions::{Catalog, Change, Definition, OWN_RESTART};
+use super::{Outcome, Session, retention};
+use crate::catalog::definitions::{Catalog, Definition};
 use crate::catalog::permission::{check_drop, check_job, check_new, require_topic, visible};
 use crate::define::rebuild::{self, Readers, Step, affected};
-use crate::jobs::traces;
 
 impl Session {
     /// `forced` is the statement that confirms this one. Returns `None` if there is nothing to replace.
@@ -137,8 +130,9 @@ impl Session {
             Readers::Rebuilt,
         )?;
         for step in &mut steps {
+            step.author = self.rights.caller().map(ToString::to_string);
             if step.name == name.text {
-                step.new.owner = self.rights.caller().map(ToString::to_string);
+                step.new.owner.clone_from(&step.author);
                 check_new(&self.rights, (&step.name, &step.new), &after)?;
             } else if step.new.is_job() {
                 check_job(&self.rights, (&step.name, &step.new), &after)?;
@@ -173,6 +167,7 @@ impl Session {
                     "rebuild the view {name} in topic {topic}; its old topic stays"
                 ));
             } else if let Some(table) = &step.emptied {
+                check_refillable(cluster, step, steps, all).await?;
                 effects.push(format!(
                     "refill the sink {name}: all rows of {table} are deleted first"
                 ));
@@ -183,20 +178,6 @@ impl Session {
                     effects.push(format!("delete the records of topic {topic}"));
                 }
             }
-            for input in &step.new.reads {
-                let Some(topic) = all.topic_of(input).filter(|_| step.starts_over()) else {
-                    continue;
-                };
-                let starts = cluster
-                    .offsets(&places(cluster, topic).await?, OffsetSpec::Earliest)
-                    .await?;
-                let is_rebuilt = steps.iter().any(|other| other.result() == Some(topic));
-                if !is_rebuilt && starts.values().any(|start| *start > 0) {
-                    effects.push(format!(
-                        "lose what {name} got from records that topic {topic} no longer has"
-                    ));
-                }
-            }
         }
         Ok(effects)
     }
@@ -205,7 +186,7 @@ impl Session {
     async fn rebuild(
         &mut self,
         name: &str,
-        mut steps: Vec<Step>,
+        steps: Vec<Step>,
         (all, inferred): (&Catalog, &Inferred),
     ) -> Result<String, SqlError> {
         // A schema that the registry refuses must not cost the old view.
@@ -217,16 +198,9 @@ impl Session {
                     .await?;
             }
         }
-        if steps.iter().all(|it| it.is_beside) && steps.iter().any(|it| it.query.is_some()) {
+        if steps.iter().any(Step::starts_over) {
             self.build_beside(name, steps, (all, inferred)).await?;
             return self.await_new_version(name).await;
-        }
-        if steps.iter().any(Step::starts_over) {
-            self.hold(name, &mut steps).await?;
-            let hint = "the views and sinks are paused until you run the statement again";
-            self.clear(name, &mut steps, all)
-                .await
-                .map_err(|error| error.hint(hint))?;
         }
         let rights = self.rights.clone();
         let decide = async |catalog: &Catalog| {
@@ -276,105 +250,44 @@ impl Session {
                     "{name} is replaced, but {job} has failed: {cause}"
                 )));
             }
-            lines.push(match catalog.get(&job).is_some_and(|it| it.is_paused) {
-                true => format!("{job} stays paused"),
-                false => format!("{job} runs on {}", report.worker),
+            let (is_paused, worker) = (
+                catalog.get(&job).is_some_and(|it| it.is_paused),
+                report.worker,
+            );
+            lines.push(match report.problem {
+                _ if is_paused => format!("{job} stays paused"),
+                Some(problem) => format!("{job} runs on {worker}, but has a problem: {problem}"),
+                None => format!("{job} runs on {worker}"),
             });
             lines.extend(self.retention_note(&job).await?);
             self.jobs.insert(job);
         }
         Ok(lines.join("\n"))
     }
+}
 
-    /// Stops the old jobs, and keeps them from starting again.
-    async fn hold(&mut self, name: &str, steps: &mut [Step]) -> Result<(), SqlError> {
-        for step in &*steps {
-            self.stop_on_flink(&step.name, &step.old).await?;
+/// Fails if a sink would empty its table for a topic that doesn't exist.
+async fn check_refillable(
+    cluster: &Cluster,
+    sink: &Step,
+    steps: &[Step],
+    all: &Catalog,
+) -> Result<(), SqlError> {
+    for topic in sink
+        .new
+        .reads
+        .iter()
+        .filter_map(|it| Some(&new_rows(it, steps, all)?.topic))
+    {
+        if !is_built(topic, steps) && cluster.find_topic(topic).await?.is_none() {
+            let message = format!(
+                "{} would refill its table from topic {topic}, which doesn't exist",
+                sink.name
+            );
+            return Err(SqlError::new(message).hint("correct the name, or create the topic first"));
         }
-        let held = |old: &Definition| Definition {
-            waits_for: Some(name.to_owned()),
-            restarts: old.restarts + OWN_RESTART,
-            ..old.clone()
-        };
-        let decide = async |catalog: &Catalog| -> Result<Vec<Change>, SqlError> {
-            check_unchanged(name, steps, catalog)?;
-            Ok(steps
-                .iter()
-                .map(|step| (step.name.clone(), Some(held(&step.old))))
-                .collect())
-        };
-        self.connected().await?.definitions.change(decide).await?;
-        let began = Instant::now();
-        for step in steps {
-            step.old = held(&step.old);
-            while began.elapsed() < STOP
-                && self
-                    .reports()
-                    .await?
-                    .get(&step.name)
-                    .is_some_and(|it| it.run != step.old.run())
-            {
-                tokio::time::sleep(GLANCE).await;
-            }
-        }
-        Ok(())
     }
-
-    /// Deletes what the held jobs have computed, and prepares their new topics.
-    async fn clear(
-        &mut self,
-        name: &str,
-        steps: &mut [Step],
-        all: &Catalog,
-    ) -> Result<(), SqlError> {
-        let cluster = self.connected().await?.cluster.clone();
-        let user = Cluster::connect(self.options.with_rights(&self.rights)).await?;
-        for step in &*steps {
-            // Its last step may still run, and must not commit.
-            if step.starts_over() {
-                cluster
-                    .fence_producer(&Job::new(&step.name, &[]).id())
-                    .await?;
-            }
-        }
-        for at in 0..steps.len() {
-            check_unchanged(
-                name,
-                steps,
-                &self.connected().await?.definitions.catalog().await?,
-            )?;
-            let input = steps
-                .iter()
-                .find(|it| steps[at].new.reads.contains(&it.name));
-            let input = input.and_then(|input| input.new.schema.clone());
-            let step = &mut steps[at];
-            if step.starts_over() {
-                self.clean_up_after_flink(&step.name, &step.old).await?;
-                traces::delete_state(&cluster, &step.name).await?;
-            }
-            for topic in step.side_topics(all) {
-                if has_records(&cluster, &topic).await? {
-                    renew((&cluster, &user), &topic, &[]).await?;
-                }
-            }
-            if let Some(topic) = step.result() {
-                renew(
-                    (&cluster, &user),
-                    topic,
-                    &changed_settings(&cluster, step).await?,
-                )
-                .await?;
-            }
-            if let Some(query) = step.query.take() {
-                self.create_result(&cluster, query).await?;
-            }
-            if let (Some(_), Some(input)) = (&step.emptied, input) {
-                step.new.refills_from = Some(topics::find(&cluster, &input.topic).await?.id);
-                step.new.is_rebuilt = true;
-            }
-        }
-        Ok(())
-    }
+    Ok(())
 }
 
 /// The user must be allowed to drop everything that is rebuilt.
@@ -450,17 +363,6 @@ fn changed_meanwhile(name: &str) -> SqlError {
         "somebody has changed {name}, its inputs or its readers meanwhile"
     ))
     .hint("run the statement again")
-}
-
-async fn renew(
-    (cluster, user): (&Cluster, &Cluster),
-    topic: &str,
-    changed: &[(String, String)],
-) -> Result<(), SqlError> {
-    match Renewal::plan(cluster, topic, changed).await? {
-        Some(renewal) => Ok(renewal.apply(cluster, user).await?),
-        None => Ok(()),
-    }
 }
 
 fn ask_consent(name: &str, effects: &[String], forced: Option<String>) -> SqlError {

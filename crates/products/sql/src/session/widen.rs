@@ -5,9 +5,8 @@
 use std::path::PathBuf;
 use std::time::Instant;
 
-use mainstem_client::{Cluster, OffsetSpec};
+use mainstem_client::Cluster;
 use mainstem_exec::reader::Reader;
-use mainstem_exec::topics::places;
 use mainstem_rows::guess::{grow, rounded};
 use mainstem_rows::schema::TopicSchema;
 use mainstem_syntax::error::SqlError;
@@ -15,6 +14,7 @@ use mainstem_syntax::statement::{Name, Statement};
 use mainstem_views::decode::guessed_row;
 
 use super::Session;
+use super::beside::losses;
 use super::replace::check_undisturbed;
 use super::undeclared::Inferred;
 use crate::catalog::definitions::{Catalog, Definition};
@@ -161,20 +161,8 @@ async fn plan(
                 "{name} depends on time, so a rebuild could change its rows"
             ));
         }
-        let is_rebuilt = |input: &&String| {
-            steps
-                .iter()
-                .any(|it| it.name == **input && it.query.is_some())
-        };
-        let inputs = step.new.reads.iter().filter(|it| !is_rebuilt(it));
-        for topic in inputs.filter_map(|it| after.topic_of(it)) {
-            let places = places(cluster, topic).await?;
-            let starts = cluster.offsets(&places, OffsetSpec::Earliest).await?;
-            if starts.values().any(|start| *start > 0) {
-                return refuse(format!(
-                    "{name} would lose what it got from records that topic {topic} no longer has"
-                ));
-            }
+        if let Some(loss) = losses(cluster, step, &steps, &after).await?.first() {
+            return refuse(format!("a rebuild would {loss}"));
         }
     }
     Ok(steps)

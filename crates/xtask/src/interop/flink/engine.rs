@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result, ensure};
 
 use super::cluster::folder;
-use super::{CHECKPOINTS, DRAIN, Flink, Mainstem, Run, same, wait};
+use super::{CHECKPOINTS, DRAIN, Flink, Mainstem, Run, SECONDS, same, wait};
 use crate::interop::running::Process;
 
 const ENGINE: &str =
@@ -85,7 +85,44 @@ pub(super) fn compare(mainstem: &Mainstem, flink: &Flink, variables: &Variables)
             "DROP has left a job running"
         );
     }
+    moved(mainstem, flink, &send)?;
     blocked(mainstem, flink)
+}
+
+/// A view moves to Flink and back. It has the rows of a twin after each step, also after a refusal.
+fn moved(mainstem: &Mainstem, flink: &Flink, send: &dyn Fn() -> Result<()>) -> Result<()> {
+    const QUERY: &str =
+        "SELECT day, ok, count(*) FILTER (WHERE n > 1) AS c FROM mixed GROUP BY day, ok";
+    const REFUSED: &str = "SELECT id, sum(n) OVER (PARTITION BY price) AS s FROM latest";
+    let replace = |engine: &str, query: &str| {
+        let statement =
+            format!("CREATE OR REPLACE FORCE MATERIALIZED VIEW moved {engine} AS {query}");
+        sql(mainstem, &statement)
+    };
+    let check = |when: &str| {
+        send()?;
+        let [twin, own] = ["unmoved", "moved"].map(|view| mainstem.sorted_rows(view));
+        same(&format!("the rows of a view {when}"), &twin?, &own?)
+    };
+    sql(
+        mainstem,
+        &format!("CREATE MATERIALIZED VIEW unmoved AS {QUERY}"),
+    )?;
+    replace("", QUERY)?;
+    ensure!(
+        replace(ENGINE, REFUSED).is_err(),
+        "Flink has accepted {REFUSED}"
+    );
+    check("that Flink has refused")?;
+    replace(ENGINE, QUERY)?;
+    ensure!(flink.active_jobs()?.len() == 1, "the view needs one job");
+    check("that has moved to Flink")?;
+    replace("", QUERY)?;
+    ensure!(
+        flink.active_jobs()?.is_empty(),
+        "a job has outlived its view"
+    );
+    check("that has moved back")
 }
 
 /// A row that can't be computed must not be skipped silently.
@@ -107,6 +144,19 @@ fn blocked(mainstem: &Mainstem, flink: &Flink) -> Result<()> {
     Ok(())
 }
 
+/// That the demo still runs proves nothing: it also waits for its views after the last event.
+fn await_more_payments(shop: &Mainstem) -> Result<()> {
+    let mut first = None;
+    wait("the demo sends payments after the kill", DRAIN, || {
+        // The demo kills its nodes too.
+        let Ok(count) = sql(shop, "SELECT count(*) FROM payment_events") else {
+            return Ok(false);
+        };
+        let count: u64 = count.trim().parse()?;
+        Ok(count > *first.get_or_insert(count))
+    })
+}
+
 /// Runs the demo on Flink. It kills its own worker and nodes again and again, and fails unless its results are right.
 pub(super) fn demo(mainstem: &Mainstem, flink: &mut Flink, variables: &Variables) -> Result<()> {
     let mut demo = Command::new(&mainstem.binary);
@@ -116,10 +166,20 @@ pub(super) fn demo(mainstem: &Mainstem, flink: &mut Flink, variables: &Variables
         "--chaos",
         "--headless",
         "--nodes=3",
-        "--duration=90s",
+        "--seconds",
+        SECONDS,
         "--rate=200",
     ]);
     let mut demo = Run::start(demo.envs(variables.clone()))?;
+    let introduction = demo.wait_for(1, ", processes ")?;
+    let nodes = introduction
+        .split(' ')
+        .nth(1)
+        .context("it names the nodes")?;
+    let shop = Mainstem {
+        binary: mainstem.binary.clone(),
+        bootstrap: nodes.trim_end_matches(',').to_owned(),
+    };
     let mut jobs = Vec::new();
     wait("both views complete checkpoints", DRAIN, || {
         jobs = flink.active_jobs()?;
@@ -129,8 +189,8 @@ pub(super) fn demo(mainstem: &Mainstem, flink: &mut Flink, variables: &Variables
             .collect::<Result<Vec<_>>>()?;
         Ok(counts.len() == 2 && counts.iter().all(|count| *count >= CHECKPOINTS))
     })?;
-    ensure!(!demo.is_over()?, "the demo ended before the kill");
     drop(flink.workers.pop()); // SIGKILL
+    await_more_payments(&shop)?;
     let printed = demo.finish()?;
     let restarts = jobs
         .iter()

@@ -33,6 +33,18 @@ pub(crate) struct Next {
     pub(crate) renewals: Vec<Renewal>,
     /// True for a sink that empties its table.
     pub(crate) refills: bool,
+    /// The switch touches users' topics with this user's rights. `None` if the statement's connection could change any definition.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) author: Option<String>,
+    /// True for a view that can't take over what was built. It starts again at the switch, and the build only proves that it works.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) starts_anew: bool,
+    /// True while a cancellation waits for Flink to stop a next version.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_cancelled: bool,
+    /// The `waits_for` that an interrupted statement of release 0.4 or earlier has left. The old job may have no state, so it stays held.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) held_for: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -87,13 +99,16 @@ impl Built {
         }
     }
 
-    pub(crate) fn side(&self) -> Side {
+    pub(crate) fn side(&self, view: &Definition) -> Side {
         let job = Job {
             dead_letters: (&self.dead_letters).into(),
             ..Job::new(&self.job, &[])
         };
-        let rows = (&self.rows).into();
-        Side { job, rows }
+        Side {
+            job,
+            rows: (&self.rows).into(),
+            has_late_topic: view.has_late_topic,
+        }
     }
 }
 
@@ -109,6 +124,10 @@ impl Next {
             emptied: BTreeMap::new(),
             renewals: Vec::new(),
             refills: false,
+            author: None,
+            starts_anew: false,
+            is_cancelled: false,
+            held_for: None,
         }
     }
 
@@ -129,7 +148,8 @@ impl Definition {
             ..*next
         });
         let held = next.as_ref().filter(|it| it.phase >= Phase::Draining);
-        let waits_for = held.map(|it| it.root.0.clone());
+        let earlier = self.next.as_ref().and_then(|it| it.held_for.clone());
+        let waits_for = held.map(|it| it.root.0.clone()).or(earlier);
         Self {
             restarts: self.restarts + OWN_RESTART * u64::from(waits_for != self.waits_for),
             waits_for,
@@ -159,7 +179,7 @@ impl Catalog {
                 } else {
                     old.is_paused
                 },
-                is_held: old.is_held,
+                is_held: old.is_held && next.definition.reaches_outside(),
                 home: old.home.clone(),
                 ..next.definition.clone()
             };
@@ -183,21 +203,27 @@ impl Catalog {
             let Some(next) = &old.next else {
                 continue;
             };
+            let (new, (root, number)) = (&next.definition, next.root.clone());
             let job = |role, number| Definition {
                 number,
-                owner: next.definition.owner.clone(),
+                owner: new.owner.clone().or(next.author.clone()),
                 role: Some(role),
                 ..Definition::new(Kind::View)
             };
-            let (root, number) = next.root.clone();
             jobs.push((switch_job(&root), job(Role::Switches(root, number), number)));
-            if let Some(built) = next
-                .built
-                .as_ref()
-                .filter(|_| next.phase > Phase::Preparing && !next.is_drained)
-            {
-                let mut job = job(Role::Builds(name.clone()), next.definition.number);
-                job.restarts = next.definition.restarts;
+            // A job on Flink ends only if its supervisor stays, and is paused.
+            let is_needed = match next.phase {
+                Phase::Preparing | Phase::Switching => false,
+                Phase::Building | Phase::Draining => !next.is_drained || new.is_on_flink,
+            };
+            if let Some(built) = next.built.as_ref().filter(|_| is_needed) {
+                let job = Definition {
+                    restarts: new.restarts,
+                    is_on_flink: new.is_on_flink,
+                    is_paused: next.is_drained || next.is_cancelled,
+                    is_held: new.is_on_flink && old.is_held,
+                    ..job(Role::Builds(name.clone()), new.number)
+                };
                 jobs.push((built.job.clone(), job));
             }
         }
@@ -255,5 +281,16 @@ mod tests {
         assert_ne!(held.run(), old.run());
         assert_ne!(back.run(), held.run());
         assert_eq!((held.asked_restarts(), back.asked_restarts()), (3, 3));
+    }
+
+    #[test]
+    fn a_job_that_an_earlier_release_has_cleared_stays_held() {
+        let mut old = Definition::new(Kind::View);
+        let mut next = Next::new(("v".to_owned(), 1), old.clone(), 0);
+        next.held_for = Some("v".to_owned());
+        (old.waits_for, old.next) = (next.held_for.clone(), Some(next.into()));
+        for phase in [Some(Phase::Building), None] {
+            assert!(old.in_phase(phase, 0).hold().is_some());
+        }
     }
 }

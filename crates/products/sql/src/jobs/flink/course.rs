@@ -93,6 +93,12 @@ impl Course {
         (!matches!(self.phase, Phase::Resting | Phase::Lost)).then_some(&self.job)
     }
 
+    /// True if the last job has stopped with a savepoint. Then it has committed all its rows, so the next job may write to other topics.
+    pub(crate) fn is_saved(&self) -> bool {
+        self.phase == Phase::Resting
+            && (self.from.as_ref()).is_some_and(|it| it.open_since.is_none())
+    }
+
     /// `written` is the sum of the result's end offsets now.
     pub(super) fn decide(&self, seen: &Seen, written: i64, should_run: bool) -> Action {
         use Phase::{Accepted, Committed, Lost, Resting, Submitting};

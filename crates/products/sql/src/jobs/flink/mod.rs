@@ -14,15 +14,19 @@ mod supervisor;
 mod tests;
 
 use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
-use mainstem_client::{ClientError, Cluster, TransactionFilter};
+use mainstem_client::{ClientError, Cluster, LogTable, TransactionFilter};
 use mainstem_jobs::Job;
+use mainstem_syntax::error::SqlError;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use course::Course;
 pub(crate) use differences::explain;
 pub(crate) use script::Script;
 pub(crate) use supervisor::Supervisor;
+
+use crate::limits::FLINK_POLL;
 
 /// Why a worker can't supervise a view.
 pub(crate) const NOT_CONNECTED: &str =
@@ -48,6 +52,47 @@ impl std::fmt::Debug for FlinkOptions {
 /// The start of the groups and transactional ids that Flink uses for the definition with this number.
 fn prefix(view: &str, number: u64) -> String {
     format!("{}.flink.{number}.", Job::new(view, &[]).id())
+}
+
+/// The course that the supervisor of a job has stored.
+async fn course(cluster: &Cluster, name: &str) -> Result<Course, SqlError> {
+    let topic = Job::new(name, &[]).state_topic();
+    if cluster.find_topic(&topic).await?.is_none() {
+        return Ok(Course::default());
+    }
+    let state = LogTable::open(cluster, &topic).await;
+    let state = state.map_err(|error| SqlError::new(error.to_string()))?;
+    Course::read(&state)
+        .map_err(|error| SqlError::new(format!("the state of {name} can't be read: {error}")))
+}
+
+/// True if no job of it has ever reached Flink.
+pub(crate) async fn is_untried(cluster: &Cluster, name: &str) -> Result<bool, SqlError> {
+    let course = course(cluster, name).await?;
+    Ok(course.phase == course::Phase::Resting && course.ended == 0)
+}
+
+/// Waits until Flink has ended the job of a paused view.
+pub(crate) async fn await_rest(
+    cluster: &Cluster,
+    name: &str,
+    limit: Duration,
+) -> Result<Course, SqlError> {
+    let began = Instant::now();
+    loop {
+        let course = course(cluster, name).await?;
+        let Some(job) = course.active_job() else {
+            return Ok(course);
+        };
+        if began.elapsed() > limit {
+            let topic = Job::new(name, &[]).state_topic();
+            let message = format!("{name} is paused, but Flink hasn't stopped its job {job} yet");
+            return Err(SqlError::new(message).hint(format!(
+                "see SHOW JOBS, and try again; if that Flink is gone for good, first: mainstem topic delete {topic}"
+            )));
+        }
+        tokio::time::sleep(FLINK_POLL).await;
+    }
 }
 
 /// Cleans up after a view that will never run again. A cancelled job leaves transactions open, and they would hold readers back.

@@ -27,6 +27,8 @@ const DOUBT: &str = "Flink went without a checkpoint for longer than a transacti
 
 pub(crate) struct Supervisor {
     pub(crate) view: View,
+    /// For a next version: the view that will continue from its savepoint. Both must have one plan, so they store the same script.
+    pub(crate) successor: Option<View>,
     /// The number of its definition.
     pub(crate) number: u64,
     pub(crate) flink: FlinkOptions,
@@ -55,10 +57,10 @@ struct Claimed<'a> {
 
 impl Supervisor {
     pub(crate) async fn run(mut self, status: Arc<Status>) -> Result<(), JobError> {
-        let planned = self
-            .view
+        let view = self.successor.as_ref().unwrap_or(&self.view);
+        let planned = view
             .plan()
-            .and_then(|(body, result)| Script::new(&self.view, (&body, &result), self.number));
+            .and_then(|(body, result)| Script::new(view, (&body, &result), self.number));
         let script = planned.map_err(|error| JobError::Body(Box::new(error)))?;
         self.flink
             .client
@@ -117,7 +119,7 @@ impl Supervisor {
         )
         .await?;
         let mut state = table.claim(&job.id()).await?;
-        let script = match table.get(SCRIPT) {
+        let mut script: Script = match table.get(SCRIPT) {
             Some(stored) => VERSION.decode(&stored)?,
             None if cluster.committed(&job.id()).await?.is_empty() => {
                 write(&mut state, SCRIPT, script).await?;
@@ -129,6 +131,9 @@ impl Supervisor {
                 });
             }
         };
+        if let Some(successor) = &self.successor {
+            script.redirect(successor, &self.view);
+        }
         let (gateway, manager) = rest::connect(&self.flink)?;
         Ok(Claimed {
             of: self,

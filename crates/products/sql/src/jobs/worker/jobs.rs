@@ -80,6 +80,7 @@ impl Run {
             && self.definition.unreadable == definition.unreadable
             && self.definition.home == definition.home
             && self.definition.is_held == definition.is_held
+            && self.definition.is_leaving_flink() == definition.is_leaving_flink()
             && !is_due
     }
 
@@ -125,7 +126,8 @@ impl Context {
             is_failure_logged: false,
         };
         let home = homes::check(&self.site, definition);
-        let activity = match (definition.hold().map_or(home, Err), owner, &descriptors) {
+        let hold = definition.hold().filter(|_| !definition.is_leaving_flink());
+        let activity = match (hold.map_or(home, Err), owner, &descriptors) {
             _ if definition.is_held => Activity::Paused,
             (Err(absence), owner, _) => Activity::Away(owner.err().unwrap_or(absence)),
             (_, _, Ok(_)) if definition.is_on_flink => supervise(self, job, catalog, &task),
@@ -139,7 +141,7 @@ impl Context {
             activity,
             descriptors,
         };
-        set_paused(&mut slot, definition.is_paused);
+        set_paused(&mut slot, definition);
         slot
     }
 
@@ -194,13 +196,14 @@ impl Context {
 pub(super) fn update(slot: &mut Slot<Run>, definition: &Definition) -> bool {
     let is_current = slot.task.is_current(definition);
     if is_current {
-        set_paused(slot, definition.is_paused);
+        set_paused(slot, definition);
     }
     is_current
 }
 
 /// A paused job keeps its thread and its state.
-fn set_paused(slot: &mut Slot<Run>, is_paused: bool) {
+fn set_paused(slot: &mut Slot<Run>, definition: &Definition) {
+    let is_paused = definition.is_paused || definition.is_leaving_flink();
     slot.task.definition.is_paused = is_paused;
     match slot.status() {
         Some(status) if is_paused => status.pause(),
@@ -276,13 +279,20 @@ fn supervise(
     let Some(flink) = context.options.flink.clone() else {
         return Activity::Away(NOT_CONNECTED.to_owned());
     };
-    let view = match Subject::of(job, catalog) {
-        Ok(Subject::View(view)) => *view,
-        Ok(Subject::Sink(_)) => return Activity::Failed("this isn't a view".to_owned()),
+    let views = Subject::of(job, catalog).and_then(|subject| {
+        let successor = match &definition.role {
+            Some(Role::Builds(view)) => Some(Subject::successor(view, catalog)?),
+            _ => None,
+        };
+        Ok((subject.into_view()?, successor))
+    });
+    let (view, successor) = match views {
+        Ok(both) => both,
         Err(error) => return Activity::Failed(error.message),
     };
     let supervisor = Supervisor {
         view,
+        successor,
         number: definition.number,
         flink,
         cluster: context.options.cluster.clone(),
@@ -315,8 +325,11 @@ fn spawn(
     setback: Arc<OnceLock<(Setback, Instant)>>,
 ) -> Result<RunningJob, String> {
     if let Some(Role::Switches(root, number)) = definition.role.clone() {
-        let cluster = context.options.cluster.clone();
-        let run = move |status| switch::run(cluster, (root, number), status);
+        let (cluster, owners) = (
+            context.options.cluster.clone(),
+            context.options.owners.clone(),
+        );
+        let run = move |status| switch::run(cluster, owners, (root, number), status);
         let started = Launch::new(context, name, definition)?.start(name, run);
         return started.map_err(|error| error.to_string());
     }

@@ -350,7 +350,10 @@ impl Input<'_> {
         }));
         let value = match self.rows.is_table() {
             true => "`$value`".to_owned(),
-            false => format!("CAST({} AS BYTES)", super::output::object(self.stored())),
+            false => format!(
+                "CAST({} AS BYTES)",
+                super::output::object(self.stored(), unconverted)
+            ),
         };
         format!(
             "SELECT `$key`, {value}, MAP[{headers}]\nFROM (SELECT *, {} AS `$cause` FROM {}) WHERE `$cause` IS NOT NULL",

@@ -117,6 +117,25 @@ impl Script {
         Ok(script)
     }
 
+    /// Lets the script of a view use the topics of its next version. The plan stays the same.
+    pub(super) fn redirect(&mut self, view: &View, next: &View) {
+        let inputs = view.topics.values().zip(next.topics.values());
+        let mut moved = BTreeMap::from_iter(inputs.map(|(own, next)| (&own.topic, &next.topic)));
+        moved.extend([
+            (&view.topic, &next.topic),
+            (&view.dead_letters, &next.dead_letters),
+        ]);
+        let tables = self.tables.iter_mut();
+        let topics = tables.filter_map(|it| it.options.get_mut("topic"));
+        for topic in topics.chain(self.inputs.iter_mut().map(|it| &mut it.topic)) {
+            if let Some(other) = moved.get(&*topic) {
+                *topic = (*other).clone();
+            }
+        }
+        let name = format!("mainstem.{}", next.name);
+        self.settings.insert("pipeline.name".to_owned(), name);
+    }
+
     pub(super) fn set_statements(&self) -> impl Iterator<Item = String> {
         self.settings
             .iter()

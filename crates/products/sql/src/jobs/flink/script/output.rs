@@ -3,7 +3,7 @@
 //! The record key is a column of its own, because Flink's primary keys can't be NULL, and a group's key can.
 
 use datafusion::sql::sqlparser::ast::{Query, SelectItem, SetExpr};
-use mainstem_rows::schema::{Column, Format, TopicSchema};
+use mainstem_rows::schema::{Column, ColumnType, Format, TopicSchema};
 
 use super::{
     Difference, INSTANT, LOCAL, Printer, Sql, Table, commas, name, options, refusal, text,
@@ -50,13 +50,13 @@ pub(super) fn rows(
         rows = format!(
             "SELECT {names}, SHA256({}) || '-' || CAST(`$copy` AS STRING) AS {}\nFROM (SELECT {names}, COUNT(*) AS `$copies` FROM ({rows}) GROUP BY {names})\n\
              CROSS JOIN UNNEST(SPLIT(REPEAT('x', CAST(`$copies` AS INT)), '')) WITH ORDINALITY AS `$each` (`$x`, `$copy`)",
-            object(shown.iter()),
+            object(shown.iter(), ColumnType::clone),
             name(&hidden.name)
         );
     }
     let key = match key {
         [] => "CAST(NULL AS STRING)".to_owned(),
-        key => object(key.iter().map(|at| &result.columns[*at])),
+        key => object(key.iter().map(|at| &result.columns[*at]), ColumnType::clone),
     };
     Ok(format!(
         "INSERT INTO `$result` SELECT {key}, * FROM ({rows})"
@@ -77,12 +77,36 @@ fn has_wildcard(body: &SetExpr) -> bool {
     }
 }
 
-/// Some columns as a JSON object.
-pub(super) fn object<'a>(columns: impl Iterator<Item = &'a Column>) -> String {
-    format!(
-        "JSON_OBJECT({})",
-        commas(columns.map(|it| format!("{} VALUE {}", text(&it.name), name(&it.name))))
-    )
+/// Some columns as a JSON object. `held` gives the type that Flink has for a column.
+pub(super) fn object<'a>(
+    columns: impl Iterator<Item = &'a Column>,
+    held: fn(&ColumnType) -> ColumnType,
+) -> String {
+    let members = columns.map(|it| {
+        let (held, column) = (held(&it.column_type), name(&it.name));
+        let value = match for_json(&held) {
+            same if same == held => column,
+            other => format!("CAST({column} AS {})", type_name(&other, INSTANT)),
+        };
+        format!("{} VALUE {value}", text(&it.name))
+    });
+    format!("JSON_OBJECT({})", commas(members))
+}
+
+/// `JSON_OBJECT` takes no DATE at any depth, and only text as the key of a MAP.
+fn for_json(of: &ColumnType) -> ColumnType {
+    match of {
+        ColumnType::Date => ColumnType::Text,
+        ColumnType::Array(element) => ColumnType::Array(for_json(element).into()),
+        ColumnType::Map(_, value) => {
+            ColumnType::Map(ColumnType::Text.into(), for_json(value).into())
+        }
+        ColumnType::Row(fields) => {
+            let fields = fields.iter().map(|(name, of)| (name.clone(), for_json(of)));
+            ColumnType::Row(fields.collect())
+        }
+        same => same.clone(),
+    }
 }
 
 pub(super) fn result(rows: &TopicSchema, prefix: &str) -> Table {
