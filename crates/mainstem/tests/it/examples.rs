@@ -2,7 +2,9 @@
 //! shell, and one runs everything else.
 //!
 //! Only the surroundings differ: free ports replace the usual ones. `UPDATE=1` writes what the examples print into the pages.
+//! With `LEAST_PRIVILEGE=1`, the node is secured, and the reader is [a user with few rights](narrow).
 
+mod narrow;
 mod page;
 
 use std::path::{Path, PathBuf};
@@ -26,6 +28,10 @@ const SERVERS: [(u16, &str); 5] = [
 ];
 /// What the SQL shell prints when it waits for a line.
 const PROMPTS: [&str; 2] = ["sql> ", "  -> "];
+
+/// How the notice of a debug build ends, in a banner and on its own.
+const DEBUG_NOTICE: &str =
+    "this debug build is several times slower; for the fast one, use cargo run --release";
 
 fn usual(port: u16) -> String {
     format!("127.0.0.1:{port}")
@@ -59,6 +65,8 @@ struct Reader {
     exports: String,
     /// `https` once a node runs with `--secure`.
     scheme: &'static str,
+    /// The node's data, if it has been secured although the page doesn't ask for that. It must lie outside the files that the node shares.
+    secured: Option<tempfile::TempDir>,
 }
 
 impl Drop for Reader {
@@ -87,6 +95,7 @@ impl Reader {
             sinks: String::new(),
             exports: String::new(),
             scheme: "http",
+            secured: None,
         }
     }
 
@@ -95,6 +104,9 @@ impl Reader {
         let path = std::env::var("PATH").unwrap();
         let [kafka, _, registry, connect, _] = &self.addresses;
         let (mut command, mut sh) = (format!("{}{command}", self.exports), Command::new("sh"));
+        if let Some(data) = &self.secured {
+            command = narrow::logged_in(&command, data.path());
+        }
         for ((port, variable), address) in SERVERS.iter().zip(&self.addresses) {
             command = command.replace(&usual(*port), address);
             sh.env(variable, address);
@@ -139,6 +151,21 @@ impl Reader {
         shown
     }
 
+    /// Starts the page's node with `--secure`, and adds the user at the first start.
+    fn start_secured(&mut self, command: &str) -> String {
+        self.scheme = "https";
+        let (is_first, new) = (self.secured.is_none(), || tempfile::tempdir().unwrap());
+        let data = self.secured.take().unwrap_or_else(new);
+        let options = format!("--secure --files . --data-dir {}", data.path().display());
+        let shown = self.start_node(&format!("{} {options}", command.trim_end()));
+        self.secured = Some(data);
+        if is_first {
+            let added = self.run(narrow::SETUP);
+            assert!(!added.contains("error: "), "{added}");
+        }
+        shown
+    }
+
     fn start_shell(&mut self, command: &str) -> String {
         let mut shell = self.paste(command);
         let shown = until_prompt(&mut shell.terminal);
@@ -148,20 +175,19 @@ impl Reader {
 
     /// Types lines into the SQL shell.
     fn ask(&mut self, lines: &str) -> String {
+        if self.secured.is_some() && narrow::needs_admin(lines) {
+            let mut admin = self.paste(&narrow::as_admin("mainstem sql --wait"));
+            until_prompt(&mut admin.terminal);
+            let shown = type_lines(&mut admin.terminal, lines);
+            admin.terminal.press("\\q\n");
+            admin.process.wait().unwrap();
+            return shown;
+        }
         if self.shell.is_none() {
             self.start_shell("mainstem sql --wait");
         }
         let shell = self.shell.as_mut().expect("it was started");
-        let mut shown = String::new();
-        for line in lines.lines() {
-            shell.terminal.press(&format!("{line}\n"));
-            let more = until_prompt(&mut shell.terminal);
-            let (_, printed) = more
-                .split_once('\n')
-                .expect("a terminal shows what is typed");
-            shown.push_str(printed);
-        }
-        shown
+        type_lines(&mut shell.terminal, lines)
     }
 
     fn run(&self, command: &str) -> String {
@@ -171,8 +197,10 @@ impl Reader {
             self.run("mainstem sql --wait sinks.sql");
             return sqlite3(self.dir.path(), arguments.trim());
         }
+        // A secured node needs TLS, and so the real program.
         if let Some((before, query)) =
             command.split_once(&format!("psql postgresql://{} -Atc ", usual(9432)))
+            && self.secured.is_none()
         {
             let [.., address] = &self.addresses;
             return self.run(before) + &psql(address, query.trim().trim_matches('"'));
@@ -193,7 +221,10 @@ impl Reader {
                 }
                 self.ask(text)
             }
-            Language::Sh if text.ends_with(" server\n") => self.start_node(text),
+            Language::Sh if text.ends_with(" server\n") => match narrow::is_chosen() {
+                true => self.start_secured(text),
+                false => self.start_node(text),
+            },
             Language::Sh if text == "mainstem server --secure\n" => {
                 self.scheme = "https";
                 self.start_node(text)
@@ -211,9 +242,24 @@ impl Reader {
             shown = shown.replace(address, &usual(*port));
         }
         // The pages show the output of an optimised build.
-        let lines = shown.lines().filter(|line| !line.contains("debug build"));
+        let lines = shown
+            .lines()
+            .filter(|line| !line.trim_end().ends_with(DEBUG_NOTICE));
         lines.flat_map(|line| [line.trim_end(), "\n"]).collect()
     }
+}
+
+fn type_lines(terminal: &mut Terminal, lines: &str) -> String {
+    let mut shown = String::new();
+    for line in lines.lines() {
+        terminal.press(&format!("{line}\n"));
+        let more = until_prompt(terminal);
+        let (_, printed) = more
+            .split_once('\n')
+            .expect("a terminal shows what is typed");
+        shown.push_str(printed);
+    }
+    shown
 }
 
 fn until_prompt(terminal: &mut Terminal) -> String {
@@ -269,9 +315,13 @@ fn check(path: &str, skipped: usize) {
     let (examples, found) = page::examples(&text);
     assert_eq!(found, skipped, "skipped examples of {}", path.display());
     let mut reader = Reader::new();
-    let mut updates = Vec::new();
+    let (mut updates, mut differences) = (Vec::new(), Vec::new());
     for example in examples {
         let printed = reader.follow(&example);
+        if reader.secured.is_some() {
+            differences.extend(narrow::difference(&example, &printed));
+            continue;
+        }
         let Some(output) = example.output else {
             assert!(!printed.contains("error: "), "{}\n{printed}", example.text);
             continue;
@@ -289,6 +339,12 @@ fn check(path: &str, skipped: usize) {
             ),
         }
     }
+    assert!(
+        differences.is_empty(),
+        "{}:\n{}",
+        path.display(),
+        differences.concat()
+    );
     if !updates.is_empty() {
         std::fs::write(path, page::with_outputs(&text, updates)).unwrap();
     }

@@ -149,6 +149,22 @@ impl Printer {
                 *row = cells(row.as_slice());
             }
         }
-        aligned(&cells(self.names.as_slice()), &rows, &self.numbers)
+        // A listing leaves out its empty columns, as it does without the console.
+        let is_shown = |at: usize| {
+            !self.is_listing
+                || rows
+                    .iter()
+                    .any(|row| row.get(at).is_some_and(|it| !it.is_empty()))
+        };
+        let shown = Vec::from_iter((0..self.names.len()).map(is_shown));
+        let rows = Vec::from_iter(rows.into_iter().map(|row| only(row, &shown)));
+        let names = only(cells(self.names.as_slice()), &shown);
+        aligned(&names, &rows, &only(self.numbers.clone(), &shown))
     }
+}
+
+fn only<T>(cells: Vec<T>, shown: &[bool]) -> Vec<T> {
+    let all = cells.into_iter().zip(shown);
+    all.filter_map(|(cell, is_shown)| is_shown.then_some(cell))
+        .collect()
 }

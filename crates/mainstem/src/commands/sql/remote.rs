@@ -25,6 +25,16 @@ pub(super) struct Remote {
     waits: bool,
 }
 
+/// The warnings of a statement. They are printed on drop, so they follow its result and no error loses them.
+#[derive(Default)]
+struct Warnings(Vec<String>);
+
+impl Drop for Warnings {
+    fn drop(&mut self) {
+        self.0.iter().for_each(|warning| warn(warning));
+    }
+}
+
 impl Remote {
     pub(super) async fn connect(
         global: &Global,
@@ -116,7 +126,7 @@ impl Runner for Remote {
         if let Some(format) = global.file_format {
             return super::file::download(format, response).await.map(|()| None);
         }
-        let (mut buffer, mut printer) = (Vec::new(), None);
+        let (mut buffer, mut printer, mut warnings) = (Vec::new(), None, Warnings::default());
         while let Some(chunk) = response
             .chunk()
             .await
@@ -136,7 +146,7 @@ impl Runner for Remote {
                     if line["type"] == "error" {
                         return Question::of(error_of(&line), text).map(Some);
                     }
-                    show(global, &line, &mut printer)?;
+                    show(global, &line, &mut printer, &mut warnings)?;
                 }
             }
         }
@@ -152,7 +162,12 @@ pub(super) fn unreachable(error: &reqwest::Error) -> Failure {
 }
 
 /// Prints one line of the response. `/api/openapi.json` describes them as `SqlLine`.
-fn show(global: &Global, line: &Value, printer: &mut Option<Printer>) -> Result<(), Failure> {
+fn show(
+    global: &Global,
+    line: &Value,
+    printer: &mut Option<Printer>,
+    warnings: &mut Warnings,
+) -> Result<(), Failure> {
     let items = |key: &str| line[key].as_array().into_iter().flatten();
     match line["type"].as_str().unwrap_or_default() {
         "columns" => {
@@ -178,12 +193,20 @@ fn show(global: &Global, line: &Value, printer: &mut Option<Printer>) -> Result<
                 }
             }
         }
-        "warning" => warn(line["message"].as_str().unwrap_or_default()),
+        "warning" => {
+            warnings
+                .0
+                .extend(line["message"].as_str().map(str::to_owned));
+            if printer.as_ref().is_some_and(|it| it.is_endless) {
+                drop(std::mem::take(warnings));
+            }
+        }
         "done" => {
             printer.take().map_or(Ok(()), Printer::finish)?;
             line["message"]
                 .as_str()
                 .inspect(|message| say(global, message));
+            drop(std::mem::take(warnings));
         }
         _ => {}
     }
