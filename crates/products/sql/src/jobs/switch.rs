@@ -392,13 +392,20 @@ impl Switch {
                 own.extend(Renewal::plan(&self.cluster, &state, &[]).await?);
             }
             check_job(&rights, (name, &next.definition), after)?;
+            let user = Cluster::connect(self.options.with_rights(&rights)).await?;
             for (topic, changed) in &next.emptied {
-                if after.topic_of(name) == Some(topic) {
+                let has_rows = after.topic_of(name) == Some(topic);
+                if has_rows {
                     require_topic(&rights, Operation::Delete, topic)?;
                 }
-                // Old dead letters and late records stay if the author may not delete them.
-                if allows_topic(&rights, Operation::Delete, topic) {
-                    own.extend(Renewal::plan(&self.cluster, topic, changed).await?);
+                // Old dead letters and late records stay if the author may not delete them, or create their topic again.
+                if allows_topic(&rights, Operation::Delete, topic)
+                    && let Some(renewal) = Renewal::plan(&self.cluster, topic, changed).await?
+                {
+                    match renewal.check(&user).await {
+                        Err(error) if error.is_denied() && !has_rows => {}
+                        checked => own.push(checked.map(|()| renewal)?),
+                    }
                 }
             }
         }
