@@ -27,7 +27,7 @@ use std::io::{BufReader, Read};
 use std::path::Path;
 
 use crate::limits::{LOSSLESS_LINE_BYTES_MAX, READ_BYTES, RECOGNISED_LINES};
-use crate::lossless;
+use crate::lossless::{self, Original, Saved};
 use crate::mistake::Mistake;
 use crate::options::{InputFormat, ProduceOptions};
 use open::{Input, Opened};
@@ -45,14 +45,6 @@ pub(crate) struct InputRecord {
     pub(crate) value: Option<Vec<u8>>,
     /// Only the lossless format has this.
     pub(crate) original: Option<Box<Original>>,
-}
-
-/// What a saved record has beside its key and value.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Original {
-    pub(crate) partition: i32,
-    pub(crate) timestamp: i64,
-    pub(crate) headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
 }
 
 /// What the pieces so far have given. The warnings are to be shown before the records are sent.
@@ -269,7 +261,19 @@ impl<'a> Converter<'a> {
                 out.records.push(lines.record(line, bytes)?);
             }
             (Format::Lossless, Piece::Line { line, bytes }) => {
-                out.records.extend(lossless::parse(line, &bytes)?);
+                let saved = lossless::parse(line, &bytes)?;
+                out.records.extend(saved.map(
+                    |Saved {
+                         key,
+                         value,
+                         original,
+                     }| InputRecord {
+                        line,
+                        key,
+                        value,
+                        original: Some(Box::new(original)),
+                    },
+                ));
             }
             (
                 Format::Json(json),

@@ -8,7 +8,6 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use mainstem_client::Record;
 use serde::{Deserialize, Serialize};
 
-use crate::input::{InputRecord, Original};
 use crate::mistake::Mistake;
 
 const VERSION: u8 = 1;
@@ -35,6 +34,21 @@ struct Header<'a> {
     key: Data<'a>,
     #[serde(deserialize_with = "Option::deserialize")]
     value: Option<Data<'a>>,
+}
+
+/// The record of a line.
+pub(crate) struct Saved {
+    pub(crate) key: Option<Vec<u8>>,
+    pub(crate) value: Option<Vec<u8>>,
+    pub(crate) original: Original,
+}
+
+/// What a saved record has beside its key and value.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Original {
+    pub(crate) partition: i32,
+    pub(crate) timestamp: i64,
+    pub(crate) headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
 }
 
 /// Bytes in JSON.
@@ -88,7 +102,7 @@ impl<'a> Line<'a> {
         }
     }
 
-    fn into_record(self, line: u64) -> Result<InputRecord, String> {
+    fn into_saved(self) -> Result<Saved, String> {
         if self.mainstem_record != VERSION {
             return Err(format!(
                 "it has version {}, and this build reads version {VERSION}",
@@ -98,15 +112,14 @@ impl<'a> Line<'a> {
         let bytes = |data: Option<Data<'_>>| data.map(Data::into_bytes).transpose();
         let headers = self.headers.into_iter();
         let headers = headers.map(|it| Ok((it.key.into_bytes()?, bytes(it.value)?)));
-        Ok(InputRecord {
-            line,
+        Ok(Saved {
             key: bytes(self.key)?,
             value: bytes(self.value)?,
-            original: Some(Box::new(Original {
+            original: Original {
                 partition: self.partition,
                 timestamp: self.timestamp,
                 headers: headers.collect::<Result<_, String>>()?,
-            })),
+            },
         })
     }
 }
@@ -117,7 +130,7 @@ pub(crate) fn is_in(start: &[u8]) -> bool {
 }
 
 /// `None` for a blank line.
-pub(crate) fn parse(line: u64, bytes: &[u8]) -> Result<Option<InputRecord>, Mistake> {
+pub(crate) fn parse(line: u64, bytes: &[u8]) -> Result<Option<Saved>, Mistake> {
     // Files that are joined with `cat` can each have a byte-order mark.
     let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
     if bytes.trim_ascii().is_empty() {
@@ -125,7 +138,7 @@ pub(crate) fn parse(line: u64, bytes: &[u8]) -> Result<Option<InputRecord>, Mist
     }
     let parsed = serde_json::from_slice::<Line<'_>>(bytes);
     let parsed = parsed.map_err(|error| error.to_string().replace(" line 1 column", " column"));
-    parsed.and_then(|it| it.into_record(line)).map(Some).map_err(|cause| {
+    parsed.and_then(Line::into_saved).map(Some).map_err(|cause| {
         Mistake::with_hint(
             format!("line {line} isn't a record in the lossless format: {cause}"),
             "each line must be one whole record, as consume --lossless prints it   ·   to send the text itself, add --format",

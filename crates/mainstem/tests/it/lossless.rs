@@ -128,7 +128,13 @@ fn lossy_output_warns_and_a_damaged_line_is_refused() {
             1,
             "line 1 isn't a record in the lossless format",
         ),
-        ("{\"mainstem", "[{\"mainstem", "--quiet", 1, "line 1 isn't a record"),
+        (
+            "{\"mainstem",
+            "[{\"mainstem",
+            "--quiet",
+            1,
+            "line 1 isn't a record",
+        ),
         ("CJYB", "CJ?B", "--quiet", 1, "invalid Base64"),
         (
             "\"value\"",
