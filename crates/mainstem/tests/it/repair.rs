@@ -161,6 +161,21 @@ fn a_repair_keeps_the_rows_that_a_table_had_before_its_sink() {
 }
 
 #[test]
+fn a_repair_keeps_the_rows_beside_a_connector_of_an_earlier_release() {
+    let shop = Shop::new("CREATE TABLE t (id TEXT PRIMARY KEY, a)");
+    shop.send("t", "2={'a':2}");
+    shop.sink("s", "topics=t");
+    shop.wait_for("2,2");
+    // Release 0.4 doesn't name its tables.
+    shop.change("DELETE FROM mainstem_connector_positions WHERE partition = -1; INSERT INTO t VALUES ('1', 1)");
+    shop.check("s --repair", 3, "1,1 2,2");
+    shop.node.must("connector restart s");
+    shop.send("t", "3={'a':3}");
+    shop.wait_for("1,1 2,2 3,3");
+    shop.check("s --repair", 3, "1,1 2,2 3,3");
+}
+
+#[test]
 fn a_repair_compares_keys_as_the_database_does() {
     let shop = Shop::new("CREATE TABLE t (id TEXT COLLATE NOCASE PRIMARY KEY, a)");
     shop.send("t", "bob={'a':1} eve={'a':2} Bob={'a':3} Eve=");

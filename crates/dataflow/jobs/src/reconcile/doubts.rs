@@ -52,7 +52,7 @@ impl Run<'_> {
         let sharer = rival.or(others.first()).map(|it| &it.name);
         let reasons = [
             (sharer.or(self.context.sharer.as_ref())).map(|name| format!("{name} may have written them")),
-            own.iter().any(|it| it.has_earlier_rows).then(|| "the table had rows before the sink started".to_owned()),
+            own.iter().any(|it| it.has_earlier_rows).then(|| "the table had rows before the sink started, or release 0.4 hasn't recorded that it was empty".to_owned()),
             own.into_iter().find_map(other_topic).map(|topic| {
                 format!("they may be from an earlier topic {topic}, which was deleted or is no longer read")
             }),

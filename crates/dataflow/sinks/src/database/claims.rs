@@ -27,9 +27,8 @@ pub(super) const TABLE_PARTITION: i64 = -1;
 #[derive(Clone, Copy)]
 pub(super) enum Past {
     Empty = 0,
+    /// If release 0.4 or earlier has run the connector, these may be its own.
     Rows = 1,
-    /// The connector had positions before it named any table, so the rows may be its own.
-    Unknown = 2,
 }
 
 /// `next_offset` is null until the first commit.
@@ -144,20 +143,12 @@ impl Claims {
     ) -> Result<Option<Past>, SinkError> {
         let partition = driver.dialect().quote("partition");
         let sql = format!(
-            "SELECT CASE WHEN topic_id = $1 THEN epoch END, CASE WHEN {partition} = {TABLE_PARTITION} THEN epoch END FROM {}
-            WHERE connector = $2 AND ({partition} = {TABLE_PARTITION} OR next_offset <> 0)",
+            "SELECT epoch FROM {} WHERE topic_id = $1 AND connector = $2 AND {partition} = {TABLE_PARTITION}",
             self.table.quoted
         );
         let rows = driver.query(&sql, &[table, &self.connector]).await?;
-        let others = Vec::from_iter(rows.iter().filter_map(|row| row[1]));
-        let is_older =
-            others.contains(&(Past::Unknown as i64)) || (others.is_empty() && !rows.is_empty());
-        Ok(match has_rows {
-            _ if rows.iter().any(|row| row[0].is_some()) => None,
-            _ if is_older => Some(Past::Unknown),
-            true => Some(Past::Rows),
-            false => Some(Past::Empty),
-        })
+        let past = if has_rows { Past::Rows } else { Past::Empty };
+        Ok(rows.is_empty().then_some(past))
     }
 
     /// The step that names these tables as the connector's.

@@ -145,8 +145,9 @@ impl Places {
             }
         }
         all.retain(|_, (writer, has_tables)| writer.is_certain || !*has_tables);
-        let named = all.into_iter().map(|(name, (writer, _))| Writer {
+        let named = all.into_iter().map(|(name, (writer, has_tables))| Writer {
             name: format!("connector {name}"),
+            has_earlier_rows: writer.has_earlier_rows || !has_tables,
             ..writer
         });
         Ok(named.collect())

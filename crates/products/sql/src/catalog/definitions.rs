@@ -90,9 +90,10 @@ pub(crate) struct Definition {
     /// For such a source: the warning for the fields of its records that have no column.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) left_out: Option<String>,
-    /// False for a job whose state may have a `_key` with NUL characters. It keeps that spelling, or one key would become two.
+    /// False for an older job. A view keeps its spelling of a `_key` with NUL characters, or one key would become two. A sink hasn't recorded
+    /// whether its table was empty.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) has_hex_keys: bool,
+    pub(crate) is_since_release_5: bool,
     /// The name whose replacement has begun. Its job must not run, because its state or its input may be gone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) waits_for: Option<String>,
@@ -175,7 +176,7 @@ impl Definition {
             views: Vec::new(),
             is_inferred: false,
             left_out: None,
-            has_hex_keys: false,
+            is_since_release_5: false,
             waits_for: None,
             is_rebuilt: false,
             narrower: Vec::new(),
