@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use mainstem_access::{Operation, Rights};
-use mainstem_client::{Cluster, ClusterOptions, LogTable, Renewal, when};
+use mainstem_client::{Cluster, ClusterOptions, LogTable, OffsetSpec, Renewal, when};
 use mainstem_exec::grants::handover_grants;
 use mainstem_exec::handover::{Claim, Handover, HandoverError};
 use mainstem_exec::topics;
@@ -25,6 +25,8 @@ use crate::catalog::definitions::{Catalog, Change, Definition, Definitions};
 use crate::catalog::permission::{allows_topic, check_job, require_topic};
 use crate::limits::{CATCH_UP_TIME, DRAIN_TIME_MAX, FLINK_OPERATION};
 
+/// The waiting statement finds this in the switch's report, and cancels the replacement.
+pub(crate) const NO_ROWS: &str = "has no rows, because it can't process its records";
 /// The pause after an error.
 const RETRY: Duration = Duration::from_secs(1);
 /// The shortest and the longest pause between two looks at a job.
@@ -130,6 +132,7 @@ impl Switch {
                 let began = Instant::now();
                 self.catch_up(&steps, &after).await?;
                 if began.elapsed() <= CATCH_UP_TIME + checkpoint_time(&steps, &after) {
+                    self.check_rows(&steps).await?;
                     // Without the rights, the old version isn't even paused.
                     self.renewals(&steps, &after).await?;
                     self.enter(phase, Phase::Draining).await?;
@@ -365,6 +368,32 @@ impl Switch {
                 return Err(SqlError::new(message));
             }
             topics::wait_until_visible(&self.cluster, &built.rows).await?;
+        }
+        Ok(())
+    }
+
+    /// Fails if a view would lose all its rows, because its next version can't compute what the old one could.
+    async fn check_rows(&self, steps: &[Step<'_>]) -> Result<(), SqlError> {
+        let written = async |topic: &str| -> Result<i64, SqlError> {
+            if self.cluster.find_topic(topic).await?.is_none() {
+                return Ok(0);
+            }
+            let places = topics::places(&self.cluster, topic).await?;
+            let ends = self.cluster.offsets(&places, OffsetSpec::Latest).await?;
+            Ok(ends.values().sum())
+        };
+        for &(name, old, next) in steps.iter().filter(|it| it.1.is_job()) {
+            let (Some(new), old) = (&next.built, Built::of(name, old)) else {
+                continue;
+            };
+            if written(&new.rows).await? == 0
+                && written(&old.rows).await? > 0
+                && written(&new.dead_letters).await? > written(&old.dead_letters).await?
+            {
+                return Err(SqlError::new(format!(
+                    "the new version of {name} {NO_ROWS}"
+                )));
+            }
         }
         Ok(())
     }

@@ -139,6 +139,12 @@ impl Session {
                     return Err(error.hint("nothing has changed, and the old version runs on"));
                 }
             }
+            if let Some((view, _)) = obstacle.and_then(|it| it.split_once(switch::NO_ROWS)) {
+                self.abandon(root).await?;
+                let error = SqlError::new(format!("{view}{}", switch::NO_ROWS));
+                return Err(error
+                    .hint("the old version runs on; run the query as a SELECT to see the cause"));
+            }
             if let Some(cause) = obstacle.filter(|_| duration > OBSTACLE_TIME_MAX) {
                 let error = SqlError::new(format!("{root} isn't replaced yet: {cause}"));
                 return Err(error.hint("it continues once that is mended; see SHOW JOBS"));
