@@ -59,6 +59,8 @@ pub struct Sender<'a> {
     partitions: Option<i32>,
     /// `Some` until the old records are deleted.
     replacement: Option<Replacement>,
+    /// See [`topic::expires_before`]. Only saved records need it.
+    expires_before: Option<i64>,
     #[cfg(feature = "products")]
     pub encoder: Encoder,
     #[cfg(feature = "products")]
@@ -105,6 +107,7 @@ impl<'a> Sender<'a> {
             outgoing: Outgoing::new(options),
             partitions,
             replacement: dry_run.map(Replacement::new),
+            expires_before: None,
             #[cfg(feature = "products")]
             encoder: Encoder::default(),
             #[cfg(feature = "products")]
@@ -254,6 +257,13 @@ impl<'a> Sender<'a> {
             Ok(())
         });
         self.done += ready.len() as u64;
+        let saved = ready
+            .iter()
+            .filter_map(|it| Some((it.original.as_ref()?.timestamp, it.line)));
+        // A negative timestamp means that the record has none.
+        if let Some(oldest) = saved.filter(|it| it.0 >= 0).min() {
+            Box::pin(self.check_age(oldest, pass)).await?;
+        }
         if self.replacement.is_some() {
             Box::pin(self.validate(ready, pass, checked.is_ok())).await?;
         } else if pass != Pass::Check && !ready.is_empty() {
@@ -271,20 +281,55 @@ impl<'a> Sender<'a> {
             .original
             .as_ref()
             .filter(|_| self.options.keep_partitions);
-        match (kept, self.partitions) {
-            (Some(original), Some(count)) if !(0..count).contains(&original.partition) => {
+        // A topic that is created automatically may have only one partition.
+        match (kept, self.partitions.unwrap_or(1)) {
+            (Some(original), count) if !(0..count).contains(&original.partition) => {
                 let (line, topic, index) = (record.line, &self.options.topic, original.partition);
                 Err(Mistake::with_hint(
                     format!(
                         "line {line} is from partition {index}, which topic {topic} doesn't have"
                     ),
-                    format!(
-                        "add partitions: mainstem topic alter {topic} --partitions N   ·   or leave out --keep-partitions"
-                    ),
+                    "create or alter the topic with --partitions N   ·   or leave out --keep-partitions",
                 ))
             }
             _ => Ok(()),
         }
+    }
+
+    /// Warns once if retention will delete a saved record at once. A replacement fails instead.
+    async fn check_age(
+        &mut self,
+        (timestamp, line): (i64, u64),
+        pass: Pass,
+    ) -> Result<(), Mistake> {
+        if self.partitions.is_none() {
+            if pass == Pass::Check {
+                return Ok(());
+            }
+            self.open_topic().await?;
+        }
+        let topic = &self.options.topic;
+        if self.expires_before.is_none() {
+            self.expires_before = Some(topic::expires_before(&self.cluster, topic).await);
+        }
+        if Some(timestamp) >= self.expires_before {
+            return Ok(());
+        }
+        let message = format!(
+            "line {line} is older than the retention of topic {topic}, so it may be deleted at once"
+        );
+        let hint = format!("to keep it: mainstem topic alter {topic} --retention forever");
+        if self.replacement.is_some() {
+            return Err(Mistake::with_hint(message, hint));
+        }
+        self.expires_before = Some(i64::MIN);
+        self.warn(&format!("{message}\n  {hint}"));
+        Ok(())
+    }
+
+    /// True if `--replace` would leave the topic empty, because the input has no records.
+    pub fn replaces_with_nothing(&self) -> bool {
+        self.replacement.is_some() && self.done == 0
     }
 
     /// Lets the broker judge records while the topic still has its old ones. `is_intact` is false if an invalid record follows them.
@@ -340,8 +385,7 @@ impl<'a> Sender<'a> {
         }
         let mut held = Vec::new();
         if let Some(mut replacement) = self.replacement.take() {
-            let accepted = replacement.dry_run.flush().await;
-            accepted.map_err(|error| self.failure(error))?;
+            topic::conclude(&mut replacement.dry_run, &self.options.topic).await?;
             held = replacement.held;
         }
         let (cluster, options) = (&self.cluster, self.options);

@@ -62,18 +62,38 @@ async fn send_all(
     if options.no_check || !sources.iter().all(Source::is_file) {
         read_all(global, options, sender, sources, Pass::Send).await?;
         sender.report_columns();
+        confirm_emptying(global, options, sender).await?;
         // An empty input creates the topic, too.
         return Ok(sender.store_columns().await?);
     }
     read_all(global, options, sender, sources, Pass::Check).await?;
     sender.progress.finish_and_clear();
     sender.report_columns();
-    if sender.warnings > 0 && std::io::stdin().is_terminal() && stderr_is_terminal() {
+    if sender.replaces_with_nothing() {
+        confirm_emptying(global, options, sender).await?;
+    } else if sender.warnings > 0 && std::io::stdin().is_terminal() && stderr_is_terminal() {
         let count = counted(i64::try_from(sender.done).unwrap_or(i64::MAX), "record");
         confirm(global, &format!("send {count} despite the warnings")).await?;
     }
     sender.store_columns().await?;
     read_all(global, options, sender, sources, Pass::SendChecked).await
+}
+
+/// An empty input usually means that the export before it has failed.
+async fn confirm_emptying(
+    global: &Global,
+    options: &ProduceOptions,
+    sender: &Sender<'_>,
+) -> Result<(), Failure> {
+    if !sender.replaces_with_nothing() {
+        return Ok(());
+    }
+    let topic = &options.topic;
+    confirm(
+        global,
+        &format!("replace topic {topic} with an input that has no records"),
+    )
+    .await
 }
 
 async fn read_all(

@@ -165,6 +165,7 @@ fn eight_cursors_can_be_open() {
 
 #[test]
 #[ignore = "slow: `cargo tests` runs all tests"]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn a_short_copy_is_stored_whole_or_not_at_all() {
     const ROWS: usize = 900;
     let dir = tempfile::tempdir().unwrap();
@@ -193,6 +194,27 @@ fn a_short_copy_is_stored_whole_or_not_at_all() {
     assert_eq!(responses, "G E22P02 ZI T D0 C ZI");
     assert!(error.contains(&format!("row {ROWS}:")), "{error}");
     assert_eq!(copy(&row).0, format!("G C ZI T D{ROWS} C ZI"));
+}
+
+#[test]
+fn a_copy_with_a_row_that_the_broker_rejects_stores_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    let mut client = Client::log_in(&node);
+    client.send(b"Q", b"CREATE TABLE t (a TEXT); COPY t FROM STDIN\0");
+    let half = "x".repeat(600_000);
+    for part in ["small\n", &half, &half, "\n"] {
+        client.send(b"d", part.as_bytes());
+    }
+    client.send(b"c", b"");
+    client.responses(b'Z');
+    assert!(
+        client.error.contains("MESSAGE_TOO_LARGE"),
+        "{}",
+        client.error
+    );
+    client.send(b"Q", b"SELECT count(*) FROM t\0");
+    assert_eq!(client.responses(b'Z'), "T D0 C ZI");
 }
 
 #[test]

@@ -12,7 +12,7 @@ const OLD: &str = "{\"n\":5}\n{\"n\":7}\n";
 fn start(dir: &std::path::Path) -> Secured {
     let secured = Secured::start(&dir.join("data"), &[]);
     secured.add_user("ann");
-    for prefix in ["ann_", "dlq.ann_", "late.ann_"] {
+    for prefix in ["ann_", "dlq.contract.ann_"] {
         secured.must(&format!("acl allow ann all topic:{prefix} --prefix"));
     }
     secured
@@ -100,12 +100,13 @@ fn a_reader_that_the_user_cannot_see_prevents_it() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn a_step_that_would_fail_after_the_deletion_prevents_it() {
     let dir = tempfile::tempdir().unwrap();
     let secured = start(dir.path());
     let schema = dir.path().join("n.json");
     std::fs::write(&schema, r#"{"type":"object","required":["n"]}"#).unwrap();
-    for topic in ["ann_divert", "ann_reject"] {
+    for topic in ["ann_divert", "ann_reject", "ann_all"] {
         secured.must(&format!(
             "schema register {topic}-value {}",
             schema.display()
@@ -135,6 +136,33 @@ fn a_step_that_would_fail_after_the_deletion_prevents_it() {
         "ann_reject",
         &format!("{many}{{\"n\":]\n"),
         "line 5001",
+    );
+
+    load(&secured, "ann_empty");
+    let done = run(secured.user("ann", "produce ann_empty --replace"), "");
+    assert!(
+        done.code == Some(2) && done.err.contains("no records"),
+        "{done:?}"
+    );
+    assert!(upload(&secured, "ann_empty", "").contains("no records"));
+    let expired =
+        r#"{"mainstem_record":1,"partition":0,"timestamp":1,"key":null,"value":"a","headers":[]}"#;
+    let done = run(secured.user("ann", "produce ann_empty --replace"), expired);
+    assert!(
+        done.code == Some(1) && done.err.contains("older than the retention"),
+        "{done:?}"
+    );
+    assert_eq!(secured.must("consume ann_empty --until-end").out, OLD);
+
+    load(
+        &secured,
+        &format!("ann_all {contract} --set mainstem.contract.violation=divert"),
+    );
+    is_refused(
+        &secured,
+        "ann_all",
+        "{\"m\":1}\n",
+        "would divert every new record",
     );
 
     load(&secured, "ann_denied");

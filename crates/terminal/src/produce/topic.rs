@@ -70,6 +70,33 @@ pub async fn prepare_replacement(
     Ok(Some(DryRun::new(cluster, topic, codec, batch_bytes)))
 }
 
+/// Waits for the verdict on the last records. Fails if the topic would get none of them.
+pub async fn conclude(dry_run: &mut DryRun, topic: &str) -> Result<(), Mistake> {
+    dry_run.flush().await.map_err(|error| Mistake::Request {
+        error,
+        topic: Some(topic.to_owned()),
+    })?;
+    match dry_run.diverts_all() {
+        false => Ok(()),
+        true => Err(Mistake::with_hint(
+            format!(
+                "topic {topic} isn't replaced, because its contract would divert every new record"
+            ),
+            format!("see the contract: mainstem topic describe {topic}"),
+        )),
+    }
+}
+
+/// The timestamp below which retention deletes the topic's records. `i64::MIN` if it doesn't, or if the user may not see that.
+pub(super) async fn expires_before(cluster: &Cluster, topic: &str) -> i64 {
+    let policy = property(cluster, topic, "cleanup.policy").await;
+    let kept = property(cluster, topic, "retention.ms").await;
+    match kept.and_then(|it| it.parse::<i64>().ok()) {
+        Some(ms @ 0..) if policy.is_some_and(|it| it.contains("delete")) => when::now_ms() - ms,
+        _ => i64::MIN,
+    }
+}
+
 /// Deletes a topic, and creates it with the same partitions and settings. Returns false if it doesn't exist.
 pub async fn empty(cluster: &Cluster, topic: &str) -> Result<bool, Mistake> {
     // Checking the new records takes time, in which a view may have started.
@@ -144,7 +171,7 @@ async fn check_unread(cluster: &Cluster, topic: &str) -> Result<(), Mistake> {
             readers.join(", ")
         ),
         format!(
-            "load into another topic   ·   or remove them first, views and sinks with: mainstem sql -e {drop}"
+            "load into another topic   ·   or remove them first, views and sinks with: mainstem sql -e {drop}   ·   a deleted connector leaves its group: mainstem group delete connect-NAME"
         ),
     ))
 }

@@ -20,6 +20,8 @@ pub struct DryRun {
     options: BatchOptions,
     batch: BatchBuilder,
     batch_bytes: usize,
+    accepted: i64,
+    diverted: i64,
 }
 
 impl DryRun {
@@ -35,6 +37,8 @@ impl DryRun {
             batch: BatchBuilder::new(options),
             options,
             batch_bytes,
+            accepted: 0,
+            diverted: 0,
         }
     }
 
@@ -74,12 +78,21 @@ impl DryRun {
             let topics = asked.await?.responses.into_iter();
             let mut results = topics.flat_map(|it| it.partition_responses);
             let known = results.find(|it| it.error_code != ErrorCode::InvalidRequiredAcks.code());
-            known
-                .map_or(Ok(()), |it| {
-                    check(&what, it.error_code, it.error_message.as_ref())
-                })
-                .inspect_err(|_| self.cluster.invalidate(&self.topic))
+            let Some(known) = known else {
+                return Ok(0);
+            };
+            check(&what, known.error_code, known.error_message.as_ref())
+                .inspect_err(|_| self.cluster.invalidate(&self.topic))?;
+            Ok(known.base_offset)
         };
-        retry(self.cluster.deadline(), attempt).await
+        let diverted = retry(self.cluster.deadline(), attempt).await?;
+        self.accepted += i64::from(batch.count());
+        self.diverted += diverted;
+        Ok(())
+    }
+
+    /// True if the topic's contract would move every record so far to its DLQ.
+    pub fn diverts_all(&self) -> bool {
+        self.accepted > 0 && self.diverted == self.accepted
     }
 }

@@ -304,8 +304,12 @@ async fn append(
     let records = records.unwrap_or_default();
     if rules.acks == DRY_RUN_ACKS {
         let checked = Box::pin(dry_run(cx, &partition, records)).await;
-        checked.map_err(|error| ProduceError::Contract(Box::new(error)))?;
-        return Ok((partition, refused(data.index, ErrorCode::None, None), -1));
+        let diverted = checked.map_err(|error| ProduceError::Contract(Box::new(error)))?;
+        let response = PartitionProduceResponse {
+            base_offset: i64::try_from(diverted).unwrap_or(i64::MAX),
+            ..refused(data.index, ErrorCode::None, None)
+        };
+        return Ok((partition, response, -1));
     }
     let bytes = records.len();
     let space = &cx.node.space;

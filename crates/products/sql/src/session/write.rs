@@ -10,7 +10,7 @@ use datafusion::arrow::datatypes::{DataType, Int32Type};
 use datafusion::sql::sqlparser::ast;
 use futures::StreamExt;
 use futures::future::LocalBoxFuture;
-use mainstem_client::{NewRecord, Producer, ProducerOptions, Record, when};
+use mainstem_client::{Cluster, DryRun, NewRecord, Producer, ProducerOptions, Record, when};
 use mainstem_protocol::Str;
 use mainstem_rows::schema::{Format, TopicSchema};
 use mainstem_syntax::error::{Fault, SqlError};
@@ -117,6 +117,7 @@ impl Session {
             let mut target = self.target(place.0).await?;
             let objects = (batch.objects, batch.first_row);
             let records = self.encode(place, &mut target, objects).await?;
+            self.dry_run(&mut target, &records).await?;
             if !batch.writes {
                 return Ok(0);
             }
@@ -296,12 +297,28 @@ impl Session {
         all.project(&rows.stored_places()).map_err(failed)
     }
 
-    /// Returns when the records are committed, with their count in words.
-    async fn send(
-        &mut self,
-        target: &mut Target,
-        records: &[Outgoing],
-    ) -> Result<String, SqlError> {
+    /// Fails if the broker would reject a record, for example by its size or a contract.
+    async fn dry_run(&mut self, target: &mut Target, records: &[Outgoing]) -> Result<(), SqlError> {
+        let (user, topic) = (
+            self.open_topic(target).await?,
+            Str::from(&target.rows.topic),
+        );
+        let options = ProducerOptions::default();
+        let mut dry_run = DryRun::new(&user, &topic, options.codec, options.batch_bytes);
+        let checked = async {
+            for Outgoing { key, value, .. } in records {
+                let record = NewRecord::new(&topic, key.as_deref(), value.as_deref());
+                dry_run.add(&record).await?;
+            }
+            dry_run.flush().await
+        };
+        checked
+            .await
+            .map_err(|error| SqlError::new(error.to_string()).hint("nothing is inserted"))
+    }
+
+    /// Creates the topic if it is missing. Returns the user's client.
+    async fn open_topic(&mut self, target: &mut Target) -> Result<Cluster, SqlError> {
         let (user, rows) = (self.user().await?, &target.rows);
         if user.find_topic(&rows.topic).await?.is_none() {
             create_output(&user, rows).await?;
@@ -316,6 +333,16 @@ impl Session {
             );
             return Err(SqlError::new(message).hint("declare it as a TABLE with a PRIMARY KEY"));
         }
+        Ok(user)
+    }
+
+    /// Returns when the records are committed, with their count in words.
+    async fn send(
+        &mut self,
+        target: &mut Target,
+        records: &[Outgoing],
+    ) -> Result<String, SqlError> {
+        let user = self.open_topic(target).await?;
         let options = ProducerOptions {
             stop_at_failure: true,
             ..ProducerOptions::default()
@@ -323,7 +350,7 @@ impl Session {
         let producer = target
             .producer
             .get_or_insert_with(|| Producer::new(&user, options));
-        let topic = Str::from(&rows.topic);
+        let topic = Str::from(&target.rows.topic);
         let (mut deliveries, mut unsent) = (Vec::new(), None);
         for Outgoing {
             partition,

@@ -51,23 +51,27 @@ pub(super) async fn append_checked(
 }
 
 /// Fails if the topic's settings or its contract would reject the batch. It appends, logs and counts nothing.
+/// Returns the number of records that would be diverted.
 pub(super) async fn dry_run(
     cx: &RequestContext,
     partition: &Leadership,
     records: Bytes,
-) -> Result<(), ContractError> {
+) -> Result<usize, ContractError> {
     let batch = partition.validate(records, now_ms(), &cx.node.offloads.unpacking);
     let batch = batch.await?;
     let Some(contract) = partition.contract() else {
-        return Ok(());
+        return Ok(0);
     };
     match inspect(cx, partition, contract, batch).await?.0 {
-        Verdict::Accept => Ok(()),
+        Verdict::Accept => Ok(0),
         Verdict::Divert(diversion) => {
             let Diversion {
                 topic, violations, ..
             } = *diversion;
-            may_divert(cx, &topic).map_err(|_| ContractError::DeniedTopic { topic, violations })
+            let count = violations.records.len();
+            may_divert(cx, &topic)
+                .map(|()| count)
+                .map_err(|_| ContractError::DeniedTopic { topic, violations })
         }
         Verdict::Reject(violations) => Err(ContractError::Violated(violations)),
         Verdict::LacksSchema => Err(ContractError::NoSchemas),

@@ -171,6 +171,11 @@ async fn load(
         return Ok(loaded);
     }
     if options.action == FileAction::Replace {
+        if loaded.records == 0 && loaded.has_records {
+            return Err(
+                ApiError::conflict("The topic isn't replaced.").why("The file has no records.")
+            );
+        }
         let again = Reader::start(options, &stored, &upload).map_err(internal)?;
         replace(cluster, topic, again).await?;
     }
@@ -199,7 +204,9 @@ async fn replace(cluster: &Cluster, topic: &str, mut reader: Reader) -> Result<(
         let record = NewRecord::new(&name, None, Some(&value));
         dry_run.add(&record).await.map_err(rejected)?;
     }
-    dry_run.flush().await.map_err(rejected)?;
+    topic::conclude(&mut dry_run, topic)
+        .await
+        .map_err(refusal)?;
     topic::empty(cluster, topic).await.map_err(refusal)?;
     Ok(())
 }
