@@ -2,14 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
 
 use axum::http::{StatusCode, Uri};
 use serde_json::{Value, json};
 
 use crate::connect::until;
-use crate::node::Node;
+use crate::node::{Node, run};
+use crate::secured::{fails, succeeded};
 use crate::sql::{check, check_error, sql};
 use crate::sql_jobs::await_jobs;
 
@@ -26,6 +27,8 @@ struct Flink {
     checkpoints: u64,
     refuses: bool,
     is_down: bool,
+    /// True while no job can be stopped.
+    hangs: bool,
 }
 
 impl Flink {
@@ -71,6 +74,7 @@ impl Flink {
                 self.checkpoints += 1;
                 json!({"latest": {"completed": {"id": 0, "external_path": self.checkpoints.to_string()}}})
             }
+            ["jobs", _, "stop"] if self.hangs => return (503, json!({"errors": ["busy"]})),
             ["jobs", id, "stop"] => {
                 self.jobs.insert(id.to_owned(), "FINISHED");
                 json!({"request-id": "r"})
@@ -275,4 +279,99 @@ fn a_reader_on_flink_is_proven_before_it_starts_anew() {
     assert_eq!(flink().starts, [const { Value::Null }; 3]);
     assert_eq!(flink().options("topic"), ["v", "f", "dlq.f"]);
     assert_eq!((rows(), flink().running()), ("2\n".to_owned(), 1));
+}
+
+/// Applies a pipeline with a source `s` of these columns, a view `v` with these options, and its reader `w`.
+fn apply(node: &Node, dir: &Path, columns: &str, options: &str) -> Command {
+    let folder = dir.join("shop");
+    let statements = format!(
+        "CREATE SOURCE s (k TEXT, {columns} BIGINT);
+        CREATE MATERIALIZED VIEW v {options} AS SELECT k, sum({columns}) AS n FROM s GROUP BY k;
+        CREATE MATERIALIZED VIEW w AS SELECT sum(n) AS n FROM v;"
+    );
+    std::fs::create_dir_all(&folder).unwrap();
+    std::fs::write(folder.join("shop.sql"), statements).unwrap();
+    std::fs::write(folder.join("pipeline.yaml"), "name: shop\ntopics: {s: {}}").unwrap();
+    node.command(&["pipeline", "apply", folder.to_str().unwrap()])
+}
+
+const ON_FLINK: &str = "WITH (engine = 'flink')";
+
+fn has_trial(node: &Node) -> bool {
+    node.must("topic list --internal").out.contains(".trial.")
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_refused_apply_keeps_the_old_view() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(&dir.path().join("data"));
+    let apply = |options| apply(&node, dir.path(), "n", options);
+    succeeded(run(apply(""), ""));
+    check_grows(&node, 1);
+    let unchanged = "nothing was changed";
+    fails(apply(ON_FLINK), 1, &[unchanged, "no worker is connected"]);
+    check_grows(&node, 2);
+    assert!(!has_trial(&node));
+
+    check(&node, "CREATE SOURCE other (n INT) WITH (topic = 't')", &[]);
+    let mut taken = apply("WITH (topic = 't')");
+    taken.arg("--allow-data-loss");
+    fails(taken, 1, &[unchanged, "topic t is used by a source"]);
+    check_grows(&node, 3);
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn an_apply_lets_flink_try_before_it_deletes() {
+    let (dir, shared) = (tempfile::tempdir().unwrap(), Arc::<Mutex<Flink>>::default());
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let (url, flink) = (serve(shared.clone(), &runtime), || shared.lock().unwrap());
+    let node = start(&dir.path().join("data"), &url);
+    let apply = |columns, options| apply(&node, dir.path(), columns, options);
+    succeeded(run(apply("n", ""), ""));
+    check_grows(&node, 1);
+
+    // The stored source lacks the column of the new query.
+    flink().refuses = true;
+    let words = ["nothing was changed", "Flink refuses the script"];
+    fails(apply("amount", ON_FLINK), 1, &words);
+    check_grows(&node, 2);
+
+    // Without its job's end, the apply can't get past the trial.
+    (flink().refuses, flink().hangs) = (false, true);
+    let mut interrupted = apply("amount", ON_FLINK).spawn().unwrap();
+    until("the trial", || flink().running() == 1);
+    interrupted.kill().unwrap();
+    interrupted.wait().unwrap();
+    let topics = flink().options("topic");
+    assert!(topics.iter().all(|it| it.contains(".trial.")), "{topics:?}");
+    check_grows(&node, 3);
+    flink().hangs = false;
+
+    succeeded(run(apply("amount", ON_FLINK), ""));
+    assert_eq!(flink().options("topic"), ["s", "v", "dlq.v"]);
+    assert_eq!(flink().starts, [const { Value::Null }; 3]);
+    assert_eq!((flink().running(), has_trial(&node)), (1, false));
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn the_rows_of_a_dropped_view_stay_until_flink_accepts() {
+    let (dir, shared) = (tempfile::tempdir().unwrap(), Arc::<Mutex<Flink>>::default());
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let (url, flink) = (serve(shared.clone(), &runtime), || shared.lock().unwrap());
+    let node = start(dir.path(), &url);
+    check(&node, &format!("{TOTALS} SELECT n FROM w"), &[r#"{"n":1}"#]);
+    check(&node, "DROP MATERIALIZED VIEW v CASCADE", &[]);
+    let create = TO_FLINK.replace("OR REPLACE FORCE ", "");
+    let rows = || node.run("consume v --from-beginning --until-end").out;
+
+    flink().refuses = true;
+    check_error(&node, &create, "Flink refuses the script");
+    assert_eq!((rows().lines().count(), has_trial(&node)), (1, false));
+    flink().refuses = false;
+    let done = succeeded(sql(&node, &[], &create));
+    assert!(done.err.contains("topic v are deleted"), "{done:?}");
+    assert_eq!((rows(), flink().running()), (String::new(), 1));
 }

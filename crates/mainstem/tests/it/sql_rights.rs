@@ -134,3 +134,17 @@ fn a_redrive_fails_if_it_cannot_see_the_views() {
     let none = secured.must("redrive orders --yes");
     assert!(none.err.contains("only the DLQs of Mainstem"), "{none:?}");
 }
+
+#[test]
+fn a_refused_view_keeps_the_rows_of_a_dropped_one() {
+    let dir = tempfile::tempdir().unwrap();
+    let secured = scene(dir.path());
+    let create =
+        |options| format!("CREATE MATERIALIZED VIEW ann_v {options} AS SELECT id FROM orders");
+    let dropped = create("") + "; SELECT * FROM ann_v; DROP MATERIALIZED VIEW ann_v";
+    succeeded(run(ann(&secured, &dropped), ""));
+    secured.must("acl deny ann alter-configs ann_v");
+    let refused = ann(&secured, &create("WITH (retention = '1 day')"));
+    fails(refused, 1, &["on topic ann_v"]);
+    assert_eq!(records(&secured, "ann_v"), "{\"id\":1}\n");
+}

@@ -18,7 +18,7 @@ mod topics;
 
 use std::collections::BTreeSet;
 
-use mainstem_sql::Defined;
+use mainstem_sql::{Defined, FlinkTrial};
 use serde::Serialize;
 
 use super::guarantee::PathGuarantee;
@@ -41,6 +41,9 @@ pub struct Plan {
     /// The manifest to record, with the cluster's names for its inserts.
     #[serde(skip)]
     pub(super) manifest: Manifest,
+    /// The views that Flink must accept before the first step.
+    #[serde(skip)]
+    pub(super) trials: Vec<FlinkTrial>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -95,7 +95,7 @@ impl Target {
             .observe(&manifest, store::read(&self.cluster).await?)
             .await?;
         let mut plan = Plan::new(Goal::Apply, &manifest, &observed);
-        let connectors = self.review(&mut plan).await?;
+        let connectors = self.review(&mut plan, &observed.directory).await?;
         plan.guarantees = guarantee::of_paths(pipeline, &connectors);
         plan.notes
             .extend(sample::key_findings(&self.cluster, &manifest).await?);
@@ -161,12 +161,17 @@ impl Target {
                 Err(DeployError::Unknown { .. }) if goal == Goal::Apply => Applied::default(),
                 found => found?.clone(),
             };
+            lease.during(self.end_trial(&manifest.name)).await?;
             let observed = lease.during(self.observe(manifest, pipelines)).await?;
             applied.directory = observed.directory.display().to_string();
             let mut plan = Plan::new(goal, manifest, &observed);
-            lease.during(self.review(&mut plan)).await?;
+            lease
+                .during(self.review(&mut plan, &observed.directory))
+                .await?;
             let mut plan = accepted(plan, consent)?;
             check_deletions(&plan, &observed)?;
+            lease.during(self.try_on_flink(&mut plan)).await?;
+            let mut plan = accepted(plan, consent)?;
             if goal != Goal::Apply || !plan.is_empty() {
                 let run = self.run((goal, consent), &plan, applied, &mut lease, report);
                 let warnings = run.await?;

@@ -6,6 +6,7 @@
 mod index;
 pub(crate) mod next;
 mod store;
+pub(crate) mod trial;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -24,6 +25,7 @@ use serde::{Deserialize, Serialize};
 
 use next::{Next, Phase, Role};
 pub(crate) use store::Definitions;
+use trial::FlinkTrial;
 
 /// The topic with all definitions. It is also the transactional id of those who change it.
 pub const DEFINITIONS: &str = own_names::DEFINITIONS_TOPIC;
@@ -121,6 +123,9 @@ pub(crate) struct Definition {
     /// The version that is about to replace it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) next: Option<Box<Next>>,
+    /// Set for a job that only lets Flink try a view.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) trial: Option<Box<FlinkTrial>>,
     /// Set if it has no rows, and no name that a query could read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) aside: Option<Aside>,
@@ -186,6 +191,7 @@ impl Definition {
             calls_services: false,
             has_retention: false,
             next: None,
+            trial: None,
             aside: None,
             role: None,
             unreadable: None,

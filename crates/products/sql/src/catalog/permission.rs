@@ -285,8 +285,8 @@ pub(crate) fn visible(rights: &Rights, catalog: Catalog) -> Catalog {
         operations.any(|operation| allows_topic(rights, operation, topic))
     };
     catalog.filter_map(|found| {
-        // Its topics are unknown, so no ACL can open it.
-        if found.unreadable.is_some() {
+        // Its topics are unknown or Mainstem's own, so no ACL can open it.
+        if found.unreadable.is_some() || found.trial.is_some() {
             return None;
         }
         if owns(rights, found) {

@@ -11,6 +11,7 @@ use mainstem_syntax::statement::{Service, Statement};
 use super::stored_sink::stored_sink;
 use super::view::View;
 use crate::catalog::definitions::next::Role;
+use crate::catalog::definitions::trial::TrialNames;
 use crate::catalog::definitions::{Catalog, Definition};
 
 #[derive(Clone)]
@@ -27,6 +28,13 @@ impl Subject {
     ) -> Result<Self, SqlError> {
         if let Some(Role::Builds(view)) = &definition.role {
             return Self::next_version(view, catalog);
+        }
+        if let Some(trial) = &definition.trial {
+            let mut view = Self::of((name, &trial.definition), catalog)?.into_view()?;
+            let own = TrialNames::of_job(name);
+            (view.name, view.topic, view.dead_letters) = (own.job, own.rows, own.dead_letters);
+            (view.topics, view.reconcile) = (Arc::new(trial.inputs.clone()), None);
+            return Ok(Self::View(view.into()));
         }
         let (statement, services) = expanded(job, catalog)?;
         let mut view = match statement {

@@ -10,8 +10,13 @@ use mainstem_syntax::statement::{Kind, Name, Statement, same_text};
 use serde::{Deserialize, Serialize};
 
 use super::Session;
-use crate::catalog::definitions::Aside;
+use super::output::check_creatable;
+use super::store::check_free;
+use super::trial::trial_of;
+use crate::catalog::definitions::trial::FlinkTrial;
+use crate::catalog::definitions::{Aside, Definition};
 use crate::catalog::permission::{Refusal, require_admin};
+use crate::define::check_dead_letters;
 use crate::script::Planned;
 
 /// A definition of a script or a cluster.
@@ -139,6 +144,51 @@ impl Session {
             .collect())
     }
 
+    /// Checks that the `new` definitions can be created in this order, once the `removed` ones are gone. It writes nothing.
+    ///
+    /// Returns the views that only Flink can check.
+    pub async fn check_definable(
+        &mut self,
+        removed: &[&str],
+        new: &[&Defined],
+    ) -> Result<Vec<FlinkTrial>, SqlError> {
+        let cluster = self.connected().await?.cluster.clone();
+        let mut catalog = self.catalog().await?.without(|it| removed.contains(&it));
+        let mut trials = Vec::new();
+        for new in new {
+            if new.is_function() {
+                let function = Definition::function(new.text.clone());
+                catalog.asides.insert(new.name.clone(), function);
+                continue;
+            }
+            let (draft, name) = (self.draft(&new.text, &catalog), unplaced(&new.name));
+            let definition = match new.schema.clone().filter(|_| !new.is_job()) {
+                Some(schema) => draft.topic(schema),
+                None => match parse(&new.text)?.pop().map(|it| it.statement) {
+                    Some(Statement::CreateView { query, options, .. }) => {
+                        let (definition, query) = draft.view(&name, query, options)?;
+                        check_creatable(&cluster, &query).await?;
+                        trials.extend(trial_of(&definition, &query.view));
+                        definition
+                    }
+                    Some(Statement::Insert {
+                        into,
+                        query,
+                        options,
+                    }) => draft.insert(&new.name, &into, query, options)?.0,
+                    Some(Statement::CreateSink { from, options, .. }) => {
+                        draft.sink(&name, &from, options)?.0
+                    }
+                    _ => return Err(SqlError::new(format!("{} isn't a job", new.name))),
+                },
+            };
+            check_dead_letters(&definition, &catalog)?;
+            check_free(&new.name, &definition, &catalog)?;
+            catalog.append(name.text, definition);
+        }
+        Ok(trials)
+    }
+
     /// Creates a definition. A source or table gets the planned columns, even if the registry has a newer schema.
     pub async fn define(&mut self, new: &Defined) -> Result<(), SqlError> {
         if let Some(schema) = new.schema.clone().filter(|_| !new.is_job()) {
@@ -180,7 +230,7 @@ impl Session {
     }
 }
 
-fn unplaced(name: &str) -> Name {
+pub(super) fn unplaced(name: &str) -> Name {
     Name {
         text: name.to_owned(),
         place: None,

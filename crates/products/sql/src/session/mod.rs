@@ -25,6 +25,7 @@ mod sample;
 mod show;
 mod start;
 mod store;
+mod trial;
 mod undeclared;
 pub(crate) mod values;
 mod widen;

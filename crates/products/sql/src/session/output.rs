@@ -1,30 +1,36 @@
 //! Checks and creates the topic and the schemas for the result of a job.
+//!
+//! The rows that a dropped view has left are deleted last: after all checks, and after the new view is stored.
 
 use mainstem_access::Operation;
 use std::collections::BTreeMap;
 
-use mainstem_client::{ClientError, Cluster, ConfigChange, OffsetSpec, Renewal};
+use mainstem_client::{
+    ClientError, Cluster, ConfigChange, ConfigTarget, NewTopic, OffsetSpec, Renewal, when,
+};
 use mainstem_exec::topics::{self, create_topic};
 use mainstem_jobs::{Body, grow_topic};
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::Str;
 use mainstem_rows::schema::TopicSchema;
 use mainstem_syntax::error::SqlError;
+use mainstem_syntax::statement::Name;
 
 use super::drop::is_leftover;
+use super::trial::trial_of;
 use super::{Session, places, retention};
-use crate::catalog::definitions::Catalog;
+use crate::catalog::definitions::{Catalog, Change, Definition};
 use crate::catalog::permission::{Refusal, allows_topic, is_admin, require_topic};
 use crate::define::Query;
 
 impl Session {
-    /// Checks the result of a query, and creates its schemas and its topic. Returns a warning if that deletes the rows of a dropped view.
+    /// Checks the result of a query, and creates its schemas and its topic. If a dropped view has left that topic, it returns the query for [`Self::take_leftover`].
     pub(super) async fn prepare(
         &self,
         cluster: &Cluster,
         query: Query,
         catalog: &Catalog,
-    ) -> Result<Option<String>, SqlError> {
+    ) -> Result<Option<Query>, SqlError> {
         let Query { view, body, result } = &query;
         let job = view.job(body);
         let has_state = cluster.find_topic(&job.state_topic()).await?.is_some();
@@ -35,22 +41,86 @@ impl Session {
             }
             .into());
         }
-        let (topic, mut warning) = (&result.topic, None);
         if view.into.is_none() && !has_state {
-            if is_leftover(cluster, topic, catalog).await?
-                && allows_topic(&self.rights, Operation::Delete, topic)
-            {
-                // A schema that the registry refuses must not cost the old rows.
+            if self.may_take(cluster, &result.topic, catalog).await? {
+                if view.retention.is_some() {
+                    require_topic(&self.rights, Operation::AlterConfigs, &result.topic)?;
+                }
+                check_creatable(cluster, &query).await?;
                 view.register(view.plan()?.0, self.registry()).await?;
-                let had_rows = has_records(cluster, topic).await?;
-                warning = had_rows.then(|| {
-                    format!("the rows that a dropped view had left in topic {topic} are deleted")
-                });
-                self.empty_leftover(cluster, &query).await?;
+                return Ok(Some(query));
             }
-            check_empty(cluster, topic).await?;
+            check_empty(cluster, &result.topic).await?;
         }
-        self.create_result(cluster, query).await.map(|()| warning)
+        self.create_result(cluster, query).await.map(|()| None)
+    }
+
+    /// True if a dropped view has left this topic, and the user may empty it.
+    async fn may_take(
+        &self,
+        cluster: &Cluster,
+        topic: &str,
+        catalog: &Catalog,
+    ) -> Result<bool, ClientError> {
+        Ok(is_leftover(cluster, topic, catalog).await?
+            && allows_topic(&self.rights, Operation::Delete, topic))
+    }
+
+    /// Fails if a new view would cost the rows of a dropped one, and Flink doesn't accept it.
+    pub(super) async fn try_for_leftover(
+        &mut self,
+        (definition, query): (Definition, Option<Query>),
+        catalog: &Catalog,
+    ) -> Result<(), SqlError> {
+        let cluster = self.connected().await?.cluster.clone();
+        if let Some(Query { view, .. }) = query
+            && let Some(trial) = trial_of(&definition, &view)
+            && self.may_take(&cluster, &view.topic, catalog).await?
+            && has_records(&cluster, &view.topic).await?
+        {
+            Box::pin(self.try_on_flink(&view.name, &trial)).await?;
+        }
+        Ok(())
+    }
+
+    /// Empties the topic for a view that is stored under this `number`, and lets it start. If that fails, the view is removed.
+    ///
+    /// After a crash, the view stays held, and `CREATE OR REPLACE` builds it.
+    pub(super) async fn take_leftover(
+        &mut self,
+        name: &Name,
+        (number, query): (u64, Query),
+    ) -> Result<(), SqlError> {
+        let (cluster, topic) = (
+            self.connected().await?.cluster.clone(),
+            query.result.topic.clone(),
+        );
+        let catalog = self.connected().await?.definitions.catalog().await?;
+        let empty = async {
+            let had_rows = has_records(&cluster, &topic).await?;
+            // Somebody may have written to it meanwhile.
+            if is_leftover(&cluster, &topic, &catalog).await? {
+                self.empty_leftover(&cluster, &query).await?;
+            }
+            check_empty(&cluster, &topic).await?;
+            self.create_result(&cluster, query).await.map(|()| had_rows)
+        };
+        let emptied = Box::pin(empty).await;
+        match emptied {
+            Ok(had_rows) => self.warnings.extend(had_rows.then(|| {
+                format!("the rows that a dropped view had left in topic {topic} are deleted")
+            })),
+            Err(error) => return self.remove(name).await.and(Err(error)),
+        }
+        let release = async |catalog: &Catalog| -> Result<Vec<Change>, SqlError> {
+            let held = catalog.get(&name.text);
+            let held = held.filter(|it| it.number == number && it.next.is_none());
+            let released = held.map(|it| it.in_phase(None, when::now_ms()));
+            Ok(Vec::from_iter(
+                released.map(|it| (name.text.clone(), Some(it))),
+            ))
+        };
+        self.connected().await?.definitions.change(release).await
     }
 
     async fn empty_leftover(&self, cluster: &Cluster, query: &Query) -> Result<(), SqlError> {
@@ -108,11 +178,36 @@ pub(super) async fn create_output(
     create_topic(cluster, &rows.topic, topics::settings(rows)).await
 }
 
+/// Fails if the cluster would refuse to create the topic for a result, or to give it the settings that it needs. It writes nothing.
+pub(super) async fn check_creatable(cluster: &Cluster, query: &Query) -> Result<(), SqlError> {
+    let (topic, own) = (&query.result.topic, topics::settings(&query.result));
+    let new = NewTopic::with_one_partition(topic, own.iter().copied());
+    match cluster.create_topic(&new, true).await {
+        Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => {}
+        checked => return Ok(checked?),
+    }
+    let changes = retention_changes(cluster, query).await?;
+    if !changes.is_empty() {
+        let target = ConfigTarget::Topic(topic.clone());
+        cluster.alter_configs(&target, &changes, true).await?;
+    }
+    Ok(())
+}
+
+async fn retention_changes(
+    cluster: &Cluster,
+    query: &Query,
+) -> Result<Vec<ConfigChange>, SqlError> {
+    let changes = retention::needed(cluster, query).await?.into_iter();
+    Ok(Vec::from_iter(
+        changes.map(|(name, value)| ConfigChange::Set(name, value)),
+    ))
+}
+
 /// Lets the topic for a result keep its records as long as the view needs.
 async fn keep_rows(cluster: &Cluster, query: &Query) -> Result<(), SqlError> {
     let topic = topics::find(cluster, &query.result.topic).await?.name;
-    let changes = retention::needed(cluster, query).await?.into_iter();
-    let changes = Vec::from_iter(changes.map(|(name, value)| ConfigChange::Set(name, value)));
+    let changes = retention_changes(cluster, query).await?;
     if !changes.is_empty() {
         cluster.alter_topic(&topic, &changes).await?;
     }

@@ -34,27 +34,20 @@ impl Session {
             self.warnings.extend(cautions(query));
         }
         let inferred = self.infer(inputs, &shown).await?;
-        if inferred
-            .sources
-            .iter()
-            .any(|(source, _)| *source == name.text)
-        {
-            let error = SqlError::new(format!(
-                "{} is the name of the topic that it reads",
-                name.text
-            ));
-            return Err(error.hint("choose another name").at(name.place));
-        }
+        check_not_inferred(name, &inferred)?;
         let shown = inferred.added_to(shown);
         // Errors of the planner name tables and columns, so it first sees only what the user may.
-        if self.rights.caller().is_some() {
-            let (definition, _) = new(self.draft(statement, &shown))?;
+        // A trial takes too long for the change below, which excludes other writers.
+        if self.rights.caller().is_some() || !all.asides.is_empty() {
+            let planned = new(self.draft(statement, &shown))?;
             let mut all = all;
             new_sources(&self.rights, &inferred, &mut all)?;
-            check_new(&self.rights, (&name.text, &definition), &all)?;
+            check_new(&self.rights, (&name.text, &planned.0), &all)?;
+            Box::pin(self.try_for_leftover(planned, &all)).await?;
         }
-        let (hiding, emptied) = (OnceLock::new(), OnceLock::new());
+        let (hiding, mut leftover) = (OnceLock::new(), None);
         let decide = async |all: &Catalog| -> Result<Vec<Change>, SqlError> {
+            leftover = None;
             if exists(name, &same, (all, &visible(&self.rights, all.clone())))? {
                 return Ok(Vec::new());
             }
@@ -69,9 +62,10 @@ impl Session {
             check_dead_letters(&definition, all).map_err(|error| error.at(name.place))?;
             check_free(&name.text, &definition, all).map_err(|error| error.at(name.place))?;
             if let Some(query) = query
-                && let Some(warning) = self.prepare(&cluster, query, all).await?
+                && let Some(query) = self.prepare(&cluster, query, all).await?
             {
-                emptied.get_or_init(|| warning);
+                definition.waits_for = Some(name.text.clone());
+                leftover = Some((definition.number, query));
             }
             changes.push((name.text.clone(), Some(definition)));
             Ok(changes)
@@ -82,8 +76,10 @@ impl Session {
         }
         self.warnings.extend(inferred.warnings);
         self.warnings.extend(hiding.into_inner().flatten());
-        self.warnings.extend(emptied.into_inner());
         self.audit("sql.create", &name.text, None, Some(statement));
+        if let Some(leftover) = leftover {
+            Box::pin(self.take_leftover(name, leftover)).await?;
+        }
         Ok(true)
     }
 
@@ -94,6 +90,16 @@ impl Session {
             catalog,
         }
     }
+}
+
+fn check_not_inferred(name: &Name, inferred: &Inferred) -> Result<(), SqlError> {
+    if inferred.sources.iter().all(|(it, _)| *it != name.text) {
+        return Ok(());
+    }
+    let message = format!("{} is the name of the topic that it reads", name.text);
+    Err(SqlError::new(message)
+        .hint("choose another name")
+        .at(name.place))
 }
 
 /// Adds the inferred sources that the catalog lacks, and returns the changes that store them.

@@ -1,10 +1,12 @@
-//! Lets the cluster and Connect validate a plan, so that a wrong option stops an apply before its first step.
+//! Lets the cluster, Connect, SQL and Flink validate a plan, so that a refusal stops an apply before its first step.
 
 use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 
 use mainstem_client::ConfigTarget;
 use mainstem_monitor::connect::{ConnectError, items, text};
 use mainstem_protocol::ErrorCode;
+use mainstem_sql::{SqlError, Unavailable};
 use serde_json::json;
 
 use super::Target;
@@ -18,6 +20,7 @@ impl Target {
     pub(super) async fn review(
         &self,
         plan: &mut Plan,
+        directory: &Path,
     ) -> Result<BTreeMap<String, Guarantee>, DeployError> {
         let (mut causes, mut guarantees) = (Vec::new(), BTreeMap::new());
         for step in &plan.steps {
@@ -63,6 +66,68 @@ impl Target {
         for cause in causes {
             plan.object(Risk::Conflict, cause, "correct it in pipeline.yaml");
         }
+        Box::pin(self.review_definitions(plan, directory)).await?;
         Ok(guarantees)
     }
+
+    /// Checks the new definitions of a plan that deletes something first. Other plans lose nothing if a step is refused.
+    async fn review_definitions(
+        &self,
+        plan: &mut Plan,
+        directory: &Path,
+    ) -> Result<(), DeployError> {
+        let (mut removed, mut new, mut deletes) = (Vec::new(), Vec::new(), false);
+        for step in &plan.steps {
+            match &step.operation {
+                Operation::Undefine => removed.push(step.name.as_str()),
+                Operation::DeleteTopic => deletes = true,
+                Operation::Define(definition) => new.push(&**definition),
+                _ => {}
+            }
+        }
+        let has_conflict = plan.obstacles.iter().any(|it| it.risk == Risk::Conflict);
+        if has_conflict || new.is_empty() || (removed.is_empty() && !deletes) {
+            return Ok(());
+        }
+        let mut session = self.session(directory.to_owned());
+        match session.check_definable(&removed, &new).await {
+            Ok(trials) => plan.trials = trials,
+            Err(error) => object(plan, error)?,
+        }
+        Ok(())
+    }
+
+    /// Lets Flink try the plan's views, and adds its first refusal as an obstacle. It writes, so only an apply calls it.
+    pub(super) async fn try_on_flink(&self, plan: &mut Plan) -> Result<(), DeployError> {
+        let (mut session, owner) = (self.session(PathBuf::new()), trial_owner(&plan.pipeline));
+        for trial in std::mem::take(&mut plan.trials) {
+            if let Err(error) = session.try_on_flink(&owner, &trial).await {
+                return object(plan, error);
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes the trial that an interrupted apply has left.
+    pub(super) async fn end_trial(&self, pipeline: &str) -> Result<(), DeployError> {
+        let mut session = self.session(PathBuf::new());
+        Ok(session.end_trial(&trial_owner(pipeline)).await?)
+    }
+}
+
+/// A view may have the name of its pipeline, and a trial of its own.
+fn trial_owner(pipeline: &str) -> String {
+    format!("pipeline.{pipeline}")
+}
+
+/// Adds a refusal of SQL as an obstacle. A lost connection stays an error.
+fn object(plan: &mut Plan, error: SqlError) -> Result<(), DeployError> {
+    if matches!(error.cluster, Some(Unavailable::Unreachable)) {
+        return Err(error.into());
+    }
+    let remedy = error
+        .hint
+        .unwrap_or_else(|| "correct that first".to_owned());
+    plan.object(Risk::Conflict, error.message, remedy);
+    Ok(())
 }

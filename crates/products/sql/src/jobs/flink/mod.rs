@@ -72,6 +72,13 @@ pub(crate) async fn is_untried(cluster: &Cluster, name: &str) -> Result<bool, Sq
     Ok(course.phase == course::Phase::Resting && course.ended == 0)
 }
 
+/// True if Flink has accepted its current job.
+pub(crate) async fn is_accepted(cluster: &Cluster, name: &str) -> Result<bool, SqlError> {
+    use course::Phase::{Accepted, Committed};
+    let phase = course(cluster, name).await?.phase;
+    Ok(matches!(phase, Accepted | Committed))
+}
+
 /// Waits until Flink has ended the job of a paused view.
 pub(crate) async fn await_rest(
     cluster: &Cluster,
