@@ -165,7 +165,6 @@ fn eight_cursors_can_be_open() {
 
 #[test]
 #[ignore = "slow: `cargo tests` runs all tests"]
-#[ignore = "slow: `cargo tests` runs all tests"]
 fn a_short_copy_is_stored_whole_or_not_at_all() {
     const ROWS: usize = 900;
     let dir = tempfile::tempdir().unwrap();
