@@ -79,6 +79,11 @@ pub enum SinkError {
         "table {table} wasn't emptied, because {other} has copied another topic to it; give each sink its own table, or, if that one is gone, delete its rows from mainstem_positions or mainstem_connector_positions"
     )]
     SharedTable { table: String, other: String },
+    /// A refill would replace the table's rows by none.
+    #[error(
+        "table {table} wasn't emptied, because it refuses every new row: {cause}; correct that, or empty the table yourself, and restart the sink"
+    )]
+    RefillRefused { table: String, cause: String },
     /// A column has a type that the sink can't store.
     #[error("column \"{column}\" has type {data_type}, which this sink can't store")]
     Type { column: String, data_type: String },

@@ -205,9 +205,22 @@ impl Writer {
     async fn commit(&mut self, changes: &Changes, positions: &[Position]) -> Result<(), SinkError> {
         match self {
             Self::Database(database, table) => {
-                let changes = by_row(table, changes)?;
-                let tables = std::slice::from_ref(table);
-                database.commit(tables, &changes, positions).await
+                let stored = async {
+                    let (tables, rows) = (std::slice::from_ref(&*table), by_row(table, changes)?);
+                    database.commit(tables, &rows, positions).await
+                };
+                let stored = stored.await;
+                // The caller would send them to the DLQ, and commit the empty table.
+                if let Err(SinkError::Refused { rows }) = &stored
+                    && let Some(first) = rows.first()
+                    && rows.len() >= changes.rows.num_rows()
+                    && database.is_refilling()
+                    && !database.is_empty(table).await?
+                {
+                    let (table, cause) = (table.name.clone(), first.cause.clone());
+                    return Err(SinkError::RefillRefused { table, cause });
+                }
+                stored
             }
             Self::Lake(lake, copy) => copy.commit(lake, changes, positions).await,
         }

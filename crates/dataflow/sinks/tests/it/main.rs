@@ -98,6 +98,39 @@ async fn a_refill_keeps_the_rows_of_another_sink() -> Result<()> {
 }
 
 #[tokio::test]
+async fn a_refill_keeps_the_rows_if_the_table_refuses_every_new_one() -> Result<()> {
+    let target = Sqlite(tempfile::tempdir()?);
+    let create = "CREATE TABLE t (id BIGINT PRIMARY KEY, status TEXT CHECK (status <> 'bad'))";
+    target.query(create).await?;
+    let mut sink = target.open("t", job("t"), orders(&[0]))?;
+    sink.claim(&partitions()).await?;
+    sink.commit(&changes(&[(1, Some("good"))]), &at(1)).await?;
+    let refill = Job {
+        topic_id: "b".to_owned(),
+        refills: true,
+        ..job("t")
+    };
+    let mut sink = target.open("t", refill, orders(&[0]))?;
+    for (rows, is_emptied, fails) in [
+        (&[(1, Some("bad")), (2, Some("good"))][..], false, false),
+        (&[(1, Some("bad")), (2, Some("bad"))], false, true),
+        (&[(1, Some("bad"))], true, false),
+    ] {
+        ensure!(target.query("SELECT * FROM t").await?.len() == 1);
+        if is_emptied {
+            target.query("DELETE FROM t").await?;
+        }
+        sink.claim(&partitions()).await?;
+        let error = sink.commit(&changes(rows), &at(2)).await.expect_err("bad");
+        ensure!(
+            error.to_string().contains("wasn't emptied") == fails,
+            "{error}"
+        );
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_key_that_merges_texts_gets_a_warning() -> Result<()> {
     for (key, warns) in [
         ("TEXT PRIMARY KEY", false),
