@@ -82,10 +82,7 @@ pub(crate) async fn run(global: &Global, options: &ReconcileOptions) -> Result<(
         (true, _) => Err(Failure::Different),
         (false, []) => Ok(()),
         (false, _) => Err(Failure::Unreachable {
-            message: format!(
-                "no difference was found, but it can't tell for {}",
-                unknown.join(", ")
-            ),
+            message: format!("the result is inconclusive for {}", unknown.join(", ")),
             hint: "read what can be compared: docs/reconcile.md".to_owned(),
         }),
     }
@@ -144,7 +141,7 @@ fn copies<'a>(subjects: &'a Subjects, name: &str) -> Result<(Vec<Copy<'a>>, Vec<
     unknown.extend(hidden.map(|cause| format!("its views and sinks: {cause}")));
     if copies.is_empty() && unknown.is_empty() {
         let hint = subjects.unseen.first().map_or(
-            "name a connector, sink or view; list them: mainstem status",
+            "name a connector, sink or view; list them: mainstem status   ·   to undo the repair of a deleted one, create it again first",
             String::as_str,
         );
         return Err(Failure::usage(
