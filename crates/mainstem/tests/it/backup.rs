@@ -3,8 +3,7 @@
 use std::path::Path;
 
 use crate::connect::until;
-use crate::examples::reserve_port;
-use crate::node::Node;
+use crate::node::{Node, reserve_port};
 use crate::secured::{Secured, fails};
 
 fn start(dir: &Path, name: &str) -> Node {

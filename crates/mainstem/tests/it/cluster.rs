@@ -7,8 +7,7 @@ use std::process::{Command, Stdio};
 use tokio::net::TcpSocket;
 
 use crate::connect::until;
-use crate::examples::reserve_port;
-use crate::node::{BINARY, Node, run, signal};
+use crate::node::{BINARY, Node, reserve_port, run, signal};
 use crate::sql::{check, sql};
 
 pub(crate) struct Nodes {

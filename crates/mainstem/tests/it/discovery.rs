@@ -104,7 +104,7 @@ fn failing(response: &'static str) -> String {
 fn each_url_option_takes_a_list_and_skips_what_fails() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path());
-    let closed = crate::examples::reserve_port();
+    let closed = crate::node::reserve_port();
     let bad = [
         format!("http://{}", closed.local_addr().unwrap()),
         failing(""),

@@ -82,7 +82,7 @@ fn records_keep_their_order_after_a_kill() {
 #[ignore = "slow: `cargo tests` runs all tests"]
 fn a_producer_survives_a_kill_without_lost_or_duplicate_records() {
     let dir = tempfile::tempdir().unwrap();
-    let node = Node::start(dir.path());
+    let node = Node::start_reserved(dir.path());
     node.must("topic create t --partitions 1");
     let mut producer = node.command(&["produce", "t"]);
     let mut producer = producer.stdin(Stdio::piped()).spawn().unwrap();

@@ -14,7 +14,7 @@ use rusqlite::types::ValueRef;
 use tokio::net::TcpSocket;
 use tokio_postgres::{NoTls, SimpleQueryMessage};
 
-use crate::node::BINARY;
+use crate::node::{BINARY, reserve_port};
 use crate::terminal::Terminal;
 use page::Language;
 
@@ -35,14 +35,6 @@ const DEBUG_NOTICE: &str =
 
 fn usual(port: u16) -> String {
     format!("127.0.0.1:{port}")
-}
-
-/// Keeps a free port from other tests, also while a node restarts. The node can still use it, because this socket doesn't listen.
-pub(crate) fn reserve_port() -> TcpSocket {
-    let socket = TcpSocket::new_v4().unwrap();
-    socket.set_reuseaddr(true).unwrap();
-    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
-    socket
 }
 
 /// A terminal with a program that goes on.

@@ -111,7 +111,7 @@ async fn read(cluster: &Cluster, topic: &str) -> Vec<Record> {
 #[tokio::test]
 async fn a_job_survives_the_node_and_its_own_end() {
     let dir = tempfile::tempdir().unwrap();
-    let node = Node::start(dir.path());
+    let node = Node::start_reserved(dir.path());
     node.must("topic create events --partitions 3");
     node.must("topic create counts --partitions 2");
     let address = node.address.clone();

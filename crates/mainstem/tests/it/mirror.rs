@@ -11,7 +11,7 @@ use crate::secured::{Secured, fails, succeeded};
 const ORDER: &str = r#"{"type":"record","name":"Order","fields":[{"name":"n","type":"long"}]}"#;
 
 fn sites(dir: &Path) -> [Node; 2] {
-    ["a", "b"].map(|name| Node::start(&dir.join(name)))
+    ["a", "b"].map(|name| Node::start_reserved(&dir.join(name)))
 }
 
 /// Starts site A again, which begins a new leader epoch.

@@ -6,6 +6,8 @@ use std::path::Path;
 use std::process::{Child, ChildStderr, Command, Stdio};
 use std::thread::JoinHandle;
 
+use tokio::net::TcpSocket;
+
 /// The binary that cargo built for this test.
 pub(crate) const BINARY: &str = env!("CARGO_BIN_EXE_mainstem");
 
@@ -44,6 +46,12 @@ impl Node {
     /// Starts a node on a free port and waits until it is ready.
     pub(crate) fn start(dir: &Path) -> Self {
         Self::start_at(dir, "127.0.0.1:0")
+    }
+
+    /// Starts a node that can restart at its address, because the port stays reserved until the process ends.
+    pub(crate) fn start_reserved(dir: &Path) -> Self {
+        let port = Box::leak(Box::new(reserve_port()));
+        Self::start_at(dir, &port.local_addr().unwrap().to_string())
     }
 
     /// Starts a node at a given address, so that clients of an earlier node find it.
@@ -212,6 +220,14 @@ fn entries(process: u32, folder: &str) -> impl Iterator<Item = DirEntry> + use<>
         .into_iter()
         .flatten()
         .flatten()
+}
+
+/// Keeps a free port from other tests, also while a node restarts. The node can still use it, because this socket doesn't listen.
+pub(crate) fn reserve_port() -> TcpSocket {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.set_reuseaddr(true).unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    socket
 }
 
 /// Sends a signal by its name.

@@ -14,7 +14,7 @@ use crate::node::{Done, Node};
 
 fn start() -> (TempDir, Node) {
     let dir = tempfile::tempdir().unwrap();
-    let node = Node::start(dir.path());
+    let node = Node::start_reserved(dir.path());
     (dir, node)
 }
 

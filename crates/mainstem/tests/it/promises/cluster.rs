@@ -7,8 +7,7 @@ use tokio::net::TcpSocket;
 
 use super::Shell;
 use crate::cluster::together;
-use crate::examples::reserve_port;
-use crate::node::Node;
+use crate::node::{Node, reserve_port};
 
 const FOLDERS: [&str; 3] = [".", "2", "3"];
 const HOST: &str = "127.0.0.1";
