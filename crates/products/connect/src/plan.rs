@@ -1,6 +1,6 @@
 //! A connector's configuration, checked and taken apart: the connector, its converters and transforms, and its handling of errors.
 //!
-//! Invariant: validation and tasks use the same [`check`], so what is valid also starts.
+//! Invariant: validation and tasks use the same [`check()`], so what is valid also starts.
 
 mod check;
 pub(crate) mod classes;

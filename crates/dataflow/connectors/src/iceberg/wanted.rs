@@ -34,7 +34,7 @@ pub(super) fn columns(changes: &[&Change], id_columns: &[String]) -> Schema {
     Schema::new(Vec::from_iter(own.chain(of_keys)))
 }
 
-/// Like [`columns`], or the indexes of the changes whose new columns the table can't get. Of two similar names, the first one wins.
+/// Like [`columns()`], or the indexes of the changes whose new columns the table can't get. Of two similar names, the first one wins.
 pub(super) fn admitted(
     table: &Schema,
     changes: &[&Change],

@@ -1,4 +1,4 @@
-//! Checks the header of a batch that a client produced. [`super::check_records`] checks the records.
+//! Checks the header of a batch that a client produced. [`super::check_records()`] checks the records.
 
 use super::{BadRecords, BatchError, BatchHeader};
 use crate::ErrorCode;

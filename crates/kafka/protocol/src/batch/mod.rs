@@ -17,7 +17,7 @@
 //! | 57 | 4 | count of records |
 //! | 61 | | records, compressed as one block |
 //!
-//! [`check_produced`] checks a batch's header and [`check_records`] its records. `docs/adr/0002-batches-are-opaque.md` says when a
+//! [`check_produced`] checks a batch's header and [`check_records()`] its records. `docs/adr/0002-batches-are-opaque.md` says when a
 //! broker does each.
 
 mod build;

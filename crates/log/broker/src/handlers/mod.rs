@@ -1,4 +1,4 @@
-//! One file for each API, and [`dispatch`], which lists them all. A handler gets a decoded request, asks the node, and builds the response. It has no
+//! One file for each API, and [`mod@dispatch`], which lists them all. A handler gets a decoded request, asks the node, and builds the response. It has no
 //! state of its own.
 
 mod add_offsets_to_txn;

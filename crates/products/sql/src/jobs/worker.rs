@@ -1,4 +1,4 @@
-//! SQL's part of a [worker](mainstem_jobs::worker). Each view, sink or `INSERT` is a job with one task.
+//! SQL's part of a [worker]. Each view, sink or `INSERT` is a job with one task.
 
 mod excess;
 mod homes;
