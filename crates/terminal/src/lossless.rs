@@ -23,17 +23,17 @@ pub(crate) struct Line<'a> {
     offset: i64,
     timestamp: i64,
     #[serde(deserialize_with = "Option::deserialize")]
-    key: Option<Data<'a>>,
+    key: Option<JsonBytes<'a>>,
     #[serde(deserialize_with = "Option::deserialize")]
-    value: Option<Data<'a>>,
+    value: Option<JsonBytes<'a>>,
     headers: Vec<Header<'a>>,
 }
 
 #[derive(Serialize, Deserialize)]
 struct Header<'a> {
-    key: Data<'a>,
+    key: JsonBytes<'a>,
     #[serde(deserialize_with = "Option::deserialize")]
-    value: Option<Data<'a>>,
+    value: Option<JsonBytes<'a>>,
 }
 
 /// The record of a line.
@@ -57,12 +57,12 @@ pub(crate) struct Original {
     untagged,
     expecting = r#"expected a string, null or {"base64": "..."}"#
 )]
-pub enum Data<'a> {
+pub enum JsonBytes<'a> {
     Text(Cow<'a, str>),
     Binary { base64: String },
 }
 
-impl<'a> Data<'a> {
+impl<'a> JsonBytes<'a> {
     /// Text with control characters counts as binary, because each would take six bytes.
     pub fn of(bytes: &'a [u8]) -> Self {
         let is_control = |byte: &u8| *byte < b' ' && !b"\t\n\r".contains(byte);
@@ -87,8 +87,8 @@ impl<'a> Data<'a> {
 impl<'a> Line<'a> {
     pub(crate) fn of(record: &'a Record) -> Self {
         let headers = record.headers.iter().map(|(key, value)| Header {
-            key: Data::of(key),
-            value: value.as_deref().map(Data::of),
+            key: JsonBytes::of(key),
+            value: value.as_deref().map(JsonBytes::of),
         });
         Self {
             mainstem_record: VERSION,
@@ -96,8 +96,8 @@ impl<'a> Line<'a> {
             partition: record.partition,
             offset: record.offset,
             timestamp: record.timestamp,
-            key: record.key.as_deref().map(Data::of),
-            value: record.value.as_deref().map(Data::of),
+            key: record.key.as_deref().map(JsonBytes::of),
+            value: record.value.as_deref().map(JsonBytes::of),
             headers: headers.collect(),
         }
     }
@@ -109,7 +109,7 @@ impl<'a> Line<'a> {
                 self.mainstem_record
             ));
         }
-        let bytes = |data: Option<Data<'_>>| data.map(Data::into_bytes).transpose();
+        let bytes = |data: Option<JsonBytes<'_>>| data.map(JsonBytes::into_bytes).transpose();
         let headers = self.headers.into_iter();
         let headers = headers.map(|it| Ok((it.key.into_bytes()?, bytes(it.value)?)));
         Ok(Saved {

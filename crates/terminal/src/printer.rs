@@ -22,7 +22,7 @@ pub use decoder::Decoder;
 /// An offset for each partition.
 pub type Offsets = BTreeMap<(Str, i32), i64>;
 
-pub enum Style {
+pub enum OutputFormat {
     /// A line for each record.
     Lines(Layout),
     /// The user's own layout.
@@ -32,7 +32,7 @@ pub enum Style {
 }
 
 pub struct Printer {
-    style: Style,
+    style: OutputFormat,
     /// True once the user knows that the output isn't exact.
     has_warned: bool,
     /// The text for a null key or value.
@@ -54,7 +54,7 @@ fn text(bytes: Option<&bytes::Bytes>) -> Value {
 impl Printer {
     /// `null` is the text for a null key or value.
     pub fn new(
-        style: Style,
+        style: OutputFormat,
         null: &'static [u8],
         #[cfg(feature = "products")] decoder: Decoder,
     ) -> Self {
@@ -129,11 +129,11 @@ impl Printer {
             ));
         }
         match &self.style {
-            Style::Lines(layout) | Style::Custom(layout) => {
+            OutputFormat::Lines(layout) | OutputFormat::Custom(layout) => {
                 layout.write(&mut self.out, record, self.null)
             }
-            Style::Json => self.print_json(record),
-            Style::Lossless => {
+            OutputFormat::Json => self.print_json(record),
+            OutputFormat::Lossless => {
                 let line = serde_json::to_string(&Line::of(record))?;
                 writeln!(self.out, "{line}")
             }
@@ -143,14 +143,14 @@ impl Printer {
     /// Why the record's bytes can't be recovered from the output.
     fn loss(&self, record: &Record) -> Option<&'static str> {
         match self.style {
-            Style::Json => {
+            OutputFormat::Json => {
                 let parts = record.key.iter().chain(&record.value);
                 let headers = record.headers.iter();
                 let headers = headers.flat_map(|(key, value)| value.iter().chain([key]));
                 let is_binary = parts.chain(headers).any(|it| str::from_utf8(it).is_err());
                 is_binary.then_some("has bytes that aren't UTF-8, and JSON shows them as U+FFFD")
             }
-            Style::Lines(_) if !stdout_is_terminal() => {
+            OutputFormat::Lines(_) if !stdout_is_terminal() => {
                 let value = record.value.as_deref().unwrap_or_default();
                 let is_split = memchr::memchr(b'\n', value).is_some();
                 is_split.then_some("contains a line feed, so its output looks like several records")

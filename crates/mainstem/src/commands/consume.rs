@@ -10,7 +10,7 @@ use mainstem_client::when::rfc3339;
 use mainstem_client::{Consumer, GroupConsumer, GroupKind, GroupOptions, Record, Start};
 #[cfg(feature = "products")]
 use mainstem_terminal::printer::Decoder;
-use mainstem_terminal::printer::{Printer, Style};
+use mainstem_terminal::printer::{OutputFormat, Printer};
 
 use super::connect;
 use crate::cli::{ConsumeOptions, Global};
@@ -65,10 +65,10 @@ fn printer(global: &Global, options: &ConsumeOptions) -> Result<Printer, Failure
         ));
     }
     let style = match &options.layout {
-        _ if options.lossless => Style::Lossless,
-        _ if global.json => Style::Json,
-        Some(layout) => Style::Custom(layout.clone()),
-        None => Style::Lines(Layout::lines(options.key_separator.as_ref())),
+        _ if options.lossless => OutputFormat::Lossless,
+        _ if global.json => OutputFormat::Json,
+        Some(layout) => OutputFormat::Custom(layout.clone()),
+        None => OutputFormat::Lines(Layout::lines(options.key_separator.as_ref())),
     };
     let mut printer = Printer::new(
         style,

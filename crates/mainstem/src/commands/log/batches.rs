@@ -16,7 +16,7 @@ use mainstem_protocol::batch::{
 use mainstem_protocol::messages::{
     GroupKey, GroupValue, MetadataRecord, TransactionKey, TransactionValue,
 };
-use mainstem_terminal::lossless::Data;
+use mainstem_terminal::lossless::JsonBytes;
 use serde_json::{Value, json};
 
 use super::Sink;
@@ -176,7 +176,7 @@ fn plain(record: &RecordRef<'_>) -> Fields {
         let mut fields = vec![("key", text(key)), ("value", text(value))];
         for (name, bytes) in [("key_bytes", key), ("value_bytes", value)] {
             let binary = bytes.filter(|it| str::from_utf8(it).is_err());
-            fields.extend(binary.map(|it| (name, json!(Data::of(it)))));
+            fields.extend(binary.map(|it| (name, json!(JsonBytes::of(it)))));
         }
         fields
     };
