@@ -21,7 +21,7 @@ pub(crate) const AUTHORIZATION_BYTES_MAX: usize = 16 * 1024;
 pub(crate) const USER_BYTES_MAX: usize = 512;
 /// Bytes of a body that the server reads from a peer without a login.
 pub(crate) const ANONYMOUS_BODY_BYTES_MAX: usize = 16 * 1024;
-/// The lowest average rate of an upload, and how far it may lag behind that.
+/// The lowest average rate of an upload. It gets the grace period in addition to the time that this rate allows.
 pub(crate) const UPLOAD_BYTES_PER_SECOND_MIN: usize = 32 * 1024;
 pub(crate) const UPLOAD_GRACE: Duration = Duration::from_secs(30);
 /// Passwords that are checked at the same time. Each check takes milliseconds of CPU time.

@@ -1,4 +1,4 @@
-//! A Glue behind a proxy that sends each request twice. `interop/connect/check_glue.py` uses moto and PyIceberg.
+//! Tests against a mock of Glue whose proxy sends each request twice. `interop/connect/check_glue.py` uses moto and PyIceberg.
 
 use std::collections::{BTreeMap, HashMap};
 
