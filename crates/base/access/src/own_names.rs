@@ -35,6 +35,9 @@ pub const COLUMNS_PROPERTY: &str = "mainstem.columns";
 pub const ORIGIN_PROPERTY: &str = "mainstem.origin";
 /// A state in a ListGroups request, followed by a topic's name. It asks for the jobs that have read the topic. See `docs/adr/0064-replacing-a-topic.md`.
 pub const READERS_FILTER: &str = "mainstem.readers:";
+/// A property without a value in a CreateTopics request, followed by the id of the topic that the new one replaces. No list of settings
+/// that a product passes on for its user can have that form.
+pub const REPLACES_PROPERTY: &str = "mainstem.replaces:";
 /// The `acks` of a Produce request that only validates its batches. Other brokers reject the value, so they append nothing either.
 pub const DRY_RUN_ACKS: i16 = i16::from_be_bytes(*b"dr");
 /// The group of a sink connector, unless an option renames it.

@@ -83,6 +83,14 @@ impl TopicDetail {
     }
 }
 
+/// The result of a creation, with false if the topic exists.
+pub(crate) fn is_new(created: Result<(), ClientError>) -> Result<bool, ClientError> {
+    match created {
+        Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => Ok(false),
+        created => created.map(|()| true),
+    }
+}
+
 pub(crate) fn check(what: &str, code: i16, message: Option<&Str>) -> Result<(), ClientError> {
     match ErrorCode::from_code(code) {
         ErrorCode::None => Ok(()),
@@ -130,7 +138,20 @@ impl Cluster {
         topic: &'a NewTopic,
         validate_only: bool,
     ) -> BoxFuture<'a, Result<(), ClientError>> {
+        self.create_in_place_of(None, topic, validate_only)
+    }
+
+    fn create_in_place_of<'a>(
+        &'a self,
+        replaced_id: Option<&'a str>,
+        topic: &'a NewTopic,
+        validate_only: bool,
+    ) -> BoxFuture<'a, Result<(), ClientError>> {
         Box::pin(async move {
+            let replaces = replaced_id.map(|id| CreatableTopicConfig {
+                name: Str::from(&format!("{}{id}", own_names::REPLACES_PROPERTY)),
+                value: None,
+            });
             let configs = topic
                 .configs
                 .iter()
@@ -142,7 +163,7 @@ impl Cluster {
                 name: Str::from(&topic.name),
                 num_partitions: topic.partitions.unwrap_or(-1),
                 replication_factor: topic.replication_factor.unwrap_or(-1),
-                configs: configs.collect(),
+                configs: configs.chain(replaces).collect(),
                 ..CreatableTopic::default()
             };
             let request = CreateTopicsRequest {
@@ -168,25 +189,29 @@ impl Cluster {
     }
 
     /// Creates a topic in the shape of a former one. If the cluster now has too few nodes for its replicas, it gets the default number.
-    pub async fn recreate_topic(&self, topic: &NewTopic) -> Result<(), ClientError> {
-        match self.create_topic(topic, false).await {
+    /// With `replaced_id`, Mainstem deletes that topic in the same change. Other brokers respond that the topic exists.
+    pub async fn recreate_topic(
+        &self,
+        topic: &NewTopic,
+        replaced_id: Option<&str>,
+    ) -> Result<(), ClientError> {
+        let created = match self.create_in_place_of(replaced_id, topic, false).await {
             Err(error) if error.code() == Some(ErrorCode::InvalidReplicationFactor) => {
                 let smaller = NewTopic {
                     replication_factor: None,
                     ..topic.clone()
                 };
-                self.create_topic(&smaller, false).await
+                self.create_in_place_of(replaced_id, &smaller, false).await
             }
             created => created,
-        }
+        };
+        self.invalidate(&topic.name);
+        created
     }
 
     /// Creates a topic unless it exists. Returns true if it is new.
     pub async fn create_topic_if_missing(&self, topic: &NewTopic) -> Result<bool, ClientError> {
-        match self.create_topic(topic, false).await {
-            Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => Ok(false),
-            created => created.map(|()| true),
-        }
+        is_new(self.create_topic(topic, false).await)
     }
 
     /// Deletes a topic.

@@ -1,13 +1,16 @@
 //! Empties a topic: deletes it, and creates it with the same partitions, number of replicas and settings. Its new id tells readers that it has started over.
+//!
+//! Mainstem does both in one change. Other brokers need two requests, and a client of the topic can create it in between.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use crate::admin::is_new;
 use crate::{ClientError, Cluster, ConfigChange, NewTopic};
 use mainstem_protocol::ErrorCode;
 use serde::{Deserialize, Serialize};
 
-/// How long a node may still show the deleted topic, and how often to check.
+/// How long a node may lag behind a deletion or a creation, and how often to check.
 const LAG_MAX: Duration = Duration::from_secs(5);
 const LAG_CHECK: Duration = Duration::from_millis(10);
 
@@ -60,10 +63,7 @@ impl Renewal {
 
     /// Fails if `user` couldn't create the topic again. A setting can need more permissions than the topic itself.
     pub async fn check(&self, user: &Cluster) -> Result<(), ClientError> {
-        match user.create_topic(&self.new_topic(), true).await {
-            Err(error) if error.code() != Some(ErrorCode::TopicAlreadyExists) => Err(error),
-            _ => Ok(()),
-        }
+        is_new(user.create_topic(&self.new_topic(), true).await).map(drop)
     }
 
     fn new_topic(&self) -> NewTopic {
@@ -77,51 +77,60 @@ impl Renewal {
 
     /// `user` deletes and creates the topic.
     pub async fn apply(&self, cluster: &Cluster, user: &Cluster) -> Result<(), ClientError> {
-        let is_old = async || {
-            let found = cluster.find_topic(&self.topic).await;
-            found.map(|it| it.is_some_and(|it| it.id == self.id))
-        };
-        if is_old().await? {
-            self.check(user).await?;
-            user.delete_topic(&self.topic).await?;
-        }
-        let new = self.new_topic();
-        let began = Instant::now();
-        while is_old().await? {
-            if began.elapsed() > LAG_MAX {
-                let what = format!("topic {}", self.topic);
-                let cause = Some("it isn't deleted yet");
-                return Err(ClientError::refused(
-                    what,
-                    ErrorCode::TopicAlreadyExists,
-                    cause,
-                ));
+        let (new, mut is_created) = (self.new_topic(), false);
+        if self.find(cluster).await?.as_ref() == Some(&self.id) {
+            is_created = is_new(user.recreate_topic(&new, Some(&self.id)).await)?;
+            // The topic may also exist because an interrupted attempt or another client has replaced it.
+            if !is_created && self.find(cluster).await?.as_ref() == Some(&self.id) {
+                self.check(user).await?;
+                user.delete_topic(&self.topic).await?;
             }
-            tokio::time::sleep(LAG_CHECK).await;
         }
-        if let Err(error) = user.recreate_topic(&new).await {
-            if error.code() != Some(ErrorCode::TopicAlreadyExists) {
-                return Err(error);
-            }
-            // A client of the topic has created it automatically, with the default settings.
-            let changes = new.configs.into_iter();
-            let changes = changes.map(|(name, value)| ConfigChange::Set(name, value));
-            cluster
-                .alter_topic(&self.topic, &Vec::from_iter(changes))
-                .await?;
+        self.wait(cluster, |id| id != Some(&self.id)).await?;
+        if !is_created && !is_new(user.recreate_topic(&new, None).await)? {
+            self.configure(cluster).await?;
         }
         // On Apache Kafka, brokers learn about a new topic a moment after its creation is confirmed.
-        while cluster.find_topic(&self.topic).await?.is_none() {
-            if began.elapsed() > 2 * LAG_MAX {
+        self.wait(cluster, |id| id.is_some()).await
+    }
+
+    /// Corrects a topic that a client has created automatically, with the defaults.
+    async fn configure(&self, cluster: &Cluster) -> Result<(), ClientError> {
+        let changes = self.configs.clone().into_iter();
+        let changes = Vec::from_iter(changes.map(|(name, value)| ConfigChange::Set(name, value)));
+        cluster.alter_topic(&self.topic, &changes).await?;
+        let wanted = i32::try_from(self.partitions).unwrap_or(i32::MAX);
+        if cluster.partition_count(&self.topic).await? < wanted {
+            cluster.add_partitions(&self.topic, wanted).await?;
+        }
+        Ok(())
+    }
+
+    async fn find(&self, cluster: &Cluster) -> Result<Option<String>, ClientError> {
+        Ok(cluster.find_topic(&self.topic).await?.map(|it| it.id))
+    }
+
+    /// Waits until the id under the topic's name is as expected.
+    async fn wait(
+        &self,
+        cluster: &Cluster,
+        is_expected: impl Fn(Option<&String>) -> bool,
+    ) -> Result<(), ClientError> {
+        let began = Instant::now();
+        loop {
+            let id = self.find(cluster).await?;
+            if is_expected(id.as_ref()) {
+                return Ok(());
+            }
+            if began.elapsed() > LAG_MAX {
+                let (code, cause) = match id {
+                    Some(_) => (ErrorCode::TopicAlreadyExists, Some("it isn't deleted yet")),
+                    None => (ErrorCode::UnknownTopicOrPartition, None),
+                };
                 let what = format!("topic {}", self.topic);
-                return Err(ClientError::refused(
-                    what,
-                    ErrorCode::UnknownTopicOrPartition,
-                    None,
-                ));
+                return Err(ClientError::refused(what, code, cause));
             }
             tokio::time::sleep(LAG_CHECK).await;
         }
-        Ok(())
     }
 }

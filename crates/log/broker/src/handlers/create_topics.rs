@@ -1,10 +1,10 @@
 //! CreateTopics (key 19).
 
-use mainstem_access::Operation::{Create, DescribeConfigs};
+use mainstem_access::Operation::{Create, Delete, DescribeConfigs};
 use mainstem_access::Resource;
-use mainstem_metadata::ConfigResource;
-use mainstem_metadata::control::create_topics;
+use mainstem_metadata::control::{create_or_replace, create_topics, replaced_id};
 use mainstem_metadata::limits::PARTITIONS_PER_REQUEST_MAX;
+use mainstem_metadata::{ConfigResource, MetadataImage};
 use mainstem_protocol::messages::create_topics_request::CreatableTopic;
 use mainstem_protocol::messages::create_topics_response::CreatableTopicResult;
 use mainstem_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse};
@@ -45,6 +45,9 @@ pub(crate) async fn handle(
 
 pub(super) fn may_create(cx: &RequestContext, topic: &CreatableTopic) -> Result<(), ErrorCode> {
     cx.access.to(Create).or_cluster(Create).topic(&topic.name)?;
+    if replaced_id(topic).is_some() {
+        cx.access.to(Delete).or_cluster(Delete).topic(&topic.name)?;
+    }
     let configs = topic.configs.iter();
     let properties = configs.map(|it| (&it.name, it.value.as_deref()));
     cx.access
@@ -85,9 +88,16 @@ async fn change(
         .collect();
     cx.budget.pause();
     let quota = cx.mutation_quota(cx.version >= 6);
-    let decided = cx
-        .change(move |image| create_topics(image, &request, defaults, &mut random_uuid, &quota))
-        .await;
+    let deletes = request.topics.iter().any(|it| replaced_id(it).is_some());
+    let decide = move |image: &MetadataImage| {
+        create_or_replace(image, request, |image, request| {
+            create_topics(image, request, defaults, &mut random_uuid, &quota)
+        })
+    };
+    let decided = match deletes && !cx.node.config.properties.flag("delete.topic.enable") {
+        true => Err(ErrorCode::TopicDeletionDisabled),
+        false => cx.change(decide).await,
+    };
     let created = decided.map(|response| without_forbidden(cx, with_defaults(cx, response)));
     created.unwrap_or_else(|code| {
         let topics = names.into_iter().map(|name| CreatableTopicResult {

@@ -33,7 +33,7 @@ const DIFFERENCES: &str = "
 | | Mainstem | Apache Kafka |
 |---|---|---|
 | produced batches | checks every record of uncompressed batches, and the header of compressed ones; `record.validation=full` checks everything ([why](adr/0002-batches-are-opaque.md)) | checks every record |
-| `acks=25714`, and the group state `mainstem.readers:TOPIC` | [extensions](adr/0064-replacing-a-topic.md) that `produce --replace` uses to check a replacement | an invalid value, and no groups |
+| `acks=25714`, the group state `mainstem.readers:TOPIC`, and `mainstem.replaces:ID` in CreateTopics | [extensions](adr/0064-replacing-a-topic.md) that check a replacement, and replace a topic atomically | an invalid value, no groups, and an error |
 | the topics of a new cluster | `mainstem.nodes`, with [the URLs of its services](network.md#how-commands-find-the-services); a lone node has none | none |
 | compaction | takes internal topics first, then the dirtiest log | takes the dirtiest log first |
 | a log that can't be compacted | is tried again once retention has removed the bad segment, or the topic has a new configuration | is tried again after a restart |

@@ -72,7 +72,7 @@ pub(super) async fn run(
         );
     }
     let (new, changes) = plan(global, (&point, &topic), name);
-    cluster.recreate_topic(&new).await?;
+    cluster.recreate_topic(&new, None).await?;
     let filled = async {
         let stored = fill(
             cluster,
