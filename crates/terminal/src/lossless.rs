@@ -46,6 +46,7 @@ pub(crate) struct Saved {
 /// What a saved record has beside its key and value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Original {
+    pub(crate) topic: String,
     pub(crate) partition: i32,
     pub(crate) timestamp: i64,
     pub(crate) headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
@@ -116,6 +117,7 @@ impl<'a> Line<'a> {
             key: bytes(self.key)?,
             value: bytes(self.value)?,
             original: Original {
+                topic: self.topic.into_owned(),
                 partition: self.partition,
                 timestamp: self.timestamp,
                 headers: headers.collect::<Result<_, String>>()?,

@@ -1,5 +1,6 @@
 //! Sends the records of files or standard input to a topic.
 
+mod checks;
 #[cfg(feature = "products")]
 pub mod columns;
 #[cfg(feature = "products")]
@@ -59,6 +60,8 @@ pub struct Sender<'a> {
     partitions: Option<i32>,
     /// `Some` until the old records are deleted.
     replacement: Option<Replacement>,
+    /// The id of the topic that has replaced the old one.
+    replacement_id: Option<String>,
     /// See [`topic::expires_before`]. Only saved records need it.
     expires_before: Option<i64>,
     #[cfg(feature = "products")]
@@ -107,6 +110,7 @@ impl<'a> Sender<'a> {
             outgoing: Outgoing::new(options),
             partitions,
             replacement: dry_run.map(Replacement::new),
+            replacement_id: None,
             expires_before: None,
             #[cfg(feature = "products")]
             encoder: Encoder::default(),
@@ -149,7 +153,7 @@ impl<'a> Sender<'a> {
         while let Err(error) = self.deliveries.settle().await {
             result = result.and(Err(self.failure(error.into())));
         }
-        result
+        self.check_not_replaced_again().await.and(result)
     }
 
     async fn read_pieces(
@@ -244,15 +248,6 @@ impl<'a> Sender<'a> {
             #[cfg(feature = "products")]
             let record = self.encoder.encode(record, format)?;
             self.check(&record)?;
-            if self.needs_keys && record.key.is_none() {
-                return Err(Mistake::with_hint(
-                    format!(
-                        "line {} has no key, but topic {} is compacted",
-                        record.line, self.options.topic
-                    ),
-                    "give each record a key, with --key FIELD or --key-separator TEXT",
-                ));
-            }
             ready.push(record);
             Ok(())
         });
@@ -271,95 +266,6 @@ impl<'a> Sender<'a> {
         }
         self.show_count();
         checked
-    }
-
-    fn check(&self, record: &InputRecord) -> Result<(), Mistake> {
-        let own_headers = self.outgoing.own_headers(std::slice::from_ref(record));
-        self.limit
-            .check(record, self.outgoing.headers_of(&own_headers))?;
-        let kept = record
-            .original
-            .as_ref()
-            .filter(|_| self.options.keep_partitions);
-        // A topic that is created automatically may have only one partition.
-        match (kept, self.partitions.unwrap_or(1)) {
-            (Some(original), count) if !(0..count).contains(&original.partition) => {
-                let (line, topic, index) = (record.line, &self.options.topic, original.partition);
-                Err(Mistake::with_hint(
-                    format!(
-                        "line {line} is from partition {index}, which topic {topic} doesn't have"
-                    ),
-                    "create or alter the topic with --partitions N   ·   or leave out --keep-partitions",
-                ))
-            }
-            _ => Ok(()),
-        }
-    }
-
-    /// Warns once if retention will delete a saved record at once. A replacement fails instead.
-    async fn check_age(
-        &mut self,
-        (timestamp, line): (i64, u64),
-        pass: Pass,
-    ) -> Result<(), Mistake> {
-        if self.partitions.is_none() {
-            if pass == Pass::Check {
-                return Ok(());
-            }
-            self.open_topic().await?;
-        }
-        let topic = &self.options.topic;
-        if self.expires_before.is_none() {
-            self.expires_before = Some(topic::expires_before(&self.cluster, topic).await);
-        }
-        if Some(timestamp) >= self.expires_before {
-            return Ok(());
-        }
-        let message = format!(
-            "line {line} is older than the retention of topic {topic}, so it may be deleted at once"
-        );
-        let hint = format!("to keep it: mainstem topic alter {topic} --retention forever");
-        if self.replacement.is_some() {
-            return Err(Mistake::with_hint(message, hint));
-        }
-        self.expires_before = Some(i64::MIN);
-        self.warn(&format!("{message}\n  {hint}"));
-        Ok(())
-    }
-
-    /// True if `--replace` would leave the topic empty, because the input has no records.
-    pub fn replaces_with_nothing(&self) -> bool {
-        self.replacement.is_some() && self.done == 0
-    }
-
-    /// Lets the broker judge records while the topic still has its old ones. `is_intact` is false if an invalid record follows them.
-    async fn validate(
-        &mut self,
-        records: Vec<InputRecord>,
-        pass: Pass,
-        is_intact: bool,
-    ) -> Result<(), Mistake> {
-        let Some(replacement) = &mut self.replacement else {
-            return Ok(());
-        };
-        let own_headers = self.outgoing.own_headers(&records);
-        for record in self.outgoing.records(&records, &own_headers) {
-            if let Err(error) = replacement.dry_run.add(&record).await {
-                return Err(self.failure(error));
-            }
-        }
-        if pass == Pass::Check {
-            return Ok(());
-        }
-        let may_wait = replacement.hold(records);
-        let is_unchecked = self.options.no_check && !replacement.held.is_empty();
-        if is_intact && (is_unchecked || !may_wait) {
-            if !is_unchecked {
-                self.warn("the input is too long to wait for its end, so the old records are deleted before the rest is checked");
-            }
-            self.open_topic().await?;
-        }
-        Ok(())
     }
 
     async fn hand_over(&mut self, records: &[InputRecord]) -> Result<(), Mistake> {
@@ -383,19 +289,9 @@ impl<'a> Sender<'a> {
         if self.producer.is_some() {
             return Ok(());
         }
-        let mut held = Vec::new();
-        if let Some(mut replacement) = self.replacement.take() {
-            topic::conclude(&mut replacement.dry_run, &self.options.topic).await?;
-            held = replacement.held;
-        }
+        let held = self.replace_topic().await?;
         let (cluster, options) = (&self.cluster, self.options);
         let tell = |text: &str| self.progress.suspend(|| (self.say)(text));
-        if options.replace && topic::empty(cluster, &options.topic).await? {
-            tell(&format!(
-                "the old records of topic {} are deleted",
-                options.topic
-            ));
-        }
         let count = topic::find_or_create(cluster, &options.topic, tell).await?;
         chosen_partitions(&options.topic, count, options.partition)?;
         self.partitions = Some(count);

@@ -67,6 +67,7 @@ async fn send_all(
         return Ok(sender.store_columns().await?);
     }
     read_all(global, options, sender, sources, Pass::Check).await?;
+    sender.conclude_check().await?;
     sender.progress.finish_and_clear();
     sender.report_columns();
     if sender.replaces_with_nothing() {

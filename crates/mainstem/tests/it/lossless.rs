@@ -167,3 +167,24 @@ fn lossy_output_warns_and_a_damaged_line_is_refused() {
     }
     assert_eq!(stored(&node, "a").len(), 7);
 }
+
+#[test]
+fn a_replacement_keeps_the_column_types_only_for_the_topics_own_records() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    let saved = ["a", "b"].map(|topic| {
+        node.run_with(&["produce", topic, "--format=csv"], "day\n31.01.2026\n");
+        node.must(&format!("consume {topic} --until-end --lossless"))
+            .out
+    });
+    for (records, has_types) in saved.iter().zip([true, false]) {
+        let done = node.run_with(&["produce", "a", "--replace"], records);
+        assert_eq!(done.code, Some(0), "{done:?}");
+        let described = node.must("config list --topic a --changed").out;
+        assert_eq!(
+            described.contains("mainstem.columns"),
+            has_types,
+            "{described}"
+        );
+    }
+}

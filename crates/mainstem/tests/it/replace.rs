@@ -165,6 +165,12 @@ fn a_step_that_would_fail_after_the_deletion_prevents_it() {
         "would divert every new record",
     );
 
+    let some = run(
+        secured.user("ann", "produce ann_all --replace"),
+        "{\"m\":1}\n{\"n\":1}\n",
+    );
+    assert!(succeeded(some).err.contains("diverts 1 new record"));
+
     load(&secured, "ann_denied");
     secured.must("acl deny ann write topic:ann_denied");
     is_refused(&secured, "ann_denied", OLD, "ann_denied");

@@ -70,14 +70,17 @@ pub async fn prepare_replacement(
     Ok(Some(DryRun::new(cluster, topic, codec, batch_bytes)))
 }
 
-/// Waits for the verdict on the last records. Fails if the topic would get none of them.
-pub async fn conclude(dry_run: &mut DryRun, topic: &str) -> Result<(), Mistake> {
+/// Waits for the verdict on the last records. Fails if the topic would get none of them, and returns a warning if it won't get all.
+pub async fn conclude(dry_run: &mut DryRun, topic: &str) -> Result<Option<String>, Mistake> {
     dry_run.flush().await.map_err(|error| Mistake::Request {
         error,
         topic: Some(topic.to_owned()),
     })?;
     match dry_run.diverts_all() {
-        false => Ok(()),
+        false => Ok((dry_run.diverted() > 0).then(|| {
+            let records = counted(dry_run.diverted(), "new record");
+            format!("the contract of topic {topic} diverts {records} to its DLQ")
+        })),
         true => Err(Mistake::with_hint(
             format!(
                 "topic {topic} isn't replaced, because its contract would divert every new record"
@@ -98,11 +101,14 @@ pub(super) async fn expires_before(cluster: &Cluster, topic: &str) -> i64 {
 }
 
 /// Deletes a topic, and creates it with the same partitions and settings. Returns false if it doesn't exist.
-pub async fn empty(cluster: &Cluster, topic: &str) -> Result<bool, Mistake> {
+pub async fn empty(cluster: &Cluster, topic: &str, keeps_columns: bool) -> Result<bool, Mistake> {
     // Checking the new records takes time, in which a view may have started.
-    let Some(renewal) = plan(cluster, topic).await? else {
+    let Some(mut renewal) = plan(cluster, topic).await? else {
         return Ok(false);
     };
+    if !keeps_columns {
+        renewal = renewal.without(COLUMNS_PROPERTY);
+    }
     renewal.apply(cluster, cluster).await?;
     Ok(true)
 }
@@ -121,7 +127,6 @@ async fn plan(cluster: &Cluster, topic: &str) -> Result<Option<Renewal>, Mistake
             "that needs the right DESCRIBE_CONFIGS",
         ));
     }
-    let renewal = renewal.without(COLUMNS_PROPERTY);
     match renewal.check(cluster).await {
         Err(error) if error.is_denied() => Err(Mistake::with_hint(
             format!(

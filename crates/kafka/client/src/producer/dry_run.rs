@@ -91,6 +91,11 @@ impl DryRun {
         Ok(())
     }
 
+    /// The records so far that the topic's contract would move to its DLQ.
+    pub fn diverted(&self) -> i64 {
+        self.diverted
+    }
+
     /// True if the topic's contract would move every record so far to its DLQ.
     pub fn diverts_all(&self) -> bool {
         self.accepted > 0 && self.diverted == self.accepted

@@ -177,7 +177,7 @@ async fn load(
             );
         }
         let again = Reader::start(options, &stored, &upload).map_err(internal)?;
-        replace(cluster, topic, again).await?;
+        (loaded.warnings).extend(replace(cluster, topic, again).await?);
     }
     let tell = |note: &str| loaded.notes.push(note.to_owned());
     topic::find_or_create(cluster, topic, tell)
@@ -192,11 +192,15 @@ async fn load(
     Ok(loaded)
 }
 
-/// Empties the topic, if it would accept all of the reader's records.
-async fn replace(cluster: &Cluster, topic: &str, mut reader: Reader) -> Result<(), ApiError> {
+/// Empties the topic, if it would accept all of the reader's records. Returns a warning.
+async fn replace(
+    cluster: &Cluster,
+    topic: &str,
+    mut reader: Reader,
+) -> Result<Option<String>, ApiError> {
     let prepared = topic::prepare_replacement(cluster, topic, Codec::None).await;
     let Some(mut dry_run) = prepared.map_err(refusal)? else {
-        return Ok(());
+        return Ok(None);
     };
     let rejected = |error| ApiError::from(error).remedy("The topic still has its old records.");
     let (name, _summary) = (Str::from(topic), reader.next().await?);
@@ -204,11 +208,11 @@ async fn replace(cluster: &Cluster, topic: &str, mut reader: Reader) -> Result<(
         let record = NewRecord::new(&name, None, Some(&value));
         dry_run.add(&record).await.map_err(rejected)?;
     }
-    topic::conclude(&mut dry_run, topic)
+    let warning = topic::conclude(&mut dry_run, topic)
         .await
         .map_err(refusal)?;
-    topic::empty(cluster, topic).await.map_err(refusal)?;
-    Ok(())
+    topic::empty(cluster, topic, false).await.map_err(refusal)?;
+    Ok(warning)
 }
 
 async fn has_records(cluster: &Cluster, topic: &str) -> Result<bool, ClientError> {

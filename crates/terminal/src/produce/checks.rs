@@ -1,0 +1,68 @@
+//! Finds the records that the topic would reject or lose, before they are sent.
+
+use super::{Pass, Sender, topic};
+use crate::input::InputRecord;
+use crate::mistake::Mistake;
+
+impl Sender<'_> {
+    pub(super) fn check(&self, record: &InputRecord) -> Result<(), Mistake> {
+        let own_headers = self.outgoing.own_headers(std::slice::from_ref(record));
+        self.limit
+            .check(record, self.outgoing.headers_of(&own_headers))?;
+        if self.needs_keys && record.key.is_none() {
+            let (line, topic) = (record.line, &self.options.topic);
+            return Err(Mistake::with_hint(
+                format!("line {line} has no key, but topic {topic} is compacted"),
+                "give each record a key, with --key FIELD or --key-separator TEXT",
+            ));
+        }
+        let kept = record
+            .original
+            .as_ref()
+            .filter(|_| self.options.keep_partitions);
+        // A topic that is created automatically may have only one partition.
+        match (kept, self.partitions.unwrap_or(1)) {
+            (Some(original), count) if !(0..count).contains(&original.partition) => {
+                let (line, topic, index) = (record.line, &self.options.topic, original.partition);
+                Err(Mistake::with_hint(
+                    format!(
+                        "line {line} is from partition {index}, which topic {topic} doesn't have"
+                    ),
+                    "create or alter the topic with --partitions N   ·   or leave out --keep-partitions",
+                ))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Warns once if retention will delete a saved record at once. A replacement fails instead.
+    pub(super) async fn check_age(
+        &mut self,
+        (timestamp, line): (i64, u64),
+        pass: Pass,
+    ) -> Result<(), Mistake> {
+        if self.partitions.is_none() {
+            if pass == Pass::Check {
+                return Ok(());
+            }
+            self.open_topic().await?;
+        }
+        let topic = &self.options.topic;
+        if self.expires_before.is_none() {
+            self.expires_before = Some(topic::expires_before(&self.cluster, topic).await);
+        }
+        if Some(timestamp) >= self.expires_before {
+            return Ok(());
+        }
+        let message = format!(
+            "line {line} is older than the retention of topic {topic}, so it may be deleted at once"
+        );
+        let hint = format!("to keep it: mainstem topic alter {topic} --retention forever");
+        if self.replacement.is_some() {
+            return Err(Mistake::with_hint(message, hint));
+        }
+        self.expires_before = Some(i64::MIN);
+        self.warn(&format!("{message}\n  {hint}"));
+        Ok(())
+    }
+}
