@@ -28,21 +28,14 @@ pub(crate) async fn run(global: &Global, command: GroupCommand) -> Result<(), Fa
         GroupCommand::Delete { name } => {
             let kind = existing(&cluster, &name).await?.kind;
             let committed = cluster.group_offsets(&name, kind).await?;
-            confirm(
-                global,
-                &format!(
-                    "delete group {name} and its {}",
-                    counted(
-                        i64::try_from(committed.len()).unwrap_or(i64::MAX),
-                        if kind == GroupKind::Share {
-                            "start offset"
-                        } else {
-                            "committed offset"
-                        }
-                    )
-                ),
-            )
-            .await?;
+            let offsets = match kind {
+                GroupKind::Share => "start offsets",
+                _ => "committed offsets",
+            };
+            // The broker hides the offsets of topics that the user may not describe, and deletes them too.
+            let seen = committed.len();
+            let what = format!("delete group {name} and all its {offsets} (at least {seen})");
+            confirm(global, &what).await?;
             cluster.delete_group(&name).await?;
             say(global, &format!("group {name} deleted"));
             Ok(())

@@ -402,6 +402,11 @@ async fn delete(global: &Global, cluster: &Cluster, name: &str) -> Result<(), Fa
         &format!("delete topic {name} and its {}", counted(records, "record")),
     )
     .await?;
+    if existing_topic(cluster, name).await?.id != topic.id {
+        return Err(Failure::no(format!(
+            "topic {name} isn't deleted, because another client has replaced it meanwhile"
+        )));
+    }
     let deleted = cluster.delete_topic(name).await;
     deleted.map_err(|error| Failure::of_request(&error, &Asked::topic(name)))?;
     say(global, &format!("topic {name} deleted"));

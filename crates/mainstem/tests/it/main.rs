@@ -18,6 +18,8 @@ mod completions;
 #[cfg(feature = "products")]
 mod connect;
 #[cfg(feature = "products")]
+mod deletions;
+#[cfg(feature = "products")]
 mod demo;
 mod directories;
 #[cfg(feature = "products")]
