@@ -53,7 +53,7 @@ pub struct Live {
 pub struct Stewardship {
     /// False until the first round has ended.
     pub has_checked: bool,
-    /// The mirrored topics whose names the source has listed.
+    /// The mirrored topics that the source has, and would let the mirror copy again.
     pub offered: BTreeSet<String>,
     /// What should follow, but doesn't.
     pub problems: Vec<String>,

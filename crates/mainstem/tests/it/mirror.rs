@@ -172,6 +172,56 @@ fn the_old_site_keeps_what_a_failover_has_lost_until_it_is_told_to_drop_it() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_resync_deletes_a_copy_only_if_the_source_can_replace_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let acls = [
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found=true",
+    ];
+    let a = Node::start_with(&dir.path().join("a"), "127.0.0.1:0", &acls);
+    let b = Node::start(&dir.path().join("b"));
+    succeeded(produce(&a, "orders", &[1, 2]));
+    b.must(&format!("mirror create old --from {}", a.address));
+    let has = |node: &Node, rows: &str| {
+        until(rows, || {
+            offsets(node, "orders") == format!("_offset,n\n{rows}")
+        });
+    };
+    has(&b, "0,1\n1,2\n");
+    // Without --yes, it stops at the question, or before it.
+    let says = |node: &Node, words: &str| {
+        until(words, || {
+            node.run("mirror resync old --topics orders")
+                .err
+                .contains(words)
+        });
+    };
+    let resync = "mirror resync old --topics orders --yes";
+
+    a.must("acl allow ANONYMOUS all topic:orders");
+    a.must("acl deny ANONYMOUS read topic:orders");
+    says(&b, "may be the only copy");
+    refused(&b.run(resync), "may be the only copy");
+    a.must("acl delete ANONYMOUS read topic:orders --yes");
+    says(&b, "also records that only it has");
+
+    // The source has lost a record that the copy has, and gets another one during the resync.
+    succeeded(a.run_with(&["produce", "orders", "--replace"], "{\"n\":2}\n"));
+    reaches(&b, "old", "orders", "stopped");
+    has(&b, "0,1\n1,2\n");
+    b.must(resync);
+    b.kill();
+    succeeded(produce(&a, "orders", &[3]));
+    let b = Node::start(&dir.path().join("b"));
+    has(&b, "0,2\n1,3\n");
+
+    a.kill();
+    says(&b, "may be the only copy");
+    has(&b, "0,2\n1,3\n");
+}
+
+#[test]
 fn a_sink_never_takes_back_the_position_of_the_other_site() {
     let dir = tempfile::tempdir().unwrap();
     let [a, b] = sites(dir.path());

@@ -2,9 +2,10 @@
 //!
 //! Invariant: a link reads only the files and variables that its node shares.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::LocalBoxFuture;
+use mainstem_access::Operation;
 use mainstem_access::own_names::PREFIX;
 use mainstem_client::{Cluster, ClusterOptions, Security, TOKEN_URL, TopicDetail, token_file};
 use mainstem_link::Settings;
@@ -94,6 +95,17 @@ impl Source {
         let topics = self.cluster.topics().await.at_source()?;
         self.check(&self.cluster.layout(Some(Vec::new())).await.at_source()?)?;
         Ok(topics)
+    }
+
+    /// The topics for which the source denies one of these operations.
+    pub(crate) async fn denied(&self, all: &[Operation]) -> Result<BTreeSet<String>, MirrorError> {
+        let layout = self.cluster.layout_with_rights().await.at_source()?;
+        let needed = all.iter().fold(0, |bits, it| bits | 1 << it.code());
+        // A source that tells no rights has only the highest bit set.
+        let is_denied = |bits: i32| bits != i32::MIN && bits & needed != needed;
+        let topics = layout.topics.into_iter();
+        let topics = topics.filter(|it| is_denied(it.topic_authorized_operations));
+        Ok(topics.filter_map(|it| it.name.map(String::from)).collect())
     }
 
     pub(crate) fn matches(&self, topic: &str) -> bool {

@@ -13,6 +13,7 @@ pub(crate) mod topics;
 use std::rc::Rc;
 
 use futures::future::LocalBoxFuture;
+use mainstem_access::Operation;
 use mainstem_link::status::{Status, Stewardship};
 use mainstem_link::{Link, Order, Phase};
 use tokio::time::{Instant, timeout};
@@ -149,9 +150,13 @@ impl Steward {
         if has_topics && status.topics.is_empty() && !listed.iter().any(|it| source.wants(it)) {
             found.problem("no topic of the source matches --topics, which is a regular expression such as 'a|b'");
         }
+        let denied = source
+            .denied(&[Operation::Read, Operation::DescribeConfigs])
+            .await?;
         let names = listed
             .iter()
-            .filter(|it| source.wants(it))
+            .filter(|it| source.wants(it) && !denied.contains(&it.name))
+            .filter(|it| it.partitions.iter().all(|partition| partition.leader >= 0))
             .map(|it| it.name.clone());
         self.posted.offered = names.filter(|it| status.topics.contains_key(it)).collect();
         let followed = limited(Box::pin(self.groups.follow(

@@ -1,6 +1,6 @@
 //! Says what a link would copy, what would stay behind, and which rights it lacks. It changes neither cluster.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use futures::future::LocalBoxFuture;
 use mainstem_access::Operation;
@@ -93,14 +93,7 @@ impl Survey<'_> {
             self.found
                 .note_of(("topic", &topic.name), "it is internal to its cluster");
         }
-        let layout = self.source.cluster.layout_with_rights().await.at_source()?;
-        // A source that tells no rights has only the highest bit set.
-        let lacks_read = |bits: i32| bits != i32::MIN && bits & (1 << Operation::Read.code()) == 0;
-        let unreadable = layout
-            .topics
-            .iter()
-            .filter(|it| lacks_read(it.topic_authorized_operations));
-        let unreadable = BTreeSet::from_iter(unreadable.filter_map(|it| it.name.as_deref()));
+        let unreadable = self.source.denied(&[Operation::Read]).await?;
         let here = BTreeMap::from_iter(here.iter().map(|it| (&it.name, &it.id)));
         for some in wanted.chunks(TOPICS_PER_REQUEST) {
             let names = Vec::from_iter(some.iter().map(|it| it.name.as_str()));
