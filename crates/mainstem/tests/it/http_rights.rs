@@ -13,6 +13,9 @@ use crate::secured::{PASSWORD, Secured, fails, succeeded};
 /// The password in the configurations of connectors.
 const MARKED: &str = "open-sesame";
 
+/// It can't be told from other parts of a URL's path.
+const SHORT_TOKEN: &str = "t0ken";
+
 /// A node that logs at this level, and shares the directory `files`.
 pub(crate) fn start(dir: &std::path::Path, level: &str) -> Secured {
     std::fs::create_dir(dir.join("files")).unwrap();
@@ -87,13 +90,23 @@ fn every_service_obeys_the_rights_of_its_caller() {
     check_forged_requests(&secured);
     check_foreign_registry(&secured);
 
+    let function = format!(
+        "CREATE FUNCTION f(a TEXT) RETURNS TEXT LANGUAGE HTTP WITH (url = 'http://127.0.0.1:1/{SHORT_TOKEN}')"
+    );
+    perform(
+        &secured,
+        &format!(r#"200 root metrics POST /sql {{"sql":"{function}"}}"#),
+    );
+
     let audit = || run(secured.admin("consume __mainstem_audit --until-end"), "").out;
-    until("the audit log", || audit().contains("connector.delete"));
+    until("the audit log", || audit().contains("sql.create"));
     let audit = audit();
+    assert!(!audit.contains(SHORT_TOKEN));
     for event in [
         "schema.register",
         "subject.config",
         "connector.create",
+        "connector.delete",
         "connector.pause",
         "connector.redrive",
     ] {

@@ -2,6 +2,7 @@
 
 use jiff::Timestamp;
 use mainstem_access::{AuditAction, AuditEvent, Surface};
+use mainstem_stdx::HIDDEN;
 use serde_json::{Value, json};
 
 use super::backlog::Entry;
@@ -60,7 +61,7 @@ fn describe(event: &AuditEvent) -> (&'static str, &str, Value) {
         } => (
             *what,
             name.as_str(),
-            json!({ "before": before, "after": after }),
+            json!({ "before": before.as_deref().map(hide_url_paths), "after": after.as_deref().map(hide_url_paths) }),
         ),
         AuditAction::Viewed { topic } => ("records.view", topic.as_str(), json!({})),
     };
@@ -76,4 +77,21 @@ fn describe(event: &AuditEvent) -> (&'static str, &str, Value) {
         Surface::Ingest => "ingest",
     });
     (kind, subject, data)
+}
+
+/// Any segment of an HTTP URL's path can be a token, so only the server is shown.
+fn hide_url_paths(text: &str) -> String {
+    let is_end = |it: char| it.is_whitespace() || "'\"".contains(it);
+    let hide = |word: &str| {
+        let (url, end) = word.split_at(word.trim_end_matches(is_end).len());
+        let (scheme, rest) = url.split_once("://")?;
+        let (server, path) = rest.split_once('/')?;
+        let lower = scheme.to_ascii_lowercase();
+        (lower.trim_end_matches('s').ends_with("http") && !path.is_empty())
+            .then(|| format!("{scheme}://{server}/{HIDDEN}{end}"))
+    };
+    let words = text.split_inclusive(is_end);
+    words
+        .map(|it| hide(it).unwrap_or_else(|| it.to_owned()))
+        .collect()
 }
