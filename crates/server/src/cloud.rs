@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use mainstem_backup::{BucketError, Listing, Pending, Store};
-use mainstem_sinks::{Bucket, OptionNames, StoreError};
+use mainstem_sinks::{Bucket, OptionNames, StoreError, is_store_option};
 
 const OPTION_NAMES: OptionNames = OptionNames {
     bucket: "the bucket's URL",
@@ -29,6 +29,9 @@ pub fn open_cloud(
     url: &str,
     mut options: BTreeMap<String, String>,
 ) -> Result<Arc<dyn Store>, BucketError> {
+    for name in options.keys().filter(|it| !is_store_option(it)) {
+        tracing::warn!("unknown property backup.store.{name} has no effect");
+    }
     // A server of one's own rarely has a host name for each bucket.
     if options.contains_key("s3.endpoint")
         || ["AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3"]

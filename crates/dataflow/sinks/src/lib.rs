@@ -37,7 +37,7 @@ pub use iceberg::{Keyed, RowKey, Stale, Unchanged, Upserts};
 pub use iceberg::{LakeContents, LakeWriter, TableName};
 pub use objects::{
     Bucket, Listed, Objects, OptionNames, Signer, StoreError, Vendor, WORKER_CREDENTIALS,
-    aws_endpoint,
+    aws_endpoint, is_store_option,
 };
 pub use printer::Printer;
 pub use rows::{Changes, Job, Layout};

@@ -36,7 +36,7 @@ use limits::{BUCKETS_MAX, RETRIES};
 use location::Location;
 pub use s3::aws_endpoint;
 use settings::Settings;
-pub use settings::WORKER_CREDENTIALS;
+pub use settings::{WORKER_CREDENTIALS, is_store_option};
 pub use signer::Signer;
 use transport::Transport;
 

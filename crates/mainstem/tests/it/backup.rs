@@ -209,3 +209,22 @@ fn the_copy_of_a_secured_node_needs_logins() {
     let copy = Secured::spawn(&dir.path().join("copy"), command);
     assert!(copy.must("topic list").out.contains("orders"));
 }
+
+#[test]
+fn a_mistyped_option_of_the_store_causes_a_warning() {
+    let (dir, store) = (tempfile::tempdir().unwrap(), reserve_port());
+    let endpoint = format!(
+        "backup.store.s3.endpoint=http://{}",
+        store.local_addr().unwrap()
+    );
+    let options = [
+        "backup.bucket=s3://b",
+        &endpoint,
+        "backup.store.s3.access-key-id=a",
+        "backup.store.s3.secret-access-key=b",
+        "backup.store.s3.region=eu-west-1",
+    ];
+    let banner = &Node::start_with(dir.path(), "127.0.0.1:0", &options).banner;
+    assert_eq!(banner.matches("has no effect").count(), 1, "{banner}");
+    assert!(banner.contains("backup.store.s3.region"), "{banner}");
+}

@@ -11,6 +11,18 @@ pub(super) const METADATA: &str = "MAINSTEM_CLOUD_METADATA";
 /// With `false`, only the credentials in the properties count.
 pub const WORKER_CREDENTIALS: &str = "mainstem.worker.credentials";
 
+/// The options of all stores. A name that ends with a dot is followed by an account.
+const OPTIONS: &str = "adls.auth.shared-key.account.key adls.auth.shared-key.account.name adls.connection-string. adls.sas-token. \
+    client.assume-role.arn client.assume-role.external-id client.assume-role.region client.assume-role.session-name \
+    client.assume-role.timeout-sec client.region gcs.encryption-key gcs.kms-key-name gcs.no-auth gcs.oauth2.token gcs.service.host \
+    mainstem.worker.credentials s3.access-key-id s3.endpoint s3.path-style-access s3.secret-access-key s3.session-token s3.sse.type";
+
+/// False for a property that no store reads.
+pub fn is_store_option(name: &str) -> bool {
+    let mut all = OPTIONS.split(' ');
+    all.any(|it| it == name || (it.ends_with('.') && name.starts_with(it)))
+}
+
 pub(super) struct Settings<'a> {
     pub(super) properties: &'a Properties,
     pub(super) environment: Properties,
