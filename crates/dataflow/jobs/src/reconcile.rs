@@ -24,7 +24,9 @@ use std::time::{Duration, Instant};
 use mainstem_access::Rights;
 use mainstem_client::when::now_ms;
 use mainstem_client::{Cluster, Isolation, OffsetSpec, Record};
-use mainstem_plugin::{Error, Keys, Pending, Print, Prints, SavedRows, Unchecked, Undone, Writer};
+use mainstem_plugin::{
+    Error, Keys, Pending, Print, Prints, SavedRows, TargetWriter, Unchecked, UndoCounts,
+};
 use mainstem_protocol::Str;
 use mainstem_stdx::lock;
 use serde::{Deserialize, Serialize};
@@ -79,7 +81,7 @@ pub trait Ends {
     }
 
     /// See [`mainstem_plugin::Copied::writers`].
-    fn writers(&mut self) -> Pending<'_, Vec<Writer>> {
+    fn writers(&mut self) -> Pending<'_, Vec<TargetWriter>> {
         Box::pin(async { Ok(Vec::new()) })
     }
 
@@ -87,7 +89,7 @@ pub trait Ends {
     fn rewrite<'a>(&'a mut self, history: Vec<Record>, keys: &'a Keys) -> Pending<'a, SavedRows>;
 
     /// Undoes a repair of [`Flow::Out`]. See [`mainstem_plugin::Copied::restore`].
-    fn restore(&mut self, _: SavedRows) -> Pending<'_, Undone> {
+    fn restore(&mut self, _: SavedRows) -> Pending<'_, UndoCounts> {
         Box::pin(async { Err(Error::fatal(NO_UNDO)) })
     }
 
@@ -110,7 +112,7 @@ pub struct Request {
     /// True for a repair, and for an undo.
     pub repairs: bool,
     /// With this, nothing is compared.
-    pub undo: Option<Undo>,
+    pub undo: Option<UndoRequest>,
     /// What the user has agreed to repair. Without it, every difference counts.
     pub preview: Option<Outcome>,
     pub progress: Arc<Mutex<Progress>>,
@@ -130,7 +132,7 @@ impl Default for Request {
 
 /// Which repair to undo.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Undo {
+pub struct UndoRequest {
     /// `None` for the last one.
     pub repair_id: Option<String>,
 }

@@ -23,7 +23,7 @@ pub type SavedRows = Vec<Vec<u8>>;
 
 /// What became of the rows of a repair that is undone. Those that are as before already count for neither.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Undone {
+pub struct UndoCounts {
     pub restored: u64,
     /// Rows that have changed since, or that the target refuses.
     pub kept: u64,
@@ -31,7 +31,7 @@ pub struct Undone {
 
 /// A sink that has written to some tables, according to their database.
 #[derive(Clone, Debug, Default)]
-pub struct Writer {
+pub struct TargetWriter {
     /// Such as `connector orders` or `sink orders`.
     pub name: String,
     /// The names and ids of the topics that it has copied.
@@ -53,7 +53,7 @@ pub trait Copied {
     fn unchecked(&self) -> Unchecked;
 
     /// All that have written to the scanned tables, this sink too. Empty if the target doesn't record that.
-    fn writers(&mut self) -> Pending<'_, Vec<Writer>> {
+    fn writers(&mut self) -> Pending<'_, Vec<TargetWriter>> {
         Box::pin(async { Ok(Vec::new()) })
     }
 
@@ -68,7 +68,7 @@ pub trait Copied {
     }
 
     /// Gives these rows their earlier values in one transaction, unless they have changed since.
-    fn restore(&mut self, _: SavedRows) -> Pending<'_, Undone> {
+    fn restore(&mut self, _: SavedRows) -> Pending<'_, UndoCounts> {
         Box::pin(async { Err(Error::fatal(NO_REPAIR)) })
     }
 }

@@ -20,7 +20,9 @@ pub use connector::{Connector, Direction, Extras, Guarantee, Release, RowKey, Tr
 pub use context::Context;
 pub use data::{Datum, Field, Kind, Schema, Value, logical};
 pub use error::{BadRecord, Error, Problem};
-pub use far_end::{Captured, Copied, FarEnd, NO_REPAIR, SavedRows, Unchecked, Undone, Writer};
+pub use far_end::{
+    Captured, Copied, FarEnd, NO_REPAIR, SavedRows, TargetWriter, Unchecked, UndoCounts,
+};
 pub use function::{Call, Caller, Function};
 pub use mainstem_security::Files;
 pub use options::{Config, OptionDef, OptionType, Properties};

@@ -6,7 +6,7 @@ use arrow_array::RecordBatch;
 use futures::TryStreamExt;
 use futures::future::LocalBoxFuture;
 use futures::stream::BoxStream;
-use mainstem_plugin::{Files, Keys, Print, SavedRows, Unchecked, Undone, Writer};
+use mainstem_plugin::{Files, Keys, Print, SavedRows, TargetWriter, Unchecked, UndoCounts};
 
 use crate::iceberg::DELETED;
 use crate::topic_table::by_row;
@@ -159,14 +159,14 @@ impl TopicAudit {
     }
 
     /// See [`Audit::restore`]. `None` for a lake.
-    pub fn restore(&mut self, rows: SavedRows) -> Later<'_, Option<Undone>> {
+    pub fn restore(&mut self, rows: SavedRows) -> Later<'_, Option<UndoCounts>> {
         match &mut self.0 {
             End::Database(audit, _) => Box::pin(async { audit.restore(rows).await.map(Some) }),
             End::Lake(_) => Box::pin(async { Ok(None) }),
         }
     }
 
-    pub fn writers(&mut self) -> Later<'_, Vec<Writer>> {
+    pub fn writers(&mut self) -> Later<'_, Vec<TargetWriter>> {
         match &mut self.0 {
             End::Database(audit, _) => audit.writers(),
             End::Lake(_) => Box::pin(async { Ok(Vec::new()) }),

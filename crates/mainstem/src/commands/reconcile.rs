@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use indicatif::{HumanCount, ProgressBar, ProgressStyle};
 use mainstem_client::when::rfc3339;
-use mainstem_jobs::reconcile::{Outcome, Progress, Request, Undo, Verdict};
+use mainstem_jobs::reconcile::{Outcome, Progress, Request, UndoRequest, Verdict};
 use mainstem_monitor::model::{ConnectorState, JobKind, JobState, Part};
 use mainstem_sql::Session;
 use mainstem_stdx::lock;
@@ -202,7 +202,7 @@ impl Comparer<'_> {
         .await?;
         let request = Request {
             repairs: true,
-            undo: Some(Undo { repair_id }),
+            undo: Some(UndoRequest { repair_id }),
             ..Request::default()
         };
         let outcome = self.ask(copy, &request).await?;

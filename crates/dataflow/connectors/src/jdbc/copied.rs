@@ -2,7 +2,7 @@
 
 use mainstem_plugin::{
     BadRecord, Context, Copied, Error, Keys, Origin, Pending, Print, Prints, Record, SavedRows,
-    Unchecked, Undone, Writer,
+    TargetWriter, Unchecked, UndoCounts,
 };
 use mainstem_sinks::{Action, Audit, Change};
 
@@ -102,11 +102,11 @@ impl Copied for Tables {
         })
     }
 
-    fn writers(&mut self) -> Pending<'_, Vec<Writer>> {
+    fn writers(&mut self) -> Pending<'_, Vec<TargetWriter>> {
         Box::pin(async { self.audit.writers().await.map_err(failure) })
     }
 
-    fn restore(&mut self, rows: SavedRows) -> Pending<'_, Undone> {
+    fn restore(&mut self, rows: SavedRows) -> Pending<'_, UndoCounts> {
         Box::pin(async { self.audit.restore(rows).await.map_err(Error::fatal) })
     }
 

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use mainstem_plugin::{Error, Writer};
+use mainstem_plugin::{Error, TargetWriter};
 
 use super::{Flow, Run, cleanup_policy, shortened};
 
@@ -37,7 +37,7 @@ impl Run<'_> {
             let found = self.cluster.find_lineage(topic).await;
             ids.extend(found.map_err(Error::retry)?.map(|it| it.id));
         }
-        let other_topic = |writer: &Writer| {
+        let other_topic = |writer: &TargetWriter| {
             let mut topics = writer.topics.iter();
             topics
                 .find(|(_, id)| !ids.contains(id))

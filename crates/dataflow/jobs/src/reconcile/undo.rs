@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use mainstem_access::{Operation, Resource};
 use mainstem_client::when::now_ms;
 use mainstem_client::{Isolation, OffsetSpec};
-use mainstem_plugin::{Error, Keys, Undone};
+use mainstem_plugin::{Error, Keys, UndoCounts};
 
 use super::journal::{Journal, Saved};
 use super::repair::{KEEP_CHANGING, detached, is_of_repair, overtake};
@@ -40,7 +40,7 @@ impl Run<'_> {
     }
 
     /// Appends the saved records of each key whose last record is the repair's.
-    async fn revert(&mut self, saved: Saved) -> Result<Undone, Error> {
+    async fn revert(&mut self, saved: Saved) -> Result<UndoCounts, Error> {
         let (from, to) = saved.summary.bounds();
         let mut reading = Reading::new(self.cluster, &from, Isolation::ReadCommitted);
         let (mut keys, mut written) = (Keys::new(), BTreeMap::new());
@@ -85,7 +85,7 @@ impl Run<'_> {
             if !is_overtaken? {
                 let restored = keys.len() as u64;
                 let kept = saved.summary.keys.saturating_sub(restored);
-                return Ok(Undone { restored, kept });
+                return Ok(UndoCounts { restored, kept });
             }
         }
         Err(Error::retry(KEEP_CHANGING))

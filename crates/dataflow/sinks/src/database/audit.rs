@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use mainstem_plugin::{Effect, Heading, Print, SavedRows, Unchecked, Undone, Writer};
+use mainstem_plugin::{Effect, Heading, Print, SavedRows, TargetWriter, Unchecked, UndoCounts};
 
 use super::action::Action;
 use super::cell::Cell;
@@ -339,7 +339,7 @@ impl Audit {
     }
 
     /// The sinks that have written to the tables that have had changes.
-    pub fn writers(&mut self) -> BoxFuture<'_, Result<Vec<Writer>, SinkError>> {
+    pub fn writers(&mut self) -> BoxFuture<'_, Result<Vec<TargetWriter>, SinkError>> {
         Box::pin(async move {
             let names = Vec::from_iter(self.tables.keys().map(String::as_str));
             writers::writers(&mut *self.driver, &names).await
@@ -347,7 +347,7 @@ impl Audit {
     }
 
     /// Undoes what [`Self::rewrite`] has returned, in one transaction.
-    pub fn restore(&mut self, rows: SavedRows) -> BoxFuture<'_, Result<Undone, SinkError>> {
+    pub fn restore(&mut self, rows: SavedRows) -> BoxFuture<'_, Result<UndoCounts, SinkError>> {
         Box::pin(saved::restore(&mut *self.driver, rows))
     }
 }

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use mainstem_plugin::{SavedRows, Undone};
+use mainstem_plugin::{SavedRows, UndoCounts};
 use serde::{Deserialize, Serialize};
 
 use super::cell::{Cell, Double};
@@ -297,7 +297,7 @@ fn pairs(all: &[(String, String)], separator: &str) -> String {
 pub(super) async fn restore(
     driver: &mut dyn Driver,
     saved: SavedRows,
-) -> Result<Undone, SinkError> {
+) -> Result<UndoCounts, SinkError> {
     let mut by_table = BTreeMap::<_, Vec<SavedRow>>::new();
     for row in saved {
         let row =
@@ -316,7 +316,7 @@ pub(super) async fn restore(
         }
         statements.sort_by_key(|it| it.0);
         let (all, refused) = (statements.len() as u64, run_all(driver, statements).await?);
-        Ok(Undone {
+        Ok(UndoCounts {
             restored: all - refused,
             kept: kept + refused,
         })

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use mainstem_plugin::Writer;
+use mainstem_plugin::TargetWriter;
 
 use super::claims::{Past, TABLE_PARTITION};
 use super::dialect::Dialect;
@@ -28,7 +28,7 @@ struct Places {
 pub(super) async fn writers(
     driver: &mut dyn Driver,
     tables: &[&str],
-) -> Result<Vec<Writer>, SinkError> {
+) -> Result<Vec<TargetWriter>, SinkError> {
     let (places, mut writers) = (Places::read(driver, tables).await?, Vec::new());
     for (schema, table) in &places.existing {
         let found = match table.as_str() {
@@ -37,9 +37,9 @@ pub(super) async fn writers(
             _ => continue,
         };
         match found {
-            Err(error) if is_denied(&error) => writers.push(Writer {
+            Err(error) if is_denied(&error) => writers.push(TargetWriter {
                 name: format!("a sink in {schema}.{table}, which this user can't read,"),
-                ..Writer::default()
+                ..TargetWriter::default()
             }),
             found => writers.extend(found?),
         }
@@ -53,7 +53,7 @@ pub(super) async fn check_unshared(
     table: &str,
     (name, topics): (&str, &[&str]),
 ) -> Result<(), SinkError> {
-    let is_rival = |it: &Writer| {
+    let is_rival = |it: &TargetWriter| {
         it.is_certain
             && it.name != name
             && it
@@ -126,13 +126,13 @@ impl Places {
         &self,
         driver: &mut dyn Driver,
         schema: &str,
-    ) -> Result<Vec<Writer>, SinkError> {
+    ) -> Result<Vec<TargetWriter>, SinkError> {
         let (partition, from) = (self.dialect.quote("partition"), self.dialect.quote(schema));
         let sql = format!(
             "SELECT DISTINCT connector, topic, topic_id, CASE WHEN {partition} = {TABLE_PARTITION} THEN epoch END
             FROM {from}.{CONNECTORS} WHERE {partition} = {TABLE_PARTITION} OR next_offset <> 0"
         );
-        let mut all = BTreeMap::<String, (Writer, bool)>::new();
+        let mut all = BTreeMap::<String, (TargetWriter, bool)>::new();
         for [connector, topic, id, past] in texts(driver, &sql).await? {
             let (writer, has_tables) = all.entry(connector).or_default();
             if let Ok(past) = past.parse::<i64>() {
@@ -145,15 +145,21 @@ impl Places {
             }
         }
         all.retain(|_, (writer, has_tables)| writer.is_certain || !*has_tables);
-        let named = all.into_iter().map(|(name, (writer, has_tables))| Writer {
-            name: format!("connector {name}"),
-            has_earlier_rows: writer.has_earlier_rows || !has_tables,
-            ..writer
-        });
+        let named = all
+            .into_iter()
+            .map(|(name, (writer, has_tables))| TargetWriter {
+                name: format!("connector {name}"),
+                has_earlier_rows: writer.has_earlier_rows || !has_tables,
+                ..writer
+            });
         Ok(named.collect())
     }
 
-    async fn jobs(&self, driver: &mut dyn Driver, schema: &str) -> Result<Vec<Writer>, SinkError> {
+    async fn jobs(
+        &self,
+        driver: &mut dyn Driver,
+        schema: &str,
+    ) -> Result<Vec<TargetWriter>, SinkError> {
         let from = self.dialect.quote(schema);
         let sql = format!(
             "SELECT job, topic, topic_id, min(stored_at.partition) FROM {from}.{JOBS} JOIN {from}.mainstem_positions stored_at USING (job)
@@ -162,7 +168,7 @@ impl Places {
         let jobs = texts(driver, &sql).await?.into_iter();
         let jobs = jobs.filter_map(|[job, topic, id, first]| {
             let (table, name) = job.rsplit_once('/')?;
-            self.is_wanted(schema, table).then(|| Writer {
+            self.is_wanted(schema, table).then(|| TargetWriter {
                 name: format!("sink {name}"),
                 topics: BTreeSet::from([(topic, id)]),
                 is_certain: true,

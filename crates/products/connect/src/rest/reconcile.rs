@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use mainstem_jobs::background;
 use mainstem_jobs::limits::{LOOK, RECONCILE_RATE};
-use mainstem_jobs::reconcile::{Outcome, Request, Undo};
+use mainstem_jobs::reconcile::{Outcome, Request, UndoRequest};
 use mainstem_stdx::lock;
 use mainstem_web::{Json, Path};
 use serde::Deserialize;
@@ -25,7 +25,7 @@ pub(super) struct Wanted {
     #[serde(default)]
     repair: bool,
     preview: Option<Outcome>,
-    undo: Option<Undo>,
+    undo: Option<UndoRequest>,
 }
 
 pub(super) async fn start(

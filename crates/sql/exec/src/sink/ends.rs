@@ -6,7 +6,7 @@ use mainstem_client::Record;
 use mainstem_jobs::reconcile::{Ends, Flow};
 use mainstem_plugin::{
     Context, Copied, Error, FarEnd, Files, Keys, NO_REPAIR, Origin, Partition, Pending, Print,
-    Prints, SavedRows, Unchecked, Undone, Writer,
+    Prints, SavedRows, TargetWriter, Unchecked, UndoCounts,
 };
 use mainstem_protocol::Str;
 use mainstem_registry::Registry;
@@ -84,11 +84,11 @@ impl Ends for SinkEnds<'_> {
         })
     }
 
-    fn writers(&mut self) -> Pending<'_, Vec<Writer>> {
+    fn writers(&mut self) -> Pending<'_, Vec<TargetWriter>> {
         Box::pin(async { self.audit.writers().await.map_err(Error::fatal) })
     }
 
-    fn restore(&mut self, rows: SavedRows) -> Pending<'_, Undone> {
+    fn restore(&mut self, rows: SavedRows) -> Pending<'_, UndoCounts> {
         Box::pin(async {
             let undone = self.audit.restore(rows).await;
             undone

@@ -6,7 +6,7 @@ use mainstem_client::Record;
 use mainstem_jobs::reconcile::{Ends, Flow};
 use mainstem_plugin::{
     self as plugin, Copied, Error, Keys, Origin, Partition, Pending, Print, Prints, SavedRows,
-    Unchecked, Undone, Writer,
+    TargetWriter, Unchecked, UndoCounts,
 };
 use mainstem_protocol::Str;
 
@@ -97,11 +97,11 @@ impl Ends for SinkEnds {
         })
     }
 
-    fn writers(&mut self) -> Pending<'_, Vec<Writer>> {
+    fn writers(&mut self) -> Pending<'_, Vec<TargetWriter>> {
         self.tables.writers()
     }
 
-    fn restore(&mut self, rows: SavedRows) -> Pending<'_, Undone> {
+    fn restore(&mut self, rows: SavedRows) -> Pending<'_, UndoCounts> {
         self.tables.restore(rows)
     }
 
