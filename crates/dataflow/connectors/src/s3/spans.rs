@@ -24,6 +24,10 @@ pub struct File {
     pub partition: Arc<Partition>,
     pub base_offset: i64,
     pub last_offset: i64,
+    /// The offsets between its first and last record that no file of its span has. Compaction adds some.
+    pub gaps: i64,
+    /// The gaps of its span before its first record.
+    earlier_gaps: i64,
     /// Before compression.
     pub bytes: usize,
     pub content: Box<dyn Content>,
@@ -109,18 +113,22 @@ impl Spans {
                 self.open.entry(partition.clone()).or_insert(span)
             }
         };
+        let gaps = offset - span.base_offset - span.records as i64;
         let file = match span.files.get_mut(&self.directory) {
             Some(file) => file,
             None => span.files.entry(self.directory.clone()).or_insert(File {
                 partition: partition.clone(),
                 base_offset: *offset,
                 last_offset: *offset,
+                gaps: 0,
+                earlier_gaps: gaps,
                 bytes: 0,
                 content: self.encoder.open(&record.value)?,
             }),
         };
         file.content.push(*offset, record.value, &self.encoded);
         file.last_offset = *offset;
+        file.gaps = gaps - file.earlier_gaps;
         file.bytes += bytes;
         span.bytes += bytes;
         span.records += 1;

@@ -1,9 +1,11 @@
 //! Names files and uploads them.
 //!
-//! Invariant: an upload never removes records from the bucket. Each object has its topic id and last offset as metadata. An object of an earlier
-//! topic or of another program stays, and so does an object that reaches further than the upload.
+//! Invariant: an upload never removes records from the bucket. Each object has its topic id, last offset and [`File::gaps`] as metadata. An
+//! object of an earlier topic or of another program stays. So does one that reaches further than the upload, or may have records that have been
+//! compacted since.
 
 use std::borrow::Cow;
+use std::cmp::Ordering;
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
@@ -20,6 +22,7 @@ use super::spans::File;
 
 const TOPIC_ID: Attribute = Attribute::Metadata(Cow::Borrowed("topic-id"));
 const LAST_OFFSET: Attribute = Attribute::Metadata(Cow::Borrowed("last-offset"));
+const GAPS: Attribute = Attribute::Metadata(Cow::Borrowed("gaps"));
 
 pub struct Store {
     bucket: Bucket,
@@ -28,11 +31,11 @@ pub struct Store {
 }
 
 struct Object<'a> {
-    key: String,
-    /// The key to use if an earlier topic or another program has taken the usual one.
-    key_with_id: String,
+    /// The usual key, and those to use if an object that must stay has taken the one before.
+    keys: [String; 3],
     topic_id: &'a str,
     last_offset: i64,
+    gaps: i64,
     body: Bytes,
 }
 
@@ -69,11 +72,13 @@ impl Store {
             "{directory}/{}{delimiter}{}{delimiter}{offset:0width$}",
             partition.topic, partition.index
         );
+        let with_id = format!("{stem}{delimiter}{}", partition.topic_id);
+        let with_end = format!("{with_id}{delimiter}{}", file.last_offset);
         let object = Object {
-            key: format!("{stem}{extension}"),
-            key_with_id: format!("{stem}{delimiter}{}{extension}", partition.topic_id),
+            keys: [stem, with_id, with_end].map(|name| name + extension),
             topic_id: &partition.topic_id,
             last_offset: file.last_offset,
+            gaps: file.gaps,
             body: file.content.finish()?.into(),
         };
         let mut backoff = Backoff::new(
@@ -92,21 +97,30 @@ impl Store {
     }
 
     async fn place(&self, object: &Object<'_>) -> Result<(), StoreError> {
-        let mut key = &object.key;
-        let mut found = self.bucket.head(key).await?;
-        if found.is_some() && attribute(&found, TOPIC_ID) != Some(object.topic_id) {
-            key = &object.key_with_id;
-            found = self.bucket.head(key).await?;
-        }
-        // With rotation by the clock, a frozen task can wake up with a shorter file than its successor has uploaded and committed.
-        if attribute(&found, LAST_OFFSET).and_then(|text| text.parse().ok())
-            > Some(object.last_offset)
-        {
-            return Ok(());
+        let (mut key, mut found) = (&object.keys[0], None);
+        for next in &object.keys {
+            (key, found) = (next, self.bucket.head(next).await?);
+            if found.is_none() {
+                break;
+            }
+            if attribute(&found, TOPIC_ID) != Some(object.topic_id) {
+                continue;
+            }
+            let number = |name| attribute(&found, name).and_then(|text| text.parse().ok());
+            // An object of release 0.4 or earlier has no count of its gaps.
+            let may_have_more = number(GAPS).unwrap_or(0) < object.gaps;
+            match number(LAST_OFFSET).cmp(&Some(object.last_offset)) {
+                // With rotation by the clock, a frozen task can wake up with a shorter file than its successor has uploaded and committed.
+                Ordering::Greater => return Ok(()),
+                Ordering::Equal if may_have_more => return Ok(()),
+                Ordering::Less if may_have_more => {}
+                _ => break,
+            }
         }
         let mut options = PutOptions::from(Attributes::from_iter([
             (TOPIC_ID, object.topic_id.to_owned()),
             (LAST_OFFSET, object.last_offset.to_string()),
+            (GAPS, object.gaps.to_string()),
         ]));
         if self.config.boolean("enable.conditional.writes") {
             options.mode = match found.and_then(|(found, _)| found.e_tag) {
