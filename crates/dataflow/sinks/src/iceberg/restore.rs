@@ -137,14 +137,23 @@ async fn newest(catalog: &SqliteCatalog, saved: &str) -> Result<Option<Document>
         return Ok(known);
     };
     let listed = catalog.objects.list(folder).try_collect::<Vec<_>>().await;
-    let mut later = unless_lasting(listed)?.unwrap_or_default();
+    // A table that is hidden as a whole may be another team's. But if only its later versions are hidden, the saved one would undo their commits.
+    let mut later = match known {
+        Some(_) => listed?,
+        None => unless_lasting(listed)?.unwrap_or_default(),
+    };
     later.retain(|file| version(&file.location) > Some(first));
     later.sort_by_key(|file| (version(&file.location), file.modified_ms));
     let since = known.as_ref().map(|it| latest_ms(&it.metadata));
     let uuid = known.as_ref().map(|it| it.metadata.uuid());
     for file in later.iter().rev() {
+        let found = read(catalog, &file.location).await?;
+        if found.is_none() && known.is_some() && !is_missing(catalog, &file.location).await? {
+            // This fails unless the file is only torn.
+            catalog.files.new_input(&file.location)?.read().await?;
+        }
         // A dropped table may have left its files in the folder.
-        let Some(found) = read(catalog, &file.location).await?.filter(|it| {
+        let Some(found) = found.filter(|it| {
             uuid.is_none_or(|uuid| uuid == it.metadata.uuid())
                 && Some(latest_ms(&it.metadata)) >= since
         }) else {

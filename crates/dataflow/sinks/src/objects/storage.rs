@@ -67,7 +67,8 @@ impl Storage for Objects {
     async fn exists(&self, location: &str) -> Result<bool> {
         match self.remote(location)? {
             Some(object) => Ok(object.metadata().await?.is_some()),
-            None => LocalFsStorage.exists(location).await,
+            // `LocalFsStorage` returns false for a file in a folder that we may not enter.
+            None => Ok(folder::permit(&self.files, location)?.try_exists()?),
         }
     }
 
