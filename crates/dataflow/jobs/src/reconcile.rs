@@ -81,8 +81,8 @@ pub trait Ends {
     }
 
     /// See [`mainstem_plugin::Copied::writers`].
-    fn writers(&mut self) -> Pending<'_, Vec<TargetWriter>> {
-        Box::pin(async { Ok(Vec::new()) })
+    fn writers(&mut self) -> Pending<'_, Option<Vec<TargetWriter>>> {
+        Box::pin(async { Ok(None) })
     }
 
     /// Begins a transaction that corrects these keys of the copy. `history` has the records that decide their rows. Only [`Flow::Out`] returns rows.
@@ -158,7 +158,7 @@ pub struct Context {
     /// The caller's, if the node lends it the right to the [`journal_topic`].
     pub rights: Option<Rights>,
     pub excused: Excused,
-    /// Another sink that may write to the same table.
+    /// Another sink that may write to the same table, or another source that has written to the same topic.
     pub sharer: Option<String>,
 }
 
@@ -258,9 +258,11 @@ impl Run<'_> {
             Flow::In => OffsetSpec::Latest,
         };
         self.read(&mut reading, end, &mut round).await?;
+        let (doubts, is_log_copy) = (self.doubts().await?, matches!(flow, Flow::In));
         let rules = Rules {
-            is_log_copy: matches!(flow, Flow::In),
-            strangers: self.doubts().await?.strangers,
+            is_log_copy,
+            strangers: doubts.strangers,
+            other_source: doubts.rival.filter(|_| is_log_copy),
             unchecked: self.unchecked(&round.seen).await?,
         };
         let mut outcome = judge::all(round.tally, rules).await?;

@@ -29,7 +29,7 @@ pub struct UndoCounts {
     pub kept: u64,
 }
 
-/// A sink that has written to some tables, according to their database.
+/// A sink or another user that has written to some tables, or may have, according to their database.
 #[derive(Clone, Debug, Default)]
 pub struct TargetWriter {
     /// Such as `connector orders` or `sink orders`.
@@ -52,9 +52,9 @@ pub trait Copied {
 
     fn unchecked(&self) -> Unchecked;
 
-    /// All that have written to the scanned tables, this sink too. Empty if the target doesn't record that.
-    fn writers(&mut self) -> Pending<'_, Vec<TargetWriter>> {
-        Box::pin(async { Ok(Vec::new()) })
+    /// All that have written to the scanned tables, this sink too. `None` if the target doesn't record that.
+    fn writers(&mut self) -> Pending<'_, Option<Vec<TargetWriter>>> {
+        Box::pin(async { Ok(None) })
     }
 
     /// Begins a transaction that gives these keys the rows of these records. It deletes the keys that have no record.

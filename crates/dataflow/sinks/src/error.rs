@@ -79,6 +79,10 @@ pub enum SinkError {
         "table {table} wasn't emptied, because {other} has copied another topic to it; give each sink its own table, or, if that one is gone, delete its rows from mainstem_positions or mainstem_connector_positions"
     )]
     SharedTable { table: String, other: String },
+    #[error(
+        "table {table} wasn't emptied, because this user can't read in {positions} whether another sink fills it; grant SELECT on the tables of positions in that schema"
+    )]
+    HiddenSinks { table: String, positions: String },
     /// A refill would replace the table's rows by none.
     #[error(
         "table {table} wasn't emptied, because it refuses every new row: {cause}; correct that, or empty the table yourself, and restart the sink"

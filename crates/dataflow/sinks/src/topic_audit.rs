@@ -166,10 +166,10 @@ impl TopicAudit {
         }
     }
 
-    pub fn writers(&mut self) -> Later<'_, Vec<TargetWriter>> {
+    pub fn writers(&mut self) -> Later<'_, Option<Vec<TargetWriter>>> {
         match &mut self.0 {
             End::Database(audit, _) => audit.writers(),
-            End::Lake(_) => Box::pin(async { Ok(Vec::new()) }),
+            End::Lake(_) => Box::pin(async { Ok(None) }),
         }
     }
 

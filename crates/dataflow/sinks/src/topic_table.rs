@@ -77,7 +77,7 @@ impl TopicTable {
                     database.fit(table, true, Permits::ALL).await?;
                     table.check_columns()?;
                     if positions.is_empty() {
-                        database.note_earlier_rows(table).await?;
+                        database.note_empty_start(table).await?;
                     }
                     positions
                 }

@@ -161,6 +161,17 @@ fn a_repair_keeps_the_rows_that_a_table_had_before_its_sink() {
 }
 
 #[test]
+fn a_repair_keeps_the_rows_of_a_table_that_its_sink_has_not_written() {
+    let shop = Shop::new(
+        "CREATE TABLE t (id INTEGER PRIMARY KEY, a INTEGER); INSERT INTO t VALUES (1, 1)",
+    );
+    shop.node.must("topic create items");
+    shop.sql_sink();
+    let outcome = shop.check("s --repair", 3, "1,1");
+    assert!(outcome.to_string().contains("hasn't written"), "{outcome}");
+}
+
+#[test]
 fn a_repair_keeps_the_rows_beside_a_connector_of_an_earlier_release() {
     let shop = Shop::new("CREATE TABLE t (id TEXT PRIMARY KEY, a)");
     shop.send("t", "2={'a':2}");

@@ -102,7 +102,7 @@ impl Copied for Tables {
         })
     }
 
-    fn writers(&mut self) -> Pending<'_, Vec<TargetWriter>> {
+    fn writers(&mut self) -> Pending<'_, Option<Vec<TargetWriter>>> {
         Box::pin(async { self.audit.writers().await.map_err(failure) })
     }
 

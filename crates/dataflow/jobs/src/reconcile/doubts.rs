@@ -12,7 +12,7 @@ use super::{Flow, Run, cleanup_policy, shortened};
 pub(super) struct Doubts {
     /// Why a row without any record may be right.
     pub(super) strangers: Option<String>,
-    /// A sink that copies other topics to the same table. Any row there may be newer than our records.
+    /// A sink that copies other topics to the same table, or a source that writes the same topic. Any row of the copy may be its own.
     pub(super) rival: Option<String>,
 }
 
@@ -29,7 +29,7 @@ impl Run<'_> {
             let why = "they may be older than its first record; a compacted topic keeps every row";
             return Ok(Doubts {
                 strangers: is_partial.then(|| why.to_owned()),
-                rival: None,
+                rival: self.context.sharer.clone(),
             });
         }
         let mut ids = BTreeSet::new();
@@ -44,14 +44,17 @@ impl Run<'_> {
                 .map(|it| it.0.clone())
         };
         let writers = self.ends.writers().await?;
-        let (own, others): (Vec<_>, Vec<_>) =
-            writers.iter().partition(|it| it.name == self.context.name);
+        let (own, others): (Vec<_>, Vec<_>) = writers
+            .iter()
+            .flatten()
+            .partition(|it| it.name == self.context.name);
         let rival = others
             .iter()
             .find(|it| it.is_certain && other_topic(it).is_some());
         let sharer = rival.or(others.first()).map(|it| &it.name);
         let reasons = [
             (sharer.or(self.context.sharer.as_ref())).map(|name| format!("{name} may have written them")),
+            (writers.is_some() && own.is_empty()).then(|| "the sink hasn't written to the table yet".to_owned()),
             own.iter().any(|it| it.has_earlier_rows).then(|| "the table had rows before the sink started, or release 0.4 hasn't recorded that it was empty".to_owned()),
             own.into_iter().find_map(other_topic).map(|topic| {
                 format!("they may be from an earlier topic {topic}, which was deleted or is no longer read")

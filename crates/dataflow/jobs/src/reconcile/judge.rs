@@ -18,6 +18,8 @@ pub(super) struct Rules {
     pub(super) is_log_copy: bool,
     /// Set if a row without any record may be right, with the reason.
     pub(super) strangers: Option<String>,
+    /// Another source of the topics. A row that only they have may be from its tables.
+    pub(super) other_source: Option<String>,
     pub(super) unchecked: Unchecked,
 }
 
@@ -81,7 +83,7 @@ pub(super) async fn all(tally: Tally, mut rules: Rules) -> Result<Outcome, Error
             .iter()
             .map(|it| !rules.unchecked.contains_key(&it.name)),
     );
-    let (mut outcome, mut unrecorded, mut disputed) = (Outcome::default(), 0, 0);
+    let (mut outcome, mut unrecorded, mut foreign, mut disputed) = (Outcome::default(), 0, 0, 0);
     let mut keys: HashMap<(usize, Box<[u8]>), Key> = HashMap::new();
     for bucket in 0..PRINT_BUCKETS {
         tally.visit(bucket, &mut |entry| {
@@ -104,6 +106,7 @@ pub(super) async fn all(tally: Tally, mut rules: Rules) -> Result<Outcome, Error
             let table = &tally.tables[table];
             match key.judge(table.is_in_flight) {
                 Finding::Unrecorded(rows) if rules.strangers.is_some() => unrecorded += rows,
+                Finding::OnlyInLog if rules.other_source.is_some() => foreign += 1,
                 Finding::Disputed => disputed += 1,
                 finding => note(
                     &mut outcome,
@@ -116,17 +119,27 @@ pub(super) async fn all(tally: Tally, mut rules: Rules) -> Result<Outcome, Error
         tokio::task::yield_now().await;
     }
     outcome.listed.sort();
-    let reasons = rules.unchecked.iter();
-    outcome
-        .unchecked
-        .extend(reasons.map(|(table, why)| format!("{table}: {why}")));
-    let why = rules.strangers.filter(|_| unrecorded > 0);
-    outcome.unchecked.extend(
-        why.map(|why| format!("rows without a record in their topic: {unrecorded}; {why}")),
-    );
-    outcome.unchecked.extend(
-        (disputed > 0).then(|| format!("keys whose newest row is unknown: {disputed}; {DISPUTED}")),
-    );
+    let tables = rules.unchecked.iter();
+    let tables = tables.map(|(table, why)| format!("{table}: {why}"));
+    let other_source = rules
+        .other_source
+        .map(|name| format!("{name} may have written them"));
+    let doubts = [
+        (
+            "rows without a record in their topic",
+            unrecorded,
+            rules.strangers,
+        ),
+        ("rows that only the topics have", foreign, other_source),
+        (
+            "keys whose newest row is unknown",
+            disputed,
+            Some(DISPUTED.to_owned()),
+        ),
+    ];
+    let doubts = doubts.into_iter().filter(|(_, count, _)| *count > 0);
+    let doubts = doubts.filter_map(|(what, count, why)| Some(format!("{what}: {count}; {}", why?)));
+    outcome.unchecked.extend(tables.chain(doubts));
     Ok(outcome)
 }
 

@@ -50,7 +50,7 @@ impl Run<'_> {
             leave(DISPUTED, |it| it.is_disputed);
         }
         if let Some(rival) = self.doubts().await?.rival {
-            let why = format!("{rival} writes the same table, so their rows may be newer");
+            let why = format!("{rival} writes the same copy, so their rows may be newer");
             leave(&why, |it| it.kind != Kind::Missing);
         }
         let place = |it: &Difference| (it.table.clone(), it.identity.clone());

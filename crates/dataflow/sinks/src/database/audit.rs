@@ -339,10 +339,10 @@ impl Audit {
     }
 
     /// The sinks that have written to the tables that have had changes.
-    pub fn writers(&mut self) -> BoxFuture<'_, Result<Vec<TargetWriter>, SinkError>> {
+    pub fn writers(&mut self) -> BoxFuture<'_, Result<Option<Vec<TargetWriter>>, SinkError>> {
         Box::pin(async move {
             let names = Vec::from_iter(self.tables.keys().map(String::as_str));
-            writers::writers(&mut *self.driver, &names).await
+            writers::writers(&mut *self.driver, &names).await.map(Some)
         })
     }
 

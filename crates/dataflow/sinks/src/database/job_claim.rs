@@ -72,8 +72,9 @@ pub(super) struct JobClaim {
     pub(super) misfit: Option<SinkError>,
     /// True if the table has the rows of an earlier topic. The next commit replaces them, so no reader finds it empty.
     pub(super) is_refilling: bool,
-    /// True if the table had rows before the job's first one. The next commit stores that as the position of the partition -1.
-    pub(super) has_earlier_rows: bool,
+    /// True if the table has no rows before the job's first one. The next commit stores that as the position of the partition -1. Release 0.4
+    /// never stored it, so without that position, the table may have had rows.
+    pub(super) starts_empty: bool,
 }
 
 impl JobClaim {
@@ -93,7 +94,7 @@ impl JobClaim {
             epoch: 0,
             misfit: None,
             is_refilling: false,
-            has_earlier_rows: false,
+            starts_empty: false,
         })
     }
 
@@ -209,8 +210,8 @@ impl JobClaim {
             let partition = Cell::Int(it.partition.index.into());
             vec![id(), partition, Cell::Int(it.next)]
         };
-        let earlier = self
-            .has_earlier_rows
+        let empty_start = self
+            .starts_empty
             .then(|| vec![id(), Cell::Int(TABLE_PARTITION), Cell::Int(0)]);
         Seal {
             job: &self.job.name,
@@ -219,7 +220,7 @@ impl JobClaim {
                 Step::own(
                     &self.positions,
                     Action::Upsert,
-                    positions.iter().map(row).chain(earlier),
+                    positions.iter().map(row).chain(empty_start),
                 ),
                 Step::own(
                     &self.jobs,

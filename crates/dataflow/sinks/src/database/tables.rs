@@ -228,7 +228,10 @@ impl Database {
                         .check_unshared(&mut *self.driver, &tables[change.table].name)
                         .await
                     {
-                        Err(shared @ SinkError::SharedTable { .. }) => {
+                        Err(
+                            shared
+                            @ (SinkError::SharedTable { .. } | SinkError::HiddenSinks { .. }),
+                        ) => {
                             problems[change.table] = Some(shared);
                         }
                         checked => checked?,
@@ -279,7 +282,7 @@ impl Database {
             }
             self.unnamed.clear();
             if let Claim::Job(claim) = &mut self.claim {
-                (claim.is_refilling, claim.has_earlier_rows) = (false, false);
+                (claim.is_refilling, claim.starts_empty) = (false, false);
             }
             Ok(())
         })
@@ -302,13 +305,12 @@ impl Database {
         Ok(())
     }
 
-    /// For a job without positions: makes its next commit store whether its table has rows already.
-    pub(crate) async fn note_earlier_rows(&mut self, table: &Table) -> Result<(), SinkError> {
-        if !self.is_refilling()
-            && !self.is_empty(table).await?
+    /// For a job without positions: makes its next commit store whether it starts with an empty table.
+    pub(crate) async fn note_empty_start(&mut self, table: &Table) -> Result<(), SinkError> {
+        if (self.is_refilling() || self.is_empty(table).await?)
             && let Claim::Job(claim) = &mut self.claim
         {
-            claim.has_earlier_rows = true;
+            claim.starts_empty = true;
         }
         Ok(())
     }

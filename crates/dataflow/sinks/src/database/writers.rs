@@ -2,6 +2,8 @@
 //!
 //! The id of a SQL sink has its table. A connector has a row among its positions for each of its tables; see [`super::claims`]. A connector
 //! without such rows was last run by release 0.4 or earlier, and may have written to any table.
+//!
+//! An application leaves no such trace, but PostgreSQL shows which other logins may insert.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,25 +31,21 @@ pub(super) async fn writers(
     driver: &mut dyn Driver,
     tables: &[&str],
 ) -> Result<Vec<TargetWriter>, SinkError> {
-    let (places, mut writers) = (Places::read(driver, tables).await?, Vec::new());
-    for (schema, table) in &places.existing {
-        let found = match table.as_str() {
-            CONNECTORS => places.connectors(driver, schema).await,
-            JOBS => places.jobs(driver, schema).await,
-            _ => continue,
-        };
-        match found {
-            Err(error) if is_denied(&error) => writers.push(TargetWriter {
-                name: format!("a sink in {schema}.{table}, which this user can't read,"),
-                ..TargetWriter::default()
-            }),
-            found => writers.extend(found?),
-        }
-    }
+    let places = Places::read(driver, tables).await?;
+    let (mut writers, unreadable) = places.sinks(driver).await?;
+    let logins = places.other_logins(driver).await?.into_iter();
+    let unreadable = unreadable.into_iter();
+    let names = unreadable
+        .map(|table| format!("a sink in {table}, which this user can't read,"))
+        .chain(logins.map(|login| format!("the database user {login}")));
+    writers.extend(names.map(|name| TargetWriter {
+        name,
+        ..TargetWriter::default()
+    }));
     Ok(writers)
 }
 
-/// Fails if a sink with another name has copied other topics to the table.
+/// Fails if a sink with another name has copied other topics to the table, or if positions that we may not read could show that.
 pub(super) async fn check_unshared(
     driver: &mut dyn Driver,
     table: &str,
@@ -61,12 +59,19 @@ pub(super) async fn check_unshared(
                 .iter()
                 .any(|(topic, _)| !topics.contains(&&**topic))
     };
-    match writers(driver, &[table]).await?.into_iter().find(is_rival) {
-        Some(other) => Err(SinkError::SharedTable {
-            table: table.to_owned(),
-            other: other.name,
-        }),
-        None => Ok(()),
+    let places = Places::read(driver, &[table]).await?;
+    let ((writers, mut unreadable), table) = (places.sinks(driver).await?, table.to_owned());
+    if let Some(other) = writers.into_iter().find(is_rival) {
+        let other = other.name;
+        return Err(SinkError::SharedTable { table, other });
+    }
+    let Some(positions) = unreadable.pop() else {
+        return Ok(());
+    };
+    // The sinks of other tenants don't matter if none of them may write this table.
+    match places.dialect == Dialect::Postgres && places.other_logins(driver).await?.is_empty() {
+        true => Ok(()),
+        false => Err(SinkError::HiddenSinks { table, positions }),
     }
 }
 
@@ -107,6 +112,52 @@ impl Places {
             existing,
             wanted,
         })
+    }
+
+    /// The sinks of the wanted tables, and the tables of positions that this user may not read.
+    async fn sinks(
+        &self,
+        driver: &mut dyn Driver,
+    ) -> Result<(Vec<TargetWriter>, Vec<String>), SinkError> {
+        let (mut writers, mut unreadable) = (Vec::new(), Vec::new());
+        for (schema, table) in &self.existing {
+            let found = match table.as_str() {
+                CONNECTORS => self.connectors(driver, schema).await,
+                JOBS => self.jobs(driver, schema).await,
+                _ => continue,
+            };
+            match found {
+                Err(error) if is_denied(&error) => unreadable.push(format!("{schema}.{table}")),
+                found => writers.extend(found?),
+            }
+        }
+        Ok((writers, unreadable))
+    }
+
+    /// The other logins that may insert into a wanted table. Every server has a superuser, so one counts only if it owns positions that we
+    /// may not read. MySQL shows the grants of others only to administrators.
+    async fn other_logins(&self, driver: &mut dyn Driver) -> Result<Vec<String>, SinkError> {
+        if self.dialect != Dialect::Postgres || self.wanted.is_empty() {
+            return Ok(Vec::new());
+        }
+        let literal = |name: &str| text_literal(self.dialect, name);
+        let wanted = self.wanted.iter();
+        let wanted =
+            wanted.map(|(schema, name)| format!("({}, {})", literal(schema), literal(name)));
+        let sql = format!(
+            "SELECT DISTINCT rolname::text FROM pg_roles, pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace
+            WHERE (nspname::text, relname::text) IN ({}) AND rolcanlogin AND rolname NOT IN (current_user, session_user)
+            AND has_any_column_privilege(pg_roles.oid, pg_class.oid, 'INSERT')
+            AND (NOT rolsuper OR pg_roles.oid IN (SELECT relowner FROM pg_class positions WHERE relname IN ('{CONNECTORS}', '{JOBS}')
+                AND NOT (has_schema_privilege(relnamespace, 'USAGE') AND has_table_privilege(positions.oid, 'SELECT'))))
+            ORDER BY 1",
+            Vec::from_iter(wanted).join(", ")
+        );
+        Ok(texts::<1>(driver, &sql)
+            .await?
+            .into_iter()
+            .flatten()
+            .collect())
     }
 
     /// True if a sink whose positions are in the schema `home` may mean a wanted table by this name.
@@ -172,7 +223,7 @@ impl Places {
                 name: format!("sink {name}"),
                 topics: BTreeSet::from([(topic, id)]),
                 is_certain: true,
-                has_earlier_rows: first.parse() == Ok(TABLE_PARTITION),
+                has_earlier_rows: first.parse() != Ok(TABLE_PARTITION),
             })
         });
         Ok(jobs.collect())

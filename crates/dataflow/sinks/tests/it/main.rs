@@ -205,11 +205,11 @@ const UNREADABLE: [(&str, &str); 4] = [
     ),
     ("UPDATE ? SET next_offset = '4:1'", "can't be read"),
     (
-        "UPDATE ? SET partition = 'x'",
+        "UPDATE ? SET partition = 'x' WHERE partition = 0",
         "a partition isn't a valid number",
     ),
     (
-        "UPDATE ? SET partition = 1 << 40",
+        "UPDATE ? SET partition = 1 << 40 WHERE partition = 0",
         "a partition isn't a valid number",
     ),
 ];

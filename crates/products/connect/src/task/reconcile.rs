@@ -9,13 +9,13 @@ use mainstem_access::{Grant, Operation, Resource, Rights};
 use mainstem_client::Cluster;
 use mainstem_jobs::reconcile::{self, Ends, Excused, Outcome, Request};
 use mainstem_jobs::redrive::{Owner, Progress};
-use mainstem_plugin::{BadRecord, Context, Error, FarEnd};
+use mainstem_plugin::{BadRecord, Context, Direction, Error, FarEnd};
 use mainstem_protocol::Str;
 
 use super::stages::{Failure, Stages};
 use crate::error::{RequestError, lines};
 use crate::ownership::rights_of;
-use crate::plan::{Plan, check};
+use crate::plan::{Plan, check, classes};
 use crate::redrives::Stored;
 use crate::service::Service;
 use crate::topics::Topics;
@@ -85,12 +85,10 @@ impl Comparison {
         }
         let id = format!("{}-{}-repair", self.topics.names.group, self.name);
         let name = format!("connector {}", self.name);
+        let journal = reconcile::journal_topic(&name);
         let grants = vec![
             Grant::new(Operation::All, Resource::transactional_id(&id)),
-            Grant::new(
-                Operation::All,
-                Resource::topic(&reconcile::journal_topic(&name)),
-            ),
+            Grant::new(Operation::All, Resource::topic(&journal)),
         ];
         let options = self.service.options.cluster.working_for(rights, grants);
         let cluster = Cluster::connect(options).await.map_err(Error::retry)?;
@@ -124,13 +122,16 @@ impl Comparison {
             name,
             rights: Some(rights.clone()),
             excused: self.excused(plan).await.map_err(Error::retry)?,
-            sharer: self.sharer(),
+            sharer: match far_end {
+                FarEnd::Copied(_) => self.other_sink(),
+                FarEnd::Captured(_) => self.other_source(&ends.topics()),
+            },
         };
         Ok(reconcile::run(&cluster, &mut *ends, &context, request).await)
     }
 
     /// Another sink with the same database and the same fixed table.
-    fn sharer(&self) -> Option<String> {
+    fn other_sink(&self) -> Option<String> {
         let target = |of: &Definition| {
             let table = TABLES.iter().find_map(|name| of.properties.get(*name));
             let place = PLACES.iter().find_map(|name| of.properties.get(*name));
@@ -145,6 +146,33 @@ impl Comparison {
                 .all()
                 .filter(|(name, other)| **name != self.name && target(other) == own);
             others.next().map(|(name, _)| format!("connector {name}"))
+        })
+    }
+
+    /// Another source that has written to one of these topics, such as that of a second shard.
+    fn other_source(&self, topics: &[Str]) -> Option<String> {
+        let is_source = |of: &Definition| {
+            let class = of.properties.get("connector.class");
+            let found =
+                class.and_then(|it| classes::connector(self.service.environment.connectors, it));
+            found.is_none_or(|it| matches!(it.direction, Direction::Source(_)))
+        };
+        let others = self.topics.configs.read(|configs| {
+            let others = configs
+                .all()
+                .filter(|(name, other)| **name != self.name && is_source(other));
+            Vec::from_iter(others.map(|(name, _)| name.clone()))
+        });
+        self.topics.statuses.read(|statuses| {
+            let shares = |name: &&String| {
+                topics
+                    .iter()
+                    .any(|it| statuses.topics(name).contains(&**it))
+            };
+            others
+                .iter()
+                .find(shares)
+                .map(|name| format!("connector {name}"))
         })
     }
 

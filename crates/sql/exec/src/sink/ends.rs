@@ -84,7 +84,7 @@ impl Ends for SinkEnds<'_> {
         })
     }
 
-    fn writers(&mut self) -> Pending<'_, Vec<TargetWriter>> {
+    fn writers(&mut self) -> Pending<'_, Option<Vec<TargetWriter>>> {
         Box::pin(async { self.audit.writers().await.map_err(Error::fatal) })
     }
 

@@ -97,7 +97,7 @@ impl Ends for SinkEnds {
         })
     }
 
-    fn writers(&mut self) -> Pending<'_, Vec<TargetWriter>> {
+    fn writers(&mut self) -> Pending<'_, Option<Vec<TargetWriter>>> {
         self.tables.writers()
     }
 
