@@ -6,6 +6,7 @@ mod cluster;
 mod data;
 mod names;
 mod program;
+mod reconcile;
 mod results;
 mod transcripts;
 

@@ -38,6 +38,8 @@ pub struct History {
     pub keys: Option<BTreeSet<Key>>,
     /// Whether this process keeps indexes.
     pub has_indexes: bool,
+    /// True to spell `_key` as an older view does. See [`Decoder::has_raw_keys`].
+    pub has_raw_keys: bool,
     /// The id that the topic had when `schema` described it.
     pub topic_id: Option<String>,
     /// Has the rights of the caller, because whoever writes a record chooses its schema id.
@@ -81,6 +83,7 @@ impl PartitionStream for History {
             broken: self.broken.clone(),
             scanned: self.scanned.clone(),
             registry: self.registry.clone(),
+            has_raw_keys: self.has_raw_keys,
             reserved: MemoryConsumer::new("table").register(task.memory_pool()),
             disk: task.runtime_env().disk_manager.clone(),
             batches: stream.tx(),
@@ -99,6 +102,7 @@ struct Rows {
     broken: Arc<Broken>,
     scanned: Arc<Scanned>,
     registry: Registry,
+    has_raw_keys: bool,
     /// For the rows of a TABLE.
     reserved: MemoryReservation,
     disk: Arc<DiskManager>,
@@ -186,6 +190,7 @@ impl Rows {
 
     async fn read_source(&self, mut reader: Reader) -> Result<()> {
         let (mut decoder, mut bytes, mut read) = (Decoder::new(self.schema.clone()), 0, 0);
+        decoder.has_raw_keys = self.has_raw_keys;
         while !reader.has_caught_up() {
             let records = reader.poll().await.map_err(failed)?;
             self.scanned.add(&records);
@@ -217,6 +222,7 @@ impl Rows {
     /// Also returns true if most records were old versions of their rows.
     async fn read_table(&self, mut reader: Reader) -> Result<(Latest, bool)> {
         let (mut latest, mut read) = (Latest::new(self.schema.clone())?, 0);
+        latest.decoder().has_raw_keys = self.has_raw_keys;
         let mut has_spilled = false;
         while !reader.has_caught_up() {
             let records = reader.poll().await.map_err(failed)?;

@@ -53,10 +53,15 @@ enum Action {
     Source(String),
 }
 
-fn check(archive: &str, grows: bool) {
-    let mut shell = Shell::new();
+pub(super) fn unpack(archive: &str) -> Shell {
+    let shell = Shell::new();
     let mut packed = zip::ZipArchive::new(File::open(releases().join(archive)).unwrap()).unwrap();
     packed.extract(shell.dir.path()).unwrap();
+    shell
+}
+
+fn check(archive: &str, grows: bool) {
+    let mut shell = unpack(archive);
     let steps = std::fs::read(shell.dir.path().join("steps.json")).unwrap();
     let Steps {
         options,

@@ -153,7 +153,10 @@ impl Comparison {
                 Vec::new(),
                 user,
                 (Arc::new(()), false, None),
-                query::Notes::default(),
+                query::Notes {
+                    has_raw_keys: view.surroundings.has_raw_keys,
+                    ..query::Notes::default()
+                },
             );
             Box::pin(async { rows.await.map_err(Error::fatal) }) as _
         };
@@ -171,18 +174,6 @@ impl Comparison {
             Box::new(start),
         );
         let outcome = reconcile::run(cluster, &mut ends, &Context::default(), request).await;
-        let outcome = match view.surroundings.has_raw_keys && has(&["_key"]) {
-            // `\u0000` and `00` are the two spellings of a NUL byte.
-            true => outcome.doubting(
-                "an older view spells keys with a NUL byte differently",
-                |it| {
-                    it.key.contains('\0')
-                        || it.key.contains("\\u0000")
-                        || it.key.contains("\\x") && it.key.contains("00")
-                },
-            ),
-            false => outcome,
-        };
         Ok(match has(RANKINGS) {
             true => outcome.doubting("the query may choose other rows among ties", |_| true),
             false => outcome.doubting("their aggregates may depend on the order of rows", |it| {
@@ -198,15 +189,8 @@ pub(crate) fn uncopied(job: &Definition, catalog: &Catalog) -> Option<String> {
     catalog.get(input)?.missing_columns(input)
 }
 
-/// Whoever else may have written a sink's table. An older sink hasn't recorded whether its table was empty.
-pub(crate) fn sharer(name: &str, catalog: &Catalog) -> Option<String> {
-    let is_older = catalog.get(name).is_some_and(|it| !it.is_since_release_5);
-    let earlier = "an application, before release 0.4 or earlier started the sink,";
-    other_sink(name, catalog).or_else(|| is_older.then(|| earlier.to_owned()))
-}
-
 /// Another sink that writes to a table of the same name in the same kind of system.
-fn other_sink(name: &str, catalog: &Catalog) -> Option<String> {
+pub(crate) fn sharer(name: &str, catalog: &Catalog) -> Option<String> {
     let table = |sink: &Definition| match stored_sink(sink, catalog).ok()?.destination() {
         Destination::Table { system, table, .. } => Some((system, table)),
         Destination::Topic(_) => None,

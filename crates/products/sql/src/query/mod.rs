@@ -48,6 +48,8 @@ pub(crate) struct Notes<'a> {
     pub(crate) ids: &'a BTreeMap<String, String>,
     /// Adds a hint to an error that occurs while the query runs.
     pub(crate) hint: Box<dyn Fn(SqlError) -> SqlError + Send>,
+    /// See [`History::has_raw_keys`].
+    pub(crate) has_raw_keys: bool,
 }
 
 impl Default for Notes<'_> {
@@ -56,6 +58,7 @@ impl Default for Notes<'_> {
         Self {
             ids: &NONE,
             hint: Box::new(|error| error),
+            has_raw_keys: false,
         }
     }
 }
@@ -67,7 +70,11 @@ pub(crate) async fn start(
     lakes: Vec<(String, LakeTable)>,
     (cluster, rights): (&ClusterOptions, &Rights),
     (lease, has_indexes, zone): (Lease, bool, Option<Tz>),
-    Notes { ids, hint }: Notes<'_>,
+    Notes {
+        ids,
+        hint,
+        has_raw_keys,
+    }: Notes<'_>,
 ) -> Result<Rows> {
     let broken = Arc::new(Broken::default());
     let scanned = Arc::new(Scanned::default());
@@ -80,6 +87,7 @@ pub(crate) async fn start(
         let is_indexed = has_indexes && schema.is_table() && !with_system_columns;
         let mut history = History {
             has_indexes: false,
+            has_raw_keys,
             topic_id: ids.get(&schema.topic).cloned(),
             cluster: cluster.clone(),
             rights: rights.clone(),

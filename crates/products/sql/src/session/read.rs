@@ -99,6 +99,7 @@ impl Session {
                 let notes = query::Notes {
                     ids: &ids,
                     hint: Box::new(move |error| with_way_to_text(error, &typed)),
+                    has_raw_keys: false,
                 };
                 query::start(
                     query,
