@@ -1,26 +1,37 @@
 """ClickHouse's interface for HTTP in front of chdb, which is ClickHouse as a library. Arguments: a port and a folder.
 
-It passes statements, settings and data on unchanged. It has no logins.
+It passes statements, settings and data on unchanged. A statement runs with the privileges of its user, but no password is checked.
 """
 
+import base64
 import re
 import sys
 import tempfile
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
 from urllib.parse import parse_qsl, urlsplit
 
 import chdb
 
-PORT, FOLDER = int(sys.argv[1]), sys.argv[2]
+PORT, CONFIG = int(sys.argv[1]), Path(f"{sys.argv[2]}.xml")
+CONFIG.write_text(f"""<clickhouse>
+    <access_control_improvements><allow_impersonate_user>1</allow_impersonate_user></access_control_improvements>
+    <users_config>{CONFIG}</users_config>
+    <users><default><no_password/><access_management>1</access_management></default></users>
+    <profiles><default/></profiles>
+</clickhouse>""")
+FOLDER = f"{sys.argv[2]}?config-file={CONFIG}"
 # The engine lives as long as a connection does.
 KEEPER, TURN = chdb.connect(FOLDER), threading.Lock()
 
 
-def run(body: bytes, settings: dict[str, str]) -> bytes:
+def run(body: bytes, settings: dict[str, str], user: str) -> bytes:
     connection = chdb.connect(FOLDER)
     try:
         connection.query(f"USE `{settings.pop('database', 'default')}`")
+        if user != "default":
+            connection.query(f"EXECUTE AS `{user}`")
         settings.pop("wait_end_of_query", None)
         for name, value in settings.items():
             escaped = value.replace("\\", "\\\\").replace("'", "\\'")
@@ -47,9 +58,10 @@ class Handler(BaseHTTPRequestHandler):
         body, headers = self.rfile.read(length), {}
         if len(body) < length:
             raise ConnectionResetError
+        login = base64.b64decode(self.headers.get("Authorization", "").removeprefix("Basic ")).decode()
         try:
             with TURN:
-                result = run(body, dict(parse_qsl(urlsplit(self.path).query)))
+                result = run(body, dict(parse_qsl(urlsplit(self.path).query)), login.partition(":")[0] or "default")
         except RuntimeError as error:
             code = re.search(r"Code: (\d+)", str(error))
             result, headers = str(error).encode(), {"X-ClickHouse-Exception-Code": code[1] if code else "0"}

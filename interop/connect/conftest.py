@@ -72,9 +72,9 @@ def _until_teardown(server: Server) -> Iterator[Server]:
 
 
 @pytest.fixture
-def node(monkeypatch: pytest.MonkeyPatch) -> Iterator[Server]:
-    """A `Node` that runs connectors, views and sinks."""
-    server = Node()
+def node(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Iterator[Server]:
+    """A `Node` that runs connectors, views and sinks. A test can pass a function that starts it, as an indirect parameter."""
+    server = getattr(request, "param", Node)()
     # A command could otherwise fall back to a default port, and reach the developer's own node.
     addresses = {"BOOTSTRAP": server.bootstrap, "CONNECT_URL": server.url, "REGISTRY_URL": server.registry_url, "CONSOLE_URL": server.console_url}
     for name, address in addresses.items():

@@ -7,10 +7,11 @@
 
 import contextlib
 import random
+import re
 import socket
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from harness import SEED, wait
 
@@ -23,12 +24,26 @@ FAULTS = {
 }
 
 
+class _Hold:
+    def __init__(self, pattern: bytes, delivers: bool) -> None:
+        self.pattern, self.delivers = re.compile(pattern, re.DOTALL), delivers
+        self.reached, self.ended = threading.Event(), threading.Event()
+
+    def passes(self, request: bytes) -> bool:
+        if not self.pattern.search(request):
+            return True
+        self.reached.set()
+        self.ended.wait()
+        return self.delivers
+
+
 class Proxy:
     """Listens on `port`, and forwards to the loopback port `target`."""
 
     def __init__(self, target: int, rate: int = 20_000) -> None:
         self.target, self.rate = target, rate
         self._fault, self._hit = "", False
+        self._hold: _Hold | None = None
         self._random = random.Random(SEED)
         self._sockets: set[socket.socket] = set()
         self._listener = socket.create_server(("127.0.0.1", 0))
@@ -50,6 +65,19 @@ class Proxy:
             # Garbage may have announced a long packet, which the client would fill with good bytes.
             if name == "garbage":
                 self.disconnect()
+
+    @contextlib.contextmanager
+    def hold(self, pattern: bytes, delivers: bool = False) -> Iterator[Callable[[], object]]:
+        """Holds the requests that match, so that a kill hits an exact step. Yields a function that waits for the first one.
+
+        At the end of the block, it delivers them, or else ends their connections.
+        """
+        self._hold = hold = _Hold(pattern, delivers)
+        try:
+            yield lambda: wait(f"a request with {pattern!r}", hold.reached.is_set)
+        finally:
+            self._hold = None
+            hold.ended.set()
 
     def disconnect(self) -> None:
         """Ends all open connections."""
@@ -75,6 +103,8 @@ class Proxy:
         with contextlib.suppress(OSError):
             sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             while data := source.recv(max(1, self.rate // 20) if self._fault == "throttle" else 65536):
+                if not is_response and (hold := self._hold) and not hold.passes(data):
+                    break
                 fault = self._fault if is_response or self._fault in ("throttle", "stall") else ""
                 self._hit |= bool(fault)
                 while self._fault == "stall":

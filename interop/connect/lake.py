@@ -4,9 +4,9 @@ import duckdb
 from pyiceberg.catalog.sql import SqlCatalog
 
 
-def catalog(warehouse, name="iceberg"):
+def catalog(warehouse, name="iceberg", **properties):
     warehouse.mkdir(exist_ok=True)
-    return SqlCatalog(name, uri=f"sqlite:///{warehouse}/catalog.db?timeout=60", warehouse=f"file://{warehouse}")
+    return SqlCatalog(name, **{"uri": f"sqlite:///{warehouse}/catalog.db?timeout=60", "warehouse": f"file://{warehouse}"} | properties)
 
 
 def count(lake, name):

@@ -6,19 +6,34 @@ import subprocess
 from pathlib import Path
 
 import requests
-from harness import DIR, MAINSTEM, Clients, ConnectApi, Postgres, Server, free_port
+from confluent_kafka import OFFSET_END, TopicPartition
+from confluent_kafka.admin import AdminClient
+from harness import (
+    DIR,
+    MAINSTEM,
+    Clients,
+    ConnectApi,
+    Postgres,
+    Server,
+    free_port,
+    wait,
+)
 
 
 class Node(Server, Clients, ConnectApi):
-    """`mainstem server` with every service on a free port. Connect's API is at `url`. It may use files in `DIR`."""
+    """`mainstem server` with every service on a free port. Connect's API is at `url`. It may use files in `DIR`.
 
-    def __init__(self, *options: str) -> None:
+    With `obeys_modes`, the modes of files apply to it even if it runs as root.
+    """
+
+    def __init__(self, *options: str, obeys_modes: bool = False) -> None:
         port = free_port()
         self.bootstrap, self.data = f"127.0.0.1:{port}", DIR / f"node-{port}"
         connect, registry, http, self.psql_address = (f"127.0.0.1:{free_port()}" for _ in range(4))
         self.url, self.registry_url, self.console_url = (f"http://{address}" for address in (connect, registry, http))
         addresses = ["--listen", self.bootstrap, "--connect", connect, "--registry", registry, "--http", http, "--psql", self.psql_address]
-        super().__init__("node", [MAINSTEM, "server", "--data-dir", self.data, "--lake", DIR / f"lake-{port}", "--files", DIR, *addresses, *options], port)
+        narrow = ["setpriv", "--bounding-set=-dac_override,-dac_read_search"] if obeys_modes and os.geteuid() == 0 else []
+        super().__init__("node", [*narrow, MAINSTEM, "server", "--data-dir", self.data, "--lake", DIR / f"lake-{port}", "--files", DIR, *addresses, *options], port)
 
     def is_ready(self) -> bool:
         try:
@@ -29,6 +44,22 @@ class Node(Server, Clients, ConnectApi):
     def sql(self, text: str) -> str:
         """Runs statements, and returns their output."""
         return self.run("sql", "--timeout=120s", "-e", text)
+
+    def expire(self, topic: str, before: int = OFFSET_END) -> None:
+        """Moves the start of the first partition, as retention does."""
+        admin = AdminClient({"bootstrap.servers": self.bootstrap, "log_level": 0})
+        for deleted in admin.delete_records([TopicPartition(topic, 0, before)]).values():
+            deleted.result()
+
+    def stop(self, connector: str) -> None:
+        self.call("PUT", f"/connectors/{connector}/stop")
+        wait(f"{connector} to stop", lambda: not self.tasks(connector))
+
+    def resume(self, connector: str) -> None:
+        self.call("PUT", f"/connectors/{connector}/resume")
+
+    def offsets(self, sink: str) -> list[int]:
+        return [it["offset"]["kafka_offset"] for it in self.call("GET", f"/connectors/{sink}/offsets")["offsets"]]
 
 
 def conda(folder: Path, *packages: str) -> Path:

@@ -50,7 +50,7 @@ class ClickHouse(Server):
 
     def __init__(self) -> None:
         port = free_port()
-        super().__init__("clickhouse", [sys.executable, Path(__file__).resolve().with_name("clickhouse_front.py"), port, DIR / "clickhouse"], port)
+        super().__init__("clickhouse", [sys.executable, Path(__file__).resolve().with_name("clickhouse_front.py"), port, DIR / f"clickhouse-{port}"], port)
         self.url = f"http://127.0.0.1:{port}"
         self.options = {"connector.class": "com.clickhouse.kafka.connect.ClickHouseSinkConnector", "hostname": "127.0.0.1", "port": port, "ssl": False}
 
