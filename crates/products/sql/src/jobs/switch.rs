@@ -3,17 +3,16 @@
 //! Invariant: each phase can be repeated from its start. So after a crash or an error, it continues with the stored phase.
 //! It reads, writes and deletes users' topics only with the rights of the statement's author.
 
+mod checks;
+mod takeover;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use mainstem_access::{Operation, Rights};
-use mainstem_client::{Cluster, ClusterOptions, LogTable, OffsetSpec, Renewal, when};
-use mainstem_exec::grants::handover_grants;
-use mainstem_exec::handover::{Claim, Handover, HandoverError};
+use mainstem_client::{Cluster, ClusterOptions, LogTable, when};
 use mainstem_exec::topics;
 use mainstem_jobs::{Job, Place, Status, grow_topic};
-use mainstem_protocol::Str;
 use mainstem_syntax::error::SqlError;
 
 use super::owners::Owners;
@@ -22,8 +21,8 @@ use super::subject::Subject;
 use super::{flink, traces};
 use crate::catalog::definitions::next::{Built, Next, Phase};
 use crate::catalog::definitions::{Catalog, Change, Definition, Definitions};
-use crate::catalog::permission::{allows_topic, check_job, require_topic};
 use crate::limits::{CATCH_UP_TIME, DRAIN_TIME_MAX, FLINK_OPERATION};
+pub(crate) use takeover::discard;
 
 /// The waiting statement finds this in the switch's report, and cancels the replacement.
 pub(crate) const NO_ROWS: &str = "has no rows, because it can't process its records";
@@ -371,198 +370,4 @@ impl Switch {
         }
         Ok(())
     }
-
-    /// Fails if a view would lose all its rows, because its next version can't compute what the old one could.
-    async fn check_rows(&self, steps: &[Step<'_>]) -> Result<(), SqlError> {
-        let written = async |topic: &str| -> Result<i64, SqlError> {
-            if self.cluster.find_topic(topic).await?.is_none() {
-                return Ok(0);
-            }
-            let places = topics::places(&self.cluster, topic).await?;
-            let ends = self.cluster.offsets(&places, OffsetSpec::Latest).await?;
-            Ok(ends.values().sum())
-        };
-        for &(name, old, next) in steps.iter().filter(|it| it.1.is_job()) {
-            let (Some(new), old) = (&next.built, Built::of(name, old)) else {
-                continue;
-            };
-            if written(&new.rows).await? == 0
-                && written(&old.rows).await? > 0
-                && written(&new.dead_letters).await? > written(&old.dead_letters).await?
-            {
-                return Err(SqlError::new(format!(
-                    "the new version of {name} {NO_ROWS}"
-                )));
-            }
-        }
-        Ok(())
-    }
-
-    fn rights(&self, next: &Next) -> Result<Rights, SqlError> {
-        let rights = self.owners.rights(next.author.as_deref());
-        rights.map_err(SqlError::new)
-    }
-
-    /// The topics that the switch empties for each view. Fails unless the author still has the rights to finish the switch.
-    async fn renewals(
-        &self,
-        steps: &[Step<'_>],
-        after: &Catalog,
-    ) -> Result<BTreeMap<String, Vec<Renewal>>, SqlError> {
-        let mut renewals = BTreeMap::<_, Vec<_>>::new();
-        for &(name, old, next) in steps.iter().filter(|it| it.2.built.is_some()) {
-            let (rights, own) = (
-                self.rights(next)?,
-                renewals.entry(name.to_owned()).or_default(),
-            );
-            // One engine can't read the other's state, not even its tombstones.
-            if old.is_on_flink != next.definition.is_on_flink {
-                let state = Job::new(name, &[]).state_topic();
-                own.extend(Renewal::plan(&self.cluster, &state, &[]).await?);
-            }
-            check_job(&rights, (name, &next.definition), after)?;
-            let user = Cluster::connect(self.options.with_rights(&rights)).await?;
-            for (topic, changed) in &next.emptied {
-                let has_rows = after.topic_of(name) == Some(topic);
-                if has_rows {
-                    require_topic(&rights, Operation::Delete, topic)?;
-                }
-                // Old dead letters and late records stay if the author may not delete them, or create their topic again.
-                if allows_topic(&rights, Operation::Delete, topic)
-                    && let Some(renewal) = Renewal::plan(&self.cluster, topic, changed).await?
-                {
-                    match renewal.check(&user).await {
-                        Err(error) if error.is_denied() && !has_rows => {}
-                        checked => own.push(checked.map(|()| renewal)?),
-                    }
-                }
-            }
-        }
-        Ok(renewals)
-    }
-
-    /// Passes the point of no return.
-    async fn commit(&mut self, renewals: &BTreeMap<String, Vec<Renewal>>) -> Result<(), SqlError> {
-        let now = when::now_ms();
-        self.change(Phase::Draining, |name, old| {
-            let mut new = old.in_phase(Some(Phase::Switching), now);
-            if let Some(next) = &mut new.next {
-                next.renewals = renewals.get(name).cloned().unwrap_or_default();
-            }
-            new
-        })
-        .await
-    }
-
-    /// Gives a view the rows and the state that were built for it. Returns a client with its author's rights, or `None` if the switch has ended.
-    async fn take_over(
-        &mut self,
-        (name, old, next): Step<'_>,
-        handover: &Handover<'_>,
-    ) -> Result<Option<Cluster>, SqlError> {
-        let (cluster, job) = (self.cluster.clone(), &handover.to.job);
-        let failed = |error: HandoverError| SqlError::new(error.to_string());
-        let grants = handover_grants(handover, next.built == Some(Built::beside(name)));
-        let user = Cluster::connect(self.options.working_for(&self.rights(next)?, grants)).await?;
-        let mut claim = Claim::new(&user, job).await.map_err(failed)?;
-        // If the switch ends after this check, the new job fences the claim.
-        let now = self.definitions.catalog().await?;
-        if now
-            .get(name)
-            .and_then(|it| it.next.as_deref())
-            .is_none_or(|it| it.root != self.root)
-        {
-            return Ok(None);
-        }
-        if old.is_on_flink {
-            flink::clean_up(&cluster, name, old.number).await?;
-        }
-        for renewal in &next.renewals {
-            renewal.apply(&cluster, &user).await?;
-        }
-        if next.starts_anew {
-            discard(&cluster, name, next).await?;
-            traces::delete_state(&cluster, name).await?;
-        } else {
-            claim.hand_over(handover).await.map_err(failed)?;
-            traces::delete_offsets(&cluster, job).await?;
-        }
-        Ok(Some(user))
-    }
-
-    async fn switch(&mut self, steps: &[Step<'_>], after: &Catalog) -> Result<(), SqlError> {
-        let (cluster, mut copies) = (self.cluster.clone(), BTreeMap::<Str, Str>::new());
-        let mut copied = Vec::new();
-        for step @ (name, _, next) in steps {
-            let (Some(built), view) = (&next.built, &next.definition) else {
-                continue;
-            };
-            // After a RENAME, this is the view's old job.
-            self.stop(&built.job, None).await?;
-            let (from, to) = (built.side(view), Built::of(name, view).side(view));
-            let handover = Handover {
-                from: &from,
-                to: &to,
-                has_keys: view.schema.as_ref().is_some_and(|it| it.is_table()),
-                inputs: &copies,
-                number: self.root.1,
-            };
-            let Some(user) = self.take_over(*step, &handover).await? else {
-                return Ok(());
-            };
-            let mut topics = from.topics();
-            topics.retain(|it| !to.topics().contains(it));
-            copied.push((user, &built.job, topics));
-            copies.insert(from.rows, to.rows);
-        }
-        for (user, job, topics) in copied {
-            traces::delete_state(&cluster, job).await?;
-            for topic in topics {
-                traces::delete_topic(&user, &topic).await?;
-            }
-        }
-        let mut refilled = BTreeMap::new();
-        for (name, _, next) in steps {
-            let input = next
-                .definition
-                .reads
-                .first()
-                .and_then(|it| after.topic_of(it));
-            if let Some(input) = input.filter(|_| next.refills) {
-                traces::delete_state(&cluster, name).await?;
-                refilled.insert(*name, topics::find(&cluster, input).await?.id);
-            }
-        }
-        let root = &self.root;
-        let decide = async |catalog: &Catalog| -> Result<Vec<Change>, SqlError> {
-            let mut changes = catalog.switched(&root.0);
-            changes.retain(|_| !self::steps(catalog, root).is_empty());
-            for (name, new) in &mut changes {
-                if let (Some(new), Some(id)) = (new, refilled.get(&**name)) {
-                    (new.refills_from, new.is_rebuilt) = (Some(id.clone()), true);
-                }
-            }
-            Ok(catalog.with_unused_sources(changes))
-        };
-        self.definitions.change(decide).await
-    }
-}
-
-/// Deletes what the job of a next version has written. After a `RENAME`, that job is the view's old one, and its topics may have the only copy of the rows.
-pub(crate) async fn discard(cluster: &Cluster, name: &str, next: &Next) -> Result<(), SqlError> {
-    let (Some(built), view) = (&next.built, &next.definition) else {
-        return Ok(());
-    };
-    let side = built.side(view);
-    cluster.fence_producer(&side.job.id()).await?;
-    if view.is_on_flink {
-        flink::clean_up(cluster, name, view.number).await?;
-    }
-    traces::delete_state(cluster, &built.job).await?;
-    if *built == Built::beside(name) {
-        for topic in side.topics() {
-            traces::delete_topic(cluster, &topic).await?;
-        }
-    }
-    Ok(())
 }

@@ -1,0 +1,149 @@
+//! The point of no return, and the phase after it: the views get the rows and the states of their next versions.
+
+use std::collections::BTreeMap;
+
+use mainstem_client::{Cluster, Renewal, when};
+use mainstem_exec::grants::handover_grants;
+use mainstem_exec::handover::{Claim, Handover, HandoverError};
+use mainstem_exec::topics;
+use mainstem_protocol::Str;
+use mainstem_syntax::error::SqlError;
+
+use super::{Step, Switch};
+use crate::catalog::definitions::next::{Built, Next, Phase};
+use crate::catalog::definitions::{Catalog, Change};
+use crate::jobs::{flink, traces};
+
+impl Switch {
+    /// Passes the point of no return.
+    pub(super) async fn commit(
+        &mut self,
+        renewals: &BTreeMap<String, Vec<Renewal>>,
+    ) -> Result<(), SqlError> {
+        let now = when::now_ms();
+        self.change(Phase::Draining, |name, old| {
+            let mut new = old.in_phase(Some(Phase::Switching), now);
+            if let Some(next) = &mut new.next {
+                next.renewals = renewals.get(name).cloned().unwrap_or_default();
+            }
+            new
+        })
+        .await
+    }
+
+    /// Gives a view the rows and the state that were built for it. Returns a client with its author's rights, or `None` if the switch has ended.
+    async fn take_over(
+        &mut self,
+        (name, old, next): Step<'_>,
+        handover: &Handover<'_>,
+    ) -> Result<Option<Cluster>, SqlError> {
+        let (cluster, job) = (self.cluster.clone(), &handover.to.job);
+        let failed = |error: HandoverError| SqlError::new(error.to_string());
+        let grants = handover_grants(handover, next.built == Some(Built::beside(name)));
+        let user = Cluster::connect(self.options.working_for(&self.rights(next)?, grants)).await?;
+        let mut claim = Claim::new(&user, job).await.map_err(failed)?;
+        // If the switch ends after this check, the new job fences the claim.
+        let now = self.definitions.catalog().await?;
+        if now
+            .get(name)
+            .and_then(|it| it.next.as_deref())
+            .is_none_or(|it| it.root != self.root)
+        {
+            return Ok(None);
+        }
+        if old.is_on_flink {
+            flink::clean_up(&cluster, name, old.number).await?;
+        }
+        for renewal in &next.renewals {
+            renewal.apply(&cluster, &user).await?;
+        }
+        if next.starts_anew {
+            discard(&cluster, name, next).await?;
+            traces::delete_state(&cluster, name).await?;
+        } else {
+            claim.hand_over(handover).await.map_err(failed)?;
+            traces::delete_offsets(&cluster, job).await?;
+        }
+        Ok(Some(user))
+    }
+
+    pub(super) async fn switch(
+        &mut self,
+        steps: &[Step<'_>],
+        after: &Catalog,
+    ) -> Result<(), SqlError> {
+        let (cluster, mut copies) = (self.cluster.clone(), BTreeMap::<Str, Str>::new());
+        let mut copied = Vec::new();
+        for step @ (name, _, next) in steps {
+            let (Some(built), view) = (&next.built, &next.definition) else {
+                continue;
+            };
+            // After a RENAME, this is the view's old job.
+            self.stop(&built.job, None).await?;
+            let (from, to) = (built.side(view), Built::of(name, view).side(view));
+            let handover = Handover {
+                from: &from,
+                to: &to,
+                has_keys: view.schema.as_ref().is_some_and(|it| it.is_table()),
+                inputs: &copies,
+                number: self.root.1,
+            };
+            let Some(user) = self.take_over(*step, &handover).await? else {
+                return Ok(());
+            };
+            let mut topics = from.topics();
+            topics.retain(|it| !to.topics().contains(it));
+            copied.push((user, &built.job, topics));
+            copies.insert(from.rows, to.rows);
+        }
+        for (user, job, topics) in copied {
+            traces::delete_state(&cluster, job).await?;
+            for topic in topics {
+                traces::delete_topic(&user, &topic).await?;
+            }
+        }
+        let mut refilled = BTreeMap::new();
+        for (name, _, next) in steps {
+            let input = next
+                .definition
+                .reads
+                .first()
+                .and_then(|it| after.topic_of(it));
+            if let Some(input) = input.filter(|_| next.refills) {
+                traces::delete_state(&cluster, name).await?;
+                refilled.insert(*name, topics::find(&cluster, input).await?.id);
+            }
+        }
+        let root = &self.root;
+        let decide = async |catalog: &Catalog| -> Result<Vec<Change>, SqlError> {
+            let mut changes = catalog.switched(&root.0);
+            changes.retain(|_| !super::steps(catalog, root).is_empty());
+            for (name, new) in &mut changes {
+                if let (Some(new), Some(id)) = (new, refilled.get(&**name)) {
+                    (new.refills_from, new.is_rebuilt) = (Some(id.clone()), true);
+                }
+            }
+            Ok(catalog.with_unused_sources(changes))
+        };
+        self.definitions.change(decide).await
+    }
+}
+
+/// Deletes what the job of a next version has written. After a `RENAME`, that job is the view's old one, and its topics may have the only copy of the rows.
+pub(crate) async fn discard(cluster: &Cluster, name: &str, next: &Next) -> Result<(), SqlError> {
+    let (Some(built), view) = (&next.built, &next.definition) else {
+        return Ok(());
+    };
+    let side = built.side(view);
+    cluster.fence_producer(&side.job.id()).await?;
+    if view.is_on_flink {
+        flink::clean_up(cluster, name, view.number).await?;
+    }
+    traces::delete_state(cluster, &built.job).await?;
+    if *built == Built::beside(name) {
+        for topic in side.topics() {
+            traces::delete_topic(cluster, &topic).await?;
+        }
+    }
+    Ok(())
+}
