@@ -158,5 +158,7 @@ pub const RECHECK_REST: u32 = 20;
 pub const EXCUSED_MAX: usize = 1_000_000;
 /// How long a reader of a redrive's progress waits for the open transaction of another redrive.
 pub const PROGRESS_WAIT: Duration = Duration::from_secs(10);
+/// The same for a count of dead letters. After that, it goes by the progress before the open transaction.
+pub const COUNT_WAIT: Duration = Duration::from_secs(1);
 /// A job says whom it waits for after this time.
 pub const QUIET_WAIT: Duration = Duration::from_secs(10);

@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 pub use crate::letters::{Envelope, Owner};
 pub use mailbox::{Mailbox, Marks, Reading, STRANDED};
 pub use stored::{RedriveError, StoredProgress, settle, waiting};
-use successors::{Returning, remove_overtaken, remove_replaced};
+use successors::{Returning, remove_doubtful, remove_overtaken, remove_replaced};
 
 /// Stores how far the letters of one owner in one mailbox are put back.
 pub trait Progress {
@@ -40,7 +40,7 @@ pub trait Progress {
 #[serde(default)]
 pub struct Redriven {
     pub records: u64,
-    /// Letters of other owners, and those without an [origin](Mailbox::origin). The latter wait until they are dismissed.
+    /// Letters of other owners, those without an [origin](Mailbox::origin), and those whose later records have expired. The owner's wait until they are dismissed.
     pub skipped: u64,
     /// Letters whose rows have a newer record.
     pub outdated: u64,
@@ -128,12 +128,14 @@ async fn copy<P: Progress>(
             }
         }
         let count = returning.len();
-        put_back::<P::Error>(mailbox, writer, &mut returning).await?;
+        let doubtful = put_back::<P::Error>(mailbox, writer, &mut returning).await?;
+        stranded += doubtful as i64;
         let mut reached = reading.reached();
         reached.extend((stranded > 0).then_some((STRANDED, stranded)));
         commit(reached, progress, writer).await?;
         done.records += returning.len() as u64;
-        done.outdated += (count - returning.len()) as u64;
+        done.skipped += doubtful as u64;
+        done.outdated += (count - returning.len() - doubtful) as u64;
     }
     Ok(done)
 }
@@ -164,24 +166,29 @@ async fn commit<P: Progress>(
 }
 
 /// Appends the letters that no record replaces. A record that arrives meanwhile would come before its letter, so then it starts again.
+///
+/// Returns the number of letters for which it can't tell.
 async fn put_back<E: From<ReadError> + From<TransactionError>>(
     mailbox: &Mailbox,
     writer: &mut TransactionalWriter,
     letters: &mut Vec<Returning>,
-) -> Result<(), E> {
+) -> Result<usize, E> {
+    let mut doubtful = 0;
     loop {
         let reached = remove_replaced(&mailbox.reader, letters).await?;
+        let places = Vec::from_iter(reached.keys().cloned());
+        doubtful += remove_doubtful(&mailbox.reader, letters, &places).await?;
         let (count, mut deliveries) = (letters.len(), Deliveries::default());
         for letter in &*letters {
             deliveries.push(append(writer, letter).await?);
         }
         // The commit reports what isn't stored.
         if reached.is_empty() || deliveries.settle().await.is_err() {
-            return Ok(());
+            return Ok(doubtful);
         }
         remove_overtaken(&mailbox.reader, letters, &reached).await?;
         if letters.len() == count {
-            return Ok(());
+            return Ok(doubtful);
         }
         writer.abort().await?;
     }

@@ -193,7 +193,7 @@ pub(super) fn report(global: &Global, done: &Redriven) {
     }
     if done.skipped > 0 {
         warn(&format!(
-            "skipped {}: from others, computed, cut, without headers, or for a deleted topic. Its own still wait; give them up with: mainstem redrive NAME --dismiss",
+            "skipped {}: from others, computed, cut, without headers, for a deleted topic, or for rows whose later records have expired. Its own still wait; give them up with: mainstem redrive NAME --dismiss",
             letters(done.skipped)
         ));
     }

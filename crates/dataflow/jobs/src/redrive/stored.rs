@@ -1,6 +1,7 @@
 //! How far the dead letters of jobs and contracts are redriven or dismissed. Connect stores that itself for connectors.
 
 use std::pin::Pin;
+use std::time::Duration;
 
 use mainstem_access::own_names::REDRIVES_TOPIC;
 use mainstem_client::{
@@ -10,7 +11,7 @@ use mainstem_protocol::Str;
 use tokio::time::error::Elapsed;
 
 use super::{Mailbox, Marks, Owner, Progress, Redriven, STRANDED, dismiss, redrive};
-use crate::limits::PROGRESS_WAIT;
+use crate::limits::{COUNT_WAIT, PROGRESS_WAIT};
 
 #[derive(Debug, thiserror::Error)]
 pub enum RedriveError {
@@ -51,6 +52,36 @@ impl<'a> StoredProgress<'a> {
     fn key(&self, partition: i32) -> String {
         format!("{} {} {partition}", self.id, self.mailbox.topic_id)
     }
+
+    /// Also returns the timeout if an open transaction may hide later marks.
+    async fn marks(&self, wait: Duration) -> Result<(Marks, Option<Elapsed>), RedriveError> {
+        if self.cluster.find_topic(REDRIVES_TOPIC).await?.is_none() {
+            return Ok((Marks::new(), None));
+        }
+        let table = LogTable::open(&self.cluster, REDRIVES_TOPIC).await?;
+        let latest = self.cluster.offset(REDRIVES_TOPIC, 0, OffsetSpec::Latest);
+        let mut waited = None;
+        if let Some((end @ 1.., _)) = latest.await? {
+            match tokio::time::timeout(wait, table.changed(end - 1)).await {
+                Ok(changed) => _ = changed?,
+                Err(elapsed) => waited = Some(elapsed),
+            }
+        }
+        let mark = |&partition: &i32| {
+            let key = self.key(partition);
+            let stored = table.get(key.as_bytes())?;
+            let next = str::from_utf8(&stored)
+                .ok()
+                .and_then(|it| it.trim().parse().ok());
+            Some(
+                next.map(|next| (partition, next))
+                    .ok_or(RedriveError::Unreadable { key }),
+            )
+        };
+        let partitions = self.mailbox.ends.keys().chain([&STRANDED]);
+        let marks: Result<Marks, _> = partitions.filter_map(mark).collect();
+        Ok((marks?, waited))
+    }
 }
 
 /// Counts the dead letters in a job's or contract's topic that are neither redriven nor dismissed.
@@ -63,9 +94,9 @@ pub fn waiting<'a>(
         let Some(mailbox) = Mailbox::open(cluster, topic).await? else {
             return Ok(0);
         };
-        let next = StoredProgress::new(cluster.clone(), owner, &mailbox)
-            .read()
-            .await?;
+        let progress = StoredProgress::new(cluster.clone(), owner, &mailbox);
+        // A redrive that has crashed leaves its transaction open. The next one ends that, but it starts with this count.
+        let (next, _) = progress.marks(COUNT_WAIT).await?;
         Ok(mailbox.waiting(&next).await?)
     })
 }
@@ -98,34 +129,8 @@ impl Progress for StoredProgress<'_> {
     }
 
     async fn read(&self) -> Result<Marks, RedriveError> {
-        if self.cluster.find_topic(REDRIVES_TOPIC).await?.is_none() {
-            return Ok(Marks::new());
-        }
-        let table = LogTable::open(&self.cluster, REDRIVES_TOPIC).await?;
-        if let Some((end @ 1.., _)) = self
-            .cluster
-            .offset(REDRIVES_TOPIC, 0, OffsetSpec::Latest)
-            .await?
-        {
-            tokio::time::timeout(PROGRESS_WAIT, table.changed(end - 1)).await??;
-        }
-        let mark = |&partition: &i32| {
-            let key = self.key(partition);
-            let stored = table.get(key.as_bytes())?;
-            let next = str::from_utf8(&stored)
-                .ok()
-                .and_then(|it| it.trim().parse().ok());
-            Some(
-                next.map(|next| (partition, next))
-                    .ok_or(RedriveError::Unreadable { key }),
-            )
-        };
-        self.mailbox
-            .ends
-            .keys()
-            .chain([&STRANDED])
-            .filter_map(mark)
-            .collect()
+        let (marks, waited) = self.marks(PROGRESS_WAIT).await?;
+        Ok(waited.map_or(Ok(marks), Err)?)
     }
 
     fn entry(&self, partition: i32, next: i64) -> (String, String) {

@@ -46,7 +46,24 @@ pub(super) async fn remove_replaced(
     .await
 }
 
-/// The same for the records that have arrived since, even in open transactions. The letters themselves are among them.
+/// Removes the letters whose rows may have had a newer record that has expired. Returns their number.
+pub(super) async fn remove_doubtful(
+    cluster: &Cluster,
+    letters: &mut Vec<Returning>,
+    places: &[Place],
+) -> Result<usize, ReadError> {
+    let (starts, count) = (
+        cluster.offsets(places, OffsetSpec::Earliest).await?,
+        letters.len(),
+    );
+    letters.retain(|it| {
+        let both = starts.get(&it.place).zip(offset_of(&it.letter));
+        it.row_key.is_none() || both.is_none_or(|(start, offset)| *start <= offset + 1)
+    });
+    Ok(count - letters.len())
+}
+
+/// The same as [`remove_replaced`] for the records that have arrived since, even in open transactions. The letters themselves are among them.
 pub(super) async fn remove_overtaken(
     cluster: &Cluster,
     letters: &mut Vec<Returning>,
