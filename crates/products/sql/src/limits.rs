@@ -19,6 +19,9 @@ pub const OWNED_BYTES_MAX: usize = 1 << 20;
 pub const COMPUTED_VALUES_MAX: usize = 5000;
 /// Rows that one `DELETE` removes.
 pub const DELETED_ROWS_MAX: usize = 1_000_000;
+/// How often a `DELETE` restores rows that others write meanwhile, and how long one of its fetches waits.
+pub(crate) const OVERLAP_ROUNDS_MAX: usize = 100;
+pub(crate) const OVERLAP_POLL: Duration = Duration::from_millis(100);
 /// Records at each end of a topic that its columns are guessed from, their bytes, and the time to read them.
 pub const GUESSED_RECORDS: usize = 5000;
 pub const SAMPLE_BYTES_MAX: usize = 4 << 20;

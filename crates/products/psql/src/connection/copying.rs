@@ -25,6 +25,8 @@ const COPY_OUT: u8 = b'H';
 pub(super) struct Copying {
     table: Name,
     columns: Vec<Name>,
+    /// The same, or all that the table had at the start.
+    filled: Vec<String>,
     reader: Reader,
     /// Stands before the first unwritten row. It repeats the rows if they were too many to keep.
     replay: Reader,
@@ -109,10 +111,12 @@ impl Connection<'_> {
         self.check_writable()?;
         let found = self.session.copied_columns(&table, &columns).await?;
         self.begin_copy(COPY_IN, &layout, found.len())?;
+        let filled = Vec::from_iter(found.iter().map(|(name, _)| name.clone()));
         let reader = Reader::new(layout, found, self.settings.zone());
         self.copying = Some(Copying {
             table,
             columns,
+            filled,
             replay: reader.clone(),
             reader,
             unwritten_bytes: 0,
@@ -181,6 +185,7 @@ impl Connection<'_> {
         let batch = CopyBatch {
             first_row: copying.reader.rows() - objects.len() + 1,
             objects,
+            columns: copying.filled.clone(),
             writes,
         };
         let place = (&copying.table, &*copying.columns);

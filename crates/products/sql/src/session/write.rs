@@ -1,5 +1,6 @@
 //! `INSERT ... VALUES` and `DELETE`: write records once, as the user. All rows are checked before the first is sent.
 
+mod overlap;
 mod placement;
 mod target;
 
@@ -23,6 +24,7 @@ use super::output::create_output;
 use super::{Outcome, Session, retention};
 use crate::limits::{DELETED_ROWS_MAX, INSERT_TARGET_AGE};
 use crate::session::values::{self, Values, in_zone, row_as_json};
+use overlap::Overlap;
 use target::{KeyForm, Target};
 
 pub(super) struct Inserting {
@@ -34,6 +36,8 @@ pub(super) struct Inserting {
 /// Some rows of a `COPY`, as JSON objects.
 pub struct CopyBatch {
     pub objects: Vec<String>,
+    /// The columns that the target had when the `COPY` began.
+    pub columns: Vec<String>,
     /// The number of the first one in the whole input, for errors.
     pub first_row: usize,
     /// If not, they are only checked.
@@ -115,9 +119,15 @@ impl Session {
         Box::pin(async move {
             self.checked.clear();
             let mut target = self.target(place.0).await?;
+            let is_gone = |name: &&String| target.rows.columns.iter().all(|it| it.name != **name);
+            if let Some(name) = batch.columns.iter().find(is_gone) {
+                let message = format!("{} has lost its column \"{name}\" meanwhile", place.0.text);
+                return Err(SqlError::new(message).of(Fault::NoColumn));
+            }
             let objects = (batch.objects, batch.first_row);
             let records = self.encode(place, &mut target, objects).await?;
-            self.dry_run(&mut target, &records).await?;
+            let checked = self.dry_run(&mut target, &records).await;
+            checked.map_err(|error| error.hint("nothing is inserted"))?;
             if !batch.writes {
                 return Ok(0);
             }
@@ -170,7 +180,7 @@ impl Session {
         target: &mut Target,
         records: &[Outgoing],
     ) -> Result<String, SqlError> {
-        let count = self.send(target, records).await?;
+        let count = in_words(self.send(target, records).await?.len());
         self.audit("sql.insert", &into.text, None, Some(&count));
         Ok(count)
     }
@@ -192,6 +202,33 @@ impl Session {
                 .at(from.place));
         }
         self.learn_keys(&mut target).await?;
+        let mut overlap = Overlap::begin(self.user().await?, &target.rows.topic).await?;
+        let mut records = self.tombstones(&target, rows).await?;
+        let chosen = records.len();
+        if chosen > 1 {
+            let checked = self.dry_run(&mut target, &records).await;
+            checked.map_err(|error| error.hint("nothing is deleted"))?;
+        }
+        overlap.spare_written(&mut records).await?;
+        let offsets = self.send(&mut target, &records).await?;
+        let count = in_words(records.len());
+        self.audit("sql.delete", &from.text, Some(&count), None);
+        let restored = overlap.restore_written(&records, offsets).await?;
+        self.changed_rows -= restored;
+        if self.changed_rows < chosen {
+            let kept = in_words(chosen - self.changed_rows);
+            let warning = format!("others have written {kept} meanwhile, and their versions stay");
+            self.warnings.push(warning);
+        }
+        let count = in_words(self.changed_rows);
+        Ok(Outcome::Done(format!("deleted {count} from {}", from.text)))
+    }
+
+    async fn tombstones(
+        &mut self,
+        target: &Target,
+        rows: Box<ast::Query>,
+    ) -> Result<Vec<Outgoing>, SqlError> {
         let (mut found, mut records, mut bytes) = (self.query(rows).await?, Vec::new(), 0);
         while let Some(batch) = found.batches.next().await {
             let batch = batch.map_err(|error| self.explain(&error))?;
@@ -226,9 +263,7 @@ impl Session {
             }
         }
         self.warnings.extend(found.all_warnings());
-        let count = self.send(&mut target, &records).await?;
-        self.audit("sql.delete", &from.text, Some(&count), None);
-        Ok(Outcome::Done(format!("deleted {count} from {}", from.text)))
+        Ok(records)
     }
 
     /// Fails if a schema has changed a value. For example, it may count milliseconds, or lack a field.
@@ -312,9 +347,7 @@ impl Session {
             }
             dry_run.flush().await
         };
-        checked
-            .await
-            .map_err(|error| SqlError::new(error.to_string()).hint("nothing is inserted"))
+        checked.await.map_err(failed)
     }
 
     /// Creates the topic if it is missing. Returns the user's client.
@@ -336,12 +369,12 @@ impl Session {
         Ok(user)
     }
 
-    /// Returns when the records are committed, with their count in words.
+    /// Returns when the records are committed, with their offsets as far as the cluster has told them.
     async fn send(
         &mut self,
         target: &mut Target,
         records: &[Outgoing],
-    ) -> Result<String, SqlError> {
+    ) -> Result<Vec<Option<i64>>, SqlError> {
         let user = self.open_topic(target).await?;
         let options = ProducerOptions {
             stop_at_failure: true,
@@ -371,21 +404,28 @@ impl Session {
             }
         }
         producer.flush();
-        let (mut stored, mut refused) = (0, None);
+        let (mut offsets, mut refused) = (Vec::new(), None);
         for delivery in deliveries {
             match delivery.await {
-                Ok(_) => stored += 1,
+                Ok(delivered) => offsets.push(delivered.offset),
                 Err(error) => refused = refused.or(Some(error)),
             }
         }
+        let (stored, all) = (offsets.len(), records.len());
         self.changed_rows = stored;
-        match (refused.or(unsent), records.len()) {
-            (Some(error), all) => Err(SqlError::new(format!(
+        match refused.or(unsent) {
+            Some(error) => Err(SqlError::new(format!(
                 "{error}; the cluster has confirmed {stored} of {all} rows"
             ))),
-            (None, 1) => Ok("1 row".to_owned()),
-            (None, all) => Ok(format!("{all} rows")),
+            None => Ok(offsets),
         }
+    }
+}
+
+fn in_words(rows: usize) -> String {
+    match rows {
+        1 => "1 row".to_owned(),
+        _ => format!("{rows} rows"),
     }
 }
 

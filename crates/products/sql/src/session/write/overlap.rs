@@ -1,0 +1,142 @@
+//! Keeps the rows that others write while a `DELETE` runs. Its condition hasn't seen those versions, so they count as written after it.
+//!
+//! A topic has no locks. So the statement leaves out the rows that were written before it sends its tombstones, and reads the topic again afterwards.
+//! If a tombstone at offset 8 has overtaken somebody's record at offset 7, it appends that record again. The copy can overtake one too, so this repeats.
+
+use std::collections::BTreeMap;
+
+use mainstem_client::{
+    Cluster, Consumer, ConsumerOptions, Isolation, NewRecord, Producer, ProducerOptions, Record,
+    Start,
+};
+use mainstem_exec::topics::wait_until_visible;
+use mainstem_jobs::Place;
+use mainstem_syntax::error::SqlError;
+
+use super::{Outgoing, failed};
+use crate::jobs::traces;
+use crate::limits::{OVERLAP_POLL, OVERLAP_ROUNDS_MAX};
+
+/// The partition and the key of a row.
+type RowId = (i32, Vec<u8>);
+/// Rows, each with the offset of the statement's last record for it.
+type OwnOffsets = BTreeMap<RowId, Option<i64>>;
+
+pub(super) struct Overlap {
+    user: Cluster,
+    topic: String,
+    /// The records before these offsets are accounted for.
+    next: BTreeMap<Place, i64>,
+}
+
+impl Overlap {
+    /// Call it before the statement reads the table.
+    pub(super) async fn begin(user: Cluster, topic: &str) -> Result<Self, SqlError> {
+        Ok(Self {
+            next: traces::ends(&user, &[topic]).await?,
+            topic: topic.to_owned(),
+            user,
+        })
+    }
+
+    /// Removes the tombstones of the rows that have a new record.
+    pub(super) async fn spare_written(&mut self, all: &mut Vec<Outgoing>) -> Result<(), SqlError> {
+        let rows = all.iter().map(|it| (row_of(it), None));
+        let written = self.newest(&rows.collect()).await?;
+        all.retain(|it| !written.contains_key(&row_of(it)));
+        Ok(())
+    }
+
+    /// Appends the records again that these tombstones have overtaken. Returns the number of their rows.
+    pub(super) async fn restore_written(
+        &mut self,
+        tombstones: &[Outgoing],
+        offsets: Vec<Option<i64>>,
+    ) -> Result<usize, SqlError> {
+        let mut own = OwnOffsets::from_iter(tombstones.iter().map(row_of).zip(offsets));
+        let mut restored = 0;
+        for round in 0..OVERLAP_ROUNDS_MAX {
+            if own.is_empty() {
+                return Ok(restored);
+            }
+            // An open transaction could hide a newer record, which a copy would overwrite.
+            wait_until_visible(&self.user, &self.topic).await?;
+            let mut overtaken = self.newest(&own).await?;
+            overtaken.retain(|row, it| Some(it.offset) < own[row]);
+            if round == 0 {
+                overtaken.retain(|_, it| it.value.is_some());
+                restored = overtaken.len();
+            }
+            own = self.append(overtaken).await?;
+        }
+        let message = format!(
+            "the rows are deleted, but others keep writing {} of them",
+            own.len()
+        );
+        match own.is_empty() {
+            true => Ok(restored),
+            false => Err(SqlError::new(message).hint("check that those have their newest values")),
+        }
+    }
+
+    /// For each of these rows, the last record that somebody else has written since the previous call.
+    async fn newest(&mut self, own: &OwnOffsets) -> Result<BTreeMap<RowId, Record>, SqlError> {
+        let ends = traces::ends(&self.user, &[&self.topic]).await?;
+        let options = ConsumerOptions {
+            isolation: Isolation::ReadCommitted,
+            reset: Some(Start::Earliest),
+            ..ConsumerOptions::default()
+        };
+        let (mut consumer, mut newest) = (Consumer::new(&self.user, options), BTreeMap::new());
+        for (place, end) in &ends {
+            let next = self.next.get(place).copied().unwrap_or(0);
+            if next < *end {
+                consumer.seek(&place.0, place.1, next);
+            }
+        }
+        while (consumer.positions().iter()).any(|(place, next)| Some(next) < ends.get(place)) {
+            for record in consumer.poll(OVERLAP_POLL).await.map_err(failed)? {
+                let key = record.key.as_deref().unwrap_or_default();
+                let row = (record.partition, key.to_vec());
+                if own.get(&row).is_some_and(|it| *it != Some(record.offset)) {
+                    newest.insert(row, record);
+                }
+            }
+        }
+        self.next.extend(consumer.positions().clone());
+        Ok(newest)
+    }
+
+    async fn append(&self, records: BTreeMap<RowId, Record>) -> Result<OwnOffsets, SqlError> {
+        let (mut own, mut deliveries) = (OwnOffsets::new(), Vec::new());
+        if records.is_empty() {
+            return Ok(own);
+        }
+        let producer = Producer::new(&self.user, ProducerOptions::default());
+        for (row, record) in records {
+            let headers = record.headers.iter();
+            let headers = Vec::from_iter(headers.map(|(name, it)| (&name[..], it.as_deref())));
+            let copy = NewRecord {
+                partition: Some(record.partition),
+                timestamp: record.timestamp,
+                headers: &headers,
+                ..NewRecord::new(
+                    &record.topic,
+                    record.key.as_deref(),
+                    record.value.as_deref(),
+                )
+            };
+            deliveries.push((row, producer.send(copy).await.map_err(failed)?));
+        }
+        producer.flush();
+        for (row, delivery) in deliveries {
+            own.insert(row, delivery.await.map_err(failed)?.offset);
+        }
+        Ok(own)
+    }
+}
+
+fn row_of(tombstone: &Outgoing) -> RowId {
+    let key = tombstone.key.clone().unwrap_or_default();
+    (tombstone.partition.unwrap_or_default(), key)
+}
