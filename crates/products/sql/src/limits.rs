@@ -57,6 +57,8 @@ pub const OBSTACLE_TIME_MAX: Duration = Duration::from_secs(60);
 pub const CATCH_UP_TIME: Duration = Duration::from_secs(10);
 /// How long the old version may stand still while the new one reads the last records. Then it runs again, and they try later.
 pub const DRAIN_TIME_MAX: Duration = Duration::from_secs(30);
+/// The dead letters of an old version that a replacement remembers. If the new version repeats later ones, they count as new.
+pub(crate) const COMPARED_LETTERS_MAX: usize = 1_000_000;
 /// Queries warn of a switch that has taken longer than this. If they must wait for it, they give up after the second time.
 pub const QUIET_SWITCH: Duration = Duration::from_secs(10);
 pub const SWITCH_WAIT_MAX: Duration = Duration::from_secs(120);

@@ -145,6 +145,8 @@ pub(crate) enum Aside {
     Function,
     /// The topic of a dropped view, with the sum of its next offsets then. Its key is `topic ` and the name.
     Leftover { id: String, end: i64 },
+    /// A definition whose state or topic the `DROP` of the name `root` still has to delete. It keeps its key, so nothing else can take its name.
+    Dropped { root: String },
 }
 
 impl Definition {
@@ -244,6 +246,11 @@ impl Definition {
                 "{name} is being replaced; if that was interrupted, run its CREATE OR REPLACE again"
             ),
         })
+    }
+
+    /// True for a new view that is held until the topic of a dropped one is empty.
+    pub(crate) fn awaits_leftover(&self) -> bool {
+        self.waits_for.is_some() && self.next.is_none() && self.is_since_release_5
     }
 
     /// The warning for an inferred source that lacks fields of its records.

@@ -1,7 +1,7 @@
 //! Plans `CREATE OR REPLACE`: the new definition, and everything that depends on the old one. Pure.
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_dialect::computed::parse;
 use mainstem_exec::sink::Destination;
@@ -109,10 +109,13 @@ pub(crate) enum Readers {
     Continued,
 }
 
-/// Returns the steps, and the catalog after them. The first step has the new `statement`.
+/// New statements with their texts, by the names that they define.
+pub(crate) type Statements<'a> = BTreeMap<&'a str, (&'a Statement, &'a str)>;
+
+/// Returns the steps, and the catalog after them. `name` has a new statement, and those that depend on it may have one.
 pub(crate) fn plan(
     name: &str,
-    (statement, text): (&Statement, &str),
+    statements: &Statements<'_>,
     before: &Catalog,
     readers: Readers,
 ) -> Result<(Vec<Step>, Catalog), SqlError> {
@@ -129,10 +132,10 @@ pub(crate) fn plan(
             .hint(format!("first: DROP {} {}", old.kind, identifier(other)))
         };
         let kept = (readers == Readers::Continued).then(|| continued((other, old), before, &after));
-        let (mut new, query) = match kept.flatten() {
-            _ if other == name => define((statement.clone(), text), old, &after)?,
-            Some(new) => (new, None),
-            None => again(old, &after).map_err(blocked)?,
+        let (mut new, query) = match (statements.get(other), kept.flatten()) {
+            (Some(&(statement, text)), _) => define((statement.clone(), text), old, &after)?,
+            (None, Some(new)) => (new, None),
+            (None, None) => again(old, &after).map_err(blocked)?,
         };
         if old.is_held && new.is_on_flink {
             let message =

@@ -24,8 +24,6 @@ use crate::catalog::definitions::{Catalog, Change, Definition, Definitions};
 use crate::limits::{CATCH_UP_TIME, DRAIN_TIME_MAX, FLINK_OPERATION};
 pub(crate) use takeover::discard;
 
-/// The waiting statement finds this in the switch's report, and cancels the replacement.
-pub(crate) const NO_ROWS: &str = "has no rows, because it can't process its records";
 /// The pause after an error.
 const RETRY: Duration = Duration::from_secs(1);
 /// The shortest and the longest pause between two looks at a job.
@@ -121,6 +119,9 @@ impl Switch {
         let Some(phase) = steps.first().map(|(.., next)| next.phase) else {
             return Ok(false);
         };
+        if let Some(error) = steps.iter().find_map(|it| it.2.objection(it.0)) {
+            return Err(error);
+        }
         match phase {
             Phase::Preparing => {
                 self.await_writers(&steps, &after).await?;
@@ -130,8 +131,9 @@ impl Switch {
             Phase::Building => {
                 let began = Instant::now();
                 self.catch_up(&steps, &after).await?;
-                if began.elapsed() <= CATCH_UP_TIME + checkpoint_time(&steps, &after) {
-                    self.check_rows(&steps).await?;
+                if began.elapsed() <= CATCH_UP_TIME + checkpoint_time(&steps, &after)
+                    && self.check_rows(&steps, &after).await?
+                {
                     // Without the rights, the old version isn't even paused.
                     self.renewals(&steps, &after).await?;
                     self.enter(phase, Phase::Draining).await?;

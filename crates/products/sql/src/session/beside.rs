@@ -6,13 +6,13 @@ use std::time::{Duration, Instant};
 use mainstem_client::{Cluster, OffsetSpec, when};
 use mainstem_rows::schema::TopicSchema;
 use mainstem_syntax::error::SqlError;
-use mainstem_syntax::statement::Name;
+use mainstem_syntax::statement::{Consent, Name};
 
 use super::replace::{changed_settings, check_inputs_unchanged};
 use super::store::new_sources;
 use super::undeclared::Inferred;
 use super::{GLANCE, Outcome, Session, missing, places, retention};
-use crate::catalog::definitions::next::{Built, Next, Phase, switch_job};
+use crate::catalog::definitions::next::{Built, Next, Phase, Shortfall, switch_job};
 use crate::catalog::definitions::{Catalog, Change, Definition};
 use crate::catalog::permission::{Refusal, check_drop};
 use crate::define::rebuild::Step;
@@ -35,37 +35,36 @@ impl Hindered {
     }
 }
 
+/// Who starts a replacement. That decides which losses stop it before the switch.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Initiator {
+    Statement(Consent),
+    /// It keeps the old dead letters, because its plan doesn't list them.
+    Pipeline(Consent),
+    /// The old version stands before the record that needs wider columns, so their dead letters can't be compared.
+    Widening,
+}
+
 impl Session {
     /// Stores the next versions.
     pub(super) async fn build_beside(
         &mut self,
         name: &str,
-        mut steps: Vec<Step>,
+        steps: Vec<Step>,
         (all, inferred): (&Catalog, &Inferred),
+        initiator: Initiator,
     ) -> Result<(), SqlError> {
         let (cluster, mut nexts) = (self.connected().await?.cluster.clone(), Vec::new());
-        for step in &mut steps {
-            let sides = step.side_topics(all).into_iter();
-            let mut emptied = BTreeMap::from_iter(sides.map(|topic| (topic, Vec::new())));
-            if let Some(topic) = step.renewed() {
-                emptied.insert(topic.to_owned(), changed_settings(&cluster, step).await?);
-            }
-            nexts.push(Next {
-                built: step.query.as_ref().map(|_| Built::beside(&step.name)),
-                emptied,
-                refills: step.emptied.is_some(),
-                author: step.author.clone(),
-                starts_anew: step.starts_anew,
-                held_for: step.old.waits_for.clone(),
-                ..Next::new((name.to_owned(), 0), step.new.clone(), when::now_ms())
-            });
+        let known = inferred.added_to(all.clone());
+        for step in &steps {
+            nexts.push(next_of(&cluster, (name, initiator), step, (&steps, &known)).await?);
             // A view that keeps its topic must not get other settings before the switch.
             let is_new = step.result().is_none()
                 || cluster
                     .find_topic(&Built::of("", &step.new).rows)
                     .await?
                     .is_none();
-            if let Some(query) = step.query.take().filter(|_| is_new) {
+            if let Some(query) = step.query.as_ref().filter(|_| is_new) {
                 self.create_result(&cluster, query).await?;
             }
         }
@@ -139,11 +138,9 @@ impl Session {
                     return Err(error.hint("nothing has changed, and the old version runs on"));
                 }
             }
-            if let Some((view, _)) = obstacle.and_then(|it| it.split_once(switch::NO_ROWS)) {
+            if let Some(error) = objection(root, &steps) {
                 self.abandon(root).await?;
-                let error = SqlError::new(format!("{view}{}", switch::NO_ROWS));
-                return Err(error
-                    .hint("the old version runs on; run the query as a SELECT to see the cause"));
+                return Err(error);
             }
             if let Some(cause) = obstacle.filter(|_| duration > OBSTACLE_TIME_MAX) {
                 let error = SqlError::new(format!("{root} isn't replaced yet: {cause}"));
@@ -191,7 +188,7 @@ impl Session {
     }
 
     /// Ends a replacement with the old versions, and deletes the new ones.
-    async fn abandon(&mut self, root: &str) -> Result<(), SqlError> {
+    pub(super) async fn abandon(&mut self, root: &str) -> Result<(), SqlError> {
         let rights = self.rights.clone();
         let end = |catalog: &Catalog, is_final: bool| -> Result<Vec<Change>, SqlError> {
             let mut changes = Vec::new();
@@ -237,6 +234,56 @@ impl Session {
         }
         Ok(())
     }
+}
+
+/// The next version of one step. Its numbers are set when it is stored.
+async fn next_of(
+    cluster: &Cluster,
+    (root, initiator): (&str, Initiator),
+    step: &Step,
+    (steps, all): (&[Step], &Catalog),
+) -> Result<Next, SqlError> {
+    let mut sides = step.side_topics(all);
+    sides.retain(|_| !matches!(initiator, Initiator::Pipeline(_)));
+    let mut emptied = BTreeMap::from_iter(sides.into_iter().map(|topic| (topic, Vec::new())));
+    if let Some(topic) = step.renewed() {
+        emptied.insert(topic.to_owned(), changed_settings(cluster, step).await?);
+    }
+    let (must_process_all, must_read_all) = match initiator {
+        _ if step.query.is_none() => (false, false),
+        Initiator::Statement(Consent::Force) | Initiator::Pipeline(Consent::Force) => {
+            (false, false)
+        }
+        Initiator::Statement(Consent::Strict) | Initiator::Pipeline(Consent::Strict) => {
+            (true, losses(cluster, step, steps, all).await?.is_empty())
+        }
+        Initiator::Widening => (false, true),
+    };
+    Ok(Next {
+        built: step.query.as_ref().map(|_| Built::beside(&step.name)),
+        emptied,
+        refills: step.emptied.is_some(),
+        author: step.author.clone(),
+        starts_anew: step.starts_anew,
+        held_for: step.old.waits_for.clone(),
+        must_process_all,
+        must_read_all,
+        ..Next::new((root.to_owned(), 0), step.new.clone(), when::now_ms())
+    })
+}
+
+/// The error for a replacement that the switch has stopped. It asks for consent, unless the view would have no rows at all.
+fn objection(root: &str, steps: &[(&str, &Definition, &Next)]) -> Option<SqlError> {
+    let (error, next) = (steps.iter()).find_map(|it| Some((it.2.objection(it.0)?, it.2)))?;
+    if next.shortfall == Some(Shortfall::Empty) {
+        let hint = "the old version runs on; run the query as a SELECT to see the cause";
+        return Some(error.hint(hint));
+    }
+    let own = steps.iter().find(|(name, ..)| *name == root);
+    Some(SqlError {
+        confirmed: own.map(|it| Consent::Force.added_to(&it.2.definition.statement).into()),
+        ..error.hint("the old version runs on; to accept that, write CREATE OR REPLACE FORCE")
+    })
 }
 
 fn report_of<'a>(next: &Next, reports: &'a BTreeMap<String, Report>) -> Option<&'a Report> {

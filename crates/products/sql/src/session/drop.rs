@@ -1,4 +1,7 @@
 //! `DROP`: removes definitions. The topic of a view stays, and so does everything that sinks have written.
+//!
+//! Invariant: one change removes all names of a statement, or none. Those with a state or a topic to delete stay as [`Aside::Dropped`] until that is done.
+//! So a new job never meets the old state, and the same statement finishes an interrupted one.
 
 use std::time::Instant;
 
@@ -6,9 +9,11 @@ use mainstem_access::Rights;
 use mainstem_client::{ClientError, Cluster};
 use mainstem_exec::topics::wait_until_visible;
 use mainstem_jobs::Job;
+use mainstem_rows::schema::identifier;
 use mainstem_syntax::error::{Fault, SqlError};
 use mainstem_syntax::statement::{Kind, Name};
 
+use super::declared::unplaced;
 use super::jobs::STOP;
 use super::{GLANCE, Outcome, Session, missing};
 use crate::catalog::definitions::next::Phase;
@@ -27,11 +32,11 @@ impl Session {
         let all = self.connected().await?.definitions.catalog().await?;
         let catalog = visible(&self.rights, all.clone());
         catalog.check_readable(&name.text)?;
-        let mut own_topic = None;
+        let mut deletes_topic = false;
         match catalog.get(&name.text) {
             Some(found) if found.kind == kind => {}
             Some(found) if kind == Kind::Table && found.own_topic.is_some() => {
-                own_topic = self.own_topic(&name.text, &all).await?;
+                deletes_topic = (self.own_topic((&name.text, found), &all).await?).is_some();
             }
             Some(found) => {
                 return Err(SqlError::new(format!("{} is a {}", name.text, found.kind))
@@ -39,43 +44,54 @@ impl Session {
                     .hint(format!("DROP {} {}", found.kind, name.text))
                     .at(name.place));
             }
-            None if if_exists => return Ok(Outcome::Done(format!("{} doesn't exist", name.text))),
-            None => return Err(missing(name, &catalog)),
-        }
-        let mut names = vec![name.text.as_str()];
-        if cascades {
-            names = users_first(&name.text, &all);
-            // A refusal comes before the first removal.
-            for (at, other) in names.iter().enumerate() {
-                let found = catalog.get(other).filter(|it| all.get(other) == Some(it));
-                let found = found.ok_or_else(|| hidden_user(&name.text))?;
-                check_removable(
-                    &self.rights,
-                    (other, found),
-                    &all.without(|it| names[..at].contains(&it)),
-                )?;
+            None => {
+                let names = unfinished(&self.rights, &name.text, &all)?;
+                return match names.is_empty() {
+                    false => self.finish_drop(kind, &names).await,
+                    true if if_exists => Ok(Outcome::Done(format!("{} doesn't exist", name.text))),
+                    true => Err(missing(name, &catalog)),
+                };
             }
         }
+        let names = match cascades {
+            true => users_first(&name.text, &all),
+            false => vec![name.text.as_str()],
+        };
+        let rights = self.rights.clone();
+        let decide = async |now: &Catalog| {
+            let changes = removals(&rights, (&name.text, &names), deletes_topic, (&all, now));
+            changes.map_err(|error| error.at(name.place))
+        };
+        decide(&all).await?;
+        let dropped = Vec::from_iter(names.iter().filter_map(|it| Some((*it, all.get(it)?))));
+        for (other, found) in &dropped {
+            self.stop_on_flink(other, found).await?;
+        }
+        self.connected().await?.definitions.change(decide).await?;
+        for (other, found) in &dropped {
+            self.audit("sql.drop", other, Some(&found.statement), None);
+        }
+        self.finish_drop(kind, &names).await
+    }
+
+    /// Deletes what dropped definitions have left, and frees their names.
+    async fn finish_drop(&mut self, kind: Kind, names: &[&str]) -> Result<Outcome, SqlError> {
         let mut lines = Vec::new();
-        for text in names {
-            self.remove(&Name {
-                text: text.to_owned(),
-                place: name.place,
-            })
-            .await?;
-            self.jobs.remove(text);
-            if let Some(topic) = all
-                .get(text)
-                .filter(|it| it.kind == Kind::View)
-                .and(all.topic_of(text))
+        for &name in names {
+            self.jobs.remove(name);
+            lines.push(format!("dropped {name}"));
+            let all = self.connected().await?.definitions.catalog().await?;
+            let Some(found) = dropped(name, &all) else {
+                continue;
+            };
+            self.clean_up(&unplaced(name), found).await?;
+            if kind == Kind::Table
+                && let Some(topic) = self.own_topic((name, found), &all).await?
             {
-                self.mark_leftover(text, topic).await?;
+                traces::delete_topic(&self.user().await?, &topic).await?;
+                lines.push(format!("deleted topic {topic}"));
             }
-            lines.push(format!("dropped {text}"));
-        }
-        if let Some(topic) = own_topic {
-            traces::delete_topic(&self.user().await?, &topic).await?;
-            lines.push(format!("deleted topic {topic}"));
+            self.free_name(name, found).await?;
         }
         Ok(Outcome::Done(lines.join("\n")))
     }
@@ -101,6 +117,10 @@ impl Session {
             return Ok(());
         };
         self.audit("sql.drop", &name.text, Some(&found.statement), None);
+        self.clean_up(name, found).await
+    }
+
+    async fn clean_up(&mut self, name: &Name, found: &Definition) -> Result<(), SqlError> {
         self.clean_up_after_flink(&name.text, found).await?;
         if let Some(next) = &found.next {
             switch::discard(&self.connected().await?.cluster, &name.text, next).await?;
@@ -131,28 +151,97 @@ impl Session {
         Ok(())
     }
 
-    /// Stores that a topic has only the rows of a dropped view, so that a new view may take it. Drops the marks of deleted topics.
-    async fn mark_leftover(&mut self, view: &str, topic: &str) -> Result<(), SqlError> {
+    /// For a view, this also stores that its topic has only its rows, so that a new view may take it. Drops the marks of deleted topics.
+    async fn free_name(&mut self, name: &str, found: &Definition) -> Result<(), SqlError> {
         let connected = self.connected().await?;
-        let cluster = &connected.cluster;
-        cluster.fence_producer(&Job::new(view, &[]).id()).await?;
-        wait_until_visible(cluster, topic).await?;
-        let (mark, topics) = (leftover(cluster, topic).await?, cluster.topics().await?);
-        let mark = mark.map(|it| Definition {
-            aside: Some(it),
-            ..Definition::new(Kind::PlainView)
-        });
+        let (cluster, mut mark) = (&connected.cluster, None);
+        if let Some(rows) = found.schema.as_ref().filter(|_| found.kind == Kind::View) {
+            cluster.fence_producer(&Job::new(name, &[]).id()).await?;
+            wait_until_visible(cluster, &rows.topic).await?;
+            let new = leftover(cluster, &rows.topic).await?.map(|it| Definition {
+                aside: Some(it),
+                ..Definition::new(Kind::PlainView)
+            });
+            mark = Some((leftover_key(&rows.topic), new));
+        }
         let decide = async |catalog: &Catalog| -> Result<Vec<Change>, SqlError> {
+            if dropped(name, catalog) != Some(found) {
+                return Ok(Vec::new());
+            }
+            let topics = cluster.topics().await?;
             let is_gone = |it: &Definition| matches!(&it.aside, Some(Aside::Leftover { id, .. }) if topics.iter().all(|it| it.id != *id));
             let gone = catalog.asides.iter().filter(|(_, it)| is_gone(it));
             let mut changes = Vec::from_iter(gone.map(|(key, _)| (key.clone(), None)));
-            if catalog.get(&leftover_key(topic)).is_none() {
-                changes.push((leftover_key(topic), mark.clone()));
-            }
+            changes.push((name.to_owned(), None));
+            changes.extend(mark.clone().filter(|(key, _)| catalog.get(key).is_none()));
             Ok(changes)
         };
         connected.definitions.change(decide).await
     }
+}
+
+/// The change that drops these names. Each comes before those that it uses, and `root` is the last.
+fn removals(
+    rights: &Rights,
+    (root, names): (&str, &[&str]),
+    deletes_topic: bool,
+    (planned, now): (&Catalog, &Catalog),
+) -> Result<Vec<Change>, SqlError> {
+    let (shown, mut changes) = (visible(rights, now.clone()), Vec::new());
+    for (at, &name) in names.iter().enumerate() {
+        let Some(found) = now.get(name) else {
+            continue;
+        };
+        if name != root && shown.get(name) != Some(found) {
+            return Err(hidden_user(root));
+        }
+        let rest = now.without(|it| names[..at].contains(&it));
+        check_removable(rights, (name, found), &rest)?;
+        if planned.get(name).map(|it| it.number) != Some(found.number) {
+            let error = SqlError::new(format!("somebody has changed {name} meanwhile"));
+            return Err(error.hint("run the statement again"));
+        }
+        changes.push((name.to_owned(), None));
+    }
+    let mut changes = now.with_unused_sources(changes);
+    for (name, new) in &mut changes {
+        let found = now.get(name);
+        let found = found.filter(|it| it.is_job() || (deletes_topic && name == root));
+        *new = found.map(|it| Definition {
+            aside: Some(Aside::Dropped {
+                root: root.to_owned(),
+            }),
+            ..it.clone()
+        });
+    }
+    Ok(changes)
+}
+
+fn dropped<'a>(name: &str, catalog: &'a Catalog) -> Option<&'a Definition> {
+    let found = catalog.asides.get(name);
+    found.filter(|it| matches!(it.aside, Some(Aside::Dropped { .. })))
+}
+
+/// The names that an earlier `DROP` of this name hasn't freed yet.
+fn unfinished<'a>(rights: &Rights, name: &str, all: &'a Catalog) -> Result<Vec<&'a str>, SqlError> {
+    let mut names = Vec::new();
+    for (other, found) in &all.asides {
+        if matches!(&found.aside, Some(Aside::Dropped { root }) if root == name || other == name) {
+            check_drop(rights, name, found)?;
+            names.push(other.as_str());
+        }
+    }
+    Ok(names)
+}
+
+/// Fails if the `DROP` of this name hasn't finished.
+pub(super) fn check_dropped(name: &str, catalog: &Catalog) -> Result<(), SqlError> {
+    let Some(found) = dropped(name, catalog) else {
+        return Ok(());
+    };
+    let kind = found.own_topic.as_ref().map_or(found.kind, |_| Kind::Table);
+    let hint = format!("if it was interrupted: DROP {kind} {}", identifier(name));
+    Err(SqlError::new(format!("the DROP of {name} hasn't finished")).hint(hint))
 }
 
 fn leftover_key(topic: &str) -> String {

@@ -70,10 +70,10 @@ impl Session {
     /// The topic that goes with this table. Fails if the user may not delete it, or if another definition describes it.
     pub(super) async fn own_topic(
         &mut self,
-        name: &str,
+        (name, found): (&str, &Definition),
         all: &Catalog,
     ) -> Result<Option<String>, SqlError> {
-        let (Some(found), Some(topic)) = (all.get(name), all.topic_of(name)) else {
+        let Some(topic) = found.schema.as_ref().map(|it| it.topic.as_str()) else {
             return Ok(None);
         };
         let now = self.connected().await?.cluster.find_topic(topic).await?;

@@ -18,6 +18,7 @@ mod output;
 mod propose;
 mod read;
 mod reconcile;
+mod redefine;
 mod rename;
 mod replace;
 mod retention;
@@ -115,6 +116,10 @@ pub struct Session {
     has_indexes: bool,
     checked: BTreeMap<String, lookup::Checked>,
     changed_rows: usize,
+    /// Whether the running statement has `STRICT` or `FORCE`.
+    is_confirmed: bool,
+    /// Whether a new view may take the rows of a dropped one unasked, even if it can't compute them again. PostgreSQL's tools expect that.
+    pub drops_for_good: bool,
     /// See [`Self::take_warnings`].
     warnings: Vec<String>,
     /// Whether the session may run views and sinks itself if the cluster has no worker.
@@ -148,6 +153,8 @@ impl Session {
             checked: BTreeMap::new(),
             warnings: Vec::new(),
             changed_rows: 0,
+            is_confirmed: false,
+            drops_for_good: false,
             may_work: true,
             may_refill: true,
             waits: false,
@@ -190,13 +197,20 @@ impl Session {
             if let Some(outcome) = Box::pin(self.apply_modifiers(&parsed)).await? {
                 return Ok(outcome);
             }
-            let Statement::Replace { create, forced } = parsed.statement else {
+            self.is_confirmed = matches!(
+                parsed.statement,
+                Statement::Replace {
+                    consent: Some(_),
+                    ..
+                }
+            );
+            let Statement::Replace { create, consent } = parsed.statement else {
                 return Box::pin(self.dispatch(parsed)).await;
             };
             if let Statement::CreateFunction(function) = &create.statement {
                 return Box::pin(self.create_function(function, create.text, true)).await;
             }
-            match Box::pin(self.replace(&create, forced)).await? {
+            match Box::pin(self.replace(&create, consent)).await? {
                 Some(outcome) => Ok(outcome),
                 None => Box::pin(self.dispatch(*create)).await,
             }

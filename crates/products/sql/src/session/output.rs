@@ -16,12 +16,15 @@ use mainstem_rows::schema::TopicSchema;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::Name;
 
+use super::beside::gaps;
 use super::drop::is_leftover;
+use super::replace::ask_consent;
 use super::trial::trial_of;
 use super::{Session, places, retention};
 use crate::catalog::definitions::{Catalog, Change, Definition};
 use crate::catalog::permission::{Refusal, allows_topic, is_admin, require_topic};
 use crate::define::Query;
+use crate::define::rebuild::Step;
 
 impl Session {
     /// Checks the result of a query, and creates its schemas and its topic. If a dropped view has left that topic, it returns the query for [`Self::take_leftover`].
@@ -52,7 +55,7 @@ impl Session {
             }
             check_empty(cluster, &result.topic).await?;
         }
-        self.create_result(cluster, query).await.map(|()| None)
+        self.create_result(cluster, &query).await.map(|()| None)
     }
 
     /// True if a dropped view has left this topic, and the user may empty it.
@@ -66,26 +69,49 @@ impl Session {
             && allows_topic(&self.rights, Operation::Delete, topic))
     }
 
-    /// Fails if a new view would cost the rows of a dropped one, and Flink doesn't accept it.
+    /// Fails if a new view would cost the rows of a dropped one, and Flink doesn't accept it. Asks for consent if its inputs are incomplete.
     pub(super) async fn try_for_leftover(
         &mut self,
-        (definition, query): (Definition, Option<Query>),
+        (new, query): (Definition, Option<Query>),
         catalog: &Catalog,
     ) -> Result<(), SqlError> {
         let cluster = self.connected().await?.cluster.clone();
-        if let Some(Query { view, .. }) = query
-            && let Some(trial) = trial_of(&definition, &view)
-            && self.may_take(&cluster, &view.topic, catalog).await?
-            && has_records(&cluster, &view.topic).await?
+        let Some(query) = query.filter(|it| it.view.into.is_none()) else {
+            return Ok(());
+        };
+        let (name, topic) = (query.view.name.clone(), query.view.topic.clone());
+        if !self.may_take(&cluster, &topic, catalog).await?
+            || !has_records(&cluster, &topic).await?
         {
-            Box::pin(self.try_on_flink(&view.name, &trial)).await?;
+            return Ok(());
         }
+        let (trial, statement) = (trial_of(&new, &query.view), new.statement.clone());
+        let step = Step {
+            name: name.clone(),
+            old: new.clone(),
+            new,
+            query: Some(query),
+            emptied: None,
+            author: None,
+            starts_anew: false,
+        };
+        let mut gaps = gaps(&cluster, &[step], catalog).await?;
+        if !(gaps.is_empty() || self.is_confirmed || self.drops_for_good) {
+            let deletion = format!("delete the rows that a dropped view has left in topic {topic}");
+            gaps.insert(0, deletion);
+            return Err(ask_consent(&format!("creating {name}"), &gaps, &statement));
+        }
+        if let Some(trial) = trial {
+            Box::pin(self.try_on_flink(&name, &trial)).await?;
+        }
+        let gaps = gaps.iter().map(|it| format!("the statement had to {it}"));
+        self.warnings.extend(gaps);
         Ok(())
     }
 
     /// Empties the topic for a view that is stored under this `number`, and lets it start. If that fails, the view is removed.
     ///
-    /// After a crash, the view stays held, and `CREATE OR REPLACE` builds it.
+    /// After a crash, the view stays held, and the same statement continues here.
     pub(super) async fn take_leftover(
         &mut self,
         name: &Name,
@@ -103,18 +129,27 @@ impl Session {
                 self.empty_leftover(&cluster, &query).await?;
             }
             check_empty(&cluster, &topic).await?;
-            self.create_result(&cluster, query).await.map(|()| had_rows)
+            self.create_result(&cluster, &query).await?;
+            keep_rows(&cluster, &query).await.map(|()| had_rows)
         };
         let emptied = Box::pin(empty).await;
         match emptied {
-            Ok(had_rows) => self.warnings.extend(had_rows.then(|| {
-                format!("the rows that a dropped view had left in topic {topic} are deleted")
-            })),
-            Err(error) => return self.remove(name).await.and(Err(error)),
+            Ok(had_rows) => self
+                .warnings
+                .extend(had_rows.then(|| deleted_leftover(&topic))),
+            Err(error) => {
+                let now = self.connected().await?.definitions.catalog().await?;
+                return match now.get(&name.text).filter(|it| it.number == number) {
+                    Some(own) if own.awaits_leftover() => self.remove(name).await.and(Err(error)),
+                    // The same statement has finished in another session.
+                    Some(own) if own.waits_for.is_none() => Ok(()),
+                    _ => Err(error),
+                };
+            }
         }
         let release = async |catalog: &Catalog| -> Result<Vec<Change>, SqlError> {
             let held = catalog.get(&name.text);
-            let held = held.filter(|it| it.number == number && it.next.is_none());
+            let held = held.filter(|it| it.number == number && it.awaits_leftover());
             let released = held.map(|it| it.in_phase(None, when::now_ms()));
             Ok(Vec::from_iter(
                 released.map(|it| (name.text.clone(), Some(it))),
@@ -131,13 +166,13 @@ impl Session {
         if let Some(renewal) = Renewal::plan(cluster, &query.result.topic, &own).await? {
             renewal.apply(cluster, &user).await?;
         }
-        keep_rows(cluster, query).await
+        Ok(())
     }
 
     pub(super) async fn create_result(
         &self,
         cluster: &Cluster,
-        query: Query,
+        query: &Query,
     ) -> Result<(), SqlError> {
         let (view, same) = (&query.view, query.body.same_partitions());
         if view.has_schemas() {
@@ -151,7 +186,7 @@ impl Session {
         create_output(&user, &query.result).await?;
         // Somebody has chosen the settings of a topic that was there.
         if is_new || view.retention.is_some() {
-            keep_rows(cluster, &query).await?;
+            keep_rows(cluster, query).await?;
         }
         // The job does this too, but a reader that starts before it must wait for all partitions.
         if let Some(same) = same {
@@ -168,6 +203,10 @@ impl Session {
         }
         Ok(())
     }
+}
+
+pub(super) fn deleted_leftover(topic: &str) -> String {
+    format!("the rows that a dropped view had left in topic {topic} are deleted")
 }
 
 /// Creates the topic for a result, because a reader may start before the first row.

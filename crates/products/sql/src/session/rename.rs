@@ -3,9 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use mainstem_access::Operation;
+use mainstem_access::{Operation, Rights};
 use mainstem_client::{Cluster, Renewal, when};
 use mainstem_dialect::computed::parse;
+use mainstem_exec::handover::Side;
+use mainstem_exec::topics;
 use mainstem_jobs::{dead_letter_topic, late_topic};
 use mainstem_rows::schema::identifier;
 use mainstem_syntax::error::SqlError;
@@ -13,14 +15,19 @@ use mainstem_syntax::statement::{Kind, Name, Statement, with_input, with_name};
 
 use super::drop::is_leftover;
 use super::hiding::check_new_name;
-use super::output::check_empty;
+use super::output::{check_empty, deleted_leftover};
 use super::replace::check_owner;
 use super::store::check_free;
 use super::{Outcome, Session, missing};
 use crate::catalog::definitions::next::{Built, Next, Phase};
 use crate::catalog::definitions::{Catalog, Change, Definition, OWN_RESTART};
 use crate::catalog::permission::{Refusal, check_new, require_topic, visible};
-use crate::jobs::traces;
+
+/// The topic that a dropped view has left under the new name, and the one that takes its place.
+struct Displacement {
+    id: String,
+    copy: Renewal,
+}
 
 impl Session {
     pub(super) async fn rename(
@@ -44,27 +51,8 @@ impl Session {
             None if if_exists => return Ok(Outcome::Done(format!("{} doesn't exist", name.text))),
             None => return Err(missing(name, &shown)),
         };
-        let decide = async |all: &Catalog| -> Result<Vec<Change>, SqlError> {
-            check_owner(&rights, &name.text, (all, &visible(&rights, all.clone())))?;
-            if all.get(&name.text) != Some(old) {
-                return Err(SqlError::new(format!(
-                    "somebody has changed {} meanwhile",
-                    name.text
-                )));
-            }
-            let (mut new, readers) = renamed((&name.text, old), &to.text, all)?;
-            if let Some(next) = &mut new.next {
-                next.author = rights.caller().map(ToString::to_string);
-            }
-            check_new(
-                &rights,
-                (&to.text, &new),
-                &all.without(|it| it == name.text),
-            )?;
-            let changes = [(name.text.clone(), None), (to.text.clone(), Some(new))];
-            Ok(changes.into_iter().chain(readers).collect())
-        };
-        let changes = decide(&all).await.map_err(|error| error.at(to.place))?;
+        let decide = |all: &Catalog| changes(&rights, (&name.text, old), &to.text, all);
+        let changes = decide(&all).map_err(|error| error.at(to.place))?;
         let new = changes[1]
             .1
             .as_ref()
@@ -73,16 +61,24 @@ impl Session {
         let mut done = format!("renamed {} to {}", name.text, to.text);
         let (from, into) = (Built::of(&name.text, old), Built::of(&to.text, new));
         if old.is_job() {
-            let (from, into) = (from.side(old).topics(), into.side(new).topics());
-            for topic in from.iter().filter(|it| !into.contains(it)) {
-                self.check_movable(&cluster, topic).await?;
-            }
+            self.check_movable(&cluster, &from.side(old), &into.side(new))
+                .await?;
         }
-        if old.is_job() && from.rows != into.rows {
-            self.create_copy(&cluster, (&from, &into), &all).await?;
+        let (moves, mut displacement) = (old.is_job() && from.rows != into.rows, None);
+        if moves {
+            displacement = self.create_copy(&cluster, (&from, &into), &all).await?;
             done += &format!(", and moved its rows to topic {}", into.rows);
         }
-        self.connected().await?.definitions.change(decide).await?;
+        let store = async |all: &Catalog| {
+            let mut changes = decide(all)?;
+            if moves {
+                add_displacement(&cluster, (&into.rows, &displacement), all, &mut changes).await?;
+            }
+            Ok(changes)
+        };
+        self.connected().await?.definitions.change(store).await?;
+        let deleted = displacement.map(|_| deleted_leftover(&into.rows));
+        self.warnings.extend(deleted);
         self.audit(
             "sql.rename",
             &name.text,
@@ -98,35 +94,83 @@ impl Session {
         Ok(Outcome::Done(done))
     }
 
-    /// The switch copies the topic as the user, and then deletes it.
-    async fn check_movable(&self, cluster: &Cluster, topic: &str) -> Result<(), SqlError> {
-        if cluster.find_topic(topic).await?.is_some() {
-            require_topic(&self.rights, Operation::Read, topic)?;
-            require_topic(&self.rights, Operation::Delete, topic)?;
+    /// The switch copies the topics as the user, and then deletes them.
+    async fn check_movable(
+        &self,
+        cluster: &Cluster,
+        from: &Side,
+        to: &Side,
+    ) -> Result<(), SqlError> {
+        for topic in from.topics().iter().filter(|it| !to.topics().contains(it)) {
+            if cluster.find_topic(topic).await?.is_some() {
+                require_topic(&self.rights, Operation::Read, topic)?;
+                require_topic(&self.rights, Operation::Delete, topic)?;
+            }
         }
         Ok(())
     }
 
-    /// Creates the topic that a view moves to.
+    /// Creates the topic that a view moves to. If a dropped view has left that topic, it only checks, and leaves the rest to the switch.
     async fn create_copy(
         &self,
         cluster: &Cluster,
         (from, into): (&Built, &Built),
         all: &Catalog,
-    ) -> Result<(), SqlError> {
+    ) -> Result<Option<Displacement>, SqlError> {
         let user = Cluster::connect(self.options.with_rights(&self.rights)).await?;
         let old = Renewal::plan(cluster, &from.rows, &[]).await?;
         let mut copy =
             old.ok_or_else(|| SqlError::new(format!("topic {} doesn't exist", from.rows)))?;
-        if is_leftover(cluster, &into.rows, all).await? {
-            require_topic(&self.rights, Operation::Delete, &into.rows)?;
-            traces::delete_topic(&user, &into.rows).await?;
-        } else if cluster.find_topic(&into.rows).await?.is_some() {
+        copy.topic.clone_from(&into.rows);
+        if let Some(found) = cluster.find_topic(&into.rows).await? {
+            if is_leftover(cluster, &into.rows, all).await? {
+                require_topic(&self.rights, Operation::Delete, &into.rows)?;
+                copy.check(&user).await?;
+                return Ok(Some(Displacement { id: found.id, copy }));
+            }
             check_empty(cluster, &into.rows).await?;
             require_topic(&self.rights, Operation::AlterConfigs, &into.rows)?;
         }
-        copy.topic.clone_from(&into.rows);
-        Ok(copy.apply(cluster, &user).await?)
+        Ok(copy.apply(cluster, &user).await.map(|()| None)?)
+    }
+}
+
+/// Removes the old name, stores the new one, and lets the readers follow, in this order.
+fn changes(
+    rights: &Rights,
+    (name, old): (&str, &Definition),
+    to: &str,
+    all: &Catalog,
+) -> Result<Vec<Change>, SqlError> {
+    check_owner(rights, name, (all, &visible(rights, all.clone())))?;
+    if all.get(name) != Some(old) {
+        let message = format!("somebody has changed {name} meanwhile");
+        return Err(SqlError::new(message));
+    }
+    let (mut new, readers) = renamed((name, old), to, all)?;
+    if let Some(next) = &mut new.next {
+        next.author = rights.caller().map(ToString::to_string);
+    }
+    check_new(rights, (to, &new), &all.without(|it| it == name))?;
+    let changes = [(name.to_owned(), None), (to.to_owned(), Some(new))];
+    Ok(changes.into_iter().chain(readers).collect())
+}
+
+/// Tells the switch to delete the rows of a dropped view. Fails if somebody has written to the new topic meanwhile.
+async fn add_displacement(
+    cluster: &Cluster,
+    (topic, displacement): (&str, &Option<Displacement>),
+    all: &Catalog,
+    changes: &mut [Change],
+) -> Result<(), SqlError> {
+    let next = changes[1].1.as_mut().and_then(|it| it.next.as_mut());
+    match next.zip(displacement.as_ref()) {
+        Some((next, Displacement { id, copy })) if is_leftover(cluster, topic, all).await? => {
+            topics::check_id(cluster, topic, id).await?;
+            (next.displaces, next.renewals) = (Some(id.clone()), vec![copy.clone()]);
+            Ok(())
+        }
+        _ => check_empty(cluster, topic).await,
     }
 }
 

@@ -8,9 +8,9 @@ use mainstem_dialect::meaning::cautions;
 use mainstem_exec::topics;
 use mainstem_rows::schema::identifier;
 use mainstem_syntax::error::SqlError;
-use mainstem_syntax::statement::{Kind, Name, Parsed, Statement, same_text};
+use mainstem_syntax::statement::{Consent, Kind, Parsed, Statement, same_text};
 
-use super::beside::{gaps, is_built, new_rows};
+use super::beside::{Initiator, gaps, is_built, new_rows};
 use super::hiding::check_new_name;
 use super::output::{check_empty, has_records};
 use super::store::new_sources;
@@ -18,14 +18,14 @@ use super::undeclared::{Inferred, Inputs};
 use super::{Outcome, Session, retention};
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::catalog::permission::{check_drop, check_job, check_new, require_topic, visible};
-use crate::define::rebuild::{self, Readers, Step, affected};
+use crate::define::rebuild::{self, Readers, Statements, Step, affected};
 
 impl Session {
-    /// `forced` is the statement that confirms this one. Returns `None` if there is nothing to replace.
+    /// Returns `None` if there is nothing to replace.
     pub(super) async fn replace(
         &mut self,
         create: &Parsed,
-        forced: Option<String>,
+        consent: Option<Consent>,
     ) -> Result<Option<Outcome>, SqlError> {
         let all = self.connected().await?.definitions.catalog().await?;
         let shown = visible(&self.rights, all.clone());
@@ -70,15 +70,13 @@ impl Session {
         }
         check_undisturbed(&name.text, &all)?;
         let inferred = self.infer(inputs, &shown).await?;
+        let new = Statements::from([(&*name.text, (&statement, &*create.text))]);
         // Errors of the planner name tables and columns, so it first sees only what the user may.
         if self.rights.caller().is_some() {
-            let (new, known) = (
-                (&statement, &*create.text),
-                inferred.added_to(shown.clone()),
-            );
-            rebuild::plan(&name.text, new, &known, Readers::Rebuilt)?;
+            let known = inferred.added_to(shown.clone());
+            rebuild::plan(&name.text, &new, &known, Readers::Rebuilt)?;
         }
-        let steps = self.steps(name, (&statement, &create.text), (&all, &inferred))?;
+        let steps = self.steps(&name.text, &new, (&all, &inferred))?;
         let cluster = self.connected().await?.cluster.clone();
         let mut hiding = None;
         if let Some(own) = steps.iter().find(|step| step.name == name.text) {
@@ -87,10 +85,13 @@ impl Session {
         let known = inferred.added_to(all.clone());
         let gaps = gaps(&cluster, &steps, &known).await?;
         let effects = [self.effects(&cluster, &steps, &known).await?, gaps.clone()].concat();
-        if forced.is_some() && !effects.is_empty() {
-            return Err(ask_consent(&name.text, &effects, forced));
+        if consent.is_none() && !effects.is_empty() {
+            let what = format!("replacing {}", name.text);
+            return Err(ask_consent(&what, &effects, &create.text));
         }
-        let done = self.rebuild(&name.text, steps, (&all, &inferred)).await?;
+        let initiator = Initiator::Statement(consent.unwrap_or(Consent::Strict));
+        let done = self.rebuild(&name.text, steps, (&all, &inferred), initiator);
+        let done = done.await?;
         let gaps = gaps.iter().map(|it| format!("the statement had to {it}"));
         self.warnings
             .extend(inferred.warnings.into_iter().chain(hiding).chain(gaps));
@@ -118,20 +119,16 @@ impl Session {
     /// Plans the steps, and checks that the user could create what they create.
     fn steps(
         &self,
-        name: &Name,
-        new: (&Statement, &str),
+        name: &str,
+        new: &Statements<'_>,
         (all, inferred): (&Catalog, &Inferred),
     ) -> Result<Vec<Step>, SqlError> {
         new_sources(&self.rights, inferred, &mut all.clone())?;
-        let (mut steps, after) = rebuild::plan(
-            &name.text,
-            new,
-            &inferred.added_to(all.clone()),
-            Readers::Rebuilt,
-        )?;
+        let (mut steps, after) =
+            rebuild::plan(name, new, &inferred.added_to(all.clone()), Readers::Rebuilt)?;
         for step in &mut steps {
             step.author = self.rights.caller().map(ToString::to_string);
-            if step.name == name.text {
+            if step.name == name {
                 step.new.owner.clone_from(&step.author);
                 check_new(&self.rights, (&step.name, &step.new), &after)?;
             } else if step.new.is_job() {
@@ -153,8 +150,12 @@ impl Session {
             let name = &step.name;
             if let Some(topic) = step.renewed() {
                 require_topic(&self.rights, Operation::Delete, topic)?;
+                let when = match step.starts_anew {
+                    true => " after the switch, so it is incomplete until it has caught up",
+                    false => "",
+                };
                 effects.push(format!(
-                    "rebuild the view {name}: topic {topic} is deleted and filled again"
+                    "rebuild the view {name}: topic {topic} is deleted and filled again{when}"
                 ));
             } else if let Some(topic) = step.result() {
                 effects.push(format!(
@@ -169,7 +170,7 @@ impl Session {
             } else if let Some(table) = &step.emptied {
                 check_refillable(cluster, step, steps, all).await?;
                 effects.push(format!(
-                    "refill the sink {name}: all rows of {table} are deleted first"
+                    "refill the sink {name}: all rows of {table} are deleted first, and new rows that it refuses go to the DLQ"
                 ));
             }
             for topic in step.side_topics(all) {
@@ -183,11 +184,12 @@ impl Session {
     }
 
     /// Returns the confirmation.
-    async fn rebuild(
+    pub(super) async fn rebuild(
         &mut self,
         name: &str,
         steps: Vec<Step>,
         (all, inferred): (&Catalog, &Inferred),
+        initiator: Initiator,
     ) -> Result<String, SqlError> {
         // A schema that the registry refuses must not cost the old view.
         for step in &steps {
@@ -199,7 +201,8 @@ impl Session {
             }
         }
         if steps.iter().any(Step::starts_over) {
-            self.build_beside(name, steps, (all, inferred)).await?;
+            self.build_beside(name, steps, (all, inferred), initiator)
+                .await?;
             return self.await_new_version(name).await;
         }
         let rights = self.rights.clone();
@@ -365,12 +368,12 @@ fn changed_meanwhile(name: &str) -> SqlError {
     .hint("run the statement again")
 }
 
-fn ask_consent(name: &str, effects: &[String], forced: Option<String>) -> SqlError {
-    let list = effects.join("\n  - ");
-    let message = format!("replacing {name} will:\n  - {list}");
-    let hint = "nothing has changed yet; to confirm, write CREATE OR REPLACE FORCE";
+/// `create` is the statement without `OR REPLACE`.
+pub(super) fn ask_consent(what: &str, effects: &[String], create: &str) -> SqlError {
+    let message = format!("{what} will:\n  - {}", effects.join("\n  - "));
+    let hint = "nothing has changed yet; to confirm, write CREATE OR REPLACE STRICT, or CREATE OR REPLACE FORCE to also accept new DLQ records";
     SqlError {
-        confirmed: forced.map(Into::into),
+        confirmed: Some(Consent::Strict.added_to(create).into()),
         ..SqlError::new(message).hint(hint)
     }
 }

@@ -8,10 +8,11 @@ use mainstem_syntax::error::{Fault, SqlError};
 use mainstem_syntax::statement::{Kind, Name};
 
 use super::Session;
+use super::drop::check_dropped;
 use super::hiding::check_new_name;
 use super::undeclared::{Inferred, Inputs};
 use crate::catalog::definitions::{Catalog, Change, Definition, Definitions};
-use crate::catalog::permission::{Refusal, check_new, visible};
+use crate::catalog::permission::{Refusal, check_drop, check_new, visible};
 use crate::define::{Draft, Query, check_dead_letters};
 
 impl Session {
@@ -28,7 +29,7 @@ impl Session {
         let all = definitions.catalog().await?;
         let shown = visible(&self.rights, all.clone());
         if exists(name, &same, (&all, &shown))? {
-            return Ok(false);
+            return Box::pin(self.resume_creation((name, statement), &all, new)).await;
         }
         if let Inputs::Query(query) = inputs {
             self.warnings.extend(cautions(query));
@@ -83,6 +84,26 @@ impl Session {
         Ok(true)
     }
 
+    /// Finishes the statement of a view that was interrupted before it had its topic. Returns false for any other definition.
+    async fn resume_creation(
+        &mut self,
+        (name, statement): (&Name, &str),
+        all: &Catalog,
+        new: impl Fn(Draft<'_>) -> Result<(Definition, Option<Query>), SqlError>,
+    ) -> Result<bool, SqlError> {
+        let Some(held) = all.get(&name.text).filter(|it| it.awaits_leftover()) else {
+            return Ok(false);
+        };
+        check_drop(&self.rights, &name.text, held)?;
+        let others = all.without(|it| it == name.text);
+        let plan = |session: &Self| new(session.draft(statement, &others));
+        self.try_for_leftover(plan(self)?, &others).await?;
+        if let (_, Some(query)) = plan(self)? {
+            self.take_leftover(name, (held.number, query)).await?;
+        }
+        Ok(true)
+    }
+
     pub(super) fn draft<'a>(&'a self, statement: &'a str, catalog: &'a Catalog) -> Draft<'a> {
         Draft {
             statement,
@@ -111,6 +132,7 @@ pub(super) fn new_sources(
     let mut changes = Vec::new();
     for (name, source) in &inferred.sources {
         if all.get(name).is_none() {
+            check_dropped(name, all)?;
             check_new(rights, (name, source), all)?;
             let owner = rights.caller().map(ToString::to_string);
             all.append(
@@ -130,6 +152,7 @@ pub(super) fn new_sources(
 
 /// Fails if a function has the name, or if a replacement would miss the new definition.
 pub(super) fn check_free(name: &str, new: &Definition, all: &Catalog) -> Result<(), SqlError> {
+    check_dropped(name, all)?;
     if all.asides.contains_key(name) {
         let name = name.to_owned();
         return Err(Refusal::Taken { name }.into());

@@ -14,7 +14,7 @@ use mainstem_syntax::statement::{Name, Statement};
 use mainstem_views::decode::guessed_row;
 
 use super::Session;
-use super::beside::losses;
+use super::beside::{Initiator, losses};
 use super::replace::check_undisturbed;
 use super::undeclared::Inferred;
 use crate::catalog::definitions::{Catalog, Definition};
@@ -72,8 +72,13 @@ impl Session {
                     if let Some((_, error)) = failed.take_if(|it| it.0 == steps[0].new.statement) {
                         return Err(error);
                     }
-                    self.build_beside(name, steps, (&all, &Inferred::default()))
-                        .await
+                    self.build_beside(
+                        name,
+                        steps,
+                        (&all, &Inferred::default()),
+                        Initiator::Widening,
+                    )
+                    .await
                 }
                 disturbed => disturbed,
             };
@@ -139,7 +144,8 @@ async fn plan(
         schema: rows.clone(),
     };
     let new = (&statement, text.trim_end_matches(';'));
-    let (mut steps, after) = rebuild::plan(source, new, all, Readers::Continued)?;
+    let (mut steps, after) =
+        rebuild::plan(source, &[(&**source, new)].into(), all, Readers::Continued)?;
     (steps[0].new.owner, steps[0].new.is_inferred) = (old.owner.clone(), true);
     steps[0].new.left_out.clone_from(&old.left_out);
     for step @ Step { name, .. } in &steps {

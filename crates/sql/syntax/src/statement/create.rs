@@ -15,7 +15,7 @@ use super::connector::{self, Connector};
 use super::input::Input;
 use super::options::{Options, option_value};
 use super::type_names::column_type;
-use super::{Function, Name, Parsed, Statement, WatermarkClause};
+use super::{Consent, Function, Name, Parsed, Statement, WatermarkClause};
 use crate::error::{Fault, Place, SqlError};
 use crate::limits::COMPUTED_COLUMNS_MAX;
 
@@ -66,7 +66,9 @@ pub(super) fn replace(
     since: impl Fn(Option<Place>, &Input<'_>) -> String,
 ) -> Result<Statement, SqlError> {
     input.expect("REPLACE")?;
-    let (is_forced, start) = (input.take("FORCE"), input.place());
+    let words = [("FORCE", Consent::Force), ("STRICT", Consent::Strict)];
+    let word = words.into_iter().find(|(word, _)| input.take(word));
+    let start = input.place();
     if input.is_next("SINK") {
         return Err(SqlError::new("a SINK can't be replaced")
             .hint("DROP it and CREATE it again")
@@ -83,7 +85,7 @@ pub(super) fn replace(
             text: format!("CREATE {rest}"),
             modifiers: input.modifiers,
         }),
-        forced: (!is_forced).then(|| format!("CREATE OR REPLACE FORCE {rest}")),
+        consent: word.map(|(_, consent)| consent),
     })
 }
 

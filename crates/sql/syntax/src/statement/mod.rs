@@ -94,8 +94,7 @@ pub enum Statement {
     Replace {
         /// The statement without these words.
         create: Box<Parsed>,
-        /// The statement with `FORCE`, which confirms it. `None` if it has that word.
-        forced: Option<String>,
+        consent: Option<Consent>,
     },
     /// `INSERT INTO ... VALUES`
     InsertValues {
@@ -262,6 +261,27 @@ pub struct Parsed {
     /// The statement as it was written, without the semicolon, its modifiers, and the schema of its name.
     pub text: String,
     pub modifiers: Modifiers,
+}
+
+/// The word that confirms a `CREATE OR REPLACE`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Consent {
+    /// It confirms the losses that are known before the backfill.
+    Strict,
+    /// It also accepts those that the backfill finds.
+    Force,
+}
+
+impl Consent {
+    /// Adds `OR REPLACE` and this word to the text of a `CREATE`.
+    pub fn added_to(self, create: &str) -> String {
+        let word = match self {
+            Self::Strict => "STRICT",
+            Self::Force => "FORCE",
+        };
+        let rest = create.get("CREATE".len()..).unwrap_or_default();
+        format!("CREATE OR REPLACE {word}{rest}")
+    }
 }
 
 /// Words of a `CREATE` that aren't part of its definition.

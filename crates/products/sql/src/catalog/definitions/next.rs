@@ -45,6 +45,30 @@ pub(crate) struct Next {
     /// The `waits_for` that an interrupted statement of release 0.4 or earlier has left. The old job may have no state, so it stays held.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) held_for: Option<String>,
+    /// True if the next version must not reject a record that the old one has processed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) must_process_all: bool,
+    /// True if its inputs had all their records when it was planned, and nobody has agreed to lose some.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) must_read_all: bool,
+    /// The switch stores this, and goes no further. The waiting statement then cancels the replacement.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) shortfall: Option<Shortfall>,
+    /// For a `RENAME`: the id of the topic that a dropped view has left under the new name. The switch deletes it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) displaces: Option<String>,
+}
+
+/// Why a next version lacks rows that the old one has.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Shortfall {
+    #[error("has no rows, because it can't process its records")]
+    Empty,
+    #[error("rejects {records} of the records that the old one has processed: {cause}")]
+    Rejected { records: u64, cause: String },
+    #[error("may lack rows, because records of topic {topic} have expired during its backfill")]
+    Expired { topic: String },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -128,7 +152,18 @@ impl Next {
             starts_anew: false,
             is_cancelled: false,
             held_for: None,
+            must_process_all: false,
+            must_read_all: false,
+            shortfall: None,
+            displaces: None,
         }
+    }
+
+    /// Why the switch goes no further.
+    pub(crate) fn objection(&self, name: &str) -> Option<SqlError> {
+        let shortfall = self.shortfall.as_ref()?;
+        let message = format!("the new version of {name} {shortfall}");
+        Some(SqlError::new(message))
     }
 
     /// True while the view's topic has neither version of its rows.

@@ -1,43 +1,127 @@
 //! The checks before the point of no return. If one fails, the old versions run on.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
+use std::hash::{BuildHasher, RandomState};
 
 use mainstem_access::{Operation, Rights};
-use mainstem_client::{Cluster, OffsetSpec, Renewal};
+use mainstem_client::{Cluster, OffsetSpec, Record, Renewal};
+use mainstem_exec::reader::Reader;
 use mainstem_exec::topics;
 use mainstem_jobs::Job;
+use mainstem_jobs::redrive::Envelope;
+use mainstem_protocol::Str;
 use mainstem_syntax::error::SqlError;
 
-use super::{NO_ROWS, Step, Switch};
+use super::{Step, Switch, inputs};
 use crate::catalog::definitions::Catalog;
-use crate::catalog::definitions::next::{Built, Next};
+use crate::catalog::definitions::next::{Built, Next, Phase, Shortfall};
 use crate::catalog::permission::{allows_topic, check_job, require_topic};
+use crate::limits::COMPARED_LETTERS_MAX;
 
 impl Switch {
-    /// Fails if a view would lose all its rows, because its next version can't compute what the old one could.
-    pub(super) async fn check_rows(&self, steps: &[Step<'_>]) -> Result<(), SqlError> {
-        let written = async |topic: &str| -> Result<i64, SqlError> {
-            if self.cluster.find_topic(topic).await?.is_none() {
-                return Ok(0);
-            }
-            let places = topics::places(&self.cluster, topic).await?;
-            let ends = self.cluster.offsets(&places, OffsetSpec::Latest).await?;
-            Ok(ends.values().sum())
-        };
-        for &(name, old, next) in steps.iter().filter(|it| it.1.is_job()) {
-            let (Some(new), old) = (&next.built, Built::of(name, old)) else {
-                continue;
+    /// Returns false if a view would lose rows without consent, and stores why.
+    pub(super) async fn check_rows(
+        &mut self,
+        steps: &[Step<'_>],
+        after: &Catalog,
+    ) -> Result<bool, SqlError> {
+        for &step @ (name, _, next) in steps.iter().filter(|it| it.1.is_job()) {
+            let found = match self.expired(next, steps, after).await? {
+                None => self.rejected(step).await?,
+                expired => expired,
             };
-            if written(&new.rows).await? == 0
-                && written(&old.rows).await? > 0
-                && written(&new.dead_letters).await? > written(&old.dead_letters).await?
-            {
-                return Err(SqlError::new(format!(
-                    "the new version of {name} {NO_ROWS}"
-                )));
+            if found.is_none() {
+                continue;
+            }
+            self.change(Phase::Building, |other, old| {
+                let mut new = old.clone();
+                if let Some(next) = new.next.as_mut().filter(|_| other == name) {
+                    next.shortfall.clone_from(&found);
+                }
+                new
+            })
+            .await?;
+            return Ok(false);
+        }
+        Ok(true)
+    }
+
+    /// Nothing shows whether the next version had read the records before they expired.
+    async fn expired(
+        &self,
+        next: &Next,
+        steps: &[Step<'_>],
+        after: &Catalog,
+    ) -> Result<Option<Shortfall>, SqlError> {
+        if !next.must_read_all {
+            return Ok(None);
+        }
+        for topic in inputs(next, steps, after) {
+            if self.sum(topic, OffsetSpec::Earliest).await? > 0 {
+                let topic = topic.to_owned();
+                return Ok(Some(Shortfall::Expired { topic }));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Compares the dead letters of both versions by their content, because a next version may read other topics.
+    async fn rejected(&self, (name, old, next): Step<'_>) -> Result<Option<Shortfall>, SqlError> {
+        let (Some(new), old) = (&next.built, Built::of(name, old)) else {
+            return Ok(None);
+        };
+        let is_emptied = self.sum(&new.rows, OffsetSpec::Latest).await? == 0
+            && self.sum(&old.rows, OffsetSpec::Latest).await? > 0;
+        if !is_emptied && !next.must_process_all {
+            return Ok(None);
+        }
+        // The letters of the old job are complete up to these offsets.
+        let positions = self.cluster.committed(&Job::new(name, &[]).id()).await?;
+        let (hasher, mut known) = (RandomState::new(), HashSet::new());
+        let content = |letter: &Record| hasher.hash_one((&letter.key, &letter.value));
+        self.each_letter(&old.dead_letters, |letter| {
+            if known.len() < COMPARED_LETTERS_MAX {
+                known.insert(content(letter));
+            }
+        })
+        .await?;
+        let (mut records, mut cause) = (0, None);
+        self.each_letter(&new.dead_letters, |letter| {
+            let envelope = Envelope::of(letter);
+            let place = envelope.topic.map(Str::from).zip(envelope.partition);
+            let position = place.and_then(|it| positions.get(&it).copied());
+            let is_ahead = (envelope.offset.zip(position)).is_some_and(|(at, next)| at >= next);
+            if !is_ahead && !known.contains(&content(letter)) {
+                records += 1;
+                cause.get_or_insert_with(|| envelope.cause.unwrap_or("no cause").to_owned());
+            }
+        })
+        .await?;
+        Ok(cause.map(|cause| match is_emptied {
+            true => Shortfall::Empty,
+            false => Shortfall::Rejected { records, cause },
+        }))
+    }
+
+    async fn each_letter(
+        &self,
+        topic: &str,
+        mut visit: impl FnMut(&Record),
+    ) -> Result<(), SqlError> {
+        if self.cluster.find_topic(topic).await?.is_some() {
+            topics::wait_until_visible(&self.cluster, topic).await?;
+            let mut reader = Reader::begin(self.cluster.clone(), &[topic]).await?;
+            while !reader.has_caught_up() {
+                reader.poll().await?.iter().for_each(&mut visit);
             }
         }
         Ok(())
+    }
+
+    /// The sum of these offsets over the partitions of a topic.
+    async fn sum(&self, topic: &str, which: OffsetSpec) -> Result<i64, SqlError> {
+        let places = topics::places(&self.cluster, topic).await?;
+        Ok(self.cluster.offsets(&places, which).await?.values().sum())
     }
 
     pub(super) fn rights(&self, next: &Next) -> Result<Rights, SqlError> {

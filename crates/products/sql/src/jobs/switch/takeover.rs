@@ -54,6 +54,12 @@ impl Switch {
         if old.is_on_flink {
             flink::clean_up(&cluster, name, old.number).await?;
         }
+        let rows = &handover.to.rows;
+        if let Some(id) = &next.displaces
+            && (cluster.find_topic(rows).await?).is_some_and(|it| it.id == *id)
+        {
+            traces::delete_topic(&user, rows).await?;
+        }
         for renewal in &next.renewals {
             renewal.apply(&cluster, &user).await?;
         }
