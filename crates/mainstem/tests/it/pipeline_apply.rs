@@ -126,7 +126,7 @@ fn a_pipeline_is_planned_changed_repaired_and_deleted() {
     check(
         run("apply shop --var least=1 --allow-data-loss"),
         0,
-        "delete topic large",
+        "change view large",
     );
     await_rows(dir.path(), "2,3");
     until("the violation", || {

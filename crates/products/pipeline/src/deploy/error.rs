@@ -20,6 +20,8 @@ pub enum DeployError {
         step: String,
         cause: Box<Self>,
     },
+    #[error("{0}; the old version runs on, unless you apply with --allow-data-loss")]
+    Shortfall(String),
     #[error("the pipeline is applied, but {job} has failed: {cause}")]
     JobFailed { job: String, cause: String },
     #[error(

@@ -47,6 +47,8 @@ pub(super) enum Operation {
     PutSchema(SchemaSpec),
     DeleteSubject,
     Define(Box<Defined>),
+    /// Replaces a definition and its readers, of which these have new statements.
+    Redefine(Vec<Defined>),
     /// Removes a definition if it exists, and then its job's state.
     Undefine,
     PutConnector(Properties),

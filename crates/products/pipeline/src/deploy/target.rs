@@ -2,6 +2,7 @@
 
 mod execute;
 mod observe;
+mod replace;
 mod review;
 mod sample;
 mod store;
@@ -96,6 +97,7 @@ impl Target {
             .await?;
         let mut plan = Plan::new(Goal::Apply, &manifest, &observed);
         let connectors = self.review(&mut plan, &observed.directory).await?;
+        self.build_first(&mut plan, &observed).await?;
         plan.guarantees = guarantee::of_paths(pipeline, &connectors);
         plan.notes
             .extend(sample::key_findings(&self.cluster, &manifest).await?);
@@ -122,7 +124,8 @@ impl Target {
         let (manifest, pipelines) = (Manifest::empty(name), store::read(&self.cluster).await?);
         store::find(&pipelines, name)?;
         let observed = self.observe(&manifest, pipelines).await?;
-        let plan = Plan::new(deletion(with_data), &manifest, &observed);
+        let mut plan = Plan::new(deletion(with_data), &manifest, &observed);
+        self.review_deletions(&mut plan).await?;
         check_deletions(&plan, &observed)?;
         accepted(plan, Consent::default())
     }
@@ -162,14 +165,16 @@ impl Target {
                 found => found?.clone(),
             };
             lease.during(self.end_trial(&manifest.name)).await?;
+            lease.during(self.end_replacements(&applied)).await?;
             let observed = lease.during(self.observe(manifest, pipelines)).await?;
             applied.directory = observed.directory.display().to_string();
             let mut plan = Plan::new(goal, manifest, &observed);
             lease
                 .during(self.review(&mut plan, &observed.directory))
                 .await?;
-            let mut plan = accepted(plan, consent)?;
             check_deletions(&plan, &observed)?;
+            lease.during(self.build_first(&mut plan, &observed)).await?;
+            let mut plan = accepted(plan, consent)?;
             lease.during(self.try_on_flink(&mut plan)).await?;
             let mut plan = accepted(plan, consent)?;
             if goal != Goal::Apply || !plan.is_empty() {
@@ -210,7 +215,9 @@ impl Target {
         session.may_refill = consent.data_loss;
         let mut warnings = Vec::new();
         for (done, step) in plan.steps.iter().enumerate() {
-            let executed = lease.during(self.execute(step, &mut session)).await;
+            let executed = lease
+                .during(self.execute(step, &mut session, consent))
+                .await;
             executed.map_err(|cause| stopped(done, step.to_string(), cause))?;
             warnings.extend(session.take_warnings());
             report(Progress::Done(step));

@@ -9,6 +9,7 @@ use tokio::time::{Instant, sleep};
 use super::Target;
 use crate::deploy::error::DeployError;
 use crate::deploy::limits::{GLANCE, SETTLE};
+use crate::deploy::plan::Consent;
 use crate::deploy::step::{Operation, Step};
 
 impl Target {
@@ -16,6 +17,7 @@ impl Target {
         &self,
         step: &Step,
         session: &mut Session,
+        consent: Consent,
     ) -> Result<(), DeployError> {
         let (cluster, name) = (&self.cluster, step.name.as_str());
         match &step.operation {
@@ -42,6 +44,13 @@ impl Target {
                 self.registry()?.delete(name, None, false).await?;
             }
             Operation::Define(definition) => session.define(definition).await?,
+            Operation::Redefine(changed) => {
+                let replaced = session.redefine(name, changed, consent.data_loss).await;
+                replaced.map_err(|error| match error.confirmed {
+                    Some(_) => DeployError::Shortfall(error.message),
+                    None => error.into(),
+                })?;
+            }
             Operation::Undefine => session.undefine(name).await?,
             Operation::PutConnector(config) => {
                 self.connect_client()?

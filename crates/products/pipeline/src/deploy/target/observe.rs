@@ -114,6 +114,12 @@ impl Target {
             used.chain(scope.claimed(ResourceKind::Topic))
                 .map(str::to_owned),
         );
+        // A list leaves out the topics that the user may not see. Asked for by name, they are refused.
+        for name in scope.claimed(ResourceKind::Topic) {
+            if all.iter().all(|it| it.name != name) {
+                self.cluster.find_topic(name).await?;
+            }
+        }
         let mut topics = BTreeMap::new();
         for detail in all.iter().filter(|detail| names.contains(&detail.name)) {
             let mut topic = ObservedTopic::default();

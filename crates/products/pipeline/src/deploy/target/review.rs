@@ -15,6 +15,9 @@ use crate::deploy::guarantee::Guarantee;
 use crate::deploy::plan::{Plan, Risk};
 use crate::deploy::step::Operation;
 
+/// The bit for DELETE among the authorized operations of a topic (KIP-430).
+const MAY_DELETE: i32 = 1 << 6;
+
 impl Target {
     /// Adds each rejection as an obstacle. Returns the guarantees of the connectors.
     pub(super) async fn review(
@@ -66,8 +69,34 @@ impl Target {
         for cause in causes {
             plan.object(Risk::Conflict, cause, "correct it in pipeline.yaml");
         }
+        self.review_deletions(plan).await?;
         Box::pin(self.review_definitions(plan, directory)).await?;
         Ok(guarantees)
+    }
+
+    /// A refused deletion would stop the plan after it has removed the topic's jobs and their states.
+    pub(super) async fn review_deletions(&self, plan: &mut Plan) -> Result<(), DeployError> {
+        let steps = plan.steps.iter();
+        let deleted = steps.filter(|it| matches!(it.operation, Operation::DeleteTopic));
+        let deleted = Vec::from_iter(deleted.map(|it| it.name.clone()));
+        if deleted.is_empty() {
+            return Ok(());
+        }
+        for topic in self.cluster.layout_with_rights().await?.topics {
+            // A cluster that tells no rights sets only the highest bit.
+            let bits = topic.topic_authorized_operations;
+            let is_denied = bits != i32::MIN && bits & MAY_DELETE == 0;
+            let is_deleted = |name: &&str| deleted.iter().any(|it| it == name);
+            if let Some(name) = topic
+                .name
+                .as_deref()
+                .filter(|it| is_denied && is_deleted(it))
+            {
+                let cause = format!("you may not delete topic {name}");
+                plan.object(Risk::Conflict, cause, "ask an admin to grant DELETE on it");
+            }
+        }
+        Ok(())
     }
 
     /// Checks the new definitions of a plan that deletes something first. Other plans lose nothing if a step is refused.

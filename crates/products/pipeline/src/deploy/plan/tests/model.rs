@@ -136,6 +136,7 @@ impl Observed {
         let name = step.name.clone();
         match step.operation.clone() {
             Operation::Record => {}
+            Operation::Redefine(_) => panic!("only a real cluster can tell what it replaces"),
             Operation::CreateTopic(new) => {
                 let topic = ObservedTopic {
                     partitions: new.partitions.unwrap_or(1),
