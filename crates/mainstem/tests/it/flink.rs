@@ -9,6 +9,7 @@ use axum::http::{StatusCode, Uri};
 use serde_json::{Value, json};
 
 use crate::connect::until;
+use crate::halfway::expire;
 use crate::node::{Node, run};
 use crate::secured::{fails, succeeded};
 use crate::sql::{check, check_error, sql};
@@ -250,6 +251,29 @@ fn the_old_view_serves_until_flink_has_caught_up() {
     check(&node, &TO_FLINK.replace("WITH (engine = 'flink')", ""), &[]);
     assert_eq!(flink().running(), 0);
     check_grows(&node, 6);
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_move_to_or_from_flink_asks_if_its_input_has_expired() {
+    let (dir, shared) = (tempfile::tempdir().unwrap(), Arc::<Mutex<Flink>>::default());
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let (url, flink) = (serve(shared.clone(), &runtime), || shared.lock().unwrap());
+    let node = start(dir.path(), &url);
+    let select = "AS SELECT k, sum(n) AS n FROM s GROUP BY k";
+    let create = format!("{TOTALS} CREATE MATERIALIZED VIEW f {ON_FLINK} {select}");
+    succeeded(sql(&node, &[], &create));
+    catch_up(&node, &shared, r#"{"k":"a"}|{"k":"a","n":1}"#);
+    check(&node, "SELECT n FROM w", &[r#"{"n":1}"#]);
+    expire(&node, "s", 1);
+    for (view, options) in [("v", ON_FLINK), ("f", "")] {
+        let replace = format!("CREATE OR REPLACE MATERIALIZED VIEW {view} {options} {select}");
+        let loss = format!("lose what {view} got from records that topic s no longer has");
+        fails(node.command(&["sql", "-e", &replace]), 2, &[&loss]);
+        assert_eq!(sql(&node, &[], &format!("SELECT n FROM {view}")).out, "1\n");
+    }
+    let jobs = Vec::from_iter(flink().jobs.values().copied());
+    assert_eq!(jobs, ["RUNNING"]);
 }
 
 #[test]

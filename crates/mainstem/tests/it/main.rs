@@ -38,6 +38,8 @@ mod flink;
 mod formats;
 #[cfg(feature = "products")]
 mod group_types;
+#[cfg(feature = "products")]
+mod halfway;
 mod help;
 #[cfg(feature = "products")]
 mod homes;

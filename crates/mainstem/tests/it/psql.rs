@@ -53,7 +53,7 @@ pub(crate) struct Client {
     stream: TcpStream,
     cancel_key: Vec<u8>,
     /// The fields of the last error.
-    error: String,
+    pub(crate) error: String,
 }
 
 impl Client {

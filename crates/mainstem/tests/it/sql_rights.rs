@@ -1,11 +1,12 @@
-//! What a user with few rights can't reach through SQL and `redrive`.
+//! What a user with few rights can't reach through SQL, pipelines and `redrive`.
 
 use std::path::Path;
 use std::process::Command;
 
 use crate::connect::until;
 use crate::node::run;
-use crate::secured::{Secured, fails, succeeded};
+use crate::psql::Client;
+use crate::secured::{PASSWORD, Secured, fails, succeeded};
 
 /// A node with the topic `orders`, which `ann` may read. She has all rights on the names that start with `ann_`.
 fn scene(dir: &Path) -> Secured {
@@ -92,6 +93,92 @@ fn a_widening_deletes_nothing_that_the_owner_may_not_delete() {
         run(ann(&secured, "SELECT n FROM billing"), "").out == "1.5\n"
     });
     assert_eq!(records(&secured, "dlq.billing"), "secret\n");
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_drop_removes_nothing_unless_its_user_may_remove_everything() {
+    let dir = tempfile::tempdir().unwrap();
+    let secured = scene(dir.path());
+    let must = |statements: &str| succeeded(run(ann(&secured, statements), "")).out;
+    must("CREATE MATERIALIZED VIEW ann_v AS SELECT id FROM orders");
+    for (reader, refusal) in [
+        ("ann_other", "only its owner or an admin may drop ann_other"),
+        ("hidden", "a job that you may not see uses ann_v"),
+    ] {
+        let create = |name| format!("CREATE MATERIALIZED VIEW {name} AS SELECT id FROM ann_v");
+        admin(&secured, &create(reader));
+        // Her own reader is the first that CASCADE would remove.
+        must(&create("ann_w"));
+        let before = admin(&secured, "SHOW TABLES");
+        let cascade = ann(&secured, "DROP MATERIALIZED VIEW ann_v CASCADE");
+        fails(cascade, 1, &[refusal]);
+        assert_eq!(admin(&secured, "SHOW TABLES"), before);
+        must("DROP MATERIALIZED VIEW ann_w");
+        let plain = ann(&secured, "DROP MATERIALIZED VIEW ann_v");
+        fails(plain, 1, &["uses ann_v"]);
+        admin(&secured, &format!("DROP MATERIALIZED VIEW {reader}"));
+    }
+    must("DROP MATERIALIZED VIEW ann_v");
+    assert_eq!(records(&secured, "ann_v"), "{\"id\":1}\n");
+}
+
+#[test]
+fn a_copy_writes_only_with_the_right_to_write() {
+    let dir = tempfile::tempdir().unwrap();
+    let secured = scene(dir.path());
+    let mut client = Client::open(&secured.node, b"\0\x03\0\0user\0ann\0\0");
+    assert_eq!(client.responses(b'R'), "R");
+    client.send(b"p", format!("{PASSWORD}\0").as_bytes());
+    assert!(client.responses(b'Z').ends_with("ZI"));
+    let begin = b"COPY orders FROM STDIN\0";
+    client.send(b"Q", begin);
+    assert_eq!(client.responses(b'Z'), "E42501 ZI");
+    secured.must("acl allow ann write orders");
+    for (row, meanwhile, expected) in [
+        ("2\n", "acl deny ann read orders", "C ZI"),
+        ("3\n", "acl deny ann write orders", "E42P01 ZI"),
+    ] {
+        client.send(b"Q", begin);
+        assert_eq!(client.responses(b'G'), "G");
+        client.send(b"d", row.as_bytes());
+        secured.must(meanwhile);
+        client.send(b"c", b"");
+        assert_eq!(client.responses(b'Z'), expected, "{}", client.error);
+    }
+    assert_eq!(records(&secured, "orders"), "{\"id\":1}\n{\"id\":2}\n");
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_pipeline_changes_nothing_if_its_user_lacks_a_right() {
+    let dir = tempfile::tempdir().unwrap();
+    let secured = scene(&dir.path().join("data"));
+    secured.add_user("dora --role admin");
+    secured.must("acl deny dora delete cluster");
+    let pipeline = |user: &str, arguments: &str, factor: i32| {
+        let view = format!("CREATE MATERIALIZED VIEW v AS SELECT n * {factor} AS n FROM s");
+        let statements = format!("CREATE SOURCE s (n BIGINT); {view}");
+        std::fs::write(dir.path().join("a.sql"), statements).unwrap();
+        std::fs::write(dir.path().join("pipeline.yaml"), "name: p\ntopics: {s: {}}").unwrap();
+        let mut command = secured.user(user, &format!("pipeline {arguments}"));
+        command.current_dir(dir.path());
+        command
+    };
+    succeeded(run(pipeline("dora", "apply", 1), ""));
+    produce(&secured, "s", "{\"n\":1}");
+    for (user, acl, refusal) in [
+        ("ann", "allow ann all v", "mainstem.pipelines"),
+        ("dora", "deny dora delete v", "may not delete topic v"),
+        ("dora", "deny dora all v", "topic v"),
+    ] {
+        secured.must(&format!("acl {acl}"));
+        for arguments in ["apply --allow-data-loss", "delete p --yes --with-data"] {
+            fails(pipeline(user, arguments, 2), 1, &[refusal]);
+            let rows = admin(&secured, "SELECT n FROM v; SHOW CREATE v");
+            assert!(rows.starts_with("1\n") && rows.contains("n * 1"), "{rows}");
+        }
+    }
 }
 
 #[test]

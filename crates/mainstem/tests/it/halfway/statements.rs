@@ -1,0 +1,359 @@
+//! `DROP`, `RENAME`, `DELETE` and `CREATE` over a dropped view. In a case, `#` stands for a suffix that makes its names unique.
+
+use std::fmt::Write;
+
+use mainstem_protocol::ApiKey;
+
+use super::{CHANGES, Victim, expire, rows, start};
+use crate::node::Node;
+use crate::psql::Client;
+use crate::secured::{fails, succeeded};
+use crate::sql::sql;
+
+const VIEW: &str = "CREATE SOURCE s# (k TEXT, n BIGINT); INSERT INTO s# VALUES ('a', 1), ('a', 2);
+    CREATE MATERIALIZED VIEW v# AS SELECT k, sum(n) AS n FROM s# GROUP BY k;";
+const READER: &str = "CREATE MATERIALIZED VIEW w# AS SELECT sum(n) AS n FROM v#;";
+/// It leaves the topic `u#` with the rows 7 and 14.
+const DROPPED: &str = "CREATE MATERIALIZED VIEW u# AS SELECT n * 7 AS n FROM s#; SELECT * FROM u#;
+    DROP MATERIALIZED VIEW u#;";
+const CASCADE: &str = "DROP MATERIALIZED VIEW v# CASCADE";
+const RENAME: &str = "ALTER MATERIALIZED VIEW v# RENAME TO u#";
+/// It could read the state of the old `v#`.
+const NEW_V: &str =
+    "CREATE MATERIALIZED VIEW v# AS SELECT k, sum(n) AS n FROM s# WHERE n > 1 GROUP BY k";
+const NEW_U: &str =
+    "CREATE MATERIALIZED VIEW u# AS SELECT k, sum(n) AS n FROM s# WHERE n > 1 GROUP BY k";
+
+/// One run of a case.
+struct Scene<'a> {
+    node: &'a Node,
+    suffix: String,
+}
+
+impl Scene<'_> {
+    fn text(&self, text: &str) -> String {
+        text.replace('#', &self.suffix)
+    }
+
+    #[track_caller]
+    fn rows(&self, script: &str) -> String {
+        rows(self.node, &self.text(script))
+    }
+
+    fn begin(&self, statement: &str, steps: &'static [ApiKey]) -> Victim {
+        let command = self.node.command(&["sql", "-e", &self.text(statement)]);
+        Victim::start(self.node, command, steps)
+    }
+
+    /// The first words of a listing that have the suffix, without it.
+    fn names(&self, listing: &str) -> String {
+        let names = listing.lines().flat_map(|it| it.split_whitespace().next());
+        let names = names.filter(|it| it.contains(&self.suffix));
+        let mut names = Vec::from_iter(names.map(|it| it.replace(&self.suffix, "")));
+        names.sort();
+        names.join(" ")
+    }
+
+    fn definitions(&self) -> String {
+        self.names(&succeeded(sql(self.node, &[], "SHOW TABLES")).out)
+    }
+
+    fn topics(&self) -> String {
+        self.names(&self.node.must("topic list --internal").out)
+    }
+
+    /// The definitions, and the records that a statement could destroy.
+    fn state(&self) -> [String; 3] {
+        let records = |it| {
+            self.node
+                .run(&self.text(&format!("consume {it}# --until-end")))
+        };
+        [self.definitions(), records("u").out, records("v").out]
+    }
+}
+
+struct Crash {
+    prepare: fn(&Scene<'_>),
+    statement: &'static str,
+    /// False if a crash may leave something between the old and the new state.
+    is_atomic: bool,
+    /// The topics after the statement.
+    topics: &'static str,
+    /// A script that runs afterwards, and its rows.
+    probe: (&'static [&'static str], &'static str),
+}
+
+/// Kills the statement before each of its steps, and runs it again.
+fn check_crashes(case: &Crash) {
+    let dir = tempfile::tempdir().unwrap();
+    let node = &start(dir.path(), &[]);
+    for count in 0.. {
+        let suffix = format!("_{count}x");
+        let scene = Scene { node, suffix };
+        (case.prepare)(&scene);
+        let old = scene.state();
+        let mut victim = scene.begin(case.statement, CHANGES);
+        let Some(step) = victim.hold_after(count) else {
+            succeeded(victim.finish());
+            return assert!(count > 1, "the proxy has seen too few steps");
+        };
+        drop(victim);
+        let (crashed, at) = (scene.state(), (step.api, &step.name));
+        scene.rows(case.statement);
+        let new = scene.state();
+        let is_whole = crashed == old || crashed == new;
+        assert!(is_whole || !case.is_atomic, "{at:?}: {crashed:?}");
+        assert_eq!(scene.topics(), case.topics, "{at:?}");
+        assert_eq!(scene.rows(&case.probe.0.join(";")), case.probe.1, "{at:?}");
+    }
+}
+
+const GROW: &str = "INSERT INTO s# VALUES ('a', 4)";
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_crashed_cascade_drops_all_or_nothing() {
+    check_crashes(&Crash {
+        prepare: |it| drop(it.rows(&[VIEW, READER].concat())),
+        statement: CASCADE,
+        is_atomic: true,
+        topics: "s v w",
+        probe: (&[NEW_V, GROW, "SELECT n FROM v#"], "6"),
+    });
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_crashed_drop_of_a_table_can_be_repeated() {
+    check_crashes(&Crash {
+        prepare: |it| {
+            let mut client = Client::log_in(it.node);
+            let create = it.text("CREATE TABLE t# (n INT); INSERT INTO t# VALUES (1)\0");
+            client.send(b"Q", create.as_bytes());
+            assert!(client.responses(b'Z').ends_with("C C ZI"));
+        },
+        statement: "DROP TABLE IF EXISTS t#",
+        is_atomic: true,
+        topics: "",
+        probe: (&["CREATE VIEW t# AS SELECT 1", "SELECT * FROM t#"], "1"),
+    });
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_crashed_rename_keeps_both_topics() {
+    check_crashes(&Crash {
+        prepare: |it| drop(it.rows(&[VIEW, DROPPED].concat())),
+        statement: RENAME,
+        is_atomic: true,
+        topics: "mainstem.u.state s u",
+        probe: (&[GROW, "SELECT n FROM u#"], "7"),
+    });
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_crashed_create_over_a_dropped_view_can_be_repeated() {
+    check_crashes(&Crash {
+        prepare: |it| drop(it.rows(&[VIEW, DROPPED].concat())),
+        statement: NEW_U,
+        is_atomic: false,
+        topics: "mainstem.u.state mainstem.v.state s u v",
+        probe: (&[GROW, "SELECT n FROM u#"], "6"),
+    });
+}
+
+struct Race {
+    setup: &'static [&'static str],
+    statement: &'static str,
+    steps: &'static [ApiKey],
+    /// It runs while the statement is held.
+    rival: &'static str,
+    /// It gets whether the statement and its rival have succeeded.
+    check: fn(&Scene<'_>, [bool; 2]),
+}
+
+/// Runs the rival before each step of the statement.
+fn check_races(cases: &[Race]) {
+    let dir = tempfile::tempdir().unwrap();
+    let node = &start(dir.path(), &[]);
+    for (number, case) in cases.iter().enumerate() {
+        for count in 0.. {
+            let suffix = format!("_{number}_{count}x");
+            let scene = Scene { node, suffix };
+            scene.rows(&case.setup.concat());
+            let mut victim = scene.begin(case.statement, case.steps);
+            let Some(step) = victim.hold_after(count) else {
+                succeeded(victim.finish());
+                assert!(count > 0, "the proxy has seen no step");
+                break;
+            };
+            let rival = sql(node, &[], &scene.text(case.rival));
+            step.release();
+            let done = [victim.finish(), rival];
+            (case.check)(&scene, done.map(|it| it.code == Some(0)));
+        }
+    }
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_cascade_that_meets_a_new_reader_drops_nothing() {
+    check_races(&[Race {
+        setup: &[VIEW, READER],
+        statement: CASCADE,
+        steps: &[ApiKey::EndTxn],
+        rival: "CREATE VIEW x# AS SELECT k FROM v#",
+        check: |it, [is_dropped, _]| {
+            assert_eq!(it.definitions().contains('w'), !is_dropped);
+            assert_eq!(it.rows("SELECT n FROM v#"), "3");
+        },
+    }]);
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_drop_never_mixes_its_state_with_a_new_view() {
+    check_races(&[Race {
+        setup: &[VIEW],
+        statement: CASCADE,
+        steps: CHANGES,
+        rival: NEW_V,
+        check: |it, [is_dropped, _]| {
+            assert!(is_dropped);
+            assert_eq!(it.rows(&[NEW_V, GROW, "SELECT n FROM v#"].join(";")), "6");
+        },
+    }]);
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_rename_that_loses_a_race_deletes_nothing() {
+    let race = |rival, check| Race {
+        setup: &[VIEW, DROPPED],
+        statement: RENAME,
+        steps: CHANGES,
+        rival,
+        check,
+    };
+    check_races(&[
+        race(NEW_U, |it, done| {
+            assert_eq!(done, [false, true]);
+            assert_eq!(it.rows("SELECT n FROM v#; SELECT n FROM u#"), "3 2");
+        }),
+        race(READER, |it, done| {
+            assert_eq!(done, [false, true]);
+            assert_eq!(it.rows("SELECT n FROM v#; SELECT n FROM u#"), "3 7 14");
+        }),
+    ]);
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_delete_keeps_a_row_that_is_updated_meanwhile() {
+    check_races(&[Race {
+        setup: &["CREATE TABLE t# (k TEXT PRIMARY KEY, n INT);
+            INSERT INTO t# VALUES ('a', 0), ('b', 0), ('c', 1)"],
+        statement: "DELETE FROM t# WHERE n = 0",
+        steps: &[ApiKey::Produce],
+        rival: "INSERT INTO t# VALUES ('a', 2)",
+        check: |it, done| {
+            assert_eq!(done, [true, true]);
+            assert_eq!(it.rows("SELECT * FROM t# ORDER BY k"), "a 2 c 1");
+        },
+    }]);
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_delete_that_fails_or_crashes_spares_the_other_rows() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = &start(dir.path(), &[]);
+    let suffix = String::new();
+    let scene = Scene { node, suffix };
+    let (delete, count) = ("DELETE FROM t WHERE n = 0", "SELECT count(*) FROM t");
+    // Several batches of tombstones. The last key doesn't compress, and is too large for the lower limit.
+    let noise = (1..20_000_u64).fold(String::new(), |mut all, it| {
+        write!(all, "{:x}", it.wrapping_mul(0x9e37_79b9_7f4a_7c15)).unwrap();
+        all
+    });
+    let keys = (0..20)
+        .map(|it| format!("{it:010}").repeat(10_000))
+        .chain([format!("z{noise}")]);
+    let values = String::from_iter(keys.map(|key| format!("{key}|{{\"k\":\"{key}\",\"n\":0}}\n")));
+    node.must("topic create t --set cleanup.policy=compact");
+    succeeded(node.run_with(&["produce", "t", "--key-separator", "|"], &values));
+    scene.rows("CREATE TABLE t (k TEXT PRIMARY KEY, n INT); INSERT INTO t VALUES ('good', 1)");
+
+    node.must("topic alter t --set max.message.bytes=150000");
+    let refused = node.command(&["sql", "-e", delete]);
+    fails(refused, 1, &["MESSAGE_TOO_LARGE"]);
+    assert_eq!(scene.rows(count), "22");
+    node.must("topic alter t --set max.message.bytes=1048576");
+
+    let end = || node.must("consume t --until-end").lines().len();
+    let (before, mut victim) = (end(), scene.begin(delete, &[ApiKey::Produce]));
+    let step = victim.hold(|_| end() > before);
+    drop(victim);
+    assert!(step.is_some());
+    let left: usize = scene.rows(count).parse().unwrap();
+    assert!((2..22).contains(&left), "{left}");
+    assert_eq!(scene.rows(&format!("{delete}; SELECT * FROM t")), "good 1");
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn rows_from_an_expired_input_are_deleted_only_with_consent() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = &start(dir.path(), &[]);
+    for (suffix, statement, view, old) in [
+        ("a", NEW_V.replace("CREATE", "CREATE OR REPLACE"), "v#", "3"),
+        (
+            "b",
+            NEW_U.replace("VIEW", "VIEW IF NOT EXISTS"),
+            "u#",
+            "7 14",
+        ),
+    ] {
+        let suffix = suffix.to_owned();
+        let scene = Scene { node, suffix };
+        scene.rows(&[VIEW, DROPPED, "SELECT * FROM v#"].concat());
+        expire(node, &scene.text("s#"), 1);
+        let (statement, select) = (scene.text(&statement), format!("SELECT n FROM {view}"));
+        let loss = scene.text("records that topic s# no longer has");
+        fails(node.command(&["sql", "-e", &statement]), 2, &[&loss]);
+        assert_eq!(scene.rows(&select), old);
+        succeeded(sql(node, &["--yes"], &statement));
+        assert_eq!(scene.rows(&select), "2");
+    }
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_new_version_that_rejects_more_records_asks_before_the_switch() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = &start(dir.path(), &[]);
+    let suffix = String::new();
+    let scene = Scene { node, suffix };
+    scene.rows(VIEW);
+    node.run_with(&["produce", "s"], "broken");
+    let replace = |word: &str, value: &str| {
+        format!(
+            "CREATE OR REPLACE {word} MATERIALIZED VIEW v AS SELECT k, sum({value}) AS n FROM s GROUP BY k"
+        )
+    };
+    let (question, select) = ("rejects 1 of the records", "SELECT n FROM v");
+    // The old version has rejected the broken record too.
+    scene.rows(&replace("STRICT", "n * 2"));
+    let strict = node.command(&["sql", "-e", &replace("STRICT", "10 / (n - 1)")]);
+    fails(strict, 2, &[question, "zero"]);
+    assert_eq!(scene.rows(select), "6");
+
+    let confirmed = succeeded(sql(node, &["--yes"], &replace("", "10 / (n - 1)")));
+    assert!(confirmed.err.contains(question), "{confirmed:?}");
+    assert_eq!(scene.rows(select), "10");
+    let letters = node.must("consume dlq.v --until-end").out;
+    assert_eq!(letters, "broken\n{\"k\":\"a\",\"n\":1}\n");
+    scene.rows(&replace("FORCE", "10 / (n - 2)"));
+    assert_eq!(scene.rows(select), "-10");
+}
