@@ -4,6 +4,7 @@ mod copy;
 mod pipelines;
 mod proxy;
 mod redrives;
+mod replace;
 mod statements;
 mod switches;
 

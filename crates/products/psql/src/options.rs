@@ -32,9 +32,6 @@ pub(crate) struct SessionOptions {
 impl SessionOptions {
     pub(crate) fn session(&self, rights: Rights) -> Session {
         let directory = std::env::current_dir().unwrap_or_default();
-        let mut session =
-            Session::for_user(self.cluster.clone(), directory, self.files.clone(), rights);
-        session.drops_for_good = true;
-        session
+        Session::for_user(self.cluster.clone(), directory, self.files.clone(), rights)
     }
 }
