@@ -44,6 +44,7 @@ pub(crate) async fn run(global: &Global, options: &SqlOptions) -> Result<(), Fai
     }
     let mut session = Session::new(cluster, std::env::current_dir()?);
     session.waits = options.wait;
+    session.is_interactive = std::io::stdin().is_terminal();
     let scripts = scripts(options)?;
     if options.console_url.is_some() || is_kept_out(global, &mut session).await {
         // The variable only says where the console is. The option also chooses to use it.

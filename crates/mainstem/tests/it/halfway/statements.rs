@@ -9,6 +9,7 @@ use crate::node::Node;
 use crate::psql::Client;
 use crate::secured::{fails, succeeded};
 use crate::sql::sql;
+use crate::terminal::Terminal;
 
 const VIEW: &str = "CREATE SOURCE s# (k TEXT, n BIGINT); INSERT INTO s# VALUES ('a', 1), ('a', 2);
     CREATE MATERIALIZED VIEW v# AS SELECT k, sum(n) AS n FROM s# GROUP BY k;";
@@ -306,24 +307,32 @@ fn a_delete_that_fails_or_crashes_spares_the_other_rows() {
 fn rows_from_an_expired_input_are_deleted_only_with_consent() {
     let dir = tempfile::tempdir().unwrap();
     let node = &start(dir.path(), &[]);
-    for (suffix, statement, view, old) in [
-        ("a", NEW_V.replace("CREATE", "CREATE OR REPLACE"), "v#", "3"),
-        (
-            "b",
-            NEW_U.replace("VIEW", "VIEW IF NOT EXISTS"),
-            "u#",
-            "7 14",
-        ),
+    let replace = NEW_V.replace("CREATE", "CREATE OR REPLACE");
+    // A script confirms a replacement with `--yes`, and the loss of a dropped view's rows with its `DROP`.
+    for (suffix, statement, view, old, flags) in [
+        ("a", &*replace, "v#", "3", &["--yes"][..]),
+        ("b", NEW_U, "u#", "7 14", &[]),
     ] {
         let suffix = suffix.to_owned();
         let scene = Scene { node, suffix };
         scene.rows(&[VIEW, DROPPED, "SELECT * FROM v#"].concat());
         expire(node, &scene.text("s#"), 1);
-        let (statement, select) = (scene.text(&statement), format!("SELECT n FROM {view}"));
+        let (statement, select) = (scene.text(statement), format!("SELECT n FROM {view}"));
         let loss = scene.text("records that topic s# no longer has");
-        fails(node.command(&["sql", "-e", &statement]), 2, &[&loss]);
+        let mut terminal = Terminal::new();
+        let mut asking = terminal
+            .run(&node.command(&["sql", "-e", &statement]))
+            .spawn()
+            .unwrap();
+        assert!(
+            terminal
+                .read_until(|it| it.contains("[y/N]"))
+                .contains(&loss)
+        );
+        terminal.press("n\n");
+        asking.wait().unwrap();
         assert_eq!(scene.rows(&select), old);
-        succeeded(sql(node, &["--yes"], &statement));
+        assert!(succeeded(sql(node, flags, &statement)).err.contains(&loss));
         assert_eq!(scene.rows(&select), "2");
     }
 }

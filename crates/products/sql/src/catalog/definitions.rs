@@ -92,10 +92,9 @@ pub(crate) struct Definition {
     /// For such a source: the warning for the fields of its records that have no column.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) left_out: Option<String>,
-    /// True if a job spells a `_key` with NUL characters in hexadecimal. One of release 0.4 or earlier keeps its spelling, or one key would
-    /// become two.
+    /// False for a job of release 0.4 or earlier. It keeps its spelling of a `_key` with NUL characters, or one key would become two.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) has_hex_keys: bool,
+    pub(crate) is_since_release_5: bool,
     /// The name whose replacement has begun. Its job must not run, because its state or its input may be gone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) waits_for: Option<String>,
@@ -183,7 +182,7 @@ impl Definition {
             views: Vec::new(),
             is_inferred: false,
             left_out: None,
-            has_hex_keys: false,
+            is_since_release_5: false,
             waits_for: None,
             is_rebuilt: false,
             narrower: Vec::new(),

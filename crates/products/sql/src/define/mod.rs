@@ -171,7 +171,7 @@ impl Draft<'_> {
         Definition {
             statement: self.statement.to_owned(),
             directory: self.directory.display().to_string(),
-            has_hex_keys: matches!(kind, Kind::View | Kind::Insert),
+            is_since_release_5: matches!(kind, Kind::View | Kind::Insert),
             ..Definition::new(kind)
         }
     }

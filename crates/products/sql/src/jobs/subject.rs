@@ -54,7 +54,7 @@ impl Subject {
             _ => return Err(SqlError::new("this isn't a view or a sink")),
         };
         view.edition = definition.edition;
-        view.surroundings.has_raw_keys = !definition.has_hex_keys;
+        view.surroundings.has_raw_keys = !definition.is_since_release_5;
         for input in &definition.reads {
             if let Some(topic) = catalog.topic_of(input) {
                 view.surroundings

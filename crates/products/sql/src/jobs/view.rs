@@ -71,7 +71,7 @@ pub(crate) struct Surroundings {
     pub(crate) upstream: BTreeMap<String, Vec<Relay>>,
     /// Its inputs whose columns nobody has declared.
     pub(crate) guessed: BTreeSet<String>,
-    /// The opposite of the definition's `has_hex_keys`.
+    /// The opposite of the definition's `is_since_release_5`.
     pub(crate) has_raw_keys: bool,
     /// For a next version: the topic that will get its rows, and the topics of the replacement, which no ACL of its owner covers.
     pub(crate) beside: Option<(String, Vec<String>)>,

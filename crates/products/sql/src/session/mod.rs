@@ -118,8 +118,9 @@ pub struct Session {
     changed_rows: usize,
     /// Whether the running statement has `STRICT` or `FORCE`.
     is_confirmed: bool,
-    /// Whether a new view may take the rows of a dropped one unasked, even if it can't compute them again. PostgreSQL's tools expect that.
-    pub drops_for_good: bool,
+    /// Whether a person can answer a question. Only then does a `CREATE` ask before it deletes a dropped view's rows that it can't compute
+    /// again. Programs rely on `DROP` and `CREATE` to succeed.
+    pub is_interactive: bool,
     /// See [`Self::take_warnings`].
     warnings: Vec<String>,
     /// Whether the session may run views and sinks itself if the cluster has no worker.
@@ -154,7 +155,7 @@ impl Session {
             warnings: Vec::new(),
             changed_rows: 0,
             is_confirmed: false,
-            drops_for_good: false,
+            is_interactive: false,
             may_work: true,
             may_refill: true,
             waits: false,

@@ -69,7 +69,7 @@ impl Session {
             && allows_topic(&self.rights, Operation::Delete, topic))
     }
 
-    /// Fails if a new view would cost the rows of a dropped one, and Flink doesn't accept it. Asks for consent if its inputs are incomplete.
+    /// Fails if a new view would cost the rows of a dropped one, and Flink doesn't accept it. Asks or warns if its inputs are incomplete.
     pub(super) async fn try_for_leftover(
         &mut self,
         (new, query): (Definition, Option<Query>),
@@ -96,7 +96,7 @@ impl Session {
             starts_anew: false,
         };
         let mut gaps = gaps(&cluster, &[step], catalog).await?;
-        if !(gaps.is_empty() || self.is_confirmed || self.drops_for_good) {
+        if self.is_interactive && !self.is_confirmed && !gaps.is_empty() {
             let deletion = format!("delete the rows that a dropped view has left in topic {topic}");
             gaps.insert(0, deletion);
             return Err(ask_consent(&format!("creating {name}"), &gaps, &statement));
