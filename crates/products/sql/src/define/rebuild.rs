@@ -112,7 +112,7 @@ pub(crate) enum Readers {
 /// New statements with their texts, by the names that they define.
 pub(crate) type Statements<'a> = BTreeMap<&'a str, (&'a Statement, &'a str)>;
 
-/// Returns the steps, and the catalog after them. `name` has a new statement, and those that depend on it may have one.
+/// Returns the steps, and the catalog after them. The first step is for `name`, which has a new statement. Those that depend on it may have one.
 pub(crate) fn plan(
     name: &str,
     statements: &Statements<'_>,

@@ -78,10 +78,7 @@ impl Session {
         }
         let steps = self.steps(&name.text, &new, (&all, &inferred))?;
         let cluster = self.connected().await?.cluster.clone();
-        let mut hiding = None;
-        if let Some(own) = steps.iter().find(|step| step.name == name.text) {
-            hiding = check_new_name(&cluster, &self.rights, &own.name, &own.new).await?;
-        }
+        let hiding = check_new_name(&cluster, &self.rights, &name.text, &steps[0].new).await?;
         let known = inferred.added_to(all.clone());
         let gaps = gaps(&cluster, &steps, &known).await?;
         let effects = [self.effects(&cluster, &steps, &known).await?, gaps.clone()].concat();
