@@ -5,6 +5,7 @@ use std::fmt::Write;
 use mainstem_protocol::ApiKey;
 
 use super::{CHANGES, Victim, expire, rows, start};
+use crate::connect::until;
 use crate::node::Node;
 use crate::psql::Client;
 use crate::secured::{fails, succeeded};
@@ -365,4 +366,38 @@ fn a_new_version_that_rejects_more_records_asks_before_the_switch() {
     assert_eq!(letters, "broken\n{\"k\":\"a\",\"n\":1}\n");
     scene.rows(&replace("FORCE", "10 / (n - 2)"));
     assert_eq!(scene.rows(select), "-10");
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_row_that_a_refilled_table_refuses_can_be_redriven() {
+    let dir = tempfile::tempdir().unwrap();
+    let (node, path) = (
+        &start(&dir.path().join("data"), &[]),
+        dir.path().join("a.db"),
+    );
+    let view = |factor| format!("MATERIALIZED VIEW v AS SELECT n * {factor} AS n FROM s");
+    let create = format!(
+        "CREATE SOURCE s (n BIGINT); INSERT INTO s VALUES (1), (2); CREATE {};
+        CREATE SINK t FROM v WITH (connector = 'sqlite', path = '{}')",
+        view(1),
+        path.display()
+    );
+    rows(node, &create);
+    let database = rusqlite::Connection::open(path).unwrap();
+    let sum = || database.query_row("SELECT sum(n) FROM t", [], |row| row.get::<_, i64>(0));
+    let refusal = "CREATE TRIGGER small BEFORE INSERT ON t WHEN new.n > 10 BEGIN SELECT raise(ABORT, 'large'); END";
+    database.execute_batch(refusal).unwrap();
+
+    let replace = format!("CREATE OR REPLACE {}", view(10));
+    let unconfirmed = node.command(&["sql", "-e", &replace]);
+    fails(unconfirmed, 2, &["new rows that it refuses go to the DLQ"]);
+    assert_eq!(sum(), Ok(3));
+    succeeded(sql(node, &["--yes", "--wait"], &replace));
+    until("the refill", || sum() == Ok(10));
+    database.execute_batch("DROP TRIGGER small").unwrap();
+    until("the refused row", || {
+        node.must("redrive t --yes");
+        sum() == Ok(30)
+    });
 }
