@@ -3,7 +3,7 @@
 //! A runtime for each job would cost four file descriptors, and jobs couldn't share connections. The threads live as long as the process.
 
 use std::io;
-use std::sync::Mutex;
+use std::sync::{Mutex, mpsc};
 
 use mainstem_stdx::lock;
 use tokio::runtime::{Builder, Handle};
@@ -23,10 +23,16 @@ pub(crate) fn next() -> io::Result<Handle> {
     Ok(handle)
 }
 
+/// The thread builds its own runtime. If the thread can't start, the caller would drop that runtime, which panics in a task.
 fn start() -> io::Result<Handle> {
-    let runtime = Builder::new_current_thread().enable_all().build()?;
-    let handle = runtime.handle().clone();
-    let serve = move || runtime.block_on(std::future::pending());
+    let (built, handle) = mpsc::sync_channel(1);
+    let serve = move || match Builder::new_current_thread().enable_all().build() {
+        Ok(runtime) => {
+            let _ = built.send(Ok(runtime.handle().clone()));
+            runtime.block_on(std::future::pending())
+        }
+        Err(error) => drop(built.send(Err(error))),
+    };
     background::spawn_low("job-sockets", serve)?;
-    Ok(handle)
+    handle.recv().map_err(io::Error::other)?
 }
