@@ -24,7 +24,7 @@ pub const AVRO_OUTPUT_BYTES_MAX: usize = 64 << 20;
 /// JSON levels in a JSON Schema. A nested object takes two.
 pub const JSON_SCHEMA_DEPTH_MAX: usize = 128;
 
-/// Subschemas that apply each other to the same value in a row, through `$ref`, `allOf` and so on.
+/// Steps from one subschema to the next for the same value, through `$ref`, `allOf` and so on.
 pub const JSON_SCHEMA_CHAIN_MAX: usize = 64;
 
 /// The levels of a JSON value times the longest chain of its schema. Validation recurses that deep.

@@ -68,8 +68,9 @@ impl Graph {
         }
     }
 
+    /// [`ANYTHING`] and [`NOTHING`] don't count, because every graph has them.
     pub(super) fn node_count(&self) -> usize {
-        self.nodes.len()
+        self.nodes.len() - 2
     }
 
     pub(super) fn reserve(&mut self) -> NodeId {
@@ -131,7 +132,7 @@ impl Graph {
         let mut lengths = vec![None; self.nodes.len()];
         let longest = (0..self.nodes.len()).try_fold(1, |longest, index| {
             Some(
-                self.chain(NodeId(index), JSON_SCHEMA_CHAIN_MAX, &mut lengths)?
+                self.chain(NodeId(index), JSON_SCHEMA_CHAIN_MAX + 1, &mut lengths)?
                     .max(longest),
             )
         });
@@ -140,7 +141,7 @@ impl Graph {
         )))
     }
 
-    /// `None` if the chain that starts here is longer than `limit`.
+    /// `None` if the chain that starts here has more than `limit` nodes. That is one more than its steps.
     fn chain(&self, id: NodeId, limit: usize, lengths: &mut [Option<usize>]) -> Option<usize> {
         if let Some(length) = lengths[id.0] {
             return (length <= limit).then_some(length);

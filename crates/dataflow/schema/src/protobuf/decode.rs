@@ -217,7 +217,7 @@ fn truncated() -> Violation {
     Violation::new("the data ends too early")
 }
 
-pub(super) fn too_deep() -> Violation {
+fn too_deep() -> Violation {
     Violation::new(format!(
         "the message has more than {PROTOBUF_DEPTH_MAX} levels"
     ))

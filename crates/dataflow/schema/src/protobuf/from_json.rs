@@ -3,7 +3,7 @@
 use base64::prelude::{BASE64_STANDARD, Engine};
 use jiff::Timestamp;
 
-use super::decode::{too_deep, too_many_values};
+use super::decode::too_many_values;
 use super::model::{Field, Label, Message, Role, Type};
 use super::{Schema, Value};
 use crate::Violation;
@@ -22,7 +22,9 @@ pub(super) fn encode(schema: &Schema, json: &[u8], out: &mut Vec<u8>) -> Result<
     let text = str::from_utf8(json).map_err(|_| Violation::new("the JSON isn't UTF-8"))?;
     // A timestamp is one more level in Protobuf than in JSON.
     let json = Json::parse(text, PROTOBUF_DEPTH_MAX - 1).map_err(|error| match error {
-        JsonError::TooDeep { .. } => too_deep(),
+        JsonError::TooDeep { limit } => {
+            Violation::new(format!("the JSON has more than {limit} levels"))
+        }
         _ => Violation::new(format!("invalid JSON: {error}")),
     })?;
     let mut reader = Reader {
