@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-/// The size of the read buffer, and so of the longest line.
-pub const READ_BYTES_MAX: usize = 1 << 20;
+/// The longest line, without its ending.
+pub const LINE_BYTES_MAX: usize = 1 << 20;
+/// The read buffer holds such a line and CR LF.
+pub const READ_BYTES_MAX: usize = LINE_BYTES_MAX + 2;
 /// How long the source waits at the end of the file.
 pub const POLL_INTERVAL: Duration = Duration::from_millis(200);

@@ -26,7 +26,7 @@ enum FileError {
     Truncated { path: PathBuf, position: u64 },
     #[error(
         "the line at byte {position} of {path} is longer than {} bytes; move the offset past it",
-        limits::READ_BYTES_MAX
+        limits::LINE_BYTES_MAX
     )]
     LongLine { path: PathBuf, position: u64 },
     #[error("can't read {path}: {cause}")]

@@ -15,7 +15,7 @@ use mainstem_plugin::{
 use mainstem_stdx::text::{self, Encoding};
 use serde_json::{Map, Value as Json};
 
-use super::limits::{POLL_INTERVAL, READ_BYTES_MAX};
+use super::limits::{LINE_BYTES_MAX, POLL_INTERVAL, READ_BYTES_MAX};
 use super::{FileError, io_error, refuse_special};
 
 pub static SOURCE: Connector = Connector {
@@ -148,7 +148,8 @@ impl FileSource {
                 return Err(Error::fatal(FileError::NotUtf8 { path, cause }));
             }
         }
-        if self.buffer.len() == READ_BYTES_MAX && split_line(&self.buffer).is_none() {
+        let is_full = self.buffer.len() == READ_BYTES_MAX;
+        if split_line(&self.buffer).map_or(is_full, |(line, _)| line.len() > LINE_BYTES_MAX) {
             return Err(Error::fatal(FileError::LongLine { path, position }));
         }
         Ok(())
