@@ -297,11 +297,15 @@ impl Expander<'_> {
             ControlFlow::<()>::Continue(())
         });
         self.parts += size.parts;
-        if size.parts > CALL_PARTS_MAX
-            || size.deepest > CALL_DEPTH_MAX
-            || self.parts > CALLED_PARTS_MAX
-        {
-            let message = format!("the query is too large with the body of function {name} in it");
+        let limits = [
+            (size.parts, CALL_PARTS_MAX, "parts in one call"),
+            (size.deepest, CALL_DEPTH_MAX, "levels in one call"),
+            (self.parts, CALLED_PARTS_MAX, "parts in all calls"),
+        ];
+        if let Some((_, limit, what)) = limits.into_iter().find(|it| it.0 > it.1) {
+            let message = format!(
+                "the query is too large with the body of function {name} in it: the limit is {limit} {what}"
+            );
             return Err(SqlError::new(message).hint("compute its arguments in a subquery"));
         }
         let mut body = function.body.clone();
