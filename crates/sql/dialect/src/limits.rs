@@ -59,3 +59,5 @@ pub const SPLIT_PARTS_MAX: usize = 1_000_000;
 pub const TIME_PATTERN_BYTES_MAX: usize = 256;
 /// Bytes of a compiled pattern of `regexp_extract` and its kin.
 pub const COMPILED_REGEX_BYTES_MAX: usize = 1024 * 1024;
+/// Operators of a chain over DOUBLE values that each get a call of `normal`. A lower number would change the plans of stored views.
+pub const NESTED_OPERATORS_MAX: usize = 32;

@@ -7,6 +7,7 @@ use datafusion::arrow::error::ArrowError;
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, Result, ScalarValue};
+use datafusion::logical_expr::binary::BinaryTypeCoercer;
 use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::utils::merge_schema;
@@ -71,13 +72,28 @@ fn exact_expr(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
         }
         _ => return Ok(Transformed::no(expr)),
     };
-    let types = (left.get_type(schema)?, right.get_type(schema)?);
+    let types = (type_of(&left, schema)?, type_of(&right, schema)?);
     if !types.0.is_integer() || types.0 != types.1 {
         return Ok(Transformed::no(expr));
     }
     let function = ScalarUDF::new_from_impl(Exact::new(operation));
     let call = ScalarFunction::new_udf(function.into(), vec![left, right]);
     Ok(Transformed::yes(Expr::ScalarFunction(call)))
+}
+
+/// The same as `get_type`. For a call, that prints the name of each part, so a chain of operators would take cubic time.
+fn type_of(expr: &Expr, schema: &DFSchema) -> Result<DataType> {
+    match expr {
+        // Both arguments have the type of the result, and a chain is in the first.
+        Expr::ScalarFunction(call) if call.func.inner().is::<Exact>() => {
+            type_of(&call.args[1], schema)
+        }
+        Expr::BinaryExpr(BinaryExpr { left, op, right }) => {
+            let (left, right) = (type_of(left, schema)?, type_of(right, schema)?);
+            BinaryTypeCoercer::new(&left, op, &right).get_result_type()
+        }
+        _ => expr.get_type(schema),
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -16,6 +16,7 @@ use super::formula::{is_open, to_double};
 use super::kernel::Kernel;
 use super::meeting::{Meeting, chooses};
 use super::rewrite::{Effect, type_of};
+use crate::limits::NESTED_OPERATORS_MAX;
 use crate::tree::{PlanTree, Tree};
 
 /// The name of the function that [`normal`] calls. It never fails.
@@ -33,6 +34,31 @@ enum Double {
     ToDecimal {
         is_try: bool,
     },
+}
+
+/// Removes [`normal`] from the left operand in a long chain such as `a + b + c`, because DataFusion plans nested calls in cubic time.
+///
+/// A zero or NaN on the left can only change the sign of a zero or NaN in the result, which gets its own [`normal`].
+pub(super) fn flatten(expr: &mut Expr) -> bool {
+    fn inner(expr: &Expr) -> Option<&Expr> {
+        match Double::of(expr)? {
+            (Double::Normal, [inner @ Expr::BinaryExpr(_)]) => Some(inner),
+            _ => None,
+        }
+    }
+    fn left(expr: &Expr) -> Option<&Expr> {
+        match inner(expr).unwrap_or(expr) {
+            Expr::BinaryExpr(it) if it.op.is_numerical_operators() => Some(&it.left),
+            _ => None,
+        }
+    }
+    let mut chain = std::iter::successors(left(expr), |it| left(it));
+    let is_long = chain.nth(NESTED_OPERATORS_MAX).is_some();
+    let Expr::BinaryExpr(binary) = expr else {
+        return false;
+    };
+    let flat = inner(&binary.left).filter(|_| is_long).cloned();
+    flat.map(|flat| *binary.left = flat).is_some()
 }
 
 /// Hides an expression from the optimizer, and gives a floating-point number its one zero and NaN.

@@ -149,7 +149,7 @@ impl Rewriter {
 
     fn expression(&mut self, mut expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
         self.warnings.extend(mixtures::in_expression(&expr, schema));
-        let mut is_changed = false;
+        let mut is_changed = doubles::flatten(&mut expr);
         if let Some((converted, effect)) = meeting::convert(&expr, schema)? {
             (expr, is_changed) = (converted, true);
             self.is_corrected |= effect == Effect::Corrects;
