@@ -1,299 +1,352 @@
-//! The limits that the manual states. Each is tried at its value and one above, through the real port of a node with a memory cap.
+//! The limits that the manual states. Each is tried at its value and one beyond, through the real port of a node with a memory cap.
+//!
+//! A row of the tables in `limits/` is `PAGE :: ITS WORDS :: VALUE :: REFUSAL`, and its indented steps follow. At the value, all steps
+//! must succeed without the refusal. Beyond it, their output must contain the refusal. `>=` marks a minimum. A step after `!` prepares later rows.
+//!
+//! Rows that end with `:: costly` don't run by default. `LIMITS=TEXT` runs just the rows that contain this text, as in `LIMITS=costly`.
+//!
+//! | step | meaning |
+//! |---|---|
+//! | `psql <<< SQL` | a query on the port for PostgreSQL |
+//! | `POST SERVICE/PATH [HEADER] <<< BODY` | a request; also `GET` and `PUT` |
+//! | `call NAME` | a function, for binary input and for several connections |
+//! | `until WORD STEP` | repeats a step until its output has this word or the refusal |
+//! | `COMMAND <<< INPUT` | a shell command, under the same cap |
+//!
+//! In a step, `#n` is the value and `¶` is a line break. `«TEXT»` repeats a text `#n` times, `«TEXT|-2»` two times fewer, and `«TEXT|9»` nine
+//! times. There, `#i` counts from 0 and `#j` from 1. `‹x›` fills the input up to `#n` bytes.
 
-use std::io::Write;
+mod files;
+mod http;
+mod kafka;
+mod psql;
+
+use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Instant;
 
-use crate::http_sql::open;
-use crate::node::Node;
-use crate::psql::Client;
+use tempfile::TempDir;
 
-const MIB: usize = 1 << 20;
-/// For each process of the node, in KiB.
+use crate::connect::until;
+use crate::node::{BINARY, Node, run, status_of};
+use crate::secured::{PASSWORD, Secured};
+
+/// For each process, in KiB.
 const MEMORY_CAP: usize = 3 << 20;
+/// The kernel counts the whole stack of each thread against the cap. With many threads, only the check of resident memory is tight.
+const MANY_STACKS: usize = 32 << 20;
 
-/// A page of the manual, its words, the value that they state, and an attempt with a given size. That returns the error, if there is one.
-type Limit<'a> = (&'a str, &'a str, usize, &'a dyn Fn(usize) -> Option<String>);
+/// The output of a step that succeeded, or of one that was refused.
+type Outcome = Result<String, String>;
 
-fn start(dir: &std::path::Path) -> Node {
-    let server = Node::server(dir, "127.0.0.1:0");
-    let script = format!("ulimit -d {MEMORY_CAP} && exec \"$@\"");
-    let mut capped = Command::new("sh");
-    capped.args(["-c", &script, "sh"]);
-    capped.arg(server.get_program()).args(server.get_args());
-    capped.envs(server.get_envs().map(|it| (it.0, it.1.unwrap())));
-    let mut node = Node::spawn(capped);
-    node.listen();
-    node
+struct Site {
+    node: Node,
+    dir: TempDir,
+    cap: usize,
 }
 
-fn check(limits: &[Limit<'_>]) {
-    let mut wrong = Vec::new();
-    for (page, words, limit, attempt) in limits {
-        let path = format!("{}/../../docs/{page}.md", env!("CARGO_MANIFEST_DIR"));
-        let text = std::fs::read_to_string(path).unwrap();
-        assert!(text.contains(words), "{page} doesn't say: {words}");
-        match (attempt(*limit), attempt(limit + 1)) {
-            (None, Some(_)) => {}
-            found => wrong.push(format!("{words}: {:.500}", format!("{found:?}"))),
+fn capped(cap: usize, script: &str) -> Command {
+    let mut shell = Command::new("sh");
+    shell.args(["-c", &format!("ulimit -d {cap} && {script}"), "sh"]);
+    shell
+}
+
+fn read(path: &str) -> String {
+    std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(path)).unwrap()
+}
+
+fn page(name: &str) -> String {
+    read(&format!("../../docs/{name}.md"))
+}
+
+fn table(name: &str) -> String {
+    read(&format!("tests/it/limits/{name}.txt"))
+}
+
+impl Site {
+    fn start(cap: usize, flags: &[&str]) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let data = dir.path().join("data");
+        let server = Node::server(&data, "127.0.0.1:0");
+        let mut command = capped(cap, "exec \"$@\"");
+        command.arg(BINARY).args(server.get_args()).args(flags);
+        command.envs(server.get_envs().map(|it| (it.0, it.1.unwrap())));
+        command.current_dir(&dir);
+        command.env("MAINSTEM_HTTP_SINK_NETWORKS", "127.0.0.1");
+        let mut node = match flags.contains(&"--secure") {
+            true => Secured::spawn(&data, command).node,
+            false => Node::spawn(command),
+        };
+        node.listen();
+        Self { node, dir, cap }
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
+    }
+
+    #[allow(
+        clippy::print_stdout,
+        reason = "the output of a test shows which rows are slow"
+    )]
+    fn check(&self, table: &str) {
+        let chosen = std::env::var("LIMITS").ok();
+        let (mut lines, mut wrong) = (table.lines().peekable(), Vec::new());
+        while let Some(row) = lines.next() {
+            if let Some(step) = row.strip_prefix("! ") {
+                self.step(step, 0, "").expect(step);
+                continue;
+            } else if row.is_empty() || row.starts_with("# ") {
+                continue;
+            }
+            let steps = std::iter::from_fn(|| lines.next_if(|it| it.starts_with("  ")));
+            let steps = Vec::from_iter(steps.map(str::trim_start));
+            let [name, words, value, refusal, ref cost @ ..] =
+                Vec::from_iter(row.split(" :: "))[..]
+            else {
+                panic!("this isn't a row: {row}");
+            };
+            assert!(page(name).contains(words), "{name} doesn't say: {words}");
+            if chosen
+                .as_ref()
+                .map_or(cost.is_empty(), |it| row.contains(it))
+            {
+                let began = Instant::now();
+                let fault = self.fault(&steps, value, refusal);
+                println!("{:6.1} s  {row}", began.elapsed().as_secs_f64());
+                wrong.extend(fault.map(|fault| format!("{row}\n  {fault:.700}")));
+            }
+        }
+        assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+        for process in [self.node.id()].into_iter().chain(self.node.children()) {
+            let peak = status_of(process, "VmHWM:");
+            assert!(peak < MEMORY_CAP as u64, "{peak} KiB");
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-}
 
-fn head(path_and_headers: &str, length: usize) -> String {
-    let (path, headers) = path_and_headers
-        .split_once(' ')
-        .unwrap_or((path_and_headers, "A: b"));
-    format!(
-        "POST {path} HTTP/1.0\r\nHost: localhost\r\nContent-Type: application/json\r\nX-Mainstem: 1\r\n{headers}\r\nContent-Length: {length}\r\n\r\n"
-    )
-}
-
-/// Returns the response unless it has status 200. A refusal must be the client's fault.
-fn post(node: &Node, path_and_headers: &str, body: &[u8]) -> Option<String> {
-    let mut stream = open(node, &head(path_and_headers, body.len()));
-    stream.write_all(body).unwrap();
-    let response = std::io::read_to_string(stream).unwrap();
-    let (head, body) = response.split_once("\r\n\r\n").unwrap();
-    let status = head.split(' ').nth(1).unwrap();
-    assert!(status == "200" || status.starts_with('4'), "{response}");
-    (status != "200").then(|| format!("{status} {body}"))
-}
-
-fn padded(start: &str, length: usize) -> Vec<u8> {
-    let mut bytes = vec![b' '; length];
-    bytes[..start.len()].copy_from_slice(start.as_bytes());
-    bytes
-}
-
-/// A zstd frame of `start` and spaces, from a raw block and run-length blocks.
-fn zstd(start: &[u8], length: usize) -> Vec<u8> {
-    let header = |bytes: usize, flags: usize| ((bytes << 3) | flags).to_le_bytes()[..3].to_vec();
-    let mut frame = [b"\x28\xb5\x2f\xfd\x00\x38", &*header(start.len(), 0), start].concat();
-    let mut left = length - start.len();
-    while left > 0 {
-        let run = left.min(128 << 10);
-        left -= run;
-        frame.extend(header(run, 2).into_iter().chain([b' ']));
-    }
-    [frame, header(0, 1)].concat()
-}
-
-fn gzip(bytes: &[u8]) -> Vec<u8> {
-    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
-    encoder.write_all(bytes).unwrap();
-    encoder.finish().unwrap()
-}
-
-#[test]
-#[ignore = "slow: `cargo tests` runs all tests"]
-fn records_over_http() {
-    let dir = tempfile::tempdir().unwrap();
-    let node = start(dir.path());
-    let send = |body: &[u8]| post(&node, "/topics/t", body);
-    let otlp = |fields: usize| {
-        // The request has 10 fields beside the repeated ones. A text is one field, whatever it contains.
-        let (text, numbers) = ("\\\",{[".repeat(1_000), ",0".repeat(fields - 10));
-        let log = format!(r#"{{"body":{{"stringValue":"{text}"}}}}"#);
-        let body = format!(
-            r#"{{"resourceLogs":[{{"scopeLogs":[{{"logRecords":[{log}]}}]}}],"x":[0{numbers}]}}"#
-        );
-        post(&node, "/v1/logs", body.as_bytes())
-    };
-    check(&[
-        ("http", "| a body | 16 MiB", 16 * MIB, &|it| {
-            send(&padded("{}", it))
-        }),
-        ("http", "32 MiB after decompression", 32 * MIB, &|it| {
-            send(&gzip(&padded("{}", it)))
-        }),
-        ("http", "a request | 250,000", 250_000, &|it| {
-            send("{}\n".repeat(it).as_bytes())
-        }),
-        ("http", "100 levels of nesting", 100, &|it| {
-            send(format!("{}0{}", r#"{"a":"#.repeat(it), "}".repeat(it)).as_bytes())
-        }),
-        ("http", "a million fields", 1_000_000, &otlp),
-        ("http", "idempotency key | 255 bytes", 255, &|it| {
-            post(
-                &node,
-                &format!("/topics/t Idempotency-Key: {}", "k".repeat(it)),
-                b"{}",
-            )
-        }),
-    ]);
-}
-
-#[test]
-#[ignore = "slow: `cargo tests` runs all tests"]
-fn uploads_to_the_console() {
-    let dir = tempfile::tempdir().unwrap();
-    let node = start(dir.path());
-    let path = |name| format!("/api/topics/t/file?action=add&name={name}");
-    // The file's size is that of a frame which the decoder skips, because parsing so much takes a debug build long.
-    let upload = |length: usize| {
-        let rows = zstd(b"a,b\n1,2\n", 8);
-        let skipped = u32::try_from(length - rows.len() - 8).unwrap();
-        let start = [&rows[..], b"\x50\x2a\x4d\x18", &skipped.to_le_bytes()].concat();
-        let mut file = vec![0; length];
-        file[..start.len()].copy_from_slice(&start);
-        post(&node, &path("a.csv.zst"), &file)
-    };
-    let before = node.peak_memory();
-    assert!(upload(256 * MIB + 1).is_some());
-    assert!(
-        node.peak_memory() < before + (100 << 20),
-        "a refused file isn't kept"
-    );
-    check(&[
-        ("console", "up to 256 MiB", 256 * MIB, &upload),
-        ("console", "unpack to at most 256 MiB", 256 * MIB, &|it| {
-            // The file is damaged either way.
-            post(&node, &path("a.parquet.zst"), &zstd(b"PAR1\x15\0", it))
-                .filter(|it| it.contains("256 MiB"))
-        }),
-    ]);
-    assert_eq!(
-        node.must("consume t --until-end").lines(),
-        [r#"{"a":1,"b":2}"#]
-    );
-}
-
-/// Returns the SQLSTATE of the first error.
-fn exchange(node: &Node, messages: &[(&[u8], &[u8])]) -> Option<String> {
-    let mut client = Client::log_in(node);
-    for (kind, body) in messages {
-        client.send(kind, body);
-    }
-    let responses = client.responses(b'Z');
-    let error = responses.split(' ').find(|it| it.starts_with('E'));
-    // An internal error or a crash isn't a refusal.
-    assert!(!matches!(error, Some("EXX000" | "E57P02")), "{responses}");
-    error.map(str::to_owned)
-}
-
-fn list(count: usize, between: &str, item: &dyn Fn(usize) -> String) -> String {
-    Vec::from_iter((0..count).map(item)).join(between)
-}
-
-#[test]
-#[ignore = "slow: `cargo tests` runs all tests"]
-fn the_port_for_postgresql() {
-    let dir = tempfile::tempdir().unwrap();
-    let node = start(dir.path());
-    let query = |text: String| exchange(&node, &[(b"Q", format!("{text}\0").as_bytes())]);
-    let prepare = |count| {
-        let all = Vec::from_iter((0..count).map(|at| format!("s{at}\0SELECT 1\0\0\0")));
-        let parses = all.iter().map(|it| (&b"P"[..], it.as_bytes()));
-        exchange(
-            &node,
-            &Vec::from_iter(parses.chain([(&b"S"[..], &b""[..])])),
-        )
-    };
-    check(&[
-        ("sql/psql", "statements or parameters | 1 MiB", MIB, &|it| {
-            query(format!("SELECT 1 /*{}*/", " ".repeat(it - 14)))
-        }),
-        ("sql/psql", "of a connection | 1000", 1000, &prepare),
-        (
-            "sql/psql",
-            "savepoints of a transaction | 256",
-            256,
-            &|it| {
-                query(format!(
-                    "BEGIN; {}",
-                    list(it, ";", &|at| format!("SAVEPOINT s{at}"))
-                ))
-            },
-        ),
-        ("sql/psql", "1664 columns", 1664, &|it| {
-            query(format!(
-                "SELECT {}",
-                list(it, ",", &|at| format!("1 AS c{at}"))
-            ))
-        }),
-        ("sql/psql", "a row | 8 MiB", 8 * MIB, &|it| {
-            query(format!("SELECT repeat('a', {it})"))
-        }),
-    ]);
-}
-
-#[test]
-#[ignore = "slow: `cargo tests` runs all tests"]
-fn statements() {
-    let dir = tempfile::tempdir().unwrap();
-    let node = start(dir.path());
-    let query = |text: String| exchange(&node, &[(b"Q", format!("{text}\0").as_bytes())]);
-    let functions = |depth: usize| {
-        let create = |at| match at {
-            0 => format!("CREATE FUNCTION f{depth}_0(n INT) RETURNS INT RETURN n"),
-            _ => format!(
-                "CREATE FUNCTION f{depth}_{at}(n INT) RETURNS INT RETURN f{depth}_{}(n)",
-                at - 1
-            ),
+    fn fault(&self, steps: &[&str], value: &str, refusal: &str) -> Option<String> {
+        let units = [(" KiB", 1 << 10), (" MiB", 1 << 20), ("", 1)];
+        let (number, unit) = units
+            .into_iter()
+            .find_map(|(name, unit)| Some((value.strip_suffix(name)?, unit)))?;
+        let limit = unit * number.replace([',', '>', '='], "").parse::<i64>().unwrap();
+        let attempt = |n| {
+            let mut steps = steps.iter();
+            steps.try_fold(String::new(), |_, step| self.step(step, n, refusal))
         };
-        query(format!(
-            "{}; SELECT f{depth}_{}(1)",
-            list(depth, ";", &create),
-            depth - 1
-        ))
+        match attempt(limit) {
+            Ok(output) if !output.contains(refusal) => {}
+            Ok(output) | Err(output) => return Some(format!("at the limit: {output}")),
+        }
+        let (Ok(output) | Err(output)) =
+            attempt(limit + if value.starts_with(">=") { -1 } else { 1 });
+        (!output.contains(refusal)).then(|| format!("beyond the limit: {output}"))
+    }
+
+    fn step(&self, step: &str, n: i64, refusal: &str) -> Outcome {
+        if let Some((word, step)) = step
+            .strip_prefix("until ")
+            .and_then(|it| it.split_once(' '))
+        {
+            let mut outcome = Ok(String::new());
+            until(step, || {
+                outcome = self.step(step, n, refusal);
+                let (Ok(output) | Err(output)) = &outcome;
+                output.contains(word) || output.contains(refusal)
+            });
+            return outcome;
+        }
+        let (head, input) = step.split_once(" <<< ").unwrap_or((step, ""));
+        let (head, input) = (expand(head, n), expand(input, n));
+        match head.split_once(' ').unwrap_or((&head, "")) {
+            ("psql", "") => psql::query(&self.node, &input),
+            ("GET" | "POST" | "PUT", _) => http::send(&self.node, &head, input.as_bytes()),
+            ("call", name) => {
+                let calls = [http::call, kafka::call, psql::call, files::call];
+                let n = usize::try_from(n).unwrap();
+                let outcome = calls.iter().find_map(|call| call(self, name, n));
+                outcome.expect(name)
+            }
+            _ => self.shell(&head, &input),
+        }
+    }
+
+    fn shell(&self, script: &str, input: &str) -> Outcome {
+        let mut shell = capped(
+            self.cap,
+            &format!("mainstem() {{ \"$BINARY\" \"$@\"; }} && {script}"),
+        );
+        let client = self.node.command(&[]);
+        shell.envs(client.get_envs().map(|it| (it.0, it.1.unwrap())));
+        shell.envs([("BINARY", BINARY), ("PASSWORD", PASSWORD)]);
+        shell.env("MAINSTEM_CONSOLE", self.node.url("console").unwrap());
+        shell.env("MAINSTEM_PSQL_URL", self.node.url("psql").unwrap());
+        shell.current_dir(&self.dir);
+        let done = run(shell, input);
+        let output = done.err + &done.out;
+        match done.code {
+            Some(0) => Ok(output),
+            Some(1..100) => Err(output),
+            crash => panic!("{script:.200}: {crash:?}: {output:.2000}"),
+        }
+    }
+}
+
+fn expand(template: &str, n: i64) -> String {
+    let template = template.replace("#n", &n.to_string()).replace('¶', "\n");
+    let mut pieces = template.split('«');
+    let mut text = pieces.next().unwrap().to_owned();
+    for piece in pieces {
+        let (item, after) = piece.split_once('»').unwrap();
+        let counted = item.rsplit_once('|');
+        let counted = counted.and_then(|(item, count)| Some((item, count.parse::<i64>().ok()?)));
+        let (item, count) = counted.unwrap_or((item, 0));
+        let count = if count > 0 { count } else { n + count };
+        if item.contains('#') {
+            let numbered = |at: i64| {
+                item.replace("#i", &at.to_string())
+                    .replace("#j", &(at + 1).to_string())
+            };
+            text.extend((0..count).map(numbered));
+        } else {
+            text += &item.repeat(count.try_into().unwrap());
+        }
+        text += after;
+    }
+    let Some((before, (filler, after))) = text
+        .split_once('‹')
+        .and_then(|it| Some((it.0, it.1.split_once('›')?)))
+    else {
+        return text;
     };
-    check(&[
-        ("sql/processes", "`x OR y OR z` | 500", 500, &|it| {
-            query(format!("SELECT true{}", " OR true".repeat(it)))
-        }),
-        (
-            "sql/processes",
-            "50, of which the statement itself uses two",
-            48,
-            &|it| query(format!("SELECT {}1{}", "abs(".repeat(it), ")".repeat(it))),
-        ),
-        ("sql/processes", "clauses of a query | 100", 100, &|it| {
-            query(format!(
-                "SELECT 1 FROM {}",
-                list(it, ",", &|at| format!("(SELECT 1) t{at}"))
-            ))
-        }),
-        ("sql/processes", "or `~` | 16 KiB", 16 << 10, &|it| {
-            query(format!("SELECT 'a' LIKE '{}%'", "a".repeat(it - 1)))
-        }),
-        (
-            "sql/processes",
-            "`approx_percentile_cont` | 10,000",
-            10_000,
-            &|it| {
-                query(format!(
-                    "SELECT approx_percentile_cont(0.5, {it}) WITHIN GROUP (ORDER BY a) FROM (VALUES (1)) t (a)"
-                ))
-            },
-        ),
-        ("sql/own-functions", "up to 16 deep", 16, &functions),
-        ("sql/nested", "steps of a path | 16", 16, &|it| {
-            query(format!(
-                "CREATE SOURCE deep{it} (a {}INT{})",
-                "ARRAY<".repeat(it),
-                " >".repeat(it)
-            ))
-        }),
-        ("sql/nested", "a field's name | 128", 128, &|it| {
-            query(format!(
-                "CREATE SOURCE named{it} (a ROW({} INT))",
-                "n".repeat(it)
-            ))
-        }),
-    ]);
+    let missing = usize::try_from(n).unwrap() - before.len() - after.len();
+    [before, &filler.repeat(missing), after].concat()
 }
 
 #[test]
 #[ignore = "slow: `cargo tests` runs all tests"]
-fn an_upload_may_take_longer_than_other_requests() {
-    let dir = tempfile::tempdir().unwrap();
-    let node = start(dir.path());
-    let path = "/api/topics/t/file?action=add&name=a.csv";
-    let mut upload = open(&node, &format!("{}a,b\n", head(path, 8)));
-    // This one begins later, and ends when its own deadline passes.
-    let _ = std::io::read_to_string(open(&node, &head("/topics/t", 8)));
-    upload.write_all(b"1,2\n").unwrap();
-    let response = std::io::read_to_string(upload).unwrap();
-    assert!(response.contains(r#""records":1"#), "{response}");
+fn the_kafka_port() {
+    Site::start(MEMORY_CAP, &[]).check(&(table("kafka") + &group_ranges()));
+}
+
+/// A row for each broker property that bounds a property of groups.
+fn group_ranges() -> String {
+    let row = |line: &str| {
+        let cells = Vec::from_iter(line.split(" | "));
+        let name = cells[0].strip_prefix("| `group.")?.strip_suffix('`')?;
+        let [kind, bound @ ("min" | "max"), rest] = Vec::from_iter(name.splitn(3, '.'))[..] else {
+            return None;
+        };
+        let rest = rest.replace("standby", "num.standby");
+        let (sign, value) = (
+            if bound == "min" { ">=" } else { "" },
+            cells[2].trim_matches('`'),
+        );
+        line.contains("group can set").then(|| {
+            let step = format!("mainstem config set --group g --dry-run {kind}.{rest}=#n");
+            format!("configuration :: {name} :: {sign}{value} :: INVALID_CONFIG\n  {step}\n")
+        })
+    };
+    let rows = Vec::from_iter(page("configuration").lines().filter_map(row));
+    assert!(rows.len() > 20, "{rows:?}");
+    rows.concat()
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn the_http_port() {
+    Site::start(MEMORY_CAP, &[]).check(&table("http"));
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn sql() {
+    Site::start(MEMORY_CAP, &[]).check(&table("sql"));
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn schemas_and_files() {
+    Site::start(MEMORY_CAP, &[]).check(&table("schemas"));
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn connectors() {
+    Site::start(MANY_STACKS, &["--files", "."]).check(&(table("connectors") + &option_ranges()));
+}
+
+/// Two rows for each option with a range. Validation connects to nothing.
+fn option_ranges() -> String {
+    let (mut rows, docs) = (
+        Vec::new(),
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs"),
+    );
+    for file in std::fs::read_dir(docs.join("connectors")).unwrap() {
+        let file = file.unwrap().path();
+        let name = file.file_stem().unwrap().to_str().unwrap();
+        let (class, prefix) = match name {
+            "transforms" => (
+                "file-sink",
+                r#"transforms":"a","transforms.a.type":"CallFunction","transforms.a."#,
+            ),
+            _ => (name, ""),
+        };
+        for line in page(&format!("connectors/{name}")).lines() {
+            let [option, range, ..] = Vec::from_iter(line.split(" | "))[..] else {
+                continue;
+            };
+            let range = range.split_once(" to ");
+            let Some((min, max)) = range.filter(|it| it.0.parse::<i64>().is_ok()) else {
+                continue;
+            };
+            let option = option.trim_matches(['|', ' ', '`']);
+            let class = match class {
+                "options" if option.starts_with("errors.") => "file-sink",
+                "options" => "file-source",
+                _ => class,
+            };
+            let body = format!(r##"{{"connector.class":"{class}","{prefix}{option}":"#n"}}"##);
+            let step = format!("PUT connect/connector-plugins/{class}/config/validate <<< {body}");
+            let row = |value| {
+                format!(
+                    "connectors/{name} :: `{option}` :: {value} :: from {min} to {max}\n  {step}\n"
+                )
+            };
+            rows.extend([format!(">={min}"), max.to_owned()].map(row));
+        }
+    }
+    assert!(rows.len() > 80, "{rows:?}");
+    rows.concat()
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn connections() {
+    Site::start(MANY_STACKS, &[]).check(&table("connections"));
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn connect_outlives_a_task_that_gets_no_memory_for_its_thread() {
+    let site = Site::start(MANY_STACKS, &["--files", "."]);
+    let list = || site.shell("mainstem connector list", "");
+    until("Connect", || list().is_ok());
+    let cap = (site.node.status("VmData:") << 10) + (100 << 20);
+    site.shell(
+        &format!("prlimit --pid {} --data={cap}", site.node.id()),
+        "",
+    )
+    .unwrap();
+    let create = "POST connect/connectors <<< {\"name\":\"a\",\"config\":{\"connector.class\":\"file-source\",\"file\":\"a\",\"topic\":\"a\"}}";
+    site.step(create, 0, "").unwrap();
+    let status = site.step("until FAILED GET connect/connectors/a/status", 0, "FAILED");
+    assert!(status.unwrap().contains("os error 11"));
+    list().unwrap();
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn users() {
+    Site::start(MANY_STACKS, &["--secure"]).check(&table("users"));
 }

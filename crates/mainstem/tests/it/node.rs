@@ -133,10 +133,11 @@ impl Node {
 
     /// A number from `/proc/PID/status`.
     pub(crate) fn status(&self, name: &str) -> u64 {
-        let path = format!("/proc/{}/status", self.child.id());
-        let status = std::fs::read_to_string(path).unwrap();
-        let line = status.lines().find(|line| line.starts_with(name)).unwrap();
-        line.split_whitespace().nth(1).unwrap().parse().unwrap()
+        status_of(self.id(), name)
+    }
+
+    pub(crate) fn id(&self) -> u32 {
+        self.child.id()
     }
 
     /// Its processes for SQL.
@@ -213,6 +214,12 @@ impl Node {
         assert_eq!(done.code, Some(0), "{arguments}: {done:?}");
         done
     }
+}
+
+pub(crate) fn status_of(process: u32, name: &str) -> u64 {
+    let status = std::fs::read_to_string(format!("/proc/{process}/status")).unwrap();
+    let line = status.lines().find(|line| line.starts_with(name)).unwrap();
+    line.split_whitespace().nth(1).unwrap().parse().unwrap()
 }
 
 fn entries(process: u32, folder: &str) -> impl Iterator<Item = DirEntry> + use<> {
