@@ -35,7 +35,8 @@ impl Dialect for Expected {
     }
 
     fn too_deep() -> Self {
-        Self("fewer levels")
+        const { assert!(Self::DEPTH_MAX == 100) };
+        Self("at most 100 levels")
     }
 }
 
