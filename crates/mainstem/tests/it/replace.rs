@@ -101,6 +101,20 @@ fn a_reader_that_the_user_cannot_see_prevents_it() {
 
 #[test]
 #[ignore = "slow: `cargo tests` runs all tests"]
+fn the_topic_of_a_view_is_not_replaced() {
+    let dir = tempfile::tempdir().unwrap();
+    let secured = start(dir.path());
+    load(&secured, "sales");
+    let views = "CREATE MATERIALIZED VIEW ann_v AS SELECT n FROM sales;
+        CREATE MATERIALIZED VIEW w WITH (topic = 'rows') AS SELECT n FROM sales";
+    succeeded(run(secured.admin("sql --wait"), views));
+    is_refused(&secured, "ann_v", OLD, "reads or fills it");
+    let done = run(secured.admin("produce rows --replace"), OLD);
+    assert!(done.err.contains("the rows of the view w"), "{done:?}");
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
 fn a_step_that_would_fail_after_the_deletion_prevents_it() {
     let dir = tempfile::tempdir().unwrap();
     let secured = start(dir.path());

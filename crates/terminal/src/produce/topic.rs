@@ -1,9 +1,12 @@
 //! Creates or empties the topic that gets the records.
 
-use mainstem_access::own_names::{COLUMNS_PROPERTY, job_of_group, purpose};
-use mainstem_client::{Cluster, ConfigTarget, DryRun, Renewal, when};
+use mainstem_access::own_names::{
+    COLUMNS_PROPERTY, DEFINITIONS_TOPIC, PREFIX, job_of_group, purpose,
+};
+use mainstem_client::{Cluster, ConfigTarget, DryRun, LogTable, Renewal, when};
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::compress::Codec;
+use serde_json::Value;
 
 use crate::limits::DRY_RUN_BATCH_BYTES;
 use crate::mistake::Mistake;
@@ -117,6 +120,12 @@ async fn plan(cluster: &Cluster, topic: &str) -> Result<Option<Renewal>, Mistake
     let Some(renewal) = Renewal::plan(cluster, topic, &[]).await? else {
         return Ok(None);
     };
+    if let Some(view) = view_of(cluster, topic).await? {
+        return Err(Mistake::with_hint(
+            format!("topic {topic} can't be replaced, because it has the rows of the view {view}"),
+            "load into another topic   ·   or drop the view first",
+        ));
+    }
     check_unread(cluster, topic).await?;
     // The new topic would lose the settings.
     if property(cluster, topic, "cleanup.policy").await.is_none() {
@@ -136,6 +145,29 @@ async fn plan(cluster: &Cluster, topic: &str) -> Result<Option<Renewal>, Mistake
         )),
         checked => Ok(checked.map(|()| Some(renewal))?),
     }
+}
+
+/// The view that writes its result to this topic. It would never write its unchanged rows again.
+async fn view_of(cluster: &Cluster, topic: &str) -> Result<Option<String>, Mistake> {
+    if cluster
+        .find_topic(DEFINITIONS_TOPIC)
+        .await
+        .is_ok_and(|it| it.is_none())
+    {
+        return Ok(None);
+    }
+    let Ok(definitions) = LogTable::open(cluster, DEFINITIONS_TOPIC).await else {
+        // Only admins may read them. A view and its topic have the same name by default, and the node checks the groups that are hidden.
+        let (groups, own) = (cluster.groups().await?, format!("{PREFIX}{topic}"));
+        return Ok((groups.iter().any(|it| it.group == own)).then(|| topic.to_owned()));
+    };
+    let writes = |it: Value| it["kind"] == "view" && it["schema"]["topic"] == topic;
+    Ok(definitions.read(|all| {
+        let found = all
+            .iter()
+            .find(|it| serde_json::from_slice(it.1).is_ok_and(writes));
+        found.map(|(name, _)| String::from_utf8_lossy(name).into_owned())
+    }))
 }
 
 /// Fails if the node, a view or a sink has read the topic. It would keep the old rows, and get the new ones too.
@@ -164,7 +196,7 @@ async fn check_unread(cluster: &Cluster, topic: &str) -> Result<(), Mistake> {
         }
     }
     if readers.is_empty() && cluster.has_hidden_readers(topic).await? {
-        readers.push("a view, sink or connector whose group you may not describe".to_owned());
+        readers.push("a view, sink or connector that reads or fills it, and whose group you may not describe".to_owned());
     }
     if readers.is_empty() {
         return Ok(());

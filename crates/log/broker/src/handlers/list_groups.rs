@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use mainstem_access::Operation::{Delete, Describe};
 use mainstem_access::Resource;
-use mainstem_access::own_names::{READERS_FILTER, job_of_group};
+use mainstem_access::own_names::{PREFIX, READERS_FILTER, job_of_group};
 use mainstem_coordinator::group::{GroupInput, GroupOverview, GroupReply};
 use mainstem_protocol::messages::list_groups_response::ListedGroup;
 use mainstem_protocol::messages::{ListGroupsRequest, ListGroupsResponse};
@@ -65,17 +65,20 @@ async fn visible_groups(
     Ok(listed.collect())
 }
 
-/// One entry without a name, if the caller can't see the positions of a job that has read the topic. Only a caller who may delete the topic can ask.
+/// One entry without a name, if the caller can't see the positions of a job that has read the topic, or has its name, as a view does. Only a
+/// caller who may delete the topic can ask.
 async fn hidden_readers(cx: &RequestContext, topic: &str) -> Result<Vec<ListedGroup>, ErrorCode> {
     cx.access.to(Delete).or_cluster(Delete).topic(topic)?;
-    let topic = Str::from(topic);
+    let (namesake, topic) = (format!("{PREFIX}{topic}"), Str::from(topic));
+    let all = cx.node.groups.ask_all(|id| GroupInput::List { id }).await?;
+    let namesake = groups_in(all).find(|it| *it.group == *namesake);
     let input = move |id| GroupInput::ListReaders {
         id,
         topic: topic.clone(),
     };
     let replies = cx.node.groups.ask_all(input).await?;
     let may_describe = cx.access.to(Describe);
-    let hidden = groups_in(replies).find(|it| {
+    let hidden = groups_in(replies).chain(namesake).find(|it| {
         job_of_group(&it.group).is_some() && !may_describe.allows(Resource::group(&it.group))
     });
     Ok(Vec::from_iter(hidden.map(|_| ListedGroup::default())))
