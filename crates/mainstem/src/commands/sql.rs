@@ -209,7 +209,7 @@ async fn patiently<T>(global: &Global, work: impl Future<Output = T>) -> T {
     }
     say(
         global,
-        "still waiting for views and sinks   ·   SHOW JOBS in another terminal says what they do   ·   Ctrl-C stops",
+        "still waiting for views, sinks or an open transaction   ·   SHOW JOBS in another terminal says what they do   ·   Ctrl-C stops",
     );
     work.await
 }

@@ -41,6 +41,8 @@ impl Overlap {
 
     /// Removes the tombstones of the rows that have a new record.
     pub(super) async fn spare_written(&mut self, all: &mut Vec<Outgoing>) -> Result<(), SqlError> {
+        // Nothing is deleted yet, so the user may interrupt this wait.
+        wait_until_visible(&self.user, &self.topic).await?;
         let rows = all.iter().map(|it| (row_of(it), None));
         let written = self.newest(&rows.collect()).await?;
         all.retain(|it| !written.contains_key(&row_of(it)));
