@@ -41,6 +41,8 @@ const CLOCK: Lines = Lines {
 const STAMP: &[u8] = b"stamp";
 const LATE: &[u8] = b"late";
 const LOSS: &[u8] = b"loss";
+/// The name of an input that was deleted and created again follows. The value is the id that it had first.
+const FIRST_ID: &[u8] = b"first id/";
 /// The name of a function follows.
 const SPENT: &[u8] = b"calls/";
 /// A cause of dead letters follows.
@@ -188,6 +190,24 @@ impl Ledger {
             Some(kept) => self.runtime.put(Bytes::from_static(LOSS), kept.into()),
             None => self.runtime.remove(Bytes::from_static(LOSS)),
         }
+    }
+
+    /// For each input, the id of the earliest topic with its name that the state has records from. Call it before the first commit.
+    pub(crate) fn first_ids(&mut self, topics: &BTreeMap<Str, Topic>) -> BTreeMap<String, String> {
+        let mut ids = BTreeMap::new();
+        for (name, topic) in topics {
+            let key = [FIRST_ID, name.as_bytes()].concat();
+            let mut positions = self.progress.positions.iter();
+            let gone =
+                positions.find(|it| it.topic == *name && it.topic_id != topic.id && it.next > 0);
+            if let Some(gone) = gone.filter(|_| self.runtime.get(&key).is_none()) {
+                let id = Bytes::copy_from_slice(gone.topic_id.as_bytes());
+                self.runtime.put(Bytes::from(key.clone()), id);
+            }
+            let id = self.runtime.get(&key).unwrap_or(topic.id.as_bytes());
+            ids.insert(name.to_string(), String::from_utf8_lossy(id).into_owned());
+        }
+        ids
     }
 
     pub(crate) fn spent(&self, function: &str) -> Spent {

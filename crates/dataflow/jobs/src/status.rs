@@ -57,6 +57,7 @@ pub struct Status {
     has_started: AtomicBool,
     is_filling: AtomicBool,
     dead_letters: Mutex<BTreeMap<String, u64>>,
+    input_ids: Mutex<BTreeMap<String, String>>,
     event_time: Mutex<Option<EventTime>>,
     problems: Mutex<Problems>,
     reconciled: Mutex<Option<Outcome>>,
@@ -84,6 +85,7 @@ impl Default for Status {
             has_started: AtomicBool::new(false),
             is_filling: AtomicBool::new(false),
             dead_letters: Mutex::default(),
+            input_ids: Mutex::default(),
             event_time: Mutex::default(),
             problems: Mutex::default(),
             reconciled: Mutex::default(),
@@ -176,6 +178,11 @@ impl Status {
     /// Dead letters by cause, since the job was created.
     pub fn dead_letters(&self) -> BTreeMap<String, u64> {
         lock(&self.dead_letters).clone()
+    }
+
+    /// The id that each input topic had when a view first read it. If it has another one now, the view can't be computed again.
+    pub fn input_ids(&self) -> BTreeMap<String, String> {
+        lock(&self.input_ids).clone()
     }
 
     /// `None` if the job doesn't follow event time.
@@ -413,6 +420,10 @@ impl Status {
 
     pub fn set_lag(&self, records: u64) {
         self.lag.store(records, Ordering::Relaxed);
+    }
+
+    pub(crate) fn set_input_ids(&self, ids: BTreeMap<String, String>) {
+        *lock(&self.input_ids) = ids;
     }
 
     pub(crate) fn set_event_time(&self, time: Option<EventTime>) {

@@ -134,6 +134,9 @@ async fn start<'a, W: Work>(
     let mut ledger = Ledger::read(log, job, W::HAS_STATE, status).await?;
     let intake = Intake::new(status);
     let topics = Inputs::find(log, job).await?;
+    if W::HAS_STATE {
+        status.set_input_ids(ledger.first_ids(&topics));
+    }
     let mut claimed = work.claim(&topics, &ledger).await?;
     for it in &claimed.positions {
         if let Some(topic) = topics.get(&it.topic).filter(|now| now.id == it.topic_id) {

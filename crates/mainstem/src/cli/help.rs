@@ -41,7 +41,9 @@ fn used(path: &str) -> &'static [&'static str] {
         "storage recover-quorum" => &["json", "quiet", "yes"],
         "cluster remove" | "topic" | "topic delete" | "group" | "group delete" | "group reset"
         | "txn" | "txn abort" | "user" | "user delete" | "acl" | "acl delete" | "config where"
-        | "produce" | "reconcile" | "redrive" => &["bootstrap", "timeout", "json", "quiet", "yes"],
+        | "produce" | "reconcile" | "redrive" | "sql" => {
+            &["bootstrap", "timeout", "json", "quiet", "yes"]
+        }
         "mirror" | "mirror failover" | "mirror reverse" | "mirror resync" | "mirror delete" => {
             &["bootstrap", "timeout", "json", "quiet", "yes"]
         }

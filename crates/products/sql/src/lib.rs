@@ -25,7 +25,7 @@ pub use define::disorder::Disorder;
 pub use define::free_insert_name;
 pub use jobs::flink::FlinkOptions;
 pub use jobs::owners::Owners;
-pub use jobs::report::{JobState, Report, TimeReport};
+pub use jobs::report::{JobState, ReplacedInputs, Report, TimeReport, replaced_inputs};
 pub use jobs::watch::{JobWatch, WatchedJob};
 pub use jobs::worker::{Reports, StateDisk, Worker, WorkerOptions};
 pub use mainstem_dialect::computed::parse;

@@ -9,6 +9,7 @@ use mainstem_protocol::ApiKey;
 use super::proxy::Step;
 use super::switches::with_worker;
 use super::{expire, rows, start};
+use crate::connect::until;
 use crate::node::{Node, run};
 use crate::secured::{fails, succeeded};
 use crate::sql_jobs::await_jobs;
@@ -84,6 +85,53 @@ fn an_apply_ends_the_replacement_of_one_that_has_crashed() {
         succeeded(run(apply("n * 100"), ""));
         assert_eq!(rows(node, SELECT), "300");
     });
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn rows_from_a_topic_that_was_created_again_need_consent_even_after_a_restart() {
+    let (data, dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (node, dir) = (start(data.path(), &[]), dir.path());
+    fill(&node, dir);
+    node.must("topic delete s --yes");
+    succeeded(node.run_with(&["produce", "s"], r#"{"k":"b","n":4}"#));
+    until("the new record", || rows(&node, SELECT) == "7");
+    node.kill();
+    let node = &start(data.path(), &[]);
+    rows(node, "RESTART v");
+    let apply = pipeline(node, dir, ("n * 10", "n"), "apply");
+    fails(apply, 1, &["topic s was deleted and created again"]);
+    let replace =
+        "CREATE OR REPLACE MATERIALIZED VIEW v AS SELECT k, max(n) AS n FROM s GROUP BY k";
+    let replace = node.command(&["sql", "-e", replace]);
+    fails(replace, 2, &["records that topic s no longer has"]);
+    assert_eq!(rows(node, SELECT), "7");
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_record_that_a_new_version_has_processed_is_not_redriven() {
+    let (data, dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (node, dir) = (&start(data.path(), &[]), dir.path());
+    let apply = |value| {
+        succeeded(run(
+            pipeline(node, dir, (value, "n"), "apply --allow-data-loss"),
+            "",
+        ))
+    };
+    fill(node, dir);
+    let drop = "DROP MATERIALIZED VIEW v CASCADE";
+    for before in ["SELECT 1", drop] {
+        let warning = apply("10 / (n - 1)").err;
+        assert!(
+            warning.contains("v has rejected 1 of its records"),
+            "{warning}"
+        );
+        rows(node, before);
+        apply("n");
+        node.must("redrive v --yes");
+        assert_eq!(rows(node, SELECT), "3");
+    }
 }
 
 #[test]

@@ -2,6 +2,9 @@
 
 use std::fmt::Write;
 
+use mainstem_client::{
+    Cluster, ClusterOptions, NewRecord, Outcome, TransactionalWriter, WriterOptions,
+};
 use mainstem_protocol::ApiKey;
 
 use super::{CHANGES, Victim, expire, rows, start};
@@ -266,6 +269,39 @@ fn a_delete_keeps_a_row_that_is_updated_meanwhile() {
     }]);
 }
 
+#[tokio::test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+async fn a_delete_sends_nothing_while_a_transaction_is_open() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = &start(dir.path(), &[]);
+    rows(
+        node,
+        "CREATE TABLE t (k BIGINT PRIMARY KEY, n INT); INSERT INTO t VALUES (1, 0)",
+    );
+    let options = ClusterOptions {
+        bootstrap: node.address.clone(),
+        ..ClusterOptions::default()
+    };
+    let (cluster, topic) = (Cluster::connect(options).await.unwrap(), "t".into());
+    let mut writer = TransactionalWriter::claim(&cluster, "other", WriterOptions::default())
+        .await
+        .unwrap();
+    let update = NewRecord::new(&topic, Some(b"1"), Some(br#"{"k":1,"n":2}"#));
+    writer.append(update).await.unwrap().await.unwrap();
+    // The proxy has its own runtime.
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            let command = node.command(&["sql", "-e", "DELETE FROM t WHERE n = 0"]);
+            let mut victim = Victim::start(node, command, &[ApiKey::ListOffsets, ApiKey::Produce]);
+            let mut looks = 0..100;
+            victim.hold(|it| it.api == ApiKey::Produce || looks.next().is_none());
+            assert!(looks.is_empty());
+        });
+    });
+    assert!(matches!(writer.commit().await, Outcome::Committed));
+    until("the update", || rows(node, "SELECT n FROM t") == "2");
+}
+
 #[test]
 #[ignore = "slow: `cargo tests` runs all tests"]
 fn a_delete_that_fails_or_crashes_spares_the_other_rows() {
@@ -354,9 +390,9 @@ fn a_new_version_that_rejects_more_records_asks_before_the_switch() {
     };
     let (question, select) = ("rejects 1 of the records", "SELECT n FROM v");
     // The old version has rejected the broken record too.
-    scene.rows(&replace("STRICT", "n * 2"));
-    let strict = node.command(&["sql", "-e", &replace("STRICT", "10 / (n - 1)")]);
-    fails(strict, 2, &[question, "zero"]);
+    scene.rows(&replace("CONFIRMED", "n * 2"));
+    let confirmed = node.command(&["sql", "-e", &replace("CONFIRMED", "10 / (n - 1)")]);
+    fails(confirmed, 2, &[question, "zero"]);
     assert_eq!(scene.rows(select), "6");
 
     let confirmed = succeeded(sql(node, &["--yes"], &replace("", "10 / (n - 1)")));

@@ -157,7 +157,7 @@ fn a_replacement_asks_again_if_its_input_expires_during_the_backfill() {
     let dir = tempfile::tempdir().unwrap();
     let node = scene(dir.path());
     let replace = VIEW
-        .replace("CREATE", "CREATE OR REPLACE STRICT")
+        .replace("CREATE", "CREATE OR REPLACE CONFIRMED")
         .replace("sum", "max");
     with_worker(&node, expiring(&node), || {
         let command = node.command(&["sql", "--wait", "-e", &replace]);

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use mainstem_monitor::alerts::RuleDefinition;
 use mainstem_schema::SchemaType;
-use mainstem_sql::Defined;
+use mainstem_sql::{Defined, ReplacedInputs};
 
 use super::manifest::{Applied, Properties};
 
@@ -22,6 +22,7 @@ pub(super) struct Observed {
     pub directory: PathBuf,
     /// The jobs that have a state topic or committed offsets.
     pub job_states: BTreeSet<String>,
+    pub replaced_inputs: ReplacedInputs,
     pub connectors: BTreeMap<String, Properties>,
     pub alerts: BTreeMap<String, RuleDefinition>,
     /// True for Apache Kafka.

@@ -1,6 +1,6 @@
 //! What workers tell about their jobs, in a compacted topic. Sessions, dashboards and alerts read it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_access::own_names;
 use mainstem_client::stored::{Version, field};
@@ -96,6 +96,9 @@ pub struct Report {
     /// The last scheduled comparison of its ends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reconciled: Option<Outcome>,
+    /// See [`Status::input_ids`].
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub input_ids: BTreeMap<String, String>,
 }
 
 /// Where a job is in event time.
@@ -189,6 +192,7 @@ impl Report {
             loss: status.loss(),
             is_filling: status.is_filling(),
             reconciled: status.reconciled(),
+            input_ids: status.input_ids(),
         }
     }
 }
@@ -212,6 +216,23 @@ pub(crate) async fn read_reports(
         });
         reports.collect()
     }))
+}
+
+/// Pairs of a view and an input topic that was deleted and created again after the view had read it.
+pub type ReplacedInputs = BTreeSet<(String, String)>;
+
+pub async fn replaced_inputs(cluster: &Cluster) -> Result<ReplacedInputs, SqlError> {
+    let (reports, mut replaced) = (read_reports(cluster, &mut None).await?, BTreeSet::new());
+    let topics = cluster.lineages().await?.into_iter();
+    let ids = BTreeMap::from_iter(topics.map(|it| (it.name, it.id)));
+    for (job, report) in reports {
+        for (topic, first) in report.input_ids {
+            if ids.get(&topic).is_some_and(|now| *now != first) {
+                replaced.insert((job.clone(), topic));
+            }
+        }
+    }
+    Ok(replaced)
 }
 
 /// Publishes the reports of a worker.

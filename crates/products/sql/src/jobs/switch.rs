@@ -151,7 +151,7 @@ impl Switch {
                     self.renewals(&steps, &after).await
                 };
                 match tokio::time::timeout(limit, drained).await {
-                    Ok(Ok(renewals)) => self.commit(&renewals).await?,
+                    Ok(Ok(renewals)) => self.commit(&steps, &renewals).await?,
                     // The old version must not stand still for long.
                     ended => {
                         self.enter(phase, Phase::Building).await?;

@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 
 use mainstem_client::{ClientError, Cluster, OffsetSpec};
 use mainstem_exec::topics::places;
+use mainstem_jobs::redrive::{self, Mailbox, Owner};
 use mainstem_jobs::{Job, Place};
 use mainstem_protocol::ErrorCode;
+use mainstem_syntax::error::SqlError;
 
 /// The offsets up to which queries see these topics now. A topic that doesn't exist has none.
 pub(crate) async fn ends(
@@ -56,4 +58,30 @@ pub(crate) async fn delete_topic(cluster: &Cluster, topic: &str) -> Result<(), C
         Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => Ok(()),
         deleted => deleted,
     }
+}
+
+/// The dead letters of a job that are neither redriven nor dismissed.
+pub(crate) async fn waiting_letters(
+    cluster: &Cluster,
+    job: &str,
+    topic: &str,
+) -> Result<u64, SqlError> {
+    let waiting = redrive::waiting(cluster, Owner::Job(job), topic).await;
+    waiting.map_err(|error| SqlError::new(error.to_string()))
+}
+
+/// Dismisses the dead letters of a view that has ended. Its next version reads their records again, so a redrive would count them twice.
+pub(crate) async fn dismiss_letters(
+    cluster: &Cluster,
+    view: &str,
+    topic: &str,
+) -> Result<(), SqlError> {
+    if cluster.find_topic(topic).await?.is_some()
+        && waiting_letters(cluster, view, topic).await? > 0
+        && let Some(mailbox) = Mailbox::open(cluster, topic).await?
+    {
+        let dismissed = redrive::settle(&mailbox, Owner::Job(view), true).await;
+        dismissed.map_err(|error| SqlError::new(error.to_string()))?;
+    }
+    Ok(())
 }

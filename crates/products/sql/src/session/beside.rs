@@ -16,7 +16,7 @@ use crate::catalog::definitions::next::{Built, Next, Phase, Shortfall, switch_jo
 use crate::catalog::definitions::{Catalog, Change, Definition};
 use crate::catalog::permission::{Refusal, check_drop};
 use crate::define::rebuild::Step;
-use crate::jobs::report::{JobState, Report};
+use crate::jobs::report::{JobState, ReplacedInputs, Report, replaced_inputs};
 use crate::jobs::{flink, switch};
 use crate::limits::{FLINK_FIRST_CONTACT, OBSTACLE_TIME_MAX};
 
@@ -254,8 +254,9 @@ async fn next_of(
         Initiator::Statement(Consent::Force) | Initiator::Pipeline(Consent::Force) => {
             (false, false)
         }
-        Initiator::Statement(Consent::Strict) | Initiator::Pipeline(Consent::Strict) => {
-            (true, losses(cluster, step, steps, all).await?.is_empty())
+        Initiator::Statement(Consent::Confirmed) | Initiator::Pipeline(Consent::Confirmed) => {
+            let expired = losses(cluster, step, (steps, all), &ReplacedInputs::new()).await?;
+            (true, expired.is_empty())
         }
         Initiator::Widening => (false, true),
     };
@@ -329,8 +330,8 @@ pub(super) fn is_built(topic: &str, steps: &[Step]) -> bool {
 pub(super) async fn losses(
     cluster: &Cluster,
     step: &Step,
-    steps: &[Step],
-    all: &Catalog,
+    (steps, all): (&[Step], &Catalog),
+    replaced: &ReplacedInputs,
 ) -> Result<Vec<String>, SqlError> {
     let (name, mut losses) = (&step.name, Vec::new());
     for rows in step
@@ -344,7 +345,8 @@ pub(super) async fn losses(
             continue;
         }
         let starts = cluster.offsets(&places, OffsetSpec::Earliest).await?;
-        if starts.values().any(|start| *start > 0) {
+        let is_replaced = replaced.contains(&(name.clone(), topic.clone()));
+        if is_replaced || starts.values().any(|start| *start > 0) {
             losses.push(format!(
                 "lose what {name} got from records that topic {topic} no longer has"
             ));
@@ -367,8 +369,9 @@ pub(super) async fn gaps(
     let (mut gaps, own) = (Vec::new(), |name: &str| {
         steps.iter().find(|it| it.name == name)
     });
+    let replaced = replaced_inputs(cluster).await?;
     for step in steps.iter().filter(|it| it.starts_over()) {
-        gaps.extend(losses(cluster, step, steps, all).await?);
+        gaps.extend(losses(cluster, step, (steps, all), &replaced).await?);
     }
     for step in steps.iter().filter(|it| it.query.is_some()) {
         let name = &step.name;

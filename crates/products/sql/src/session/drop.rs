@@ -125,10 +125,14 @@ impl Session {
         if let Some(next) = &found.next {
             switch::discard(&self.connected().await?.cluster, &name.text, next).await?;
         }
-        match found.is_job() {
-            true => self.remove_state(name).await,
-            false => Ok(()),
+        if found.is_job() {
+            self.remove_state(name).await?;
         }
+        if found.kind == Kind::View {
+            let cluster = &self.connected().await?.cluster;
+            traces::dismiss_letters(cluster, &name.text, &found.dead_letters).await?;
+        }
+        Ok(())
     }
 
     /// Deletes what a removed job has left: its report, its offsets and its state.

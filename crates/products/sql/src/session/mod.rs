@@ -116,7 +116,7 @@ pub struct Session {
     has_indexes: bool,
     checked: BTreeMap<String, lookup::Checked>,
     changed_rows: usize,
-    /// Whether the running statement has `STRICT` or `FORCE`.
+    /// Whether the running statement has `CONFIRMED` or `FORCE`.
     is_confirmed: bool,
     /// Whether a person can answer a question. Only then does a `CREATE` ask before it deletes a dropped view's rows that it can't compute
     /// again. Programs rely on `DROP` and `CREATE` to succeed.

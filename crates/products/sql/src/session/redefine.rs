@@ -12,6 +12,7 @@ use super::{Defined, Session};
 use crate::catalog::definitions::Catalog;
 use crate::catalog::definitions::next::Phase;
 use crate::define::rebuild::{self, Readers, Step};
+use crate::jobs::traces;
 
 impl Session {
     /// The names that a replacement of `root` would rebuild, once the `removed` ones are gone. It writes nothing.
@@ -46,11 +47,21 @@ impl Session {
         let steps = plan(root, changed, &all)?;
         let initiator = Initiator::Pipeline(match allows_loss {
             true => Consent::Force,
-            false => Consent::Strict,
+            false => Consent::Confirmed,
         });
+        let views = steps.iter().filter(|it| it.query.is_some());
+        let views = Vec::from_iter(views.map(|it| (it.name.clone(), it.new.dead_letters.clone())));
         let inferred = Inferred::default();
-        let rebuilt = self.rebuild(root, steps, (&all, &inferred), initiator);
-        Box::pin(rebuilt).await.map(drop)
+        Box::pin(self.rebuild(root, steps, (&all, &inferred), initiator)).await?;
+        let cluster = self.connected().await?.cluster.clone();
+        for (name, topic) in views {
+            if let count @ 1.. = traces::waiting_letters(&cluster, &name, &topic).await? {
+                let warning =
+                    format!("{name} has rejected {count} of its records; see topic {topic}");
+                self.warnings.push(warning);
+            }
+        }
+        Ok(())
     }
 
     /// Ends the replacements of these names. It cancels those that aren't switching yet, and waits for the others.

@@ -86,7 +86,7 @@ impl Session {
             let what = format!("replacing {}", name.text);
             return Err(ask_consent(&what, &effects, &create.text));
         }
-        let initiator = Initiator::Statement(consent.unwrap_or(Consent::Strict));
+        let initiator = Initiator::Statement(consent.unwrap_or(Consent::Confirmed));
         let done = self.rebuild(&name.text, steps, (&all, &inferred), initiator);
         let done = done.await?;
         let gaps = gaps.iter().map(|it| format!("the statement had to {it}"));
@@ -368,9 +368,9 @@ fn changed_meanwhile(name: &str) -> SqlError {
 /// `create` is the statement without `OR REPLACE`.
 pub(super) fn ask_consent(what: &str, effects: &[String], create: &str) -> SqlError {
     let message = format!("{what} will:\n  - {}", effects.join("\n  - "));
-    let hint = "nothing has changed yet; to confirm, write CREATE OR REPLACE STRICT, or CREATE OR REPLACE FORCE to also accept new DLQ records";
+    let hint = "nothing has changed yet; to confirm, write CREATE OR REPLACE CONFIRMED, or CREATE OR REPLACE FORCE to also accept new DLQ records";
     SqlError {
-        confirmed: Some(Consent::Strict.added_to(create).into()),
+        confirmed: Some(Consent::Confirmed.added_to(create).into()),
         ..SqlError::new(message).hint(hint)
     }
 }

@@ -20,6 +20,7 @@ use super::undeclared::Inferred;
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::define::proposal::for_rows;
 use crate::define::rebuild::{self, Readers, Step};
+use crate::jobs::report::replaced_inputs;
 use crate::jobs::worker::{Worker, WorkerOptions};
 use crate::limits::{WIDENING_RETRY, WIDENING_WAIT_MAX};
 
@@ -148,6 +149,7 @@ async fn plan(
         rebuild::plan(source, &[(&**source, new)].into(), all, Readers::Continued)?;
     (steps[0].new.owner, steps[0].new.is_inferred) = (old.owner.clone(), true);
     steps[0].new.left_out.clone_from(&old.left_out);
+    let replaced = replaced_inputs(cluster).await?;
     for step @ Step { name, .. } in &steps {
         let refuse = |cause: String| Err(SqlError::new(cause));
         if step.old.is_on_flink {
@@ -167,7 +169,10 @@ async fn plan(
                 "{name} depends on time, so a rebuild could change its rows"
             ));
         }
-        if let Some(loss) = losses(cluster, step, &steps, &after).await?.first() {
+        if let Some(loss) = losses(cluster, step, (&steps, &after), &replaced)
+            .await?
+            .first()
+        {
             return refuse(format!("a rebuild would {loss}"));
         }
     }

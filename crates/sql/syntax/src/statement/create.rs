@@ -66,7 +66,7 @@ pub(super) fn replace(
     since: impl Fn(Option<Place>, &Input<'_>) -> String,
 ) -> Result<Statement, SqlError> {
     input.expect("REPLACE")?;
-    let words = [("FORCE", Consent::Force), ("STRICT", Consent::Strict)];
+    let words = [("FORCE", Consent::Force), ("CONFIRMED", Consent::Confirmed)];
     let word = words.into_iter().find(|(word, _)| input.take(word));
     let start = input.place();
     if input.is_next("SINK") {

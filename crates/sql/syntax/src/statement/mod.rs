@@ -267,7 +267,7 @@ pub struct Parsed {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Consent {
     /// It confirms the losses that are known before the backfill.
-    Strict,
+    Confirmed,
     /// It also accepts those that the backfill finds.
     Force,
 }
@@ -276,7 +276,7 @@ impl Consent {
     /// Adds `OR REPLACE` and this word to the text of a `CREATE`.
     pub fn added_to(self, create: &str) -> String {
         let word = match self {
-            Self::Strict => "STRICT",
+            Self::Confirmed => "CONFIRMED",
             Self::Force => "FORCE",
         };
         let rest = create.get("CREATE".len()..).unwrap_or_default();

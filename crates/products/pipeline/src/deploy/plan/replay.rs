@@ -64,7 +64,7 @@ impl<'a> Planner<'a> {
                 continue;
             }
             if input.kind != Kind::View || self.keeps(&input.name) {
-                if let Some(gap) = self.gap(input) {
+                if let Some(gap) = self.gap(job, input) {
                     return Some(gap);
                 }
             } else if !self.has_results(input) {
@@ -75,10 +75,13 @@ impl<'a> Planner<'a> {
     }
 
     /// Why an input no longer has all of its rows.
-    fn gap(&self, input: &Defined) -> Option<String> {
+    fn gap(&self, job: &Defined, input: &Defined) -> Option<String> {
         let rows = input.schema.as_ref()?;
-        let name = &rows.topic;
+        let (name, replaced) = (&rows.topic, &self.cluster.replaced_inputs);
         match self.cluster.topics.get(name) {
+            _ if replaced.contains(&(job.name.clone(), name.clone())) => {
+                Some(format!("topic {name} was deleted and created again"))
+            }
             None if self.earlier_rows(Some(&input.name)).is_none() => None,
             None => Some(format!("topic {name} starts empty")),
             Some(topic) if topic.is_truncated && topic.has_policy("delete") => {

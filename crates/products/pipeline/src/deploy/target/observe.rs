@@ -45,6 +45,7 @@ impl Target {
             topics: self.topics(&scope, &all_topics).await?,
             definitions: session.defined().await?,
             sink_directories: session.sink_directories().await?,
+            replaced_inputs: mainstem_sql::replaced_inputs(&self.cluster).await?,
             connectors: self.connectors(&scope).await?,
             alerts: rules
                 .into_iter()

@@ -18,8 +18,18 @@ impl Switch {
     /// Passes the point of no return.
     pub(super) async fn commit(
         &mut self,
+        steps: &[Step<'_>],
         renewals: &BTreeMap<String, Vec<Renewal>>,
     ) -> Result<(), SqlError> {
+        // After the handover, the letters of both versions can't be told apart.
+        for &(name, old, next) in steps {
+            let mut renewed = renewals.get(name).into_iter().flatten();
+            if next.built == Some(Built::beside(name))
+                && renewed.all(|it| it.topic != old.dead_letters)
+            {
+                traces::dismiss_letters(&self.cluster, name, &old.dead_letters).await?;
+            }
+        }
         let now = when::now_ms();
         self.change(Phase::Draining, |name, old| {
             let mut new = old.in_phase(Some(Phase::Switching), now);
