@@ -29,7 +29,7 @@ fn start() -> io::Result<Handle> {
     let serve = move || match Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => {
             let _ = built.send(Ok(runtime.handle().clone()));
-            runtime.block_on(std::future::pending())
+            runtime.block_on(std::future::pending::<()>());
         }
         Err(error) => drop(built.send(Err(error))),
     };

@@ -68,6 +68,14 @@ enum Finding {
     Repeated,
 }
 
+/// The rows and keys that may be right or wrong.
+#[derive(Clone, Copy, Default)]
+struct Unjudged {
+    unrecorded: u64,
+    foreign: u64,
+    disputed: u64,
+}
+
 pub(super) async fn all(tally: Tally, mut rules: Rules) -> Result<Outcome, Error> {
     for table in tally
         .tables
@@ -83,7 +91,7 @@ pub(super) async fn all(tally: Tally, mut rules: Rules) -> Result<Outcome, Error
             .iter()
             .map(|it| !rules.unchecked.contains_key(&it.name)),
     );
-    let (mut outcome, mut unrecorded, mut foreign, mut disputed) = (Outcome::default(), 0, 0, 0);
+    let (mut outcome, mut unjudged) = (Outcome::default(), Unjudged::default());
     let mut keys: HashMap<(usize, Box<[u8]>), Key> = HashMap::new();
     for bucket in 0..PRINT_BUCKETS {
         tally.visit(bucket, &mut |entry| {
@@ -105,9 +113,11 @@ pub(super) async fn all(tally: Tally, mut rules: Rules) -> Result<Outcome, Error
         for ((table, name), key) in keys.drain() {
             let table = &tally.tables[table];
             match key.judge(table.is_in_flight) {
-                Finding::Unrecorded(rows) if rules.strangers.is_some() => unrecorded += rows,
-                Finding::OnlyInLog if rules.other_source.is_some() => foreign += 1,
-                Finding::Disputed => disputed += 1,
+                Finding::Unrecorded(rows) if rules.strangers.is_some() => {
+                    unjudged.unrecorded += rows;
+                }
+                Finding::OnlyInLog if rules.other_source.is_some() => unjudged.foreign += 1,
+                Finding::Disputed => unjudged.disputed += 1,
                 finding => note(
                     &mut outcome,
                     (table, &name, &key),
@@ -119,6 +129,12 @@ pub(super) async fn all(tally: Tally, mut rules: Rules) -> Result<Outcome, Error
         tokio::task::yield_now().await;
     }
     outcome.listed.sort();
+    outcome.unchecked.extend(reasons(rules, unjudged));
+    Ok(outcome)
+}
+
+/// Why the result is inconclusive.
+fn reasons(rules: Rules, unjudged: Unjudged) -> Vec<String> {
     let tables = rules.unchecked.iter();
     let tables = tables.map(|(table, why)| format!("{table}: {why}"));
     let other_source = rules
@@ -127,20 +143,23 @@ pub(super) async fn all(tally: Tally, mut rules: Rules) -> Result<Outcome, Error
     let doubts = [
         (
             "rows without a record in their topic",
-            unrecorded,
+            unjudged.unrecorded,
             rules.strangers,
         ),
-        ("rows that only the topics have", foreign, other_source),
+        (
+            "rows that only the topics have",
+            unjudged.foreign,
+            other_source,
+        ),
         (
             "keys whose newest row is unknown",
-            disputed,
+            unjudged.disputed,
             Some(DISPUTED.to_owned()),
         ),
     ];
     let doubts = doubts.into_iter().filter(|(_, count, _)| *count > 0);
     let doubts = doubts.filter_map(|(what, count, why)| Some(format!("{what}: {count}; {}", why?)));
-    outcome.unchecked.extend(tables.chain(doubts));
-    Ok(outcome)
+    tables.chain(doubts).collect()
 }
 
 fn note(
