@@ -10,7 +10,7 @@ use crate::{ClientError, Cluster, ConfigChange, NewTopic};
 use mainstem_protocol::ErrorCode;
 use serde::{Deserialize, Serialize};
 
-/// How long a node may lag behind a deletion or a creation, and how often to check.
+/// How long a node may take to show a deletion or a creation, and how often to check.
 const LAG_MAX: Duration = Duration::from_secs(5);
 const LAG_CHECK: Duration = Duration::from_millis(10);
 

@@ -47,7 +47,7 @@ pub(super) enum Operation {
     PutSchema(SchemaSpec),
     DeleteSubject,
     Define(Box<Defined>),
-    /// Replaces a definition and its readers, of which these have new statements.
+    /// Replaces a definition and its readers. The list has those whose statements have changed.
     Redefine(Vec<Defined>),
     /// Removes a definition if it exists, and then its job's state.
     Undefine,
