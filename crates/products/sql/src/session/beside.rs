@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use mainstem_client::{Cluster, OffsetSpec, when};
 use mainstem_rows::schema::TopicSchema;
 use mainstem_syntax::error::SqlError;
-use mainstem_syntax::statement::{Consent, Name};
+use mainstem_syntax::statement::{Name, ReplaceConsent};
 
 use super::replace::{changed_settings, check_inputs_unchanged};
 use super::store::new_sources;
@@ -38,9 +38,9 @@ impl Hindered {
 /// Who starts a replacement. That decides which losses stop it before the switch.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Initiator {
-    Statement(Consent),
+    Statement(ReplaceConsent),
     /// It keeps the old dead letters, because its plan doesn't list them.
-    Pipeline(Consent),
+    Pipeline(ReplaceConsent),
     /// The old version stands before the record that needs wider columns, so their dead letters can't be compared.
     Widening,
 }
@@ -251,10 +251,10 @@ async fn next_of(
     }
     let (must_process_all, must_read_all) = match initiator {
         _ if step.query.is_none() => (false, false),
-        Initiator::Statement(Consent::Force) | Initiator::Pipeline(Consent::Force) => {
-            (false, false)
-        }
-        Initiator::Statement(Consent::Confirmed) | Initiator::Pipeline(Consent::Confirmed) => {
+        Initiator::Statement(ReplaceConsent::Force)
+        | Initiator::Pipeline(ReplaceConsent::Force) => (false, false),
+        Initiator::Statement(ReplaceConsent::Confirmed)
+        | Initiator::Pipeline(ReplaceConsent::Confirmed) => {
             let expired = losses(cluster, step, (steps, all), &ReplacedInputs::new()).await?;
             (true, expired.is_empty())
         }
@@ -282,7 +282,11 @@ fn objection(root: &str, steps: &[(&str, &Definition, &Next)]) -> Option<SqlErro
     }
     let own = steps.iter().find(|(name, ..)| *name == root);
     Some(SqlError {
-        confirmed: own.map(|it| Consent::Force.added_to(&it.2.definition.statement).into()),
+        confirmed: own.map(|it| {
+            ReplaceConsent::Force
+                .added_to(&it.2.definition.statement)
+                .into()
+        }),
         ..error.hint("the old version runs on; to accept that, write CREATE OR REPLACE FORCE")
     })
 }

@@ -2,7 +2,7 @@
 
 use mainstem_dialect::computed::parse;
 use mainstem_syntax::error::SqlError;
-use mainstem_syntax::statement::{Consent, Statement};
+use mainstem_syntax::statement::{ReplaceConsent, Statement};
 
 use super::beside::Initiator;
 use super::declared::unplaced;
@@ -46,8 +46,8 @@ impl Session {
         let all = self.catalog().await?;
         let steps = plan(root, changed, &all)?;
         let initiator = Initiator::Pipeline(match allows_loss {
-            true => Consent::Force,
-            false => Consent::Confirmed,
+            true => ReplaceConsent::Force,
+            false => ReplaceConsent::Confirmed,
         });
         let views = steps.iter().filter(|it| it.query.is_some());
         let views = Vec::from_iter(views.map(|it| (it.name.clone(), it.new.dead_letters.clone())));

@@ -8,7 +8,7 @@ use mainstem_dialect::meaning::cautions;
 use mainstem_exec::topics;
 use mainstem_rows::schema::identifier;
 use mainstem_syntax::error::SqlError;
-use mainstem_syntax::statement::{Consent, Kind, Parsed, Statement, same_text};
+use mainstem_syntax::statement::{Kind, Parsed, ReplaceConsent, Statement, same_text};
 
 use super::beside::{Initiator, gaps, is_built, new_rows};
 use super::hiding::check_new_name;
@@ -25,7 +25,7 @@ impl Session {
     pub(super) async fn replace(
         &mut self,
         create: &Parsed,
-        consent: Option<Consent>,
+        consent: Option<ReplaceConsent>,
     ) -> Result<Option<Outcome>, SqlError> {
         let all = self.connected().await?.definitions.catalog().await?;
         let shown = visible(&self.rights, all.clone());
@@ -86,7 +86,7 @@ impl Session {
             let what = format!("replacing {}", name.text);
             return Err(ask_consent(&what, &effects, &create.text));
         }
-        let initiator = Initiator::Statement(consent.unwrap_or(Consent::Confirmed));
+        let initiator = Initiator::Statement(consent.unwrap_or(ReplaceConsent::Confirmed));
         let done = self.rebuild(&name.text, steps, (&all, &inferred), initiator);
         let done = done.await?;
         let gaps = gaps.iter().map(|it| format!("the statement had to {it}"));
@@ -370,7 +370,7 @@ pub(super) fn ask_consent(what: &str, effects: &[String], create: &str) -> SqlEr
     let message = format!("{what} will:\n  - {}", effects.join("\n  - "));
     let hint = "nothing has changed yet; to confirm, write CREATE OR REPLACE CONFIRMED, or CREATE OR REPLACE FORCE to also accept new DLQ records";
     SqlError {
-        confirmed: Some(Consent::Confirmed.added_to(create).into()),
+        confirmed: Some(ReplaceConsent::Confirmed.added_to(create).into()),
         ..SqlError::new(message).hint(hint)
     }
 }

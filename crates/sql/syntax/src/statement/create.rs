@@ -15,7 +15,7 @@ use super::connector::{self, Connector};
 use super::input::Input;
 use super::options::{Options, option_value};
 use super::type_names::column_type;
-use super::{Consent, Function, Name, Parsed, Statement, WatermarkClause};
+use super::{Function, Name, Parsed, ReplaceConsent, Statement, WatermarkClause};
 use crate::error::{Fault, Place, SqlError};
 use crate::limits::COMPUTED_COLUMNS_MAX;
 
@@ -66,7 +66,10 @@ pub(super) fn replace(
     since: impl Fn(Option<Place>, &Input<'_>) -> String,
 ) -> Result<Statement, SqlError> {
     input.expect("REPLACE")?;
-    let words = [("FORCE", Consent::Force), ("CONFIRMED", Consent::Confirmed)];
+    let words = [
+        ("FORCE", ReplaceConsent::Force),
+        ("CONFIRMED", ReplaceConsent::Confirmed),
+    ];
     let word = words.into_iter().find(|(word, _)| input.take(word));
     let start = input.place();
     if input.is_next("SINK") {

@@ -94,7 +94,7 @@ pub enum Statement {
     Replace {
         /// The statement without these words.
         create: Box<Parsed>,
-        consent: Option<Consent>,
+        consent: Option<ReplaceConsent>,
     },
     /// `INSERT INTO ... VALUES`
     InsertValues {
@@ -265,14 +265,14 @@ pub struct Parsed {
 
 /// The word that confirms a `CREATE OR REPLACE`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Consent {
+pub enum ReplaceConsent {
     /// It confirms the losses that are known before the backfill.
     Confirmed,
     /// It also accepts those that the backfill finds.
     Force,
 }
 
-impl Consent {
+impl ReplaceConsent {
     /// Adds `OR REPLACE` and this word to the text of a `CREATE`.
     pub fn added_to(self, create: &str) -> String {
         let word = match self {
