@@ -286,6 +286,22 @@ impl Cluster {
         })
     }
 
+    /// Like [`Self::find_topic`] for each name. If all topics exist, that takes one request.
+    pub(crate) async fn find_topics(&self, names: &[Str]) -> Result<Vec<TopicDetail>, ClientError> {
+        let mut found = Vec::new();
+        let response = self.refresh(Some(names.to_vec()), false).await?;
+        for topic in response.topics {
+            let is_missing = topic.error_code == ErrorCode::UnknownTopicOrPartition.code();
+            match &topic.name {
+                _ if topic.error_code == 0 => found.push(detail(topic)),
+                Some(_) if is_missing && self.is_lone() => {}
+                Some(name) => found.extend(self.find_topic(name).await?),
+                None => {}
+            }
+        }
+        Ok(found)
+    }
+
     /// A topic's configuration: name, value, and whether it is the default.
     pub async fn topic_config(
         &self,

@@ -25,6 +25,9 @@ use crate::{ClientError, ClusterOptions, Security};
 use futures::future::BoxFuture;
 use metadata::{Metadata, partition_of};
 
+/// Where a coordinator is, once it has been found.
+pub(crate) type KnownAddress = Arc<Mutex<Option<String>>>;
+
 #[derive(Debug)]
 struct Inner {
     options: Arc<ClusterOptions>,
@@ -34,6 +37,8 @@ struct Inner {
     lane: Arc<Lane>,
     /// See [`Cluster::find_lineage`]: each topic's id with its lineage, by its name.
     lineages: Mutex<HashMap<String, (String, String)>>,
+    /// The group of the last request, and the address of its coordinator. A job commits the offsets of one group again and again.
+    last_group: Mutex<Option<(Str, KnownAddress)>>,
     runtime: Handle,
 }
 
@@ -126,6 +131,7 @@ impl Cluster {
                 metadata: Mutex::default(),
                 throttled_until: Mutex::default(),
                 lineages: Mutex::default(),
+                last_group: Mutex::default(),
                 runtime: Handle::current(),
             };
             let cluster = Self {
@@ -191,6 +197,13 @@ impl Cluster {
         &self,
     ) -> std::sync::MutexGuard<'_, HashMap<String, (String, String)>> {
         lock(&self.inner.lineages)
+    }
+
+    pub(crate) fn coordinator_address(&self, group: &Str) -> KnownAddress {
+        let mut last = lock(&self.inner.last_group);
+        last.take_if(|(last, _)| last != group);
+        let (_, address) = last.get_or_insert_with(|| (group.clone(), KnownAddress::default()));
+        address.clone()
     }
 
     /// True if the cluster has never listed a second broker.

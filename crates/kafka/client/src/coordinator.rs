@@ -1,6 +1,6 @@
 //! The coordinator of a group or of a transactional id: finds it, and finds it again after it has moved.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -8,6 +8,7 @@ use mainstem_protocol::messages::FindCoordinatorRequest;
 use mainstem_protocol::{ErrorCode, Request, Str};
 use mainstem_stdx::lock;
 
+use crate::cluster::KnownAddress;
 use crate::connection::{Connection, Terms};
 use crate::pool::Connections;
 use crate::{ClientError, Cluster};
@@ -28,7 +29,7 @@ pub(crate) struct Coordinator {
     connections: Option<Arc<Connections>>,
     key_type: KeyType,
     key: Str,
-    address: Mutex<Option<String>>,
+    address: KnownAddress,
 }
 
 impl Coordinator {
@@ -42,7 +43,15 @@ impl Coordinator {
             connections,
             key_type,
             key,
-            address: Mutex::default(),
+            address: KnownAddress::default(),
+        }
+    }
+
+    /// The coordinator of a group, for quick requests. It shares the address with the previous one of that group.
+    pub(crate) fn of_group(cluster: &Cluster, group: Str) -> Self {
+        Self {
+            address: cluster.coordinator_address(&group),
+            ..Self::new(cluster, None, (KeyType::Group, group))
         }
     }
 

@@ -21,7 +21,7 @@ use mainstem_protocol::{ErrorCode, Request, Str};
 use crate::admin::check;
 use crate::cluster::retry;
 use crate::connection::Terms;
-use crate::coordinator::{Coordinator, KeyType};
+use crate::coordinator::Coordinator;
 use crate::epochs::Epochs;
 use crate::{ClientError, Cluster, Commits, GroupIdentity, GroupKind};
 
@@ -144,10 +144,6 @@ impl Cluster {
     }
 
     /// The coordinator of a group, for quick requests.
-    fn group(&self, group: &str) -> Coordinator {
-        Coordinator::new(self, None, (KeyType::Group, Str::from(group)))
-    }
-
     /// Asks the coordinator of a group, again while it loads or has moved. `code` extracts the error code of a response.
     pub(crate) async fn ask_coordinator<R: Request>(
         &self,
@@ -155,7 +151,7 @@ impl Cluster {
         request: impl Fn(i16) -> R,
         code: impl Fn(&R::Response) -> i16,
     ) -> Result<(R::Response, String), ClientError> {
-        let coordinator = self.group(group);
+        let coordinator = Coordinator::of_group(self, Str::from(group));
         let attempt = || async {
             let (response, address) = coordinator.exchange(Terms::default(), &request).await?;
             let refusal = ErrorCode::from_code(code(&response));

@@ -104,6 +104,21 @@ impl Cluster {
         }))
     }
 
+    /// The same for many topics at once. Those that don't exist are left out.
+    pub fn find_lineages<'a>(
+        &'a self,
+        names: &'a [Str],
+    ) -> BoxFuture<'a, Result<Vec<TopicDetail>, ClientError>> {
+        Box::pin(retry(self.deadline(), move || async move {
+            if names.is_empty() {
+                return Ok(Vec::new());
+            }
+            let mut topics = self.find_topics(names).await?;
+            self.trace(&mut topics).await?;
+            Ok(topics)
+        }))
+    }
+
     /// The same for [`Self::topics`].
     pub fn lineages(&self) -> BoxFuture<'_, Result<Vec<TopicDetail>, ClientError>> {
         Box::pin(retry(self.deadline(), move || async move {

@@ -155,6 +155,7 @@ pub struct Consumer {
     positions: BTreeMap<Place, i64>,
     epochs: BTreeMap<Place, i32>,
     boundaries: BTreeMap<Place, Boundary>,
+    gaps: BTreeMap<Place, i64>,
     ready: VecDeque<Ready>,
     /// The records of all that is ready, in one list, so that `poll` copies none.
     records: VecDeque<Record>,
@@ -191,6 +192,7 @@ impl Consumer {
             positions: BTreeMap::new(),
             epochs: BTreeMap::new(),
             boundaries: BTreeMap::new(),
+            gaps: BTreeMap::new(),
             ready: VecDeque::new(),
             records: VecDeque::new(),
             usual_count: 0,
@@ -299,6 +301,11 @@ impl Consumer {
         &self.epochs
     }
 
+    /// The offset after the last batch of each partition in or before which offsets were missing. Compaction leaves such gaps.
+    pub fn gaps(&self) -> &BTreeMap<(Str, i32), i64> {
+        &self.gaps
+    }
+
     /// How far `poll` has returned whole transactions of a partition, since the last `seek`. Later records may belong to a transaction
     /// whose end comes with another call.
     pub(crate) fn boundary(&self, place: &(Str, i32)) -> Option<i64> {
@@ -388,10 +395,15 @@ impl Consumer {
             if bytes >= POLL_BYTES {
                 break None;
             }
-            let (count, left) = (records.len(), chunk.len());
+            let (count, left, position) = (records.len(), chunk.len(), chunk.position);
             match chunk.next_batch(&mut records, self.shared.options.unpack_bytes_max) {
                 Ok(Some(header)) => {
                     epoch = header.leader_epoch;
+                    if header.base_offset > position
+                        || header.record_count <= header.last_offset_delta
+                    {
+                        self.gaps.insert(chunk.place.clone(), header.next_offset());
+                    }
                     if let Some(boundary) = &mut boundary {
                         boundary.pass(&header, records.len() > count);
                     }

@@ -7,6 +7,7 @@
 mod abandoned;
 mod end;
 mod error;
+mod offsets;
 mod positions;
 mod requests;
 
@@ -14,10 +15,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use mainstem_protocol::Str;
 use mainstem_protocol::batch::BatchBuilder;
 use mainstem_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 use mainstem_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
+use mainstem_protocol::{ErrorCode, Str};
 
 use crate::cluster::retry;
 use crate::connection::Terms;
@@ -87,6 +88,8 @@ pub struct TransactionalWriter {
     /// Partitions and groups that the coordinator knows. Needed for old transactions only.
     known_partitions: BTreeSet<(Str, i32)>,
     known_groups: BTreeSet<Str>,
+    /// For each partition, a record of the last run that [`Self::append_all`] has added, and the records from that one on.
+    last_runs: BTreeMap<(Str, i32), (Delivery, u64)>,
     /// Why the transaction must be aborted, apart from what the producer reports.
     failure: Option<TransactionError>,
     /// Why the outcome of the last commit stays unknown, after another writer has claimed the id.
@@ -111,52 +114,66 @@ impl TransactionalWriter {
         options: WriterOptions,
     ) -> BoxFuture<'a, Result<Self, TransactionError>> {
         Box::pin(async move {
-            let id = Str::from(id);
-            let connections = cluster.transaction_connections();
-            let key = (KeyType::Transaction, id.clone());
-            let coordinator = Coordinator::new(cluster, Some(connections.clone()), key);
             let unknown = Identity { id: -1, epoch: -1 };
-            let identity = claim(
-                &coordinator,
-                (&id, options.timeout),
-                unknown,
-                cluster.deadline(),
-            );
-            let identity = identity.await?;
-            let connection = retry(cluster.deadline(), || coordinator.connection()).await?;
-            let is_v2 = connection.has_transactions_v2();
-            let producer_options = ProducerOptions {
-                acks: -1,
-                idempotent: true,
-                ..options.producer
-            };
-            // The version of Produce decides which kind of transaction it belongs to.
-            let up_to = if is_v2 { i16::MAX } else { 11 };
-            let transaction = Some((id.clone(), up_to));
-            Ok(Self {
-                producer: Producer::start(
-                    cluster,
-                    connections.clone(),
-                    producer_options,
-                    transaction,
-                ),
-                connections,
-                id,
-                cluster: cluster.clone(),
-                options,
-                coordinator,
-                groups: BTreeMap::new(),
-                identity,
-                is_v2,
-                phase: Phase::Idle,
-                has_begun: false,
-                began_at: Instant::now(),
-                known_partitions: BTreeSet::new(),
-                known_groups: BTreeSet::new(),
-                failure: None,
-                unknown: None,
-                needs_epoch: false,
-            })
+            Self::open(cluster, Str::from(id), options, unknown).await
+        })
+    }
+
+    /// Continues on other connections, between two transactions. Unlike a claim, this fails if another writer has claimed the id.
+    pub async fn move_to(&mut self, cluster: &Cluster) -> Result<(), TransactionError> {
+        let moved = Self::open(cluster, self.id.clone(), self.options, self.identity);
+        *self = match Box::pin(moved).await {
+            Err(error) if is_fenced(error.code()) => return Err(self.fenced()),
+            moved => moved?,
+        };
+        Ok(())
+    }
+
+    async fn open(
+        cluster: &Cluster,
+        id: Str,
+        options: WriterOptions,
+        previous: Identity,
+    ) -> Result<Self, TransactionError> {
+        let connections = cluster.transaction_connections();
+        let key = (KeyType::Transaction, id.clone());
+        let coordinator = Coordinator::new(cluster, Some(connections.clone()), key);
+        let identity = claim(
+            &coordinator,
+            (&id, options.timeout),
+            previous,
+            cluster.deadline(),
+        );
+        let identity = identity.await?;
+        let connection = retry(cluster.deadline(), || coordinator.connection()).await?;
+        let is_v2 = connection.has_transactions_v2();
+        let producer_options = ProducerOptions {
+            acks: -1,
+            idempotent: true,
+            ..options.producer
+        };
+        // The version of Produce decides which kind of transaction it belongs to.
+        let up_to = if is_v2 { i16::MAX } else { 11 };
+        let transaction = Some((id.clone(), up_to));
+        Ok(Self {
+            producer: Producer::start(cluster, connections.clone(), producer_options, transaction),
+            connections,
+            id,
+            cluster: cluster.clone(),
+            options,
+            coordinator,
+            groups: BTreeMap::new(),
+            identity,
+            is_v2,
+            phase: Phase::Idle,
+            has_begun: false,
+            began_at: Instant::now(),
+            known_partitions: BTreeSet::new(),
+            known_groups: BTreeSet::new(),
+            last_runs: BTreeMap::new(),
+            failure: None,
+            unknown: None,
+            needs_epoch: false,
         })
     }
 
@@ -193,6 +210,7 @@ impl TransactionalWriter {
         self.producer.begin(self.identity);
         self.known_partitions.clear();
         self.known_groups.clear();
+        self.last_runs.clear();
         self.has_begun = false;
         self.began_at = Instant::now();
         self.failure = None;
@@ -219,9 +237,8 @@ impl TransactionalWriter {
     pub async fn append(&mut self, record: NewRecord<'_>) -> Result<Delivery, TransactionError> {
         self.begin().await?;
         let partition = self.producer.partition(&record).await?;
-        if !self.is_v2 {
-            self.add_partition(record.topic, partition).await?;
-        }
+        self.add_partitions([(record.topic.clone(), partition)])
+            .await?;
         let partition = Some(partition);
         let sent = self
             .producer
@@ -239,21 +256,23 @@ impl TransactionalWriter {
         &mut self,
         mut records: &[NewRecord<'_>],
     ) -> Result<(), TransactionError> {
+        let mut all = Vec::new();
         while let Some(first) = records.first() {
             self.begin().await?;
-            let routed = self.producer.route(&mut records).await?;
-            let mut rest = routed.as_slice();
-            while let Some(&(partition, _)) = rest.first() {
-                let run;
-                (run, rest) = rest.split_at(rest.partition_point(|next| next.0 == partition));
-                if !self.is_v2 {
-                    self.add_partition(first.topic, partition).await?;
-                }
-                self.producer
-                    .send_run(&(first.topic.clone(), partition), run, &mut |_, _| ())
-                    .await?;
-                self.has_begun = true;
-            }
+            all.push((first.topic, self.producer.route(&mut records).await?));
+        }
+        let runs = Vec::from_iter(all.iter().flat_map(|(topic, routed)| {
+            let runs = routed.chunk_by(|one, other| one.0 == other.0);
+            runs.map(|run| (((*topic).clone(), run[0].0), run))
+        }));
+        let places = Vec::from_iter(runs.iter().map(|(place, _)| place.clone()));
+        self.add_partitions(places).await?;
+        for (place, run) in runs {
+            let mut last = None;
+            let mut taken = |delivery, count| last = Some((delivery, count));
+            self.producer.send_run(&place, run, &mut taken).await?;
+            self.has_begun = true;
+            self.last_runs.extend(last.map(|last| (place, last)));
         }
         Ok(())
     }
@@ -265,47 +284,55 @@ impl TransactionalWriter {
         records: BatchBuilder,
     ) -> Result<Delivery, TransactionError> {
         self.begin().await?;
-        if !self.is_v2 {
-            self.add_partition(&place.0, place.1).await?;
-        }
+        self.add_partitions([place.clone()]).await?;
         let sent = self.producer.send_batch(place, records).await?;
         self.has_begun = true;
         Ok(sent)
     }
 
-    /// Tells the coordinator of an old transaction about a partition.
-    fn add_partition<'a>(
-        &'a mut self,
-        topic: &'a Str,
-        partition: i32,
-    ) -> BoxFuture<'a, Result<(), TransactionError>> {
+    /// Tells the coordinator of an old transaction about the partitions that are new to it, in one request.
+    async fn add_partitions(
+        &mut self,
+        places: impl IntoIterator<Item = (Str, i32)>,
+    ) -> Result<(), TransactionError> {
+        let is_new = |place: &_| !self.is_v2 && !self.known_partitions.contains(place);
+        let new = BTreeSet::from_iter(places.into_iter().filter(is_new));
+        match new.is_empty() {
+            true => Ok(()),
+            false => self.register(Vec::from_iter(new)).await,
+        }
+    }
+
+    /// `places` are sorted.
+    fn register(&mut self, places: Vec<(Str, i32)>) -> BoxFuture<'_, Result<(), TransactionError>> {
         Box::pin(async move {
-            let place = (topic.clone(), partition);
-            if self.known_partitions.contains(&place) {
-                return Ok(());
-            }
             self.has_begun = true;
+            let topics = places.chunk_by(|one, other| one.0 == other.0);
+            let topics = Vec::from_iter(topics.map(|places| AddPartitionsToTxnTopic {
+                name: places[0].0.clone(),
+                partitions: places.iter().map(|place| place.1).collect(),
+            }));
             let request = |_| AddPartitionsToTxnRequest {
                 v3_and_below_transactional_id: self.id.clone(),
                 v3_and_below_producer_id: self.identity.id,
                 v3_and_below_producer_epoch: self.identity.epoch,
-                v3_and_below_topics: vec![AddPartitionsToTxnTopic {
-                    name: topic.clone(),
-                    partitions: vec![partition],
-                }],
+                v3_and_below_topics: topics.clone(),
                 ..AddPartitionsToTxnRequest::default()
             };
             let code = |response: &AddPartitionsToTxnResponse| {
                 let topics = response.results_by_topic_v3_and_below.iter();
-                let mut partitions = topics.flat_map(|topic| &topic.results_by_partition);
-                partitions
-                    .next()
-                    .map_or(0, |result| result.partition_error_code)
+                let partitions = topics.flat_map(|topic| &topic.results_by_partition);
+                let codes = partitions.map(|result| result.partition_error_code);
+                // If one partition is refused, the others only report that they weren't attempted.
+                let skipped = ErrorCode::OperationNotAttempted.code();
+                codes
+                    .max_by_key(|code| (*code != 0, *code != skipped))
+                    .unwrap_or(0)
             };
             let deadline = self.cluster.deadline();
             let added = ask(&self.coordinator, Terms::default(), request, code, deadline).await;
             self.noticed(added)?;
-            self.known_partitions.insert(place);
+            self.known_partitions.extend(places);
             Ok(())
         })
     }
