@@ -23,6 +23,7 @@ pub const REDRIVES_TOPIC: &str = "__mainstem_redrives";
 pub const DEFINITIONS_TOPIC: &str = "mainstem.definitions";
 pub const PIPELINES_TOPIC: &str = "mainstem.pipelines";
 pub const REPORTS_TOPIC: &str = "mainstem.status";
+pub const POINTS_TOPIC: &str = "mainstem.points";
 pub const NODES_TOPIC: &str = "mainstem.nodes";
 pub const RECEIPTS_TOPIC: &str = "mainstem.http-receipts";
 /// Connect's topics, unless an option renames them.
@@ -54,7 +55,7 @@ pub enum Purpose {
     Product,
 }
 
-pub const TOPICS: [(&str, Purpose); 17] = [
+pub const TOPICS: [(&str, Purpose); 18] = [
     (METADATA_TOPIC, Purpose::Folder),
     (QUORUM_TOPIC, Purpose::Folder),
     (AUDIT_TOPIC, Purpose::Internal),
@@ -67,6 +68,7 @@ pub const TOPICS: [(&str, Purpose); 17] = [
     (DEFINITIONS_TOPIC, Purpose::Product),
     (PIPELINES_TOPIC, Purpose::Product),
     (REPORTS_TOPIC, Purpose::Product),
+    (POINTS_TOPIC, Purpose::Product),
     (NODES_TOPIC, Purpose::Product),
     (RECEIPTS_TOPIC, Purpose::Product),
     (CONNECT_TOPICS[0], Purpose::Product),
@@ -94,6 +96,7 @@ pub fn shape(topic: &str) -> Option<Shape> {
     let (partitions, properties, is_fixed) = match topic {
         ALERTS_TOPIC | REDRIVES_TOPIC | DEFINITIONS_TOPIC | PIPELINES_TOPIC | REPORTS_TOPIC
         | NODES_TOPIC => (Some(1), COMPACTED, true),
+        POINTS_TOPIC => (Some(1), &[][..], true),
         RECEIPTS_TOPIC => (Some(RECEIPT_PARTITIONS.into()), &[][..], true),
         OFFSETS_TOPIC | TRANSACTIONS_TOPIC => (None, COMPACTED, false),
         SHARE_STATE_TOPIC => (None, KEPT, false),

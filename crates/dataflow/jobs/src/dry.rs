@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use mainstem_client::{NewRecord, NewTopic, Record};
 use mainstem_protocol::Str;
+use tokio::sync::watch;
 
 use crate::job::Job;
 use crate::limits::DRY_FINDS_MAX;
-use crate::log::{ClusterLog, Log, LogError, Place, Topic};
+use crate::log::{ClusterLog, Log, LogError, Offsets, Place, Topic};
+use crate::points::{Entry, PointIndex};
 
 pub(crate) struct DryLog<'a, F> {
     pub(crate) cluster: ClusterLog,
@@ -34,12 +36,15 @@ impl<F: AsyncFnMut()> Log for DryLog<'_, F> {
         self.cluster.topics().await
     }
 
-    async fn find(&mut self, topic: &Str) -> Result<Option<Topic>, LogError> {
-        let job = self.job;
-        match [&job.state_topic(), &job.late_topic(), &job.dead_letters].contains(&topic) {
-            true => Ok(None),
-            false => patiently(async || self.cluster.find(topic).await).await,
-        }
+    async fn find_all(&mut self, topics: &[Str]) -> Result<BTreeMap<Str, Topic>, LogError> {
+        let (job, mut topics) = (self.job, topics.to_vec());
+        topics
+            .retain(|it| ![&job.state_topic(), &job.late_topic(), &job.dead_letters].contains(&it));
+        patiently(async || self.cluster.find_all(&topics).await).await
+    }
+
+    async fn stable_ends(&mut self, places: &[Place]) -> Result<Offsets, LogError> {
+        self.cluster.stable_ends(places).await
     }
 
     async fn create(&mut self, _: &NewTopic) -> Result<bool, LogError> {
@@ -70,9 +75,29 @@ impl<F: AsyncFnMut()> Log for DryLog<'_, F> {
         self.cluster.wait_for_quota().await;
     }
 
-    async fn commit<'a>(&mut self, _: impl Iterator<Item = NewRecord<'a>>) -> Result<(), LogError> {
+    fn gaps(&self) -> &Offsets {
+        self.cluster.gaps()
+    }
+
+    async fn commit_at<'a>(
+        &mut self,
+        _: impl Iterator<Item = NewRecord<'a>>,
+        _: &Offsets,
+    ) -> Result<Offsets, LogError> {
         self.cluster.check_inputs().await?;
         (self.on_commit)().await;
+        Ok(Offsets::new())
+    }
+
+    fn points(&self) -> watch::Receiver<PointIndex> {
+        self.cluster.points()
+    }
+
+    async fn sync_points(&mut self) -> Result<(), LogError> {
+        Ok(self.cluster.shared_points().sync().await?)
+    }
+
+    async fn publish_point(&mut self, _: &Str, _: &[(Str, Entry)]) -> Result<(), LogError> {
         Ok(())
     }
 

@@ -9,6 +9,7 @@ use tokio::sync::Notify;
 use crate::descriptors::{Descriptors, Needs, NoDescriptors};
 use crate::limits::{GLANCE, IDLE_GLANCE};
 use crate::log::ClusterLog;
+use crate::points::Points;
 use crate::running::RunningJob;
 use crate::status::Status;
 use crate::topic_watch::TopicWatch;
@@ -17,6 +18,7 @@ use crate::topic_watch::TopicWatch;
 #[derive(Clone, Debug)]
 pub struct Host {
     connections: SharedConnections,
+    points: Points,
     topics: TopicWatch,
     /// Notified whenever a job runs.
     activity: Arc<Notify>,
@@ -24,8 +26,10 @@ pub struct Host {
 
 impl Host {
     pub fn new(cluster: ClusterOptions, topics: TopicWatch) -> Self {
+        let connections = SharedConnections::new(cluster);
         Self {
-            connections: SharedConnections::new(cluster),
+            points: Points::new(connections.clone()),
+            connections,
             topics,
             activity: Arc::default(),
         }
@@ -41,7 +45,7 @@ impl Host {
 
     /// The log for a job. `narrow` limits the connections to the rights of its owner.
     pub fn log(&self, narrow: impl FnOnce(&SharedConnections) -> SharedConnections) -> ClusterLog {
-        ClusterLog::sharing(narrow(&self.connections), &self.topics)
+        ClusterLog::sharing(narrow(&self.connections), self.points.clone(), &self.topics)
     }
 
     /// See [`RunningJob::start`]. Whenever the job runs, it wakes the worker.

@@ -25,11 +25,7 @@ struct Ends(BTreeMap<Place, i64>);
 
 impl Ends {
     fn of(topics: &BTreeMap<Str, Topic>) -> Self {
-        let ends = topics.values().flat_map(|topic| {
-            let partitions = topic.partitions.iter();
-            partitions.map(|(partition, range)| ((topic.name.clone(), *partition), range.end))
-        });
-        Self(ends.collect())
+        Self(topics.values().flat_map(Topic::ends).collect())
     }
 
     fn of_tables(topics: &BTreeMap<Str, Topic>, tables: &[Str]) -> Self {
@@ -154,11 +150,7 @@ impl Inputs {
         log: &mut impl Log,
         job: &Job,
     ) -> Result<BTreeMap<Str, Topic>, JobError> {
-        let mut topics = BTreeMap::new();
-        for name in job.tables.iter().chain(&job.streams) {
-            topics.insert(name.clone(), find(log, name).await?);
-        }
-        Ok(topics)
+        find(log, &[&job.tables[..], &job.streams].concat()).await
     }
 
     /// Reads streams at these positions, one for each partition of `topics`.
@@ -304,8 +296,8 @@ impl Inputs {
     pub(crate) async fn look(&mut self, log: &mut impl Log) -> Result<(), JobError> {
         self.looked_at = log.now();
         let mut has_new = false;
-        for (name, topic) in &mut self.topics {
-            let found = find(log, name).await?;
+        let all = find(log, &Vec::from_iter(self.topics.keys().cloned())).await?;
+        for ((name, topic), found) in self.topics.iter_mut().zip(all.into_values()) {
             if found.id != topic.id {
                 let topic = name.clone();
                 return Err(LogError::Replaced { topic }.into());
@@ -399,10 +391,17 @@ impl Inputs {
     }
 }
 
-async fn find(log: &mut impl Log, name: &Str) -> Result<Topic, JobError> {
-    let found = log.find(name).await?;
-    let topic = name.clone();
-    Ok(found.ok_or(LogError::Missing { topic })?)
+/// Fails if a topic is missing.
+async fn find(log: &mut impl Log, names: &[Str]) -> Result<BTreeMap<Str, Topic>, JobError> {
+    let found = log.find_all(names).await?;
+    match names
+        .iter()
+        .find(|name| !found.contains_key(*name))
+        .cloned()
+    {
+        Some(topic) => Err(LogError::Missing { topic }.into()),
+        None => Ok(found),
+    }
 }
 
 #[cfg(test)]

@@ -56,6 +56,18 @@ pub const OFFSETS_PAUSE: Duration = Duration::from_millis(100);
 pub const OFFSETS_AGE: Duration = Duration::from_secs(24 * 60 * 60);
 /// The cluster aborts a transaction that is open for longer. Until then, it holds back readers of the output.
 pub const TRANSACTION_TIME: Duration = Duration::from_secs(60);
+/// Versions of a topic that a process keeps of its commit points. A reader that is further behind takes the rest as one range.
+pub const POINT_VERSIONS: usize = 1024;
+/// An active writer repeats all entries of its point after this time, in case a fenced predecessor has overwritten one.
+pub const FULL_POINT_AGE: Duration = Duration::from_secs(60);
+/// A writer that has been silent for this long announces its topics again, because their entries expire after a week.
+pub const ANNOUNCEMENT_AGE: Duration = Duration::from_secs(24 * 60 * 60);
+/// How long a reader waits for the point of visible records. After that, it checks whether somebody else has written them.
+pub const POINT_WAIT: Duration = Duration::from_secs(1);
+/// How long a reader waits for a point that fits all of its topics. After that, it reads on and warns.
+pub const COMMON_POINT_WAIT: Duration = Duration::from_secs(30);
+/// The same if a writer has gone silent in the middle of a large transaction.
+pub const PARTIAL_WAIT: Duration = Duration::from_secs(300);
 /// Open problems that a job remembers, and so doesn't log again.
 pub const OPEN_PROBLEMS: usize = 16;
 /// The shortest and the longest wait before a task starts again, or a worker connects again.
@@ -68,8 +80,6 @@ pub const SINK_SLOW: Duration = Duration::from_secs(10);
 pub const REPEAT_BYTES: usize = 256 * 1024 * 1024;
 /// Records that a sink decodes at once. Decoded, they may be many times as large, and should stay in the CPU's cache.
 pub const SINK_CHUNK: usize = 128;
-/// Records that a step passes to its writer at once.
-pub const WRITE_CHUNK: usize = 512;
 /// The sink of a connector must commit after this much memory for records.
 pub const PENDING_BYTES: usize = 64 * 1024 * 1024;
 /// A sink that can't fence proves before a commit that it still owns its job, if the last proof is this old. No worker loses its jobs that fast.

@@ -13,11 +13,12 @@ use mainstem_client::{
 use mainstem_protocol::{ErrorCode, Str};
 use tokio::sync::watch;
 
-use super::{Log, LogError, Place, Topic};
+use super::{Log, LogError, Offsets, Place, Topic};
 use crate::limits::{
     ALL_OFFSETS_AGE, FEW_PARTITIONS, FIND_TIME, IDLE_FETCH, LOOK, NODE_REST, RECORD_BYTES_MAX,
-    REST, TRANSACTION_TIME, WRITE_CHUNK,
+    REST, TRANSACTION_TIME,
 };
+use crate::points::{Entry, PointIndex, Points};
 use crate::topic_watch::TopicWatch;
 
 const CLAIMED: &str = "a job claims its id before it does anything else";
@@ -48,50 +49,47 @@ struct Published {
 }
 
 impl Claimed {
-    /// Adds records to the transaction, and checks that no topic was replaced. `read` are the ids of the topics that are read.
+    /// Checks that no topic was replaced, and adds records to the transaction. `read` are the ids of the topics that are read.
     async fn write<'a>(
         &mut self,
         records: impl Iterator<Item = NewRecord<'a>>,
         read: &BTreeMap<Str, Str>,
     ) -> Result<(), LogError> {
-        let (mut last, mut checked) = (None, BTreeSet::new());
-        let mut chunk = Vec::new();
-        for record in records {
-            // The writer would wait minutes for a deleted topic.
-            if last.replace(record.topic) != Some(record.topic) && checked.insert(record.topic) {
-                let id = self.id_of(record.topic).await?;
-                let known = self.written.insert(record.topic.clone(), id.clone());
-                check_id(record.topic, known.as_ref().unwrap_or(&id), &id)?;
-            }
-            chunk.push(record);
-            if chunk.len() == WRITE_CHUNK {
-                self.writer().append_all(&chunk).await?;
-                chunk.clear();
-            }
-        }
-        self.writer().append_all(&chunk).await?;
-        self.check_ids(read).await
+        let records = Vec::from_iter(records);
+        let runs = records.chunk_by(|left, right| left.topic == right.topic);
+        // The writer would wait minutes for a deleted topic.
+        self.check_ids(read, runs.map(|run| run[0].topic).collect())
+            .await?;
+        Ok(self.writer().append_all(&records).await?)
     }
 
     fn writer(&mut self) -> &mut TransactionalWriter {
         self.writer.as_mut().expect(CLAIMED)
     }
 
-    async fn check_ids(&self, read: &BTreeMap<Str, Str>) -> Result<(), LogError> {
-        // Fetch names topics by their names. An id is never used twice, so if it is the same now, it was the same when the records were read.
-        for (topic, known) in read {
-            check_id(topic, known, &self.id_of(topic).await?)?;
-        }
-        Ok(())
-    }
-
-    async fn id_of(&self, topic: &Str) -> Result<Str, LogError> {
-        match self.cluster.find_lineage(topic).await? {
-            Some(found) => Ok(Str::from(found.id)),
-            None => Err(LogError::Missing {
+    async fn check_ids(
+        &mut self,
+        read: &BTreeMap<Str, Str>,
+        written: BTreeSet<&Str>,
+    ) -> Result<(), LogError> {
+        let names = BTreeSet::from_iter(read.keys().chain(written.iter().copied()));
+        let names = Vec::from_iter(names.into_iter().cloned());
+        let found = self.cluster.find_lineages(&names).await?.into_iter();
+        let found = BTreeMap::from_iter(found.map(|it| (it.name, Str::from(it.id))));
+        let id_of = |topic: &Str| {
+            let id = found.get(topic.as_str());
+            id.ok_or_else(|| LogError::Missing {
                 topic: topic.clone(),
-            }),
+            })
+        };
+        for topic in written {
+            let id = id_of(topic)?;
+            let known = self.written.insert(topic.clone(), id.clone());
+            check_id(topic, known.as_ref().unwrap_or(id), id)?;
         }
+        // Fetch names topics by their names. An id is never used twice, so if it is the same now, it was the same when the records were read.
+        read.iter()
+            .try_for_each(|(topic, known)| check_id(topic, known, id_of(topic)?))
     }
 }
 
@@ -112,6 +110,16 @@ pub async fn grow_topic(
     }
 }
 
+/// Names the first of several topics in an error.
+fn some_of(topics: &[&str]) -> Str {
+    Str::from(match topics {
+        [first, others @ ..] if !others.is_empty() => {
+            format!("{first} or one of {} others", others.len())
+        }
+        _ => topics.concat(),
+    })
+}
+
 fn check_id(topic: &Str, known: &Str, found: &Str) -> Result<(), LogError> {
     match known == found {
         true => Ok(()),
@@ -125,6 +133,7 @@ fn check_id(topic: &Str, known: &Str, found: &Str) -> Result<(), LogError> {
 #[derive(Debug)]
 pub struct ClusterLog {
     connections: SharedConnections,
+    points: Points,
     /// See [`TopicWatch::changes`].
     changes: Option<watch::Receiver<()>>,
     /// The length of the next rest beside the cluster. It doubles while no record arrives.
@@ -140,12 +149,19 @@ pub struct ClusterLog {
 impl ClusterLog {
     /// A log with connections of its own.
     pub fn new(options: ClusterOptions) -> Self {
-        Self::sharing(SharedConnections::new(options), &TopicWatch::default())
+        let connections = SharedConnections::new(options);
+        let points = Points::new(connections.clone());
+        Self::sharing(connections, points, &TopicWatch::default())
     }
 
-    pub(crate) fn sharing(connections: SharedConnections, topics: &TopicWatch) -> Self {
+    pub(crate) fn sharing(
+        connections: SharedConnections,
+        points: Points,
+        topics: &TopicWatch,
+    ) -> Self {
         Self {
             connections,
+            points,
             changes: topics.changes(),
             next_rest: LOOK,
             claimed: None,
@@ -189,12 +205,13 @@ impl ClusterLog {
     }
 
     /// Fails if a topic that is read was replaced.
-    pub(crate) async fn check_inputs(&self) -> Result<(), LogError> {
-        self.claimed
-            .as_ref()
-            .expect(CLAIMED)
-            .check_ids(&self.ids)
-            .await
+    pub(crate) async fn check_inputs(&mut self) -> Result<(), LogError> {
+        let claimed = self.claimed.as_mut().expect(CLAIMED);
+        claimed.check_ids(&self.ids, BTreeSet::new()).await
+    }
+
+    pub(crate) fn shared_points(&self) -> &Points {
+        &self.points
     }
 
     fn claimed(&mut self) -> &mut Claimed {
@@ -221,35 +238,42 @@ impl Log for ClusterLog {
         Ok(topics.map(|topic| Str::from(topic.name)).collect())
     }
 
-    async fn find(&mut self, topic: &Str) -> Result<Option<Topic>, LogError> {
+    async fn find_all(&mut self, topics: &[Str]) -> Result<BTreeMap<Str, Topic>, LogError> {
         let cluster = &self.claimed().cluster;
-        let Some(found) = cluster.find_lineage(topic).await? else {
-            return Ok(None);
-        };
-        let places = found.partitions.iter();
-        let places: Vec<Place> = places
-            .map(|partition| (topic.clone(), partition.index))
-            .collect();
+        let (mut all, mut places) = (BTreeMap::new(), Vec::new());
+        for found in cluster.find_lineages(topics).await? {
+            let name = Str::from(found.name);
+            places.extend(found.partitions.iter().map(|it| (name.clone(), it.index)));
+            let topic = Topic {
+                name: name.clone(),
+                id: Str::from(found.id),
+                partitions: BTreeMap::new(),
+            };
+            all.insert(name, topic);
+        }
         let offsets = async {
             let starts = cluster.offsets(&places, OffsetSpec::Earliest).await?;
             let ends = cluster.offsets(&places, OffsetSpec::Latest).await?;
             Ok::<_, LogError>((starts, ends))
         };
-        // If the topic is being deleted, some partitions never respond. The next start sees what became of it.
+        // If a topic is being deleted, some partitions never respond. The next start sees what became of it.
         let timed_out = |_| LogError::NoOffsets {
-            topic: topic.clone(),
+            topic: some_of(&Vec::from_iter(all.keys().map(Str::as_str))),
         };
         let offsets = tokio::time::timeout(FIND_TIME, offsets).await;
         let (starts, ends) = offsets.map_err(timed_out)??;
-        let partitions = starts.into_iter().map(|(place, start)| {
+        for (place, start) in starts {
             let end = ends.get(&place).copied().unwrap_or(start);
-            (place.1, start..end)
-        });
-        Ok(Some(Topic {
-            name: topic.clone(),
-            id: Str::from(found.id),
-            partitions: partitions.collect(),
-        }))
+            if let Some(topic) = all.get_mut(&place.0) {
+                topic.partitions.insert(place.1, start..end);
+            }
+        }
+        Ok(all)
+    }
+
+    async fn stable_ends(&mut self, places: &[Place]) -> Result<Offsets, LogError> {
+        let cluster = &self.claimed().cluster;
+        Ok(cluster.offsets(places, OffsetSpec::LastStable).await?)
     }
 
     async fn is_mirror(&mut self, topic: &Str) -> Result<bool, LogError> {
@@ -398,14 +422,20 @@ impl Log for ClusterLog {
         claimed.map_or(&self.nothing, |claimed| claimed.consumer.positions())
     }
 
+    fn gaps(&self) -> &Offsets {
+        let claimed = self.claimed.as_ref();
+        claimed.map_or(&self.nothing, |claimed| claimed.consumer.gaps())
+    }
+
     async fn wait_for_quota(&mut self) {
         self.claimed().cluster.wait_for_quota().await;
     }
 
-    async fn commit<'a>(
+    async fn commit_at<'a>(
         &mut self,
         records: impl Iterator<Item = NewRecord<'a>>,
-    ) -> Result<(), LogError> {
+        expected: &Offsets,
+    ) -> Result<Offsets, LogError> {
         self.wait_for_quota().await;
         let claimed = self.claimed.as_mut().expect(CLAIMED);
         if let Err(error) = claimed.write(records, &self.ids).await {
@@ -415,11 +445,34 @@ impl Log for ClusterLog {
             }
             return Err(error);
         }
+        let ends = claimed.writer().flush().await;
+        if let Some(ends) = &ends
+            && let Err(error) = LogError::check_ends(ends, expected)
+        {
+            claimed.writer().abort().await?;
+            return Err(error);
+        }
         match claimed.writer().commit().await {
-            Outcome::Committed => Ok(()),
+            Outcome::Committed => Ok(ends.unwrap_or_default()),
             Outcome::Aborted(error) => Err(error.into()),
             Outcome::Unknown(error) => Err(LogError::Write(error.into())),
         }
+    }
+
+    fn points(&self) -> watch::Receiver<PointIndex> {
+        self.points.index()
+    }
+
+    async fn sync_points(&mut self) -> Result<(), LogError> {
+        Ok(self.points.sync_for_job().await?)
+    }
+
+    async fn publish_point(
+        &mut self,
+        writer: &Str,
+        entries: &[(Str, Entry)],
+    ) -> Result<(), LogError> {
+        Ok(self.points.publish(writer, entries).await?)
     }
 
     async fn committed(&mut self, group: &Str) -> Result<BTreeMap<Place, i64>, LogError> {

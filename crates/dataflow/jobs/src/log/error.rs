@@ -3,6 +3,8 @@
 use mainstem_client::{ClientError, ReadError, TransactionError};
 use mainstem_protocol::{ErrorCode, Str};
 
+use super::Offsets;
+
 /// Why the log can't be read or written.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum LogError {
@@ -17,6 +19,9 @@ pub enum LogError {
     /// The topic was deleted and created again, so its positions are invalid.
     #[error("topic {topic} was deleted and created again")]
     Replaced { topic: Str },
+    /// The records of a transaction didn't get the offsets that its writer has counted on.
+    #[error("somebody else has written to topic {topic}")]
+    Moved { topic: Str },
     #[error(transparent)]
     Read(#[from] ReadError),
     #[error(transparent)]
@@ -44,6 +49,19 @@ impl From<TransactionError> for LogError {
 }
 
 impl LogError {
+    /// See [`super::Log::commit_at`].
+    pub(crate) fn check_ends(ends: &Offsets, expected: &Offsets) -> Result<(), Self> {
+        match expected
+            .iter()
+            .find(|(place, end)| ends.get(place) != Some(end))
+        {
+            Some(((topic, _), _)) => Err(Self::Moved {
+                topic: topic.clone(),
+            }),
+            None => Ok(()),
+        }
+    }
+
     /// True if the cluster refused a request for lack of a permission.
     pub fn is_denied(&self) -> bool {
         match self {
@@ -64,6 +82,7 @@ impl LogError {
             | Self::Missing { .. }
             | Self::NoOffsets { .. }
             | Self::Replaced { .. }
+            | Self::Moved { .. }
             | Self::Planned { .. } => true,
             Self::NoOutput { .. } | Self::Stuck { .. } => false,
             // The next start finds out which records are gone.

@@ -9,13 +9,18 @@ use std::time::Duration;
 
 use mainstem_client::{Epochs, NewRecord, NewTopic, Record};
 use mainstem_protocol::Str;
+use tokio::sync::watch;
 
 use crate::limits::LOOK;
+use crate::points::{Entry, PointIndex};
 pub use cluster::{ClusterLog, grow_topic};
 pub use error::LogError;
 
 /// A partition of a topic.
 pub type Place = (Str, i32);
+
+/// An offset for each of some partitions.
+pub type Offsets = BTreeMap<Place, i64>;
 
 /// An existing topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,6 +37,11 @@ impl Topic {
         self.partitions
             .keys()
             .map(|index| (self.name.clone(), *index))
+    }
+
+    /// The log end offset of each partition.
+    pub fn ends(&self) -> impl Iterator<Item = (Place, i64)> {
+        self.places().zip(self.partitions.values().map(|it| it.end))
     }
 
     /// True if both lists have the same topics with the same partitions, whatever their offsets are.
@@ -61,8 +71,22 @@ pub trait Log {
     /// The names of all topics, except the cluster's own.
     fn topics(&mut self) -> impl Future<Output = Result<Vec<Str>, LogError>>;
 
+    /// Looks for topics. The number of requests doesn't depend on theirs.
+    fn find_all(
+        &mut self,
+        topics: &[Str],
+    ) -> impl Future<Output = Result<BTreeMap<Str, Topic>, LogError>>;
+
     /// Looks for a topic.
-    fn find(&mut self, topic: &Str) -> impl Future<Output = Result<Option<Topic>, LogError>>;
+    fn find(&mut self, topic: &Str) -> impl Future<Output = Result<Option<Topic>, LogError>> {
+        async {
+            let found = self.find_all(std::slice::from_ref(topic)).await?;
+            Ok(found.into_values().next())
+        }
+    }
+
+    /// The last stable offsets of these partitions.
+    fn stable_ends(&mut self, places: &[Place]) -> impl Future<Output = Result<Offsets, LogError>>;
 
     /// True if the topic still gets its records from another cluster.
     fn is_mirror(&mut self, _topic: &Str) -> impl Future<Output = Result<bool, LogError>> {
@@ -124,6 +148,9 @@ pub trait Log {
     /// The next offset of every partition that is read.
     fn positions(&self) -> &BTreeMap<Place, i64>;
 
+    /// See [`mainstem_client::Consumer::gaps`].
+    fn gaps(&self) -> &Offsets;
+
     /// Waits until the job's quota allows the next commit.
     fn wait_for_quota(&mut self) -> impl Future<Output = ()>;
 
@@ -133,6 +160,29 @@ pub trait Log {
     fn commit<'a>(
         &mut self,
         records: impl Iterator<Item = NewRecord<'a>>,
+    ) -> impl Future<Output = Result<(), LogError>> {
+        async { self.commit_at(records, &Offsets::new()).await.map(drop) }
+    }
+
+    /// Like [`Self::commit`], but returns the offset after the last record in each partition, where the log has reported it. The marker
+    /// of the transaction takes a further one. Aborts with [`LogError::Moved`] if a partition doesn't end as `expected`.
+    fn commit_at<'a>(
+        &mut self,
+        records: impl Iterator<Item = NewRecord<'a>>,
+        expected: &Offsets,
+    ) -> impl Future<Output = Result<Offsets, LogError>>;
+
+    /// The commit points of all writers, as far as they have arrived. They arrive only after the first [`Self::sync_points`].
+    fn points(&self) -> watch::Receiver<PointIndex>;
+
+    /// Waits until [`Self::points`] has all that are published now.
+    fn sync_points(&mut self) -> impl Future<Output = Result<(), LogError>>;
+
+    /// Publishes the entries of a writer for some topics, all or none. See [`crate::points::PointWriter`].
+    fn publish_point(
+        &mut self,
+        writer: &Str,
+        entries: &[(Str, Entry)],
     ) -> impl Future<Output = Result<(), LogError>>;
 
     /// The offsets of a consumer group. Empty if it doesn't exist.

@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use mainstem_client::{NewRecord, NewTopic, ReadError, Record};
 use mainstem_protocol::Str;
+use tokio::sync::watch;
 
 use super::faults::{Fate, Planner};
 use super::{Contents, Faults, MemoryLog};
 use crate::limits::STARTS_MAX;
-use crate::log::{Log, LogError, Place, Topic};
+use crate::log::{Log, LogError, Offsets, Place, Topic};
+use crate::points::{Entry, PointIndex};
 
 /// How long a call takes.
 const CALL: Duration = Duration::from_millis(1);
@@ -28,6 +30,7 @@ pub struct MemoryClient {
     starts: u64,
     ids: BTreeMap<Str, Str>,
     positions: BTreeMap<Place, i64>,
+    gaps: Offsets,
     paused: BTreeSet<Place>,
 }
 
@@ -40,6 +43,7 @@ impl MemoryClient {
             starts: 0,
             ids: BTreeMap::new(),
             positions: BTreeMap::new(),
+            gaps: Offsets::new(),
             paused: BTreeSet::new(),
         }
     }
@@ -101,7 +105,9 @@ impl MemoryClient {
             return Ok(None);
         };
         let (records, after) = partition.read(*position, max);
+        let gap = partition.gap_in(*position..after);
         *position = after;
+        self.gaps.extend(gap.map(|gap| (place, gap)));
         Ok(Some(records))
     }
 }
@@ -151,6 +157,7 @@ impl Log for MemoryClient {
 
     async fn claim(&mut self, id: &Str) -> Result<(), LogError> {
         self.positions.clear();
+        self.gaps.clear();
         self.paused.clear();
         self.claimed = None;
         self.starts += 1;
@@ -170,19 +177,28 @@ impl Log for MemoryClient {
         self.call(|_, contents| Ok(contents.topics.keys().cloned().collect()))
     }
 
-    async fn find(&mut self, topic: &Str) -> Result<Option<Topic>, LogError> {
+    async fn find_all(&mut self, topics: &[Str]) -> Result<BTreeMap<Str, Topic>, LogError> {
         self.call(|_, contents| {
-            let Some(found) = contents.topics.get(topic) else {
-                return Ok(None);
-            };
-            let partitions = (0..).zip(&found.partitions);
-            Ok(Some(Topic {
-                name: topic.clone(),
-                id: Str::from(found.id.to_string()),
-                partitions: partitions
-                    .map(|(index, partition)| (index, partition.start()..partition.end()))
-                    .collect(),
-            }))
+            let found = topics.iter().filter_map(|name| {
+                let found = contents.topics.get(name)?;
+                let partitions = (0..).zip(&found.partitions);
+                let topic = Topic {
+                    name: name.clone(),
+                    id: Str::from(found.id.to_string()),
+                    partitions: partitions
+                        .map(|(index, partition)| (index, partition.start()..partition.end()))
+                        .collect(),
+                };
+                Some((name.clone(), topic))
+            });
+            Ok(found.collect())
+        })
+    }
+
+    async fn stable_ends(&mut self, places: &[Place]) -> Result<Offsets, LogError> {
+        self.call(|_, contents| {
+            let end = |place: &Place| Some((place.clone(), contents.partition(place)?.end()));
+            Ok(places.iter().filter_map(end).collect())
         })
     }
 
@@ -238,10 +254,15 @@ impl Log for MemoryClient {
         &self.positions
     }
 
-    async fn commit<'a>(
+    fn gaps(&self) -> &Offsets {
+        &self.gaps
+    }
+
+    async fn commit_at<'a>(
         &mut self,
         records: impl Iterator<Item = NewRecord<'a>>,
-    ) -> Result<(), LogError> {
+        expected: &Offsets,
+    ) -> Result<Offsets, LogError> {
         let failure = LogError::Planned {
             call: self.planner.calls(),
         };
@@ -262,23 +283,54 @@ impl Log for MemoryClient {
             let place = contents.place(&record);
             written.push((place.ok_or(LogError::NoOutput { topic })?, record));
         }
-        // An aborted transaction takes offsets, too.
-        let places: BTreeSet<Place> = written.iter().map(|(place, _)| place.clone()).collect();
-        for (place, record) in written {
-            contents.append(place, &record, fate != Fate::FailsBefore);
+        let mut ends = Offsets::new();
+        for (place, _) in &written {
+            let end = contents.partition(place).map_or(0, |it| it.end());
+            *ends.entry(place.clone()).or_insert(end) += 1;
         }
-        for place in places {
-            if let Some(partition) = contents.partition(&place) {
+        let checked = LogError::check_ends(&ends, expected);
+        // An aborted transaction takes offsets, too.
+        for (place, record) in written {
+            contents.append(place, &record, fate != Fate::FailsBefore && checked.is_ok());
+        }
+        for place in ends.keys() {
+            if let Some(partition) = contents.partition(place) {
                 partition.push(None); // the marker
             }
         }
+        checked?;
         match fate {
             Fate::Works => {
                 self.starts = 0;
-                Ok(())
+                Ok(ends)
             }
             Fate::FailsBefore | Fate::FailsAfter => Err(failure),
         }
+    }
+
+    fn points(&self) -> watch::Receiver<PointIndex> {
+        self.log.contents().points.subscribe()
+    }
+
+    async fn sync_points(&mut self) -> Result<(), LogError> {
+        self.call(|_, _| Ok(()))
+    }
+
+    async fn publish_point(
+        &mut self,
+        writer: &Str,
+        entries: &[(Str, Entry)],
+    ) -> Result<(), LogError> {
+        // Readers may see the records of a commit before its point.
+        pass().await;
+        self.call(|_, contents| {
+            contents.points.send_modify(|index| {
+                for (topic, entry) in entries {
+                    index.add(writer, topic, entry.clone(), contents.now);
+                }
+            });
+            Ok(())
+        })
     }
 
     async fn committed(&mut self, group: &Str) -> Result<BTreeMap<Place, i64>, LogError> {

@@ -16,8 +16,10 @@ use mainstem_client::{NewRecord, Record};
 use mainstem_protocol::Str;
 use mainstem_protocol::hash::partition_of_key;
 use mainstem_stdx::lock;
+use tokio::sync::watch;
 
 use crate::log::Place;
+use crate::points::PointIndex;
 use partition::Partition;
 
 pub use client::MemoryClient;
@@ -42,6 +44,7 @@ struct Contents {
     claims: BTreeMap<Str, u64>,
     groups: BTreeMap<Str, BTreeMap<Place, i64>>,
     is_throttled: bool,
+    points: watch::Sender<PointIndex>,
 }
 
 /// A log in memory. Clones share its contents.
@@ -59,6 +62,7 @@ impl Default for MemoryLog {
             claims: BTreeMap::new(),
             groups: BTreeMap::new(),
             is_throttled: false,
+            points: watch::Sender::default(),
         };
         Self {
             contents: Arc::new(Mutex::new(contents)),

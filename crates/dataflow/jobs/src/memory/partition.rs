@@ -10,6 +10,8 @@ use mainstem_client::Record;
 pub(super) struct Partition {
     start: i64,
     records: VecDeque<Option<Record>>,
+    /// The offsets that compaction has removed.
+    removed: BTreeSet<i64>,
 }
 
 impl Partition {
@@ -41,6 +43,11 @@ impl Partition {
         (found, next)
     }
 
+    /// The offset after the last one in a range that compaction has removed.
+    pub(super) fn gap_in(&self, range: std::ops::Range<i64>) -> Option<i64> {
+        self.removed.range(range).next_back().map(|last| last + 1)
+    }
+
     pub(super) fn delete_before(&mut self, offset: i64) {
         while self.start < offset && self.records.pop_front().is_some() {
             self.start += 1;
@@ -52,7 +59,7 @@ impl Partition {
         for slot in self.records.iter_mut().rev() {
             let key = slot.as_ref().and_then(|record| record.key.clone());
             if key.is_some_and(|key| !seen.insert(key)) {
-                *slot = None;
+                self.removed.extend(slot.take().map(|record| record.offset));
             }
         }
     }

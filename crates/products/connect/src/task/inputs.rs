@@ -125,10 +125,7 @@ pub(super) async fn find_inputs(
     names.retain(|name| task.plan.reads(name) && !task.names.contains(name));
     names.retain(|name| task.rights.allows(Operation::Read, Resource::topic(name)));
     let mut topics = BTreeMap::new();
-    for name in names {
-        let Some(mut topic) = log.find(&name).await? else {
-            continue;
-        };
+    for (name, mut topic) in log.find_all(&names).await? {
         let mut owners = (0..task.tasks)
             .cycle()
             .skip(murmur2(name.as_bytes()) as usize % task.tasks);

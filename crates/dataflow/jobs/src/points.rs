@@ -1,0 +1,22 @@
+//! Commit points: the offsets at which a writer's topics are consistent with each other. See `docs/adr/0065-commit-points-and-groups.md`.
+//!
+//! A writer is a capture task or a group of views. It numbers its *epochs*, and after each commit it publishes where its topics end.
+//! Readers stop only at such ends, so they never see half of a source transaction, or one view ahead of another.
+//!
+//! Points are written without a transaction, to one topic for all writers. These rules make that safe:
+//! - A writer announces a topic before it commits the first record there, and marks it as partial before it commits part of an epoch.
+//! - It publishes the point of a commit before it sends the records of the next one.
+//!
+//! So a point can only be late or lost, and a reader then stays at the previous one.
+
+mod entry;
+mod gate;
+mod index;
+mod topic;
+mod writer;
+
+pub use entry::{Entry, Version};
+pub use gate::Gate;
+pub use index::{PointIndex, Track};
+pub use topic::Points;
+pub use writer::PointWriter;

@@ -1,0 +1,375 @@
+//! Chooses where a continuous reader stops: at a commit point of each writer, and anywhere in the topics of plain producers.
+//!
+//! Example: a source has published the ends 10 and 20 for two topics, and then 14 and 25. A reader has got to 14 and 22. Its cut stays at
+//! 10 and 20 until it has read up to 25.
+//!
+//! Invariant: no limit falls.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use mainstem_protocol::Str;
+
+use super::{PointIndex, Track, Version};
+use crate::clock::ms;
+use crate::limits::{COMMON_POINT_WAIT, PARTIAL_WAIT, POINT_WAIT, QUIET_WAIT};
+use crate::log::{Log, LogError, Offsets, Place, Topic};
+
+/// Where a reader may stop.
+#[derive(Debug, Default)]
+pub struct Gate {
+    /// The reader may use the records before these offsets.
+    limits: Offsets,
+    /// The topics whose limits are no cut, but only the least that the next cut has.
+    unsettled: BTreeSet<Str>,
+    /// The topics that had no writer when their first records were read.
+    plain: BTreeSet<Str>,
+    /// The topics that have a writer.
+    gated: BTreeSet<Str>,
+    waits: BTreeMap<Str, Wait>,
+    /// The gaps that the limits allow for.
+    gaps: Offsets,
+    has_synced: bool,
+}
+
+/// How the topics of one writer stand.
+#[derive(Debug, Default)]
+struct Wait {
+    /// Since when records have been read that no usable point covers.
+    since: Option<i64>,
+    checked_at: i64,
+    /// Ends after the writer's last point, at which none of its transactions is split.
+    foreign: Option<Offsets>,
+    /// The writer's last serial, if it had then written none of the newest records.
+    silent_at: Option<u64>,
+    /// True while the reader ignores the points.
+    has_given_up: bool,
+    doubt: Option<String>,
+}
+
+impl Wait {
+    /// How long the reader has waited. A pause of the reader starts that again.
+    fn until(&mut self, now: i64) -> i64 {
+        if (now - std::mem::replace(&mut self.checked_at, now)).abs() >= ms(QUIET_WAIT) {
+            self.since = self.since.map(|_| now);
+        }
+        (now - self.since.unwrap_or(now)).abs()
+    }
+}
+
+/// What the points of a writer allow.
+enum Choice {
+    Cut {
+        ends: Offsets,
+        is_exact: bool,
+    },
+    /// Nothing was read since the cut.
+    Nothing,
+    /// The reader hasn't reached the next point.
+    Ahead,
+    /// The topics have no new epoch in common.
+    Apart,
+    /// Some records are after the last point of their topic.
+    Uncovered {
+        serial: u64,
+    },
+    /// The writer is in the middle of an epoch.
+    Partial {
+        published_at: i64,
+    },
+}
+
+impl Gate {
+    /// Makes the next cut include the records before this offset. Call it for each partition before it is read.
+    pub fn require(&mut self, place: &Place, offset: i64) {
+        if self.limits.get(place) < Some(&offset) {
+            self.limits.insert(place.clone(), offset);
+            self.unsettled.insert(place.0.clone());
+        }
+    }
+
+    /// Drops what it has about the other topics.
+    pub fn retain(&mut self, topics: &BTreeMap<Str, Topic>) {
+        self.limits.retain(|place, _| topics.contains_key(&place.0));
+        self.gaps.retain(|place, _| topics.contains_key(&place.0));
+        for names in [&mut self.unsettled, &mut self.plain, &mut self.gated] {
+            names.retain(|name| topics.contains_key(name));
+        }
+    }
+
+    /// The reader may use the records before these offsets. They may be ahead of what it has read.
+    pub fn limits(&self) -> &Offsets {
+        &self.limits
+    }
+
+    /// True if the reader may stop at the limits of this topic.
+    pub fn is_settled(&self, topic: &str) -> bool {
+        !self.unsettled.contains(topic)
+    }
+
+    /// True if the topic has a writer that publishes points.
+    pub fn is_gated(&self, topic: &str) -> bool {
+        self.gated.contains(topic)
+    }
+
+    /// True if a new point, or the passing of time, may move the limits.
+    pub fn is_waiting(&self) -> bool {
+        !self.unsettled.is_empty() || self.waits.values().any(|it| it.since.is_some())
+    }
+
+    /// Why the cut may split a transaction, or doesn't move.
+    pub fn doubt(&self) -> Option<&str> {
+        self.waits.values().find_map(|it| it.doubt.as_deref())
+    }
+
+    /// Moves the limits to the newest cut within [`Log::positions`]. If the reader `is_full` and there is none, they move to the next cut ahead.
+    pub async fn advance(
+        &mut self,
+        log: &mut impl Log,
+        topics: &BTreeMap<Str, Topic>,
+        is_full: bool,
+    ) -> Result<(), LogError> {
+        let writers = self.find_writers(log, topics).await?;
+        self.allow_for_gaps(log, topics).await?;
+        for topic in topics.values() {
+            if !self.gated.contains(&topic.name) {
+                self.follow(log.positions(), topic);
+            }
+        }
+        self.waits.retain(|writer, _| writers.contains_key(writer));
+        for (writer, topics) in &writers {
+            let mut wait = self.waits.remove(writer).unwrap_or_default();
+            self.advance_one(log, (writer, topics), &mut wait, is_full)
+                .await?;
+            self.waits.insert(writer.clone(), wait);
+        }
+        Ok(())
+    }
+
+    /// Groups the topics by their writers.
+    async fn find_writers<'a>(
+        &mut self,
+        log: &mut impl Log,
+        topics: &'a BTreeMap<Str, Topic>,
+    ) -> Result<BTreeMap<Str, Vec<&'a Topic>>, LogError> {
+        // The announcement of a topic precedes its first records, but may not have arrived here.
+        let is_new = |topic: &&Topic| {
+            !self.plain.contains(&topic.name)
+                && !self.gated.contains(&topic.name)
+                && self.is_ahead(log.positions(), topic)
+        };
+        let new = Vec::from_iter(topics.values().filter(is_new).map(|it| it.name.clone()));
+        if !new.is_empty() || !self.has_synced {
+            log.sync_points().await?;
+            self.plain.extend(new);
+            self.has_synced = true;
+        }
+        let (points, mut writers) = (log.points(), BTreeMap::<_, Vec<_>>::new());
+        let index = points.borrow();
+        self.gated.clear();
+        for topic in topics.values().filter(|_| !index.is_denied) {
+            if let Some((writer, _)) = index.writer_of(topic) {
+                writers.entry(writer.clone()).or_default().push(topic);
+                self.gated.insert(topic.name.clone());
+            }
+        }
+        Ok(writers)
+    }
+
+    /// Compaction has removed records for which later ones stand. Those were stable by then, so a cut is right again once it includes them.
+    async fn allow_for_gaps(
+        &mut self,
+        log: &mut impl Log,
+        topics: &BTreeMap<Str, Topic>,
+    ) -> Result<(), LogError> {
+        let is_new = |(place, gap): &(&Place, &i64)| {
+            self.gated.contains(&place.0)
+                && topics.contains_key(&place.0)
+                && self.gaps.get(*place) != Some(gap)
+        };
+        let new = Vec::from_iter(log.gaps().iter().filter(is_new).map(|it| it.0.clone()));
+        if !new.is_empty() {
+            self.gaps.clone_from(log.gaps());
+            for (place, end) in log.stable_ends(&new).await? {
+                self.require(&place, end);
+            }
+        }
+        Ok(())
+    }
+
+    fn is_ahead(&self, read: &Offsets, topic: &Topic) -> bool {
+        topic
+            .places()
+            .any(|it| read.get(&it) > self.limits.get(&it))
+    }
+
+    /// Stops wherever the reader is.
+    fn follow(&mut self, read: &Offsets, topic: &Topic) {
+        for place in topic.places() {
+            if let Some(next) = read.get(&place) {
+                self.require(&place, *next);
+            }
+        }
+        self.unsettled.remove(&topic.name);
+    }
+
+    async fn advance_one(
+        &mut self,
+        log: &mut impl Log,
+        (writer, topics): (&Str, &[&Topic]),
+        wait: &mut Wait,
+        is_full: bool,
+    ) -> Result<(), LogError> {
+        let (now, first) = (log.now(), &topics[0].name);
+        let mut choice = self.choose(log, (writer, topics), wait, is_full);
+        let waited = wait.until(now);
+        if let Choice::Uncovered { serial } = choice
+            && (waited >= ms(POINT_WAIT) || wait.silent_at == Some(serial))
+        {
+            wait.foreign = foreign_ends(log, (writer, topics), serial).await?;
+            wait.silent_at = wait.foreign.is_some().then_some(serial);
+            choice = self.choose(log, (writer, topics), wait, is_full);
+        }
+        match choice {
+            Choice::Cut { ends, is_exact } => {
+                self.limits.extend(ends);
+                for topic in topics {
+                    self.unsettled.remove(&topic.name);
+                }
+                let is_ahead = topics.iter().any(|it| self.is_ahead(log.positions(), it));
+                (wait.since, wait.foreign) = (is_ahead.then_some(now), None);
+                wait.has_given_up = false;
+                wait.doubt = (!is_exact && topics.len() > 1).then(|| {
+                    format!("topic {first} and the others of {writer} may be from different moments, because a view stands still")
+                });
+                return Ok(());
+            }
+            Choice::Nothing => {
+                wait.since = None;
+                return Ok(());
+            }
+            Choice::Partial { published_at } => {
+                let silence = now - published_at;
+                wait.since = Some(now);
+                wait.has_given_up = silence >= ms(PARTIAL_WAIT);
+                wait.doubt = (silence >= ms(COMMON_POINT_WAIT)).then(|| {
+                    format!("topic {first} has only a part of a large transaction, so it waits for {writer}")
+                });
+            }
+            Choice::Ahead | Choice::Apart | Choice::Uncovered { .. } => {
+                // Only a log that has lost records keeps the reader from a point for long.
+                let is_ahead = matches!(choice, Choice::Ahead);
+                wait.since.get_or_insert(now);
+                wait.has_given_up |= waited
+                    >= ms(if is_ahead {
+                        PARTIAL_WAIT
+                    } else {
+                        COMMON_POINT_WAIT
+                    });
+            }
+        }
+        if wait.has_given_up {
+            for topic in topics {
+                self.follow(log.positions(), topic);
+            }
+            wait.since = None;
+            wait.doubt = Some(format!(
+                "it may have only a part of a transaction of topic {first}, because {writer} has published no commit point for it"
+            ));
+        }
+        Ok(())
+    }
+
+    fn choose(
+        &self,
+        log: &impl Log,
+        (writer, topics): (&Str, &[&Topic]),
+        wait: &Wait,
+        is_full: bool,
+    ) -> Choice {
+        let (points, read) = (log.points(), log.positions());
+        let index = points.borrow();
+        let tracks = topics.iter().map(|topic| index.track(writer, topic));
+        let Some(tracks) = tracks.collect::<Option<Vec<&Track>>>() else {
+            return Choice::Apart;
+        };
+        let is_settled = topics.iter().all(|it| self.is_settled(&it.name));
+        if is_settled && !topics.iter().any(|it| self.is_ahead(read, it)) {
+            return Choice::Nothing;
+        }
+        let ends_of = |versions: Vec<&Version>| {
+            let all = versions.iter().zip(topics);
+            let ends = Offsets::from_iter(all.flat_map(|(it, topic)| it.ends_of(topic)));
+            (ends, versions.iter().all(|it| it.is_exact))
+        };
+        let is_usable = |(ends, _): &(Offsets, bool)| {
+            ends.iter()
+                .all(|(place, end)| Some(end) >= self.limits.get(place))
+        };
+        let foreign = wait
+            .foreign
+            .clone()
+            .map(|ends| (ends, true))
+            .filter(is_usable);
+        let cuts = PointIndex::common(&tracks)
+            .map(ends_of)
+            .take_while(is_usable);
+        let mut next = None;
+        for (ends, is_exact) in foreign.into_iter().chain(cuts) {
+            if is_settled
+                && ends
+                    .iter()
+                    .all(|(place, end)| Some(end) == self.limits.get(place))
+            {
+                continue;
+            }
+            if ends.iter().all(|(place, end)| Some(end) <= read.get(place)) {
+                return Choice::Cut { ends, is_exact };
+            }
+            next = Some(Choice::Cut { ends, is_exact });
+        }
+        let is_uncovered = |(track, topic): (&&Track, &&Topic)| {
+            let is_after = |(place, end)| read.get(&place) > Some(&end);
+            track
+                .newest()
+                .is_none_or(|it| it.ends_of(topic).any(is_after))
+        };
+        let partial = tracks.iter().filter(|it| it.entry.is_partial);
+        match (next, partial.map(|it| it.published_at).max()) {
+            (Some(next), _) if is_full => next,
+            (None, Some(published_at)) => Choice::Partial { published_at },
+            (None, None) if tracks.iter().zip(topics).any(is_uncovered) => Choice::Uncovered {
+                serial: last_serial(&index, writer, topics),
+            },
+            (Some(_), _) => Choice::Ahead,
+            (None, None) => Choice::Apart,
+        }
+    }
+}
+
+fn last_serial(index: &PointIndex, writer: &str, topics: &[&Topic]) -> u64 {
+    let tracks = topics.iter().filter_map(|it| index.track(writer, it));
+    tracks.map(|it| it.serial).max().unwrap_or(0)
+}
+
+/// The log ends, unless the writer has published since `serial`.
+///
+/// Records after the last point are somebody else's, or those of a commit whose point is missing. That commit is complete, because some of it
+/// is visible. And the writer hasn't begun the next one, or it would have published.
+async fn foreign_ends(
+    log: &mut impl Log,
+    (writer, topics): (&Str, &[&Topic]),
+    serial: u64,
+) -> Result<Option<Offsets>, LogError> {
+    let names = Vec::from_iter(topics.iter().map(|it| it.name.clone()));
+    let found = log.find_all(&names).await?;
+    log.sync_points().await?;
+    let is_silent = last_serial(&log.points().borrow(), writer, topics) == serial;
+    let is_read = |(place, _): &(Place, i64)| log.positions().contains_key(place);
+    Ok(is_silent.then(|| {
+        found
+            .values()
+            .flat_map(Topic::ends)
+            .filter(is_read)
+            .collect()
+    }))
+}
