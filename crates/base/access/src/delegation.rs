@@ -24,6 +24,11 @@ impl Grant {
         }
     }
 
+    /// The name of its resource.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
     pub fn covers(&self, operation: Operation, resource: Resource<'_>) -> bool {
         (self.operation == operation || self.operation == Operation::All)
             && self.kind == resource.kind

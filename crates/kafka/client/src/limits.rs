@@ -85,6 +85,8 @@ pub(crate) const SEALED_END_MIN: i64 = 1 << 20;
 pub const LAG_COUNT_BYTES: usize = 256 << 10;
 /// A connection retires after this part of its session's lifetime. The rest is for requests that wait at the broker.
 pub const SESSION_USED: f64 = 0.75;
+/// The largest frame that a node accepts before the login. Grants that don't fit are sent after it.
+pub const LOGIN_FRAME_BYTES: usize = 8 * 1024 - 4;
 /// SASL messages that one login may send.
 pub const LOGIN_STEPS_MAX: usize = 4;
 /// How long each attempt to find out a port's protocol may take.

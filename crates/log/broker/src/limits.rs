@@ -199,6 +199,8 @@ pub const LOGIN_DEADLINE: Duration = Duration::from_secs(30);
 /// Size of a frame before the login, unless `sasl.server.max.receive.size` is smaller. It fits in an idle buffer, so strangers can't use up the
 /// memory that frames share.
 pub const LOGIN_FRAME_BYTES_MAX: usize = READ_IDLE_BYTES - 4;
+/// The grants that a connection to the own listener may send after its login. A view needs about 60 bytes, and three times its name.
+pub const GRANTS_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Memory for decoding a request of a login, besides its frame.
 pub const LOGIN_DECODE_BYTES_MAX: usize = 64 * 1024;
 /// ApiVersions requests before the login, if their versions are refused.

@@ -37,6 +37,7 @@ mod flink;
 #[cfg(feature = "products")]
 mod formats;
 #[cfg(feature = "products")]
+mod grants;
 mod group_types;
 #[cfg(feature = "products")]
 mod halfway;

@@ -7,6 +7,7 @@ use mainstem_access::{Caller, Delegation, Grant, Principal};
 use mainstem_metadata::MetadataImage;
 use mainstem_metadata::control::{TopicDefaults, create_topics};
 use mainstem_protocol::frame::{decode_response_header, encode_request};
+use mainstem_protocol::limits::STRING_BYTES_MAX;
 use mainstem_protocol::messages::{
     CreateTopicsRequest, CreateTopicsResponse, DefaultPrincipalData, EnvelopeRequest,
     EnvelopeResponse,
@@ -20,6 +21,8 @@ use crate::runtime::clock::random_uuid;
 /// The bytes of a frame's length.
 pub(crate) const LENGTH_BYTES: usize = 4;
 /// The type of a principal whose name is a whole [`Delegation`]. No client can have it.
+///
+/// A name that is too long for a string is empty, and its text follows the principal.
 const DELEGATION: &str = "Delegation";
 
 /// On whose behalf, and in which version, a request is forwarded.
@@ -86,6 +89,10 @@ fn wrap(sender: Sender<'_>, frame: &Bytes) -> Result<EnvelopeRequest, EncodeErro
         false => format!("{DELEGATION}:{}", Delegation { caller, grants }),
     };
     let (kind, name) = principal.split_once(':').unwrap_or_default();
+    let (name, rest) = match kind == DELEGATION && name.len() > STRING_BYTES_MAX {
+        true => ("", name),
+        false => (name, ""),
+    };
     let data = DefaultPrincipalData {
         type_: Str::from(kind),
         name: Str::from(name),
@@ -94,6 +101,7 @@ fn wrap(sender: Sender<'_>, frame: &Bytes) -> Result<EnvelopeRequest, EncodeErro
     let mut encoder = Encoder::new();
     encoder.put_i16(0);
     data.encode(&mut encoder, 0)?;
+    encoder.put_slice(rest.as_bytes());
     Ok(EnvelopeRequest {
         request_data: frame.slice(LENGTH_BYTES..),
         request_principal: Some(encoder.finish().to_bytes()),
@@ -110,7 +118,10 @@ pub(crate) fn caller_of(envelope: &EnvelopeRequest) -> Option<Delegation> {
     let version = decoder.i16().ok().filter(|version| *version == 0)?;
     let data = DefaultPrincipalData::decode(&mut decoder, version).ok()?;
     if data.type_ == DELEGATION {
-        return Delegation::parse(&data.name);
+        return match data.name.as_str() {
+            "" => Delegation::parse(str::from_utf8(&decoder.rest()).ok()?),
+            name => Delegation::parse(name),
+        };
     }
     let octets = &envelope.client_host_address[..];
     let address = <[u8; 4]>::try_from(octets).map(IpAddr::from);

@@ -19,6 +19,7 @@ const ENTRY_BYTES: usize = 64;
 pub(super) struct Decisions {
     pub(super) authorizer: Arc<Authorizer>,
     pub(super) caller: Caller,
+    /// Sorted by name, because a group of views has thousands.
     pub(super) grants: Vec<Grant>,
     cache: Mutex<Cache>,
 }
@@ -32,7 +33,8 @@ struct Cache {
 }
 
 impl Decisions {
-    pub(super) fn new(authorizer: Arc<Authorizer>, caller: Caller, grants: Vec<Grant>) -> Self {
+    pub(super) fn new(authorizer: Arc<Authorizer>, caller: Caller, mut grants: Vec<Grant>) -> Self {
+        grants.sort_by(|a, b| a.name().cmp(b.name()));
         Self {
             authorizer,
             caller,
@@ -42,8 +44,10 @@ impl Decisions {
     }
 
     pub(super) fn is_granted(&self, operation: Operation, resource: Resource<'_>) -> bool {
-        let mut grants = self.grants.iter();
-        grants.any(|grant| grant.covers(operation, resource))
+        let first = self.grants.partition_point(|it| it.name() < resource.name);
+        let rest = self.grants.iter().skip(first);
+        rest.take_while(|grant| grant.name() == resource.name)
+            .any(|grant| grant.covers(operation, resource))
     }
 
     pub(super) fn allows(&self, operation: Operation, resource: Resource<'_>) -> bool {

@@ -1,6 +1,7 @@
 //! The login on a connection to a SASL listener. It sees every frame before the handlers do.
 //!
 //! The order is: ApiVersions (optional) → SaslHandshake → tokens → requests. If the session has a lifetime, another SaslHandshake renews it (KIP-368).
+//! On the own listener, a SaslAuthenticate after the login replaces the session's grants. It may be far larger than a frame before the login.
 //!
 //! Invariants:
 //! - No request but ApiVersions reaches a handler without a session whose credential is current.
@@ -14,14 +15,15 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use mainstem_access::{AuditAction, AuditEvent, Caller, Grant, Principal, Surface};
+use mainstem_access::{AuditAction, AuditEvent, Caller, Delegation, Grant, Principal, Surface};
 use mainstem_protocol::{ApiKey, Chunks, DecodeError, EncodeError, ErrorCode};
 use mainstem_security::sasl::{Mechanism, Refusal};
 use mainstem_web::oidc::TokenError;
 
 use crate::guard::logins::{Busy, Sasl, UsedCredential};
 use crate::limits::{
-    API_VERSIONS_TRIES, CLAIMED_NAME_CHARS_MAX, LOGIN_DEADLINE, REAUTHENTICATION_INTERVAL_MIN,
+    API_VERSIONS_TRIES, CLAIMED_NAME_CHARS_MAX, GRANTS_BYTES_MAX, LOGIN_DEADLINE,
+    REAUTHENTICATION_INTERVAL_MIN,
 };
 use crate::node::Node;
 use exchange::{Exchange, Identity};
@@ -77,6 +79,10 @@ pub(super) enum Failure {
     Token(TokenError),
     #[error("the client logged in again as another user, or with another mechanism")]
     Changed,
+    #[error("the grants have {bytes} bytes, and the limit is {GRANTS_BYTES_MAX}")]
+    TooManyGrants { bytes: usize },
+    #[error("the grants are malformed, or for another caller than the login")]
+    OtherGrants,
     #[error(transparent)]
     Busy(#[from] Busy),
     #[error("the client didn't log in in time")]
@@ -155,6 +161,16 @@ impl Login {
             (Some((ApiKey::SaslHandshake, _)), Some(session)) if session.is_renewable() => {
                 session.renewed = Some(Instant::now());
                 self.begin(frame)
+            }
+            (Some((ApiKey::SaslAuthenticate, _)), Some(session)) if self.sasl.own.is_some() => {
+                let token = Token::read(Framing::Requests, frame)?;
+                match session.replace_grants(&token.bytes) {
+                    Ok(()) => Ok(Admission::Respond(token.accept(Vec::new(), 0)?)),
+                    Err(failure) => {
+                        let response = token.refuse(failure.to_string());
+                        Err(Rejection { response, failure })
+                    }
+                }
             }
             (_, Some(session)) => Ok(session.check(node).map(|()| Admission::Request)?),
         }
@@ -264,6 +280,17 @@ impl Login {
 }
 
 impl Session {
+    fn replace_grants(&mut self, delegation: &[u8]) -> Result<(), Failure> {
+        let bytes = delegation.len();
+        if bytes > GRANTS_BYTES_MAX {
+            return Err(Failure::TooManyGrants { bytes });
+        }
+        let parsed = str::from_utf8(delegation).ok().and_then(Delegation::parse);
+        let own = parsed.filter(|it| it.caller == self.identity.caller);
+        self.identity.grants = own.ok_or(Failure::OtherGrants)?.grants;
+        Ok(())
+    }
+
     fn is_renewable(&self) -> bool {
         let is_due = |last: Instant| last.elapsed() >= REAUTHENTICATION_INTERVAL_MIN;
         self.expires.is_some() && self.renewed.is_none_or(is_due)
