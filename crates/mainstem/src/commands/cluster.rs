@@ -125,7 +125,7 @@ async fn show(global: &Global) -> Result<(), Failure> {
         ]
     });
     rows(global, &columns, &features.collect::<Vec<_>>())?;
-    if cluster.features.iter().any(upgrade::would_raise) {
+    if upgrade::is_due(&client, &cluster.features).await {
         say(
             global,
             "some features are below their highest level; raise them: mainstem cluster upgrade",

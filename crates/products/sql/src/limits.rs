@@ -71,3 +71,5 @@ pub(crate) const INSERT_TARGET_AGE: Duration = Duration::from_secs(1);
 /// A catalog lists so many loaded files with their columns, and looks for them among so many topics. Each costs a sample.
 pub const BROWSED_FILES_MAX: usize = 50;
 pub const BROWSED_TOPICS_MAX: usize = 1000;
+/// How long an upgrade waits for a rebalance of the workers. That is longer than their session.
+pub(crate) const TEAM_WAIT: Duration = Duration::from_secs(15);

@@ -33,11 +33,13 @@ pub fn registration_request(
         port: endpoint.port,
         security_protocol: endpoint.security_protocol,
     });
-    let features = supported_features(true).map(|feature| Feature {
-        name: Str::from_static(feature.name),
-        min_supported_version: feature.min,
-        max_supported_version: feature.max,
-    });
+    let features = supported_features(true)
+        .chain([super::VIEW_GROUPS])
+        .map(|feature| Feature {
+            name: Str::from_static(feature.name),
+            min_supported_version: feature.min,
+            max_supported_version: feature.max,
+        });
     BrokerRegistrationRequest {
         broker_id: registration.node_id,
         cluster_id: cluster_id.clone(),

@@ -75,6 +75,14 @@ pub const TIER_FEATURE: &str = "mainstem.tiered.storage";
 /// producers write to mirrored topics. No client sees or sets it.
 pub const MIRROR_FEATURE: &str = "mainstem.mirror";
 
+/// Members list this feature when they register, so that UpdateFeatures can check whether all of them know groups of views. It never has a level,
+/// because SQL stores that with its definitions, also on Apache Kafka. No client sees it.
+pub const VIEW_GROUPS: Feature = Feature {
+    name: "mainstem.view.groups",
+    min: 0,
+    max: 1,
+};
+
 /// The features that only the members of a cluster support.
 const MEMBER_FEATURES: &[Feature] = &[
     Feature {

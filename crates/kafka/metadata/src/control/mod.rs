@@ -60,8 +60,8 @@ pub use events::{Cause, Predecessor, Story, narrate};
 pub use features::{
     ELR_FEATURE, Feature, FirstLevelError, GROUP_FEATURE, KRAFT_FEATURE, METADATA_FEATURE,
     METADATA_VERSION, MIRROR_FEATURE, SHARE_FEATURE, STREAMS_FEATURE, SUPPORTED_FEATURES,
-    StoredLevelError, TIER_FEATURE, TRANSACTION_FEATURE, check_first_levels, check_stored_level,
-    first_levels, supported_features,
+    StoredLevelError, TIER_FEATURE, TRANSACTION_FEATURE, VIEW_GROUPS, check_first_levels,
+    check_stored_level, first_levels, supported_features,
 };
 pub use heartbeat::{Doubt, Heartbeat, HeartbeatResponse, LogEnd, ReplicaReport, Report};
 pub use http_sessions::RESOURCE_TYPE as SESSIONS_TYPE;

@@ -4,6 +4,7 @@
 //! A definition that this release can't read keeps its name, counts as a failed job, and is never changed.
 
 mod index;
+pub(crate) mod level;
 pub(crate) mod next;
 mod store;
 pub(crate) mod trial;
@@ -300,6 +301,7 @@ pub(crate) struct Catalog {
     definitions: BTreeMap<String, Definition>,
     /// See [`Aside`].
     pub(crate) asides: BTreeMap<String, Definition>,
+    has_groups: bool,
     index: OnceLock<index::Index>,
     sinks: OnceLock<index::Sinks>,
 }
@@ -310,13 +312,15 @@ impl Catalog {
             let name = std::str::from_utf8(name).ok()?.to_owned();
             Some((name, Definition::decode(value)))
         };
-        let (asides, definitions) = table.read(|entries| {
+        let ((asides, definitions), has_groups) = table.read(|entries| {
             let all = entries.iter().filter_map(read);
-            all.partition(|(_, it)| it.aside.is_some())
+            let has_groups = entries.contains_key(level::KEY);
+            (all.partition(|(_, it)| it.aside.is_some()), has_groups)
         });
         Self {
             definitions,
             asides,
+            has_groups,
             ..Self::default()
         }
     }
@@ -325,8 +329,14 @@ impl Catalog {
         Self {
             definitions,
             asides: self.asides.clone(),
+            has_groups: self.has_groups,
             ..Self::default()
         }
+    }
+
+    /// True if views may run in groups, whose formats release 0.4 refuses. It never becomes false again. See [`level`].
+    pub(crate) fn has_groups(&self) -> bool {
+        self.has_groups
     }
 
     /// The statements of all functions by name.

@@ -40,6 +40,9 @@ pub(crate) struct Abilities {
     /// It runs in a node, so it can check the rights of a job's owner.
     #[serde(default)]
     pub(crate) knows_owners: bool,
+    /// False for release 0.4 and earlier, which run each view by itself.
+    #[serde(default)]
+    pub(crate) knows_groups: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_flink: bool,
     #[serde(default, skip_serializing_if = "Site::is_empty")]
@@ -57,6 +60,7 @@ impl Abilities {
             files: Files::Below(Vec::new()),
             helps_out: false,
             knows_owners: false,
+            knows_groups: false,
             has_flink: false,
             site: Site::default(),
         })
@@ -138,6 +142,7 @@ mod tests {
                 files: Files::Below(vec!["/srv".into()]),
                 helps_out: false,
                 knows_owners: true,
+                knows_groups: true,
                 has_flink: false,
                 site: serde_json::from_value(site).unwrap(),
             }
@@ -191,6 +196,7 @@ mod tests {
             files: Files::Below(vec![directory.into()]),
             helps_out,
             knows_owners: false,
+            knows_groups: true,
             has_flink: false,
             site: Site::default(),
         };
@@ -209,6 +215,7 @@ mod tests {
             files: Files::Anywhere,
             helps_out: false,
             knows_owners,
+            knows_groups: true,
             has_flink: false,
             site: Site::default(),
         });
@@ -222,6 +229,7 @@ mod tests {
         for files in [Files::Below(vec!["/srv".into()]), Files::Anywhere] {
             let abilities = Abilities {
                 knows_owners: true,
+                knows_groups: true,
                 has_flink: false,
                 site: Site::of_node("node 1", &Files::Anywhere),
                 files,

@@ -136,6 +136,7 @@ impl Sql {
             files: options.files.clone(),
             helps_out: options.helps_out,
             knows_owners: options.owners.are_known(),
+            knows_groups: true,
             has_flink: options.flink.is_some(),
             site: context.site.clone(),
         };

@@ -6,7 +6,7 @@ use mainstem_client::{Cluster, LogTable, TableError};
 use mainstem_stdx::Backoff;
 use mainstem_syntax::error::{SqlError, Unavailable};
 
-use super::{Catalog, Change, DEFINITIONS, Definition, VERSION, unreadable};
+use super::{Catalog, Change, DEFINITIONS, Definition, VERSION, level, unreadable};
 
 const ONLY_ADMINS: &str = "only admins may read the definitions; others log in and let the node run their SQL: mainstem sql --console-url URL";
 
@@ -50,7 +50,20 @@ impl Definitions {
     /// Decides on the newest definitions and stores the changes. If somebody else changes them meanwhile, it decides again.
     pub(crate) async fn change(
         &mut self,
+        decide: impl AsyncFnMut(&Catalog) -> Result<Vec<Change>, SqlError>,
+    ) -> Result<(), SqlError> {
+        self.write(decide, false).await
+    }
+
+    /// See [`level`].
+    pub(super) async fn store_level(&mut self) -> Result<(), SqlError> {
+        self.write(async |_| Ok(Vec::new()), true).await
+    }
+
+    async fn write(
+        &mut self,
         mut decide: impl AsyncFnMut(&Catalog) -> Result<Vec<Change>, SqlError>,
+        with_level: bool,
     ) -> Result<(), SqlError> {
         let table = match &mut self.table {
             Some(table) => table,
@@ -72,7 +85,14 @@ impl Definitions {
                 values.push(value.transpose()?);
             }
             let names = changes.iter().map(|(name, _)| name.as_bytes());
-            let entries: Vec<_> = names.zip(values.iter().map(Option::as_deref)).collect();
+            let mut entries: Vec<_> = names.zip(values.iter().map(Option::as_deref)).collect();
+            let is_first =
+                !catalog.has_groups() && catalog.is_unused() && values.iter().any(Option::is_some);
+            if with_level
+                || (is_first && Box::pin(level::suits_first_definition(&self.cluster)).await?)
+            {
+                entries.push((level::KEY, Some(level::VALUE)));
+            }
             match writer.write(&entries).await {
                 Err(TableError::Fenced { .. }) => {
                     let chance = u64::from(std::process::id());
