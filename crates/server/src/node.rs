@@ -2,6 +2,7 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use mainstem_broker::{MetricsText, MoreMetrics, NodeConfig, Pages, RunningNode};
 use mainstem_child::Suspects;
@@ -50,6 +51,8 @@ pub struct NodeOptions {
     pub state_memory: Option<u64>,
     /// Without a directory, it is one in the data directory.
     pub state_disk: StateDisk,
+    /// See [`WorkerOptions::commit_interval`].
+    pub commit_interval: Duration,
     pub flink: Option<mainstem_sql::FlinkOptions>,
 }
 
@@ -68,6 +71,7 @@ pub struct NodeProducts {
     files: Files,
     lake: Option<String>,
     state_memory: Option<u64>,
+    commit_interval: Duration,
     state_disk: StateDisk,
     flink: Option<mainstem_sql::FlinkOptions>,
     /// What else has metrics, once the node runs.
@@ -93,6 +97,7 @@ impl NodeProducts {
             files: shared_files::of_node(&options.files, config)?,
             lake: options.lake,
             state_memory: options.state_memory,
+            commit_interval: options.commit_interval,
             state_disk: options.state_disk,
             flink: options.flink,
             started: Arc::default(),
@@ -152,6 +157,7 @@ impl NodeProducts {
             owners: Owners::OfNode(node.authority()),
             suspects: Suspects::default(),
             state_memory: self.state_memory,
+            commit_interval: self.commit_interval,
             state_disk,
             flink: self.flink.clone(),
             helps_out: false,

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use mainstem_client::ClusterOptions;
 use mainstem_sql::Worker;
@@ -20,6 +21,7 @@ pub struct WorkerOptions {
     /// See [`mainstem_sql::WorkerOptions::state_memory`].
     pub state_memory: Option<u64>,
     pub state_disk: mainstem_sql::StateDisk,
+    pub commit_interval: Duration,
     pub flink: Option<mainstem_sql::FlinkOptions>,
     pub services: ServiceOptions,
 }
@@ -36,6 +38,7 @@ impl WorkerProducts {
         let mut worker = mainstem_sql::WorkerOptions::of_process(options.cluster, files);
         worker.state_memory = options.state_memory;
         worker.state_disk = options.state_disk;
+        worker.commit_interval = options.commit_interval;
         worker.flink = options.flink;
         if let Some(name) = options.name {
             worker.id = format!("worker-{name}");

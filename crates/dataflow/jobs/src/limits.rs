@@ -18,6 +18,8 @@ pub const PIECE_ROWS: usize = 4096;
 pub const STEP_TIME: Duration = Duration::from_millis(100);
 /// The shortest time between two commits.
 pub const COMMIT_PAUSE: Duration = Duration::from_millis(5);
+/// The longest time between two commits of views that a user may choose. Readers wait much longer for a commit point.
+pub const COMMIT_INTERVAL_MAX: Duration = Duration::from_secs(10);
 /// How long to wait for records while something else is left to do.
 pub const IDLE_WAIT: Duration = Duration::from_millis(100);
 /// How often a job looks for new partitions and log ends, unless it rests.

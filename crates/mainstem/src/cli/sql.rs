@@ -1,8 +1,10 @@
 //! `mainstem sql` and `mainstem worker`.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use mainstem_jobs::limits::{COMMIT_INTERVAL_MAX, COMMIT_PAUSE};
 use mainstem_monitor::Unit;
 use mainstem_monitor::alerts::parse_quantity;
 
@@ -78,15 +80,28 @@ pub(crate) struct StateOptions {
     /// Disk space for those states, such as 100GiB. With 0, a view fails when it outgrows memory [default: all but 1GiB of what is free]
     #[arg(long, value_name = "SIZE", value_parser = memory)]
     state_disk: Option<u64>,
+    /// The shortest time between two commits of views, from 1ms to 10s. With a longer one, results are older and cost less [default: 5ms]
+    #[arg(long, value_name = "TIME", value_parser = commit_interval)]
+    commit_interval: Option<Duration>,
 }
 
 impl StateOptions {
+    pub(crate) fn commit_interval(&self) -> Duration {
+        self.commit_interval.unwrap_or(COMMIT_PAUSE)
+    }
+
     pub(crate) fn disk(&self) -> mainstem_sql::StateDisk {
         mainstem_sql::StateDisk {
             directory: self.state_dir.clone(),
             bytes: self.state_disk,
         }
     }
+}
+
+fn commit_interval(text: &str) -> Result<Duration, &'static str> {
+    let time = mainstem_client::when::duration(text).ok();
+    let time = time.filter(|time| !time.is_zero() && *time <= COMMIT_INTERVAL_MAX);
+    time.ok_or("expected a time from 1ms to 10s, such as 100ms")
 }
 
 /// Parses a size, with the units of alert rules. A bare number counts MiB.

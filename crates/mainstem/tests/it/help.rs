@@ -119,6 +119,7 @@ fn help_lists_only_the_options_that_a_command_uses() {
         "--state-memory",
         "--state-dir",
         "--state-disk",
+        "--commit-interval",
         "--no-sql-jobs",
         "--query-priority",
         "--legacy",

@@ -13,6 +13,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use mainstem_child::Suspects;
 use mainstem_client::{Cluster, ClusterOptions, LogTable};
+use mainstem_jobs::limits::COMMIT_PAUSE;
 use mainstem_jobs::team::{Member, Team, WORKERS};
 use mainstem_jobs::worker::{
     self, Definitions, Handover, Joining, Lost, NextRound, Product, Slot, Slots,
@@ -60,6 +61,8 @@ pub struct WorkerOptions {
     /// Bytes of memory for the states of all jobs. `None`: a share of the machine's memory.
     pub state_memory: Option<u64>,
     pub state_disk: StateDisk,
+    /// The shortest time between two commits of views. A longer one costs freshness, and saves work.
+    pub commit_interval: Duration,
     /// Whether it runs only what no other worker can.
     pub helps_out: bool,
     /// Whether a worker with the same id comes back after a restart.
@@ -101,6 +104,7 @@ impl WorkerOptions {
             suspects: Suspects::default(),
             state_memory: None,
             state_disk: StateDisk::default(),
+            commit_interval: COMMIT_PAUSE,
             helps_out: false,
             keeps_seat: false,
             id: format!("process-{process}-{}", since.as_nanos()),
