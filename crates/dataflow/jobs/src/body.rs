@@ -60,6 +60,11 @@ pub trait Body: Send {
         output: &mut Output,
     ) -> Result<(), Self::Error>;
 
+    /// True if a step uses up the answers to its [`Self::questions`]. The runtime never drops such a step to repeat it with more memory.
+    fn calls_services(&self) -> bool {
+        false
+    }
+
     /// The calls of one function that the last step had no answers for. The runtime drops that step, gets the answers, and repeats it.
     fn questions(&mut self) -> Option<Questions<'_>> {
         None

@@ -46,6 +46,7 @@ mod sink;
 mod small;
 mod state;
 mod status;
+pub mod step;
 mod task;
 pub mod team;
 mod threads;

@@ -10,6 +10,12 @@ pub const SCARCE_STEP_BYTES: usize = 2 * 1024 * 1024;
 pub const OUTPUT_BYTES: usize = 64 * 1024 * 1024;
 /// Output of a step with a single record. If there is more, the job fails.
 pub const RECORD_OUTPUT_BYTES: usize = 256 * 1024 * 1024;
+/// Small steps that compute at the same time. Together they have the memory of one large step, so each has 32 MiB.
+pub const SMALL_STEPS: usize = 32;
+/// The records, the output and the plans of a small step get one in so many of its bytes.
+pub const SMALL_INPUT_SHARE: usize = 64;
+pub const SMALL_OUTPUT_SHARE: usize = 8;
+pub const SMALL_PLAN_SHARE: usize = 2;
 /// Threads that share one step.
 pub const STEP_THREADS_MAX: usize = 8;
 /// Records, rows or keys that one of them takes at a time. That is about a millisecond of work, which pays for a thread's start.

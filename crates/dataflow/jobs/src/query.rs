@@ -20,6 +20,7 @@ use crate::progress::Stored;
 use crate::session::Session;
 use crate::share::Reserved;
 use crate::status::Status;
+use crate::step;
 use crate::task::{self, Claimed, Work};
 use crate::threads::Threads;
 
@@ -132,20 +133,25 @@ impl<B: Body> Query<B> {
             () = log.wait_for_quota() => {}
             () = session.status.stopped() => return Err(JobError::Stopped),
         }
-        let mut reserved = session.status.reserve().await?;
         let ledger = &mut session.ledger;
         let room = match records.len() {
             ..=1 => RECORD_OUTPUT_BYTES,
             _ => OUTPUT_BYTES,
         };
-        let mut output = Output::with_room(room);
-        let (mut clock, state) = (ledger.clock.clone(), &mut ledger.state);
-        let stepped = self.body.step(records, &mut clock, state, &mut output);
+        let (clock, state) = (&ledger.clock, &mut ledger.state);
+        let mut stepped = step::run(
+            &mut self.body,
+            (records, room),
+            (clock, state),
+            session.status,
+        )
+        .await?;
+        let output = stepped.output;
         // The body may have cut the step short.
         if session.status.is_stopped() {
             return Err(JobError::Stopped);
         }
-        let cause = match (state.committed.check(), stepped) {
+        let cause = match (state.committed.check(), stepped.result) {
             (Ok(()), _) if self.body.questions().is_some() => {
                 state.abort();
                 return Ok(None);
@@ -155,9 +161,11 @@ impl<B: Body> Query<B> {
             (_, Ok(())) if !output.is_full() => {
                 let causes: usize = output.rejected().iter().map(|it| it.cause().len()).sum();
                 // The writer copies the result.
-                reserved.shrink_to(2 * (room - output.room() + causes + state.changed_bytes()));
-                ledger.clock = clock;
-                return Ok(Some((output, reserved)));
+                stepped
+                    .reserved
+                    .shrink_to(2 * (stepped.written + causes + state.changed_bytes()));
+                ledger.clock = stepped.clock;
+                return Ok(Some((output, stepped.reserved)));
             }
             (_, Ok(())) => format!("its result has more than {} MB", room >> 20),
             (_, Err(error)) if B::is_too_large(&error) => error.to_string(),

@@ -328,7 +328,11 @@ impl Status {
         self.disk_bytes.store(bytes, Ordering::Relaxed);
     }
 
-    /// Waits for the memory of a step.
+    pub(crate) fn share(&self) -> Option<&Share> {
+        self.share.get()
+    }
+
+    /// Waits for the memory of a step of any size.
     pub(crate) async fn reserve(&self) -> Result<Reserved, JobError> {
         let Some(share) = self.share.get() else {
             return Ok(Reserved::default());

@@ -10,6 +10,7 @@ mod growth;
 mod meter;
 mod optimize;
 mod patterns;
+mod pool;
 mod slices;
 mod work;
 
@@ -56,7 +57,7 @@ pub(crate) fn install(context: &SessionContext) {
 pub fn for_view() -> Result<Arc<RuntimeEnv>> {
     let disk = DiskManagerBuilder::default().with_mode(DiskManagerMode::Disabled);
     RuntimeEnvBuilder::new()
-        .with_memory_pool(Arc::new(GreedyMemoryPool::new(VIEW_MEMORY)))
+        .with_memory_pool(Arc::new(pool::ViewPool(GreedyMemoryPool::new(VIEW_MEMORY))))
         .with_disk_manager_builder(disk)
         .build_arc()
 }

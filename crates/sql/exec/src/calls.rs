@@ -180,6 +180,10 @@ impl Body for Calling<'_> {
         stepped
     }
 
+    fn calls_services(&self) -> bool {
+        !self.functions.is_empty()
+    }
+
     fn questions(&mut self) -> Option<Questions<'_>> {
         let (index, calls) = self.asked.as_mut()?;
         Some(Questions {

@@ -123,6 +123,49 @@ fn a_job_waits_for_memory_and_can_be_stopped_meanwhile() {
     assert!(again.iter().all(Option::is_some));
 }
 
+/// Needs so many bytes for each step, and rejects its records if it doesn't get them.
+struct Needs(usize);
+
+impl Body for Needs {
+    type Error = std::convert::Infallible;
+
+    fn step(
+        &mut self,
+        records: &[Record],
+        _: &mut Clock,
+        _: &mut State,
+        output: &mut Output,
+    ) -> Result<(), Self::Error> {
+        if !mainstem_jobs::step::take_room(self.0) {
+            for record in records {
+                output.reject(record, "no memory");
+            }
+        }
+        Ok(())
+    }
+}
+
+#[test]
+fn only_a_step_that_outgrows_the_small_limit_waits_for_large_ones() {
+    for (bytes, waits) in [(16 << 20, false), ((16 << 20) + 1, true)] {
+        let (log, status) = (totals::log(10), Status::default());
+        let share = StepMemory::new(0, 1 << 30).share(None);
+        let others = [(); 3].map(|()| block_on(share.reserve()));
+        status.limit_steps(share);
+        let (job, mut client) = (Job::new("totals", &["numbers"]), log.client(Faults::None));
+        let script = async {
+            pass().await;
+            assert_eq!(status.committed_at().is_none(), waits, "{bytes}");
+            drop(others);
+            status.finish();
+        };
+        let work = run(&mut client, &job, || Needs(bytes), &status);
+        block_on(join(work, script)).0.unwrap();
+        assert_eq!(status.processed(), 10);
+        assert!(status.dead_letters().is_empty(), "{bytes}");
+    }
+}
+
 #[test]
 fn a_throttled_job_holds_no_shared_memory() {
     let (log, status) = (totals::log(10), Status::default());

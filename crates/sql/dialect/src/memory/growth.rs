@@ -12,6 +12,7 @@ use datafusion::logical_expr::{
     ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
 };
 use datafusion::prelude::SessionContext;
+use mainstem_jobs::step::{has_room, take_room};
 
 use super::{extent, slices, work};
 use crate::limits::{
@@ -40,7 +41,10 @@ pub fn refill() {
 pub(crate) fn grow(function: &str, bytes: usize) -> Result<()> {
     ALLOWANCE.set(rest(
         function,
-        ALLOWANCE.get().checked_sub(bytes),
+        ALLOWANCE
+            .get()
+            .checked_sub(bytes)
+            .filter(|_| take_room(bytes)),
         TEXT_GROWTH_BYTES_MAX,
     )?);
     Ok(())
@@ -194,7 +198,7 @@ impl Limited {
         let after = |bytes| {
             rest(
                 self.name(),
-                before.checked_sub(bytes),
+                before.checked_sub(bytes).filter(|_| has_room(bytes)),
                 MEASURED_GROWTH_BYTES_MAX,
             )
         };

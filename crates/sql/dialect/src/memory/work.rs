@@ -10,6 +10,7 @@ use datafusion::logical_expr::{
     ColumnarValue, Expr, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
     Volatility, lit,
 };
+use mainstem_jobs::step::has_room;
 
 use super::growth::Argument;
 use crate::limits::{CHEAP_PATTERN_STATES, COMPARISONS_MAX, PATTERN_BYTES_MAX, REGEX_STATES_MAX};
@@ -36,7 +37,8 @@ pub fn cancel_alike() -> impl Fn() + Sync {
 }
 
 pub fn check_cancelled() -> Result<()> {
-    match IS_CANCELLED.with_borrow(|ask| ask.as_ref().is_some_and(|ask| ask())) {
+    // A small step that has exceeded its memory will be dropped.
+    match !has_room(0) || IS_CANCELLED.with_borrow(|ask| ask.as_ref().is_some_and(|ask| ask())) {
         true => exec_err!("the query was cancelled"),
         false => Ok(()),
     }

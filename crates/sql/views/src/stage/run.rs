@@ -16,6 +16,7 @@ use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties};
 use futures::StreamExt;
 use mainstem_dialect::memory::{Budget, check_cancelled, column_bytes};
 use mainstem_dialect::now::run_now;
+use mainstem_jobs::step::take_room;
 use mainstem_stdx::lock;
 
 use crate::limits::RESULT_BYTES;
@@ -150,8 +151,9 @@ impl Runner {
         for partition in 0..plan.output_partitioning().partition_count() {
             let mut rows = plan.execute(partition, self.task.clone())?;
             while let Some(batch) = run_now(rows.next()).transpose()? {
-                bytes += size(&batch);
-                if bytes > self.room {
+                let added = size(&batch);
+                bytes += added;
+                if bytes > self.room || !take_room(added) {
                     return resources_err!("the result has more than {} MB", self.room >> 20);
                 }
                 batches.push(batch);
