@@ -72,70 +72,79 @@ pub(crate) fn write_crashes(text: &mut MetricsText, children: &[Child]) {
     }
 }
 
+type JobValue = fn(&Report) -> f64;
+
+/// The name, the type, the help and the value of each metric that all jobs have.
+#[allow(clippy::cast_precision_loss, reason = "Prometheus has only floats")]
+const JOB_FAMILIES: [(&str, &str, &str, JobValue); 9] = [
+    (
+        "mainstem_job_up",
+        "gauge",
+        "1 if a view or sink works, 0 if it is starting, retrying, paused or failed.",
+        |report| f64::from(u8::from(report.state == JobState::Running)),
+    ),
+    (
+        "mainstem_job_read_records_total",
+        "counter",
+        "Records read since the job started.",
+        |report| report.read as f64,
+    ),
+    (
+        "mainstem_job_written_records_total",
+        "counter",
+        "Records or rows written since the job started.",
+        |report| report.written as f64,
+    ),
+    (
+        "mainstem_job_lag_records",
+        "gauge",
+        "Records that the job hasn't processed yet.",
+        // A job that doesn't read doesn't know what it has missed.
+        |report| match report.state {
+            JobState::Running => report.lag as f64,
+            _ => f64::NAN,
+        },
+    ),
+    (
+        "mainstem_job_delay_seconds",
+        "gauge",
+        "How old a record was when its result was committed.",
+        |report| report.delay_ms as f64 / 1000.0,
+    ),
+    (
+        "mainstem_job_state_bytes",
+        "gauge",
+        "Memory that the job's state uses.",
+        |report| report.state_bytes as f64,
+    ),
+    (
+        "mainstem_job_state_disk_bytes",
+        "gauge",
+        "Size of the job's state on its worker's disk.",
+        |report| report.disk_bytes as f64,
+    ),
+    (
+        "mainstem_job_dead_letters_total",
+        "counter",
+        "Records that couldn't be processed, since the job was created.",
+        |report| report.dead_letters.values().sum::<u64>() as f64,
+    ),
+    (
+        "mainstem_job_cpu_seconds_total",
+        "counter",
+        "Processor time of the job's threads since it started.",
+        |report| report.cpu_ms as f64 / 1000.0,
+    ),
+];
+
 pub(crate) fn write_jobs<'a>(
     text: &mut MetricsText,
     reports: impl ExactSizeIterator<Item = (&'a String, &'a Report)> + Clone,
 ) {
-    type Value = fn(&Report) -> f64;
-    #[allow(clippy::cast_precision_loss, reason = "Prometheus has only floats")]
-    let families: [(&str, &str, &str, Value); 8] = [
-        (
-            "mainstem_job_up",
-            "gauge",
-            "1 if a view or sink works, 0 if it is starting, retrying, paused or failed.",
-            |report| f64::from(u8::from(report.state == JobState::Running)),
-        ),
-        (
-            "mainstem_job_read_records_total",
-            "counter",
-            "Records read since the job started.",
-            |report| report.read as f64,
-        ),
-        (
-            "mainstem_job_written_records_total",
-            "counter",
-            "Records or rows written since the job started.",
-            |report| report.written as f64,
-        ),
-        (
-            "mainstem_job_lag_records",
-            "gauge",
-            "Records that the job hasn't processed yet.",
-            // A job that doesn't read doesn't know what it has missed.
-            |report| match report.state {
-                JobState::Running => report.lag as f64,
-                _ => f64::NAN,
-            },
-        ),
-        (
-            "mainstem_job_delay_seconds",
-            "gauge",
-            "How old a record was when its result was committed.",
-            |report| report.delay_ms as f64 / 1000.0,
-        ),
-        (
-            "mainstem_job_state_bytes",
-            "gauge",
-            "Memory that the job's state uses.",
-            |report| report.state_bytes as f64,
-        ),
-        (
-            "mainstem_job_state_disk_bytes",
-            "gauge",
-            "Size of the job's state on its worker's disk.",
-            |report| report.disk_bytes as f64,
-        ),
-        (
-            "mainstem_job_dead_letters_total",
-            "counter",
-            "Records that couldn't be processed, since the job was created.",
-            |report| report.dead_letters.values().sum::<u64>() as f64,
-        ),
-    ];
     if reports.len() == 0 {
         return;
     }
-    for (name, kind, help, value) in families {
+    for (name, kind, help, value) in JOB_FAMILIES {
         text.family(name, kind, help);
         for (job, report) in reports.clone() {
             text.sample(name, &[("job", job)], value(report));

@@ -150,6 +150,24 @@ pub trait System: Sync {
         None
     }
 
+    /// The processor time that this thread has used. It is 0 if the system doesn't measure it.
+    fn thread_cpu_time(&self) -> Duration {
+        let mut time = libc::timespec {
+            tv_sec: 0,
+            tv_nsec: 0,
+        };
+        #[allow(
+            unsafe_code,
+            reason = "rustix wraps this call only with another feature"
+        )]
+        // SAFETY: the call only writes to `time`, which outlives it.
+        let _ = unsafe { libc::clock_gettime(libc::CLOCK_THREAD_CPUTIME_ID, &raw mut time) };
+        Duration::new(
+            time.tv_sec.try_into().unwrap_or(0),
+            time.tv_nsec.try_into().unwrap_or(0),
+        )
+    }
+
     /// The bytes of memory that this process may use. By default, those of the machine.
     #[allow(unsafe_code, reason = "rustix doesn't wrap this call")]
     fn memory(&self) -> Option<u64> {

@@ -1,11 +1,13 @@
 //! A job on a thread of its own.
 
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
 use crate::limits::STOP_TIME;
 use crate::status::Status;
-use crate::{background, reactor};
+use crate::{background, reactor, threads};
 
 /// A running job. It ends when this is dropped.
 #[derive(Debug)]
@@ -48,8 +50,14 @@ impl RunningJob {
                 tokio::time::sleep(STOP_TIME).await;
             };
             let done = runtime.block_on(async {
+                let mut work = pin!(work(status.clone()));
+                let measured = poll_fn(|context| {
+                    let polled = work.as_mut().poll(context);
+                    status.set_cpu_time(threads::cpu_time());
+                    polled
+                });
                 tokio::select! {
-                    done = work(status.clone()) => done,
+                    done = measured => done,
                     () = overdue => Ok(()),
                 }
             });

@@ -51,6 +51,7 @@ pub struct Status {
     skipped: AtomicU64,
     state_bytes: AtomicU64,
     disk_bytes: AtomicU64,
+    cpu_ms: AtomicU64,
     space: OnceLock<Arc<StateSpace>>,
     record_bytes: AtomicU64,
     share: OnceLock<Share>,
@@ -79,6 +80,7 @@ impl Default for Status {
             skipped: AtomicU64::new(0),
             state_bytes: AtomicU64::new(0),
             disk_bytes: AtomicU64::new(0),
+            cpu_ms: AtomicU64::new(0),
             space: OnceLock::new(),
             record_bytes: AtomicU64::new(0),
             share: OnceLock::new(),
@@ -150,6 +152,11 @@ impl Status {
     /// The size of the local copy of the job's state. 0 if it has none.
     pub fn disk_bytes(&self) -> u64 {
         self.disk_bytes.load(Ordering::Relaxed)
+    }
+
+    /// The processor time of the job's threads since it started, in milliseconds. A step counts once it has ended.
+    pub fn cpu_ms(&self) -> u64 {
+        self.cpu_ms.load(Ordering::Relaxed)
     }
 
     /// Lets the job's state use a disk. Call it before the job runs.
@@ -322,6 +329,11 @@ impl Status {
 
     pub(crate) fn space(&self) -> Option<&Arc<StateSpace>> {
         self.space.get()
+    }
+
+    pub(crate) fn set_cpu_time(&self, time: Duration) {
+        let ms = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+        self.cpu_ms.store(ms, Ordering::Relaxed);
     }
 
     pub(crate) fn set_disk_bytes(&self, bytes: u64) {

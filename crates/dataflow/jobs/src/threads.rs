@@ -2,13 +2,27 @@
 //!
 //! Invariant: their number changes no result. Work is cut into pieces, whose results are put together in order.
 
+use std::cell::Cell;
 use std::convert::Infallible;
 use std::ops::Range;
-use std::thread::Builder;
+use std::sync::Mutex;
+use std::thread::{Builder, current};
+use std::time::Duration;
 
-use mainstem_stdx::in_parallel_with;
+use mainstem_os::system;
+use mainstem_stdx::{in_parallel_with, lock};
 
 use crate::limits::{PIECE_ROWS, STACK_BYTES, STEP_THREADS_MAX};
+
+thread_local! {
+    /// The processor time that other threads have used for this one.
+    static HELPED: Cell<Duration> = const { Cell::new(Duration::ZERO) };
+}
+
+/// The processor time of this thread, and of those that have shared its steps.
+pub(crate) fn cpu_time() -> Duration {
+    system().thread_cpu_time() + HELPED.get()
+}
 
 #[derive(Clone, Copy, Debug)]
 pub struct Threads {
@@ -66,7 +80,17 @@ impl Threads {
                 .name("step-helper".to_owned())
                 .stack_size(STACK_BYTES)
         };
-        in_parallel_with(builder, self.count, pieces, work)
+        let (caller, helped) = (current().id(), Mutex::new(Duration::ZERO));
+        let results = in_parallel_with(builder, self.count, pieces, |piece| {
+            let began = (current().id() != caller).then(cpu_time);
+            let result = work(piece);
+            if let Some(began) = began {
+                *lock(&helped) += cpu_time().saturating_sub(began);
+            }
+            result
+        });
+        HELPED.set(HELPED.get() + *lock(&helped));
+        results
     }
 
     pub fn map<T, R: Send>(

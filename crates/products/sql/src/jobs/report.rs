@@ -78,6 +78,9 @@ pub struct Report {
     /// The size of its state on the disk of its worker.
     #[serde(default)]
     pub disk_bytes: u64,
+    /// The processor time of its threads since it started.
+    #[serde(default)]
+    pub cpu_ms: u64,
     /// Dead letters by cause, since the job was created.
     pub dead_letters: BTreeMap<String, u64>,
     /// `None` if its query doesn't need watermarks.
@@ -185,6 +188,7 @@ impl Report {
             committed_at_ms: status.committed_at(),
             state_bytes: status.state_bytes(),
             disk_bytes: status.disk_bytes(),
+            cpu_ms: status.cpu_ms(),
             dead_letters: status.dead_letters(),
             event_time: status.event_time().map(TimeReport::new),
             problem: failure.or_else(|| status.open_problem()),

@@ -31,6 +31,7 @@ fn job_row(job: JobListing, catalog: &Catalog) -> Vec<Value> {
     };
     let report = job.report.unwrap_or_default();
     let delay = Duration::from_millis(report.delay_ms).as_secs_f64();
+    let cpu = Duration::from_millis(report.cpu_ms).as_secs_f64();
     let state = match (&report.problem, report.worker.is_empty()) {
         (None, true) => "unassigned: waits for a worker".to_owned(),
         (None, false) => report.state.to_string(),
@@ -57,6 +58,7 @@ fn job_row(job: JobListing, catalog: &Catalog) -> Vec<Value> {
         (report.disk_bytes > 0)
             .then(|| report.disk_bytes.div_ceil(1 << 20))
             .into(),
+        ((cpu * 10.0).round() / 10.0).into(),
     ]
 }
 
@@ -156,6 +158,7 @@ impl Session {
             "waits_for",
             "state",
             "disk_mib",
+            "cpu_seconds",
         ];
         let mut listings = self.listings().await?;
         for job in &mut listings {
