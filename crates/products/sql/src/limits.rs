@@ -73,3 +73,6 @@ pub const BROWSED_FILES_MAX: usize = 50;
 pub const BROWSED_TOPICS_MAX: usize = 1000;
 /// How long an upgrade waits for a rebalance of the workers. That is longer than their session.
 pub(crate) const TEAM_WAIT: Duration = Duration::from_secs(15);
+/// If more jobs of a worker have new counters, it writes only some whole reports each second, in turn.
+pub(crate) const FEW_BUSY_JOBS: usize = 8;
+pub(crate) const REPORTS_PER_SECOND: usize = 4;

@@ -1,5 +1,7 @@
 //! What workers tell about their jobs, in a compacted topic. Sessions, dashboards and alerts read it.
 
+mod pace;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_access::own_names;
@@ -14,6 +16,7 @@ use mainstem_protocol::Str;
 use mainstem_syntax::error::SqlError;
 use serde::{Deserialize, Serialize};
 
+use self::pace::{Counters, Pace};
 use crate::catalog::definitions::{Definition, unreadable};
 
 /// The topic with the newest report of each job.
@@ -102,6 +105,9 @@ pub struct Report {
     /// See [`Status::input_ids`].
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub input_ids: BTreeMap<String, String>,
+    /// Only in the topic: the counters of this worker's jobs whose own reports are out of date. See [`pace`].
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub others: BTreeMap<String, Counters>,
 }
 
 /// Where a job is in event time.
@@ -197,6 +203,7 @@ impl Report {
             is_filling: status.is_filling(),
             reconciled: status.reconciled(),
             input_ids: status.input_ids(),
+            others: BTreeMap::new(),
         }
     }
 }
@@ -218,7 +225,7 @@ pub(crate) async fn read_reports(
             let name = std::str::from_utf8(name).ok()?.to_owned();
             Some((name, Report::decode(report)))
         });
-        reports.collect()
+        pace::merge(reports.collect())
     }))
 }
 
@@ -243,9 +250,7 @@ pub async fn replaced_inputs(cluster: &Cluster) -> Result<ReplacedInputs, SqlErr
 pub(crate) struct Reporter {
     cluster: Cluster,
     producer: Producer,
-    published: BTreeMap<String, Report>,
-    /// The reports of the last call. A job whose counters don't change any more is idle.
-    seen: BTreeMap<String, Report>,
+    pace: Pace,
     topic_exists: bool,
 }
 
@@ -254,8 +259,7 @@ impl Reporter {
         Self {
             cluster: cluster.clone(),
             producer: Producer::new(cluster, ProducerOptions::default()),
-            published: BTreeMap::new(),
-            seen: BTreeMap::new(),
+            pace: Pace::default(),
             topic_exists: false,
         }
     }
@@ -268,35 +272,21 @@ impl Reporter {
     ) -> Result<(), ClientError> {
         let topic = Str::from_static(REPORTS);
         let mut deliveries = Deliveries::default();
-        // Another worker reports on a job that has moved. If the job comes back, even an equal report is news.
-        self.published.retain(|name, _| reports.contains_key(name));
-        for (name, report) in &reports {
-            let is_news = match self.published.get(name) {
-                Some(old) if old == report => false,
-                Some(old) if (old.run, old.state) == (report.run, report.state) => {
-                    with_counters || self.seen.get(name) == Some(report)
-                }
-                _ => true,
-            };
-            if !is_news {
-                continue;
-            }
+        for (name, report) in self.pace.due(reports, with_counters) {
             if !self.topic_exists {
                 create_topic(&self.cluster, REPORTS, &CONFIGS).await?;
                 self.topic_exists = true;
             }
-            let value = VERSION.encode(report).unwrap_or_default(); // all keys are text
+            let value = VERSION.encode(&report).unwrap_or_default(); // all keys are text
             let record = NewRecord::new(&topic, Some(name.as_bytes()), Some(&value));
             deliveries.push(self.producer.send(record).await?);
-            self.published.insert(name.clone(), report.clone());
         }
-        self.seen = reports;
         Ok(deliveries.settle().await?)
     }
 
     /// Makes every report news.
     pub(crate) fn forget(&mut self) {
-        self.published.clear();
+        self.pace.forget();
     }
 
     /// Removes the reports of jobs that don't exist any more.
@@ -306,7 +296,6 @@ impl Reporter {
         for name in names {
             let record = NewRecord::new(&topic, Some(name.as_bytes()), None);
             deliveries.push(self.producer.send(record).await?);
-            self.published.remove(&name);
         }
         Ok(deliveries.settle().await?)
     }
