@@ -32,6 +32,18 @@ pub trait Source {
     /// If the runtime drops this future, it drops the source, too.
     fn poll(&mut self) -> Pending<'_, Batch>;
 
+    /// True if the other system has transactions. The runtime then publishes where they end, so that views and database sinks apply them whole.
+    fn has_transactions(&self) -> bool {
+        false
+    }
+
+    /// True if the batches so far end inside such a transaction, or inside a snapshot. The runtime asks after the start, and after each poll.
+    ///
+    /// A batch that begins inside a transaction should end with it. Otherwise, under load, no batch may ever end between two.
+    fn is_in_transaction(&self) -> bool {
+        false
+    }
+
     /// Called when all batches so far are durable, also after an empty one. The other system may now discard their data.
     fn committed(&mut self) -> Pending<'_, ()> {
         Box::pin(async { Ok(()) })

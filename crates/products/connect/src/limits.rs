@@ -16,6 +16,10 @@ pub(crate) const CAUSE_CHARS_MAX: usize = 4000;
 pub(crate) const TOPICS_MAX: usize = 10_000;
 /// A source ends its step after this much memory for records.
 pub(crate) const STEP_BYTES: usize = 4 * 1024 * 1024;
+/// A step goes on for this long, and to twice its size, to reach the end of a transaction of its source.
+pub(crate) const TRANSACTION_WAIT: Duration = Duration::from_secs(1);
+/// How often a busy source looks for the records of other producers in its topics. Database sinks and views get them only then.
+pub(crate) const ENDS_AGE: Duration = Duration::from_secs(1);
 /// The rows and answers of functions that a task keeps until their commit. After a retry, it asks for any others again.
 pub(crate) const KEPT_ANSWERS_BYTES: usize = 128 << 20;
 /// A batch of several records, in the search for those that a topic refuses.

@@ -11,6 +11,7 @@ mod inputs;
 mod letters;
 mod nulls;
 mod outbox;
+mod points;
 mod probe;
 pub(crate) mod reconcile;
 mod sink;

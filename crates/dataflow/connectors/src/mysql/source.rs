@@ -268,7 +268,8 @@ impl Capture {
                 }
             }
         }
-        let has_more = self.snapshot.is_some() || (self.stream.is_some() && changes.is_full());
+        let has_more =
+            self.snapshot.is_some() || self.stream.as_ref().is_some_and(|it| it.has_more);
         self.warnings.extend(changes.warnings);
         Ok(Batch {
             records: changes.records,
@@ -334,6 +335,15 @@ impl Source for Capture {
             }
             Ok(batch)
         })
+    }
+
+    fn has_transactions(&self) -> bool {
+        true
+    }
+
+    fn is_in_transaction(&self) -> bool {
+        // While a replica lags, an interrupted snapshot isn't open yet.
+        self.position.partial.is_some() || self.snapshot.is_some() || self.lag.is_some()
     }
 
     fn warning(&self) -> Option<String> {

@@ -25,6 +25,8 @@ pub struct Stream {
     server_id: u32,
     /// How long the polls have waited since the last event.
     silence: Duration,
+    /// True if the last poll ended before it had read all that had arrived. The next one doesn't wait.
+    pub has_more: bool,
 }
 
 impl Stream {
@@ -76,6 +78,7 @@ impl Stream {
             transactions: Transactions::new(position),
             server_id,
             silence: Duration::ZERO,
+            has_more: false,
         })
     }
 
@@ -83,9 +86,13 @@ impl Stream {
         self.transactions.position()
     }
 
-    /// Reads until the batch is full, the server has no more, or the position is `until`.
+    /// Reads until the batch is full, the server has no more, or the position is `until`. A batch with the rest of a transaction ends with it.
     pub async fn poll(&mut self, changes: &mut Changes<'_>, until: Option<&Point>) -> Result<()> {
-        let mut deadline = Instant::now() + POLL_TIMEOUT;
+        let mut deadline = match std::mem::replace(&mut self.has_more, true) {
+            true => Instant::now(),
+            false => Instant::now() + POLL_TIMEOUT,
+        };
+        let is_rest = self.position().partial.is_some();
         loop {
             let can_pause = self.transactions.can_pause();
             if can_pause && changes.is_full() {
@@ -98,7 +105,9 @@ impl Stream {
                 changes.apply(&step, &self.transactions.label, &self.position().point.file)?;
                 continue;
             }
-            if until.is_some_and(|until| self.position().point.has_reached(until)) {
+            if (is_rest && self.position().partial.is_none())
+                || until.is_some_and(|until| self.position().point.has_reached(until))
+            {
                 return Ok(());
             }
             match self
@@ -112,7 +121,10 @@ impl Stream {
                         self.transactions.accept(event, self.decoder.place)?;
                     }
                 }
-                None if can_pause => return Ok(()),
+                None if can_pause => {
+                    self.has_more = false;
+                    return Ok(());
+                }
                 None => deadline = Instant::now() + POLL_TIMEOUT,
             }
         }

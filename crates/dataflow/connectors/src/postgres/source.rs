@@ -183,6 +183,15 @@ impl Source for Capture {
         Box::pin(self.next_batch())
     }
 
+    fn has_transactions(&self) -> bool {
+        true
+    }
+
+    fn is_in_transaction(&self) -> bool {
+        let position = &self.reader.position;
+        position.changes_done > 0 || position.copied.is_some() || self.reader.snapshot.is_some()
+    }
+
     fn committed(&mut self) -> Pending<'_, ()> {
         Box::pin(async {
             let Some(durable) = &self.reported else {
@@ -338,7 +347,7 @@ impl Reader {
                     Some(Stream::start(replication, events.settings, position.lsn, None).await?);
             }
         }
-        Ok(events.is_full())
+        Ok(events.is_full() || self.stream.as_ref().is_some_and(|it| it.has_more))
     }
 }
 

@@ -1,6 +1,7 @@
 //! Reads changes from the slot.
 //!
-//! Invariants: a batch may end anywhere in a transaction, so its size doesn't matter. The slot never passes the stored position.
+//! Invariants: a batch may end anywhere in a transaction, so its size doesn't matter. The batch with the rest ends at the commit.
+//! The slot never passes the stored position.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io::ErrorKind;
@@ -152,6 +153,8 @@ pub struct Stream {
     pub durable: Lsn,
     /// The ids of the latest transactions.
     pub recent: VecDeque<u32>,
+    /// True if the last poll ended before it had read all that had arrived. The next one doesn't wait.
+    pub has_more: bool,
     reported: Instant,
     silence: Duration,
 }
@@ -177,6 +180,7 @@ impl Stream {
             follower,
             durable: Lsn::ZERO,
             recent: VecDeque::new(),
+            has_more: false,
             reported: Instant::now(),
             silence: Duration::ZERO,
         })
@@ -190,7 +194,11 @@ impl Stream {
         events: &mut Events<'_>,
     ) -> Result<()> {
         let start = Instant::now();
-        let deadline = start + POLL_TIMEOUT;
+        let deadline = match std::mem::replace(&mut self.has_more, true) {
+            true => start,
+            false => start + POLL_TIMEOUT,
+        };
+        let is_rest = position.changes_done > 0;
         self.report_if_due(start).await?;
         self.silence += POLL_TIMEOUT;
         while !events.is_full() && !self.follower.has_arrived(position) {
@@ -200,6 +208,7 @@ impl Stream {
                 .next_before(if is_first { deadline } else { start })
                 .await?
             else {
+                self.has_more = false;
                 break;
             };
             self.silence = Duration::ZERO;
@@ -224,6 +233,9 @@ impl Stream {
             }
             if let Some(relation) = self.follower.apply(message, position, events)? {
                 self.describe(catalog, events.settings, relation).await?;
+            }
+            if is_rest && position.changes_done == 0 {
+                break;
             }
         }
         match self.silence > SILENCE_MAX {

@@ -8,7 +8,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use mainstem_access::{Operation, Resource};
 use mainstem_client::{NewRecord, NewTopic, Record};
-use mainstem_jobs::{Log, LogError};
+use mainstem_jobs::{Log, LogError, Offsets};
 use mainstem_plugin::{BadRecord, Error};
 use mainstem_protocol::batch::{BatchBuilder, BatchOptions};
 use mainstem_protocol::{ErrorCode, Str};
@@ -70,8 +70,8 @@ impl Outbox {
         }
     }
 
-    pub(super) fn is_full(&self) -> bool {
-        self.bytes.len() + self.count * size_of::<Encoded>() >= STEP_BYTES
+    pub(super) fn memory(&self) -> usize {
+        self.bytes.len() + self.count * size_of::<Encoded>()
     }
 
     pub(super) fn topics(&self) -> impl Iterator<Item = &Str> {
@@ -89,24 +89,29 @@ impl Outbox {
         log: &mut impl Log,
         offsets: &[Entry],
     ) -> Result<(), TaskError> {
-        loop {
-            // The cluster would let records into the topic of offsets, because the task has a grant for it.
-            for topic in self.records.keys() {
-                task.rights
-                    .require(Operation::Write, Resource::topic(topic))?;
-            }
+        self.commit_at(task, log, offsets).await.map(drop)
+    }
+
+    /// The same, but returns the ends of [`Log::commit_at`].
+    pub(super) async fn commit_at(
+        &mut self,
+        task: &Task,
+        log: &mut impl Log,
+        offsets: &[Entry],
+    ) -> Result<Offsets, TaskError> {
+        let ends = loop {
             self.create_topics(task, log).await?;
             match self.send(task, log, offsets).await {
-                Ok(()) => break,
+                Ok(ends) => break ends,
                 Err(error) => Box::pin(self.remove_refused(task, log, error)).await?,
             }
-        }
+        };
         lock(&task.notes).refused_letters += std::mem::take(&mut self.refused_letters);
         self.records.clear();
         self.bytes.clear();
         self.bytes.shrink_to(4 * STEP_BYTES);
         self.count = 0;
-        Ok(())
+        Ok(ends)
     }
 
     async fn send(
@@ -114,7 +119,7 @@ impl Outbox {
         task: &Task,
         log: &mut impl Log,
         offsets: &[Entry],
-    ) -> Result<(), LogError> {
+    ) -> Result<Offsets, LogError> {
         let records = self
             .records
             .iter()
@@ -135,14 +140,8 @@ impl Outbox {
                 .split_off(..record.headers.len())
                 .unwrap_or_default(),
         });
-        log.commit(
-            records.chain(
-                offsets
-                    .iter()
-                    .map(|entry| entry.record(&task.names.offsets)),
-            ),
-        )
-        .await
+        let offsets = offsets.iter().map(|it| it.record(&task.names.offsets));
+        log.commit_at(records.chain(offsets), &Offsets::new()).await
     }
 
     /// Changes the records so that the next attempt gets further. Fails if they haven't caused the error, or if that isn't tolerated.
@@ -252,7 +251,16 @@ impl Outbox {
         batch
     }
 
-    async fn create_topics(&mut self, task: &Task, log: &mut impl Log) -> Result<(), TaskError> {
+    pub(super) async fn create_topics(
+        &mut self,
+        task: &Task,
+        log: &mut impl Log,
+    ) -> Result<(), TaskError> {
+        // The cluster would let records into the topic of offsets, because the task has a grant for it.
+        for topic in self.records.keys() {
+            task.rights
+                .require(Operation::Write, Resource::topic(topic))?;
+        }
         for topic in self.records.keys() {
             if self.existing.len() > TOPICS_MAX {
                 return Err(TaskError::TooManyTopics);

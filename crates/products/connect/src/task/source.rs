@@ -1,6 +1,8 @@
 //! The loop of a source: poll, transform, convert, commit.
 //!
 //! Invariant: records, dead letters and offsets of a step are in one transaction, and the source learns of it only afterwards.
+//!
+//! If the source has transactions, a step ends between two of them, unless one is too large. [`SourcePoints`] publishes those ends.
 
 use bytes::Bytes;
 use mainstem_convert::json::{DecimalFormat, write_plain};
@@ -11,8 +13,10 @@ use mainstem_plugin::{Datum, Record, Source};
 use super::calling::{origin_in_source, transform_all};
 use super::calls::Calls;
 use super::outbox::Outbox;
+use super::points::SourcePoints;
 use super::stages::{Failure, Stages, Transformed};
 use super::{Task, TaskError, lock, since};
+use crate::limits::{STEP_BYTES, TRANSACTION_WAIT};
 use crate::topics::Entry;
 use crate::topics::offsets::Offsets;
 
@@ -33,6 +37,8 @@ struct Running<'a> {
     stages: Stages,
     calls: Calls<'a>,
     outbox: Outbox,
+    /// `None` if the source has no transactions.
+    points: Option<SourcePoints>,
 }
 
 pub(super) async fn run(
@@ -42,7 +48,13 @@ pub(super) async fn run(
     (offsets, counts): (&Offsets, Offsets),
 ) -> Result<(), TaskError> {
     let mut stages = Stages::new(&task.plan)?;
+    let id = task.names.transactional_id(&task.id);
+    let points = match source.has_transactions() {
+        true => Some(SourcePoints::start(log, id, source.is_in_transaction()).await?),
+        false => None,
+    };
     let mut running = Running {
+        points,
         task,
         source,
         offsets,
@@ -71,12 +83,8 @@ impl Running<'_> {
     /// Polls until the source is drained, the step is large, or its time is over.
     async fn gather(&mut self, log: &impl Log) -> Result<Step, TaskError> {
         let (began, mut step) = (log.now(), Step::default());
-        let round = self.calls.round();
-        while !step.is_drained
-            && !self.outbox.is_full()
-            && round.is_none_or(|round| step.waiting.len() < round)
-            && since(log, began) < STEP_TIME
-        {
+        let (round, is_rest) = (self.calls.round(), self.source.is_in_transaction());
+        loop {
             let batch = self.source.poll().await?;
             self.task.status.note_read(batch.records.len());
             match round {
@@ -89,8 +97,21 @@ impl Running<'_> {
                 step.offsets.push(entry);
             }
             step.is_drained = !batch.has_more;
+            let is_within = |steps: usize, time| {
+                self.outbox.memory() < steps * STEP_BYTES
+                    && round.is_none_or(|round| step.waiting.len() < steps * round)
+                    && since(log, began) < time
+            };
+            let goes_on = match (is_rest, self.source.is_in_transaction()) {
+                (false, true) => is_within(2, TRANSACTION_WAIT),
+                // The next transaction may be large, too, and readers would have to wait for both.
+                (true, false) => false,
+                _ => !step.is_drained && is_within(1, STEP_TIME),
+            };
+            if !goes_on {
+                return Ok(step);
+            }
         }
-        Ok(step)
     }
 
     /// Transforms and writes the records that wait for calls.
@@ -152,7 +173,17 @@ impl Running<'_> {
         lock(&task.notes)
             .topics
             .extend(self.outbox.topics().map(|topic| (topic.clone(), began)));
-        self.outbox.commit(task, log, &step.offsets).await?;
+        if let Some(points) = &mut self.points {
+            let (is_inside, letters) = (self.source.is_in_transaction(), task.plan.dead_letters());
+            let topics = self.outbox.topics().cloned();
+            let topics = Vec::from_iter(topics.filter(|it| Some(it) != letters.as_ref()));
+            self.outbox.create_topics(task, log).await?;
+            points.announce(log, &topics, is_inside).await?;
+            let ends = self.outbox.commit_at(task, log, &step.offsets).await?;
+            points.note_commit(log, (&topics, &ends), is_inside).await?;
+        } else {
+            self.outbox.commit(task, log, &step.offsets).await?;
+        }
         lock(&task.answers).note_commit();
         let written = step.written.saturating_sub(self.outbox.take_refused());
         task.status.note_committed(written, began, log.now());
