@@ -10,6 +10,7 @@ use crate::inputs::Inputs;
 use crate::job::JobError;
 use crate::limits::{COMMIT_PAUSE, IDLE_WAIT, LOOK, SCARCE_STEP_BYTES, STEP_BYTES, STEP_TIME};
 use crate::log::Log;
+use crate::points::PointIndex;
 use crate::status::{Status, Wanted};
 
 /// Belongs to one start of a job.
@@ -22,6 +23,8 @@ pub(crate) struct Intake<'a> {
     started_at: Option<i64>,
     /// True if there is nothing to do before the next record or request.
     pub(crate) is_idle: bool,
+    /// Set while a new commit point ends the wait for records.
+    pub(crate) points: Option<watch::Receiver<PointIndex>>,
 }
 
 impl<'a> Intake<'a> {
@@ -35,6 +38,7 @@ impl<'a> Intake<'a> {
             request,
             started_at: None,
             is_idle: false,
+            points: None,
         }
     }
 
@@ -75,10 +79,12 @@ impl<'a> Intake<'a> {
                     false => log.poll(wait).await,
                 }
             };
+            let point = async { self.points.as_mut()?.changed().await.ok() };
             let more = tokio::select! {
                 biased;
                 _ = self.wanted.changed(), if records.is_empty() => Vec::new(),
                 more = more => more?,
+                Some(()) = point, if records.is_empty() => Vec::new(),
             };
             if records.is_empty() {
                 begin = log.now();

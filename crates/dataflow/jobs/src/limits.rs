@@ -88,6 +88,10 @@ pub const SINK_SLOW: Duration = Duration::from_secs(10);
 pub const REPEAT_BYTES: usize = 256 * 1024 * 1024;
 /// Records that a sink decodes at once. Decoded, they may be many times as large, and should stay in the CPU's cache.
 pub const SINK_CHUNK: usize = 128;
+/// Records after the last commit point that a database sink holds back. With more, it pauses their partitions.
+pub const HELD_BYTES: usize = STEP_BYTES;
+/// Between two commit points, such a sink writes a part after this much memory for records.
+pub const PART_BYTES: usize = STEP_BYTES / 2;
 /// The sink of a connector must commit after this much memory for records.
 pub const PENDING_BYTES: usize = 64 * 1024 * 1024;
 /// A sink that can't fence proves before a commit that it still owns its job, if the last proof is this old. No worker loses its jobs that fast.

@@ -4,6 +4,7 @@
 //! and dead letters in the log. [`in_state`] is the book of SQL. [`outlet`] passes decoded records to a connector.
 
 pub(crate) mod copy;
+mod cuts;
 pub(crate) mod extent;
 pub(crate) mod in_state;
 pub(crate) mod outlet;
@@ -115,6 +116,16 @@ pub trait Sink<Cause = String> {
         &mut self,
         positions: &[Position],
     ) -> impl Future<Output = Result<Vec<Refused<Cause>>, Self::Error>>;
+
+    /// True if the sink implements [`Self::write_part`]. It then commits only at the commit points of its topics.
+    fn takes_parts(&self) -> bool {
+        false
+    }
+
+    /// Writes what was added in a transaction that stays open until the next [`Self::commit`]. A refusal, here or there, keeps the earlier parts.
+    fn write_part(&mut self) -> impl Future<Output = Result<Vec<Refused<Cause>>, Self::Error>> {
+        async { Ok(Vec::new()) }
+    }
 
     /// Where the records start that the last commit has held back, such as those of a file that isn't full.
     fn held(&self) -> &[Position] {

@@ -94,6 +94,16 @@ pub trait Sink {
     /// Stores the buffered records. A sink that keeps positions stores them in the same atomic step, even without records and even if they fall.
     fn commit<'a>(&'a mut self, positions: &'a [Position]) -> Pending<'a, Commit>;
 
+    /// True if the sink implements [`Self::write_part`]. A single task then commits only where the transactions of its input end.
+    fn takes_parts(&self) -> bool {
+        false
+    }
+
+    /// Writes the buffered records in a transaction that stays open until the next `commit`. A refusal, here or there, keeps the earlier parts.
+    fn write_part(&mut self) -> Pending<'_, Commit> {
+        Box::pin(async { Ok(Commit::Stored) })
+    }
+
     /// How many records the sink has accepted but left out since the last call. They don't count as written. The runtime asks after each commit.
     fn take_dropped(&mut self) -> usize {
         0

@@ -50,6 +50,11 @@ pub(crate) trait Driver: Send {
     /// Begins a transaction.
     async fn begin(&mut self) -> Result<(), SinkError>;
 
+    /// Begins a transaction that gets its rows in parts, and so may take long.
+    async fn begin_large(&mut self) -> Result<(), SinkError> {
+        self.begin().await
+    }
+
     /// Begins a transaction that may create or widen tables. Two at a time would fail, even with `IF NOT EXISTS`.
     async fn begin_definition(&mut self) -> Result<(), SinkError>;
 

@@ -143,12 +143,28 @@ impl TopicTable {
         changes: &'a Changes,
         positions: &'a [Position],
     ) -> BoxFuture<'a, Result<(), SinkError>> {
+        self.store(changes, Some(positions))
+    }
+
+    /// See [`Database::write_part`]. A lake takes no parts.
+    pub fn write_part<'a>(
+        &'a mut self,
+        changes: &'a Changes,
+    ) -> BoxFuture<'a, Result<(), SinkError>> {
+        self.store(changes, None)
+    }
+
+    fn store<'a>(
+        &'a mut self,
+        changes: &'a Changes,
+        positions: Option<&'a [Position]>,
+    ) -> BoxFuture<'a, Result<(), SinkError>> {
         Box::pin(async move {
             let found = changes.rows.columns().iter().map(|it| it.data_type());
             let wanted = self.layout.schema.fields().iter().map(|it| it.data_type());
             assert!(found.eq(wanted), "rows have the columns of the layout");
             let mut writer = self.writer.take().ok_or(SinkError::Unclaimed)?;
-            let written = writer.commit(changes, positions).await;
+            let written = writer.store(changes, positions).await;
             if let Ok(()) | Err(SinkError::Refused { .. }) = written {
                 self.writer = Some(writer);
             }
@@ -202,27 +218,36 @@ impl Writer {
         }
     }
 
-    async fn commit(&mut self, changes: &Changes, positions: &[Position]) -> Result<(), SinkError> {
+    async fn store(
+        &mut self,
+        changes: &Changes,
+        positions: Option<&[Position]>,
+    ) -> Result<(), SinkError> {
         match self {
             Self::Database(database, table) => {
                 let stored = async {
                     let (tables, rows) = (std::slice::from_ref(&*table), by_row(table, changes)?);
-                    database.commit(tables, &rows, positions).await
+                    match positions {
+                        Some(positions) => database.commit(tables, &rows, positions).await,
+                        None => database.write_part(tables, &rows).await,
+                    }
                 };
                 let stored = stored.await;
                 // The caller would send them to the DLQ, and commit the empty table.
                 if let Err(SinkError::Refused { rows }) = &stored
                     && let Some(first) = rows.first()
                     && rows.len() >= changes.rows.num_rows()
-                    && database.is_refilling()
-                    && !database.is_empty(table).await?
+                    && database.would_only_empty(table).await?
                 {
                     let (table, cause) = (table.name.clone(), first.cause.clone());
                     return Err(SinkError::RefillRefused { table, cause });
                 }
                 stored
             }
-            Self::Lake(lake, copy) => copy.commit(lake, changes, positions).await,
+            Self::Lake(lake, copy) => {
+                let positions = positions.expect("a lake takes no parts");
+                copy.commit(lake, changes, positions).await
+            }
         }
     }
 }

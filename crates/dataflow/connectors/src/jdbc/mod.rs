@@ -123,7 +123,22 @@ impl JdbcSink {
         Ok(())
     }
 
-    async fn store(&mut self, positions: &[Position]) -> Result<(), SinkError> {
+    /// Without positions, it writes a part.
+    async fn flush(&mut self, positions: Option<&[Position]>) -> Result<Commit, Error> {
+        let refused = crate::refused::rows(self.store(positions).await);
+        let mut refused = refused.map_err(|error| self.class.failure(error))?;
+        for (_, cause) in &mut refused {
+            *cause = self.class.refusal(cause);
+        }
+        if !refused.is_empty() {
+            return Ok(Commit::Refused(self.buffer.remove(refused)));
+        }
+        self.buffer = Buffer::default();
+        self.mapper.settle();
+        Ok(Commit::Stored)
+    }
+
+    async fn store(&mut self, positions: Option<&[Position]>) -> Result<(), SinkError> {
         let (tables, changes) = (&mut self.mapper.tables, &self.buffer.changes);
         self.database
             .prepare(tables, changes, self.mapper.settings.permits)
@@ -141,7 +156,10 @@ impl JdbcSink {
                             .then(|| created.to_owned())
                     });
         }
-        self.database.commit(tables, changes, positions).await
+        match positions {
+            Some(positions) => self.database.commit(tables, changes, positions).await,
+            None => self.database.write_part(tables, changes).await,
+        }
     }
 }
 
@@ -171,19 +189,15 @@ impl Sink for JdbcSink {
     }
 
     fn commit<'a>(&'a mut self, positions: &'a [Position]) -> Pending<'a, Commit> {
-        Box::pin(async {
-            let refused = crate::refused::rows(self.store(positions).await);
-            let mut refused = refused.map_err(|error| self.class.failure(error))?;
-            for (_, cause) in &mut refused {
-                *cause = self.class.refusal(cause);
-            }
-            if !refused.is_empty() {
-                return Ok(Commit::Refused(self.buffer.remove(refused)));
-            }
-            self.buffer = Buffer::default();
-            self.mapper.settle();
-            Ok(Commit::Stored)
-        })
+        Box::pin(self.flush(Some(positions)))
+    }
+
+    fn takes_parts(&self) -> bool {
+        true
+    }
+
+    fn write_part(&mut self) -> Pending<'_, Commit> {
+        Box::pin(self.flush(None))
     }
 
     fn take_dropped(&mut self) -> usize {

@@ -55,6 +55,8 @@ pub struct PointIndex {
     /// By topic and writer.
     tracks: BTreeMap<Str, BTreeMap<Str, Track>>,
     serial: u64,
+    /// Grows when a writer names a new topic or partition. A reader may then lack a part of a transaction until it looks at its inputs.
+    pub announcements: u64,
     /// The offset up to which the topic of points has been read. `None` before that is of use.
     pub(super) position: Option<i64>,
     /// True if this process lacks the right to read points.
@@ -75,6 +77,11 @@ impl PointIndex {
         if entry.run < track.entry.run {
             return;
         }
+        let width = |version: Option<&Version>| version.map(|it| it.ends.len());
+        let is_new = track.serial == 0
+            || entry.topic_id != track.entry.topic_id
+            || width(entry.version.as_ref()) > width(track.newest());
+        self.announcements += u64::from(is_new);
         if entry.topic_id != track.entry.topic_id {
             track.versions.clear();
         }

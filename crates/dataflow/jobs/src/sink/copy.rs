@@ -4,18 +4,21 @@
 //!
 //! The book also has the leader epoch of each position, so that no sink needs to store one. It gets a new epoch before the sink gets records of
 //! that epoch. So a position after the end of the book's epoch follows records that the log has lost.
+//!
+//! A database sink gets its records through [`Cuts`], and commits only where no transaction of its input is split.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use mainstem_client::{Epochs, Record};
 
+use super::cuts::Cuts;
 use super::extent::{Extent, bring_forward};
-use super::{Keeps, Sink, failure, report_if_slow};
+use super::{Keeps, Refused, Sink, failure, report_if_slow};
 use crate::inputs::Inputs;
 use crate::intake::{Intake, size};
 use crate::job::JobError;
-use crate::limits::{IDLE_WAIT, PROOF_AGE, REPEAT_BYTES};
+use crate::limits::{IDLE_WAIT, PART_BYTES, PROOF_AGE, REPEAT_BYTES};
 use crate::log::{Log, Place};
 use crate::progress::Position;
 use crate::status::Status;
@@ -33,6 +36,8 @@ pub trait Book {
     type Error: From<JobError>;
     /// Why a record is a dead letter.
     type Cause;
+    /// True if the status of the job shows its dead letters.
+    const COUNTS_LETTERS: bool;
 
     fn inputs(&mut self) -> &mut Inputs;
 
@@ -96,6 +101,10 @@ struct Pending {
     rejected: usize,
     /// The lowest timestamp.
     oldest: Option<i64>,
+    /// The memory of the records since the last part. It is counted only while the sink is between two cuts.
+    bytes: usize,
+    /// True if the sink has an open transaction.
+    has_parts: bool,
 }
 
 /// One start of a sink, after its claim.
@@ -115,6 +124,10 @@ pub struct Copying<'a, S, B> {
     proved_at: Option<i64>,
     /// What the book has.
     epochs: Epochs,
+    /// `None` if the sink commits anywhere.
+    cuts: Option<Cuts>,
+    /// True once a transaction of the input was committed without some of its rows.
+    has_left_out: bool,
 }
 
 impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
@@ -123,6 +136,8 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
             name,
             status,
             intake: Intake::new(status),
+            cuts: sink.takes_parts().then(|| Cuts::new(book.inputs())),
+            has_left_out: false,
             sink,
             pending: Pending::default(),
             stored: book.inputs().positions().clone(),
@@ -151,39 +166,129 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
         }
         self.repeat_commit(log).await?;
         loop {
-            status.resumed().await;
+            // An open transaction would keep its locks during the pause.
+            if !self.pending.has_parts {
+                status.resumed().await;
+            }
             let is_asked = self.intake.take_request();
             if status.is_stopped() || !self.look(log, is_asked).await? {
                 break;
             }
-            let records = self.intake.gather(log, self.committed_at, true).await?;
+            let records = match self.cuts.as_ref().is_some_and(|it| it.is_ready) {
+                true => Vec::new(),
+                false => self.intake.gather(log, self.committed_at, true).await?,
+            };
             if status.is_stopped() {
                 break;
             }
+            let Some(records) = self.pass_gate(log, records).await? else {
+                return Ok(());
+            };
             self.add(log, &records, 0).await?;
             let was_empty = records.is_empty() && self.pending.added == 0;
             drop(records);
-            let is_awaited = self.intake.is_awaited(self.book.inputs());
-            if self.has_moved() && (is_awaited || (self.is_due(log) && !self.awaits_end())) {
-                self.commit(log, &[]).await?;
-            }
+            let is_awaited = self.is_whole() && self.intake.is_awaited(self.book.inputs());
+            self.store_if_due(log, is_awaited).await?;
             let pending = u64::try_from(self.pending.added).unwrap_or(0);
             let lag = self.book.inputs().lag() + pending + self.held;
             self.intake.report(log, lag, was_empty);
             let is_published = self.book.publish(log, &self.stored, is_awaited).await?;
-            self.intake.is_idle = is_published && !self.has_moved();
+            let is_waiting = self.cuts.as_ref().is_some_and(Cuts::is_waiting);
+            self.intake.is_idle = is_published && !self.has_moved() && !is_waiting;
             if pending == 0 {
-                status.note_released();
+                self.note_released();
                 status.set_processed(self.stored.values().sum::<i64>().unsigned_abs());
             }
             if is_awaited && status.note_reached(self.intake.request) {
                 return Ok(());
             }
         }
-        match self.has_moved() && !self.awaits_end() {
+        match self.is_whole() && self.has_moved() && !self.awaits_end() {
             true => self.commit(log, &[]).await,
             false => Ok(()),
         }
+    }
+
+    /// Returns the records that the sink may get now. `None` if the partitions have changed, so that those records may lack a part.
+    async fn pass_gate(
+        &mut self,
+        log: &mut impl Log,
+        records: Vec<Record>,
+    ) -> Result<Option<Vec<Record>>, B::Error> {
+        let Some(cuts) = &mut self.cuts else {
+            return Ok(Some(records));
+        };
+        // A point that arrives while the gate chooses must end the next wait.
+        let (points, doubt) = (log.points(), cuts.doubt().map(str::to_owned));
+        let passed = cuts.pass(log, self.book.inputs(), records).await;
+        let records = passed.map_err(JobError::from)?;
+        self.intake.points = cuts.is_waiting().then_some(points);
+        if !cuts.is_whole {
+            self.pending.bytes += records.iter().map(size).sum::<usize>();
+        }
+        let has_rows = !records.is_empty() || self.pending.added > 0;
+        if has_rows && cuts.take_announcement(log) && !self.book.look(log).await? {
+            return Ok(None);
+        }
+        if cuts.doubt() != doubt.as_deref() {
+            self.note_warning();
+        }
+        Ok(Some(records))
+    }
+
+    /// True if a commit would split no transaction of the input.
+    fn is_whole(&self) -> bool {
+        self.cuts.as_ref().is_none_or(|it| it.is_whole)
+    }
+
+    /// True if the sink must not commit inside a step.
+    fn is_gated(&self) -> bool {
+        self.cuts.as_ref().is_some_and(|it| it.is_gated)
+    }
+
+    async fn store_if_due(&mut self, log: &mut impl Log, is_awaited: bool) -> Result<(), B::Error> {
+        let is_urgent = is_awaited || self.pending.has_parts;
+        if !self.is_whole() {
+            if self.pending.bytes >= PART_BYTES {
+                self.write_part(log).await?;
+            }
+        } else if self.has_moved() && (is_urgent || (self.is_due(log) && !self.awaits_end())) {
+            self.commit(log, &[]).await?;
+        }
+        Ok(())
+    }
+
+    async fn write_part(&mut self, log: &mut impl Log) -> Result<(), B::Error> {
+        (self.pending.bytes, self.pending.has_parts) = (0, true);
+        let was_retrying = self.status.is_retrying();
+        loop {
+            let written = self.sink.write_part();
+            let written = report_if_slow(log, self.name, self.status, written).await;
+            let refused = written.map_err(|error| failure::<S, _>(self.name, error))?;
+            if refused.is_empty() {
+                // This ends the report of a slow part. Only a commit shows that an earlier failure is over.
+                if !was_retrying {
+                    self.status.recover();
+                }
+                self.note_released();
+                return Ok(());
+            }
+            self.reject_all(refused)?;
+            self.book.write_letters(log, false).await?;
+        }
+    }
+
+    fn reject_all(&mut self, refused: Vec<Refused<B::Cause>>) -> Result<(), B::Error> {
+        self.pending.rejected += refused.len();
+        let mut refused = refused.into_iter();
+        refused.try_for_each(|(record, cause)| self.book.reject(&record, cause, Moment::Commit))
+    }
+
+    /// Reports that only the records after the cut are left in memory.
+    fn note_released(&self) {
+        self.status.note_released();
+        let held = self.cuts.as_ref().map_or(0, |it| it.held_bytes);
+        self.status.note_held(held);
     }
 
     /// Repeats the commit that the previous start didn't finish.
@@ -308,6 +413,9 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
         self.status.note_read(records.len());
         self.book.note_read(records, log.now());
         self.book.inputs().advance(log);
+        if let Some(cuts) = self.cuts.as_ref().filter(|it| !it.held.is_empty()) {
+            self.book.inputs().hold_back(&cuts.held);
+        }
         let times = records.iter().map(|record| record.timestamp);
         self.pending.oldest = times.chain(self.pending.oldest).min();
         let (mut rejected_before, mut done) = (self.pending.rejected, 0);
@@ -323,6 +431,9 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
             let added = self.sink.add(chunk);
             for (at, cause) in added.map_err(|error| failure::<S, _>(self.name, error))? {
                 if let Err(error) = self.book.reject(&chunk[at], cause, Moment::Add) {
+                    if self.is_gated() {
+                        return Err(error);
+                    }
                     // The records before the bad one are stored, so the position points at it.
                     self.pending.added += at;
                     return self
@@ -334,7 +445,12 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
             }
             self.pending.added += chunk.len();
             done += chunk.len();
-            if done == repeated || (done > repeated && self.sink.is_congested()) {
+            if self.is_gated() {
+                // The database ends a transaction that is idle for long.
+                if self.pending.has_parts && self.sink.is_congested() {
+                    self.write_part(log).await?;
+                }
+            } else if done == repeated || (done > repeated && self.sink.is_congested()) {
                 // The book marks dead letters by these positions, so they must not include the rest.
                 self.book.inputs().hold_back(&records[done..]);
                 self.commit(log, &[]).await?;
@@ -386,10 +502,7 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
                 }
                 break;
             }
-            self.pending.rejected += refused.len();
-            for (record, cause) in refused {
-                self.book.reject(&record, cause, Moment::Commit)?;
-            }
+            self.reject_all(refused)?;
         }
         let had_rows = self.has_rows();
         let all = positions.iter().chain(self.sink.held());
@@ -403,7 +516,9 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
             added,
             rejected,
             oldest,
+            ..
         } = std::mem::take(&mut self.pending);
+        self.has_left_out |= rejected > 0 && self.is_gated() && !B::COUNTS_LETTERS;
         if had_rows {
             let now = log.now();
             self.committed_at = now;
@@ -416,7 +531,17 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
     }
 
     fn note_warning(&self) {
-        let warning = self.sink.warning();
+        const LEFT_OUT: &str = "a transaction was applied without its bad records; restart the task to end this warning";
+        let doubt = self.cuts.as_ref().and_then(Cuts::doubt);
+        let own = doubt
+            .into_iter()
+            .chain(self.has_left_out.then_some(LEFT_OUT));
+        let all = self
+            .sink
+            .warning()
+            .into_iter()
+            .chain(own.map(str::to_owned));
+        let warning = all.reduce(|all, next| format!("{all}; {next}"));
         let named = warning.map(|warning| format!("{}: {warning}", self.name));
         self.status.set_doubt(named);
     }

@@ -108,6 +108,7 @@ struct InState<'a, 'b> {
 impl Book for InState<'_, '_> {
     type Error = JobError;
     type Cause = String;
+    const COUNTS_LETTERS: bool = true;
 
     fn inputs(&mut self) -> &mut Inputs {
         &mut self.session.inputs

@@ -109,8 +109,29 @@ impl Outlet {
         positions: &[Position],
     ) -> Result<Vec<Refused<BadRecord>>, Error> {
         let positions = self.partitions.to_sink(positions);
+        self.store(Some(&positions)).await
+    }
+
+    /// See [`plugin::Sink::takes_parts`].
+    pub fn takes_parts(&self) -> bool {
+        self.sink.takes_parts()
+    }
+
+    /// See [`super::Sink::write_part`].
+    pub async fn write_part(&mut self) -> Result<Vec<Refused<BadRecord>>, Error> {
+        self.store(None).await
+    }
+
+    async fn store(
+        &mut self,
+        positions: Option<&[plugin::Position]>,
+    ) -> Result<Vec<Refused<BadRecord>>, Error> {
         let held = loop {
-            match self.sink.commit(&positions).await? {
+            let stored = match positions {
+                Some(positions) => self.sink.commit(positions),
+                None => self.sink.write_part(),
+            };
+            match stored.await? {
                 Commit::Stored => break Vec::new(),
                 Commit::Holding(held) => break held,
                 // To the caller, an empty list would mean that everything is stored.

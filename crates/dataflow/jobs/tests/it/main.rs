@@ -4,6 +4,7 @@
 
 mod control;
 mod crashes;
+mod cuts;
 mod disk;
 mod held;
 mod inputs;

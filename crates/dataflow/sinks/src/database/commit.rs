@@ -1,4 +1,6 @@
 //! One transaction: the changes, then the positions. If the database refuses rows, this finds them, and stores nothing.
+//!
+//! A transaction that is too large for memory has several parts. Each has a savepoint, so a refusal undoes only that part.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -19,6 +21,8 @@ pub(super) struct Commit<'a> {
     pub(super) seal: Seal<'a>,
     /// True if a row that breaks a foreign key waits for the other row. Otherwise it is refused.
     pub(super) awaits_references: bool,
+    /// True if the transaction has other parts. Its caller then begins it, empties the table for a refill, and ends it.
+    pub(super) is_part: bool,
 }
 
 /// The steps that store the positions. They come last, so that a claim never waits for the rows of an old worker.
@@ -57,8 +61,28 @@ impl Commit<'_> {
         end(driver, written).await
     }
 
+    /// Writes in the open transaction. After [`SinkError::Refused`], that is as it was before.
+    pub(super) async fn write_part(&self, driver: &mut dyn Driver) -> Result<(), SinkError> {
+        const RELEASE: &str = "RELEASE SAVEPOINT whole";
+        driver.script("SAVEPOINT whole").await?;
+        if !plan::may_have_aliases(self.tables, self.changes) {
+            match self.write_net(driver).await {
+                Ok(()) => return driver.script(RELEASE).await,
+                Err(error) if self.is_refusal(&error) => driver.script("ROLLBACK TO whole").await?,
+                failed => return failed,
+            }
+        }
+        let written = self.write_history(driver).await;
+        match &written {
+            Ok(()) => {}
+            Err(SinkError::Refused { .. }) => driver.script("ROLLBACK TO whole").await?,
+            Err(_) => return written,
+        }
+        driver.script(RELEASE).await.and(written)
+    }
+
     async fn make_room(&self, driver: &mut dyn Driver) -> Result<(), SinkError> {
-        match self.seal.refill {
+        match self.seal.refill.filter(|_| !self.is_part) {
             Some(claim) => claim.empty(driver).await,
             None => Ok(()),
         }
@@ -103,7 +127,8 @@ impl Commit<'_> {
 
     /// One refused row fails a whole statement, so a failed part is halved until the row is alone.
     async fn write_history(&self, driver: &mut dyn Driver) -> Result<(), SinkError> {
-        if driver.dialect() == Dialect::Postgres {
+        // A deferred constraint may hold only after the last part.
+        if driver.dialect() == Dialect::Postgres && !self.is_part {
             driver.script("SET CONSTRAINTS ALL IMMEDIATE").await?;
         }
         self.make_room(driver).await?;
@@ -162,6 +187,13 @@ pub(super) fn is_about_row(error: &SinkError) -> bool {
 }
 
 impl Seal<'_> {
+    /// Stores no positions.
+    pub(super) const NONE: Self = Self {
+        job: "",
+        refill: None,
+        steps: Vec::new(),
+    };
+
     pub(crate) async fn write(&self, driver: &mut dyn Driver) -> Result<(), SinkError> {
         if let Some(claim) = self.refill {
             claim.start_over(driver).await?;

@@ -9,7 +9,8 @@ use mainstem_plugin::{Partition, Position};
 
 use super::action::Action;
 use super::claims::{Claims, Past};
-use super::commit::Commit;
+use super::commit::{Commit, Seal};
+use super::dialect::Dialect;
 use super::job_claim::JobClaim;
 use super::mysql::Mysql;
 use super::mysql::server::MysqlServer;
@@ -20,7 +21,7 @@ use super::sqlite::Sqlite;
 use super::table::{Column, Table};
 use super::{Driver, end};
 use crate::error::mysql_codes;
-use crate::limits::{DEFINITION_PAUSE, TABLES_MAX};
+use crate::limits::{DEFINITION_PATIENCE, DEFINITION_PAUSE, TABLES_MAX};
 use crate::{Job, Layout, RefusedRow, SinkError};
 
 /// How a sink may change the definitions of tables.
@@ -48,6 +49,14 @@ enum Claim {
     Job(Box<JobClaim>),
 }
 
+/// A transaction that gets its rows in parts.
+#[derive(Clone, Copy, Default)]
+struct Large {
+    has_rows: bool,
+    /// True if it has created or widened a table.
+    has_definitions: bool,
+}
+
 /// One task's connection. After an error other than [`SinkError::Refused`], open a new one.
 pub struct Database {
     driver: Box<dyn Driver>,
@@ -58,6 +67,10 @@ pub struct Database {
     written: BTreeSet<String>,
     /// Those that the next commit adds.
     unnamed: BTreeMap<String, Past>,
+    /// Set from the first part of a transaction until its commit.
+    large: Option<Large>,
+    /// In MySQL, a definition would commit the earlier parts. So it needs another connection.
+    mysql: Option<Box<MysqlServer>>,
 }
 
 impl Database {
@@ -93,7 +106,9 @@ impl Database {
         server: &MysqlServer,
         owner: Owner<'_>,
     ) -> Result<Self, SinkError> {
-        Self::open(Box::new(Mysql::connect(server).await?), owner).await
+        let mut database = Self::open(Box::new(Mysql::connect(server).await?), owner).await?;
+        database.mysql = Some(Box::new(server.clone()));
+        Ok(database)
     }
 
     pub(crate) async fn sqlite_for(file: &Path, owner: Owner<'_>) -> Result<Self, SinkError> {
@@ -118,6 +133,8 @@ impl Database {
             known: BTreeMap::new(),
             written: BTreeSet::new(),
             unnamed: BTreeMap::new(),
+            large: None,
+            mysql: None,
         })
     }
 
@@ -138,6 +155,15 @@ impl Database {
         matches!(&self.claim, Claim::Job(claim) if claim.is_refilling)
     }
 
+    /// True if a refill that ended now would delete rows, and store none.
+    pub(crate) async fn would_only_empty(&mut self, table: &Table) -> Result<bool, SinkError> {
+        Ok(match self.large {
+            _ if !self.is_refilling() => false,
+            Some(large) => !large.has_rows,
+            None => !self.is_empty(table).await?,
+        })
+    }
+
     /// See [`JobClaim::has_other_copy`].
     pub(crate) async fn has_other_copy(&mut self, has_key: bool) -> Result<bool, SinkError> {
         match &self.claim {
@@ -150,7 +176,18 @@ impl Database {
     pub(crate) async fn is_empty(&mut self, table: &Table) -> Result<bool, SinkError> {
         let one = self.driver.dialect().bigint("1");
         let first = format!("SELECT {one} FROM {} LIMIT 1", table.quoted);
-        match self.driver.query(&first, &[]).await {
+        // In PostgreSQL, an error would end the open transaction.
+        let is_open = self.large.is_some() && self.driver.dialect() == Dialect::Postgres;
+        if is_open {
+            self.driver.script("SAVEPOINT probe").await?;
+        }
+        let rows = self.driver.query(&first, &[]).await;
+        if is_open {
+            self.driver
+                .script("ROLLBACK TO probe; RELEASE probe")
+                .await?;
+        }
+        match rows {
             Err(SinkError::Postgres(error)) if postgres::is_denied(&error) => Ok(false),
             Err(error) if error.mysql_code() == Some(mysql_codes::ACCESS_DENIED_TO_TABLE) => {
                 Ok(false)
@@ -252,40 +289,83 @@ impl Database {
         changes: &'a [Change<'a>],
         positions: &'a [Position],
     ) -> BoxFuture<'a, Result<(), SinkError>> {
+        Box::pin(self.store(tables, changes, Some(positions)))
+    }
+
+    /// Writes prepared changes in a transaction that stays open until the next [`Self::commit`]. A refusal keeps the earlier parts.
+    pub fn write_part<'a>(
+        &'a mut self,
+        tables: &'a [Table],
+        changes: &'a [Change<'a>],
+    ) -> BoxFuture<'a, Result<(), SinkError>> {
         Box::pin(async move {
-            let (seal, awaits_references) = match &self.claim {
-                // This task may be the one that has yet to read the row that a foreign key refers to.
-                Claim::Connector(claims) => {
-                    let mut seal = claims.seal(positions)?;
-                    seal.steps.push(claims.written(&self.unnamed));
-                    (seal, false)
-                }
-                // A job has only one table, so another sink writes that row.
-                Claim::Job(claim) => (claim.seal(positions), true),
-            };
-            let commit = Commit {
-                tables,
-                changes,
-                seal,
-                awaits_references,
-            };
-            match commit.store(&mut *self.driver).await {
-                Err(error)
-                    if !error.is_retriable() && !matches!(error, SinkError::Fenced { .. }) =>
+            if self.large.is_none() {
+                self.driver.begin_large().await?;
+                self.large = Some(Large::default());
+                if let Claim::Job(claim) = &self.claim
+                    && claim.is_refilling
                 {
-                    for table in commit.used_tables() {
-                        check_unaltered(&mut *self.driver, table).await?;
-                    }
-                    return Err(error);
+                    claim.empty(&mut *self.driver).await?;
                 }
-                done => done?,
             }
-            self.unnamed.clear();
-            if let Claim::Job(claim) = &mut self.claim {
-                (claim.is_refilling, claim.starts_empty) = (false, false);
-            }
-            Ok(())
+            self.store(tables, changes, None).await
         })
+    }
+
+    /// Without positions, the transaction stays open.
+    async fn store(
+        &mut self,
+        tables: &[Table],
+        changes: &[Change<'_>],
+        positions: Option<&[Position]>,
+    ) -> Result<(), SinkError> {
+        let seal = match (&self.claim, positions) {
+            (_, None) => Seal::NONE,
+            (Claim::Connector(claims), Some(positions)) => {
+                let mut seal = claims.seal(positions)?;
+                seal.steps.push(claims.written(&self.unnamed));
+                seal
+            }
+            (Claim::Job(claim), Some(positions)) => claim.seal(positions),
+        };
+        let commit = Commit {
+            tables,
+            changes,
+            seal,
+            // A job has only one table, so another sink writes the row that a foreign key refers to. A connector may have yet to read it.
+            awaits_references: matches!(self.claim, Claim::Job(_)),
+            is_part: self.large.is_some(),
+        };
+        let driver = &mut *self.driver;
+        let stored = match commit.is_part {
+            false => commit.store(driver).await,
+            true => match commit.write_part(driver).await {
+                Ok(()) if positions.is_none() => Ok(()),
+                refused @ Err(SinkError::Refused { .. }) => refused,
+                done => end(driver, done).await,
+            },
+        };
+        if let Err(error) = stored {
+            // A rollback also undoes the transaction's own definitions.
+            let is_comparable = self.large.is_none_or(|it| !it.has_definitions);
+            if is_comparable && !error.is_retriable() && !matches!(error, SinkError::Fenced { .. })
+            {
+                for table in commit.used_tables() {
+                    check_unaltered(driver, table).await?;
+                }
+            }
+            return Err(error);
+        }
+        if let (Some(large), None) = (&mut self.large, positions) {
+            large.has_rows |= !changes.is_empty();
+            return Ok(());
+        }
+        self.large = None;
+        self.unnamed.clear();
+        if let Claim::Job(claim) = &mut self.claim {
+            (claim.is_refilling, claim.starts_empty) = (false, false);
+        }
+        Ok(())
     }
 
     /// Makes the next commit of a connector name a table among its positions.
@@ -326,35 +406,94 @@ impl Database {
         if !table.found.is_empty() && table.check_columns().is_ok() {
             return Ok(());
         }
-        let driver = &mut *self.driver;
-        driver.begin_definition().await?;
-        let define = async {
-            let has_existed = !table.found.is_empty();
-            table.found = driver.columns(table).await?.into();
-            let name = table.name.clone();
-            match table.found.is_empty() {
-                true if has_existed => return Err(SinkError::Dropped { table: name }),
-                true if !permits.may_create => return Err(SinkError::NoTable { table: name }),
-                true if is_written => {
-                    driver.script(&table.create()).await?;
-                    table.is_created = true;
-                }
-                false if permits.may_add_columns && table.can_widen() => {
-                    driver.script(&table.widen()).await?;
-                }
-                _ => {}
+        let (driver, wish) = (&mut *self.driver, (is_written, permits));
+        match (&mut self.large, &self.mysql) {
+            (None, _) => define_alone(driver, table, wish).await?,
+            (Some(large), None) => {
+                large.has_definitions = true;
+                define_inside(driver, table, wish).await?;
             }
-            driver.columns(table).await
-        };
-        let defined = define.await;
-        let defined = end(driver, defined).await;
-        if defined.as_ref().is_err_and(SinkError::is_lock_timeout) {
-            tokio::time::sleep(DEFINITION_PAUSE).await;
+            // The earlier parts have locked the table. So the transaction starts again once the table is wider.
+            (Some(_), Some(_))
+                if permits.may_add_columns && !table.found.is_empty() && table.can_widen() =>
+            {
+                driver.end_with("ROLLBACK").await?;
+                define_alone(driver, table, wish).await?;
+                let table = table.name.clone();
+                return Err(SinkError::Altered { table });
+            }
+            (Some(_), Some(server)) => {
+                define_alone(&mut Mysql::connect(server).await?, table, wish).await?;
+            }
         }
-        table.found = defined?.into();
         self.known.insert(table.name.clone(), table.found.clone());
         Ok(())
     }
+}
+
+/// Creates or widens a table in a transaction of its own.
+async fn define_alone(
+    driver: &mut dyn Driver,
+    table: &mut Table,
+    wish: (bool, Permits),
+) -> Result<(), SinkError> {
+    driver.begin_definition().await?;
+    let defined = define(driver, table, wish).await;
+    end_definition(driver, defined).await
+}
+
+/// The same in the open transaction. It takes no lock against other definitions, because they would wait until its end.
+async fn define_inside(
+    driver: &mut dyn Driver,
+    table: &mut Table,
+    wish: (bool, Permits),
+) -> Result<(), SinkError> {
+    if driver.dialect() != Dialect::Postgres {
+        return define(driver, table, wish).await;
+    }
+    let millis = DEFINITION_PATIENCE.as_millis();
+    driver
+        .script(&format!("SET LOCAL lock_timeout = {millis}"))
+        .await?;
+    match define(driver, table, wish).await {
+        Ok(()) => driver.script("SET LOCAL lock_timeout = DEFAULT").await,
+        failed => end_definition(driver, failed).await,
+    }
+}
+
+async fn end_definition(
+    driver: &mut dyn Driver,
+    defined: Result<(), SinkError>,
+) -> Result<(), SinkError> {
+    let defined = end(driver, defined).await;
+    if defined.as_ref().is_err_and(SinkError::is_lock_timeout) {
+        tokio::time::sleep(DEFINITION_PAUSE).await;
+    }
+    defined
+}
+
+async fn define(
+    driver: &mut dyn Driver,
+    table: &mut Table,
+    (is_written, permits): (bool, Permits),
+) -> Result<(), SinkError> {
+    let has_existed = !table.found.is_empty();
+    table.found = driver.columns(table).await?.into();
+    let name = table.name.clone();
+    match table.found.is_empty() {
+        true if has_existed => return Err(SinkError::Dropped { table: name }),
+        true if !permits.may_create => return Err(SinkError::NoTable { table: name }),
+        true if is_written => {
+            driver.script(&table.create()).await?;
+            table.is_created = true;
+        }
+        false if permits.may_add_columns && table.can_widen() => {
+            driver.script(&table.widen()).await?;
+        }
+        _ => {}
+    }
+    table.found = driver.columns(table).await?.into();
+    Ok(())
 }
 
 /// Finds out whether a commit failed because somebody changed a table.

@@ -234,6 +234,7 @@ impl<'a> Marks<'a> {
 impl Book for Marks<'_> {
     type Error = TaskError;
     type Cause = Rejection;
+    const COUNTS_LETTERS: bool = false;
 
     fn inputs(&mut self) -> &mut Inputs {
         &mut self.inputs

@@ -47,6 +47,9 @@ pub(super) async fn run(
         converted: Vec::new(),
         dropped: 0,
     };
+    if sink.outlet.takes_parts() && task.tasks > 1 && task.id.index == 0 {
+        tracing::info!(task = %task.id, "each task commits by itself; set tasks.max=1 to apply the transactions of a captured database whole");
+    }
     let claimed = find_inputs(task, log).await?;
     let kept = report_if_slow(log, &name, &task.status, sink.claim(&claimed)).await?;
     // Until the claim, the previous owner could move past the log ends that were found.
@@ -68,6 +71,13 @@ impl Converting<'_> {
             class: self.task.plan.connector.class,
             cause,
         }
+    }
+
+    fn refusals(&self, refused: Vec<Refused<BadRecord>>) -> Vec<Refused<Rejection>> {
+        let refused = refused.into_iter();
+        refused
+            .map(|(record, cause)| (record, self.refusal(cause)))
+            .collect()
     }
 }
 
@@ -202,10 +212,16 @@ impl Sink<Rejection> for Converting<'_> {
             lock(&self.task.notes).dropped += dropped as u64;
             self.dropped += dropped;
         }
-        let refused = refused
-            .into_iter()
-            .map(|(record, cause)| (record, self.refusal(cause)));
-        Ok(refused.collect())
+        Ok(self.refusals(refused))
+    }
+
+    fn takes_parts(&self) -> bool {
+        self.outlet.takes_parts() && self.task.tasks == 1
+    }
+
+    async fn write_part(&mut self) -> Result<Vec<Refused<Rejection>>, Error> {
+        let refused = self.outlet.write_part().await?;
+        Ok(self.refusals(refused))
     }
 
     fn held(&self) -> &[Position] {

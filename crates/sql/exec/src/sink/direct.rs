@@ -50,6 +50,29 @@ impl<'a> Direct<'a> {
         self.target.as_ref().is_some_and(TopicTable::is_refilling)
     }
 
+    /// Without positions, it writes a part.
+    async fn store(&mut self, positions: Option<&[Position]>) -> Result<Vec<Refused>, SinkError> {
+        let Some(target) = &mut self.target else {
+            return Ok(Vec::new()); // there is no topic to copy
+        };
+        let changes = match self.changes.take() {
+            Some(changes) => changes,
+            None => self.job.visible(self.decoder.finish()?)?,
+        };
+        let stored = match positions.map(|it| self.partitions.to_sink(it)) {
+            Some(positions) => target.commit(&changes, &positions).await,
+            None => target.write_part(&changes).await,
+        };
+        match stored {
+            Err(SinkError::Refused { rows }) => self.leave_out(rows, changes),
+            done => {
+                done?;
+                self.records.clear();
+                Ok(Vec::new())
+            }
+        }
+    }
+
     /// Leaves out rows that can't be stored. Returns their records.
     fn leave_out(
         &mut self,
@@ -136,22 +159,15 @@ impl mainstem_jobs::Sink for Direct<'_> {
     }
 
     async fn commit(&mut self, positions: &[Position]) -> Result<Vec<Refused>, SinkError> {
-        let Some(target) = &mut self.target else {
-            return Ok(Vec::new()); // there is no topic to copy
-        };
-        let changes = match self.changes.take() {
-            Some(changes) => changes,
-            None => self.job.visible(self.decoder.finish()?)?,
-        };
-        let positions = self.partitions.to_sink(positions);
-        match target.commit(&changes, &positions).await {
-            Err(SinkError::Refused { rows }) => self.leave_out(rows, changes),
-            done => {
-                done?;
-                self.records.clear();
-                Ok(Vec::new())
-            }
-        }
+        self.store(Some(positions)).await
+    }
+
+    fn takes_parts(&self) -> bool {
+        self.job.lake().is_none()
+    }
+
+    async fn write_part(&mut self) -> Result<Vec<Refused>, SinkError> {
+        self.store(None).await
     }
 
     fn warning(&self) -> Option<String> {

@@ -88,12 +88,9 @@ impl Audit {
             let commit = Commit {
                 tables,
                 changes,
-                seal: Seal {
-                    job: "",
-                    refill: None,
-                    steps: Vec::new(),
-                },
+                seal: Seal::NONE,
                 awaits_references: false,
+                is_part: false,
             };
             commit.write_what_fits(driver).await?;
         }

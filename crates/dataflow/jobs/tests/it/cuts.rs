@@ -1,0 +1,258 @@
+//! A database sink commits only whole transactions. Each one moves money between the topics `a` and `b`, so the balances add up to 0.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::executor::block_on;
+use futures::future::join;
+use mainstem_client::{NewRecord, Record};
+use mainstem_jobs::limits::{HELD_BYTES, PARTIAL_WAIT};
+use mainstem_jobs::points::{Entry, PointWriter, Version};
+use mainstem_jobs::{
+    Faults, Job, Log, MemoryClient, MemoryLog, Position, Refused, Sink, Status, Topic, run_sink,
+};
+use mainstem_protocol::Str;
+
+use crate::time::pass;
+
+const TOPICS: [Str; 2] = [Str::from_static("a"), Str::from_static("b")];
+const MIB: usize = 1 << 20;
+/// Polls return a few records of any partition, and calls seldom fail.
+const IN_PIECES: Faults = Faults::Often {
+    seed: 1,
+    every: 1000,
+};
+
+#[derive(Default)]
+struct Database {
+    balances: BTreeMap<Str, i64>,
+    positions: Vec<Position>,
+    /// The sum of the balances at each commit.
+    sums: Vec<i64>,
+    /// The most bytes that the sink has had in memory.
+    peak: usize,
+}
+
+struct Copier<'a> {
+    database: &'a RefCell<Database>,
+    open: BTreeMap<Str, i64>,
+    bytes: usize,
+}
+
+impl Sink for Copier<'_> {
+    type Error = std::fmt::Error;
+
+    async fn claim(&mut self, _: &BTreeMap<Str, Topic>) -> Result<Vec<Position>, Self::Error> {
+        Ok(self.database.borrow().positions.clone())
+    }
+
+    fn add(&mut self, records: &[Record]) -> Result<Vec<(usize, String)>, Self::Error> {
+        for record in records {
+            let value = record.value.as_deref().unwrap();
+            let balance = i64::from_be_bytes(*value.first_chunk().unwrap());
+            self.open.insert(record.topic.clone(), balance);
+            self.bytes += value.len();
+        }
+        let mut database = self.database.borrow_mut();
+        database.peak = database.peak.max(self.bytes);
+        Ok(Vec::new())
+    }
+
+    fn is_due(&self, _: Duration) -> bool {
+        true
+    }
+
+    fn takes_parts(&self) -> bool {
+        true
+    }
+
+    async fn write_part(&mut self) -> Result<Vec<Refused>, Self::Error> {
+        self.bytes = 0;
+        Ok(Vec::new())
+    }
+
+    async fn commit(&mut self, positions: &[Position]) -> Result<Vec<Refused>, Self::Error> {
+        self.bytes = 0;
+        let mut database = self.database.borrow_mut();
+        database.balances.append(&mut self.open);
+        database.positions = positions.to_vec();
+        let sum = database.balances.values().sum();
+        database.sums.push(sum);
+        Ok(Vec::new())
+    }
+
+    fn is_fenced(_: &Self::Error) -> bool {
+        false
+    }
+
+    fn is_retriable(_: &Self::Error) -> bool {
+        true
+    }
+}
+
+/// A source, and what a test sees of its copy.
+struct Bank<'a> {
+    log: MemoryLog,
+    client: MemoryClient,
+    writer: PointWriter,
+    entries: BTreeMap<Str, Entry>,
+    epoch: i64,
+    status: &'a Status,
+}
+
+impl Bank<'_> {
+    async fn publish(&mut self, is_partial: bool) {
+        for topic in self.client.find_all(&TOPICS).await.unwrap().into_values() {
+            let entry = self.entries.entry(topic.name).or_insert(Entry {
+                run: self.writer.run(),
+                topic_id: topic.id,
+                is_input: false,
+                is_partial,
+                version: None,
+            });
+            entry.is_partial = is_partial;
+            if !is_partial {
+                entry.version = Some(Version {
+                    since: self.epoch.unsigned_abs(),
+                    until: None,
+                    ends: topic.partitions.values().map(|it| it.end).collect(),
+                    is_exact: true,
+                });
+            }
+        }
+        let entries = self.entries.clone();
+        self.writer
+            .publish(&mut self.client, entries)
+            .await
+            .unwrap();
+    }
+
+    /// Commits the balance of one side.
+    async fn write(&mut self, side: usize, padding: usize) {
+        let balance = if side == 0 { self.epoch } else { -self.epoch };
+        let mut value = vec![0; 8 + padding];
+        value[..8].copy_from_slice(&balance.to_be_bytes());
+        let topic = TOPICS[side].clone();
+        let record = NewRecord::new(&topic, Some(b"key"), Some(&value));
+        self.client.commit([record].into_iter()).await.unwrap();
+        self.client.sleep(Duration::ZERO).await;
+    }
+
+    /// Writes the first side of a transaction, with records of `padding` bytes.
+    async fn begin(&mut self, records: usize, padding: usize) {
+        self.epoch += 1;
+        self.publish(true).await;
+        for _ in 0..records {
+            self.write(0, padding).await;
+        }
+    }
+
+    async fn transfer(&mut self, records: usize, padding: usize) {
+        self.begin(records, padding).await;
+        self.write(1, 0).await;
+        self.publish(false).await;
+    }
+}
+
+/// Runs the sink beside a script, and lets it catch up.
+fn copy(faults: Faults, script: impl AsyncFnOnce(&mut Bank<'_>)) -> Database {
+    let (log, status, database) = (MemoryLog::default(), Status::default(), RefCell::default());
+    TOPICS.iter().for_each(|topic| log.create(topic, 1));
+    let (mut client, id) = (log.client(Faults::None), Str::from("source"));
+    block_on(client.claim(&id)).unwrap();
+    let mut bank = Bank {
+        log: log.clone(),
+        writer: block_on(PointWriter::start(&mut client, id)).unwrap(),
+        client,
+        entries: BTreeMap::new(),
+        epoch: 0,
+        status: &status,
+    };
+    block_on(bank.publish(false));
+    let sink = || Copier {
+        database: &database,
+        open: BTreeMap::new(),
+        bytes: 0,
+    };
+    let script = async {
+        script(&mut bank).await;
+        status.finish();
+    };
+    let (mut client, job) = (log.client(faults), Job::new("copy", &["a", "b"]));
+    let (done, ()) = block_on(join(run_sink(&mut client, &job, sink, &status), script));
+    done.unwrap();
+    let database: Database = database.into_inner();
+    assert_eq!(database.balances["a"], bank.epoch, "{faults:?}");
+    database
+}
+
+fn check_whole(faults: Faults, script: impl AsyncFnOnce(&mut Bank<'_>)) -> Database {
+    let database = copy(faults, script);
+    let sums = &database.sums;
+    assert!(sums.iter().all(|sum| *sum == 0), "{faults:?}: {sums:?}");
+    database
+}
+
+#[test]
+fn each_commit_is_whole_whichever_call_fails() {
+    for seed in 0..50 {
+        let database = check_whole(Faults::Often { seed, every: 40 }, async |bank| {
+            for records in 1..30 {
+                bank.transfer(records, 0).await;
+            }
+        });
+        assert!(database.sums.len() > 1, "{seed}");
+    }
+}
+
+#[test]
+fn large_transactions_need_bounded_memory() {
+    let database = check_whole(IN_PIECES, async |bank| {
+        bank.transfer(5 * HELD_BYTES / MIB, MIB).await;
+        bank.transfer(1, 0).await;
+    });
+    assert!(database.peak < 4 * HELD_BYTES, "{}", database.peak / MIB);
+}
+
+#[test]
+fn compaction_leaves_only_the_later_points() {
+    check_whole(IN_PIECES, async |bank| {
+        bank.status.catch_up().await;
+        bank.status.pause();
+        bank.client.sleep(Duration::ZERO).await;
+        bank.transfer(1, 0).await;
+        bank.begin(1, 0).await;
+        // The first point now has a balance only in `b`.
+        bank.log.compact("a");
+        bank.status.resume();
+        pass(&bank.log, 5).await;
+        bank.write(1, 0).await;
+        bank.publish(false).await;
+    });
+}
+
+#[test]
+fn a_source_that_ends_inside_a_transaction_leaves_a_warning() {
+    let database = copy(Faults::None, async |bank| {
+        bank.begin(1, 0).await;
+        pass(&bank.log, 60).await;
+        assert!(bank.status.doubt().unwrap().contains("waits for source"));
+        assert_eq!(bank.status.written(), 0);
+        pass(&bank.log, PARTIAL_WAIT.as_secs().cast_signed()).await;
+        assert!(bank.status.doubt().unwrap().contains("no commit point"));
+    });
+    assert_eq!(database.sums, [1]);
+}
+
+#[test]
+fn the_records_of_another_producer_arrive_without_a_warning() {
+    let database = copy(Faults::None, async |bank| {
+        bank.transfer(1, 0).await;
+        bank.log
+            .write("b", Some(b"key"), Some(&7_i64.to_be_bytes()));
+        bank.status.catch_up().await;
+        assert_eq!(bank.status.doubt(), None);
+    });
+    assert_eq!(database.sums.last(), Some(&8));
+}
