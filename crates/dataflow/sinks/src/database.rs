@@ -20,6 +20,7 @@ mod literal;
 pub(crate) mod mysql;
 mod mysql_kind;
 pub(crate) mod plan;
+mod pool;
 pub(crate) mod postgres;
 mod retype;
 mod saved;

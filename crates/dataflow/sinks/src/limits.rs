@@ -8,6 +8,10 @@ pub const CONNECT_PATIENCE: Duration = Duration::from_secs(10);
 pub const KEEPALIVE_IDLE: Duration = Duration::from_secs(30);
 /// How long a database may work on one statement of a sink. A commit has up to 100,000 rows.
 pub const STATEMENT_PATIENCE: Duration = Duration::from_secs(60);
+/// Connections that the sinks of a process have to PostgreSQL, for each URL and login.
+pub const POOL_CONNECTIONS: usize = 8;
+/// Those that transactions in several parts may take. The others stay free for short commits.
+pub const POOL_LARGE_TRANSACTIONS: usize = 4;
 /// Keys that one query of a repair or a comparison names.
 pub const QUERY_KEYS_MAX: usize = 200;
 /// Memory for the rows of one table that a repair or an undo reads.

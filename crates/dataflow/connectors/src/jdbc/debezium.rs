@@ -40,7 +40,7 @@ pub(super) const OPTIONS: &[OptionDef] = &[
     OptionDef::optional(
         "connection.pool.*",
         Text,
-        "Has no effect: a task has one connection.",
+        "Has no effect: a task uses one connection at a time.",
     ),
     config::PARAMETERS,
     OptionDef::optional(

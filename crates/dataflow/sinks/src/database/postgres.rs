@@ -3,9 +3,10 @@
 //! Each column goes to the server as one array of texts. PostgreSQL reads them exactly, whatever type the column has. So a commit takes a few
 //! round trips, however many rows it has.
 //!
-//! Invariant: nothing outlives a transaction: no setting, lock or named statement. A pooler may give the connection to another client after each one.
+//! Invariant: nothing outlives a transaction: no setting, lock or named statement. The [`Pool`], or a pooler, gives the connection to another client after each one.
 
 use std::fmt::Write;
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -17,11 +18,12 @@ use super::cell::Cell;
 use super::dialect::Dialect;
 use super::fit::Fit;
 use super::plan::{Row, Statement};
+use super::pool::{Lease, Pool};
 use super::server::{PostgresServer, SYSTEM};
 use super::table::{Column, Table};
 use super::{Driver, literal, within};
 use crate::SinkError;
-use crate::limits::{CONNECT_PATIENCE, DEFINITION_PATIENCE, KEEPALIVE_IDLE};
+use crate::limits::{DEFINITION_PATIENCE, KEEPALIVE_IDLE};
 
 /// Follows each domain to its base type, because a cast to a domain applies its limits without an error.
 /// An array of a domain keeps its own type for the cast, which reads each item like a literal.
@@ -63,19 +65,33 @@ pub async fn query_postgres(
 }
 
 pub(super) struct Postgres {
-    client: Client,
+    pool: Arc<Pool>,
+    /// `None` between the transactions of a sink.
+    lease: Option<Lease>,
+    is_shared: bool,
     /// The server ends statements that take too long. This is for a server that doesn't respond.
     limit: Duration,
     /// The statements that begin a transaction.
     begin: String,
     is_writing: bool,
+    is_reading: bool,
 }
 
 impl Postgres {
+    /// A driver with a connection of its own.
     pub(super) async fn connect(server: &PostgresServer) -> Result<Self, SinkError> {
+        let mut driver = Self::new(server, false);
+        driver.client().await?;
+        Ok(driver)
+    }
+
+    /// A driver that takes a connection for each transaction.
+    pub(super) fn pooled(server: &PostgresServer) -> Self {
+        Self::new(server, true)
+    }
+
+    fn new(server: &PostgresServer, is_shared: bool) -> Self {
         let patience = server.patience;
-        // A server that hangs still accepts connections.
-        let client = within(SYSTEM, CONNECT_PATIENCE.min(patience), server.connect()).await?;
         let (limit, patience) = (patience * 2, patience.as_millis());
         // Without the limits, a lost worker could hold locks for hours. And each statement must see what was committed before it.
         // A time without an offset is in UTC, whatever the database's own zone is.
@@ -87,12 +103,52 @@ impl Postgres {
              SET LOCAL tcp_keepalives_idle = {idle}; SET LOCAL tcp_keepalives_interval = {idle};
              SELECT set_config('tcp_user_timeout', '{patience}', true) WHERE current_setting('tcp_user_timeout', true) IS NOT NULL"
         );
-        Ok(Self {
-            client,
+        Self {
+            pool: match is_shared {
+                true => Pool::shared(server),
+                false => Pool::new(server),
+            },
+            lease: None,
+            is_shared,
             limit,
             begin,
             is_writing: false,
-        })
+            is_reading: false,
+        }
+    }
+
+    async fn client(&mut self) -> Result<&Client, SinkError> {
+        let lease = match self.lease.take() {
+            Some(lease) => lease,
+            None => self.pool.take(false).await?,
+        };
+        Ok(&self.lease.insert(lease).client)
+    }
+
+    /// Follows each statement. Outside a transaction, the connection returns to the pool.
+    fn release<T>(&mut self, done: Result<T, SinkError>) -> Result<T, SinkError> {
+        let is_free = self.is_shared && !self.is_writing && !self.is_reading;
+        if let Some(lease) = self.lease.take_if(|_| is_free)
+            && done.is_ok()
+        {
+            self.pool.give_back(lease);
+        }
+        done
+    }
+
+    async fn rows(
+        &mut self,
+        sql: &str,
+        parameters: &[(&(dyn ToSql + Sync), Type)],
+    ) -> Result<Vec<tokio_postgres::Row>, SinkError> {
+        let (limit, client) = (self.limit, self.client().await?);
+        let rows = within(SYSTEM, limit, client.query_typed(sql, parameters)).await;
+        self.release(rows)
+    }
+
+    async fn end_reading(&mut self, sql: &str) -> Result<(), SinkError> {
+        self.is_reading = false;
+        self.script(sql).await
     }
 
     /// Returns the statement that ends it. A repair reads while its own transaction is open, and keeps the locks that it takes.
@@ -105,6 +161,7 @@ impl Postgres {
                 false => "ROLLBACK TO reading; RELEASE reading",
             });
         }
+        self.is_reading = true;
         self.script(&format!("{}; {READING}", self.begin)).await?;
         Ok(|_| "ROLLBACK")
     }
@@ -118,11 +175,22 @@ impl Driver for Postgres {
 
     async fn begin(&mut self) -> Result<(), SinkError> {
         self.is_writing = true;
-        within(SYSTEM, self.limit, self.client.batch_execute(&self.begin)).await
+        self.script(&self.begin.clone()).await
+    }
+
+    async fn begin_large(&mut self) -> Result<(), SinkError> {
+        if self.lease.is_none() {
+            self.lease = Some(self.pool.take(true).await?);
+        }
+        self.begin().await
     }
 
     async fn end_with(&mut self, word: &str) -> Result<(), SinkError> {
         self.is_writing = false;
+        // A failed `COMMIT` has closed the connection.
+        if self.lease.is_none() && word == "ROLLBACK" {
+            return Ok(());
+        }
         self.script(word).await
     }
 
@@ -137,7 +205,9 @@ impl Driver for Postgres {
     }
 
     async fn script(&mut self, sql: &str) -> Result<(), SinkError> {
-        within(SYSTEM, self.limit, self.client.batch_execute(sql)).await
+        let (limit, client) = (self.limit, self.client().await?);
+        let done = within(SYSTEM, limit, client.batch_execute(sql)).await;
+        self.release(done)
     }
 
     async fn query(
@@ -146,12 +216,7 @@ impl Driver for Postgres {
         parameters: &[&str],
     ) -> Result<Vec<Vec<Option<i64>>>, SinkError> {
         let parameters = typed(parameters, &Type::TEXT);
-        let rows = within(
-            SYSTEM,
-            self.limit,
-            self.client.query_typed(sql, &parameters),
-        )
-        .await?;
+        let rows = self.rows(sql, &parameters).await?;
         let rows = rows.iter();
         rows.map(|row| (0..row.len()).map(|at| Ok(row.try_get(at)?)).collect())
             .collect()
@@ -169,18 +234,14 @@ impl Driver for Postgres {
             arrays.push(texts(rows, *column, data_type, buffer)?);
         }
         let (sql, parameters) = (statement.sql(), typed(&arrays, &Type::TEXT_ARRAY));
-        let changed = within(
-            SYSTEM,
-            self.limit,
-            self.client.execute_typed(&sql, &parameters),
-        )
-        .await?;
-        Ok(changed as usize)
+        let (limit, client) = (self.limit, self.client().await?);
+        let changed = within(SYSTEM, limit, client.execute_typed(&sql, &parameters)).await;
+        Ok(self.release(changed)? as usize)
     }
 
     async fn columns(&mut self, table: &Table) -> Result<Vec<Column>, SinkError> {
         let name = typed(std::slice::from_ref(&table.quoted), &Type::TEXT);
-        let rows = within(SYSTEM, self.limit, self.client.query_typed(COLUMNS, &name)).await?;
+        let rows = self.rows(COLUMNS, &name).await?;
         let columns = rows.iter().map(|row| {
             let column = Column {
                 name: row.try_get(0)?,
@@ -203,8 +264,9 @@ impl Driver for Postgres {
         _: &[Column],
     ) -> Result<Vec<Vec<Cell<'static>>>, SinkError> {
         let end = self.begin_reading().await?;
-        let messages = within(SYSTEM, self.limit, self.client.simple_query(sql)).await;
-        let ended = self.script(end(messages.is_ok())).await;
+        let (limit, client) = (self.limit, self.client().await?);
+        let messages = within(SYSTEM, limit, client.simple_query(sql)).await;
+        let ended = self.end_reading(end(messages.is_ok())).await;
         let rows = messages
             .and_then(|messages| ended.map(|()| messages))?
             .into_iter()
@@ -259,13 +321,8 @@ impl Driver for Postgres {
         );
         let end = self.begin_reading().await?;
         let parameters = typed(&array, &Type::TEXT_ARRAY);
-        let rows = within(
-            SYSTEM,
-            self.limit,
-            self.client.query_typed(&sql, &parameters),
-        )
-        .await;
-        self.script(end(rows.is_ok())).await?;
+        let rows = self.rows(&sql, &parameters).await;
+        self.end_reading(end(rows.is_ok())).await?;
         rows?.iter().map(|row| Ok(row.try_get(0)?)).collect()
     }
 }

@@ -110,6 +110,13 @@ impl PostgresServer {
         }
     }
 
+    /// True if both have the same address, login and settings, so that they can share connections.
+    pub(super) fn is_same(&self, other: &Self) -> bool {
+        // `TlsConfig` has no comparison.
+        let tls = |it: &Self| format!("{:?}", it.tls);
+        self.config == other.config && self.patience == other.patience && tls(self) == tls(other)
+    }
+
     pub(super) fn connect(&self) -> BoxFuture<'_, Result<Client, SinkError>> {
         Box::pin(async move {
             let (Some(tls), [Host::Tcp(host), ..]) = (&self.tls, self.config.get_hosts()) else {

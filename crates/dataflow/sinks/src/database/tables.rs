@@ -99,7 +99,7 @@ impl Database {
         server: &PostgresServer,
         owner: Owner<'_>,
     ) -> Result<Self, SinkError> {
-        Self::open(Box::new(Postgres::connect(server).await?), owner).await
+        Self::open(Box::new(Postgres::pooled(server)), owner).await
     }
 
     pub(crate) async fn mysql_for(
