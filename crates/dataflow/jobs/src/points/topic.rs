@@ -16,7 +16,7 @@ use tokio::sync::{Mutex, watch};
 use tokio::task::AbortHandle;
 
 use super::{Entry, PointIndex};
-use crate::limits::{FIND_TIME, IDLE_FETCH, NODE_REST};
+use crate::limits::{GLANCE, IDLE_FETCH, NODE_REST};
 
 const TOPIC: Str = Str::from_static(POINTS_TOPIC);
 
@@ -120,11 +120,16 @@ impl Points {
         let end = end.inspect_err(|_| open.reading.abort())?;
         loop {
             let reached = index.wait_for(|index| index.position >= Some(end));
-            if tokio::time::timeout(FIND_TIME, reached).await.is_ok() {
+            if tokio::time::timeout(GLANCE, reached).await.is_ok() {
                 return Ok(());
             }
             if open.reading.is_finished() {
-                let (what, code) = (format!("topic {POINTS_TOPIC}"), ErrorCode::RequestTimedOut);
+                // A user may have the right to describe the topic, but not to read it.
+                let code = match index.borrow().is_denied {
+                    true => ErrorCode::TopicAuthorizationFailed,
+                    false => ErrorCode::RequestTimedOut,
+                };
+                let what = format!("topic {POINTS_TOPIC}");
                 return Err(ClientError::refused(what, code, Some("it can't be read")));
             }
         }
