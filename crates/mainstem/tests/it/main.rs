@@ -103,6 +103,8 @@ mod secured;
 mod services;
 mod serving;
 #[cfg(feature = "products")]
+mod snapshots;
+#[cfg(feature = "products")]
 mod sql;
 #[cfg(feature = "products")]
 mod sql_dialect;

@@ -22,10 +22,11 @@ use mainstem_views::decode::{Cause, Decoder};
 use mainstem_views::latest::{Latest, record_bytes};
 use tokio::sync::mpsc::Sender;
 
-use crate::index::{Index, Key, Unindexed};
+use crate::index::{Index, Key};
 use crate::limits::{BATCHES_AHEAD, HISTORY_FACTOR, HISTORY_RECORDS_MIN};
 use crate::reader::{Reader, failed};
 use crate::scanned::Scanned;
+use crate::snapshot::Cut;
 use crate::topics;
 
 /// Reads a topic for one statement.
@@ -42,6 +43,8 @@ pub struct History {
     pub has_raw_keys: bool,
     /// The id that the topic had when `schema` described it.
     pub topic_id: Option<String>,
+    /// Where the query's snapshot ends. Without one, the scan ends where the topic does.
+    pub cut: Option<Cut>,
     /// Has the rights of the caller, because whoever writes a record chooses its schema id.
     pub registry: Registry,
     /// The name of the source, table or view.
@@ -119,51 +122,43 @@ impl Rows {
             Some(id) => topics::check_id(&cluster, topic, id).await.map_err(failed),
             None => Ok(()),
         };
-        if let Some(keys) = &history.keys {
-            let index = Index::current(&cluster, &self.schema, user);
-            match index.await.map_err(failed)? {
-                Ok(index) => {
-                    check_id().await?;
-                    return self.read_keys(&index, keys).await;
-                }
-                Err(cause) => {
-                    let slow = format!("the look-up reads all of {}, because {cause}", self.name);
-                    self.broken.set_doubts(&slow, 0, vec![slow.clone()]);
-                }
-            }
-        }
-        if history.has_indexes
-            && let Some(index) = Index::existing(&cluster, &self.schema, user.1)
-                .await
-                .map_err(failed)?
-            && let Some(rows) = index
-                .snapshot(&cluster, &self.registry, &self.reserved)
-                .await?
+        if let Some(cut) = &history.cut
+            && let Some(index) = self.index(&history, &cluster, cut).await?
+            && let Some(rows) = index.copy(history.keys.as_ref(), cut, &self.reserved)
         {
             check_id().await?;
             self.broken.adopt(&index.broken);
             for batch in rows.batches() {
-                if !self
-                    .send(&RecordBatch::try_new(self.visible.clone(), batch?)?)
-                    .await?
-                {
+                let batch = RecordBatch::try_new(self.visible.clone(), batch?)?;
+                if !self.send(&batch).await? {
                     break;
                 }
             }
             return Ok(());
         }
         let reader = Reader::begin(cluster.clone(), &[topic]).await;
-        let reader = reader.map_err(failed)?;
+        let mut reader = reader.map_err(failed)?;
         check_id().await?;
+        if let Some(cut) = &history.cut {
+            reader.aim_at(cut).await.map_err(failed)?;
+        }
         if !self.schema.is_table() || versions::is_schema(&self.visible) {
             return self.read_source(reader).await;
         }
-        let (latest, is_mostly_history) = self.read_table(reader).await?;
-        if is_mostly_history && history.has_indexes {
-            Index::prepare(&cluster, &self.schema, user)
-                .await
-                .map_err(failed)?;
+        let (latest, is_mostly_history) = self.read_table(&mut reader).await?;
+        if let Some(cut) = &history.cut {
+            if cut.is_point() && reader.may_lack_versions(cut).await.map_err(failed)? {
+                self.warn(format!(
+                    "{} may lack rows or have old ones, because compaction has overtaken the query; run it again",
+                    self.name
+                ));
+            }
+            if is_mostly_history && history.has_indexes {
+                let prepared = Index::prepare(&cluster, (&self.schema, cut), user);
+                prepared.await.map_err(failed)?;
+            }
         }
+        drop(reader);
         for part in latest.into_parts(|bytes| self.reserve(bytes))? {
             for batch in part? {
                 if !self.send(&batch).await? {
@@ -174,18 +169,30 @@ impl Rows {
         Ok(())
     }
 
-    async fn read_keys(&self, index: &Index, keys: &BTreeSet<Key>) -> Result<()> {
-        self.broken.adopt(&index.broken);
-        for key in keys {
-            let row = index.get(key)?.ok_or_else(|| failed(Unindexed::Dropped))?;
-            if !self
-                .send(&RecordBatch::try_new(self.visible.clone(), row)?)
-                .await?
-            {
-                break;
-            }
+    /// The index that can stand in for a scan. Only a look-up builds one.
+    async fn index(
+        &self,
+        history: &History,
+        cluster: &Cluster,
+        cut: &Cut,
+    ) -> Result<Option<Arc<Index>>> {
+        let table = (&self.schema, cut);
+        if !history.has_indexes {
+            return Ok(None);
         }
-        Ok(())
+        if history.keys.is_none() {
+            let existing = Index::existing(cluster, table, &history.rights);
+            return existing.await.map_err(failed);
+        }
+        let index = Index::current(cluster, table, (&history.cluster, &history.rights));
+        let index = index.await.map_err(failed)?;
+        let name = &self.name;
+        let warn = |cause| self.warn(format!("the look-up reads all of {name}, because {cause}"));
+        Ok(index.map_err(warn).ok())
+    }
+
+    fn warn(&self, warning: String) {
+        self.broken.set_doubts(&warning.clone(), 0, vec![warning]);
     }
 
     async fn read_source(&self, mut reader: Reader) -> Result<()> {
@@ -220,7 +227,7 @@ impl Rows {
     }
 
     /// Also returns true if most records were old versions of their rows.
-    async fn read_table(&self, mut reader: Reader) -> Result<(Latest, bool)> {
+    async fn read_table(&self, reader: &mut Reader) -> Result<(Latest, bool)> {
         let (mut latest, mut read) = (Latest::new(self.schema.clone())?, 0);
         latest.decoder().has_raw_keys = self.has_raw_keys;
         let mut has_spilled = false;

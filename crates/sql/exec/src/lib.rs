@@ -17,6 +17,7 @@ pub mod result;
 pub mod scanned;
 pub mod secret;
 pub mod sink;
+pub mod snapshot;
 pub mod topics;
 pub mod view_ends;
 pub mod view_job;

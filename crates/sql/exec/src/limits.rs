@@ -12,6 +12,18 @@ pub const INDEX_IDLE: Duration = Duration::from_secs(24 * 60 * 60);
 pub const INDEX_RETRY: Duration = Duration::from_secs(10 * 60);
 /// Records that an index applies at once. Look-ups wait meanwhile.
 pub const INDEX_STEP_RECORDS: usize = 256;
+/// The undo log of an index. An entry stays for that time, or until the end of its epoch. A query with older ends scans the topic.
+pub const INDEX_UNDO_BYTES: usize = 32 << 20;
+pub const INDEX_UNDO_AGE: Duration = Duration::from_secs(10);
+/// How long a query waits for a snapshot without any progress, and how long at all. After that, it reads the newest rows and warns.
+pub const SNAPSHOT_WAIT: Duration = Duration::from_secs(5);
+pub const SNAPSHOT_WAIT_MAX: Duration = Duration::from_secs(120);
+/// How often it looks at the offsets meanwhile.
+pub const SNAPSHOT_GLANCE: Duration = Duration::from_millis(20);
+/// Offsets after its snapshot in which a scan looks for the traces of compaction.
+pub const COMPACTION_PROBE: i64 = 10_000;
+/// The default of `log.cleaner.backoff.ms`. Records that are newer count as compacted only if they have gaps.
+pub const COMPACTION_BACKOFF: Duration = Duration::from_secs(15);
 /// Different warnings of a `SELECT ... EMIT CHANGES`.
 pub const ENDLESS_WARNINGS_MAX: usize = 20;
 /// How often a lake gets new files by default. A few large files are faster to read than many small ones.

@@ -18,6 +18,7 @@ use mainstem_syntax::statement::normal;
 
 use crate::index::{Index, Key};
 use crate::result::Rows;
+use crate::snapshot::Cut;
 
 pub struct PlainLookup {
     pub table: String,
@@ -140,7 +141,12 @@ impl PlainLookup {
         Some(key)
     }
 
-    pub fn run(&self, index: &Index, parameters: &[Constant], warnings: &[String]) -> Option<Rows> {
+    pub fn run(
+        &self,
+        (index, cut): (&Index, &Cut),
+        parameters: &[Constant],
+        warnings: &[String],
+    ) -> Option<Rows> {
         let schema = index.schema();
         let place = |name: &String| schema.shown().iter().position(|it| it.name == *name);
         let selected: Vec<_> = match &self.items {
@@ -155,7 +161,7 @@ impl PlainLookup {
                 .enumerate()
                 .collect(),
         };
-        let row = index.get(&self.key(schema, parameters)?).ok()??;
+        let row = index.get(&self.key(schema, parameters)?, cut).ok()??;
         let columns = selected.into_iter().map(|(at, name)| {
             let field = Field::new(
                 name,

@@ -5,10 +5,12 @@ use std::time::{Duration, Instant};
 
 use datafusion::common::DataFusionError;
 use mainstem_client::{
-    ClientError, Cluster, Consumer, ConsumerOptions, Isolation, OffsetSpec, Record, Start,
+    ClientError, Cluster, Consumer, ConsumerOptions, Isolation, OffsetSpec, Record, Start, when,
 };
 use mainstem_protocol::Str;
 
+use crate::limits::{COMPACTION_BACKOFF, COMPACTION_PROBE};
+use crate::snapshot::Cut;
 use crate::topics;
 
 /// How long to wait for records. Jobs check for requests in between.
@@ -80,11 +82,53 @@ impl Reader {
         Ok(())
     }
 
-    /// Continues at these offsets.
-    pub(crate) fn seek(&mut self, positions: &BTreeMap<Place, i64>) {
-        for ((topic, partition), next) in positions {
-            self.consumer.seek(topic, *partition, *next);
+    /// Makes [`Self::has_caught_up`] refer to a query's snapshot. Call it right after the start.
+    pub(crate) async fn aim_at(&mut self, cut: &Cut) -> Result<(), ClientError> {
+        cut.check(&self.cluster, &self.ends).await?;
+        self.ends.clone_from(&cut.ends);
+        Ok(())
+    }
+
+    /// See [`Consumer::gaps`].
+    pub(crate) fn gaps(&self) -> &BTreeMap<Place, i64> {
+        self.consumer.gaps()
+    }
+
+    /// True if compaction may have removed a record before the cut in favour of one after it. Call it when the reader has reached the cut.
+    ///
+    /// Old gaps are harmless, and look like new ones. So this checks whether compaction has got beyond the cut. A gap there proves it. Without
+    /// one, it is still possible if the records there have been eligible for a while.
+    pub(crate) async fn may_lack_versions(&mut self, cut: &Cut) -> Result<bool, ClientError> {
+        let places = self.gaps().keys().filter(|it| cut.ends.contains_key(*it));
+        let places = Vec::from_iter(places.cloned());
+        let Some((topic, _)) = places.first() else {
+            return Ok(false);
+        };
+        self.ends = (self.cluster.offsets(&places, OffsetSpec::LastStable)).await?;
+        self.ends.retain(|place, end| *end > cut.ends[place]);
+        for (place, end) in &mut self.ends {
+            *end = (*end).min(cut.ends[place] + COMPACTION_PROBE);
+            self.consumer.seek(&place.0, place.1, cut.ends[place]);
         }
+        let mut oldest = i64::MAX;
+        while !self.has_caught_up() {
+            let records = self.poll().await?;
+            let records = records.iter().filter(|it| self.is_old(it));
+            oldest = records.fold(oldest, |oldest, it| oldest.min(it.timestamp));
+        }
+        if places.iter().any(|it| self.gaps()[it] > cut.ends[it]) {
+            return Ok(true);
+        }
+        if oldest == i64::MAX || cut.age() < COMPACTION_BACKOFF {
+            return Ok(false);
+        }
+        let configs = match self.cluster.topic_config(topic).await {
+            Err(error) if error.is_denied() => Vec::new(),
+            configs => configs?,
+        };
+        let lag = configs.iter().find(|it| it.0 == "min.compaction.lag.ms");
+        let lag = lag.and_then(|it| it.1.parse().ok()).unwrap_or(0);
+        Ok(oldest.saturating_add(lag) <= when::now_ms())
     }
 
     /// True once the reader has read everything that existed at the start, or at the last [`Self::aim_at_end`].

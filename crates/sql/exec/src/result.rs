@@ -33,6 +33,8 @@ pub struct Rows {
     pub told: usize,
     /// True for a finite query over topics without nested columns.
     pub has_flat_input: bool,
+    /// True if a query has read all of its views at commit points, and doesn't warn about those.
+    pub has_snapshot: bool,
 }
 
 impl Rows {
@@ -45,6 +47,7 @@ impl Rows {
             is_endless: false,
             told: 0,
             has_flat_input: false,
+            has_snapshot: false,
         }
     }
 

@@ -90,10 +90,14 @@ pub async fn check_id(cluster: &Cluster, topic: &str, id: &str) -> Result<(), Cl
         .is_some_and(|it| it.id == id)
     {
         true => Ok(()),
-        false => Err(ClientError::refused(
-            format!("topic {topic}"),
-            ErrorCode::UnknownTopicId,
-            Some("it was deleted or replaced while it was read; run the statement again"),
-        )),
+        false => Err(replaced(topic)),
     }
+}
+
+pub(crate) fn replaced(topic: &str) -> ClientError {
+    ClientError::refused(
+        format!("topic {topic}"),
+        ErrorCode::UnknownTopicId,
+        Some("it was deleted or replaced while it was read; run the statement again"),
+    )
 }

@@ -8,7 +8,7 @@ use mainstem_protocol::ApiKey;
 use super::proxy::Step;
 use super::{CHANGES, Victim, expire, rows, start};
 use crate::node::Node;
-use crate::secured::fails;
+use crate::secured::{fails, succeeded};
 use crate::sql_jobs::await_jobs;
 
 const VIEW: &str = "CREATE MATERIALIZED VIEW v AS SELECT k, sum(n) AS n FROM s GROUP BY k";
@@ -164,4 +164,32 @@ fn a_replacement_asks_again_if_its_input_expires_during_the_backfill() {
         fails(command, 2, &["expired during its backfill"]);
         assert_eq!(rows(&node, "SELECT n FROM v"), "3");
     });
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_query_of_two_views_outlasts_a_crash_between_their_handovers() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = scene(dir.path());
+    let copy = "CREATE MATERIALIZED VIEW w AS SELECT k, n FROM v; SELECT n FROM w";
+    with_worker(&node, |_| false, || assert_eq!(rows(&node, copy), "3"));
+    let agree = "SELECT 1 / CASE WHEN v.n = w.n THEN 1 ELSE 0 END FROM v, w";
+    let mut query = None;
+    let kills = |step: &Step| {
+        let is_between = query.is_none()
+            && (step.api, &*step.name) == (ApiKey::EndTxn, "mainstem.w")
+            && node.run_with(&["sql"], "SELECT n FROM v").out == "6\n";
+        if is_between {
+            let command = node.command(&["sql", "-e", agree]);
+            let mut victim = Victim::start(&node, command, &[ApiKey::ListOffsets]);
+            // It takes far fewer requests to run the query.
+            victim.hold_after(100).into_iter().for_each(Step::release);
+            query = Some(victim);
+        }
+        is_between
+    };
+    let replace = "CREATE OR REPLACE FORCE MATERIALIZED VIEW v AS SELECT k, 2 * sum(n) AS n FROM s GROUP BY k";
+    with_worker(&node, kills, || drop(rows(&node, replace)));
+    let work = || drop(succeeded(query.unwrap().finish()));
+    with_worker(&node, |_| false, work);
 }

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use datafusion::arrow::array::timezone::Tz;
 use datafusion::catalog::TableProvider;
 use datafusion::catalog::streaming::StreamingTable;
-use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
+use datafusion::common::{DataFusionError, Result};
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_plan::coop::CooperativeExec;
@@ -31,6 +31,7 @@ use mainstem_exec::history::{Batches, History};
 use mainstem_exec::lake_rows::LakeRows;
 use mainstem_exec::result::{Lease, Rows, on_own_thread};
 use mainstem_exec::scanned::Scanned;
+use mainstem_exec::snapshot::Snapshot;
 use mainstem_registry::Registry;
 use mainstem_rows::schema::{TopicSchema, quoted};
 use mainstem_sinks::LakeTable;
@@ -46,6 +47,7 @@ use crate::query::indexed_table::IndexedTable;
 pub(crate) struct Notes<'a> {
     /// The query fails if a topic has another id.
     pub(crate) ids: &'a BTreeMap<String, String>,
+    pub(crate) snapshot: Snapshot,
     /// Adds a hint to an error that occurs while the query runs.
     pub(crate) hint: Box<dyn Fn(SqlError) -> SqlError + Send>,
     /// See [`History::has_raw_keys`].
@@ -57,6 +59,7 @@ impl Default for Notes<'_> {
         static NONE: BTreeMap<String, String> = BTreeMap::new();
         Self {
             ids: &NONE,
+            snapshot: Snapshot::default(),
             hint: Box::new(|error| error),
             has_raw_keys: false,
         }
@@ -72,6 +75,7 @@ pub(crate) async fn start(
     (lease, has_indexes, zone): (Lease, bool, Option<Tz>),
     Notes {
         ids,
+        snapshot,
         hint,
         has_raw_keys,
     }: Notes<'_>,
@@ -89,6 +93,7 @@ pub(crate) async fn start(
             has_indexes: false,
             has_raw_keys,
             topic_id: ids.get(&schema.topic).cloned(),
+            cut: snapshot.cut(&schema.topic).cloned(),
             cluster: cluster.clone(),
             rights: rights.clone(),
             keys: None,
@@ -126,17 +131,8 @@ pub(crate) async fn start(
     let noted = broken.clone();
     let work = async move |batches: &Batches| send_all(frame, batches, &noted).await;
     let casts = Casts::of(&query);
-    let named = on_own_thread(schema.clone(), lease, work)?.map_err(move |error| {
-        let explained = explain(&error, &[]);
-        let message = casts.name(&explained.message);
-        match hint(SqlError {
-            message,
-            ..explained.clone()
-        }) {
-            same if same == explained => error,
-            better => refusal(better),
-        }
-    });
+    let named = on_own_thread(schema.clone(), lease, work)?;
+    let named = named.map_err(move |error| improved(error, &casts, &hint));
     let batches = Box::pin(RecordBatchStreamAdapter::new(schema, named));
     Ok(Rows {
         warnings,
@@ -144,6 +140,23 @@ pub(crate) async fn start(
         has_flat_input,
         ..Rows::new(batches, broken)
     })
+}
+
+/// Adds the names of casts and a hint to an error, if they apply.
+fn improved(
+    error: DataFusionError,
+    casts: &Casts,
+    hint: &dyn Fn(SqlError) -> SqlError,
+) -> DataFusionError {
+    let explained = explain(&error, &[]);
+    let message = casts.name(&explained.message);
+    match hint(SqlError {
+        message,
+        ..explained.clone()
+    }) {
+        same if same == explained => error,
+        better => refusal(better),
+    }
 }
 
 pub(crate) async fn send_all(frame: DataFrame, sender: &Batches, broken: &Broken) -> Result<()> {

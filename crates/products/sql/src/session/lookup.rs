@@ -8,6 +8,7 @@ use mainstem_access::Operation;
 use mainstem_exec::index::Index;
 use mainstem_exec::plain_lookup::{Constant, PlainLookup};
 use mainstem_exec::result::Rows;
+use mainstem_exec::snapshot::Cut;
 use mainstem_syntax::error::SqlError;
 
 use super::Session;
@@ -18,6 +19,7 @@ use crate::limits::LOOKUP_CHECK;
 pub(super) struct Checked {
     at: Instant,
     index: Arc<Index>,
+    cut: Cut,
     warnings: Vec<String>,
 }
 
@@ -60,7 +62,11 @@ impl Session {
         parameters: &[Constant],
     ) -> Result<Option<Rows>, SqlError> {
         require_topic(&self.rights, Operation::Read, &checked.index.schema().topic)?;
-        Ok(lookup.run(&checked.index, parameters, &checked.warnings))
+        Ok(lookup.run(
+            (&checked.index, &checked.cut),
+            parameters,
+            &checked.warnings,
+        ))
     }
 
     async fn check_index(&mut self, lookup: &PlainLookup) -> Result<Option<Checked>, SqlError> {
@@ -72,13 +78,19 @@ impl Session {
         else {
             return Ok(None);
         };
-        let warnings = self.begin_reading(&catalog, &[&lookup.table]).await?;
+        let mut warnings = self.begin_reading(&catalog, &[&lookup.table]).await?;
+        let snapshot = self.snapshot(&catalog, &[&lookup.table]).await?;
+        warnings.extend(snapshot.as_ref().and_then(|it| it.warning.clone()));
+        let Some(cut) = snapshot.and_then(|it| it.cut(&schema.topic).cloned()) else {
+            return Ok(None);
+        };
         let cluster = self.connected().await?.cluster.clone();
-        let index = Index::current(&cluster, schema, (&self.options, &self.rights)).await?;
+        let index = Index::current(&cluster, (schema, &cut), (&self.options, &self.rights)).await?;
         let is_whole = self.pin(&catalog, &[&lookup.table]).await?.is_some();
         Ok(index.ok().filter(|_| is_whole).map(|index| Checked {
             at,
             index,
+            cut,
             warnings,
         }))
     }

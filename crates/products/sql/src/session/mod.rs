@@ -24,6 +24,7 @@ mod replace;
 mod retention;
 mod sample;
 mod show;
+mod snapshot;
 mod start;
 mod store;
 mod trial;

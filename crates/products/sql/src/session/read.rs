@@ -10,6 +10,7 @@ use mainstem_dialect::meaning::cautions;
 use mainstem_dialect::zone::session_zone;
 use mainstem_exec::changes;
 use mainstem_exec::result::Rows;
+use mainstem_exec::snapshot::Snapshot;
 use mainstem_jobs::redrive::{Owner, waiting};
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::planner_error::explain;
@@ -17,6 +18,7 @@ use mainstem_syntax::statement::{Emit, Kind};
 
 use super::undeclared::{self, Resolved, with_way_to_text};
 use super::{GLANCE, Session, check_inputs, lakes, names_table, retention};
+use crate::catalog::definitions::next::{Next, Phase};
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::catalog::permission::{allows_topic, is_admin, require_topic};
 use crate::jobs::report::{JobState, Report};
@@ -79,9 +81,16 @@ impl Session {
         let all = catalog.in_order().into_iter().map(|(name, _)| name);
         let read: Vec<&str> = all.filter(|name| names_table(&query, name)).collect();
         warnings.extend(self.begin_reading(&catalog, &read).await?);
-        let Some(ids) = self.pin(&catalog, &read).await? else {
+        let snapshot = match Emit::of(&query) {
+            Some(_) => Some(Snapshot::default()),
+            None => self.snapshot(&catalog, &read).await?,
+        };
+        let (Some(mut snapshot), Some(ids)) = (snapshot, self.pin(&catalog, &read).await?) else {
             return Ok(None);
         };
+        let has_snapshot =
+            snapshot.warning.is_none() && ids.keys().all(|it| snapshot.has_point(it));
+        warnings.extend(snapshot.warning.take());
         warnings.extend(cautions(&query));
         // However the query spells a name, the planner finds only what the user may read.
         topics.retain(|_, rows| allows_topic(&self.rights, Operation::Read, &rows.topic));
@@ -98,25 +107,23 @@ impl Session {
                 let typed = typed_topics.clone();
                 let notes = query::Notes {
                     ids: &ids,
+                    snapshot,
                     hint: Box::new(move |error| with_way_to_text(error, &typed)),
                     has_raw_keys: false,
                 };
-                query::start(
-                    query,
-                    &topics,
-                    lakes,
-                    user,
-                    (lease, self.has_indexes, zone),
-                    notes,
-                )
-                .await
+                let how = (lease, self.has_indexes, zone);
+                query::start(query, &topics, lakes, user, how, notes).await
             }
         };
         let names: Vec<&str> = topics.keys().map(String::as_str).collect();
         let mut rows =
             rows.map_err(|error| with_way_to_text(explain(&error, &names), &typed_topics))?;
         warnings.append(&mut rows.warnings);
-        Ok(Some(Rows { warnings, ..rows }))
+        Ok(Some(Rows {
+            warnings,
+            has_snapshot,
+            ..rows
+        }))
     }
 
     /// The ids of the topics of these names, if a view may write them. `None` unless `catalog` describes those topics, and they have their rows.
@@ -151,7 +158,10 @@ impl Session {
             .iter()
             .flat_map(|it| now.over(it))
             .filter_map(|(_, it)| it.next.as_ref());
-        Ok((names.iter().all(is_same) && !nexts.any(|it| it.hides_rows())).then_some(ids))
+        // A switch hands its views over one by one.
+        let is_torn =
+            |it: &Next| it.hides_rows() || (names.len() > 1 && it.phase == Phase::Switching);
+        Ok((names.iter().all(is_same) && !nexts.any(|it| is_torn(it))).then_some(ids))
     }
 
     /// Checks and audits the right to read these names. Returns why their rows may be old or incomplete.

@@ -1,62 +1,58 @@
-//! All rows of an index, as of the end of a transaction.
+//! The rows of an index at the ends of a query's snapshot.
 //!
-//! An index moves on while it is copied, and can be in the middle of a transaction. So the copy then gets all records since before it began.
+//! An index moves on while it is copied. So the copy then gets the earlier value of each key that has changed after those ends.
+
+use std::collections::BTreeSet;
 
 use datafusion::arrow::array::ArrayRef;
 use datafusion::common::Result;
 use datafusion::execution::memory_pool::MemoryReservation;
-use mainstem_client::Cluster;
 use mainstem_dialect::limits::{BATCH_ROWS, SLICE_BYTES};
 use mainstem_jobs::State;
-use mainstem_registry::Registry;
 use mainstem_rows::schema::TopicSchema;
 use mainstem_stdx::lock;
-use mainstem_views::decode::Decoder;
 
-use super::{Index, columns, follow};
-use crate::reader::{Reader, failed};
+use super::{Index, Key, columns};
+use crate::snapshot::Cut;
 
-pub(crate) struct Snapshot<'a> {
+pub(crate) struct Copied<'a> {
     schema: &'a TopicSchema,
     rows: State,
 }
 
 impl Index {
-    /// `None` if the index has ended, or if the copy doesn't fit into the memory for queries.
-    pub(crate) async fn snapshot(
+    /// The rows with these keys, or all. `None` if the index has ended, if its undo log is too short, or if the copy doesn't fit into the
+    /// memory for queries.
+    pub(crate) fn copy(
         &self,
-        cluster: &Cluster,
-        registry: &Registry,
+        keys: Option<&BTreeSet<Key>>,
+        cut: &Cut,
         reserved: &MemoryReservation,
-    ) -> Result<Option<Snapshot<'_>>> {
-        let (schema, positions) = (self.schema(), self.progress.borrow().clone());
-        let (Ok(positions), Some(mut rows)) = (positions, self.copy(reserved)) else {
-            return Ok(None);
+    ) -> Option<Copied<'_>> {
+        let mut copy = match keys {
+            Some(_) => State::default(),
+            None => self.copy_newest(reserved)?,
         };
-        let reader = Reader::begin(cluster.clone(), &[&schema.topic]).await;
-        let (mut reader, mut decoder) =
-            (reader.map_err(failed)?, Decoder::declared(schema.clone()));
-        reader.seek(&positions);
-        while !reader.has_caught_up() {
-            let records = reader.poll().await.map_err(failed)?;
-            decoder.prepare(registry, &records).await.map_err(failed)?;
-            // The index counts those that don't fit.
-            let records = records.iter().filter(|it| reader.is_old(it));
-            records.for_each(|record| drop(decoder.push(record)));
-            follow::store(schema, &decoder.finish()?, &mut rows)?;
-            if reserved.try_resize(rows.memory()).is_err() {
-                return Ok(None);
-            }
+        let rows = lock(&self.rows);
+        let rows = rows.as_ref().filter(|it| it.has(&cut.ends))?;
+        let named = keys.into_iter().flatten().map(Vec::as_slice);
+        let changed = keys.is_none().then(|| rows.changed(&cut.ends));
+        for key in named.chain(changed.into_iter().flatten()) {
+            copy.load(key, rows.get(key, &cut.ends));
+            reserved.try_resize(copy.memory()).ok()?;
         }
-        Ok(Some(Snapshot { schema, rows }))
+        Some(Copied {
+            schema: self.schema(),
+            rows: copy,
+        })
     }
 
     /// Copies a few rows at a time, because look-ups wait meanwhile.
-    fn copy(&self, reserved: &MemoryReservation) -> Option<State> {
+    fn copy_newest(&self, reserved: &MemoryReservation) -> Option<State> {
         let (mut copy, mut next) = (State::default(), Some(Vec::new()));
         while let Some(start) = next {
             let rows = lock(&self.rows);
-            let mut rows = rows.as_ref()?.scan_before_from(&[], &start);
+            let mut rows = rows.as_ref()?.newest.scan_before_from(&[], &start);
             for (key, value) in rows.by_ref().take(BATCH_ROWS) {
                 copy.load(key, Some(value));
             }
@@ -67,7 +63,7 @@ impl Index {
     }
 }
 
-impl Snapshot<'_> {
+impl Copied<'_> {
     /// The declared columns of a few rows at a time.
     pub(crate) fn batches(&self) -> impl Iterator<Item = Result<Vec<ArrayRef>>> + Send {
         let mut next = Some(Vec::new());

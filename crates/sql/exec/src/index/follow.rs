@@ -3,26 +3,30 @@
 use std::convert::Infallible;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use datafusion::arrow::error::ArrowError;
 use datafusion::execution::memory_pool::MemoryReservation;
-use mainstem_client::{Cluster, ClusterOptions, Record};
+use mainstem_client::{Cluster, ClusterOptions, OffsetSpec, Record};
 use mainstem_dialect::memory;
-use mainstem_jobs::{State, background};
+use mainstem_jobs::{Offsets, background};
 use mainstem_registry::Registry;
 use mainstem_rows::codec::RowWriter;
-use mainstem_rows::schema::TopicSchema;
-use mainstem_sinks::Changes;
 use mainstem_stdx::lock;
 use mainstem_views::broken::RecordPlace;
 use mainstem_views::decode::Decoder;
 
+use super::rows::IndexRows;
 use super::{INDEXES, Index, Unindexed, other_columns};
-use crate::limits::{INDEX_IDLE, INDEX_RETRY, INDEX_STEP_RECORDS};
+use crate::limits::{
+    INDEX_IDLE, INDEX_RETRY, INDEX_STEP_RECORDS, INDEX_UNDO_AGE, INDEX_UNDO_BYTES,
+};
 use crate::reader::Reader;
+use crate::snapshot::Cut;
 
 pub(super) fn start(
     index: Arc<Index>,
+    cut: Cut,
     own: ClusterOptions,
     registry: Registry,
 ) -> std::io::Result<()> {
@@ -34,7 +38,7 @@ pub(super) fn start(
                 .build();
             runtime
                 .map_err(Unindexed::failed)?
-                .block_on(follow(&index, own, &registry))
+                .block_on(follow(&index, &cut, own, &registry))
         });
         let Err(cause) =
             catch_unwind(run).unwrap_or_else(|_| Err(Unindexed::failed("it panicked")));
@@ -50,18 +54,32 @@ pub(super) fn start(
 
 async fn follow(
     index: &Arc<Index>,
+    cut: &Cut,
     own: ClusterOptions,
     registry: &Registry,
 ) -> Result<Infallible, Unindexed> {
     let schema = index.schema();
     let cluster = Cluster::connect(own).await.map_err(Unindexed::failed)?;
-    let reader = Reader::begin(cluster, &[&schema.topic]).await;
+    let reader = Reader::begin(cluster.clone(), &[&schema.topic]).await;
     let mut reader = reader.map_err(Unindexed::failed)?;
     let (mut decoder, reserved) = (Decoder::declared(schema.clone()), memory::for_index());
+    let mut gaps = Offsets::new();
     while is_wanted(index) {
         (index.progress).send_modify(|it| *it = Ok(reader.positions().clone()));
         let records = reader.poll().await.map_err(Unindexed::failed)?;
+        // Compaction has removed records for which later ones stand. Those are stable, so the rows are right again once they include them.
+        if *reader.gaps() != gaps {
+            gaps.clone_from(reader.gaps());
+            let places = Vec::from_iter(gaps.keys().cloned());
+            let stable = cluster.offsets(&places, OffsetSpec::LastStable).await;
+            let stable = stable.map_err(Unindexed::failed)?;
+            change(index, |rows| rows.forget_before(&stable));
+        }
+        if !cut.is_partial() {
+            change(index, |rows| rows.trim(INDEX_UNDO_BYTES, INDEX_UNDO_AGE));
+        }
         if records.is_empty() {
+            resize(index, &reserved)?;
             continue;
         }
         let prepared = decoder.prepare(registry, &records).await;
@@ -83,12 +101,25 @@ pub(super) fn load(
 ) -> Result<(), Unindexed> {
     for step in records.chunks(INDEX_STEP_RECORDS) {
         apply(index, decoder, step).map_err(Unindexed::failed)?;
-        let bytes = lock(&index.rows).as_ref().map_or(0, State::memory);
-        reserved
-            .try_resize(bytes)
-            .map_err(|_| Unindexed::TooLarge)?;
+        resize(index, reserved)?;
     }
     Ok(())
+}
+
+/// The rows come before the undo log.
+fn resize(index: &Index, reserved: &MemoryReservation) -> Result<(), Unindexed> {
+    change(index, |rows| {
+        let fits = [INDEX_UNDO_BYTES, 0].into_iter().any(|bytes| {
+            rows.trim(bytes, Duration::MAX);
+            reserved.try_resize(rows.memory()).is_ok()
+        });
+        fits.then_some(()).ok_or(Unindexed::TooLarge)
+    })
+}
+
+fn change<T>(index: &Index, change: impl FnOnce(&mut IndexRows) -> T) -> T {
+    let mut rows = lock(&index.rows);
+    change(rows.as_mut().expect("only this thread ends the index"))
 }
 
 fn is_wanted(index: &Arc<Index>) -> bool {
@@ -97,35 +128,28 @@ fn is_wanted(index: &Arc<Index>) -> bool {
 }
 
 fn apply(index: &Index, decoder: &mut Decoder, records: &[Record]) -> Result<(), ArrowError> {
-    let schema = index.schema();
+    let (schema, mut places) = (index.schema(), Vec::new());
     for record in records {
+        let place = RecordPlace::of(record);
         if let Err(cause) = decoder.push(record) {
-            index
-                .broken
-                .note(&schema.topic, cause, RecordPlace::of(record));
+            index.broken.note(&schema.topic, cause, place);
         }
+        places.resize(decoder.rows(), place);
     }
     let changes = decoder.finish()?;
-    let mut rows = lock(&index.rows);
-    let rows = rows.as_mut().expect("only this thread ends the index");
-    store(schema, &changes, rows)
-}
-
-pub(super) fn store(
-    schema: &TopicSchema,
-    changes: &Changes,
-    rows: &mut State,
-) -> Result<(), ArrowError> {
     let column = |at: usize| changes.rows.column(at);
     let keys = RowWriter::new(schema.primary_key.iter().copied().map(column))?;
     let values = RowWriter::new(other_columns(schema).map(column))?;
-    let (mut key, mut value) = (Vec::new(), Vec::new());
-    for row in 0..changes.rows.num_rows() {
-        key.clear();
-        value.clear();
-        keys.write(row, &mut key);
-        values.write(row, &mut value);
-        rows.load(&key, (!changes.deleted.value(row)).then_some(&value[..]));
-    }
+    let (mut key, mut value, now) = (Vec::new(), Vec::new(), Instant::now());
+    change(index, |rows| {
+        for (row, place) in places.into_iter().enumerate() {
+            key.clear();
+            value.clear();
+            keys.write(row, &mut key);
+            values.write(row, &mut value);
+            let value = (!changes.deleted.value(row)).then_some(&value[..]);
+            rows.set(&key, value, (place, now));
+        }
+    });
     Ok(())
 }

@@ -4,8 +4,9 @@
 //!
 //! Invariant: an index has the rows that a scan of the same records would give. Callers check the right to read the topic.
 
+mod copy;
 mod follow;
-mod snapshot;
+mod rows;
 #[cfg(test)]
 mod tests;
 
@@ -17,7 +18,7 @@ use datafusion::arrow::array::ArrayRef;
 use datafusion::common::{DataFusionError, Result};
 use mainstem_access::{Caller, Rights};
 use mainstem_client::{ClientError, Cluster, ClusterOptions, OffsetSpec};
-use mainstem_jobs::State;
+use mainstem_jobs::Offsets;
 use mainstem_protocol::Str;
 use mainstem_registry::Registry;
 use mainstem_rows::codec::ColumnReader;
@@ -28,7 +29,9 @@ use tokio::sync::watch;
 
 use crate::limits::INDEXES_MAX;
 use crate::reader::Place;
+use crate::snapshot::{Cut, covers};
 use crate::topics;
+use rows::IndexRows;
 
 static INDEXES: Mutex<Vec<Arc<Index>>> = Mutex::new(Vec::new());
 
@@ -37,8 +40,8 @@ pub type Key = Vec<u8>;
 
 pub struct Index {
     origin: Origin,
-    /// A value has the columns that aren't in the key. `None` once the index has ended.
-    rows: Mutex<Option<State>>,
+    /// `None` once the index has ended.
+    rows: Mutex<Option<IndexRows>>,
     /// The next offset of each partition.
     progress: watch::Sender<Result<BTreeMap<Place, i64>, Unindexed>>,
     used: Mutex<Instant>,
@@ -59,23 +62,20 @@ struct Origin {
 impl Origin {
     async fn find(
         cluster: &Cluster,
-        schema: &TopicSchema,
+        (schema, cut): (&TopicSchema, &Cut),
         rights: &Rights,
     ) -> Result<Self, ClientError> {
         let topic = topics::find(cluster, &schema.topic).await?;
         let name = Str::from(&topic.name);
         let places = Vec::from_iter(topic.partitions.iter().map(|it| (name.clone(), it.index)));
+        let stable = cluster.offsets(&places, OffsetSpec::LastStable).await?;
+        cut.check(cluster, &stable).await?;
         Ok(Self {
             topic_id: topic.id,
             schema: schema.clone(),
             caller: schema.format.schema_type().and(rights.caller().cloned()),
             starts: cluster.offsets(&places, OffsetSpec::Earliest).await?,
         })
-    }
-
-    async fn ends(&self, cluster: &Cluster) -> Result<BTreeMap<Place, i64>, ClientError> {
-        let places = Vec::from_iter(self.starts.keys().cloned());
-        cluster.offsets(&places, OffsetSpec::LastStable).await
     }
 }
 
@@ -100,10 +100,12 @@ impl Unindexed {
 }
 
 impl Index {
-    fn new(origin: Origin) -> Self {
+    /// It can give the rows at `first` and at later ends.
+    fn new(origin: Origin, first: Offsets) -> Self {
+        let rows = IndexRows::new(Str::from(&origin.schema.topic), first);
         Self {
             origin,
-            rows: Mutex::new(Some(State::default())),
+            rows: Mutex::new(Some(rows)),
             progress: watch::Sender::new(Ok(BTreeMap::new())),
             used: Mutex::new(Instant::now()),
             broken: Arc::default(),
@@ -117,16 +119,15 @@ impl Index {
         self.progress.send_modify(|it| *it = Err(cause));
     }
 
-    /// Returns the index of a table, once it has all records that are committed now. `own` is the process's login.
+    /// Returns the index of a table, once it has all records before the cut. `own` is the process's login.
     pub async fn current(
         cluster: &Cluster,
-        schema: &TopicSchema,
+        table @ (_, cut): (&TopicSchema, &Cut),
         (own, rights): (&ClusterOptions, &Rights),
     ) -> Result<Result<Arc<Self>, Unindexed>, ClientError> {
-        let origin = Origin::find(cluster, schema, rights).await?;
-        let ends = origin.ends(cluster).await?;
-        Ok(match Self::shared(origin, own, rights) {
-            Ok(index) => index.reach(&ends).await.map(|()| index),
+        let origin = Origin::find(cluster, table, rights).await?;
+        Ok(match Self::shared(origin, cut, own, rights) {
+            Ok(index) => index.reach(&cut.ends).await.map(|()| index),
             Err(cause) => Err(cause),
         })
     }
@@ -134,13 +135,13 @@ impl Index {
     /// The same if the index exists already.
     pub(crate) async fn existing(
         cluster: &Cluster,
-        schema: &TopicSchema,
+        table @ (schema, cut): (&TopicSchema, &Cut),
         rights: &Rights,
     ) -> Result<Option<Arc<Self>>, ClientError> {
         if lock(&INDEXES).iter().all(|it| it.origin.schema != *schema) {
             return Ok(None);
         }
-        let origin = Origin::find(cluster, schema, rights).await?;
+        let origin = Origin::find(cluster, table, rights).await?;
         let found = lock(&INDEXES)
             .iter()
             .find(|it| it.origin == origin)
@@ -148,25 +149,26 @@ impl Index {
         let Some(index) = found else {
             return Ok(None);
         };
-        let reached = index.reach(&origin.ends(cluster).await?).await;
+        let reached = index.reach(&cut.ends).await;
         Ok(reached.ok().map(|()| index))
     }
 
     /// Starts an index for later scans. Half of the indexes are left to look-ups.
     pub(crate) async fn prepare(
         cluster: &Cluster,
-        schema: &TopicSchema,
+        table @ (_, cut): (&TopicSchema, &Cut),
         (own, rights): (&ClusterOptions, &Rights),
     ) -> Result<(), ClientError> {
         if lock(&INDEXES).len() < INDEXES_MAX / 2 {
-            let origin = Origin::find(cluster, schema, rights).await?;
-            drop(Self::shared(origin, own, rights)); // without it, a scan only takes longer
+            let origin = Origin::find(cluster, table, rights).await?;
+            drop(Self::shared(origin, cut, own, rights)); // without it, a scan only takes longer
         }
         Ok(())
     }
 
     fn shared(
         origin: Origin,
+        cut: &Cut,
         own: &ClusterOptions,
         rights: &Rights,
     ) -> Result<Arc<Self>, Unindexed> {
@@ -178,17 +180,16 @@ impl Index {
         if all.len() >= INDEXES_MAX {
             return Err(Unindexed::TooMany);
         }
-        let index = Arc::new(Self::new(origin));
+        let index = Arc::new(Self::new(origin, cut.ends.clone()));
         let registry = Registry::new(own.clone()).with_rights(rights);
-        follow::start(index.clone(), own.clone(), registry).map_err(Unindexed::failed)?;
+        follow::start(index.clone(), cut.clone(), own.clone(), registry)
+            .map_err(Unindexed::failed)?;
         all.push(index.clone());
         Ok(index)
     }
 
     async fn reach(&self, ends: &BTreeMap<Place, i64>) -> Result<(), Unindexed> {
-        let has_all = |next: &BTreeMap<Place, i64>| {
-            ends.iter().all(|(place, end)| next.get(place) >= Some(end))
-        };
+        let has_all = |next: &Offsets| covers(next, ends);
         let mut progress = self.progress.subscribe();
         let reached = progress
             .wait_for(|it| it.as_ref().map_or(true, has_all))
@@ -204,11 +205,19 @@ impl Index {
         &self.origin.schema
     }
 
-    /// The declared columns of the row with this key. They are empty if there is none. `None` if the index has ended.
-    pub fn get(&self, key: &[u8]) -> Result<Option<Vec<ArrayRef>>> {
-        let stored = match &*lock(&self.rows) {
-            Some(rows) => rows.get_before(key).map(|value| [key, value].concat()),
-            None => return Ok(None),
+    /// The declared columns of the row with this key, at the cut or at a later epoch. They are empty if there is no such row. `None` if the
+    /// index has ended, or if its undo log is too short.
+    pub fn get(&self, key: &[u8], cut: &Cut) -> Result<Option<Vec<ArrayRef>>> {
+        let ends = match &*self.progress.borrow() {
+            Ok(positions) => cut.advanced(positions),
+            Err(_) => return Ok(None),
+        };
+        let stored = match (&*lock(&self.rows), ends) {
+            (Some(rows), None) => rows.newest.get_before(key).map(|it| [key, it].concat()),
+            (Some(rows), Some(ends)) if rows.has(&ends) => {
+                rows.get(key, &ends).map(|it| [key, it].concat())
+            }
+            _ => return Ok(None),
         };
         columns(self.schema(), stored.as_deref().as_slice()).map(Some)
     }

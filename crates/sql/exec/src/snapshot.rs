@@ -1,0 +1,369 @@
+//! Chooses where all scans of a query end, so that its result is right for one prefix of the input. See `docs/adr/0065-commit-points-and-groups.md`.
+//!
+//! Invariant: a snapshot without a warning has all that its topics had committed at the start, except for the parts of an unfinished epoch.
+
+mod search;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, mpsc};
+use std::time::{Duration, Instant};
+
+use mainstem_client::{ClientError, Cluster, ClusterOptions, OffsetSpec, SharedConnections, when};
+use mainstem_jobs::limits::POINT_WAIT;
+use mainstem_jobs::points::{PointIndex, Points};
+use mainstem_jobs::{Offsets, Topic, background};
+use mainstem_protocol::Str;
+use mainstem_stdx::lock;
+use tokio::runtime::{Builder, Handle};
+use tokio::sync::watch;
+
+use crate::limits::{SNAPSHOT_GLANCE, SNAPSHOT_WAIT, SNAPSHOT_WAIT_MAX};
+use crate::topics;
+use search::{Obstacle, Search};
+
+/// What writes a topic that a query reads.
+#[derive(Clone, Debug)]
+pub enum Role {
+    /// Producers, a connector or an `INSERT`.
+    Input,
+    View {
+        /// The topics that it must agree with: its inputs, and those of the views that it reads.
+        origins: BTreeSet<Str>,
+        /// True if it or a view that it reads doesn't run, so that waiting is of no use.
+        is_stalled: bool,
+    },
+    /// Flink publishes no points. Those of the topic are from an earlier version of the view.
+    Flink,
+}
+
+/// The ends of a query's topics. The default has none, and each scan then ends where its topic does.
+#[derive(Debug, Default)]
+pub struct Snapshot {
+    cuts: BTreeMap<Str, Cut>,
+    /// Set if the ends may not fit together.
+    pub warning: Option<String>,
+}
+
+/// Where one topic ends for a query.
+#[derive(Clone, Debug)]
+pub struct Cut {
+    topic: Topic,
+    pub(crate) ends: Offsets,
+    /// Set if commit points have decided the ends.
+    points: Option<watch::Receiver<PointIndex>>,
+    /// When the first record after the ends was committed, at the earliest. `None` if that was before the query.
+    newest_at: Option<Instant>,
+}
+
+/// Why a query has no snapshot.
+#[derive(Debug, thiserror::Error)]
+enum Doubt {
+    #[error("topic {topic} is behind or stands still; see SHOW JOBS")]
+    Behind { topic: Str },
+    #[error("topic {topic} has only a part of a large transaction, and its writer is silent")]
+    Abandoned { topic: Str },
+    #[error("topic {topic} has an open transaction, or has lost records")]
+    Unstable { topic: Str },
+    #[error("the commit points can't be read: {cause}")]
+    Unreadable { cause: String },
+}
+
+impl Snapshot {
+    /// `cluster` and `own` have the process's login. The caller has checked the right to read the topics.
+    pub async fn take(
+        (cluster, own): (&Cluster, &ClusterOptions),
+        roles: &BTreeMap<Str, Role>,
+    ) -> Result<Self, ClientError> {
+        let mut patience = Patience::new();
+        loop {
+            let began = Instant::now();
+            let topics = find(cluster, roles).await?;
+            let (mut points, unreadable) = match synced_points(own).await {
+                Ok(points) => (points, None),
+                Err(cause) => (watch::channel(PointIndex::default()).1, Some(cause)),
+            };
+            let mut search = Search::new(roles, topics, &points.borrow(), when::now_ms());
+            let found = match unreadable {
+                // Without a view, the topics probably have no points.
+                Some(cause) if search.relates_views() => Err(Doubt::Unreadable { cause }),
+                _ => match patience.follow(cluster, &mut search, &mut points).await? {
+                    Some(found) => found,
+                    None => continue,
+                },
+            };
+            let (chosen, doubt) = match found {
+                Ok(chosen) => (chosen, search.abandoned()),
+                // A single topic has only whole transactions at its stable ends.
+                Err(Doubt::Unstable { .. }) if roles.len() == 1 => (Offsets::new(), None),
+                Err(doubt) => (Offsets::new(), Some(doubt)),
+            };
+            let cut = |topic: &Topic| {
+                let end_of = |(place, end)| {
+                    let end = chosen.get(&place).copied().unwrap_or(end);
+                    (place, end)
+                };
+                let ends = Offsets::from_iter(topic.ends().map(end_of));
+                let is_newest = topic.ends().all(|(place, end)| ends[&place] >= end);
+                let has_point = topic.places().any(|it| chosen.contains_key(&it));
+                Cut {
+                    topic: topic.clone(),
+                    ends,
+                    points: has_point.then(|| points.clone()),
+                    newest_at: is_newest.then_some(began),
+                }
+            };
+            return Ok(Self {
+                cuts: (search.topics().map(|it| (it.name.clone(), cut(it)))).collect(),
+                warning: doubt
+                    .map(|it| format!("the rows may be from different moments, because {it}")),
+            });
+        }
+    }
+
+    /// `None` if the topic didn't exist.
+    pub fn cut(&self, topic: &str) -> Option<&Cut> {
+        self.cuts.get(topic)
+    }
+
+    /// True if commit points have decided the ends of this topic.
+    pub fn has_point(&self, topic: &str) -> bool {
+        self.cut(topic).is_some_and(Cut::is_point)
+    }
+}
+
+impl Cut {
+    pub(crate) fn is_point(&self) -> bool {
+        self.points.is_some()
+    }
+
+    /// For how long the topic may have had records after the ends.
+    pub(crate) fn age(&self) -> Duration {
+        self.newest_at.map_or(Duration::MAX, |it| it.elapsed())
+    }
+
+    /// Fails if the topic was replaced. A reader would then wait for these ends forever. `stable` are its last stable offsets now.
+    pub(crate) async fn check(
+        &self,
+        cluster: &Cluster,
+        stable: &Offsets,
+    ) -> Result<(), ClientError> {
+        if covers(stable, &self.ends) {
+            return Ok(());
+        }
+        let found = cluster.find_lineage(&self.topic.name).await?;
+        match found.is_some_and(|it| *it.id == *self.topic.id) {
+            true => Ok(()),
+            false => Err(topics::replaced(&self.topic.name)),
+        }
+    }
+
+    /// The ends of the newest epoch that a reader at `positions` has read. `None` if it may stop anywhere.
+    pub(crate) fn advanced(&self, positions: &Offsets) -> Option<Offsets> {
+        let (index, mut ends) = (self.points.as_ref()?.borrow(), self.ends.clone());
+        if let Some((_, track)) = index.writer_of(&self.topic) {
+            let tracks = [track];
+            let all = PointIndex::common(&tracks);
+            let mut all = all.map(|it| Offsets::from_iter(it[0].ends_of(&self.topic)));
+            if let Some(newest) = all.find(|it| covers(positions, it)) {
+                raise(&mut ends, &newest);
+            }
+        }
+        Some(ends)
+    }
+
+    /// True while the topic's writer is in the middle of an epoch.
+    pub(crate) fn is_partial(&self) -> bool {
+        self.points.as_ref().is_some_and(|points| {
+            let index = points.borrow();
+            (index.writer_of(&self.topic)).is_some_and(|(_, track)| track.entry.is_partial)
+        })
+    }
+}
+
+/// True if `ends` include all records before `least`.
+pub(crate) fn covers(ends: &Offsets, least: &Offsets) -> bool {
+    (least.iter()).all(|(place, least)| ends.get(place).unwrap_or(&0) >= least)
+}
+
+/// Moves each end to that of `other`, if that is later.
+pub(crate) fn raise(ends: &mut Offsets, other: &Offsets) {
+    for (place, other) in other {
+        let end = ends.entry(place.clone()).or_default();
+        *end = (*end).max(*other);
+    }
+}
+
+/// How long a query has waited, across its searches.
+struct Patience {
+    began: Instant,
+    /// See [`Search::progress`], with the time of its last change.
+    progress: (Vec<i64>, Instant),
+    /// The writers that have records after their last point: the serial of that point, and since when.
+    silences: BTreeMap<Str, (u64, Instant)>,
+}
+
+impl Patience {
+    fn new() -> Self {
+        let began = Instant::now();
+        Self {
+            began,
+            progress: (Vec::new(), began),
+            silences: BTreeMap::new(),
+        }
+    }
+
+    /// Waits for points that fit. `None` if the search must begin again, with newer offsets.
+    async fn follow(
+        &mut self,
+        cluster: &Cluster,
+        search: &mut Search<'_>,
+        points: &mut watch::Receiver<PointIndex>,
+    ) -> Result<Option<Result<Offsets, Doubt>>, ClientError> {
+        let silences = self.silences.iter();
+        let silent = silences.filter(|(_, (_, since))| since.elapsed() >= POINT_WAIT);
+        search.silent = (silent.map(|(writer, (serial, _))| (writer.clone(), *serial))).collect();
+        loop {
+            let (obstacle, progress) = {
+                let index = points.borrow_and_update();
+                match search.choose(&index) {
+                    Ok(ends) => (Ok(ends), Vec::new()),
+                    Err(obstacle) => (Err(obstacle), search.progress(&index)),
+                }
+            };
+            let Obstacle {
+                topic,
+                is_stalled,
+                uncovered,
+            } = match obstacle {
+                Ok(ends) => return Ok(Some(await_markers(cluster, search, ends).await?)),
+                Err(obstacle) => obstacle,
+            };
+            if progress != self.progress.0 {
+                self.progress = (progress, Instant::now());
+            }
+            if uncovered.is_some() && search.log_ends.is_none() {
+                let places = Vec::from_iter(search.stable.keys().cloned());
+                search.log_ends = Some(cluster.offsets(&places, OffsetSpec::Latest).await?);
+                continue;
+            }
+            if is_stalled
+                || self.progress.1.elapsed() >= SNAPSHOT_WAIT
+                || self.began.elapsed() >= SNAPSHOT_WAIT_MAX
+            {
+                return Ok(Some(Err(Doubt::Behind { topic })));
+            }
+            let changed = tokio::time::timeout(SNAPSHOT_GLANCE, points.changed()).await;
+            if let Some((writer, serial)) = uncovered {
+                let new = (serial, Instant::now());
+                let silence = self.silences.entry(writer).or_insert(new);
+                if silence.0 != serial {
+                    *silence = new;
+                }
+                // The points of other writers may keep arriving.
+                if changed.is_err() || silence.1.elapsed() >= POINT_WAIT {
+                    return Ok(None);
+                }
+            }
+        }
+    }
+}
+
+/// A point can arrive before the markers of its commit. And an earlier transaction of another producer can hold back readers for minutes.
+async fn await_markers(
+    cluster: &Cluster,
+    search: &Search<'_>,
+    ends: Offsets,
+) -> Result<Result<Offsets, Doubt>, ClientError> {
+    let mut left = Vec::from_iter(ends.keys().cloned());
+    left.retain(|place| search.stable.get(place) < ends.get(place));
+    let limit = match search.topics().count() {
+        1 => POINT_WAIT,
+        _ => SNAPSHOT_WAIT,
+    };
+    let began = Instant::now();
+    while !left.is_empty() {
+        let waited = began.elapsed();
+        let stable = cluster.offsets(&left, OffsetSpec::LastStable).await?;
+        left.retain(|place| stable.get(place) < ends.get(place));
+        match left.first().cloned() {
+            Some((topic, _)) if waited >= limit => return Ok(Err(Doubt::Unstable { topic })),
+            Some(_) => tokio::time::sleep(waited.min(SNAPSHOT_GLANCE)).await,
+            None => {}
+        }
+    }
+    Ok(Ok(ends))
+}
+
+/// The topics of a query and their origins. Each partition ends at its last stable offset.
+async fn find(cluster: &Cluster, roles: &BTreeMap<Str, Role>) -> Result<Vec<Topic>, ClientError> {
+    let read = Vec::from_iter(roles.keys().cloned());
+    let mut all = BTreeSet::from_iter(roles.keys());
+    for role in roles.values() {
+        if let Role::View { origins, .. } = role {
+            all.extend(origins);
+        }
+    }
+    let all = Vec::from_iter(all.into_iter().cloned());
+    let found = match cluster.find_lineages(&all).await {
+        // A user may read a view without any right to its inputs.
+        Err(error) if error.is_denied() => cluster.find_lineages(&read).await?,
+        found => found?,
+    };
+    let places = found.iter().flat_map(|topic| {
+        let name = Str::from(&topic.name);
+        (topic.partitions.iter()).map(move |it| (name.clone(), it.index))
+    });
+    let places = Vec::from_iter(places);
+    let stable = cluster.offsets(&places, OffsetSpec::LastStable).await?;
+    let topics = found.into_iter().map(|topic| {
+        let name = Str::from(topic.name);
+        let range = |index| 0..stable.get(&(name.clone(), index)).copied().unwrap_or(0);
+        let partitions = topic.partitions.iter();
+        Topic {
+            partitions: partitions.map(|it| (it.index, range(it.index))).collect(),
+            id: Str::from(topic.id),
+            name,
+        }
+    });
+    Ok(topics.collect())
+}
+
+/// All points that are published now. A process reads those of a cluster only once, on a thread that outlives its sessions.
+async fn synced_points(own: &ClusterOptions) -> Result<watch::Receiver<PointIndex>, String> {
+    static SHARED: Mutex<Option<(Handle, BTreeMap<String, Points>)>> = Mutex::new(None);
+    let (index, synced) = {
+        let mut shared = lock(&SHARED);
+        let (runtime, clusters) = match &mut *shared {
+            Some(shared) => shared,
+            none => none.insert((
+                start_runtime().map_err(|it| it.to_string())?,
+                BTreeMap::new(),
+            )),
+        };
+        let new = || Points::new(SharedConnections::new(own.clone()));
+        let points = clusters.entry(own.bootstrap.clone()).or_insert_with(new);
+        let (index, points) = (points.index(), points.clone());
+        (index, runtime.spawn(async move { points.sync().await }))
+    };
+    let synced = synced.await.map_err(|it| it.to_string())?;
+    synced.map_err(|it| it.to_string())?;
+    let is_denied = index.borrow().is_denied;
+    match is_denied {
+        true => Err("this user may not read topic mainstem.points".to_owned()),
+        false => Ok(index),
+    }
+}
+
+/// The thread builds its own runtime, because a task must not drop one.
+fn start_runtime() -> std::io::Result<Handle> {
+    let (built, handle) = mpsc::sync_channel(1);
+    let serve = move || match Builder::new_current_thread().enable_all().build() {
+        Ok(runtime) => {
+            drop(built.send(Ok(runtime.handle().clone())));
+            runtime.block_on(std::future::pending::<()>());
+        }
+        Err(error) => drop(built.send(Err(error))),
+    };
+    background::spawn("points", serve)?;
+    handle.recv().map_err(std::io::Error::other)?
+}

@@ -1,0 +1,284 @@
+//! Finds the earliest ends that fit the commit points of all writers. Pure.
+//!
+//! Example: a source writes `x` and `y`, and a view reads `x`. A query joins the view with `y`. Then the view's group and the source must agree on
+//! `x`, although the query doesn't read it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use mainstem_jobs::limits::COMMON_POINT_WAIT;
+use mainstem_jobs::points::{PointIndex, Track};
+use mainstem_jobs::{Offsets, Topic};
+use mainstem_protocol::Str;
+
+use super::{Doubt, Role, covers, raise};
+
+/// What a query has found at its start.
+pub(super) struct Search<'a> {
+    roles: &'a BTreeMap<Str, Role>,
+    /// Those of `roles`, and their origins.
+    topics: BTreeMap<Str, Topic>,
+    pub(super) stable: Offsets,
+    /// The high watermarks at some time after that.
+    pub(super) log_ends: Option<Offsets>,
+    /// The least that the snapshot has.
+    floors: Offsets,
+    /// The ends of the newest versions, or the stable ends of a topic without one.
+    published: Offsets,
+    /// The topics with a part of an epoch.
+    partial: BTreeSet<Str>,
+    /// Those whose writer has gone silent. They are read to their ends.
+    abandoned: BTreeSet<Str>,
+    /// The writers that count as plain producers while their last point has this serial.
+    pub(super) silent: BTreeMap<Str, u64>,
+}
+
+/// The writer that has no point that fits.
+pub(super) struct Obstacle {
+    pub(super) topic: Str,
+    pub(super) is_stalled: bool,
+    /// The writer and its last serial, if the records after its last point may be somebody else's.
+    pub(super) uncovered: Option<(Str, u64)>,
+}
+
+/// Topics that are read at a common epoch of one writer: either views and their inputs, or other topics that it writes.
+struct Party<'a> {
+    writer: &'a Str,
+    has_views: bool,
+    tracks: BTreeMap<&'a Str, &'a Track>,
+}
+
+impl Party<'_> {
+    fn serial(&self) -> u64 {
+        (self.tracks.values().map(|it| it.serial).max()).unwrap_or(0)
+    }
+}
+
+impl<'a> Search<'a> {
+    /// `topics` end at their last stable offsets. `index` has all points that were published after those were read.
+    pub(super) fn new(
+        roles: &'a BTreeMap<Str, Role>,
+        topics: Vec<Topic>,
+        index: &PointIndex,
+        now: i64,
+    ) -> Self {
+        let stable = Offsets::from_iter(topics.iter().flat_map(Topic::ends));
+        let (mut floors, mut published) = (stable.clone(), stable.clone());
+        let (mut partial, mut abandoned) = (BTreeSet::new(), BTreeSet::new());
+        for topic in &topics {
+            let track = index.writer_of(topic).map(|(_, track)| track);
+            let track = track.filter(|_| !matches!(roles.get(&topic.name), Some(Role::Flink)));
+            let Some((track, newest)) = track.and_then(|it| Some((it, it.newest()?))) else {
+                continue;
+            };
+            published.extend(newest.ends_of(topic));
+            let silence = u128::from(now.saturating_sub(track.published_at).max(0).unsigned_abs());
+            if track.entry.is_partial && silence >= COMMON_POINT_WAIT.as_millis() {
+                abandoned.insert(topic.name.clone());
+            } else if track.entry.is_partial {
+                partial.insert(topic.name.clone());
+                floors.extend(newest.ends_of(topic));
+            }
+        }
+        Self {
+            roles,
+            topics: (topics.into_iter().map(|it| (it.name.clone(), it))).collect(),
+            stable,
+            log_ends: None,
+            floors,
+            published,
+            partial,
+            abandoned,
+            silent: BTreeMap::new(),
+        }
+    }
+
+    /// The topics that the query reads.
+    pub(super) fn topics(&self) -> impl Iterator<Item = &Topic> {
+        (self.topics.values()).filter(|it| self.roles.contains_key(&it.name))
+    }
+
+    /// True if the query reads a view and another topic.
+    pub(super) fn relates_views(&self) -> bool {
+        self.roles.len() > 1 && (self.roles.values()).any(|it| matches!(it, Role::View { .. }))
+    }
+
+    pub(super) fn abandoned(&self) -> Option<Doubt> {
+        let mut read = self.abandoned.iter();
+        let topic = read.find(|it| self.roles.contains_key(*it))?.clone();
+        Some(Doubt::Abandoned { topic })
+    }
+
+    /// The ends of the topics that have points.
+    ///
+    /// Each party takes its first cut at or after the ends so far. Ends only grow, so once none moves, the parties agree on what they share.
+    pub(super) fn choose(&self, index: &PointIndex) -> Result<Offsets, Obstacle> {
+        let parties = self.parties(index);
+        let cuts = Vec::from_iter(parties.iter().map(|it| self.cuts(it)));
+        let mut ends = Offsets::new();
+        loop {
+            let before = ends.clone();
+            for (party, cuts) in parties.iter().zip(&cuts) {
+                let least = of(party, &ends);
+                let first = cuts.iter().rfind(|cut| covers(cut, &least));
+                ends.extend(first.ok_or_else(|| self.obstacle(party))?.clone());
+            }
+            if ends == before {
+                return Ok(ends);
+            }
+        }
+    }
+
+    /// Changes while a writer gets closer to the floors. Mere activity doesn't count, because another view of its group may have failed.
+    pub(super) fn progress(&self, index: &PointIndex) -> Vec<i64> {
+        let mut progress = Vec::new();
+        for party in self.parties(index) {
+            let tracks = Vec::from_iter(party.tracks.values().copied());
+            for (ends, _) in self.epochs(&party, &tracks).take(1) {
+                progress.extend((ends.iter()).map(|(place, end)| self.floors[place].min(*end)));
+            }
+            let is_behind = |track: &&&Track| {
+                track.entry.is_partial || track.newest().is_some_and(|it| it.until.is_some())
+            };
+            progress.extend((tracks.iter().filter(is_behind)).map(|it| it.serial.cast_signed()));
+        }
+        progress
+    }
+
+    fn parties<'b>(&'b self, index: &'b PointIndex) -> Vec<Party<'b>> {
+        let mut all = BTreeMap::<_, BTreeMap<_, _>>::new();
+        for (name, topic) in &self.topics {
+            let found = index.writer_of(topic);
+            let Some((writer, track)) = found.filter(|_| !self.abandoned.contains(name)) else {
+                continue;
+            };
+            match (self.roles.get(name), track.newest()) {
+                (Some(Role::View { origins, .. }), Some(_)) => {
+                    let tracks = all.entry((writer, true)).or_default();
+                    let origins = origins.iter().filter_map(|it| self.topics.get(it));
+                    let inputs =
+                        origins.filter_map(|it| Some((&it.name, index.track(writer, it)?)));
+                    tracks.extend(inputs.filter(|(_, it)| it.entry.is_input));
+                    tracks.insert(name, track);
+                }
+                // A first backfill or snapshot is read as far as it has got.
+                (Some(Role::Flink), _) | (_, None) => {}
+                _ => drop(all.entry((writer, false)).or_default().insert(name, track)),
+            }
+        }
+        let parties = all.into_iter().map(|((writer, has_views), tracks)| Party {
+            writer,
+            has_views,
+            tracks,
+        });
+        self.simplified(parties.collect())
+    }
+
+    /// Leaves out what can't make the result wrong, so that the query doesn't wait for it.
+    fn simplified<'b>(&self, parties: Vec<Party<'b>>) -> Vec<Party<'b>> {
+        let (groups, mut others): (Vec<_>, Vec<_>) =
+            parties.into_iter().partition(|it| it.has_views);
+        // A group stops only where the writer of its inputs allows.
+        others.retain(|party| {
+            let has_all =
+                |group: &Party| (party.tracks.keys()).all(|it| group.tracks.contains_key(it));
+            !groups.iter().any(has_all)
+        });
+        let mut parties = Vec::from_iter(groups.into_iter().chain(others));
+        let mut counts = BTreeMap::<&Str, usize>::new();
+        for name in parties.iter().flat_map(|it| it.tracks.keys()) {
+            *counts.entry(*name).or_default() += 1;
+        }
+        for party in &mut parties {
+            (party.tracks).retain(|name, _| self.roles.contains_key(*name) || counts[name] > 1);
+            // A writer announces a topic before it writes there. So the topics of its earlier runs stand still.
+            let run = party.tracks.values().map(|it| it.entry.run).max();
+            let moves = |it: &Track| Some(it.entry.run) == run || it.entry.is_partial;
+            party.tracks.retain(|_, it| party.has_views || moves(it));
+        }
+        let is_silent = |it: &Party| self.silent.get(it.writer) == Some(&it.serial());
+        parties.retain(|it| !(it.tracks.is_empty() || (self.is_plain(it) && is_silent(it))));
+        parties
+    }
+
+    /// True if the topics fit together after each commit. That isn't so for several views, because one may be behind.
+    fn is_plain(&self, party: &Party) -> bool {
+        let is_partial = |(name, track): (&&Str, &&Track)| {
+            track.entry.is_partial || self.partial.contains(*name)
+        };
+        (!party.has_views || party.tracks.len() == 1) && !party.tracks.iter().any(is_partial)
+    }
+
+    /// The ends at each common epoch, newest first, and whether they are exact.
+    fn epochs<'b>(
+        &'b self,
+        party: &'b Party,
+        tracks: &'b [&'b Track],
+    ) -> impl Iterator<Item = (Offsets, bool)> {
+        PointIndex::common(tracks).map(|versions| {
+            let all = versions.iter().zip(party.tracks.keys());
+            let ends = all.flat_map(|(version, name)| version.ends_of(&self.topics[*name]));
+            (ends.collect(), versions.iter().all(|it| it.is_exact))
+        })
+    }
+
+    /// The ends that a party allows, newest first.
+    fn cuts(&self, party: &Party) -> Vec<Offsets> {
+        let (mut floors, published) = (of(party, &self.floors), of(party, &self.published));
+        let (tracks, mut cuts) = (Vec::from_iter(party.tracks.values().copied()), Vec::new());
+        for (mut ends, is_exact) in self.epochs(party, &tracks) {
+            // A later point covers each commit that was visible at the start. So any other records are those of other producers.
+            if (!party.has_views || tracks.len() == 1) && !covers(&published, &ends) {
+                raise(&mut ends, &floors);
+            }
+            if !covers(&ends, &floors) {
+                break;
+            }
+            if is_exact || tracks.len() == 1 {
+                cuts.push(ends);
+            }
+        }
+        // Without an open transaction, the stable ends split no commit. Nor does that of a single partition.
+        let is_quiet = |ends: &Offsets| of(party, ends) == floors;
+        if self.is_plain(party)
+            && (floors.len() == 1 || self.log_ends.as_ref().is_some_and(is_quiet))
+        {
+            raise(&mut floors, &published);
+            cuts.push(floors);
+        }
+        cuts
+    }
+
+    fn obstacle(&self, party: &Party) -> Obstacle {
+        let is_stalled = |name: &&Str| {
+            matches!(
+                self.roles.get(*name),
+                Some(Role::View {
+                    is_stalled: true,
+                    ..
+                })
+            )
+        };
+        let is_plain = self.is_plain(party);
+        let names = party.tracks.keys().copied();
+        let stalled = names.clone().find(is_stalled).filter(|_| !is_plain);
+        // The user may not know of the topics that the query doesn't name.
+        let read = party.tracks.iter();
+        let read = read.filter(|(name, _)| self.roles.contains_key(**name));
+        let last = read.min_by_key(|(_, it)| {
+            let until = it.newest().and_then(|it| it.until);
+            (it.entry.is_input, it.entry.run, until.unwrap_or(u64::MAX))
+        });
+        let topic = (stalled.or(last.map(|it| *it.0))).or(self.roles.keys().next());
+        Obstacle {
+            topic: topic.cloned().unwrap_or_default(),
+            is_stalled: stalled.is_some(),
+            uncovered: is_plain.then(|| (party.writer.clone(), party.serial())),
+        }
+    }
+}
+
+/// The offsets of a party's topics.
+fn of(party: &Party, all: &Offsets) -> Offsets {
+    let own = (all.iter()).filter(|(place, _)| party.tracks.contains_key(&place.0));
+    own.map(|(place, end)| (place.clone(), *end)).collect()
+}
