@@ -136,6 +136,9 @@ pub trait System: Sync {
         Ok(())
     }
 
+    /// Frees the memory of the part of this thread's stack that isn't in use now. By default, it stays until the thread ends.
+    fn trim_stack(&self) {}
+
     /// Whether this process may get transparent huge pages. By default, there are none.
     fn has_huge_pages(&self) -> bool {
         false

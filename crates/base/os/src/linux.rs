@@ -69,6 +69,33 @@ impl System for Linux {
         Ok(process::setpriority_process(None, of_process + niceness)?)
     }
 
+    #[allow(unsafe_code, reason = "rustix doesn't wrap the calls for threads")]
+    fn trim_stack(&self) {
+        /// Room for the frames of the calls below. It is a multiple of every page size.
+        const MARGIN: usize = 64 * 1024;
+        let mut attributes = std::mem::MaybeUninit::uninit();
+        let (mut lowest, mut size) = (std::ptr::null_mut(), 0);
+        // SAFETY: the first call initializes the attributes, and the last one frees them. All pointers outlive the calls.
+        unsafe {
+            if libc::pthread_getattr_np(libc::pthread_self(), attributes.as_mut_ptr()) != 0 {
+                return;
+            }
+            libc::pthread_attr_getstack(attributes.as_ptr(), &raw mut lowest, &raw mut size);
+            libc::pthread_attr_destroy(attributes.as_mut_ptr());
+        }
+        let free = (&raw const size).addr().wrapping_sub(lowest.addr());
+        if (MARGIN..size).contains(&free) {
+            // SAFETY: the stack grows down, so no frame is in this range. The range stays mapped, and reads as zeros.
+            unsafe {
+                libc::madvise(
+                    lowest,
+                    (free - MARGIN) / MARGIN * MARGIN,
+                    libc::MADV_DONTNEED,
+                )
+            };
+        }
+    }
+
     fn has_huge_pages(&self) -> bool {
         prctl::get_thp_disable() == Ok(false)
     }

@@ -75,3 +75,18 @@ fn the_lowest_limit_of_memory_wins() {
     }
     assert_eq!(linux::memory_limit(&|_| String::new()), None);
 }
+
+#[test]
+fn trimming_the_stack_keeps_its_live_frames() {
+    fn descend(depth: usize, trims: bool) -> usize {
+        let frame = std::hint::black_box([depth; 1024]);
+        if trims {
+            system().trim_stack();
+        }
+        let below = depth.checked_sub(1).map_or(0, |next| descend(next, trims));
+        below + std::hint::black_box(&frame).iter().sum::<usize>()
+    }
+    let thread = std::thread::Builder::new().stack_size(16 << 20);
+    let sums = thread.spawn(|| [false, true].map(|trims| descend(100, trims)));
+    assert_eq!(sums.unwrap().join().unwrap(), [5050 * 1024; 2]);
+}

@@ -51,9 +51,14 @@ impl RunningJob {
             };
             let done = runtime.block_on(async {
                 let mut work = pin!(work(status.clone()));
+                let mut is_trimmed = false;
                 let measured = poll_fn(|context| {
                     let polled = work.as_mut().poll(context);
                     status.set_cpu_time(threads::cpu_time());
+                    // Planning a query needs far more stack than running it.
+                    if status.has_started() && !std::mem::replace(&mut is_trimmed, true) {
+                        mainstem_os::system().trim_stack();
+                    }
                     polled
                 });
                 tokio::select! {
