@@ -2,7 +2,7 @@
 
 use std::thread::JoinHandle;
 
-use crate::limits::{NICENESS, STACK_BYTES};
+use crate::limits::{HUGE_PAGE_JOBS_MAX, NICENESS, STACK_BYTES};
 
 /// Starts a thread that has enough stack to plan queries.
 pub fn spawn<T: Send + 'static>(
@@ -24,6 +24,14 @@ pub fn spawn_low(
         }
         work();
     })
+}
+
+/// Turns huge pages off for good if the process has many jobs. The allocator gives each thread megabytes of its own, which they would make resident.
+pub fn limit_huge_pages(jobs: usize) {
+    let system = mainstem_os::system();
+    if jobs > HUGE_PAGE_JOBS_MAX && system.has_huge_pages() {
+        let _ = system.set_huge_pages(false); // they only cost memory
+    }
 }
 
 #[cfg(test)]

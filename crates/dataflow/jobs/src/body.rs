@@ -21,6 +21,11 @@ pub trait Body: Send {
     /// Why a job can't go on. One bad record is no reason: reject it with [`Output::reject`].
     type Error: std::error::Error + Send + Sync + 'static;
 
+    /// The topic of its result, for the views that read it and for commit points.
+    fn output(&self) -> Option<Str> {
+        None
+    }
+
     /// A body with timed topics passes their events to the [`Clock`], and advances it in every step. It also gets steps without records.
     fn timing(&self) -> Timing {
         Timing::default()

@@ -29,7 +29,15 @@ impl<F: AsyncFnMut()> Log for DryLog<'_, F> {
     }
 
     async fn claim(&mut self, _: &Str) -> Result<(), LogError> {
-        self.cluster.connect(None).await
+        self.cluster.connect().await
+    }
+
+    async fn connect(&mut self) -> Result<(), LogError> {
+        self.cluster.connect().await
+    }
+
+    async fn fence(&mut self, _: &Str) -> Result<(), LogError> {
+        Ok(())
     }
 
     async fn topics(&mut self) -> Result<Vec<Str>, LogError> {

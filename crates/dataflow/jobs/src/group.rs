@@ -1,66 +1,172 @@
-//! The consumer group of a job. The job doesn't read its offsets, but lag and `sql --wait` depend on them.
+//! A group: views that read each input once, advance together and commit in one transaction. See `docs/adr/0065-commit-points-and-groups.md`.
+//!
+//! Each view is a [`Member`] with a thread, a state and a status of its own. The [`driver`] holds the group's transactional id. It reads the
+//! inputs into the [`cache`], and cuts them into epochs. The [`schedule`] gives a member its turn once the views before it have computed the
+//! same epoch. The member hands its records to the driver, and its dependents get them from the cache before they are committed.
+//!
+//! There is one way to recover: after any failure of the driver, all members start again.
 
-use std::collections::BTreeMap;
+mod cache;
+mod driver;
+mod member;
+mod running;
+mod schedule;
+mod submission;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
 
 use mainstem_protocol::Str;
+use mainstem_stdx::lock;
+use tokio::sync::Notify;
 
-use crate::clock::ms;
-use crate::limits::{LOOK, OFFSETS_AGE, OFFSETS_PAUSE};
-use crate::log::{Log, Place};
-use crate::status::Status;
+use self::cache::Cache;
+use self::schedule::{Joining, Schedule};
+use self::submission::Submission;
+use crate::log::{LogError, Topic};
+use crate::status::Gauges;
+
+pub(crate) use member::Member;
+pub(crate) use running::Groups;
+pub use running::{GroupPlan, Membership};
+
+/// The topics that the views of a group write, whether or not they run. `true` marks one that gets no more records for now.
+pub type Roster = BTreeMap<Str, bool>;
+
+/// What the driver and the members of a group share. Clones are cheap.
+#[derive(Clone, Debug)]
+pub struct Group(Arc<Shared>);
 
 #[derive(Debug)]
-pub(crate) struct Group {
+struct Shared {
+    /// The transactional id, and the name in commit points.
     id: Str,
-    offsets: BTreeMap<Place, i64>,
-    committed_at: i64,
-    /// When the last commit failed.
-    failed_at: Option<i64>,
+    /// The shortest time between two commits.
+    commit_pause: Duration,
+    board: Mutex<Board>,
+    /// Wakes the driver.
+    news: Notify,
+}
+
+/// The state of a group.
+#[derive(Debug, Default)]
+struct Board {
+    seats: BTreeMap<Str, Seat>,
+    tickets: u64,
+    /// True while the driver holds the transactional id, as far as it knows.
+    is_claimed: bool,
+    /// True if a member needs a new claim.
+    wants_claim: bool,
+    /// True if the driver must look at the topics before its next epoch.
+    wants_look: bool,
+    /// True while the driver only waits for the last member of an epoch.
+    is_collecting: bool,
+    /// True once the driver has ended for good.
+    is_closed: bool,
+    joining: BTreeMap<Str, Joining>,
+    /// In the order of their arrival, so a view comes before its dependents.
+    queue: Vec<Submission>,
+    /// The jobs with a submission in the open transaction.
+    committing: BTreeSet<Str>,
+    schedule: Schedule,
+    cache: Cache,
+    /// The inputs and outputs of all members, as of the last look.
+    topics: BTreeMap<Str, Topic>,
+    /// Outputs that somebody else writes to. Their dependents read them from the log.
+    contested: BTreeSet<Str>,
+    /// Until when the owner's quota holds back the next commit.
+    throttled_until: i64,
+    /// See [`crate::points::Gate::doubt`].
+    doubt: Option<String>,
+}
+
+/// One start of a job, from its claim on.
+#[derive(Debug)]
+struct Seat {
+    /// A later start of the same job takes the seat, and so fences this one.
+    ticket: u64,
+    wake: Arc<Notify>,
+    gauges: Gauges,
+    output: Option<Str>,
+    /// The topics that it has read or written.
+    topics: BTreeSet<Str>,
+    failure: Option<LogError>,
 }
 
 impl Group {
-    pub(crate) fn new(id: Str) -> Self {
-        Self {
+    pub fn new(id: Str, commit_pause: Duration) -> Self {
+        Self(Arc::new(Shared {
             id,
-            offsets: BTreeMap::new(),
-            committed_at: 0,
-            failed_at: None,
+            commit_pause,
+            board: Mutex::default(),
+            news: Notify::new(),
+        }))
+    }
+
+    /// Names the outputs of all views. Their readers wait for them, also before they have joined.
+    pub fn set_roster(&self, roster: &Roster) {
+        self.change(|board| board.wants_look |= board.schedule.set_roster(roster));
+        self.0.news.notify_one();
+    }
+
+    fn board(&self) -> MutexGuard<'_, Board> {
+        lock(&self.0.board)
+    }
+
+    /// Changes the state, and wakes the members whose turn has come.
+    fn change<T>(&self, change: impl FnOnce(&mut Board) -> T) -> T {
+        let mut board = self.board();
+        let result = change(&mut board);
+        let woken = board.schedule.settle().into_iter();
+        let woken =
+            Vec::from_iter(woken.filter_map(|job| Some(board.seats.get(&job)?.wake.clone())));
+        drop(board);
+        for wake in woken {
+            wake.notify_one();
+        }
+        result
+    }
+}
+
+impl Board {
+    /// Ends the starts of all members. One whose topic has caused the error gets it, and may fail for good. The others retry.
+    fn fail(&mut self, error: &LogError) {
+        let culprit = error.topic();
+        let is_blamed = |seat: &Seat| culprit.is_some_and(|it| seat.topics.contains(it));
+        let is_known = self.seats.values().any(is_blamed);
+        for seat in self.seats.values_mut() {
+            let failure = match is_known && !is_blamed(seat) {
+                true => LogError::Sibling(error.clone().into()),
+                false => error.clone(),
+            };
+            seat.failure.get_or_insert(failure);
+        }
+        if let LogError::Moved { topic } = error {
+            self.contested.insert(topic.clone());
+        }
+        self.reset();
+        self.wake_all();
+    }
+
+    /// Drops everything that depends on the claim.
+    fn reset(&mut self) {
+        self.is_claimed = false;
+        self.joining.clear();
+        self.queue.clear();
+        self.committing.clear();
+        self.schedule.reset();
+        (self.cache, self.topics, self.doubt) = Default::default();
+    }
+
+    fn wake_all(&self) {
+        for seat in self.seats.values() {
+            seat.wake.notify_one();
         }
     }
 
-    /// Commits positions as its offsets, unless that was done a moment ago. True if it has them now.
-    pub(crate) async fn publish(
-        &mut self,
-        log: &mut impl Log,
-        positions: &BTreeMap<Place, i64>,
-        is_awaited: bool,
-        status: &Status,
-    ) -> bool {
-        let (is_same, age) = (
-            self.offsets == *positions,
-            (log.now() - self.committed_at).abs(),
-        );
-        let is_due = match is_same {
-            true => age >= ms(OFFSETS_AGE),
-            false => is_awaited || age >= ms(OFFSETS_PAUSE),
-        };
-        let has_just_failed = |at: i64| (log.now() - at).abs() < ms(LOOK);
-        if !is_due || (!is_awaited && self.failed_at.is_some_and(has_just_failed)) {
-            return is_same;
-        }
-        // After a failure, the job goes on and retries.
-        let id = &self.id;
-        let result = log.publish(id, positions).await;
-        if result.is_ok() {
-            (self.offsets, self.committed_at) = (positions.clone(), log.now());
-        }
-        self.failed_at = result.is_err().then(|| log.now());
-        let problem = |error| {
-            format!(
-                "can't commit the offsets of group {id}, so its lag is stale: {error}; retrying"
-            )
-        };
-        status.set_unpublished(result.err().map(problem));
-        is_same || self.failed_at.is_none()
+    /// True while records of the job may still be committed.
+    fn has_submission(&self, job: &Str) -> bool {
+        self.committing.contains(job) || self.queue.iter().any(|it| it.job == *job)
     }
 }

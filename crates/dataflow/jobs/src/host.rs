@@ -1,12 +1,16 @@
 //! What the jobs of one worker share: connections, news about topics, and the worker's attention.
 
+use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
 
+use mainstem_access::{Grant, Rights};
 use mainstem_client::{ClusterOptions, SharedConnections};
+use mainstem_protocol::Str;
 use tokio::sync::Notify;
 
 use crate::descriptors::{Descriptors, Needs, NoDescriptors};
+use crate::group::{GroupPlan, Groups, Membership, Roster};
 use crate::limits::{GLANCE, IDLE_GLANCE};
 use crate::log::ClusterLog;
 use crate::points::Points;
@@ -19,6 +23,7 @@ use crate::topic_watch::TopicWatch;
 pub struct Host {
     connections: SharedConnections,
     points: Points,
+    groups: Arc<Groups>,
     topics: TopicWatch,
     /// Notified whenever a job runs.
     activity: Arc<Notify>,
@@ -30,6 +35,7 @@ impl Host {
         Self {
             points: Points::new(connections.clone()),
             connections,
+            groups: Arc::default(),
             topics,
             activity: Arc::default(),
         }
@@ -45,7 +51,27 @@ impl Host {
 
     /// The log for a job. `narrow` limits the connections to the rights of its owner.
     pub fn log(&self, narrow: impl FnOnce(&SharedConnections) -> SharedConnections) -> ClusterLog {
-        ClusterLog::sharing(narrow(&self.connections), self.points.clone(), &self.topics)
+        let own = (self.connections.clone(), self.points.clone());
+        ClusterLog::sharing(narrow(&self.connections), own, &self.topics)
+    }
+
+    pub(crate) fn connections(&self) -> &SharedConnections {
+        &self.connections
+    }
+
+    /// Adds a view to its group. `grants` are for the topics that the group writes for it, as far as its owner may not.
+    pub fn join(
+        &self,
+        plan: &GroupPlan,
+        owner: &Rights,
+        grants: Vec<Grant>,
+    ) -> std::io::Result<Membership> {
+        self.groups.join(self, plan, owner, grants)
+    }
+
+    /// Names the views of each group, by its id. Call it before they start.
+    pub fn set_rosters(&self, rosters: BTreeMap<Str, Roster>) {
+        self.groups.set_rosters(rosters);
     }
 
     /// See [`RunningJob::start`]. Whenever the job runs, it wakes the worker.

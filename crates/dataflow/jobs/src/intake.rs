@@ -48,6 +48,16 @@ impl<'a> Intake<'a> {
         std::mem::replace(&mut self.request, request) != request
     }
 
+    /// Waits until somebody wants something else of the job.
+    pub(crate) async fn changed(&mut self) {
+        let _ = self.wanted.changed().await; // the sender is in the status
+    }
+
+    /// Notes that the first step begins now, unless it has.
+    pub(crate) fn start(&mut self, now: i64) {
+        self.started_at.get_or_insert(now);
+    }
+
     /// True if somebody waits for what is read now.
     pub(crate) fn is_awaited(&self, inputs: &mut Inputs) -> bool {
         inputs.have_caught_up() && self.status.is_awaited(self.request)

@@ -5,6 +5,7 @@
 
 mod local;
 pub(crate) mod moved;
+mod snapshot;
 mod stamp;
 
 use std::collections::BTreeMap;
@@ -60,6 +61,10 @@ const CONFIGS: [(&str, &str); 3] = [
 #[derive(Debug)]
 pub(crate) struct Ledger {
     topic: Str,
+    /// Where the topic ended when it was read.
+    read_end: i64,
+    /// About the offsets of the topic since its last snapshot.
+    offsets: u64,
     runtime: State,
     local: Local,
     pub(crate) state: State,
@@ -80,6 +85,8 @@ impl Ledger {
         let name = job.state_topic();
         let mut ledger = Self {
             topic: name.clone(),
+            read_end: 0,
+            offsets: 0,
             runtime: State::default(),
             local: Local::default(),
             state: State::default(),
@@ -108,6 +115,7 @@ impl Ledger {
                 partitions: topic.partitions.len(),
             });
         };
+        ledger.read_end = range.end;
         if !ledger.resume(log, &topic, status).await? {
             ledger.replay(log, &topic, None, status).await?;
         }
@@ -121,7 +129,7 @@ impl Ledger {
         Ok(ledger)
     }
 
-    /// Applies the records from a stamp on, or else all. Returns the offset at which it found that stamp.
+    /// Applies the records from a stamp on, or else from the last snapshot. Returns the offset at which it found that stamp.
     async fn replay(
         &mut self,
         log: &mut impl Log,
@@ -130,7 +138,12 @@ impl Ledger {
         status: &Status,
     ) -> Result<Option<i64>, JobError> {
         let (place, range) = ((topic.name.clone(), 0), &topic.partitions[&0]);
-        let start = BTreeMap::from([(place.clone(), stamp.map_or(range.start, |it| it.offset))]);
+        let start = match stamp {
+            Some(stamp) => stamp.offset,
+            None => snapshot::find(log, topic).await?,
+        };
+        self.offsets = range.end.abs_diff(start);
+        let start = BTreeMap::from([(place.clone(), start)]);
         log.assign(
             &BTreeMap::from([(topic.name.clone(), topic.clone())]),
             &start,
@@ -152,6 +165,34 @@ impl Ledger {
         }
         log.assign(&BTreeMap::new(), &BTreeMap::new());
         Ok(found_at)
+    }
+
+    /// Fences the group that has written the topic until now. Fails if it has written more since the topic was read.
+    pub(crate) async fn fence(&self, log: &mut impl Log, group: &Str) -> Result<(), LogError> {
+        log.fence(group).await?;
+        let found = log.find(&self.topic).await?;
+        match found.is_some_and(|it| it.ends().all(|(_, end)| end == self.read_end)) {
+            true => Ok(()),
+            false => Err(LogError::Moved {
+                topic: self.topic.clone(),
+            }),
+        }
+    }
+
+    /// Stores that no group writes the job's topics any more, so that its next owner needn't fence one. No commit may be in doubt.
+    pub(crate) async fn release(&mut self, log: &mut impl Log) -> Result<(), LogError> {
+        self.state.abort();
+        self.runtime.abort();
+        let stored = PROGRESS
+            .get(&self.runtime)
+            .and_then(|it| Progress::decode(&it));
+        let Some(mut progress) = stored.filter(|it| it.group().is_some()) else {
+            return Ok(());
+        };
+        progress.set_group(None);
+        PROGRESS.put(&mut self.runtime, &progress.encode(), progress.is_split());
+        let now = log.now();
+        log.commit(self.records(&mut Vec::new(), now)).await
     }
 
     pub(crate) fn unreadable(&self, offset: i64) -> JobError {
@@ -325,9 +366,16 @@ impl Ledger {
         if self.state.committed.is_on_disk() {
             self.local.tail += self.state.changed_bytes() + self.runtime.changed_bytes();
         }
+        self.offsets += (self.state.count_changes() + self.runtime.count_changes() + 1) as u64;
         self.state.commit();
         self.runtime.commit();
     }
+}
+
+/// The progress, if this record of a state topic has it. A job with many partitions has its positions in other records.
+pub(crate) fn progress_in(record: &Record) -> Option<Progress> {
+    let key = record.key.as_deref()?.strip_prefix(&[RUNTIME])?;
+    Progress::decode(record.value.as_deref().filter(|_| key == PROGRESS.key)?)
 }
 
 fn number(text: &[u8]) -> u64 {

@@ -3,6 +3,8 @@
 //! A job computes in steps. A [`Body`] gets the next records, and changes its [`State`] and its [`Output`]. Everything that a step read and
 //! wrote is committed in one transaction. So after a crash, a job continues as if nothing had happened.
 //!
+//! Views that depend on each other form a [`Group`], which commits their steps together. Its [`points`] tell readers where they are consistent.
+//!
 //! [`run`] runs a job on any [`Log`]: a cluster, or a [`MemoryLog`] that fails as planned. [`RunningJob`] gives it a thread. A [`worker`] decides
 //! which tasks of SQL or Connect run in this process. They share a [`Host`].
 
@@ -11,9 +13,11 @@ mod body;
 mod calls;
 mod clock;
 mod committed;
+mod consumer_group;
 mod descriptors;
 mod disk;
 mod dry;
+mod fencing;
 mod fillers;
 mod group;
 mod host;
@@ -59,15 +63,17 @@ pub use calls::{Questions, Spent};
 pub use clock::{Clock, EventTime, Timing};
 pub use descriptors::{Descriptors, Needs, NoDescriptors};
 pub use disk::{DiskError, StateSpace};
+pub use fencing::{fence_group_of, fence_job};
+pub use group::{Group, GroupPlan, Membership, Roster};
 pub use host::Host;
 pub use inputs::{Inputs, Jump};
 pub use job::{Job, JobError, dead_letter_topic, late_topic};
 pub use ledger::moved::{Bearings, new_side_topic, new_state_topic};
-pub use log::{ClusterLog, Log, LogError, Offsets, Place, Topic, grow_topic};
+pub use log::{ClusterLog, Fork, Log, LogError, Offsets, Place, Topic, grow_topic};
 pub use memory::{Faults, MemoryClient, MemoryLog};
 pub use output::{Output, OutputRecord, Rejected};
 pub use progress::Position;
-pub use query::{run, run_dry};
+pub use query::{run, run_dry, run_in};
 pub use retry::Retry;
 pub use running::RunningJob;
 pub use service_thread::{Priority, ServiceThread};

@@ -22,7 +22,22 @@ pub const STEP_THREADS_MAX: usize = 8;
 pub const PIECE_ROWS: usize = 4096;
 /// How long records are gathered for one step.
 pub const STEP_TIME: Duration = Duration::from_millis(100);
-/// The shortest time between two commits.
+/// A step that takes longer makes the next ones smaller.
+pub const COMPUTE_TIME: Duration = Duration::from_secs(1);
+/// The fewest records that this leaves in a step.
+pub const TIMED_STEP_RECORDS_MIN: usize = 1024;
+/// The newest records that a group keeps for its members.
+pub const GROUP_CACHE_BYTES: usize = 64 * 1024 * 1024;
+/// How long a commit waits for the next member of its group, and how long for all of them.
+pub const MEMBER_WAIT: Duration = Duration::from_millis(50);
+pub const MEMBERS_WAIT: Duration = Duration::from_millis(250);
+/// A group stops at every so many epochs of the writers that it reads.
+pub const CHECKPOINT_EPOCHS: u64 = 16;
+/// A view with so many epochs to stop at skips further checkpoints.
+pub const CHECKPOINT_STOPS: usize = 8;
+/// How long a view may take to leave its group before the whole group is fenced.
+pub const RELEASE_TIME: Duration = Duration::from_secs(2);
+/// The shortest time between two commits, by default.
 pub const COMMIT_PAUSE: Duration = Duration::from_millis(5);
 /// The longest time between two commits of views that a user may choose. Readers wait much longer for a commit point.
 pub const COMMIT_INTERVAL_MAX: Duration = Duration::from_secs(10);
@@ -60,6 +75,11 @@ pub const FIND_TIME: Duration = Duration::from_secs(3);
 pub const DRY_FINDS_MAX: usize = 20;
 /// The shortest time between two commits of the consumer group's offsets.
 pub const OFFSETS_PAUSE: Duration = Duration::from_millis(100);
+/// In a large group it is this much for each view, up to the maximum.
+pub const OFFSETS_PAUSE_EACH: Duration = Duration::from_millis(10);
+pub const OFFSETS_PAUSE_MAX: Duration = Duration::from_secs(2);
+/// A view waits this long after a commit before it commits its offsets, so that they include the markers of that commit.
+pub const MARKER_WAIT: Duration = Duration::from_millis(10);
 /// Offsets that don't change are committed again after this time, because groups without members expire.
 pub const OFFSETS_AGE: Duration = Duration::from_secs(24 * 60 * 60);
 /// The cluster aborts a transaction that is open for longer. Until then, it holds back readers of the output.
@@ -106,6 +126,8 @@ pub const CAUSES_MAX: usize = 100;
 pub const CAUSE_CHARS: usize = 200;
 /// The stack of a job's thread. Planners and evaluators of queries recurse over expressions. Only the used part takes memory.
 pub const STACK_BYTES: usize = 128 * 1024 * 1024;
+/// A process with more SQL jobs uses no huge pages. With them, an idle view takes over 2 MiB more.
+pub const HUGE_PAGE_JOBS_MAX: usize = 16;
 /// How much lower the priority of jobs and queries is. On a busy core, they get about a tenth of the time of another thread.
 pub const NICENESS: i32 = 10;
 /// The largest batch in the state topic and in the topic for dead letters. Both can hold more than the records that they come from.
@@ -120,6 +142,12 @@ pub const PARTITION_AHEAD_BYTES_MIN: usize = 1024 * 1024;
 pub const STRETCH_BYTES: usize = 128 * 1024;
 /// A request to catch up waits for partitions to become idle, unless that takes longer than this.
 pub const SETTLE_TIME_MAX: Duration = Duration::from_secs(30);
+/// Offsets at the end of a state topic that usually contain the progress.
+pub const STATE_TAIL: i64 = 64;
+/// The fewest offsets of a state topic between two snapshots: about a thousand commits.
+pub const SNAPSHOT_OFFSETS: u64 = 4000;
+/// A larger state gets no snapshots. Its entries take longer to replay than the markers between them.
+pub const SNAPSHOT_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// A state of this size gets a copy on disk even if it fits into memory, so that its job starts quickly.
 pub const COPIED_STATE_BYTES: usize = 256 * 1024 * 1024;
 /// The copy is written after this many changes, counted by their memory: about 2 million small ones. A start replays no more.

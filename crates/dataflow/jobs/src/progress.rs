@@ -12,6 +12,9 @@
 //!
 //! A job with many partitions writes version 2. Its text is the same, but each further line is a record of its own, and so is each further
 //! line of the clock: see [`crate::lines`]. A reader of version 1 would miss those records and start over, so it must refuse.
+//!
+//! A view in a group writes version 3, in either form. Its first line ends with the transactional id of the group, or with `-` once the view
+//! has left it. Release 0.4 wouldn't fence that group, so it must refuse. The offset of the last snapshot of the state follows, if there is one.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -24,6 +27,8 @@ use crate::log::{Place, Topic};
 
 const WHOLE: u64 = 1;
 const SPLIT: u64 = 2;
+const GROUPED: u64 = 3;
+const RELEASED: &str = "-";
 
 /// The next offset to read of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -69,9 +74,23 @@ pub(crate) struct Progress {
     pub(crate) skipped: u64,
     pub(crate) positions: Vec<Position>,
     pub(crate) epochs: Epochs,
+    /// The group that writes the job's topics, or [`RELEASED`]. `None` if it has never been in one.
+    group: Option<Str>,
+    /// The state topic has every entry again from this offset on. Only version 3 stores it.
+    pub(crate) snapshot: i64,
 }
 
 impl Progress {
+    /// The transactional id that may write the job's topics, besides its own.
+    pub(crate) fn group(&self) -> Option<&Str> {
+        self.group.as_ref().filter(|id| **id != RELEASED)
+    }
+
+    pub(crate) fn set_group(&mut self, id: Option<&Str>) {
+        let released = self.group.as_ref().map(|_| Str::from_static(RELEASED));
+        self.group = id.cloned().or(released);
+    }
+
     /// True if each position is a record of its own.
     pub(crate) fn is_split(&self) -> bool {
         self.positions.len() > FEW_PARTITIONS
@@ -94,7 +113,12 @@ impl Progress {
 
     pub(crate) fn encode(&self) -> String {
         let version = if self.is_split() { SPLIT } else { WHOLE };
-        let mut text = format!("{version} {} {}\n", self.worker, self.skipped);
+        let (worker, skipped) = (self.worker, self.skipped);
+        let mut text = match &self.group {
+            Some(group) if self.snapshot > 0 => format!("{GROUPED} {worker} {skipped} {group} {}\n", self.snapshot),
+            Some(group) => format!("{GROUPED} {worker} {skipped} {group}\n"),
+            None => format!("{version} {worker} {skipped}\n"),
+        };
         for Position {
             topic_id,
             topic,
@@ -115,12 +139,15 @@ impl Progress {
     /// `None` if the text has another format.
     pub(crate) fn decode(text: &[u8]) -> Option<Self> {
         let mut lines = std::str::from_utf8(text).ok()?.lines();
-        let mut first = lines.next()?.split(' ').map(str::parse);
-        let mut number = || first.next()?.ok();
-        if !matches!(number()?, WHOLE | SPLIT) {
-            return None;
-        }
-        let (worker, skipped) = (number()?, number()?);
+        let mut first = lines.next()?.split(' ');
+        let mut number = || first.next()?.parse().ok();
+        let (version, worker, skipped) = (number()?, number()?, number()?);
+        let group = match version {
+            WHOLE | SPLIT => None,
+            GROUPED => Some(Str::from(first.next()?)),
+            _ => return None,
+        };
+        let snapshot = first.next().map_or(Some(0), |it| it.parse().ok())?;
         let mut epochs = Epochs::new();
         let position = |line: &str| {
             let mut parts = line.split(' ');
@@ -144,6 +171,8 @@ impl Progress {
             skipped,
             positions,
             epochs,
+            group,
+            snapshot,
         })
     }
 }
@@ -164,7 +193,7 @@ mod tests {
             worker: 7,
             skipped: 3,
             positions: vec![orders],
-            epochs: Epochs::new(),
+            ..Progress::default()
         };
         let text = "1 7 3\nAAAAAAAAAAAAAAAAAAAAAQ orders 0 1200\n";
         assert_eq!(progress.encode(), text);
@@ -172,8 +201,21 @@ mod tests {
         progress.epochs.insert(("orders".into(), 0), 5);
         let text = "1 7 3\nAAAAAAAAAAAAAAAAAAAAAQ orders 0 1200 5\n";
         assert_eq!(progress.encode(), text);
-        assert_eq!(Progress::decode(text.as_bytes()), Some(progress));
-        for text in ["", "3 7 3\n", "1 7\n", "1 7 3\nid orders 0\n", "\u{1}"] {
+        assert_eq!(Progress::decode(text.as_bytes()), Some(progress.clone()));
+        for (group, first) in [(Some(&"g".into()), "3 7 3 g\n"), (None, "3 7 3 -\n")] {
+            progress.set_group(group);
+            let text = progress.encode();
+            assert!(text.starts_with(first), "{text}");
+            assert_eq!(Progress::decode(text.as_bytes()).unwrap().group(), group);
+        }
+        for text in [
+            "",
+            "3 7 3\n",
+            "4 7 3 g\n",
+            "1 7\n",
+            "1 7 3\nid orders 0\n",
+            "\u{1}",
+        ] {
             assert_eq!(Progress::decode(text.as_bytes()), None, "{text:?}");
         }
     }

@@ -1,37 +1,57 @@
-//! Runs a [`Body`]: each step is one transaction.
+//! Runs a [`Body`] as a member of a group: the steps of a turn, and their commits.
 
-use std::collections::BTreeMap;
+mod turns;
+
+use std::time::Duration;
 
 use mainstem_client::{ClusterOptions, Record};
-use mainstem_protocol::Str;
 
 use crate::body::Body;
-use crate::clock::{Clock, Read, Settling, Timing};
+use crate::clock::Clock;
 use crate::disk::DiskError;
 use crate::dry::DryLog;
-use crate::fillers::Fillers;
-use crate::intake::Intake;
+use crate::group::{Group, Member};
 use crate::job::{Job, JobError};
-use crate::ledger::Ledger;
-use crate::limits::{OUTPUT_BYTES, RECORD_OUTPUT_BYTES};
-use crate::log::{ClusterLog, Log, Topic};
+use crate::limits::{
+    COMMIT_PAUSE, COMPUTE_TIME, OUTPUT_BYTES, RECORD_OUTPUT_BYTES, TIMED_STEP_RECORDS_MIN,
+};
+use crate::log::{ClusterLog, Fork, Log};
 use crate::output::Output;
-use crate::progress::Stored;
 use crate::session::Session;
 use crate::share::Reserved;
 use crate::status::Status;
-use crate::step;
-use crate::task::{self, Claimed, Work};
-use crate::threads::Threads;
+use crate::{step, task};
+
+/// Runs a job as a group of one, under its own transactional id. See [`run_in`].
+pub async fn run<L: Fork, B: Body>(
+    log: &mut L,
+    job: &Job,
+    body: impl FnMut() -> B,
+    status: &Status,
+) -> Result<(), JobError> {
+    let (group, mut driver) = (Group::new(job.id(), COMMIT_PAUSE), log.fork());
+    tokio::select! {
+        biased;
+        done = run_in(&group, log, job, body, status) => done,
+        never = group.drive(&mut driver) => match never {},
+    }
+}
 
 /// Runs a job until it is finished or stopped, or fails for good. `body` makes a new body for each start.
-pub async fn run<L: Log, B: Body>(
+///
+/// Somebody else must [drive](Group::drive) the group.
+pub async fn run_in<L: Log, B: Body>(
+    group: &Group,
     log: &mut L,
     job: &Job,
     mut body: impl FnMut() -> B,
     status: &Status,
 ) -> Result<(), JobError> {
-    task::run(log, job, || Query::new(body()), status).await
+    let mut first = Some(body());
+    let output = first.as_ref().and_then(Body::output);
+    let mut member = Member::new(log, group, job, output, status);
+    let work = || Query::new(first.take().unwrap_or_else(&mut body));
+    task::run(&mut member, job, work, status).await
 }
 
 /// Runs a job that writes nothing, and calls `on_commit` after each step. Its state is only in memory, so any failure ends it.
@@ -43,12 +63,23 @@ pub async fn run_dry(
     on_commit: impl AsyncFnMut(),
 ) -> Result<(), JobError> {
     let cluster = ClusterLog::new(cluster);
-    let mut log = DryLog {
+    let mut own = DryLog {
+        cluster: cluster.fork(),
+        job,
+        on_commit: async || {},
+    };
+    let mut driver = DryLog {
         cluster,
         job,
         on_commit,
     };
-    task::attempt(&mut log, job, Query::new(body), status, &mut None).await
+    let group = Group::new(job.id(), COMMIT_PAUSE);
+    let (mut member, mut fenced) = (Member::new(&mut own, &group, job, None, status), None);
+    tokio::select! {
+        biased;
+        done = task::attempt(&mut member, job, Query::new(body), status, &mut fenced) => done,
+        never = group.drive(&mut driver) => match never {},
+    }
 }
 
 /// The result of a step, and the memory that it keeps until it is committed.
@@ -62,6 +93,10 @@ struct Query<B> {
     partitions: usize,
     /// True if the last step could have had twice as many calls.
     has_few_calls: bool,
+    /// The records that it computes in about [`COMPUTE_TIME`].
+    records_max: usize,
+    /// Why its own results may be wrong, and why its group holds it back. The status shows the second one first.
+    doubts: [Option<String>; 2],
 }
 
 impl<B: Body> Query<B> {
@@ -71,6 +106,8 @@ impl<B: Body> Query<B> {
             is_new: true,
             partitions: 1,
             has_few_calls: false,
+            records_max: usize::MAX,
+            doubts: [None, None],
         }
     }
 
@@ -147,6 +184,7 @@ impl<B: Body> Query<B> {
         )
         .await?;
         let output = stepped.output;
+        self.note_time(records.len(), stepped.time);
         // The body may have cut the step short.
         if session.status.is_stopped() {
             return Err(JobError::Stopped);
@@ -184,19 +222,33 @@ impl<B: Body> Query<B> {
         }
     }
 
-    /// Commits the step over `records`, and the steps that it asks for.
+    /// A long step would delay the job's lag, its pause and its stop.
+    fn note_time(&mut self, records: usize, time: Duration) {
+        if time > COMPUTE_TIME && records > 0 {
+            let parts =
+                usize::try_from(time.as_millis() / COMPUTE_TIME.as_millis()).unwrap_or(1) + 1;
+            self.records_max = (records / parts).max(TIMED_STEP_RECORDS_MIN);
+        } else if 2 * time < COMPUTE_TIME {
+            self.records_max = self.records_max.max(records.saturating_mul(2));
+        }
+    }
+
+    /// Commits the step over `records`, and the steps that it asks for. `is_last` is false if the caller has more to commit.
     async fn commit(
         &mut self,
-        log: &mut impl Log,
+        log: &mut Member<'_, impl Log>,
         session: &mut Session<'_>,
         computed: Computed,
-        (records, unprocessed): (&[Record], &[Record]),
+        (records, unprocessed, is_last): (&[Record], &[Record], bool),
     ) -> Result<(), JobError> {
         let mut next = Some(computed);
         while let Some((output, reserved)) = next.take() {
-            session.commit(log, &output, unprocessed).await?;
-            report(session, records, &output);
             let asks_for_step = output.asks_for_step();
+            if is_last && !asks_for_step {
+                log.set_ending();
+            }
+            session.commit(log, &output, unprocessed).await?;
+            self.report(session, records, &output);
             // To wait for more while it holds this could deadlock.
             drop((output, reserved));
             session.ledger.tend(log, session.status).await?;
@@ -210,7 +262,7 @@ impl<B: Body> Query<B> {
     /// Idle partitions move the watermark, and some results exist without input: count(*) is 0.
     async fn step_without_records(
         &mut self,
-        log: &mut impl Log,
+        log: &mut Member<'_, impl Log>,
         session: &mut Session<'_>,
         is_first: bool,
     ) -> Result<(), JobError> {
@@ -227,42 +279,47 @@ impl<B: Body> Query<B> {
         let is_due = is_due || (ticks && session.ledger.state.changed(&[]).next().is_some());
         match computed {
             Some(computed) if is_due || !computed.0.records().is_empty() => {
-                self.commit(log, session, computed, (&[], &[])).await?;
+                self.commit(log, session, computed, (&[], &[], true))
+                    .await?;
             }
             _ => session.ledger.state.abort(),
         }
         Ok(())
     }
 
-    /// Commits the records in one transaction, or in several if their result is large.
+    /// Commits the records in one transaction, or in several if their result is large or takes long.
     async fn step(
         &mut self,
-        log: &mut impl Log,
+        log: &mut Member<'_, impl Log>,
         session: &mut Session<'_>,
         records: &[Record],
     ) -> Result<(), JobError> {
         self.grow_output(log, session).await?;
         self.body.prepare(records).await?;
-        let is_first = std::mem::take(&mut self.is_new);
+        let is_first = self.is_new;
+        // The first turn can come before the first records.
+        self.is_new &= records.is_empty() && session.inputs.lag() > 0;
         if is_first
             && self.body.is_unfinished(&session.ledger.state)
             && let Some(computed) = self.compute(log, &[], session).await?
         {
-            self.commit(log, session, computed, (&[], records)).await?;
+            self.commit(log, session, computed, (&[], records, false))
+                .await?;
         }
         if records.is_empty() {
             self.step_without_records(log, session, is_first).await?;
         }
         let (mut left, mut count) = (records, records.len());
         while !left.is_empty() {
-            let (part, after) = left.split_at(count.min(left.len()));
+            let (part, after) = left.split_at(count.min(left.len()).min(self.records_max));
             session.survey(log.now(), after);
             let watermark = session.ledger.clock.watermark();
             let Some(computed) = self.compute(log, part, session).await? else {
                 count = part.len() / 2;
                 continue;
             };
-            self.commit(log, session, computed, (part, after)).await?;
+            self.commit(log, session, computed, (part, after, after.is_empty()))
+                .await?;
             // If a closing window made the step too large, the next ones are small again.
             if session.ledger.clock.watermark() > watermark || self.has_few_calls {
                 count = count.saturating_mul(2);
@@ -271,94 +328,19 @@ impl<B: Body> Query<B> {
         }
         Ok(())
     }
-}
 
-impl<B: Body> Work for Query<B> {
-    const HAS_STATE: bool = true;
-
-    fn timing(&self) -> Timing {
-        self.body.timing()
-    }
-
-    async fn claim(
-        &mut self,
-        _: &BTreeMap<Str, Topic>,
-        ledger: &Ledger,
-    ) -> Result<Claimed, JobError> {
-        Ok(Claimed {
-            positions: ledger.progress.positions.clone(),
-            least: Stored::default(),
-        })
-    }
-
-    async fn run(
-        &mut self,
-        log: &mut impl Log,
-        session: &mut Session<'_>,
-        mut intake: Intake<'_>,
-    ) -> Result<(), JobError> {
-        let (status, mut settling) = (session.status, Settling::default());
-        session.ledger.state.threads = Threads::of_machine();
-        let mut fillers = Fillers::new(log, session, self.body.fillers());
-        status.set_filling(!session.inputs.have_caught_up());
-        loop {
-            status.resumed_or_crowded().await;
-            if status.is_stopped() {
-                return Ok(());
-            }
-            session.ledger.tend(log, status).await?;
-            if status.is_paused() {
-                continue;
-            }
-            let is_asked = intake.take_request();
-            if is_asked || session.inputs.is_stale(log) {
-                session.upstream.look(log).await?;
-                session.inputs.look(log).await?;
-                match is_asked {
-                    true => session.inputs.aim(),
-                    // The partition may be idle now.
-                    false => intake.is_idle &= session.ledger.clock.waits_for().is_none(),
-                }
-            }
-            intake.is_idle &= !fillers.look(log, session).await?;
-            session.inputs.pause(log, session.ledger.clock.ahead());
-            let is_still = session.ledger.clock.is_still() && !self.body.follows_wall_clock();
-            let records = intake.gather(log, session.committed_at, is_still).await?;
-            if status.is_stopped() {
-                return Ok(());
-            }
-            status.note_read(records.len());
-            session.inputs.advance(log);
-            let is_awaited = intake.is_awaited(&mut session.inputs);
-            self.step(log, session, &records).await?;
-            intake.report(log, session.inputs.lag(), records.is_empty());
-            drop(records);
-            status.set_filling(status.is_filling() && !session.inputs.have_caught_up());
-            status.note_released();
-            let (group, positions) = (&mut session.group, session.inputs.positions());
-            intake.is_idle = group.publish(log, positions, is_awaited, status).await;
-            let read = Read {
-                offsets: positions.values().sum::<i64>().unsigned_abs(),
-                request: is_awaited.then_some(intake.request),
-            };
-            if let Some(read) = settling.settle(read, &session.ledger.clock) {
-                status.set_processed(read.offsets);
-                if read.request.is_some_and(|it| status.note_reached(it)) {
-                    return Ok(());
-                }
-            }
+    /// Reports a step that is committed.
+    fn report(&mut self, session: &Session<'_>, records: &[Record], output: &Output) {
+        let oldest = records.iter().map(|record| record.timestamp).min();
+        let (status, now) = (session.status, session.committed_at);
+        status.note_committed(output.records().len(), oldest.unwrap_or(now), now);
+        for problem in output.warnings() {
+            status.warn(format!("{}: {problem}", session.job.name));
         }
+        self.doubts[0] = output
+            .doubt
+            .as_ref()
+            .map(|doubt| format!("{}: {doubt}", session.job.name));
+        status.set_doubt(self.doubts.iter().flatten().next_back().cloned());
     }
-}
-
-/// Reports a step that is committed.
-fn report(session: &Session<'_>, records: &[Record], output: &Output) {
-    let oldest = records.iter().map(|record| record.timestamp).min();
-    let (status, now) = (session.status, session.committed_at);
-    status.note_committed(output.records().len(), oldest.unwrap_or(now), now);
-    for problem in output.warnings() {
-        status.warn(format!("{}: {problem}", session.job.name));
-    }
-    let doubt = output.doubt.as_ref();
-    status.set_doubt(doubt.map(|doubt| format!("{}: {doubt}", session.job.name)));
 }

@@ -6,7 +6,7 @@ use mainstem_client::{NewRecord, Record};
 use mainstem_protocol::Str;
 
 use crate::clock::Timing;
-use crate::group::Group;
+use crate::consumer_group::ConsumerGroup;
 use crate::inputs::Inputs;
 use crate::job::{Job, JobError};
 use crate::ledger::Ledger;
@@ -28,7 +28,7 @@ pub(crate) struct Session<'a> {
     pub(crate) upstream: Upstream,
     /// What the stored positions must not fall below. Empty, unless a sink keeps the real ones.
     pub(crate) least: Stored,
-    pub(crate) group: Group,
+    pub(crate) group: ConsumerGroup,
     /// When the last transaction ended.
     pub(crate) committed_at: i64,
     /// The topics for dead letters and late records, once they exist.
@@ -50,7 +50,7 @@ impl<'a> Session<'a> {
             ledger,
             inputs,
             least,
-            group: Group::new(job.id()),
+            group: ConsumerGroup::new(job.id()),
             upstream: Upstream::default(),
             committed_at: 0,
             side_topics: BTreeSet::new(),

@@ -169,6 +169,16 @@ impl State {
         self.committed.set(&SmallBytes::new(key), value);
     }
 
+    pub(crate) fn count_changes(&self) -> usize {
+        self.changes.len()
+    }
+
+    /// Makes every entry a change of this step.
+    pub(crate) fn change_all(&mut self) {
+        let all = self.scan(b"").map(|(key, value)| (SmallBytes::new(key), Some(SmallBytes::new(value))));
+        self.set_all(all.collect());
+    }
+
     /// About the memory that the changes of this step use.
     pub(crate) fn changed_bytes(&self) -> usize {
         let size = |(key, value): (&SmallBytes, &Option<SmallBytes>)| {

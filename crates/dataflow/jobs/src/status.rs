@@ -2,6 +2,8 @@
 //!
 //! A request to catch up has a number. The job confirms the highest number whose records it has processed.
 
+mod gauges;
+
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -16,6 +18,8 @@ use crate::job::JobError;
 use crate::problems::{Lasts, Problems};
 use crate::reconcile::Outcome;
 use crate::share::{Reserved, Share};
+
+pub(crate) use gauges::Gauges;
 
 /// The request to process all existing records and then to end.
 const LAST: u64 = u64::MAX;
@@ -43,7 +47,7 @@ pub(crate) struct Wanted {
 pub struct Status {
     read: AtomicU64,
     written: AtomicU64,
-    lag: AtomicU64,
+    lag: Arc<AtomicU64>,
     processed: AtomicU64,
     delay_ms: AtomicI64,
     /// 0 before the first commit.
@@ -73,7 +77,7 @@ impl Default for Status {
         Self {
             read: AtomicU64::new(0),
             written: AtomicU64::new(0),
-            lag: AtomicU64::new(0),
+            lag: Arc::default(),
             processed: AtomicU64::new(0),
             delay_ms: AtomicI64::new(0),
             committed_ms: AtomicI64::new(0),
@@ -355,6 +359,13 @@ impl Status {
 
     pub(crate) fn is_memory_scarce(&self) -> bool {
         self.share.get().is_some_and(Share::is_scarce)
+    }
+
+    pub(crate) fn gauges(&self) -> Gauges {
+        Gauges {
+            lag: self.lag.clone(),
+            share: self.share.get().cloned().unwrap_or_default(),
+        }
     }
 
     pub(crate) fn note_held(&self, record_bytes: usize) {

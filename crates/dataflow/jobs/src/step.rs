@@ -4,6 +4,7 @@
 //! it is dropped, and repeated with the whole reservation. So the small limits change no result.
 
 use std::cell::Cell;
+use std::time::{Duration, Instant};
 
 use mainstem_client::Record;
 
@@ -55,6 +56,8 @@ pub(crate) struct Stepped<E> {
     /// The clock after the step.
     pub(crate) clock: Clock,
     pub(crate) reserved: Reserved,
+    /// How long the body has computed.
+    pub(crate) time: Duration,
 }
 
 /// Waits for memory, and runs a step whose output may have `room` bytes.
@@ -66,12 +69,14 @@ pub(crate) async fn run<B: Body>(
 ) -> Result<Stepped<B::Error>, JobError> {
     let step = |body: &mut B, state: &mut State, room, reserved| {
         let (mut output, mut clock) = (Output::with_room(room), clock.clone());
+        let began = Instant::now();
         Stepped {
             result: body.step(records, &mut clock, state, &mut output),
             written: room - output.room(),
             output,
             clock,
             reserved,
+            time: began.elapsed(),
         }
     };
     let small = status.share().map(|share| &share.small);

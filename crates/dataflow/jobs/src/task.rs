@@ -27,7 +27,7 @@ pub(crate) struct Claimed {
 }
 
 /// What a job does with its records.
-pub(crate) trait Work {
+pub(crate) trait Work<L> {
     /// Whether the job computes with what it has read before. Then it can't go on without its state topic.
     const HAS_STATE: bool;
 
@@ -35,6 +35,14 @@ pub(crate) trait Work {
     fn timing(&self) -> Timing {
         Timing::default()
     }
+
+    /// Makes sure that nobody else writes the state that was read.
+    async fn fence(&mut self, _: &mut L, _: &mut Ledger) -> Result<(), JobError> {
+        Ok(())
+    }
+
+    /// Called after a start has failed.
+    fn note_failure(_: &mut L, _: &JobError) {}
 
     /// Finds the positions to continue at.
     async fn claim(
@@ -46,14 +54,14 @@ pub(crate) trait Work {
     /// Runs steps until the job is finished or stopped.
     async fn run(
         &mut self,
-        log: &mut impl Log,
+        log: &mut L,
         session: &mut Session<'_>,
         intake: Intake<'_>,
     ) -> Result<(), JobError>;
 }
 
 /// Runs a job until it is finished or stopped, or fails for good.
-pub(crate) async fn run<L: Log, W: Work>(
+pub(crate) async fn run<L: Log, W: Work<L>>(
     log: &mut L,
     job: &Job,
     mut work: impl FnMut() -> W,
@@ -82,8 +90,8 @@ pub(crate) async fn run<L: Log, W: Work>(
 /// Runs a job until something fails. `fenced` is the number of this worker, after another one has claimed the job.
 ///
 /// Only a start can be stopped anywhere. Later, an open transaction would hold back all readers of the output until it times out.
-pub(crate) async fn attempt<W: Work>(
-    log: &mut impl Log,
+pub(crate) async fn attempt<L: Log, W: Work<L>>(
+    log: &mut L,
     job: &Job,
     mut work: W,
     status: &Status,
@@ -96,7 +104,9 @@ pub(crate) async fn attempt<W: Work>(
         *fenced = None;
         start(log, job, &mut work, status).await
     };
-    let Some((mut session, intake)) = status.unless_stopped(starting).await.transpose()? else {
+    let started = status.unless_stopped(starting).await.transpose();
+    let Some((mut session, intake)) = started.inspect_err(|error| W::note_failure(log, error))?
+    else {
         return Ok(());
     };
     status.note_started();
@@ -124,14 +134,15 @@ async fn check_worker(
 }
 
 /// Claims a job, and finds where it continues.
-async fn start<'a, W: Work>(
-    log: &mut impl Log,
+async fn start<'a, L: Log, W: Work<L>>(
+    log: &mut L,
     job: &'a Job,
     work: &mut W,
     status: &'a Status,
 ) -> Result<(Session<'a>, Intake<'a>), JobError> {
     log.claim(&job.id()).await?;
     let mut ledger = Ledger::read(log, job, W::HAS_STATE, status).await?;
+    work.fence(log, &mut ledger).await?;
     let intake = Intake::new(status);
     let topics = Inputs::find(log, job).await?;
     if W::HAS_STATE {

@@ -76,6 +76,8 @@ impl Team {
 pub struct Seat {
     worker: Member,
     membership: Membership,
+    /// See [`Self::refresh`].
+    visitor: Option<Membership>,
     cluster: Cluster,
     group: String,
 }
@@ -98,6 +100,7 @@ impl Seat {
             worker: worker.clone(),
             cluster: cluster.clone(),
             group: group.to_owned(),
+            visitor: None,
             membership: Membership::join(cluster, options, Arc::new(Everybody(line))),
         }
     }
@@ -105,17 +108,40 @@ impl Seat {
     /// The next team. Cancel-safe.
     pub async fn next(&mut self) -> Result<Team, GroupError> {
         loop {
-            if let GroupEvent::Assigned { assignment, .. } = self.membership.next().await? {
-                return Ok(Team {
-                    me: self.worker.id.clone(),
-                    workers: decode(&assignment),
-                });
+            // A rebalance waits for every member to take its events.
+            let visit = async { self.visitor.as_mut()?.next().await.ok() };
+            let event = tokio::select! {
+                event = self.membership.next() => event?,
+                Some(_) = visit => continue,
+            };
+            if let GroupEvent::Assigned { assignment, .. } = event {
+                let (me, workers) = (self.worker.id.clone(), decode(&assignment));
+                self.refresh(&workers);
+                return Ok(Team { me, workers });
             }
+        }
+    }
+
+    /// A worker that keeps its seat gets its old assignment back without a rebalance (KIP-345), even if its abilities have changed.
+    /// So a second member joins until the team is current. It has no line, and so is no worker.
+    fn refresh(&mut self, workers: &[Member]) {
+        let own = decode(line(&self.worker).as_bytes());
+        if own.iter().all(|me| workers.contains(me)) {
+            self.visitor = None;
+        } else if self.visitor.is_none() {
+            let options = MemberOptions {
+                session_timeout: SESSION,
+                heartbeat: HEARTBEAT,
+                ..MemberOptions::new(&self.group)
+            };
+            let nobody = Arc::new(Everybody(Bytes::new()));
+            self.visitor = Some(Membership::join(&self.cluster, options, nobody));
         }
     }
 
     /// Leaves, so that others take over at once.
     pub async fn leave(&mut self) {
+        self.visitor = None;
         // If it fails, the others notice after the session.
         let _ = self.membership.leave().await;
     }

@@ -45,7 +45,7 @@ impl Nodes {
         command
     }
 
-    fn start(&self, at: usize) -> Node {
+    pub(crate) fn start(&self, at: usize) -> Node {
         let mut node = Node::spawn(self.command(at));
         node.listen();
         node

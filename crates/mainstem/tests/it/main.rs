@@ -18,6 +18,7 @@ mod completions;
 #[cfg(feature = "products")]
 mod connect;
 #[cfg(feature = "products")]
+mod costs;
 mod deletions;
 #[cfg(feature = "products")]
 mod demo;

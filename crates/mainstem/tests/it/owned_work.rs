@@ -136,6 +136,39 @@ fn a_view_needs_no_rights_but_those_that_its_creation_checks() {
     until("a window", || count(&secured, "ann_minutes") > 0);
 }
 
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_revoked_right_stops_only_one_view_of_a_large_group() {
+    let dir = tempfile::tempdir().unwrap();
+    let secured = scene(dir.path());
+    // With these names, the grants for the state topics alone exceed a login.
+    let names = Vec::from_iter((0..40).map(|at| format!("v{at:0199}")));
+    let view = |name| {
+        format!("CREATE MATERIALIZED VIEW {name} AS SELECT 'all' AS k, sum(n) AS n FROM orders;")
+    };
+    sql(
+        &secured,
+        "olga",
+        &names.iter().map(view).collect::<String>(),
+    );
+    let await_sum = |sum: u64, names: &[String]| {
+        let selects = names.iter().map(|name| format!("SELECT n FROM {name}"));
+        let query = Vec::from_iter(selects).join(" UNION ALL ");
+        let expected = format!("{sum}\n").repeat(names.len());
+        until("the sums", || admin_sql(&secured, &query) == expected);
+    };
+    await_sum(1, &names);
+
+    let right = format!("olga write {}", names[0]);
+    secured.must(&format!("acl deny {right}"));
+    succeeded(run(secured.admin("produce orders"), "{\"n\":2}\n"));
+    await_sum(3, &names[1..]);
+    until("the cause", || {
+        admin_sql(&secured, "SHOW JOBS").contains("its owner has lost a right")
+    });
+    await_sum(1, &names[..1]);
+}
+
 /// It is killed on drop.
 struct Worker(Child);
 

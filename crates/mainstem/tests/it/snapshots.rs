@@ -1,4 +1,6 @@
-//! A query reads one snapshot. The tests here write the commit points themselves.
+//! A query reads one snapshot. The tests here write the commit points themselves, and those in [`bank`] leave that to views.
+
+mod bank;
 
 use std::time::{Duration, Instant};
 

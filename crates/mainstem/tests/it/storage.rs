@@ -198,6 +198,9 @@ fn one_command_raises_the_feature_levels() {
         );
     }
     assert_eq!(node.must("cluster upgrade").out, "");
+    // The first definition brings the level of views.
+    crate::sql::check(&node, "CREATE SOURCE e (id INT)", &[]);
+    assert_eq!(node.must("cluster upgrade").out, "");
 }
 
 #[test]

@@ -76,3 +76,5 @@ pub(crate) const TEAM_WAIT: Duration = Duration::from_secs(15);
 /// If more jobs of a worker have new counters, it writes only some whole reports each second, in turn.
 pub(crate) const FEW_BUSY_JOBS: usize = 8;
 pub(crate) const REPORTS_PER_SECOND: usize = 4;
+/// Characters of the option `commit.group`.
+pub(crate) const COMMIT_GROUP_CHARS: usize = 64;

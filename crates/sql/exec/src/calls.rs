@@ -123,6 +123,10 @@ impl<'a> Calling<'a> {
 impl Body for Calling<'_> {
     type Error = BodyError;
 
+    fn output(&self) -> Option<mainstem_protocol::Str> {
+        self.view.output()
+    }
+
     fn timing(&self) -> Timing {
         self.view.timing()
     }

@@ -391,6 +391,10 @@ fn arrow(columns: &[Column]) -> SchemaRef {
 impl Body for ViewBody {
     type Error = BodyError;
 
+    fn output(&self) -> Option<Str> {
+        self.tap.is_none().then(|| self.topic.clone())
+    }
+
     fn timing(&self) -> Timing {
         let timed = self.pipeline.timed();
         Timing {

@@ -93,6 +93,7 @@ impl Ledger {
         log: &mut impl Log,
         status: &Status,
     ) -> Result<(), JobError> {
+        self.write_snapshot_if_due(log).await?;
         let Some(space) = status.space() else {
             return Ok(());
         };

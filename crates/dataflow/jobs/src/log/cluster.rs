@@ -13,7 +13,7 @@ use mainstem_client::{
 use mainstem_protocol::{ErrorCode, Str};
 use tokio::sync::watch;
 
-use super::{Log, LogError, Offsets, Place, Topic};
+use super::{Fork, Log, LogError, Offsets, Place, Topic};
 use crate::limits::{
     ALL_OFFSETS_AGE, FEW_PARTITIONS, FIND_TIME, IDLE_FETCH, LOOK, NODE_REST, RECORD_BYTES_MAX,
     REST, TRANSACTION_TIME,
@@ -110,6 +110,16 @@ pub async fn grow_topic(
     }
 }
 
+fn new_consumer(cluster: &Cluster) -> Consumer {
+    let options = ConsumerOptions {
+        isolation: Isolation::ReadCommitted,
+        idle_wait: Some(IDLE_FETCH),
+        checks_epochs: true,
+        ..ConsumerOptions::default()
+    };
+    Consumer::new(cluster, options)
+}
+
 /// Names the first of several topics in an error.
 fn some_of(topics: &[&str]) -> Str {
     Str::from(match topics {
@@ -133,6 +143,10 @@ fn check_id(topic: &Str, known: &Str, found: &Str) -> Result<(), LogError> {
 #[derive(Debug)]
 pub struct ClusterLog {
     connections: SharedConnections,
+    /// Gets new connections whenever the job needs further grants.
+    renewed: Option<watch::Receiver<SharedConnections>>,
+    /// With the process's own login.
+    own: SharedConnections,
     points: Points,
     /// See [`TopicWatch::changes`].
     changes: Option<watch::Receiver<()>>,
@@ -149,18 +163,30 @@ pub struct ClusterLog {
 impl ClusterLog {
     /// A log with connections of its own.
     pub fn new(options: ClusterOptions) -> Self {
-        let connections = SharedConnections::new(options);
-        let points = Points::new(connections.clone());
-        Self::sharing(connections, points, &TopicWatch::default())
+        let own = SharedConnections::new(ClusterOptions {
+            on_behalf_of: None,
+            ..options.clone()
+        });
+        let connections = match options.on_behalf_of {
+            Some(_) => SharedConnections::new(options),
+            None => own.clone(),
+        };
+        Self::sharing(
+            connections,
+            (own.clone(), Points::new(own)),
+            &TopicWatch::default(),
+        )
     }
 
     pub(crate) fn sharing(
         connections: SharedConnections,
-        points: Points,
+        (own, points): (SharedConnections, Points),
         topics: &TopicWatch,
     ) -> Self {
         Self {
             connections,
+            renewed: None,
+            own,
             points,
             changes: topics.changes(),
             next_rest: LOOK,
@@ -170,9 +196,34 @@ impl ClusterLog {
         }
     }
 
+    pub(crate) fn follow(&mut self, renewed: watch::Receiver<SharedConnections>) {
+        self.renewed = Some(renewed);
+    }
+
+    /// Moves to the newest connections. The writer keeps its claim, and the reader needs no grant.
+    async fn renew(&mut self) -> Result<(), LogError> {
+        let Some(renewed) = self
+            .renewed
+            .as_mut()
+            .filter(|it| it.has_changed().unwrap_or(false))
+        else {
+            return Ok(());
+        };
+        self.connections = renewed.borrow_and_update().clone();
+        if let Some(claimed) = &mut self.claimed {
+            claimed.cluster.wait_for_quota().await;
+            claimed.cluster = self.connections.connect().await?;
+            if let Some(writer) = &mut claimed.writer {
+                writer.move_to(&claimed.cluster).await?;
+            }
+        }
+        Ok(())
+    }
+
     /// Without a transactional id, it can only read.
-    pub(crate) async fn connect(&mut self, id: Option<&Str>) -> Result<(), LogError> {
+    async fn open(&mut self, id: Option<&Str>) -> Result<(), LogError> {
         self.claimed = None;
+        self.renew().await?;
         self.ids.clear();
         let cluster = self.connections.connect().await?;
         let options = WriterOptions {
@@ -187,14 +238,8 @@ impl ClusterLog {
             Some(id) => Some(TransactionalWriter::claim(&cluster, id, options).await?),
             None => None,
         };
-        let options = ConsumerOptions {
-            isolation: Isolation::ReadCommitted,
-            idle_wait: Some(IDLE_FETCH),
-            checks_epochs: true,
-            ..ConsumerOptions::default()
-        };
         self.claimed = Some(Claimed {
-            consumer: Consumer::new(&cluster, options),
+            consumer: new_consumer(&cluster),
             cluster,
             writer,
             written: BTreeMap::new(),
@@ -219,6 +264,16 @@ impl ClusterLog {
     }
 }
 
+impl Fork for ClusterLog {
+    fn fork(&self) -> Self {
+        let own = (self.own.clone(), self.points.clone());
+        Self {
+            changes: self.changes.clone(),
+            ..Self::sharing(self.connections.clone(), own, &TopicWatch::default())
+        }
+    }
+}
+
 impl Log for ClusterLog {
     fn now(&self) -> i64 {
         mainstem_client::when::now_ms()
@@ -229,7 +284,16 @@ impl Log for ClusterLog {
     }
 
     async fn claim(&mut self, id: &Str) -> Result<(), LogError> {
-        self.connect(Some(id)).await
+        self.open(Some(id)).await
+    }
+
+    async fn connect(&mut self) -> Result<(), LogError> {
+        self.open(None).await
+    }
+
+    /// Only the job itself can write its state topic, which names the id. So it needs no right of its owner.
+    async fn fence(&mut self, id: &Str) -> Result<(), LogError> {
+        Ok(self.own.connect().await?.fence_producer(id).await?)
     }
 
     async fn topics(&mut self) -> Result<Vec<Str>, LogError> {
@@ -239,6 +303,7 @@ impl Log for ClusterLog {
     }
 
     async fn find_all(&mut self, topics: &[Str]) -> Result<BTreeMap<Str, Topic>, LogError> {
+        self.renew().await?;
         let cluster = &self.claimed().cluster;
         let (mut all, mut places) = (BTreeMap::new(), Vec::new());
         for found in cluster.find_lineages(topics).await? {
@@ -368,8 +433,16 @@ impl Log for ClusterLog {
             .map(|(name, topic)| (name.clone(), topic.id.clone()))
             .collect();
         let Claimed {
-            consumer, joined, ..
+            cluster,
+            consumer,
+            joined,
+            ..
         } = self.claimed();
+        if topics.is_empty()
+            && !(consumer.positions().is_empty() && consumer.gaps().is_empty() && joined.is_empty())
+        {
+            (*consumer, *joined) = (new_consumer(cluster), BTreeMap::new());
+        }
         let old: Vec<Place> = consumer.positions().keys().cloned().collect();
         for place in old.iter().filter(|place| !positions.contains_key(place)) {
             consumer.unassign(&place.0, place.1);
@@ -392,7 +465,12 @@ impl Log for ClusterLog {
     }
 
     async fn poll(&mut self, wait: Duration) -> Result<Vec<Record>, LogError> {
-        Ok(self.claimed().consumer.poll(wait).await?)
+        // Tokio would round a wait of zero up to its next millisecond.
+        tokio::select! {
+            biased;
+            records = self.claimed().consumer.poll(if wait.is_zero() { LOOK } else { wait }) => Ok(records?),
+            () = std::future::ready(()), if wait.is_zero() => Ok(Vec::new()),
+        }
     }
 
     async fn rest(&mut self) -> Result<Vec<Record>, LogError> {
@@ -431,11 +509,23 @@ impl Log for ClusterLog {
         self.claimed().cluster.wait_for_quota().await;
     }
 
+    fn forget(&mut self, topics: &[Str]) {
+        for topic in topics {
+            self.claimed().written.remove(topic);
+        }
+    }
+
+    fn throttle_time(&self) -> Duration {
+        let claimed = self.claimed.as_ref();
+        claimed.map_or(Duration::ZERO, |it| it.cluster.throttle_time())
+    }
+
     async fn commit_at<'a>(
         &mut self,
         records: impl Iterator<Item = NewRecord<'a>>,
         expected: &Offsets,
     ) -> Result<Offsets, LogError> {
+        self.renew().await?;
         self.wait_for_quota().await;
         let claimed = self.claimed.as_mut().expect(CLAIMED);
         if let Err(error) = claimed.write(records, &self.ids).await {

@@ -1,6 +1,6 @@
 //! Why the log can't be read or written.
 
-use mainstem_client::{ClientError, ReadError, TransactionError};
+use mainstem_client::{ClientError, ReadError, SendError, TransactionError};
 use mainstem_protocol::{ErrorCode, Str};
 
 use super::Offsets;
@@ -22,6 +22,11 @@ pub enum LogError {
     /// The records of a transaction didn't get the offsets that its writer has counted on.
     #[error("somebody else has written to topic {topic}")]
     Moved { topic: Str },
+    /// A topic of another view has failed the transaction of the group.
+    #[error("another view of its group has failed: {0}")]
+    Sibling(Box<Self>),
+    #[error("the driver of its group has ended")]
+    Closed,
     #[error(transparent)]
     Read(#[from] ReadError),
     #[error(transparent)]
@@ -62,6 +67,24 @@ impl LogError {
         }
     }
 
+    /// The topic that has caused the error, if it names one.
+    pub(crate) fn topic(&self) -> Option<&str> {
+        match self {
+            Self::Missing { topic }
+            | Self::Replaced { topic }
+            | Self::Moved { topic }
+            | Self::NoOutput { topic }
+            | Self::Read(ReadError::OutOfRange { topic, .. } | ReadError::Damaged { topic, .. }) => {
+                Some(topic)
+            }
+            Self::Read(ReadError::Request(error))
+            | Self::Write(TransactionError::Request(error))
+            | Self::Request(error) => refused_topic(error),
+            Self::Write(TransactionError::Send(error)) => unsent_topic(error),
+            _ => None,
+        }
+    }
+
     /// True if the cluster refused a request for lack of a permission.
     pub fn is_denied(&self) -> bool {
         match self {
@@ -83,8 +106,9 @@ impl LogError {
             | Self::NoOffsets { .. }
             | Self::Replaced { .. }
             | Self::Moved { .. }
+            | Self::Sibling(_)
             | Self::Planned { .. } => true,
-            Self::NoOutput { .. } | Self::Stuck { .. } => false,
+            Self::NoOutput { .. } | Self::Stuck { .. } | Self::Closed => false,
             // The next start finds out which records are gone.
             Self::Read(ReadError::OutOfRange { .. }) => true,
             Self::Read(error) => error.is_retriable(),
@@ -96,6 +120,26 @@ impl LogError {
             Self::Request(error) => error.is_retriable(),
         }
     }
+}
+
+fn unsent_topic(error: &SendError) -> Option<&str> {
+    match error {
+        SendError::Rejected { topic, .. }
+        | SendError::Expired { topic, .. }
+        | SendError::Unwritable { topic, .. } => Some(topic),
+        SendError::Stopped(cause) | SendError::InDoubt(cause) => unsent_topic(cause),
+        SendError::Request(error) => refused_topic(error),
+        SendError::Discarded | SendError::Ended => None,
+    }
+}
+
+/// A refusal is about `topic orders`, about `orders-3`, or about something else.
+fn refused_topic(error: &ClientError) -> Option<&str> {
+    let ClientError::Refused { what, .. } = error else {
+        return None;
+    };
+    what.strip_prefix("topic ")
+        .or_else(|| Some(what.rsplit_once('-')?.0))
 }
 
 /// Most refusals concern the transaction, and the next one may be committed. These concern the records.

@@ -68,6 +68,12 @@ pub trait Log {
     /// until the next `assign`.
     fn claim(&mut self, id: &Str) -> impl Future<Output = Result<(), LogError>>;
 
+    /// Like [`Self::claim`], for a caller that only reads.
+    fn connect(&mut self) -> impl Future<Output = Result<(), LogError>>;
+
+    /// Fences whoever has another transactional id, and ends their transaction.
+    fn fence(&mut self, id: &Str) -> impl Future<Output = Result<(), LogError>>;
+
     /// The names of all topics, except the cluster's own.
     fn topics(&mut self) -> impl Future<Output = Result<Vec<Str>, LogError>>;
 
@@ -130,7 +136,8 @@ pub trait Log {
         async { Ok(Epochs::new()) }
     }
 
-    /// Reads these topics at these positions, and nothing else. `topics` contains every topic of `positions`.
+    /// Reads these topics at these positions, and nothing else. `topics` contains every topic of `positions`. Without topics, the reader's
+    /// connections are closed.
     fn assign(&mut self, topics: &BTreeMap<Str, Topic>, positions: &BTreeMap<Place, i64>);
 
     /// Holds back the records of an assigned partition, or ends that. What was fetched is kept.
@@ -154,6 +161,11 @@ pub trait Log {
     /// Waits until the job's quota allows the next commit.
     fn wait_for_quota(&mut self) -> impl Future<Output = ()>;
 
+    /// How long that would take.
+    fn throttle_time(&self) -> Duration {
+        Duration::ZERO
+    }
+
     /// Writes records in one transaction. Fails if a topic that is read was replaced by another with the same name.
     ///
     /// After an error, the records may be committed or not. After a topic has refused one, a commit without records aborts them all.
@@ -171,6 +183,9 @@ pub trait Log {
         records: impl Iterator<Item = NewRecord<'a>>,
         expected: &Offsets,
     ) -> impl Future<Output = Result<Offsets, LogError>>;
+
+    /// Lets later commits write these topics even if they were replaced.
+    fn forget(&mut self, _topics: &[Str]) {}
 
     /// The commit points of all writers, as far as they have arrived. They arrive only after the first [`Self::sync_points`].
     fn points(&self) -> watch::Receiver<PointIndex>;
@@ -197,4 +212,11 @@ pub trait Log {
         group: &Str,
         positions: &BTreeMap<Place, i64>,
     ) -> impl Future<Output = Result<(), LogError>>;
+}
+
+/// A log that can be opened a second time.
+pub trait Fork: Log + Sized {
+    /// The same log with the same rights, before any claim.
+    #[must_use]
+    fn fork(&self) -> Self;
 }

@@ -1,16 +1,19 @@
 //! A worker's client of the log in memory.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use mainstem_client::{NewRecord, NewTopic, ReadError, Record};
 use mainstem_protocol::Str;
+use mainstem_stdx::lock;
 use tokio::sync::watch;
 
+use super::alarm::pass;
 use super::faults::{Fate, Planner};
 use super::{Contents, Faults, MemoryLog};
 use crate::limits::STARTS_MAX;
-use crate::log::{Log, LogError, Offsets, Place, Topic};
+use crate::log::{Fork, Log, LogError, Offsets, Place, Topic};
 use crate::points::{Entry, PointIndex};
 
 /// How long a call takes.
@@ -23,7 +26,7 @@ const PIECE_MAX: u64 = 5;
 #[derive(Debug)]
 pub struct MemoryClient {
     log: MemoryLog,
-    planner: Planner,
+    planner: Arc<Mutex<Planner>>,
     /// The transactional id, and the number of the claim.
     claimed: Option<(Str, u64)>,
     /// Claims since the last commit.
@@ -38,7 +41,7 @@ impl MemoryClient {
     pub(super) fn new(log: MemoryLog, faults: Faults) -> Self {
         Self {
             log,
-            planner: Planner::new(faults),
+            planner: Arc::new(Mutex::new(Planner::new(faults))),
             claimed: None,
             starts: 0,
             ids: BTreeMap::new(),
@@ -50,7 +53,7 @@ impl MemoryClient {
 
     /// The number of calls so far.
     pub fn calls(&self) -> u64 {
-        self.planner.calls()
+        lock(&self.planner).calls()
     }
 
     /// Makes a call, unless it fails. `call` learns whether it should take effect.
@@ -58,8 +61,8 @@ impl MemoryClient {
         &mut self,
         call: impl FnOnce(&mut Self, &mut Contents) -> Result<T, LogError>,
     ) -> Result<T, LogError> {
-        let number = self.planner.calls();
-        let fate = self.planner.next();
+        let number = lock(&self.planner).calls();
+        let fate = lock(&self.planner).next();
         let log = self.log.clone();
         let mut contents = log.contents();
         contents.advance(CALL);
@@ -91,8 +94,9 @@ impl MemoryClient {
             }
         }
         let count = u64::try_from(waiting.len()).unwrap_or(0);
-        let (next, max) = match self.planner.is_shuffled() {
-            true => (self.planner.below(count), 1 + self.planner.below(PIECE_MAX)),
+        let mut planner = lock(&self.planner);
+        let (next, max) = match planner.is_shuffled() {
+            true => (planner.below(count), 1 + planner.below(PIECE_MAX)),
             false => (0, u64::MAX),
         };
         let next = usize::try_from(next).unwrap_or(0);
@@ -125,18 +129,14 @@ fn check(contents: &Contents, ids: &BTreeMap<Str, Str>, topic: &Str) -> Result<(
     }
 }
 
-/// Lets other futures of the same thread run.
-async fn pass() {
-    let mut has_passed = false;
-    std::future::poll_fn(|context| {
-        if has_passed {
-            return std::task::Poll::Ready(());
+impl Fork for MemoryClient {
+    /// Both count their calls together.
+    fn fork(&self) -> Self {
+        Self {
+            planner: self.planner.clone(),
+            ..Self::new(self.log.clone(), Faults::None)
         }
-        has_passed = true;
-        context.waker().wake_by_ref();
-        std::task::Poll::Pending
-    })
-    .await;
+    }
 }
 
 impl Log for MemoryClient {
@@ -145,8 +145,7 @@ impl Log for MemoryClient {
     }
 
     async fn sleep(&mut self, time: Duration) {
-        pass().await;
-        self.log.contents().advance(time);
+        self.log.wait(time, false).await;
     }
 
     async fn wait_for_quota(&mut self) {
@@ -156,10 +155,7 @@ impl Log for MemoryClient {
     }
 
     async fn claim(&mut self, id: &Str) -> Result<(), LogError> {
-        self.positions.clear();
-        self.gaps.clear();
-        self.paused.clear();
-        self.claimed = None;
+        self.connect().await?;
         self.starts += 1;
         if self.starts > STARTS_MAX {
             let starts = self.starts;
@@ -169,6 +165,19 @@ impl Log for MemoryClient {
             let claims = contents.claims.entry(id.clone()).or_default();
             *claims += 1;
             client.claimed = Some((id.clone(), *claims));
+            Ok(())
+        })
+    }
+
+    async fn connect(&mut self) -> Result<(), LogError> {
+        self.assign(&BTreeMap::new(), &Offsets::new());
+        self.claimed = None;
+        Ok(())
+    }
+
+    async fn fence(&mut self, id: &Str) -> Result<(), LogError> {
+        self.call(|_, contents| {
+            *contents.claims.entry(id.clone()).or_default() += 1;
             Ok(())
         })
     }
@@ -232,6 +241,8 @@ impl Log for MemoryClient {
             .map(|(name, topic)| (name.clone(), topic.id.clone()))
             .collect();
         self.positions.clone_from(positions);
+        self.paused.retain(|place| positions.contains_key(place));
+        self.gaps.retain(|place, _| topics.contains_key(&place.0));
     }
 
     fn set_paused(&mut self, place: &Place, is_paused: bool) {
@@ -245,7 +256,7 @@ impl Log for MemoryClient {
         pass().await;
         let found = self.call(Self::read)?;
         if found.is_none() {
-            self.log.contents().advance(wait);
+            self.log.wait(wait, true).await;
         }
         Ok(found.unwrap_or_default())
     }
@@ -264,9 +275,9 @@ impl Log for MemoryClient {
         expected: &Offsets,
     ) -> Result<Offsets, LogError> {
         let failure = LogError::Planned {
-            call: self.planner.calls(),
+            call: lock(&self.planner).calls(),
         };
-        let fate = self.planner.next();
+        let fate = lock(&self.planner).next();
         let log = self.log.clone();
         let mut contents = log.contents();
         contents.advance(CALL);
@@ -298,6 +309,7 @@ impl Log for MemoryClient {
                 partition.push(None); // the marker
             }
         }
+        contents.transactions += 1;
         checked?;
         match fate {
             Fate::Works => {

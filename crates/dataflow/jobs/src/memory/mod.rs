@@ -1,8 +1,9 @@
 //! A log in memory, for tests of jobs and for dry runs. It needs no Tokio runtime.
 //!
 //! Its transactions become visible at once. As in a real log, their markers take offsets, and so do aborted records. So a position can be
-//! after the last visible record. Time passes only when somebody waits or calls.
+//! after the last visible record. Time passes only when somebody calls, or when all clients wait.
 
+mod alarm;
 mod client;
 mod faults;
 mod partition;
@@ -37,6 +38,13 @@ struct StoredTopic {
 #[derive(Debug)]
 struct Contents {
     now: i64,
+    /// The same without [`MemoryLog::rewind`].
+    elapsed: i64,
+    /// When the waits of clients end, by that clock.
+    alarms: Vec<i64>,
+    /// Counts the records of all topics.
+    appended: u64,
+    transactions: u64,
     topics: BTreeMap<Str, StoredTopic>,
     /// Counts the topics that were created.
     ids: u64,
@@ -57,6 +65,10 @@ impl Default for MemoryLog {
     fn default() -> Self {
         let contents = Contents {
             now: BEGIN,
+            elapsed: 0,
+            alarms: Vec::new(),
+            appended: 0,
+            transactions: 0,
             topics: BTreeMap::new(),
             ids: 0,
             claims: BTreeMap::new(),
@@ -93,13 +105,23 @@ impl MemoryLog {
     /// Writes a record without a transaction. The hash of its key chooses the partition. Panics if the topic doesn't exist.
     pub fn write(&self, topic: &str, key: Option<&[u8]>, value: Option<&[u8]>) {
         let topic = Str::from(topic);
-        let mut contents = self.contents();
-        let record = NewRecord {
-            timestamp: contents.now,
+        let timestamp = self.contents().now;
+        self.append(&NewRecord {
+            timestamp,
             ..NewRecord::new(&topic, key, value)
-        };
-        let place = contents.place(&record).expect("the topic exists");
-        contents.append(place, &record, true);
+        });
+    }
+
+    /// The same for any record.
+    pub fn append(&self, record: &NewRecord<'_>) {
+        let mut contents = self.contents();
+        let place = contents.place(record).expect("the topic exists");
+        contents.append(place, record, true);
+    }
+
+    /// How many transactions have ended.
+    pub fn transactions(&self) -> u64 {
+        self.contents().transactions
     }
 
     /// The visible records of a topic, by partition and offset.
@@ -157,7 +179,8 @@ impl MemoryLog {
 
 impl Contents {
     fn advance(&mut self, time: Duration) {
-        self.now += i64::try_from(time.as_millis()).unwrap_or(0);
+        let time = i64::try_from(time.as_millis()).unwrap_or(0);
+        (self.now, self.elapsed) = (self.now + time, self.elapsed + time);
     }
 
     fn create(&mut self, topic: &Str, partitions: usize) {
@@ -193,6 +216,7 @@ impl Contents {
 
     /// Appends a record. It takes an offset also if it isn't visible.
     fn append(&mut self, place: Place, record: &NewRecord<'_>, is_visible: bool) {
+        self.appended += 1;
         let Some(partition) = self.partition(&place) else {
             return;
         };

@@ -11,7 +11,7 @@ use mainstem_protocol::Str;
 
 use super::{PointIndex, Track, Version};
 use crate::clock::ms;
-use crate::limits::{COMMON_POINT_WAIT, PARTIAL_WAIT, POINT_WAIT, QUIET_WAIT};
+use crate::limits::{CHECKPOINT_EPOCHS, COMMON_POINT_WAIT, PARTIAL_WAIT, POINT_WAIT, QUIET_WAIT};
 use crate::log::{Log, LogError, Offsets, Place, Topic};
 
 /// Where a reader may stop.
@@ -29,6 +29,10 @@ pub struct Gate {
     /// The gaps that the limits allow for.
     gaps: Offsets,
     has_synced: bool,
+    /// True if it stops at the checkpoints of each writer.
+    has_checkpoints: bool,
+    /// True if it has stopped at one although the reader is further.
+    is_at_checkpoint: bool,
 }
 
 /// How the topics of one writer stand.
@@ -61,6 +65,8 @@ enum Choice {
     Cut {
         ends: Offsets,
         is_exact: bool,
+        /// True if a later cut was possible.
+        is_checkpoint: bool,
     },
     /// Nothing was read since the cut.
     Nothing,
@@ -69,16 +75,25 @@ enum Choice {
     /// The topics have no new epoch in common.
     Apart,
     /// Some records are after the last point of their topic.
-    Uncovered {
-        serial: u64,
-    },
+    Uncovered { serial: u64 },
     /// The writer is in the middle of an epoch.
-    Partial {
-        published_at: i64,
-    },
+    Partial { published_at: i64 },
 }
 
 impl Gate {
+    /// A gate that also stops at every [`CHECKPOINT_EPOCHS`]th epoch of a writer. So its readers have cuts in common, which a query needs.
+    pub(crate) fn with_checkpoints() -> Self {
+        Self {
+            has_checkpoints: true,
+            ..Self::default()
+        }
+    }
+
+    /// True if the next [`Self::advance`] moves on without further records.
+    pub(crate) fn has_more(&self) -> bool {
+        self.is_at_checkpoint
+    }
+
     /// Makes the next cut include the records before this offset. Call it for each partition before it is read.
     pub fn require(&mut self, place: &Place, offset: i64) {
         if self.limits.get(place) < Some(&offset) {
@@ -130,6 +145,7 @@ impl Gate {
     ) -> Result<(), LogError> {
         let writers = self.find_writers(log, topics).await?;
         self.allow_for_gaps(log, topics).await?;
+        self.is_at_checkpoint = false;
         for topic in topics.values() {
             if !self.gated.contains(&topic.name) {
                 self.follow(log.positions(), topic);
@@ -230,7 +246,12 @@ impl Gate {
             choice = self.choose(log, (writer, topics), wait, is_full);
         }
         match choice {
-            Choice::Cut { ends, is_exact } => {
+            Choice::Cut {
+                ends,
+                is_exact,
+                is_checkpoint,
+            } => {
+                self.is_at_checkpoint |= is_checkpoint;
                 self.limits.extend(ends);
                 for topic in topics {
                     self.unsettled.remove(&topic.name);
@@ -296,36 +317,16 @@ impl Gate {
         if is_settled && !topics.iter().any(|it| self.is_ahead(read, it)) {
             return Choice::Nothing;
         }
-        let ends_of = |versions: Vec<&Version>| {
-            let all = versions.iter().zip(topics);
-            let ends = Offsets::from_iter(all.flat_map(|(it, topic)| it.ends_of(topic)));
-            (ends, versions.iter().all(|it| it.is_exact))
+        // The next look finds the new partitions, which may have a part of a transaction.
+        let has_more = |(track, topic): (&&Track, &&Topic)| {
+            track.newest().is_some_and(|it| it.ends.len() > topic.partitions.len())
         };
-        let is_usable = |(ends, _): &(Offsets, bool)| {
-            ends.iter()
-                .all(|(place, end)| Some(end) >= self.limits.get(place))
-        };
-        let foreign = wait
-            .foreign
-            .clone()
-            .map(|ends| (ends, true))
-            .filter(is_usable);
-        let cuts = PointIndex::common(&tracks)
-            .map(ends_of)
-            .take_while(is_usable);
-        let mut next = None;
-        for (ends, is_exact) in foreign.into_iter().chain(cuts) {
-            if is_settled
-                && ends
-                    .iter()
-                    .all(|(place, end)| Some(end) == self.limits.get(place))
-            {
-                continue;
-            }
-            if ends.iter().all(|(place, end)| Some(end) <= read.get(place)) {
-                return Choice::Cut { ends, is_exact };
-            }
-            next = Some(Choice::Cut { ends, is_exact });
+        if self.has_checkpoints && tracks.iter().zip(topics).any(has_more) {
+            return Choice::Ahead;
+        }
+        let (reached, next) = self.find_cuts(read, (&tracks, topics), wait, is_settled);
+        if let Some(reached) = reached {
+            return reached;
         }
         let is_uncovered = |(track, topic): (&&Track, &&Topic)| {
             let is_after = |(place, end)| read.get(&place) > Some(&end);
@@ -343,6 +344,61 @@ impl Gate {
             (Some(_), _) => Choice::Ahead,
             (None, None) => Choice::Apart,
         }
+    }
+
+    /// The cut to take among those that were read, and the first one that wasn't.
+    fn find_cuts(
+        &self,
+        read: &Offsets,
+        (tracks, topics): (&[&Track], &[&Topic]),
+        wait: &Wait,
+        is_settled: bool,
+    ) -> (Option<Choice>, Option<Choice>) {
+        let cut_of = |versions: Vec<&Version>| {
+            let all = versions.iter().zip(topics);
+            let ends = Offsets::from_iter(all.flat_map(|(it, topic)| it.ends_of(topic)));
+            let since = versions.iter().map(|it| it.since).max().unwrap_or(0);
+            (ends, versions.iter().all(|it| it.is_exact), since)
+        };
+        let is_usable = |(ends, ..): &(Offsets, bool, u64)| {
+            ends.iter()
+                .all(|(place, end)| Some(end) >= self.limits.get(place))
+        };
+        let foreign = wait
+            .foreign
+            .clone()
+            .map(|ends| (ends, true, 0))
+            .filter(is_usable);
+        let cuts = PointIndex::common(tracks).map(cut_of).take_while(is_usable);
+        let (mut reached, mut next, mut checkpoint) = (None, None, 0);
+        for (ends, is_exact, since) in foreign.into_iter().chain(cuts) {
+            let is_old = is_settled
+                && ends
+                    .iter()
+                    .all(|(place, end)| Some(end) == self.limits.get(place));
+            let is_read = ends.iter().all(|(place, end)| Some(end) <= read.get(place));
+            let is_checkpoint = reached.is_some();
+            let cut = Some(Choice::Cut {
+                ends,
+                is_exact,
+                is_checkpoint,
+            });
+            match (is_read, is_checkpoint) {
+                (true, true) if since <= checkpoint => {
+                    return (if is_old { reached } else { cut }, next);
+                }
+                _ if is_old => {}
+                (false, _) => next = cut,
+                (true, true) => {}
+                (true, false) => {
+                    (reached, checkpoint) = (cut, since - since % CHECKPOINT_EPOCHS);
+                    if !self.has_checkpoints || since == checkpoint {
+                        break;
+                    }
+                }
+            }
+        }
+        (reached, next)
     }
 }
 

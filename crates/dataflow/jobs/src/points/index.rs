@@ -31,6 +31,10 @@ impl Track {
     }
 
     fn add(&mut self, run: i64, new: Version) {
+        // The log has lost records, so the older ends would now split other transactions.
+        if self.newest().is_some_and(|last| last.ends.iter().zip(&new.ends).any(|(last, new)| last > new)) {
+            self.versions.clear();
+        }
         self.versions
             .pop_back_if(|(own, last)| *own == run && last.since >= new.since);
         if let Some((_, last)) = self.versions.back_mut().filter(|(own, _)| *own == run) {

@@ -47,7 +47,7 @@ struct Start<'a, S> {
     sink: S,
 }
 
-impl<S: Sink> Work for Start<'_, S> {
+impl<L: Log, S: Sink> Work<L> for Start<'_, S> {
     const HAS_STATE: bool = false;
 
     async fn claim(
@@ -83,7 +83,7 @@ impl<S: Sink> Work for Start<'_, S> {
 
     async fn run(
         &mut self,
-        log: &mut impl Log,
+        log: &mut L,
         session: &mut Session<'_>,
         intake: Intake<'_>,
     ) -> Result<(), JobError> {

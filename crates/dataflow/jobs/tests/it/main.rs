@@ -6,6 +6,7 @@ mod control;
 mod crashes;
 mod cuts;
 mod disk;
+mod groups;
 mod held;
 mod inputs;
 mod large;

@@ -41,6 +41,16 @@ impl Others {
 
 /// Kills the shell's nodes, and starts three. `recorded` has the ports of a cluster whose directories are there already.
 pub(super) fn start(shell: &mut Shell, options: &str, recorded: &[Ports]) {
+    drop(start_first(shell, options, recorded, FOLDERS.len()));
+}
+
+/// The same, but only so many of the three start. Returns what starts another.
+pub(super) fn start_first(
+    shell: &mut Shell,
+    options: &str,
+    recorded: &[Ports],
+    count: usize,
+) -> impl Fn(&Shell, usize) -> Node + use<> {
     shell.kill();
     let mut others = Others::default();
     let ports = FOLDERS.map(|_| Ports {
@@ -60,12 +70,15 @@ pub(super) fn start(shell: &mut Shell, options: &str, recorded: &[Ports]) {
         list.join(","),
         shell.dir.path().join("key").display()
     );
-    others.nodes = together(|at| {
+    let start = move |shell: &Shell, at: usize| {
         let options = format!("{options} --cluster-listen {}", list[at]);
         shell.spawn(FOLDERS[at], ports[at].kafka, &options)
-    });
+    };
+    let nodes = together(|at| (at < count).then(|| start(shell, at)));
+    others.nodes = nodes.into_iter().flatten().collect();
     shell.node = Some(others.nodes.remove(0));
     shell.others = others;
+    start
 }
 
 /// Replaces the ports in a member's directory. Voters find each other by their stored addresses, and a test can't count on any fixed port.

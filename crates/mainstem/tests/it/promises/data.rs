@@ -3,6 +3,8 @@
 use std::fs::File;
 
 use bytes::BytesMut;
+use mainstem_client::{Cluster, ClusterOptions};
+use mainstem_jobs::team::{Member, Seat, WORKERS};
 use mainstem_protocol::ErrorCode;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
@@ -60,8 +62,8 @@ pub(super) fn unpack(archive: &str) -> Shell {
     shell
 }
 
-fn check(archive: &str, grows: bool) {
-    let mut shell = unpack(archive);
+/// The options of an archive's nodes, their recorded ports, and its steps.
+fn read_steps(shell: &Shell) -> (String, Vec<Ports>, Vec<Step>) {
     let steps = std::fs::read(shell.dir.path().join("steps.json")).unwrap();
     let Steps {
         options,
@@ -71,24 +73,34 @@ fn check(archive: &str, grows: bool) {
     } = serde_json::from_slice(&steps).unwrap();
     let (options, flags) = (options.join(" -o "), flags.join(" "));
     let options = format!("--data-dir data -o {options} {flags}");
+    (options, ports, steps)
+}
+
+fn check(archive: &str, grows: bool) {
+    let mut shell = unpack(archive);
+    let (options, ports, steps) = read_steps(&shell);
     if grows || !ports.is_empty() {
         cluster::start(&mut shell, &options, &ports);
     } else {
         shell.start(&options);
     }
-    for step in &steps {
+    perform_all(&mut shell, archive, &steps);
+    if grows {
+        let copied = shell.run("mainstem cluster may-stop 1 --wait=90s", "");
+        assert_eq!(copied.code, Some(0), "{archive}: {copied:?}");
+    }
+}
+
+fn perform_all(shell: &mut Shell, archive: &str, steps: &[Step]) {
+    for step in steps {
         let what = format!("{archive}: {:?} {:.200}", step.action, step.input);
-        let lines = perform(&mut shell, step);
+        let lines = perform(shell, step);
         for (line, expected) in lines.iter().zip(&step.rows) {
             let mut found: Map<String, Value> = serde_json::from_str(line).unwrap();
             found.retain(|key, _| expected.contains_key(key));
             assert_eq!(&found, expected, "{what}\n{line}");
         }
         assert_eq!(lines.len(), step.rows.len(), "{what}\n{lines:?}");
-    }
-    if grows {
-        let copied = shell.run("mainstem cluster may-stop 1 --wait=90s", "");
-        assert_eq!(copied.code, Some(0), "{archive}: {copied:?}");
     }
 }
 
@@ -189,4 +201,106 @@ fn the_data_of_every_release_grows_into_a_cluster() {
     archives()
         .filter(|archive| !left_out.iter().any(|name| archive.ends_with(name)))
         .for_each(|archive| check(archive, true));
+}
+
+const RAISED: &str = "mainstem.view.groups\t0\t1";
+
+/// Runs `cluster upgrade`, first as a dry run. It must fail with these words, or else raise the level of views.
+#[track_caller]
+fn upgrade(shell: &Shell, refusal: Option<&str>) {
+    for line in [
+        "mainstem cluster upgrade --dry-run",
+        "mainstem cluster upgrade",
+    ] {
+        let done = shell.run(line, "");
+        let is_expected = match refusal {
+            Some(words) => done.code == Some(1) && done.err.contains(words),
+            None => done.code == Some(0) && done.lines().contains(&RAISED),
+        };
+        assert!(is_expected, "{line}: {done:?}");
+    }
+    let is_due = shell
+        .run("mainstem cluster", "")
+        .err
+        .contains("cluster upgrade");
+    assert_eq!(is_due, refusal.is_some());
+}
+
+/// True if a view has stored its progress in version 3, which names its group.
+fn has_grouped_progress(shell: &Shell) -> bool {
+    let read = "for topic in $(ls data | sed -n 's/^\\(mainstem.*state\\)-0$/\\1/p'); do mainstem consume $topic --from-beginning --until-end --json; done";
+    let records = shell.run(read, "").out;
+    assert!(records.contains(r#"progress","value":"1 "#), "{records}");
+    records.contains(r#"progress","value":"3 "#)
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn the_views_of_release_4_continue_before_and_after_the_upgrade() {
+    for archive in ["4/jobs.zip", "4/views.zip"] {
+        let mut shell = unpack(archive);
+        let (options, _, steps) = read_steps(&shell);
+        let (before, after) = steps.split_at(steps.len() / 3);
+        shell.start(&options);
+        perform_all(&mut shell, archive, before);
+        assert!(!has_grouped_progress(&shell), "{archive}");
+        until("the node's worker", || {
+            shell.run("mainstem cluster upgrade --dry-run", "").code == Some(0)
+        });
+        upgrade(&shell, None);
+        perform_all(&mut shell, archive, after);
+        until("a group", || has_grouped_progress(&shell));
+    }
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn the_upgrade_waits_for_every_node_and_worker_of_release_4() {
+    let mut shell = unpack("4/cluster.zip");
+    let (options, ports, _) = read_steps(&shell);
+    let start = cluster::start_first(&mut shell, &options, &ports, 2);
+    until("the definitions", || {
+        shell.run("mainstem sql", "SHOW TABLES").code == Some(0)
+    });
+    upgrade(
+        &shell,
+        Some("a node was last started with a release before 0.5"),
+    );
+    let _third = start(&shell, 2);
+
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let mut seat = runtime.block_on(async {
+        let options = ClusterOptions {
+            bootstrap: shell.node.as_ref().unwrap().address.clone(),
+            ..ClusterOptions::default()
+        };
+        let old = Member {
+            id: "old".to_owned(),
+            name: "veteran".to_owned(),
+            abilities: r#"{"files":"Anywhere","helps_out":true}"#.to_owned(),
+        };
+        let mut seat = Seat::take(
+            &Cluster::connect(options).await.unwrap(),
+            WORKERS,
+            &old,
+            false,
+        );
+        seat.next().await.unwrap();
+        seat
+    });
+    std::thread::scope(|scope| {
+        let (done, is_done) = tokio::sync::oneshot::channel::<()>();
+        scope.spawn(|| {
+            runtime.block_on(async {
+                tokio::select! {
+                    () = async { while seat.next().await.is_ok() {} } => {}
+                    _ = is_done => {}
+                }
+                seat.leave().await;
+            });
+        });
+        upgrade(&shell, Some("a release before 0.5: veteran"));
+        drop(done);
+    });
+    upgrade(&shell, None);
 }

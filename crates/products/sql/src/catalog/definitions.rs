@@ -3,6 +3,7 @@
 //! Every session and worker reads the same ones. Each definition has a number, and uses only definitions with lower numbers.
 //! A definition that this release can't read keeps its name, counts as a failed job, and is never changed.
 
+pub(crate) mod groups;
 mod index;
 pub(crate) mod level;
 pub(crate) mod next;
@@ -120,6 +121,9 @@ pub(crate) struct Definition {
     /// True for a view with the option `retention`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_retention: bool,
+    /// The option `commit.group` of a view.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) commit_group: Option<String>,
     /// The version that is about to replace it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) next: Option<Box<Next>>,
@@ -192,6 +196,7 @@ impl Definition {
             functions: BTreeMap::new(),
             calls_services: false,
             has_retention: false,
+            commit_group: None,
             next: None,
             trial: None,
             aside: None,

@@ -79,6 +79,7 @@ impl Draft<'_> {
             is_sorted: result.closed.is_some() && !is_on_flink,
             is_on_flink,
             has_retention: view.retention.is_some(),
+            commit_group: view.commit_group.clone(),
             has_late_topic: !body.timing().topics.is_empty(),
             views,
             functions,

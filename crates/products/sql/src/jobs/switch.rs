@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use mainstem_client::{Cluster, ClusterOptions, LogTable, when};
 use mainstem_exec::topics;
-use mainstem_jobs::{Job, Place, Status, grow_topic};
+use mainstem_jobs::{Job, Place, Status, fence_job, grow_topic};
 use mainstem_syntax::error::SqlError;
 
 use super::owners::Owners;
@@ -306,10 +306,7 @@ impl Switch {
         {
             tokio::time::sleep(GLANCE.0).await;
         }
-        Ok(self
-            .cluster
-            .fence_producer(&Job::new(job, &[]).id())
-            .await?)
+        Ok(fence_job(&self.cluster, &Job::new(job, &[])).await?)
     }
 
     /// Waits until the paused supervisor with this `run` has stopped its job on Flink.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use mainstem_client::{ClientError, Cluster, OffsetSpec};
 use mainstem_exec::topics::places;
 use mainstem_jobs::redrive::{self, Mailbox, Owner};
-use mainstem_jobs::{Job, Place};
+use mainstem_jobs::{Job, Place, fence_group_of};
 use mainstem_protocol::ErrorCode;
 use mainstem_syntax::error::SqlError;
 
@@ -45,6 +45,8 @@ pub(crate) async fn delete_offsets(cluster: &Cluster, job: &Job) -> Result<(), C
 /// Deletes the offsets and the state of a job that has stopped.
 pub(crate) async fn delete_state(cluster: &Cluster, name: &str) -> Result<(), ClientError> {
     let job = Job::new(name, &[]);
+    // Only the state names the group that may still write for it.
+    fence_group_of(cluster, &job).await?;
     // Its offsets say that the job has a state, so they go first.
     delete_offsets(cluster, &job).await?;
     delete_topic(cluster, &job.state_topic()).await

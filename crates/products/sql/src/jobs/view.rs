@@ -14,7 +14,7 @@ use mainstem_dialect::memory;
 use mainstem_exec::calls::{ServiceOptions, Services};
 use mainstem_exec::grants::view_grants;
 use mainstem_exec::view_job::run_view;
-use mainstem_jobs::{Body, Host, Job, JobError, Relay, Status};
+use mainstem_jobs::{Body, GroupPlan, Host, Job, JobError, Membership, Relay, Status};
 use mainstem_protocol::Str;
 use mainstem_registry::Registry;
 use mainstem_rows::schema::{Format, TopicSchema};
@@ -27,6 +27,7 @@ use mainstem_views::decode::Outgrowth;
 use mainstem_views::limits::{DEDUPE_WITHIN, IDLE_TIME};
 use mainstem_views::registry::sql_error;
 
+use crate::limits::COMMIT_GROUP_CHARS;
 use crate::plan;
 use crate::plan::Rules;
 
@@ -61,6 +62,8 @@ pub(crate) struct View {
     pub(crate) reconcile: Option<Duration>,
     /// The option `retention`, as the topic's `retention.ms`.
     pub(crate) retention: Option<i64>,
+    /// The option `commit.group`.
+    pub(crate) commit_group: Option<String>,
     pub(crate) surroundings: Surroundings,
 }
 
@@ -75,6 +78,8 @@ pub(crate) struct Surroundings {
     pub(crate) has_raw_keys: bool,
     /// For a next version: the topic that will get its rows, and the topics of the replacement, which no ACL of its owner covers.
     pub(crate) beside: Option<(String, Vec<String>)>,
+    /// `None` if it commits alone, under its own id.
+    pub(crate) group: Option<GroupPlan>,
 }
 
 impl View {
@@ -95,7 +100,7 @@ impl View {
                     "forever" => Ok(-1),
                     _ => span(&text, place).map(|micros| micros / 1000),
                 });
-        let retention = retention.transpose()?;
+        let (retention, commit_group) = (retention.transpose()?, commit_group(&mut options)?);
         let view = Self::writing_to(
             (topic, format.unwrap_or(Format::Json)),
             &name.text,
@@ -106,6 +111,7 @@ impl View {
         Ok(Self {
             flink,
             retention,
+            commit_group,
             ..view
         })
     }
@@ -141,6 +147,7 @@ impl View {
             flink: None,
             reconcile,
             retention: None,
+            commit_group: None,
             surroundings: Surroundings::default(),
             edition: Edition::Incremental,
         })
@@ -316,6 +323,7 @@ impl View {
             guessed,
             has_raw_keys,
             beside,
+            group,
         } = &self.surroundings;
         first.wait_for(upstream);
         status.set_doubt(
@@ -340,9 +348,12 @@ impl View {
             }
             body.with_registry(registry.clone(), self.format)
         };
-        let mut grants = view_grants(&job, &first);
         let own = beside.iter().flat_map(|(_, topics)| topics);
-        grants.extend(own.map(|topic| Grant::new(Operation::All, Resource::topic(topic))));
+        let own = own.map(|topic| Grant::new(Operation::All, Resource::topic(topic)));
+        let state = Grant::new(Operation::All, Resource::topic(&job.state_topic()));
+        let membership = group.as_ref().map(|group| host.join(group, &owner, own.clone().chain([state]).collect()));
+        let membership = membership.transpose().map_err(|error| JobError::Body(Box::new(error)))?;
+        let grants = view_grants(&job, &first).into_iter().chain(own).collect();
         let mut log = host.log(|all| all.working_for(&owner, grants));
         drop(first);
         let options = self.services.iter().map(ServiceOptions::of);
@@ -352,7 +363,22 @@ impl View {
             options: &options.map_err(|error| JobError::Body(Box::new(error)))?,
             files: &files,
         };
-        run_view(&mut log, &job, &body, &services, &status).await
+        let group = membership.as_ref().map(Membership::group);
+        run_view((&mut log, group), &job, &body, &services, &status).await
+    }
+}
+
+fn commit_group(options: &mut Options) -> Result<Option<String>, SqlError> {
+    let Some((name, place)) = options.take("commit.group") else {
+        return Ok(None);
+    };
+    let is_plain = name.bytes().all(|it| it.is_ascii_alphanumeric() || b"._-".contains(&it));
+    match is_plain && (1..=COMMIT_GROUP_CHARS).contains(&name.len()) {
+        true => Ok(Some(name)),
+        false => Err(SqlError::new(format!(
+            "commit.group must have 1 to {COMMIT_GROUP_CHARS} letters, digits, dots, hyphens or underscores"
+        ))
+        .at(place)),
     }
 }
 

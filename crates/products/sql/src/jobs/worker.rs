@@ -25,6 +25,7 @@ use tokio::sync::watch;
 
 use self::jobs::{Context, Run};
 pub use self::states::StateDisk;
+use crate::catalog::definitions::groups::Grouping;
 use crate::catalog::definitions::{Catalog, DEFINITIONS};
 use crate::jobs::abilities::{self, Abilities};
 use crate::jobs::flink::FlinkOptions;
@@ -179,10 +180,11 @@ impl Product for Sql {
             tokio::time::sleep(LOOK).await;
         }
         let table = LogTable::open(&cluster, DEFINITIONS).await?;
-        Ok(Some(Following {
+        let mut following = Following {
             context: self.0.clone(),
             position: table.position()?,
-            catalog: Catalog::read(&table).with_next_jobs(),
+            catalog: Catalog::default(),
+            grouping: Grouping::default(),
             table,
             homeless: Vec::new(),
             reporter: Reporter::new(&cluster),
@@ -190,7 +192,9 @@ impl Product for Sql {
             team: None,
             handover_ends: Instant::now(),
             cluster,
-        }))
+        };
+        following.read_catalog();
+        Ok(Some(following))
     }
 }
 
@@ -202,6 +206,7 @@ struct Following {
     /// The catalogue has the table's records at least up to here.
     position: i64,
     catalog: Catalog,
+    grouping: Grouping,
     /// The sinks of this round that can't start before their home is stored.
     homeless: Vec<String>,
     reporter: Reporter,
@@ -210,6 +215,19 @@ struct Following {
     /// The team of the last round.
     team: Option<Team>,
     handover_ends: Instant,
+}
+
+impl Following {
+    fn read_catalog(&mut self) {
+        self.catalog = Catalog::read(&self.table).with_next_jobs();
+        self.grouping = self.catalog.grouping();
+        self.context.host.set_rosters(self.grouping.rosters.clone());
+    }
+
+    /// What a job is assigned with: its group, or else only itself.
+    fn unit<'a>(&'a self, job: &'a str) -> &'a str {
+        self.grouping.ids.get(job).map_or(job, |id| id)
+    }
 }
 
 impl Definitions for Following {
@@ -226,22 +244,32 @@ impl Definitions for Following {
 
     fn share(&self, team: &Team) -> BTreeSet<String> {
         let jobs = self.catalog.jobs();
-        let names: Vec<&str> = jobs.iter().map(|(name, _)| *name).collect();
         let all: Vec<Abilities> = team.workers.iter().map(Abilities::of).collect();
         let ids: Vec<&str> = team.workers.iter().map(|it| it.id.as_str()).collect();
-        let suited: BTreeMap<&str, Vec<usize>> = jobs
-            .iter()
-            .map(|(name, job)| (*name, abilities::suited(&all, &ids, job)))
-            .collect();
-        let mine = team.mine(&names, |worker, job| {
-            suited.get(job).is_some_and(|all| all.contains(&worker))
+        let (mut units, mut suited) = (Vec::new(), BTreeMap::new());
+        for (name, job) in &jobs {
+            suited.entry(self.unit(name)).or_insert_with(|| {
+                units.push(self.unit(name));
+                abilities::suited(&all, &ids, job)
+            });
+        }
+        let mine = team.mine(&units, |worker, unit| {
+            suited.get(unit).is_some_and(|all| all.contains(&worker))
         });
-        mine.into_iter().map(str::to_owned).collect()
+        let (mine, names) = (
+            BTreeSet::from_iter(mine),
+            jobs.into_iter().map(|(name, _)| name),
+        );
+        names
+            .filter(|name| mine.contains(self.unit(name)))
+            .map(str::to_owned)
+            .collect()
     }
 
     fn update(&self, name: &String, slot: &mut Slot<Run>) -> bool {
         let definition = self.catalog.get(name);
-        definition.is_some_and(|definition| jobs::update(slot, definition))
+        slot.task.group.as_ref() == self.grouping.ids.get(name)
+            && definition.is_some_and(|definition| jobs::update(slot, definition))
     }
 
     async fn start(&mut self, name: &String) -> Result<Option<Slot<Run>>, Lost> {
@@ -253,7 +281,12 @@ impl Definitions for Following {
             self.homeless.push(name.clone());
             return Ok(None);
         }
-        Ok(Some(self.context.start((name, definition), &self.catalog)))
+        let group = self.grouping.ids.get(name).cloned();
+        Ok(Some(self.context.start(
+            (name, definition),
+            &self.catalog,
+            group,
+        )))
     }
 
     async fn report(
@@ -269,6 +302,7 @@ impl Definitions for Following {
         context.limit_states(slots);
         context.states.sweep(slots, &self.catalog);
         context.limit_records(slots);
+        mainstem_jobs::background::limit_huge_pages(slots.current().count());
         let with_counters = self.counted.elapsed() >= COUNTERS;
         if self.team.as_ref() != team {
             let has_others = |it: &Team| it.workers.len() > 1;
@@ -300,7 +334,7 @@ impl Definitions for Following {
 
     async fn changed(&mut self) -> Result<(), Lost> {
         self.position = self.table.changed(self.position).await?;
-        self.catalog = Catalog::read(&self.table).with_next_jobs();
+        self.read_catalog();
         Ok(())
     }
 }

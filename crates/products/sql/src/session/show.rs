@@ -98,9 +98,16 @@ impl Session {
             let (state, guarantee) = (&stage.state, &stage.guarantee);
             texts([&stage.name, &plan, &key, state, guarantee])
         });
+        let owner = self.rights.caller().map(ToString::to_string);
+        let scope = (owner.as_deref(), view.commit_group.as_deref());
+        let causes = catalog.inconsistencies(&body.reads(), scope).into_iter();
+        let causes = causes.map(|cause| {
+            let guarantee = "while data flows, its inputs can be from different moments";
+            texts(["consistency", &cause, "", "nothing", guarantee])
+        });
         Ok(Outcome::Listing(
             &["name", "plan", "key", "state", "guarantee"],
-            stages.collect(),
+            stages.chain(causes).collect(),
         ))
     }
 

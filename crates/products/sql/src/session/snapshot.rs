@@ -53,15 +53,15 @@ fn view_of<'a>(catalog: &'a Catalog, topic: &str) -> Option<(&'a str, &'a Defini
     catalog.over(topic).find(|(_, it)| it.kind == Kind::View)
 }
 
-/// Views of different owners choose their cuts independently, so a query doesn't wait until those agree.
+/// Views that differ in their owner or `commit.group` choose their cuts independently, so a query doesn't wait until those agree.
 fn roles(
     catalog: &Catalog,
     topics: &BTreeSet<&str>,
     reports: &BTreeMap<String, Report>,
 ) -> BTreeMap<Str, Role> {
     let views = topics.iter().filter_map(|it| view_of(catalog, it));
-    let owners = views.filter(|(_, it)| !it.is_on_flink);
-    let owners = BTreeSet::from_iter(owners.map(|(_, it)| &it.owner));
+    let grouped = views.filter(|(_, it)| it.is_grouped());
+    let scopes = BTreeSet::from_iter(grouped.map(|(_, it)| it.scope()));
     let is_stalled = |name: &String| {
         catalog.get(name).is_some_and(|job| {
             let report = reports.get(name).filter(|it| it.run == job.run());
@@ -73,7 +73,7 @@ fn roles(
         None => Role::Input,
         Some((_, view)) if view.is_on_flink => Role::Flink,
         Some((name, view)) => Role::View {
-            origins: match topics.len() > 1 && owners.len() == 1 {
+            origins: match topics.len() > 1 && scopes.len() == 1 {
                 true => origins(catalog, view),
                 false => BTreeSet::new(),
             },
@@ -92,7 +92,7 @@ fn origins(catalog: &Catalog, view: &Definition) -> BTreeSet<Str> {
             continue;
         };
         match view_of(catalog, topic) {
-            Some((_, it)) if it.owner == view.owner && !it.is_on_flink => left.extend(&it.reads),
+            Some((_, it)) if it.scope() == view.scope() && it.is_grouped() => left.extend(&it.reads),
             _ => drop(origins.insert(Str::from(topic))),
         }
     }

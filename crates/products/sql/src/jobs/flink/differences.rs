@@ -32,7 +32,7 @@ impl Difference {
     fn text(self) -> &'static str {
         match self {
             Self::Delay => {
-                "delay: rows appear with each checkpoint, and in no order between keys, so the view has no watermark"
+                "delay: rows appear with each checkpoint, and in no order between keys, so the view has no watermark, and isn't consistent with other views while data flows"
             }
             Self::Records => {
                 "bad records: a field needs the exact name of its column, outside any envelope, or it is NULL; a time or date that is neither ISO 8601 nor a whole number is a dead letter"

@@ -6,6 +6,7 @@ use mainstem_client::{Cluster, Renewal, when};
 use mainstem_exec::grants::handover_grants;
 use mainstem_exec::handover::{Claim, Handover, HandoverError};
 use mainstem_exec::topics;
+use mainstem_jobs::{fence_group_of, fence_job};
 use mainstem_protocol::Str;
 use mainstem_syntax::error::SqlError;
 
@@ -61,6 +62,7 @@ impl Switch {
         {
             return Ok(None);
         }
+        fence_group_of(&cluster, job).await?;
         if old.is_on_flink {
             flink::clean_up(&cluster, name, old.number).await?;
         }
@@ -151,7 +153,7 @@ pub(crate) async fn discard(cluster: &Cluster, name: &str, next: &Next) -> Resul
         return Ok(());
     };
     let side = built.side(view);
-    cluster.fence_producer(&side.job.id()).await?;
+    fence_job(cluster, &side.job).await?;
     if view.is_on_flink {
         flink::clean_up(cluster, name, view.number).await?;
     }

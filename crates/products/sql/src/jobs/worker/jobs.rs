@@ -10,7 +10,8 @@ use mainstem_dialect::memory;
 use mainstem_exec::secret::{check_secret, hide_passwords};
 use mainstem_jobs::limits::RESTART;
 use mainstem_jobs::worker::{Activity, Slot, Slots};
-use mainstem_jobs::{Host, JobError, Needs, RunningJob, Status};
+use mainstem_jobs::{GroupPlan, Host, JobError, Needs, RunningJob, Status};
+use mainstem_protocol::Str;
 use mainstem_registry::Registry;
 use mainstem_security::Site;
 
@@ -42,6 +43,8 @@ pub(super) struct Context {
 /// One start of a job.
 pub(super) struct Run {
     definition: Definition,
+    /// The id of its group.
+    pub(super) group: Option<Str>,
     /// Why its owner's rights kept it from starting.
     objection: Option<String>,
     /// Set by the job's thread.
@@ -113,6 +116,7 @@ impl Context {
         &self,
         job @ (_, definition): (&str, &Definition),
         catalog: &Catalog,
+        group: Option<Str>,
     ) -> Slot<Run> {
         let owner = self.options.owners.admit(job, catalog);
         let descriptors = self.host.admit(Needs {
@@ -121,6 +125,7 @@ impl Context {
         });
         let task = Run {
             definition: definition.clone(),
+            group,
             objection: owner.as_ref().err().cloned(),
             setback: Arc::default(),
             is_failure_logged: false,
@@ -133,7 +138,7 @@ impl Context {
             (_, _, Ok(_)) if definition.is_on_flink => supervise(self, job, catalog, &task),
             (_, Err(objection), _) => Activity::Failed(objection),
             (_, _, Err(lack)) => Activity::Failed(lack.to_string()),
-            (_, Ok(owner), _) => spawn(self, job, catalog, owner, task.setback.clone())
+            (_, Ok(owner), _) => spawn(self, job, catalog, owner, &task)
                 .map_or_else(Activity::Failed, Activity::Started),
         };
         let mut slot = Slot {
@@ -143,6 +148,16 @@ impl Context {
         };
         set_paused(&mut slot, definition);
         slot
+    }
+
+    /// What a job runs, and in which group.
+    fn subject(&self, job: (&str, &Definition), catalog: &Catalog, run: &Run) -> Result<Subject, String> {
+        let mut subject = Subject::of(job, catalog).map_err(|error| error.message)?;
+        if let Subject::View(view) = &mut subject {
+            let commit_pause = self.options.commit_interval;
+            view.surroundings.group = run.group.clone().map(|id| GroupPlan { id, commit_pause });
+        }
+        Ok(subject)
     }
 
     /// Moves states to disk if all together exceed their limit, or else fails their jobs. Otherwise the system would kill the whole process.
@@ -322,7 +337,7 @@ fn spawn(
     (name, definition): (&str, &Definition),
     catalog: &Catalog,
     owner: Rights,
-    setback: Arc<OnceLock<(Setback, Instant)>>,
+    run: &Run,
 ) -> Result<RunningJob, String> {
     if let Some(Role::Switches(root, number)) = definition.role.clone() {
         let (cluster, owners) = (
@@ -334,7 +349,7 @@ fn spawn(
         return started.map_err(|error| error.to_string());
     }
     let (host, registry, files) = (&context.host, &context.registry, &context.options.files);
-    let subject = Subject::of((name, definition), catalog).map_err(|error| error.message)?;
+    let subject = context.subject((name, definition), catalog, run)?;
     let comparison = Comparison {
         name: name.to_owned(),
         subject: subject.clone(),
@@ -345,6 +360,7 @@ fn spawn(
         uncopied: uncopied(definition, catalog),
     };
     let (shared, is_owned) = ((host.clone(), registry.clone()), owner.caller().is_some());
+    let setback = run.setback.clone();
     let noted = move |ended: Result<(), JobError>| {
         if let Some(cause) = ended
             .as_ref()

@@ -1,0 +1,121 @@
+//! The newest records of the partitions that a group reads. A member that is further behind reads the log. Pure.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
+use std::sync::Arc;
+
+use mainstem_client::Record;
+use mainstem_protocol::Str;
+
+use crate::intake::size;
+use crate::limits::GROUP_CACHE_BYTES;
+use crate::log::Place;
+
+/// All visible records of a partition in a range of offsets.
+#[derive(Clone, Debug)]
+pub(super) struct Chunk {
+    pub(super) range: Range<i64>,
+    records: Arc<Vec<Record>>,
+    /// No record has a later leader epoch. `None` before they are committed.
+    pub(super) epoch: Option<i32>,
+    pub(super) bytes: usize,
+    /// Orders the chunks of all partitions by their arrival.
+    pub(super) serial: u64,
+}
+
+impl Chunk {
+    pub(super) fn new(range: Range<i64>, records: Vec<Record>, epoch: Option<i32>) -> Self {
+        Self {
+            range,
+            bytes: size_of::<Self>() + records.iter().map(size).sum::<usize>(),
+            records: Arc::new(records),
+            epoch,
+            serial: 0,
+        }
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.records.len()
+    }
+
+    /// Appends the records in a range. The last holder of a chunk moves them.
+    pub(super) fn copy_to(self, wanted: Range<i64>, all: &mut Vec<Record>) {
+        let index = |offset| self.records.partition_point(|it| it.offset < offset);
+        let wanted = index(wanted.start)..index(wanted.end);
+        match Arc::try_unwrap(self.records) {
+            Ok(mut records) => all.extend(records.drain(wanted)),
+            Err(shared) => all.extend_from_slice(&shared[wanted]),
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Cache {
+    /// Each in the order of its offsets.
+    chunks: BTreeMap<Place, VecDeque<Chunk>>,
+    by_topic: BTreeMap<Str, usize>,
+    bytes: usize,
+    serial: u64,
+}
+
+impl Cache {
+    /// Adds a chunk, and drops the oldest ones that no longer fit.
+    pub(super) fn push(&mut self, place: Place, chunk: Chunk) {
+        (self.bytes, self.serial) = (self.bytes + chunk.bytes, self.serial + 1);
+        *self.by_topic.entry(place.0.clone()).or_default() += chunk.bytes;
+        let chunk = Chunk {
+            serial: self.serial,
+            ..chunk
+        };
+        self.chunks.entry(place).or_default().push_back(chunk);
+        while self.bytes > GROUP_CACHE_BYTES {
+            let firsts = self
+                .chunks
+                .iter()
+                .filter_map(|(place, all)| Some((place, all.front()?)));
+            let Some((place, oldest)) = firsts.min_by_key(|(_, chunk)| chunk.serial) else {
+                break;
+            };
+            let (place, end) = (place.clone(), oldest.range.end);
+            self.drop_before(&place, end);
+        }
+    }
+
+    /// The consecutive chunks from the start of a range on, as far as they overlap it.
+    pub(super) fn find(&self, place: &Place, wanted: Range<i64>) -> impl Iterator<Item = &Chunk> {
+        let mut next = wanted.start;
+        let chunks = self.chunks.get(place).into_iter().flat_map(move |all| {
+            all.range(all.partition_point(|it| it.range.end <= wanted.start)..)
+        });
+        chunks.take_while(move |chunk| {
+            let start = std::mem::replace(&mut next, chunk.range.end);
+            chunk.range.start <= start && start < wanted.end
+        })
+    }
+
+    /// Drops the chunks that end no later than this offset.
+    pub(super) fn drop_before(&mut self, place: &Place, offset: i64) {
+        let Some(all) = self.chunks.get_mut(place) else {
+            return;
+        };
+        while let Some(chunk) = all.pop_front_if(|it| it.range.end <= offset) {
+            self.bytes -= chunk.bytes;
+            *self.by_topic.entry(place.0.clone()).or_default() -= chunk.bytes;
+        }
+        if all.is_empty() {
+            self.chunks.remove(place);
+        }
+    }
+
+    /// Drops what no reader needs. `slowest` is the lowest position of a partition's readers.
+    pub(super) fn trim(&mut self, slowest: impl Fn(&Place) -> i64) {
+        for place in Vec::from_iter(self.chunks.keys().cloned()) {
+            self.drop_before(&place, slowest(&place));
+        }
+        self.by_topic.retain(|_, bytes| *bytes > 0);
+    }
+
+    pub(super) fn bytes_of(&self, topic: &str) -> usize {
+        self.by_topic.get(topic).copied().unwrap_or(0)
+    }
+}

@@ -1,0 +1,205 @@
+//! How the driver reads the inputs into the cache, and cuts them into epochs.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use mainstem_client::Record;
+
+use super::Driver;
+use crate::clock::ms;
+use crate::group::Board;
+use crate::group::cache::Chunk;
+use crate::limits::{IDLE_WAIT, LOOK, SCARCE_STEP_BYTES, STEP_BYTES, STEP_TIME};
+use crate::log::{Log, LogError, Offsets, Place};
+
+impl<L: Log> Driver<'_, L> {
+    /// Waits for something to do. Then it reads until the input is drained, an epoch would be large, or its time is over.
+    pub(super) async fn read(&mut self) -> Result<(), LogError> {
+        let (group, mut began, mut bytes) = (self.group, None, 0);
+        let limit = self.pause_partitions(&group.board());
+        let mut before = self.log.positions().clone();
+        loop {
+            let pause = ms(group.0.commit_pause) - self.since(self.committed_at);
+            let pause = Duration::from_millis(u64::try_from(pause).unwrap_or(0));
+            let is_busy = began.is_some() || self.has_work(&group.board());
+            let records = match is_busy {
+                true => self.log.poll(pause).await?,
+                false => self.wait_for_records().await?,
+            };
+            let is_drained = *self.log.positions() == before;
+            if !is_drained {
+                bytes += self.store(records, &before);
+                before.clone_from(self.log.positions());
+            }
+            let began = *began.get_or_insert(self.log.now());
+            let is_old = self.since(began) >= ms(STEP_TIME) && pause.is_zero();
+            if is_drained || is_old || bytes >= limit {
+                return Ok(());
+            }
+        }
+    }
+
+    fn has_work(&self, board: &Board) -> bool {
+        !board.queue.is_empty()
+            || board.wants_look
+            || board.wants_claim
+            || board.schedule.has_news()
+            || ((self.has_unread || self.gate.has_more()) && board.schedule.has_idle(None))
+    }
+
+    /// Returns without records if a member or a commit point has news, or if it is time for a look.
+    async fn wait_for_records(&mut self) -> Result<Vec<Record>, LogError> {
+        let is_gated = self.gate.is_waiting();
+        let may_rest = {
+            let board = self.group.board();
+            let mut seats = board.seats.keys();
+            !seats.any(|job| board.schedule.is_delayed(job))
+                && board.schedule.busy().next().is_none()
+                && self.paused.is_empty()
+                && board.schedule.is_complete()
+        };
+        let log = &mut *self.log;
+        let records = async {
+            match (is_gated, may_rest) {
+                (true, _) => log.poll(IDLE_WAIT).await,
+                (false, true) => log.rest().await,
+                (false, false) => log.poll(LOOK).await,
+            }
+        };
+        tokio::select! {
+            biased;
+            () = self.group.0.news.notified() => Ok(Vec::new()),
+            Ok(()) = self.points.changed(), if is_gated => Ok(Vec::new()),
+            records = records => records,
+        }
+    }
+
+    /// Pauses the inputs that no member can use now. Returns the size of an epoch.
+    fn pause_partitions(&mut self, board: &Board) -> usize {
+        let (schedule, limit) = (&board.schedule, epoch_bytes(board));
+        let mut paused = BTreeSet::new();
+        for (name, topic) in &self.origins {
+            // A commit point is only of use once all of its topics are read.
+            let is_gated = self.gate.is_gated(name);
+            let is_full = board.cache.bytes_of(name) >= limit / 2
+                && !schedule.has_idle(Some(name).filter(|_| !is_gated));
+            let is_paused = |place: &Place| is_full || (!is_gated && schedule.is_held(place));
+            paused.extend(topic.places().filter(is_paused));
+        }
+        for place in self.paused.symmetric_difference(&paused) {
+            self.log.set_paused(place, paused.contains(place));
+        }
+        self.paused = paused;
+        limit
+    }
+
+    /// Puts the records of a poll into the cache, and returns the memory of those from outside the group.
+    fn store(&mut self, mut records: Vec<Record>, before: &Offsets) -> usize {
+        let mut split = BTreeMap::<Place, Vec<Record>>::new();
+        while let Some(last) = records.last() {
+            let place = (last.topic.clone(), last.partition);
+            let is_other = |it: &Record| it.partition != place.1 || it.topic != place.0;
+            let mut run = match records.iter().rposition(is_other) {
+                Some(other) => records.split_off(other + 1),
+                None => std::mem::take(&mut records),
+            };
+            let later = split.entry(place).or_default();
+            run.append(later);
+            *later = run;
+        }
+        let (epochs, mut bytes) = (self.log.epochs(), 0);
+        for (place, next) in self.log.positions() {
+            let Some(mut start) = before.get(place).copied().filter(|start| start < next) else {
+                continue;
+            };
+            let mut records = split.remove(place).unwrap_or_default();
+            let is_origin = self.origins.contains_key(&place.0);
+            if !is_origin {
+                // Dependents have the group's own records already. The rest are markers, and the records of other producers.
+                let Some(first) = self.group.board().schedule.outputs.pass(place, *next) else {
+                    continue;
+                };
+                start = start.max(first);
+                records.retain(|it| it.offset >= start);
+            }
+            // The list of a poll has room for all of its partitions.
+            records.shrink_to_fit();
+            let chunk = Chunk::new(start..*next, records, epochs.get(place).copied());
+            bytes += if is_origin { chunk.bytes } else { 0 };
+            self.has_unread |= !is_origin;
+            self.group.board().cache.push(place.clone(), chunk);
+        }
+        self.uncut_bytes += bytes;
+        bytes
+    }
+
+    /// Begins an epoch if there is something new, and a member that can take it.
+    pub(super) async fn begin_epoch(&mut self) -> Result<(), LogError> {
+        let group = self.group;
+        let (required, is_full) = group.change(|board| {
+            (
+                board.schedule.take_required(),
+                self.uncut_bytes >= epoch_bytes(board),
+            )
+        });
+        for (place, offset) in &required {
+            if self.log.positions().contains_key(place) && self.origins.contains_key(&place.0) {
+                self.gate.require(place, *offset);
+            }
+        }
+        self.points.mark_unchanged();
+        self.gate.advance(self.log, &self.origins, is_full).await?;
+        let is_reached = self.reach_limits(is_full);
+        let is_checkpoint = self.since(self.checkpoint_at) >= ms(LOOK) || self.gate.has_more();
+        group.change(|board| {
+            let (schedule, limits) = (&mut board.schedule, self.gate.limits());
+            let mut cut = BTreeMap::new();
+            for (name, topic) in self.origins.iter().filter(|_| is_reached) {
+                let ends = Vec::from_iter(topic.places().map(|it| limits[&it]));
+                if self.gate.is_settled(name) && schedule.cut_of(name) != Some(&ends) {
+                    cut.insert(name.clone(), ends);
+                }
+            }
+            self.has_unread |= !cut.is_empty();
+            if schedule.wants_epoch() || (self.has_unread && schedule.has_idle(None)) {
+                if !cut.is_empty() {
+                    self.uncut_bytes = 0;
+                }
+                if is_checkpoint {
+                    self.checkpoint_at = self.log.now();
+                }
+                self.has_unread = false;
+                schedule.begin(cut, is_checkpoint);
+            }
+            board.doubt = self.gate.doubt().map(str::to_owned);
+        });
+        Ok(())
+    }
+
+    /// False while the driver reads on to the next cut. If that is far, it skips there, and members read the gap from the log.
+    fn reach_limits(&mut self, is_full: bool) -> bool {
+        let read = self.log.positions();
+        let limits = self.gate.limits().iter();
+        let ahead = Vec::from_iter(limits.filter(|(place, limit)| read.get(place) < Some(limit)));
+        let skips = is_full || ahead.iter().any(|(place, _)| self.paused.contains(place));
+        if skips && !ahead.is_empty() {
+            let mut positions = read.clone();
+            positions.extend(
+                ahead
+                    .iter()
+                    .map(|(place, limit)| ((*place).clone(), **limit)),
+            );
+            self.log.assign(&self.read, &positions);
+        }
+        skips || ahead.is_empty()
+    }
+}
+
+/// A group whose members wait for memory should hold few records meanwhile.
+fn epoch_bytes(board: &Board) -> usize {
+    let seat = board.seats.values().next();
+    match seat.is_some_and(|it| it.gauges.is_memory_scarce()) {
+        true => SCARCE_STEP_BYTES,
+        false => STEP_BYTES,
+    }
+}

@@ -1,0 +1,166 @@
+//! A member as the log of its job. Most calls go to the job's own log.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use mainstem_client::{Epochs, NewRecord, NewTopic, Record};
+use mainstem_protocol::Str;
+use tokio::sync::watch;
+
+use super::Member;
+use crate::group::submission::Records;
+use crate::log::{Log, LogError, Offsets, Place, Topic};
+use crate::points::{Entry, PointIndex};
+
+impl<L: Log> Log for Member<'_, L> {
+    fn now(&self) -> i64 {
+        self.own.now()
+    }
+
+    async fn sleep(&mut self, time: Duration) {
+        self.own.sleep(time).await;
+    }
+
+    /// The group's id comes first. Whoever moves the job to another group claims the job's id, and then fences this group.
+    async fn claim(&mut self, id: &Str) -> Result<(), LogError> {
+        self.take_seat().await?;
+        match self.group_id() {
+            Some(_) => self.own.claim(id).await,
+            None => self.own.connect().await,
+        }
+    }
+
+    async fn connect(&mut self) -> Result<(), LogError> {
+        self.own.connect().await
+    }
+
+    async fn fence(&mut self, id: &Str) -> Result<(), LogError> {
+        self.own.fence(id).await
+    }
+
+    async fn topics(&mut self) -> Result<Vec<Str>, LogError> {
+        self.own.topics().await
+    }
+
+    async fn find_all(&mut self, topics: &[Str]) -> Result<BTreeMap<Str, Topic>, LogError> {
+        self.own.find_all(topics).await
+    }
+
+    async fn stable_ends(&mut self, places: &[Place]) -> Result<Offsets, LogError> {
+        self.own.stable_ends(places).await
+    }
+
+    async fn is_mirror(&mut self, topic: &Str) -> Result<bool, LogError> {
+        self.own.is_mirror(topic).await
+    }
+
+    async fn tombstone_retention(&mut self, topic: &Str) -> Result<i64, LogError> {
+        self.own.tombstone_retention(topic).await
+    }
+
+    async fn create(&mut self, topic: &NewTopic) -> Result<bool, LogError> {
+        self.own.create(topic).await
+    }
+
+    async fn grow(&mut self, topic: &Str, partitions: usize) -> Result<(), LogError> {
+        self.own.grow(topic, partitions).await?;
+        self.tell(|board| {
+            let known = board
+                .topics
+                .get(topic)
+                .map_or(partitions, |it| it.partitions.len());
+            board.wants_look |= known < partitions;
+        })
+    }
+
+    async fn rejoin(
+        &mut self,
+        topics: &BTreeMap<Str, Topic>,
+        stored: &Epochs,
+    ) -> Result<Offsets, LogError> {
+        self.own.rejoin(topics, stored).await
+    }
+
+    fn epochs(&self) -> Epochs {
+        let reading = self.reading.as_ref();
+        reading.map_or_else(|| self.own.epochs(), |it| it.epochs.clone())
+    }
+
+    fn assign(&mut self, topics: &BTreeMap<Str, Topic>, positions: &Offsets) {
+        let Some(reading) = &mut self.reading else {
+            return self.own.assign(topics, positions);
+        };
+        reading.topics.clone_from(topics);
+        reading.assigned.clone_from(positions);
+        reading.all.extend(positions.clone());
+        self.note_held();
+    }
+
+    fn set_paused(&mut self, place: &Place, is_paused: bool) {
+        if let Some(reading) = &mut self.reading {
+            match is_paused {
+                true => reading.paused.insert(place.clone()),
+                false => reading.paused.remove(place),
+            };
+        }
+        self.note_held();
+    }
+
+    /// Only for the state topic, before the job joins. See [`Member::read`].
+    async fn poll(&mut self, wait: Duration) -> Result<Vec<Record>, LogError> {
+        self.own.poll(wait).await
+    }
+
+    fn positions(&self) -> &Offsets {
+        let reading = self.reading.as_ref();
+        reading.map_or_else(|| self.own.positions(), |it| &it.assigned)
+    }
+
+    fn gaps(&self) -> &Offsets {
+        self.own.gaps()
+    }
+
+    async fn wait_for_quota(&mut self) {
+        self.own.wait_for_quota().await;
+        self.await_driver().await;
+    }
+
+    /// A commit of the group reports no offsets.
+    async fn commit_at<'a>(
+        &mut self,
+        records: impl Iterator<Item = NewRecord<'a>>,
+        expected: &Offsets,
+    ) -> Result<Offsets, LogError> {
+        match self.commits_with_group {
+            true => self
+                .submit(Records::copy(records))
+                .await
+                .map(|()| Offsets::new()),
+            false => self.own.commit_at(records, expected).await,
+        }
+    }
+
+    fn points(&self) -> watch::Receiver<PointIndex> {
+        self.own.points()
+    }
+
+    async fn sync_points(&mut self) -> Result<(), LogError> {
+        self.own.sync_points().await
+    }
+
+    async fn publish_point(
+        &mut self,
+        writer: &Str,
+        entries: &[(Str, Entry)],
+    ) -> Result<(), LogError> {
+        self.own.publish_point(writer, entries).await
+    }
+
+    async fn committed(&mut self, group: &Str) -> Result<Offsets, LogError> {
+        self.own.committed(group).await
+    }
+
+    async fn publish(&mut self, group: &Str, positions: &Offsets) -> Result<(), LogError> {
+        self.own.publish(group, positions).await
+    }
+}

@@ -1,0 +1,106 @@
+//! How a member reads the records of its turn: from the group's cache, or else from the log.
+
+use mainstem_client::Record;
+
+use super::Member;
+use crate::limits::IDLE_WAIT;
+use crate::log::{Log, LogError, Offsets};
+
+impl<L: Log> Member<'_, L> {
+    /// Appends the next records of the turn. Cancel-safe.
+    ///
+    /// From the cache, it takes about `bytes`. It takes up to twice as much if that is all, because an epoch should be one step.
+    pub(crate) async fn read(
+        &mut self,
+        bytes: usize,
+        records: &mut Vec<Record>,
+    ) -> Result<(), LogError> {
+        if self.has_unread() && !self.read_cache(bytes, records)? {
+            self.read_log(records).await?;
+        }
+        Ok(())
+    }
+
+    /// False if the cache has none of the records.
+    fn read_cache(&mut self, bytes: usize, records: &mut Vec<Record>) -> Result<bool, LogError> {
+        let reading = self.reading.as_ref().expect("it has joined");
+        let chunks = self.change(|board| {
+            let mut chunks = Vec::new();
+            for (place, range) in reading.unread() {
+                let found = board.cache.find(place, range.clone());
+                chunks.extend(found.map(|it| (place.clone(), range.clone(), it.clone())));
+            }
+            // In the order of their arrival, no partition gets far ahead of the others.
+            chunks.sort_by_key(|(.., chunk)| chunk.serial);
+            if chunks.iter().map(|(.., it)| it.bytes).sum::<usize>() > 2 * bytes {
+                let mut taken = 0;
+                chunks.retain(|(.., it)| {
+                    taken += it.bytes;
+                    taken - it.bytes < bytes
+                });
+            }
+            for (place, range, chunk) in &chunks {
+                if board.schedule.count_readers(&place.0) == 1 {
+                    board
+                        .cache
+                        .drop_before(place, chunk.range.end.min(range.end));
+                }
+            }
+            chunks
+        })?;
+        let (reading, is_found) = (
+            self.reading.as_mut().expect("it has joined"),
+            !chunks.is_empty(),
+        );
+        records.reserve(chunks.iter().map(|(.., it)| it.count()).sum());
+        for (place, range, chunk) in chunks {
+            reading.advance(&place, chunk.range.end.min(range.end), chunk.epoch);
+            chunk.copy_to(range, records);
+        }
+        Ok(is_found)
+    }
+
+    async fn read_log(&mut self, records: &mut Vec<Record>) -> Result<(), LogError> {
+        let (Some(reading), Some(turn)) = (&mut self.reading, &mut self.turn) else {
+            return Ok(());
+        };
+        let wanted = reading
+            .unread()
+            .map(|(place, range)| (place.clone(), range.start));
+        let wanted = Offsets::from_iter(wanted);
+        turn.reads_log = true;
+        self.own.assign(&reading.topics, &wanted);
+        let mut more = self.own.poll(IDLE_WAIT).await?;
+        let epochs = self.own.epochs();
+        for (place, next) in self.own.positions() {
+            let end = reading.goal[place];
+            if *next > end {
+                more.retain(|it| it.offset < end || it.partition != place.1 || it.topic != place.0);
+            }
+            if *next > wanted[place] {
+                reading.advance(place, end.min(*next), epochs.get(place).copied());
+            }
+        }
+        records.append(&mut more);
+        Ok(())
+    }
+
+    /// Call it once the turn has nothing left to read. Compaction may have removed records that only later ones replace.
+    pub(crate) async fn check_gaps(&mut self) -> Result<(), LogError> {
+        let (Some(reading), Some(turn)) = (&self.reading, &mut self.turn) else {
+            return Ok(());
+        };
+        let places = self
+            .own
+            .gaps()
+            .keys()
+            .filter(|it| reading.goal.contains_key(it));
+        let places = Vec::from_iter(places.cloned());
+        if !places.is_empty() {
+            let mut ends = self.own.stable_ends(&places).await?;
+            ends.retain(|place, end| *end > reading.goal[place]);
+            turn.least = Some(ends).filter(|it| !it.is_empty());
+        }
+        Ok(())
+    }
+}

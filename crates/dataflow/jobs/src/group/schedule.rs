@@ -1,0 +1,632 @@
+//! Which view of a group computes which epoch next. Pure.
+//!
+//! An idle view aims at the newest epoch, and every view before it must stop there too. So a slow view skips epochs, and the branches of
+//! a diamond still meet. Example: `balances` joins `credits` and `debits`, and aims at epoch 7. `credits` has done 7, and goes on. `debits`
+//! is busy with 4. It does 7 next, even if epoch 9 exists by then, and `balances` gets the ends that both topics had at 7.
+//!
+//! Every view also stops at the checkpoints, so that a query finds an epoch that slow views have in common.
+
+mod outputs;
+mod versions;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use mainstem_protocol::Str;
+
+pub(super) use self::outputs::Outputs;
+use super::Roster;
+use crate::limits::CHECKPOINT_STOPS;
+use crate::log::{Offsets, Place, Topic};
+use crate::points::Version;
+
+/// A job that has its state, and wants turns.
+#[derive(Debug)]
+pub(super) struct Joining {
+    pub(super) inputs: BTreeMap<Str, Topic>,
+    pub(super) output: Option<Str>,
+    /// All topics that it may write.
+    pub(super) written: Vec<Str>,
+    pub(super) positions: Offsets,
+}
+
+/// An epoch that a view must complete, and where its inputs end there.
+#[derive(Clone, Debug)]
+pub(super) struct Stop {
+    pub(super) epoch: u64,
+    pub(super) goal: Offsets,
+    /// The inputs whose views haven't computed the epoch yet.
+    awaited: BTreeSet<Str>,
+    is_exact: bool,
+}
+
+/// How a turn has ended.
+#[derive(Clone, Debug)]
+pub(super) enum Outcome {
+    /// If it isn't exact, the view has held back some partitions.
+    Done { positions: Offsets, is_exact: bool },
+    /// Compaction has removed records of the epoch. The view needs one that includes these offsets.
+    Void { positions: Offsets, least: Offsets },
+}
+
+impl Outcome {
+    pub(super) fn is_done(&self) -> bool {
+        matches!(self, Self::Done { .. })
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Activity {
+    Idle,
+    /// It has its turn, from its wake-up until its last commit.
+    Working,
+    Paused,
+    /// It has left. The node stays for its commit points.
+    Gone,
+}
+
+#[derive(Debug)]
+struct Node {
+    inputs: Vec<Str>,
+    output: Option<Str>,
+    activity: Activity,
+    /// As of its last turn.
+    positions: Offsets,
+    /// No epoch is of use whose cut is before these offsets.
+    least: Offsets,
+    /// The partitions that it doesn't read now.
+    held: BTreeSet<Place>,
+    stops: BTreeMap<u64, Stop>,
+    /// The last epoch that dependents can read, and whether it is exact. It may not be committed yet.
+    offered: Option<(u64, bool)>,
+    /// The last committed epoch.
+    done: Option<u64>,
+    /// True if it needs a turn even without new records.
+    needs_turn: bool,
+    /// True if a commit doesn't wait for it.
+    is_slow: bool,
+    /// True if it has committed output since its last complete epoch.
+    is_partial: bool,
+    version: Option<Version>,
+}
+
+/// Where the records of an input come from.
+enum Source<'a> {
+    /// From outside the group.
+    Log,
+    View(&'a Str),
+    /// From a view that stands still. Its dependents go on with what it has written.
+    Stalled,
+    /// From a view that starts or has failed. Its dependents wait.
+    Absent,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Schedule {
+    epoch: u64,
+    /// The ends of the group's inputs at the newest epoch, each with the epoch since which they hold.
+    cut: BTreeMap<Str, (u64, Vec<i64>)>,
+    nodes: BTreeMap<Str, Node>,
+    /// The job that writes each output, and the jobs that read each topic.
+    writers: BTreeMap<Str, Str>,
+    readers: BTreeMap<Str, BTreeSet<Str>>,
+    pub(super) outputs: Outputs,
+    roster: Roster,
+    /// The outputs of views that wait for an input topic.
+    blocked: BTreeSet<Str>,
+    /// The outputs of views that have been gone for long, and aren't starting.
+    overdue: BTreeSet<Str>,
+    /// The jobs whose records the next commit should have.
+    awaited: BTreeSet<Str>,
+    /// Offsets that the next cut must include.
+    required: Vec<(Place, i64)>,
+    /// The jobs to look at in [`Self::settle`].
+    dirty: BTreeSet<Str>,
+    wants_epoch: bool,
+    /// True if the commit point may have changed.
+    has_changed: bool,
+}
+
+/// Membership.
+impl Schedule {
+    /// Drops everything that depends on the driver's claim.
+    pub(super) fn reset(&mut self) {
+        *self = Self {
+            roster: std::mem::take(&mut self.roster),
+            blocked: std::mem::take(&mut self.blocked),
+            ..Self::default()
+        };
+    }
+
+    /// Returns true if it has changed.
+    pub(super) fn set_roster(&mut self, roster: &Roster) -> bool {
+        let is_new = self.roster != *roster;
+        if is_new {
+            self.roster.clone_from(roster);
+            self.reconsider();
+        }
+        is_new
+    }
+
+    /// Says whether the view with this output waits for an input topic.
+    pub(super) fn set_blocked(&mut self, output: &Str) {
+        if self.blocked.insert(output.clone()) {
+            self.reconsider();
+        }
+    }
+
+    pub(super) fn set_overdue(&mut self, overdue: BTreeSet<Str>) {
+        if std::mem::replace(&mut self.overdue, overdue) != self.overdue {
+            self.reconsider();
+        }
+    }
+
+    pub(super) fn join(&mut self, job: &Str, joining: Joining) {
+        self.remove(job);
+        for topic in joining.inputs.keys() {
+            let readers = self.readers.entry(topic.clone()).or_default();
+            readers.insert(job.clone());
+        }
+        if let Some(output) = &joining.output {
+            self.writers.insert(output.clone(), job.clone());
+            self.blocked.remove(output);
+            self.overdue.remove(output);
+        }
+        self.required.extend(joining.positions.clone());
+        let node = Node {
+            inputs: joining.inputs.into_keys().collect(),
+            output: joining.output,
+            activity: Activity::Idle,
+            least: joining.positions.clone(),
+            positions: joining.positions,
+            held: BTreeSet::new(),
+            stops: BTreeMap::new(),
+            offered: None,
+            done: None,
+            needs_turn: true,
+            is_slow: false,
+            is_partial: false,
+            version: None,
+        };
+        self.nodes.insert(job.clone(), node);
+        self.reconsider();
+    }
+
+    pub(super) fn leave(&mut self, job: &Str) {
+        self.halt(job, Activity::Gone);
+        self.readers.retain(|_, readers| {
+            readers.remove(job);
+            !readers.is_empty()
+        });
+        self.cut.retain(|topic, _| self.readers.contains_key(topic));
+    }
+
+    fn remove(&mut self, job: &Str) {
+        self.leave(job);
+        self.nodes.remove(job);
+        self.writers.retain(|_, writer| writer != job);
+    }
+
+    pub(super) fn pause(&mut self, job: &Str) {
+        self.halt(job, Activity::Paused);
+    }
+
+    pub(super) fn resume(&mut self, job: &Str) {
+        if let Some(node) = self.nodes.get_mut(job) {
+            (node.activity, node.needs_turn) = (Activity::Idle, true);
+            self.reconsider();
+        }
+    }
+
+    fn halt(&mut self, job: &Str, activity: Activity) {
+        let Some(node) = self.nodes.get_mut(job) else {
+            return;
+        };
+        node.activity = activity;
+        self.awaited.remove(job);
+        self.drop_stops(job, &|_| true);
+        self.reconsider();
+    }
+
+    /// A view that has done the newest epoch sees a change of its sources only in the next one.
+    fn reconsider(&mut self) {
+        self.wants_epoch = true;
+    }
+
+    pub(super) fn has_joined(&self, job: &Str) -> bool {
+        self.nodes
+            .get(job)
+            .is_some_and(|it| it.activity != Activity::Gone)
+    }
+
+    /// True if a view of the group writes the topic.
+    pub(super) fn is_output(&self, topic: &Str) -> bool {
+        !matches!(self.source(topic), Source::Log)
+    }
+
+    fn source(&self, topic: &Str) -> Source<'_> {
+        let writer = self.writers.get(topic);
+        let activity = writer.map(|job| (job, self.nodes[job].activity));
+        match (activity, self.roster.get(topic)) {
+            (Some((job, Activity::Idle | Activity::Working)), _) => Source::View(job),
+            (Some((_, Activity::Paused)), _) | (_, Some(true)) => Source::Stalled,
+            (_, Some(false)) if self.blocked.contains(topic) => Source::Stalled,
+            (_, Some(false)) => Source::Absent,
+            (_, None) => Source::Log,
+        }
+    }
+
+    /// The topics that members read.
+    pub(super) fn inputs(&self) -> impl Iterator<Item = &Str> {
+        self.readers.keys()
+    }
+
+    /// The topics that members write.
+    pub(super) fn written(&self) -> impl Iterator<Item = &Str> {
+        let writers = self.writers.iter();
+        writers
+            .filter(|(_, job)| self.has_joined(job))
+            .map(|(topic, _)| topic)
+    }
+
+    /// The topics that members write, have written, or will write.
+    pub(super) fn known_outputs(&self) -> impl Iterator<Item = &Str> {
+        self.writers.keys().chain(self.roster.keys())
+    }
+
+    /// False while a view is missing that isn't overdue yet.
+    pub(super) fn is_complete(&self) -> bool {
+        self.absent().all(|topic| self.overdue.contains(topic))
+    }
+
+    /// The outputs whose views haven't joined.
+    pub(super) fn absent(&self) -> impl Iterator<Item = &Str> {
+        let topics = self.roster.keys();
+        topics.filter(|topic| matches!(self.source(topic), Source::Absent))
+    }
+
+    pub(super) fn count_readers(&self, topic: &Str) -> usize {
+        self.readers.get(topic).map_or(0, BTreeSet::len)
+    }
+
+    fn readers_of(&self, topic: &Str) -> impl Iterator<Item = &Node> {
+        let readers = self.readers.get(topic).into_iter().flatten();
+        readers.map(|job| &self.nodes[job])
+    }
+}
+
+/// Epochs and turns.
+impl Schedule {
+    /// Begins an epoch. `cut` has the inputs whose ends have changed.
+    pub(super) fn begin(&mut self, cut: BTreeMap<Str, Vec<i64>>, is_checkpoint: bool) {
+        self.epoch += 1;
+        (self.wants_epoch, self.has_changed) = (false, true);
+        for (topic, ends) in cut {
+            if self.readers.contains_key(&topic) {
+                self.cut.insert(topic, (self.epoch, ends));
+            }
+        }
+        for job in Vec::from_iter(self.nodes.keys().cloned()) {
+            let node = &self.nodes[&job];
+            match node.activity {
+                Activity::Paused | Activity::Gone => self.record_standstill(&job),
+                _ if is_checkpoint && node.stops.len() < CHECKPOINT_STOPS => drop(self.aim(&job)),
+                _ => {}
+            }
+            self.dirty.insert(job);
+        }
+    }
+
+    /// Gives turns to the views that can take one, and returns them. A view without new records completes its epoch by itself.
+    pub(super) fn settle(&mut self) -> Vec<Str> {
+        let mut woken = Vec::new();
+        while let Some(job) = self.dirty.pop_first() {
+            let Some(node) = self
+                .nodes
+                .get(&job)
+                .filter(|it| it.activity == Activity::Idle)
+            else {
+                continue;
+            };
+            if node.stops.is_empty() && (node.done == Some(self.epoch) || !self.aim(&job)) {
+                continue;
+            }
+            let node = self.nodes.get_mut(&job).expect("it was just found");
+            let Some(stop) = node
+                .stops
+                .values()
+                .next()
+                .filter(|it| it.awaited.is_empty())
+            else {
+                continue;
+            };
+            let is_behind = |(place, end): (&Place, &i64)| node.positions.get(place) < Some(end);
+            if !node.needs_turn && !stop.goal.iter().any(is_behind) {
+                self.complete(&job, true, true);
+                continue;
+            }
+            (node.activity, node.needs_turn) = (Activity::Working, false);
+            if !node.is_slow && stop.epoch == self.epoch {
+                self.awaited.insert(job.clone());
+            }
+            woken.push(job);
+        }
+        woken
+    }
+
+    /// Makes a view and all views before it stop at the newest epoch. False if one of them can't.
+    fn aim(&mut self, job: &Str) -> bool {
+        let mut needed = BTreeSet::new();
+        if !self.can_reach(job, &mut needed) {
+            return false;
+        }
+        for job in needed {
+            let stop = self.stop_of(&self.nodes[&job]);
+            let node = self.nodes.get_mut(&job).expect("it was just found");
+            node.stops.insert(stop.epoch, stop);
+            self.dirty.insert(job);
+        }
+        true
+    }
+
+    /// Adds the views that lack the stop to `needed`.
+    fn can_reach(&self, job: &Str, needed: &mut BTreeSet<Str>) -> bool {
+        let node = &self.nodes[job];
+        let has_stop = node.stops.contains_key(&self.epoch) || node.done == Some(self.epoch);
+        if has_stop || !needed.insert(job.clone()) {
+            return true;
+        }
+        node.inputs.iter().all(|topic| match self.source(topic) {
+            Source::Log => self.cut.get(topic).is_some_and(|(_, ends)| {
+                let ends = places(topic, ends.iter().copied());
+                ends.into_iter()
+                    .all(|(place, end)| node.least.get(&place) <= Some(&end))
+            }),
+            Source::View(writer) => self.can_reach(writer, needed),
+            Source::Stalled => true,
+            // With one input, there is nothing else to be consistent with.
+            Source::Absent => node.inputs.len() == 1 && self.overdue.contains(topic),
+        })
+    }
+
+    fn stop_of(&self, node: &Node) -> Stop {
+        let mut stop = Stop {
+            epoch: self.epoch,
+            goal: Offsets::new(),
+            awaited: BTreeSet::new(),
+            is_exact: true,
+        };
+        for topic in &node.inputs {
+            let is_exact = match self.source(topic) {
+                Source::Log => {
+                    stop.goal
+                        .extend(places(topic, self.cut[topic].1.iter().copied()));
+                    continue;
+                }
+                Source::View(writer) => match self.nodes[writer].offered {
+                    Some((epoch, is_exact)) if epoch == self.epoch => is_exact,
+                    _ => {
+                        stop.awaited.insert(topic.clone());
+                        continue;
+                    }
+                },
+                Source::Stalled | Source::Absent => false,
+            };
+            stop.is_exact &= is_exact;
+            stop.goal
+                .extend(places(topic, self.outputs.readable(topic)));
+        }
+        stop
+    }
+
+    /// Drops some stops of a view, and those of its dependents that wait for them.
+    fn drop_stops(&mut self, job: &Str, is_dropped: &dyn Fn(&Stop) -> bool) {
+        let node = self.nodes.get_mut(job).expect("only members have stops");
+        let dropped = node.stops.extract_if(.., |_, stop| is_dropped(stop));
+        let epochs = BTreeSet::from_iter(dropped.map(|(epoch, _)| epoch));
+        self.dirty.insert(job.clone());
+        let Some(output) = node.output.clone().filter(|_| !epochs.is_empty()) else {
+            return;
+        };
+        for reader in self.readers.get(&output).cloned().unwrap_or_default() {
+            let waits =
+                |stop: &Stop| epochs.contains(&stop.epoch) && stop.awaited.contains(&output);
+            self.drop_stops(&reader, &waits);
+        }
+    }
+
+    /// The stop of a view's present turn.
+    pub(super) fn turn(&self, job: &Str) -> Option<&Stop> {
+        let node = self
+            .nodes
+            .get(job)
+            .filter(|it| it.activity == Activity::Working)?;
+        node.stops.values().next()
+    }
+
+    /// Gives a view a turn even if it has no new records.
+    pub(super) fn ask_for_turn(&mut self, job: &Str) {
+        if let Some(node) = self
+            .nodes
+            .get_mut(job)
+            .filter(|it| it.activity == Activity::Idle)
+        {
+            node.needs_turn = true;
+            self.wants_epoch |= node.done == Some(self.epoch);
+        }
+    }
+
+    /// Notes that a view has handed in its records.
+    pub(super) fn note_submitted(&mut self, job: &Str, is_slow: bool) {
+        self.awaited.remove(job);
+        if let Some(node) = self.nodes.get_mut(job) {
+            node.is_slow = is_slow;
+        }
+    }
+
+    /// Lets the dependents of a view read its output of the present turn.
+    pub(super) fn offer(&mut self, job: &Str, is_exact: bool) {
+        let node = self.nodes.get_mut(job).expect("only members have turns");
+        let Some(stop) = node.stops.values().next() else {
+            return;
+        };
+        let (epoch, is_exact) = (stop.epoch, is_exact && stop.is_exact);
+        node.offered = Some((epoch, is_exact));
+        let Some(output) = node.output.clone() else {
+            return;
+        };
+        for reader in self.readers.get(&output).into_iter().flatten() {
+            if let Some(stop) = self
+                .nodes
+                .get_mut(reader)
+                .and_then(|it| it.stops.get_mut(&epoch))
+                && stop.awaited.remove(&output)
+            {
+                stop.is_exact &= is_exact;
+                stop.goal
+                    .extend(places(&output, self.outputs.readable(&output)));
+                self.dirty.insert(reader.clone());
+            }
+        }
+    }
+
+    /// Ends a turn whose records are all committed.
+    pub(super) fn end_turn(&mut self, job: &Str, outcome: Outcome) {
+        self.awaited.remove(job);
+        let Some(node) = self
+            .nodes
+            .get_mut(job)
+            .filter(|it| it.activity == Activity::Working)
+        else {
+            return;
+        };
+        node.activity = Activity::Idle;
+        match outcome {
+            Outcome::Done {
+                positions,
+                is_exact,
+            } => {
+                node.positions = positions;
+                self.complete(job, is_exact, false);
+            }
+            Outcome::Void { positions, least } => {
+                (node.positions, node.needs_turn) = (positions, true);
+                node.least.extend(least.clone());
+                self.required.extend(least);
+                self.drop_stops(job, &|_| true);
+            }
+        }
+    }
+
+    /// Completes the first stop of a view. `is_unchanged` is true if it had no new records.
+    fn complete(&mut self, job: &Str, is_exact: bool, is_unchanged: bool) {
+        self.offer(job, is_exact);
+        let node = self.nodes.get_mut(job).expect("only members have turns");
+        node.stops.pop_first();
+        if let Some((epoch, is_exact)) = node.offered {
+            self.record(job, epoch, is_exact, is_unchanged);
+        }
+        self.dirty.insert(job.clone());
+    }
+}
+
+/// For the driver.
+impl Schedule {
+    pub(super) fn wants_epoch(&self) -> bool {
+        self.wants_epoch
+    }
+
+    pub(super) fn take_required(&mut self) -> Vec<(Place, i64)> {
+        std::mem::take(&mut self.required)
+    }
+
+    /// True if the driver has something to do besides reading.
+    pub(super) fn has_news(&self) -> bool {
+        self.wants_epoch || self.has_changed || !self.required.is_empty()
+    }
+
+    pub(super) fn cut_of(&self, topic: &Str) -> Option<&[i64]> {
+        self.cut.get(topic).map(|(_, ends)| &ends[..])
+    }
+
+    /// How many views the next commit waits for.
+    pub(super) fn count_awaited(&self) -> usize {
+        self.awaited.len()
+    }
+
+    /// The views that are still awaited count as slow until they have a quick turn.
+    pub(super) fn stop_waiting(&mut self) {
+        for job in std::mem::take(&mut self.awaited) {
+            self.note_submitted(&job, true);
+        }
+    }
+
+    /// True if some view waits for a new epoch. With a topic, only its readers count.
+    pub(super) fn has_idle(&self, topic: Option<&Str>) -> bool {
+        let is_idle = |node: &Node| node.activity == Activity::Idle && node.stops.is_empty();
+        match topic {
+            Some(topic) => self.readers_of(topic).any(is_idle),
+            None => self.nodes.values().any(is_idle),
+        }
+    }
+
+    /// True if no view reads the partition now.
+    pub(super) fn is_held(&self, place: &Place) -> bool {
+        self.readers_of(&place.0)
+            .all(|it| it.activity == Activity::Paused || it.held.contains(place))
+    }
+
+    pub(super) fn set_held(&mut self, job: &Str, held: BTreeSet<Place>) {
+        if let Some(node) = self.nodes.get_mut(job) {
+            node.held = held;
+        }
+    }
+
+    /// The lowest position of a partition's readers.
+    pub(super) fn slowest(&self, place: &Place) -> i64 {
+        let positions = self
+            .readers_of(&place.0)
+            .map(|it| it.positions.get(place).copied());
+        positions
+            .map(Option::unwrap_or_default)
+            .min()
+            .unwrap_or(i64::MAX)
+    }
+
+    /// The views that can't report their lag themselves, each with its last complete epoch and its positions.
+    pub(super) fn busy(&self) -> impl Iterator<Item = (&Str, Option<u64>, &Offsets)> {
+        let nodes = self.nodes.iter();
+        let busy =
+            nodes.filter(|(_, it)| matches!(it.activity, Activity::Working | Activity::Paused));
+        busy.map(|(job, node)| (job, node.done, &node.positions))
+    }
+
+    /// Notes how far a view has got in a long turn.
+    pub(super) fn set_positions(&mut self, job: &Str, positions: &Offsets) {
+        if let Some(node) = self.nodes.get_mut(job) {
+            node.positions.clone_from(positions);
+        }
+    }
+
+    /// True if a view is idle, but can't do the newest epoch yet.
+    pub(super) fn is_delayed(&self, job: &Str) -> bool {
+        let node = self.nodes.get(job);
+        node.is_some_and(|it| it.activity == Activity::Idle && it.done != Some(self.epoch))
+    }
+
+    /// An input of a view that holds it back, because the view of that input has failed.
+    pub(super) fn obstacle(&self, job: &Str) -> Option<&Str> {
+        let inputs = &self.nodes.get(job)?.inputs;
+        inputs
+            .iter()
+            .find(|it| inputs.len() > 1 && self.overdue.contains(*it))
+    }
+}
+
+/// The partitions of a topic, from 0 on, with these offsets.
+fn places(topic: &Str, offsets: impl Iterator<Item = i64>) -> Vec<(Place, i64)> {
+    Vec::from_iter(
+        (0..)
+            .zip(offsets)
+            .map(|(index, end)| ((topic.clone(), index), end)),
+    )
+}

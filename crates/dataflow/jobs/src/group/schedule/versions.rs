@@ -1,0 +1,127 @@
+//! What the commit points of a group say: which epochs each output holds, and where the inputs end there.
+
+use std::collections::BTreeMap;
+
+use mainstem_protocol::Str;
+
+use super::{Activity, Schedule, Source};
+use crate::log::Topic;
+use crate::points::{Entry, Version};
+
+impl Schedule {
+    /// Notes a committed epoch. `is_unchanged` is true if the output also holds for the epochs that the view has skipped.
+    pub(super) fn record(&mut self, job: &Str, epoch: u64, is_exact: bool, is_unchanged: bool) {
+        let node = self.nodes.get_mut(job).expect("only members have epochs");
+        let follows = is_unchanged || node.done.is_some_and(|done| done + 1 == epoch);
+        (node.done, node.is_partial, self.has_changed) = (Some(epoch), false, true);
+        let Some(output) = node
+            .output
+            .as_ref()
+            .filter(|it| self.outputs.id_of(it).is_some())
+        else {
+            return;
+        };
+        let ends = self.outputs.ends(output);
+        let is_same = |old: &Version| follows && old.ends == ends && old.is_exact == is_exact;
+        if !node.version.as_ref().is_some_and(is_same) {
+            node.version = Some(Version {
+                since: epoch,
+                until: None,
+                ends,
+                is_exact,
+            });
+        }
+    }
+
+    /// Readers of several views don't wait for one that stands still for long. They learn that its rows are old instead.
+    pub(super) fn record_standstill(&mut self, job: &Str) {
+        let node = &self.nodes[job];
+        let Some(output) = node.output.as_ref().filter(|_| !node.is_partial) else {
+            return;
+        };
+        let is_lasting =
+            !matches!(self.source(output), Source::Absent) || self.overdue.contains(output);
+        if is_lasting && node.version.is_some() {
+            self.record(job, self.epoch, false, true);
+            let node = self.nodes.get_mut(job).expect("it was just found");
+            node.offered = Some((self.epoch, false));
+        }
+    }
+
+    /// Notes that a view is about to commit output that completes no epoch, or that readers don't expect. True if that is news.
+    pub(crate) fn set_partial(&mut self, job: &Str) -> bool {
+        let node = self.nodes.get_mut(job);
+        node.is_some_and(|node| !std::mem::replace(&mut node.is_partial, true))
+    }
+
+    pub(crate) fn is_partial(&self, job: &Str) -> bool {
+        self.nodes.get(job).is_some_and(|node| node.is_partial)
+    }
+
+    /// True if the commit point may have changed since the last [`Self::take_point`].
+    pub(crate) fn has_changed(&self) -> bool {
+        self.has_changed
+    }
+
+    /// The entries of the commit point. A view that has left the group for good is in one last point.
+    pub(crate) fn take_point(
+        &mut self,
+        run: i64,
+        topics: &BTreeMap<Str, Topic>,
+    ) -> BTreeMap<Str, Entry> {
+        self.has_changed = false;
+        let mut entries = BTreeMap::new();
+        for (output, job) in &self.writers {
+            let node = &self.nodes[job];
+            let Some(id) = self
+                .outputs
+                .id_of(output)
+                .filter(|_| node.is_partial || node.version.is_some())
+            else {
+                continue;
+            };
+            let entry = Entry {
+                run,
+                topic_id: id.clone(),
+                is_input: false,
+                is_partial: node.is_partial,
+                version: node.version.clone().map(|version| Version {
+                    until: node.done.filter(|done| *done < self.epoch),
+                    ..version
+                }),
+            };
+            entries.insert(output.clone(), entry);
+        }
+        let has_outputs = !entries.is_empty();
+        for (name, (since, ends)) in self.cut.iter().filter(|_| has_outputs) {
+            if let Some(topic) = topics.get(name).filter(|_| !self.is_output(name)) {
+                let version = Version {
+                    since: *since,
+                    until: None,
+                    ends: ends.clone(),
+                    is_exact: true,
+                };
+                let entry = Entry {
+                    run,
+                    topic_id: topic.id.clone(),
+                    is_input: true,
+                    is_partial: false,
+                    version: Some(version),
+                };
+                entries.insert(name.clone(), entry);
+            }
+        }
+        let (roster, had) = (&self.roster, self.nodes.len());
+        self.nodes.retain(|_, node| {
+            let is_expected = node
+                .output
+                .as_ref()
+                .is_some_and(|it| roster.contains_key(it));
+            node.activity != Activity::Gone || is_expected || self.wants_epoch
+        });
+        if self.nodes.len() < had {
+            self.writers.retain(|_, job| self.nodes.contains_key(job));
+        }
+        entries
+    }
+}

@@ -1,0 +1,274 @@
+//! The loop of a view: it looks at its inputs, takes its turn in the group, and reports how far it is.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use mainstem_client::Record;
+use mainstem_protocol::Str;
+
+use super::Query;
+use crate::body::Body;
+use crate::clock::{Read, Settling, Timing, ms};
+use crate::fillers::Fillers;
+use crate::group::Member;
+use crate::intake::{Intake, size};
+use crate::job::JobError;
+use crate::ledger::Ledger;
+use crate::limits::{
+    IDLE_WAIT, LOOK, MARKER_WAIT, NODE_REST, QUIET_WAIT, SCARCE_STEP_BYTES, STEP_BYTES,
+};
+use crate::log::{Log, LogError, Topic};
+use crate::progress::Stored;
+use crate::session::Session;
+use crate::task::{Claimed, Work};
+use crate::threads::Threads;
+
+impl<'m, L: Log, B: Body> Work<Member<'m, L>> for Query<B> {
+    const HAS_STATE: bool = true;
+
+    fn timing(&self) -> Timing {
+        self.body.timing()
+    }
+
+    /// A job joins a group with a commit under its own id, so no two groups can take it at once. If it is a member already, that
+    /// commit is the group's: another worker may have claimed the group's id since this one did.
+    async fn fence(
+        &mut self,
+        log: &mut Member<'m, L>,
+        ledger: &mut Ledger,
+    ) -> Result<(), JobError> {
+        match ledger.progress.group().cloned() {
+            Some(stored) if Some(&stored) == log.group_id() => log.commit_with_group(),
+            Some(stored) => ledger.fence(log, &stored).await?,
+            None => {}
+        }
+        ledger.progress.set_group(log.group_id());
+        Ok(())
+    }
+
+    fn note_failure(log: &mut Member<'m, L>, error: &JobError) {
+        log.leave();
+        if let JobError::Log(LogError::Missing { .. }) = error {
+            log.note_blocked();
+        }
+    }
+
+    async fn claim(
+        &mut self,
+        _: &BTreeMap<Str, Topic>,
+        ledger: &Ledger,
+    ) -> Result<Claimed, JobError> {
+        Ok(Claimed {
+            positions: ledger.progress.positions.clone(),
+            least: Stored::default(),
+        })
+    }
+
+    async fn run(
+        &mut self,
+        log: &mut Member<'m, L>,
+        session: &mut Session<'_>,
+        intake: Intake<'_>,
+    ) -> Result<(), JobError> {
+        let done = self.take_turns(log, session, intake).await;
+        log.leave();
+        self.note_doubt(session, None);
+        if !matches!(done, Err(JobError::Log(_))) {
+            // Without the release, the job's next owner fences the whole group.
+            let _ = session.ledger.release(log).await;
+        }
+        done
+    }
+}
+
+impl<B: Body> Query<B> {
+    async fn take_turns(
+        &mut self,
+        log: &mut Member<'_, impl Log>,
+        session: &mut Session<'_>,
+        mut intake: Intake<'_>,
+    ) -> Result<(), JobError> {
+        let (status, mut settling) = (session.status, Settling::default());
+        session.ledger.state.threads = Threads::of_machine();
+        let mut fillers = Fillers::new(log, session, self.body.fillers());
+        status.set_filling(!session.inputs.have_caught_up());
+        status
+            .unless_stopped(log.join(&session.inputs))
+            .await
+            .transpose()?;
+        intake.start(log.now());
+        let (mut is_due, mut unpublished_since) = (true, None);
+        while self.await_resumption(log, session).await? {
+            let is_asked = intake.take_request();
+            is_due |= self.look(log, session, is_asked).await?;
+            let is_filled = !fillers.look(log, session).await?;
+            session.inputs.pause(log, session.ledger.clock.ahead());
+            session.survey(log.now(), &[]);
+            is_due |= session.ledger.clock.is_due();
+            let wait = match is_asked {
+                true => Duration::ZERO,
+                false => self.time_to_wait(session, is_filled, log.now()),
+            };
+            let has_turn = tokio::select! {
+                biased;
+                () = intake.changed(), if !log.has_turn() => continue,
+                has_turn = log.await_turn(is_due, wait) => has_turn?,
+            };
+            let had_records = has_turn && self.take_turn(log, session).await?;
+            is_due &= !has_turn;
+            intake.report(log, session.inputs.lag(), !had_records);
+            status.set_filling(
+                status.is_filling() && (log.has_turn() || !session.inputs.have_caught_up()),
+            );
+            self.note_doubt(session, log.doubt());
+            let is_complete = !is_due && !log.has_turn();
+            let is_awaited = is_complete && intake.is_awaited(&mut session.inputs);
+            let (group, positions) = (&mut session.group, session.inputs.positions());
+            group.pause = log.offsets_pause();
+            let waited = (log.now() - *unpublished_since.get_or_insert(log.now())).abs();
+            if (is_awaited || !has_turn || waited >= ms(group.pause))
+                && group.publish(log, positions, is_awaited, status).await
+            {
+                unpublished_since = None;
+            }
+            let read = Read {
+                offsets: positions.values().sum::<i64>().unsigned_abs(),
+                request: is_awaited.then_some(intake.request),
+            };
+            if is_complete && let Some(read) = settling.settle(read, &session.ledger.clock) {
+                status.set_processed(read.offsets);
+                if read.request.is_some_and(|it| status.note_reached(it)) {
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits while the job is paused. False if it must stop.
+    async fn await_resumption(
+        &self,
+        log: &mut Member<'_, impl Log>,
+        session: &mut Session<'_>,
+    ) -> Result<bool, JobError> {
+        let status = session.status;
+        while !status.is_stopped() {
+            session.ledger.tend(log, status).await?;
+            let is_paused = status.is_paused();
+            log.set_stalled(is_paused)?;
+            if !is_paused {
+                return Ok(true);
+            }
+            // A failure of the group starts the job again, so that its dependents don't wait for it.
+            tokio::select! {
+                biased;
+                () = status.resumed_or_crowded() => {}
+                failure = log.failure() => return Err(failure.into()),
+            }
+        }
+        Ok(false)
+    }
+
+    /// Looks for log ends once a second, or if somebody has asked. Returns true if the passing of time may have given the job work.
+    async fn look(
+        &self,
+        log: &mut Member<'_, impl Log>,
+        session: &mut Session<'_>,
+        is_asked: bool,
+    ) -> Result<bool, JobError> {
+        if !is_asked && !session.inputs.is_stale(log) {
+            return Ok(false);
+        }
+        // Idleness needs log ends from after the look at the views before this one. For the lag, those of the driver will do.
+        if is_asked
+            || session.ledger.clock.is_used()
+            || !session.inputs.update(log, log.known_inputs())
+        {
+            session.upstream.look(log).await?;
+            session.inputs.look(log).await?;
+        }
+        if is_asked {
+            session.inputs.aim();
+        }
+        Ok(self.body.follows_wall_clock())
+    }
+
+    /// The time after which the job has work even without a turn or a request.
+    fn time_to_wait(&self, session: &Session<'_>, is_filled: bool, now: i64) -> Duration {
+        let is_still = session.ledger.clock.is_still() && !self.body.follows_wall_clock();
+        let may_rest = is_still && session.status.lag() == 0 && !session.status.is_retrying();
+        let offsets = session.group.due_in(session.inputs.positions(), now);
+        let waits = [
+            offsets.map(|it| it.max(MARKER_WAIT)),
+            (!is_filled).then_some(IDLE_WAIT),
+            (!may_rest).then_some(LOOK),
+        ];
+        waits.into_iter().flatten().min().unwrap_or(NODE_REST)
+    }
+
+    /// Computes and commits the next records of the turn, and ends it after the last ones. Returns true if there were any.
+    async fn take_turn(
+        &mut self,
+        log: &mut Member<'_, impl Log>,
+        session: &mut Session<'_>,
+    ) -> Result<bool, JobError> {
+        if log.has_new_partitions(session.inputs.positions()) {
+            session.inputs.look(log).await?;
+        }
+        let records = gather(log, session).await?;
+        session.status.note_read(records.len());
+        if !log.has_unread() {
+            log.check_gaps().await?;
+        }
+        self.step(log, session, &records).await?;
+        session.status.note_released();
+        // The step may have moved the watermark, and so resumed a partition.
+        session.inputs.pause(log, session.ledger.clock.ahead());
+        if !log.has_unread() {
+            log.end_turn().await?;
+        }
+        Ok(!records.is_empty())
+    }
+
+    fn note_doubt(&mut self, session: &Session<'_>, doubt: Option<String>) {
+        let doubt = doubt.map(|doubt| format!("{}: {doubt}", session.job.name));
+        if doubt != self.doubts[1] {
+            if self.doubts[1].is_none() {
+                self.doubts[0] = session.status.doubt();
+            }
+            self.doubts[1] = doubt;
+            session
+                .status
+                .set_doubt(self.doubts.iter().flatten().next_back().cloned());
+        }
+    }
+}
+
+/// Reads up to the goal of the turn, unless the step gets large. Streams that have waited for the tables follow them in the same step.
+async fn gather(
+    log: &mut Member<'_, impl Log>,
+    session: &mut Session<'_>,
+) -> Result<Vec<Record>, JobError> {
+    let (status, began) = (session.status, log.now());
+    let (mut records, mut bytes) = (Vec::new(), 0);
+    loop {
+        session.inputs.advance(log);
+        // A job that will wait for memory should hold few records meanwhile.
+        let limit = if status.is_memory_scarce() {
+            SCARCE_STEP_BYTES
+        } else {
+            STEP_BYTES
+        };
+        if !log.has_unread() || bytes >= limit || (log.now() - began).abs() >= ms(QUIET_WAIT) {
+            return Ok(records);
+        }
+        let before = records.len();
+        let read = status
+            .unless_stopped(log.read(STEP_BYTES - bytes, &mut records))
+            .await;
+        read.ok_or(JobError::Stopped)??;
+        let added = records[before..].iter().map(size).sum();
+        status.note_held(added);
+        bytes += added;
+    }
+}

@@ -1,0 +1,178 @@
+//! Which views commit together: those with one owner and one `commit.group` that share an input or read each other. Pure.
+//!
+//! A group is named after its oldest input, so it keeps its id while views come and go. The next versions of a replacement form a group of
+//! their own. An `INSERT` commits alone, because others may write its target too.
+
+use std::collections::BTreeMap;
+
+use mainstem_access::own_names::PREFIX;
+use mainstem_jobs::Roster;
+use mainstem_protocol::Str;
+use mainstem_syntax::statement::Kind;
+
+use super::next::Phase;
+use super::{Catalog, Definition};
+
+/// The groups of a catalog.
+#[derive(Debug, Default)]
+pub(crate) struct Grouping {
+    /// The id of each job's group.
+    pub(crate) ids: BTreeMap<String, Str>,
+    /// By the id of the group.
+    pub(crate) rosters: BTreeMap<Str, Roster>,
+}
+
+impl Grouping {
+    fn add(&mut self, id: Str, (job, topic): (&str, &str), is_stalled: bool) {
+        self.ids.insert(job.to_owned(), id.clone());
+        self.rosters.entry(id).or_default().insert(topic.into(), is_stalled);
+    }
+}
+
+impl Definition {
+    pub(crate) fn scope(&self) -> Scope<'_> {
+        (self.owner.as_deref(), self.commit_group.as_deref())
+    }
+
+    /// True for a view that runs in a group.
+    pub(crate) fn is_grouped(&self) -> bool {
+        let is_special = self.role.is_some() || self.trial.is_some() || self.unreadable.is_some();
+        self.kind == Kind::View && !self.is_on_flink && !is_special
+    }
+}
+
+/// The owner of a view, and its `commit.group`. Views that differ in these never share a group.
+pub(crate) type Scope<'a> = (Option<&'a str>, Option<&'a str>);
+
+/// A topic as the views of one scope use it.
+type Used<'a> = (Scope<'a>, &'a str);
+
+impl Catalog {
+    /// There are no groups before the cluster's upgrade is final.
+    pub(crate) fn grouping(&self) -> Grouping {
+        let mut grouping = Grouping::default();
+        if !self.has_groups() {
+            return grouping;
+        }
+        let mut ages = BTreeMap::new();
+        for (_, definition) in self.in_order() {
+            if let Some(rows) = &definition.schema {
+                ages.entry(&*rows.topic).or_insert((definition.is_job(), definition.number));
+            }
+        }
+        // Each topic points to an older one of its group.
+        let mut older = BTreeMap::<Used<'_>, Used<'_>>::new();
+        let views = self.definitions.iter().filter(|(_, it)| it.is_grouped());
+        let views = Vec::from_iter(views.filter_map(|(name, it)| Some((name, it, self.topic_of(name)?))));
+        for (_, view, topic) in &views {
+            for input in view.reads.iter().filter_map(|it| self.topic_of(it)) {
+                let mut roots = [input, topic].map(|it| oldest(&older, (view.scope(), it)));
+                roots.sort_by_key(|(_, topic)| (ages.get(topic), *topic));
+                if roots[0] != roots[1] {
+                    older.insert(roots[1], roots[0]);
+                }
+            }
+        }
+        for (name, view, topic) in views {
+            let (scope, root) = oldest(&older, (view.scope(), topic));
+            grouping.add(id("group", root, scope), (name, topic), false);
+        }
+        for next in self.definitions.values().filter_map(|it| it.next.as_deref()) {
+            if let Some(built) = next.built.as_ref().filter(|_| next.definition.is_grouped())
+                && next.phase < Phase::Switching
+            {
+                let id = id("next", &next.root.0, next.definition.scope());
+                grouping.add(id, (&built.job, &built.rows), next.is_drained);
+            }
+        }
+        grouping
+    }
+
+    /// Why a new view over these names may combine rows from different moments.
+    pub(crate) fn inconsistencies(&self, reads: &[String], scope: Scope<'_>) -> Vec<String> {
+        let mut causes = Vec::new();
+        for name in self.origins(reads.iter().cloned()) {
+            let Some(job) = self.get(&name).filter(|it| it.is_job()) else {
+                continue;
+            };
+            causes.push(match job.scope() {
+                _ if job.is_on_flink => format!("{name} runs on Flink"),
+                // A single input is read at its commit points, whoever writes it.
+                _ if reads.len() < 2 => continue,
+                _ if job.kind == Kind::Insert => format!("{name} is an INSERT, which commits alone"),
+                _ if !self.has_groups() => {
+                    return vec!["views commit alone until: mainstem cluster upgrade".to_owned()];
+                }
+                (owner, _) if owner != scope.0 => format!("{name} has another owner"),
+                (_, group) if group != scope.1 => format!("{name} has another commit.group"),
+                _ => continue,
+            });
+        }
+        causes
+    }
+}
+
+fn oldest<'a>(older: &BTreeMap<Used<'a>, Used<'a>>, topic: Used<'a>) -> Used<'a> {
+    let chain = std::iter::successors(Some(topic), |it| older.get(it).copied());
+    chain.last().unwrap_or(topic)
+}
+
+/// No job has such an id, because no topic has a colon. The owner is escaped, because stored formats separate their fields by spaces.
+fn id(kind: &str, name: &str, (owner, group): Scope<'_>) -> Str {
+    let group = group.map(|it| format!("/{it}")).unwrap_or_default();
+    let owner = owner.map(|it| format!(":{}", it.escape_default().to_string().replace(' ', "\\x20")));
+    Str::from(format!("{PREFIX}{kind}:{name}{group}{}", owner.unwrap_or_default()))
+}
+
+#[cfg(test)]
+mod tests {
+    use mainstem_rows::schema::TopicSchema;
+
+    use super::*;
+
+    /// Each line has a name, a kind or an owner, and the inputs.
+    fn catalog(lines: &str) -> Catalog {
+        let mut catalog = Catalog {
+            has_groups: true,
+            ..Catalog::default()
+        };
+        for line in lines.split(';') {
+            let words = Vec::from_iter(line.split_whitespace().map(str::to_owned));
+            let definition = Definition {
+                schema: Some(TopicSchema {
+                    topic: words[0].clone(),
+                    ..TopicSchema::of_json(Vec::new())
+                }),
+                reads: words[2..].to_vec(),
+                owner: Some(words[1].clone()).filter(|it| it.starts_with("User")),
+                commit_group: Some(words[1].clone()).filter(|it| it == "heavy"),
+                is_on_flink: words[1] == "flink",
+                ..Definition::new(if words[1] == "source" { Kind::Source } else { Kind::View })
+            };
+            catalog.push(words[0].clone(), definition);
+        }
+        catalog
+    }
+
+    const VIEWS: &str = "z source; y source; x source; a - z; b - y; c - a b; d - x; e User:ann z; f flink z; g - f; h heavy z";
+
+    #[test]
+    fn related_views_of_one_owner_share_a_group() {
+        let ids = catalog(VIEWS).grouping().ids.into_iter();
+        let ids = Vec::from_iter(ids.map(|(view, id)| format!("{view} {}", id.trim_start_matches("mainstem.group:"))));
+        assert_eq!(ids, ["a z", "b z", "c z", "d x", "e z:User:ann", "g f", "h z/heavy"]);
+    }
+
+    #[test]
+    fn a_view_over_other_groups_is_told_so() {
+        for (reads, wanted) in [
+            ("c d", ""),
+            ("e", ""),
+            ("g", "f runs on Flink"),
+            ("a e h", "e has another owner; h has another commit.group"),
+        ] {
+            let reads = Vec::from_iter(reads.split(' ').map(str::to_owned));
+            assert_eq!(catalog(VIEWS).inconsistencies(&reads, (None, None)).join("; "), wanted);
+        }
+    }
+}
