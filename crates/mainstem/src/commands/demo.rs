@@ -1,8 +1,9 @@
-//! `mainstem demo`: runs templates with generated events, and checks the results at the end.
+//! `mainstem demo`: runs templates with generated events, and checks the results while they flow and at the end.
 
 mod chaos;
 mod clicks;
 mod events;
+mod invariant;
 mod live;
 mod pipelines;
 mod reconcile;

@@ -4,10 +4,14 @@ use std::process::Command;
 
 use crate::node::{BINARY, Node, run};
 
+/// The demo has this line if a query has got a snapshot. In a short run with kills, all may fail.
+const LIVE_QUERIES: &str = "✓ live queries whose views agree";
+
 #[test]
 fn the_demo_reconciles_and_cleans_up() {
     let out = check(&[]);
     assert!(out.contains("ALERT error-spike"), "{out}");
+    assert!(out.contains(LIVE_QUERIES), "{out}");
 }
 
 #[test]
@@ -65,7 +69,7 @@ fn check(arguments: &[&str]) -> String {
     let marks = done
         .lines()
         .into_iter()
-        .filter(|line| line.starts_with('✓'));
+        .filter(|line| line.starts_with('✓') && !line.starts_with(LIVE_QUERIES));
     assert_eq!(marks.count(), 11, "{}", done.out);
     assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0);
     done.out

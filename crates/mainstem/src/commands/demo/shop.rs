@@ -6,11 +6,13 @@ use mainstem_client::when::now_ms;
 use mainstem_client::{ClientError, Deliveries, NewRecord, Producer, ProducerOptions};
 use mainstem_pipeline::Template;
 use mainstem_sql::Session;
+use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::chaos::Chaos;
 use super::clicks::{self, Clicks};
 use super::events::{Event, Generator};
+use super::invariant::Invariant;
 use super::reconcile::{self, failed};
 use super::screen::{Flow, Panel, Screen};
 use super::stages::Stages;
@@ -54,9 +56,22 @@ impl<'a> Shop<'a> {
             stages: Stages::new(run, options.chaos, now_ms()),
             shown: Flow::default(),
         };
-        shop.send().await?;
-        shop.drain().await?;
-        shop.reconcile().await
+        // Flink publishes no commit points.
+        let has_snapshots = shop.orders.is_some() && !run.is_on_flink;
+        let (mut invariant, (flowing, ended)) = (Invariant::default(), watch::channel(()));
+        let check = async {
+            if has_snapshots {
+                invariant.watch(run, ended).await;
+            }
+            Ok(())
+        };
+        let flow = async {
+            shop.send().await?;
+            drop(flowing);
+            shop.drain().await
+        };
+        futures::try_join!(Box::pin(flow), Box::pin(check))?;
+        shop.reconcile(&invariant).await
     }
 
     /// Sends events at the requested rate, and waits until all are stored.
@@ -184,7 +199,7 @@ impl<'a> Shop<'a> {
         Ok(())
     }
 
-    async fn reconcile(&self) -> Result<(), Failure> {
+    async fn reconcile(&self, invariant: &Invariant) -> Result<(), Failure> {
         let (run, mut lines) = (self.run, Vec::new());
         if let Some(Generator { ledger, .. }) = &self.orders {
             ledger.write(&run.dir.path)?;
@@ -201,6 +216,7 @@ impl<'a> Shop<'a> {
         if let Some(traffic) = &self.traffic {
             lines.extend(traffic.compare(run).await?);
         }
+        lines.extend(invariant.line());
         reconcile::verdict(&lines)
     }
 }
