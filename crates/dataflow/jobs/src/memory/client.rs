@@ -11,8 +11,9 @@ use tokio::sync::watch;
 
 use super::alarm::pass;
 use super::faults::{Fate, Planner};
-use super::{Contents, Faults, MemoryLog};
-use crate::limits::STARTS_MAX;
+use super::{Contents, Faults, Marker, MemoryLog};
+use crate::clock::ms;
+use crate::limits::{STARTS_MAX, TRANSACTION_TIME};
 use crate::log::{Fork, Log, LogError, Offsets, Place, Topic};
 use crate::points::{Entry, PointIndex};
 
@@ -21,6 +22,8 @@ const CALL: Duration = Duration::from_millis(1);
 /// Records of a poll, and of one that gets a small piece.
 const POLL_MAX: usize = 10_000;
 const PIECE_MAX: u64 = 5;
+/// With faults, a marker is written up to so many milliseconds after its commit.
+const MARKER_DELAY: u64 = 20;
 
 /// A worker's client of the log in memory.
 #[derive(Debug)]
@@ -89,8 +92,9 @@ impl MemoryClient {
                     offset: *position,
                 }));
             }
-            if *position < partition.end() && !self.paused.contains(place) {
-                waiting.push(place.clone());
+            let stable = contents.stable_end(place).unwrap_or(0);
+            if *position < stable && !self.paused.contains(place) {
+                waiting.push((place.clone(), stable));
             }
         }
         let count = u64::try_from(waiting.len()).unwrap_or(0);
@@ -100,7 +104,7 @@ impl MemoryClient {
             false => (0, u64::MAX),
         };
         let next = usize::try_from(next).unwrap_or(0);
-        let Some(place) = waiting.into_iter().nth(next) else {
+        let Some((place, stable)) = waiting.into_iter().nth(next) else {
             return Ok(None);
         };
         let max = usize::try_from(max).unwrap_or(POLL_MAX).min(POLL_MAX);
@@ -108,7 +112,7 @@ impl MemoryClient {
         let Some(partition) = contents.partition(&place) else {
             return Ok(None);
         };
-        let (records, after) = partition.read(*position, max);
+        let (records, after) = partition.read(*position..stable, max);
         let gap = partition.gap_in(*position..after);
         *position = after;
         self.gaps.extend(gap.map(|gap| (place, gap)));
@@ -162,9 +166,7 @@ impl Log for MemoryClient {
             return Err(LogError::Stuck { starts });
         }
         self.call(|client, contents| {
-            let claims = contents.claims.entry(id.clone()).or_default();
-            *claims += 1;
-            client.claimed = Some((id.clone(), *claims));
+            client.claimed = Some((id.clone(), contents.claim(id)));
             Ok(())
         })
     }
@@ -177,7 +179,7 @@ impl Log for MemoryClient {
 
     async fn fence(&mut self, id: &Str) -> Result<(), LogError> {
         self.call(|_, contents| {
-            *contents.claims.entry(id.clone()).or_default() += 1;
+            contents.claim(id);
             Ok(())
         })
     }
@@ -206,7 +208,7 @@ impl Log for MemoryClient {
 
     async fn stable_ends(&mut self, places: &[Place]) -> Result<Offsets, LogError> {
         self.call(|_, contents| {
-            let end = |place: &Place| Some((place.clone(), contents.partition(place)?.end()));
+            let end = |place: &Place| Some((place.clone(), contents.stable_end(place)?));
             Ok(places.iter().filter_map(end).collect())
         })
     }
@@ -294,21 +296,41 @@ impl Log for MemoryClient {
             let place = contents.place(&record);
             written.push((place.ok_or(LogError::NoOutput { topic })?, record));
         }
-        let mut ends = Offsets::new();
+        // A transaction begins only once the previous one is complete.
+        contents.write_markers(|it| it.id == id);
+        let mut firsts = Offsets::new();
         for (place, _) in &written {
-            let end = contents.partition(place).map_or(0, |it| it.end());
-            *ends.entry(place.clone()).or_insert(end) += 1;
+            firsts.insert(
+                place.clone(),
+                contents.partition(place).map_or(0, |it| it.end()),
+            );
+        }
+        let mut ends = firsts.clone();
+        for (place, _) in &written {
+            *ends.entry(place.clone()).or_default() += 1;
         }
         let checked = LogError::check_ends(&ends, expected);
         // An aborted transaction takes offsets, too.
         for (place, record) in written {
             contents.append(place, &record, fate != Fate::FailsBefore && checked.is_ok());
         }
-        for place in ends.keys() {
-            if let Some(partition) = contents.partition(place) {
-                partition.push(None); // the marker
-            }
+        let mut planner = lock(&self.planner);
+        for (place, first) in firsts {
+            let delay = match (fate, planner.is_shuffled()) {
+                (Fate::FailsBefore, _) => ms(TRANSACTION_TIME),
+                (_, true) => planner.below(MARKER_DELAY).cast_signed(),
+                (_, false) => 0,
+            };
+            let (id, due) = (id.clone(), contents.elapsed + delay);
+            contents.markers.push(Marker {
+                id,
+                place,
+                first,
+                due,
+            });
         }
+        drop(planner);
+        contents.advance(Duration::ZERO);
         contents.transactions += 1;
         checked?;
         match fate {

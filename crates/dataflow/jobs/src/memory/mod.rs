@@ -1,7 +1,7 @@
 //! A log in memory, for tests of jobs and for dry runs. It needs no Tokio runtime.
 //!
-//! Its transactions become visible at once. As in a real log, their markers take offsets, and so do aborted records. So a position can be
-//! after the last visible record. Time passes only when somebody calls, or when all clients wait.
+//! As in a real log, markers take offsets, and so do aborted records. So a position can be after the last visible record. With faults, markers
+//! arrive one by one, and a failed transaction holds back readers until it times out or is fenced. Time passes only when somebody calls, or when all clients wait.
 
 mod alarm;
 mod client;
@@ -35,6 +35,17 @@ struct StoredTopic {
     partitions: Vec<Partition>,
 }
 
+/// The marker of a transaction, before it is written.
+#[derive(Debug)]
+struct Marker {
+    id: Str,
+    place: Place,
+    /// The offset of the transaction's first record.
+    first: i64,
+    /// By [`Contents::elapsed`].
+    due: i64,
+}
+
 #[derive(Debug)]
 struct Contents {
     now: i64,
@@ -45,6 +56,7 @@ struct Contents {
     /// Counts the records of all topics.
     appended: u64,
     transactions: u64,
+    markers: Vec<Marker>,
     topics: BTreeMap<Str, StoredTopic>,
     /// Counts the topics that were created.
     ids: u64,
@@ -69,6 +81,7 @@ impl Default for MemoryLog {
             alarms: Vec::new(),
             appended: 0,
             transactions: 0,
+            markers: Vec::new(),
             topics: BTreeMap::new(),
             ids: 0,
             claims: BTreeMap::new(),
@@ -99,7 +112,9 @@ impl MemoryLog {
 
     /// Deletes a topic.
     pub fn delete(&self, topic: &str) {
-        self.contents().topics.remove(topic);
+        let mut contents = self.contents();
+        contents.topics.remove(topic);
+        contents.markers.retain(|it| it.place.0 != topic);
     }
 
     /// Writes a record without a transaction. The hash of its key chooses the partition. Panics if the topic doesn't exist.
@@ -130,7 +145,7 @@ impl MemoryLog {
         let topic = contents.topics.get(topic).into_iter();
         let partitions = topic.flat_map(|topic| &topic.partitions);
         partitions
-            .flat_map(|partition| partition.read(0, usize::MAX).0)
+            .flat_map(|partition| partition.read(0..partition.end(), usize::MAX).0)
             .collect()
     }
 
@@ -158,7 +173,7 @@ impl MemoryLog {
 
     /// Fences the owner of a transactional id, as when the id expires.
     pub fn fence(&self, id: &str) {
-        *self.contents().claims.entry(Str::from(id)).or_default() += 1;
+        self.contents().claim(&Str::from(id));
     }
 
     /// Makes all clients wait for their quota, or ends that.
@@ -181,6 +196,32 @@ impl Contents {
     fn advance(&mut self, time: Duration) {
         let time = i64::try_from(time.as_millis()).unwrap_or(0);
         (self.now, self.elapsed) = (self.now + time, self.elapsed + time);
+        let elapsed = self.elapsed;
+        self.write_markers(|it| it.due <= elapsed);
+    }
+
+    fn write_markers(&mut self, is_due: impl Fn(&Marker) -> bool) {
+        for marker in Vec::from_iter(self.markers.extract_if(.., |it| is_due(it))) {
+            self.appended += 1;
+            if let Some(partition) = self.partition(&marker.place) {
+                partition.push(None);
+            }
+        }
+    }
+
+    /// Ends the transaction of an id, and returns the number of the new claim.
+    fn claim(&mut self, id: &Str) -> u64 {
+        self.write_markers(|it| it.id == *id);
+        let claims = self.claims.entry(id.clone()).or_default();
+        *claims += 1;
+        *claims
+    }
+
+    /// The last stable offset.
+    fn stable_end(&mut self, place: &Place) -> Option<i64> {
+        let open = self.markers.iter().filter(|it| it.place == *place);
+        let first = open.map(|it| it.first).min();
+        Some(first.unwrap_or(self.partition(place)?.end()))
     }
 
     fn create(&mut self, topic: &Str, partitions: usize) {

@@ -1,6 +1,7 @@
 //! A partition in memory.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::ops::Range;
 
 use mainstem_client::Record;
 
@@ -28,13 +29,13 @@ impl Partition {
         self.records.push_back(record);
     }
 
-    /// Up to `max` visible records from an offset on, and the offset to continue at.
-    pub(super) fn read(&self, offset: i64, max: usize) -> (Vec<Record>, i64) {
-        let skipped = usize::try_from(offset - self.start).unwrap_or(0);
-        let mut next = offset.max(self.start);
+    /// Up to `max` visible records in a range, and the offset to continue at.
+    pub(super) fn read(&self, range: Range<i64>, max: usize) -> (Vec<Record>, i64) {
+        let skipped = usize::try_from(range.start - self.start).unwrap_or(0);
+        let mut next = range.start.max(self.start);
         let mut found = Vec::new();
         for record in self.records.range(skipped.min(self.records.len())..) {
-            if found.len() >= max {
+            if found.len() >= max || next >= range.end {
                 break;
             }
             found.extend(record.clone());
@@ -44,7 +45,7 @@ impl Partition {
     }
 
     /// The offset after the last one in a range that compaction has removed.
-    pub(super) fn gap_in(&self, range: std::ops::Range<i64>) -> Option<i64> {
+    pub(super) fn gap_in(&self, range: Range<i64>) -> Option<i64> {
         self.removed.range(range).next_back().map(|last| last + 1)
     }
 
