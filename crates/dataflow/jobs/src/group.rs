@@ -31,8 +31,18 @@ pub(crate) use member::Member;
 pub(crate) use running::Groups;
 pub use running::{GroupPlan, Membership};
 
-/// The topics that the views of a group write, whether or not they run. `true` marks one that gets no more records for now.
-pub type Roster = BTreeMap<Str, bool>;
+/// The topics that the views of a group write, whether or not they run.
+pub type Roster = BTreeMap<Str, Outlook>;
+
+/// What a group expects of one of its views.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Outlook {
+    Runs,
+    /// All views with this number stop after one common epoch, and their commit points say so.
+    Ends(u64),
+    /// Its dependents go on with what it has written.
+    Stopped,
+}
 
 /// What the driver and the members of a group share. Clones are cheap.
 #[derive(Clone, Debug)]

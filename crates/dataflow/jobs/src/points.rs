@@ -9,14 +9,9 @@
 //!
 //! So a point can only be late or lost, and a reader then stays at the previous one.
 
-mod entry;
 mod gate;
-mod index;
-mod topic;
 mod writer;
 
-pub use entry::{Entry, Version};
+pub use crate::log::points::{Entry, PointIndex, Points, Track, Version};
 pub use gate::Gate;
-pub use index::{PointIndex, Track};
-pub use topic::Points;
 pub use writer::PointWriter;

@@ -115,7 +115,9 @@ impl Progress {
         let version = if self.is_split() { SPLIT } else { WHOLE };
         let (worker, skipped) = (self.worker, self.skipped);
         let mut text = match &self.group {
-            Some(group) if self.snapshot > 0 => format!("{GROUPED} {worker} {skipped} {group} {}\n", self.snapshot),
+            Some(group) if self.snapshot > 0 => {
+                format!("{GROUPED} {worker} {skipped} {group} {}\n", self.snapshot)
+            }
             Some(group) => format!("{GROUPED} {worker} {skipped} {group}\n"),
             None => format!("{version} {worker} {skipped}\n"),
         };

@@ -175,7 +175,9 @@ impl State {
 
     /// Makes every entry a change of this step.
     pub(crate) fn change_all(&mut self) {
-        let all = self.scan(b"").map(|(key, value)| (SmallBytes::new(key), Some(SmallBytes::new(value))));
+        let all = self
+            .scan(b"")
+            .map(|(key, value)| (SmallBytes::new(key), Some(SmallBytes::new(value))));
         self.set_all(all.collect());
     }
 

@@ -2,6 +2,7 @@
 //!
 //! Invariant: a snapshot without a warning has all that its topics had committed at the start, except for the parts of an unfinished epoch.
 
+mod ending;
 mod search;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,6 +20,7 @@ use tokio::sync::watch;
 
 use crate::limits::{SNAPSHOT_GLANCE, SNAPSHOT_WAIT, SNAPSHOT_WAIT_MAX};
 use crate::topics;
+pub use ending::{Ending, ending_of};
 use search::{Obstacle, Search};
 
 /// What writes a topic that a query reads.

@@ -6,6 +6,7 @@
 //!
 //! Every view also stops at the checkpoints, so that a query finds an epoch that slow views have in common.
 
+mod ending;
 mod outputs;
 mod versions;
 
@@ -14,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use mainstem_protocol::Str;
 
 pub(super) use self::outputs::Outputs;
-use super::Roster;
+use super::{Outlook, Roster};
 use crate::limits::CHECKPOINT_STOPS;
 use crate::log::{Offsets, Place, Topic};
 use crate::points::Version;
@@ -80,6 +81,8 @@ struct Node {
     offered: Option<(u64, bool)>,
     /// The last committed epoch.
     done: Option<u64>,
+    /// It computes no epoch after this one. See [`Outlook::Ends`].
+    last: Option<u64>,
     /// True if it needs a turn even without new records.
     needs_turn: bool,
     /// True if a commit doesn't wait for it.
@@ -182,6 +185,7 @@ impl Schedule {
             stops: BTreeMap::new(),
             offered: None,
             done: None,
+            last: None,
             needs_turn: true,
             is_slow: false,
             is_partial: false,
@@ -248,9 +252,9 @@ impl Schedule {
         let activity = writer.map(|job| (job, self.nodes[job].activity));
         match (activity, self.roster.get(topic)) {
             (Some((job, Activity::Idle | Activity::Working)), _) => Source::View(job),
-            (Some((_, Activity::Paused)), _) | (_, Some(true)) => Source::Stalled,
-            (_, Some(false)) if self.blocked.contains(topic) => Source::Stalled,
-            (_, Some(false)) => Source::Absent,
+            (Some((_, Activity::Paused)), _) | (_, Some(Outlook::Stopped)) => Source::Stalled,
+            (_, Some(_)) if self.blocked.contains(topic) => Source::Stalled,
+            (_, Some(_)) => Source::Absent,
             (_, None) => Source::Log,
         }
     }
@@ -305,6 +309,7 @@ impl Schedule {
                 self.cut.insert(topic, (self.epoch, ends));
             }
         }
+        self.choose_last_epochs();
         for job in Vec::from_iter(self.nodes.keys().cloned()) {
             let node = &self.nodes[&job];
             match node.activity {
@@ -375,17 +380,18 @@ impl Schedule {
         if has_stop || !needed.insert(job.clone()) {
             return true;
         }
-        node.inputs.iter().all(|topic| match self.source(topic) {
-            Source::Log => self.cut.get(topic).is_some_and(|(_, ends)| {
-                let ends = places(topic, ends.iter().copied());
-                ends.into_iter()
-                    .all(|(place, end)| node.least.get(&place) <= Some(&end))
-            }),
-            Source::View(writer) => self.can_reach(writer, needed),
-            Source::Stalled => true,
-            // With one input, there is nothing else to be consistent with.
-            Source::Absent => node.inputs.len() == 1 && self.overdue.contains(topic),
-        })
+        node.last.is_none()
+            && node.inputs.iter().all(|topic| match self.source(topic) {
+                Source::Log => self.cut.get(topic).is_some_and(|(_, ends)| {
+                    let ends = places(topic, ends.iter().copied());
+                    ends.into_iter()
+                        .all(|(place, end)| node.least.get(&place) <= Some(&end))
+                }),
+                Source::View(writer) => self.can_reach(writer, needed),
+                Source::Stalled => true,
+                // With one input, there is nothing else to be consistent with.
+                Source::Absent => node.inputs.len() == 1 && self.overdue.contains(topic),
+            })
     }
 
     fn stop_of(&self, node: &Node) -> Stop {

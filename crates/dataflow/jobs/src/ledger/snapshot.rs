@@ -11,10 +11,16 @@ use crate::log::{Log, LogError, Topic};
 
 impl Ledger {
     /// The larger the state, the rarer its snapshots, so they are a small part of its topic. Call it between steps.
-    pub(super) async fn write_snapshot_if_due(&mut self, log: &mut impl Log) -> Result<(), JobError> {
+    pub(super) async fn write_snapshot_if_due(
+        &mut self,
+        log: &mut impl Log,
+    ) -> Result<(), JobError> {
         let bytes = self.state.memory() + self.runtime.memory();
         let is_small = bytes <= SNAPSHOT_BYTES_MAX && !self.state.committed.is_on_disk();
-        if !is_small || self.progress.group().is_none() || self.offsets < SNAPSHOT_OFFSETS + bytes as u64 / 8 {
+        if !is_small
+            || self.progress.group().is_none()
+            || self.offsets < SNAPSHOT_OFFSETS + bytes as u64 / 8
+        {
             return Ok(());
         }
         let found = log.find(&self.topic).await?;
@@ -22,7 +28,11 @@ impl Ledger {
         self.progress.snapshot = end.ok_or_else(|| LogError::Missing {
             topic: self.topic.clone(),
         })?;
-        PROGRESS.put(&mut self.runtime, &self.progress.encode(), self.progress.is_split());
+        PROGRESS.put(
+            &mut self.runtime,
+            &self.progress.encode(),
+            self.progress.is_split(),
+        );
         self.state.change_all();
         self.runtime.change_all();
         let now = log.now();
@@ -43,7 +53,13 @@ pub(super) async fn find(log: &mut impl Log, topic: &Topic) -> Result<i64, LogEr
     log.assign(&topics, &[(place.clone(), range.end - STATE_TAIL)].into());
     let mut last = None;
     while log.positions()[&place] < range.end {
-        last = log.poll(IDLE_WAIT).await?.iter().rev().find_map(progress_in).or(last);
+        last = log
+            .poll(IDLE_WAIT)
+            .await?
+            .iter()
+            .rev()
+            .find_map(progress_in)
+            .or(last);
     }
     // The reader's next request waits at the end of the topic.
     log.assign(&BTreeMap::new(), &BTreeMap::new());

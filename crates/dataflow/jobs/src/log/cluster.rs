@@ -13,12 +13,12 @@ use mainstem_client::{
 use mainstem_protocol::{ErrorCode, Str};
 use tokio::sync::watch;
 
+use super::points::{Entry, PointIndex, Points};
 use super::{Fork, Log, LogError, Offsets, Place, Topic};
 use crate::limits::{
     ALL_OFFSETS_AGE, FEW_PARTITIONS, FIND_TIME, IDLE_FETCH, LOOK, NODE_REST, RECORD_BYTES_MAX,
     REST, TRANSACTION_TIME,
 };
-use crate::points::{Entry, PointIndex, Points};
 use crate::topic_watch::TopicWatch;
 
 const CLAIMED: &str = "a job claims its id before it does anything else";

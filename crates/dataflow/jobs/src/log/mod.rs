@@ -2,6 +2,7 @@
 
 mod cluster;
 mod error;
+pub(crate) mod points;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -12,9 +13,9 @@ use mainstem_protocol::Str;
 use tokio::sync::watch;
 
 use crate::limits::LOOK;
-use crate::points::{Entry, PointIndex};
 pub use cluster::{ClusterLog, grow_topic};
 pub use error::LogError;
+use points::{Entry, PointIndex};
 
 /// A partition of a topic.
 pub type Place = (Str, i32);

@@ -319,7 +319,9 @@ impl Gate {
         }
         // The next look finds the new partitions, which may have a part of a transaction.
         let has_more = |(track, topic): (&&Track, &&Topic)| {
-            track.newest().is_some_and(|it| it.ends.len() > topic.partitions.len())
+            track
+                .newest()
+                .is_some_and(|it| it.ends.len() > topic.partitions.len())
         };
         if self.has_checkpoints && tracks.iter().zip(topics).any(has_more) {
             return Choice::Ahead;

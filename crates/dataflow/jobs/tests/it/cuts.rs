@@ -105,6 +105,7 @@ impl Bank<'_> {
     async fn publish(&mut self, is_partial: bool) {
         for topic in self.client.find_all(&TOPICS).await.unwrap().into_values() {
             let entry = self.entries.entry(topic.name).or_insert(Entry {
+                is_final: false,
                 run: self.writer.run(),
                 topic_id: topic.id,
                 is_input: false,

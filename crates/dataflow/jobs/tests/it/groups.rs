@@ -13,8 +13,8 @@ use mainstem_client::{NewRecord, Record};
 use mainstem_jobs::limits::{COMMIT_PAUSE, SNAPSHOT_OFFSETS};
 use mainstem_jobs::points::PointIndex;
 use mainstem_jobs::{
-    Body, Clock, Faults, Group, Job, JobError, Log, MemoryLog, Output, OutputRecord, State, Status,
-    StepMemory, run_in,
+    Body, Clock, Faults, Group, Job, JobError, Log, MemoryLog, Outlook, Output, OutputRecord,
+    State, Status, StepMemory, run_in,
 };
 use mainstem_protocol::Str;
 use mainstem_stdx::Dice;
@@ -102,7 +102,7 @@ struct Worker {
 impl Worker {
     fn new(id: &str) -> Self {
         let group = Group::new(id.into(), COMMIT_PAUSE);
-        group.set_roster(&VIEWS.map(|(name, _)| (name.into(), false)).into());
+        group.set_roster(&VIEWS.map(|(name, _)| (name.into(), Outlook::Runs)).into());
         let statuses = Default::default();
         Self { group, statuses }
     }
@@ -387,7 +387,8 @@ fn a_start_replays_a_small_state_from_its_last_snapshot() {
     bank.checks_snapshots.set(false);
     let script = async {
         worker.catch_up().await;
-        bank.log.write("mainstem.credits.state", Some(b"unreadable"), None);
+        bank.log
+            .write("mainstem.credits.state", Some(b"unreadable"), None);
         while bank.log.transactions() < SNAPSHOT_OFFSETS / 3 {
             bank.transfer(2).await;
             worker.statuses[0].catch_up().await;
@@ -397,4 +398,50 @@ fn a_start_replays_a_small_state_from_its_last_snapshot() {
     block_on(bank.transfer(10));
     bank.finish("group");
     bank.check("restarted");
+}
+
+/// `debits` goes on, as a view that isn't replaced does.
+#[test]
+fn views_that_end_together_stop_after_one_epoch() {
+    for seed in 0..8 {
+        let (bank, worker) = (Bank::new(seed), Worker::new("group"));
+        let have_ended = || {
+            let index = bank.log.client(Faults::None).points().borrow().clone();
+            let finals = index.topics_of("group").filter(|(_, it)| it.entry.is_final);
+            finals.count() == 3
+        };
+        let script = async {
+            bank.transfer(20).await;
+            let outlook = |name| {
+                if name == "debits" {
+                    Outlook::Runs
+                } else {
+                    Outlook::Ends(1)
+                }
+            };
+            worker
+                .group
+                .set_roster(&VIEWS.map(|(name, _)| (name.into(), outlook(name))).into());
+            while !have_ended() {
+                assert!(bank.transfers.get() < 1000, "seed {seed}");
+                bank.transfer(1).await;
+            }
+            let count = || ["credits", "balances", "total"].map(|it| bank.log.records(it).len());
+            let before = count();
+            bank.transfer(20).await;
+            worker.statuses[1].catch_up().await;
+            assert_eq!(count(), before, "seed {seed}");
+            let sums = ["balances", "debits"].map(|it| bank.sum(it, &[i64::MAX; 2]));
+            assert_eq!(sums, [0, -bank.transfers.get()], "seed {seed}");
+            assert!(bank.check_snapshot().await >= Some(20), "seed {seed}");
+        };
+        let faults = |own| Faults::Once {
+            seed: seed * 10 + own,
+            call: u64::MAX,
+            has_effect: false,
+        };
+        block_on(worker.run(&bank.log, faults, script));
+        bank.finish("group");
+        bank.check(&format!("seed {seed}"));
+    }
 }

@@ -82,12 +82,14 @@ impl Bank {
         let (sent, burst) = (Arc::downgrade(&bank.sent), bank.burst.clone());
         let flow = async move || {
             let (producer, mut dice) = (connect(&bootstrap).await, Dice::new(1));
+            let mut rate = tokio::time::interval(Duration::from_millis(5));
+            rate.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
             while let Some(sent) = sent.upgrade() {
                 let count = burst.swap(0, SeqCst).max(1);
                 let transfers =
                     (0..count).map(|_| [dice.below(3), dice.below(10), dice.below(10), 1]);
                 sent.fetch_add(transfer(&producer, transfers).await, SeqCst);
-                tokio::time::sleep(Duration::from_millis(5)).await;
+                rate.tick().await;
             }
         };
         std::thread::spawn(|| block_on(flow));

@@ -162,6 +162,7 @@ impl SourcePoints {
                 topic_id: topic.id.clone(),
                 is_input: false,
                 is_partial: self.is_partial,
+                is_final: false,
                 version: topic.version.clone(),
             };
             (name.clone(), entry)

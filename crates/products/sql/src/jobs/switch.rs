@@ -4,6 +4,7 @@
 //! It reads, writes and deletes users' topics only with the rights of the statement's author.
 
 mod checks;
+mod drain;
 mod takeover;
 
 use std::collections::BTreeMap;
@@ -12,13 +13,13 @@ use std::time::{Duration, Instant};
 
 use mainstem_client::{Cluster, ClusterOptions, LogTable, when};
 use mainstem_exec::topics;
-use mainstem_jobs::{Job, Place, Status, fence_job, grow_topic};
+use mainstem_jobs::{Place, Status, grow_topic};
 use mainstem_syntax::error::SqlError;
 
 use super::owners::Owners;
 use super::report::{JobState, Report, read_reports};
 use super::subject::Subject;
-use super::{flink, traces};
+use super::traces;
 use crate::catalog::definitions::next::{Built, Next, Phase};
 use crate::catalog::definitions::{Catalog, Change, Definition, Definitions};
 use crate::limits::{CATCH_UP_TIME, DRAIN_TIME_MAX, FLINK_OPERATION};
@@ -28,8 +29,6 @@ pub(crate) use takeover::discard;
 const RETRY: Duration = Duration::from_secs(1);
 /// The shortest and the longest pause between two looks at a job.
 const GLANCE: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(500));
-/// How long a worker may take to stop a job. After that, it is only fenced.
-const STOP: Duration = Duration::from_secs(5);
 
 /// The name of a definition, its old version, and its next one.
 type Step<'a> = (&'a str, &'a Definition, &'a Next);
@@ -147,11 +146,13 @@ impl Switch {
                     false => DRAIN_TIME_MAX,
                 };
                 let drained = async {
-                    self.drain(&steps, &after).await?;
-                    self.renewals(&steps, &after).await
+                    match self.drain(&steps, &after).await? {
+                        true => self.renewals(&steps, &after).await.map(Some),
+                        false => Ok(None),
+                    }
                 };
                 match tokio::time::timeout(limit, drained).await {
-                    Ok(Ok(renewals)) => self.commit(&steps, &renewals).await?,
+                    Ok(Ok(Some(renewals))) => self.commit(&steps, &renewals).await?,
                     // The old version must not stand still for long.
                     ended => {
                         self.enter(phase, Phase::Building).await?;
@@ -293,80 +294,5 @@ impl Switch {
             }
             tokio::time::sleep((began.elapsed() / 10).clamp(GLANCE.0, GLANCE.1)).await;
         }
-    }
-
-    /// Waits until a worker has stopped a job, and keeps its last step from being committed. `run` is what a held job reports.
-    async fn stop(&mut self, job: &str, run: Option<(u64, u64)>) -> Result<(), SqlError> {
-        let began = Instant::now();
-        while began.elapsed() < STOP
-            && self
-                .report(job)
-                .await?
-                .is_some_and(|it| Some(it.run) != run)
-        {
-            tokio::time::sleep(GLANCE.0).await;
-        }
-        Ok(fence_job(&self.cluster, &Job::new(job, &[])).await?)
-    }
-
-    /// Waits until the paused supervisor with this `run` has stopped its job on Flink.
-    async fn stop_on_flink(
-        &mut self,
-        job: &str,
-        run: (u64, u64),
-    ) -> Result<flink::Course, SqlError> {
-        let began = Instant::now();
-        let rests =
-            |it: Report| it.run == run && matches!(it.state, JobState::Paused | JobState::Failed);
-        while began.elapsed() < STOP && !self.report(job).await?.is_some_and(rests) {
-            tokio::time::sleep(GLANCE.0).await;
-        }
-        flink::await_rest(&self.cluster, job, FLINK_OPERATION).await
-    }
-
-    /// Stops all jobs. Each new one has then read at least what the old one has, and all rows of the new ones before it.
-    async fn drain(&mut self, steps: &[Step<'_>], after: &Catalog) -> Result<(), SqlError> {
-        for (name, old, _) in steps.iter().filter(|(_, old, _)| old.is_job()) {
-            // The job in the state of a drill is production's.
-            if old.is_on_flink && !old.is_held {
-                self.stop_on_flink(name, old.run()).await?;
-            } else {
-                self.stop(name, Some(old.run())).await?;
-            }
-        }
-        let mut goals = Vec::new();
-        for (_, next, _) in views(steps) {
-            goals.push(self.ends(&inputs(next, steps, after)).await?);
-        }
-        for ((name, next, built), mut goal) in views(steps).zip(goals) {
-            if !next.is_drained {
-                let mut own = inputs(next, steps, after);
-                own.retain(|topic| views(steps).any(|(.., it)| it.rows == *topic));
-                let own = traces::ends(&self.cluster, &own).await?;
-                goal.iter_mut().for_each(|goal| goal.extend(own.clone()));
-                self.reach((built, next), &goal, false).await?;
-                self.change(Phase::Draining, |other, old| {
-                    let mut new = old.clone();
-                    new.next
-                        .iter_mut()
-                        .for_each(|it| it.is_drained |= other == name);
-                    new
-                })
-                .await?;
-            }
-            if !next.definition.is_on_flink {
-                self.stop(&built.job, None).await?;
-            } else if !self
-                .stop_on_flink(&built.job, next.definition.run())
-                .await?
-                .is_saved()
-            {
-                let message =
-                    format!("Flink couldn't stop the new version of {name} with a savepoint");
-                return Err(SqlError::new(message));
-            }
-            topics::wait_until_visible(&self.cluster, &built.rows).await?;
-        }
-        Ok(())
     }
 }

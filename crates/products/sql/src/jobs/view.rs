@@ -351,8 +351,12 @@ impl View {
         let own = beside.iter().flat_map(|(_, topics)| topics);
         let own = own.map(|topic| Grant::new(Operation::All, Resource::topic(topic)));
         let state = Grant::new(Operation::All, Resource::topic(&job.state_topic()));
-        let membership = group.as_ref().map(|group| host.join(group, &owner, own.clone().chain([state]).collect()));
-        let membership = membership.transpose().map_err(|error| JobError::Body(Box::new(error)))?;
+        let membership = group
+            .as_ref()
+            .map(|group| host.join(group, &owner, own.clone().chain([state]).collect()));
+        let membership = membership
+            .transpose()
+            .map_err(|error| JobError::Body(Box::new(error)))?;
         let grants = view_grants(&job, &first).into_iter().chain(own).collect();
         let mut log = host.log(|all| all.working_for(&owner, grants));
         drop(first);
@@ -372,7 +376,9 @@ fn commit_group(options: &mut Options) -> Result<Option<String>, SqlError> {
     let Some((name, place)) = options.take("commit.group") else {
         return Ok(None);
     };
-    let is_plain = name.bytes().all(|it| it.is_ascii_alphanumeric() || b"._-".contains(&it));
+    let is_plain = name
+        .bytes()
+        .all(|it| it.is_ascii_alphanumeric() || b"._-".contains(&it));
     match is_plain && (1..=COMMIT_GROUP_CHARS).contains(&name.len()) {
         true => Ok(Some(name)),
         false => Err(SqlError::new(format!(

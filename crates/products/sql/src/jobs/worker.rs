@@ -250,7 +250,10 @@ impl Definitions for Following {
         for (name, job) in &jobs {
             suited.entry(self.unit(name)).or_insert_with(|| {
                 units.push(self.unit(name));
-                abilities::suited(&all, &ids, job)
+                let mut suited = abilities::suited(&all, &ids, job);
+                // A worker of release 0.4 can join after the upgrade, and refuses such a view.
+                suited.retain(|at| all[*at].knows_groups || !self.grouping.ids.contains_key(*name));
+                suited
             });
         }
         let mine = team.mine(&units, |worker, unit| {

@@ -92,7 +92,9 @@ fn origins(catalog: &Catalog, view: &Definition) -> BTreeSet<Str> {
             continue;
         };
         match view_of(catalog, topic) {
-            Some((_, it)) if it.scope() == view.scope() && it.is_grouped() => left.extend(&it.reads),
+            Some((_, it)) if it.scope() == view.scope() && it.is_grouped() => {
+                left.extend(&it.reads)
+            }
             _ => drop(origins.insert(Str::from(topic))),
         }
     }

@@ -36,7 +36,8 @@ impl Schedule {
     /// Readers of several views don't wait for one that stands still for long. They learn that its rows are old instead.
     pub(super) fn record_standstill(&mut self, job: &Str) {
         let node = &self.nodes[job];
-        let Some(output) = node.output.as_ref().filter(|_| !node.is_partial) else {
+        let is_open = !node.is_partial && !node.has_ended();
+        let Some(output) = node.output.as_ref().filter(|_| is_open) else {
             return;
         };
         let is_lasting =
@@ -85,6 +86,7 @@ impl Schedule {
                 topic_id: id.clone(),
                 is_input: false,
                 is_partial: node.is_partial,
+                is_final: node.has_ended(),
                 version: node.version.clone().map(|version| Version {
                     until: node.done.filter(|done| *done < self.epoch),
                     ..version
@@ -106,6 +108,7 @@ impl Schedule {
                     topic_id: topic.id.clone(),
                     is_input: true,
                     is_partial: false,
+                    is_final: false,
                     version: Some(version),
                 };
                 entries.insert(name.clone(), entry);

@@ -1,16 +1,16 @@
 //! Which views commit together: those with one owner and one `commit.group` that share an input or read each other. Pure.
 //!
-//! A group is named after its oldest input, so it keeps its id while views come and go. The next versions of a replacement form a group of
-//! their own. An `INSERT` commits alone, because others may write its target too.
+//! A group is named after its oldest input, so it keeps its id while views come and go. The next version of a view joins the group that it
+//! will have after the switch. An `INSERT` commits alone, because others may write its target too.
 
 use std::collections::BTreeMap;
 
 use mainstem_access::own_names::PREFIX;
-use mainstem_jobs::Roster;
+use mainstem_jobs::{Outlook, Roster};
 use mainstem_protocol::Str;
 use mainstem_syntax::statement::Kind;
 
-use super::next::Phase;
+use super::next::{Next, Phase};
 use super::{Catalog, Definition};
 
 /// The groups of a catalog.
@@ -22,10 +22,49 @@ pub(crate) struct Grouping {
     pub(crate) rosters: BTreeMap<Str, Roster>,
 }
 
-impl Grouping {
-    fn add(&mut self, id: Str, (job, topic): (&str, &str), is_stalled: bool) {
-        self.ids.insert(job.to_owned(), id.clone());
-        self.rosters.entry(id).or_default().insert(topic.into(), is_stalled);
+/// A job that runs in a group.
+struct Member<'a> {
+    job: &'a str,
+    view: &'a Definition,
+    scope: Scope<'a>,
+    /// The topic that it writes. For a next version, that isn't the view's own.
+    rows: &'a str,
+    outlook: Outlook,
+}
+
+impl<'a> Member<'a> {
+    fn of(job: &'a str, view: &'a Definition) -> Option<Self> {
+        Some(Self {
+            job,
+            view,
+            scope: view.scope(),
+            rows: &view.schema.as_ref().filter(|_| view.is_grouped())?.topic,
+            outlook: Outlook::Runs,
+        })
+    }
+
+    fn of_next(next: &'a Next) -> Option<Self> {
+        let built = next
+            .built
+            .as_ref()
+            .filter(|_| next.phase < Phase::Switching)?;
+        let view = Self::of(&built.job, &next.definition)?;
+        Some(Self {
+            // Its job works for the author, if the view has no owner.
+            scope: (view.scope.0.or(next.author.as_deref()), view.scope.1),
+            rows: &built.rows,
+            outlook: match (next.ends_together, next.is_drained) {
+                (true, _) => Outlook::Ends(next.root.1),
+                (false, true) => Outlook::Stopped,
+                (false, false) => Outlook::Runs,
+            },
+            ..view
+        })
+    }
+
+    /// The view's own topic.
+    fn topic(&self) -> &'a str {
+        self.view.schema.as_ref().map_or(self.rows, |it| &it.topic)
     }
 }
 
@@ -57,33 +96,32 @@ impl Catalog {
         let mut ages = BTreeMap::new();
         for (_, definition) in self.in_order() {
             if let Some(rows) = &definition.schema {
-                ages.entry(&*rows.topic).or_insert((definition.is_job(), definition.number));
+                ages.entry(&*rows.topic)
+                    .or_insert((definition.is_job(), definition.number));
             }
         }
         // Each topic points to an older one of its group.
         let mut older = BTreeMap::<Used<'_>, Used<'_>>::new();
-        let views = self.definitions.iter().filter(|(_, it)| it.is_grouped());
-        let views = Vec::from_iter(views.filter_map(|(name, it)| Some((name, it, self.topic_of(name)?))));
-        for (_, view, topic) in &views {
-            for input in view.reads.iter().filter_map(|it| self.topic_of(it)) {
-                let mut roots = [input, topic].map(|it| oldest(&older, (view.scope(), it)));
+        let members = self.definitions.iter().flat_map(|(name, view)| {
+            let next = view.next.as_deref().and_then(Member::of_next);
+            Member::of(name, view).into_iter().chain(next)
+        });
+        let members = Vec::from_iter(members);
+        for member in &members {
+            for input in member.view.reads.iter().filter_map(|it| self.topic_of(it)) {
+                let mut roots =
+                    [input, member.topic()].map(|it| oldest(&older, (member.scope, it)));
                 roots.sort_by_key(|(_, topic)| (ages.get(topic), *topic));
                 if roots[0] != roots[1] {
                     older.insert(roots[1], roots[0]);
                 }
             }
         }
-        for (name, view, topic) in views {
-            let (scope, root) = oldest(&older, (view.scope(), topic));
-            grouping.add(id("group", root, scope), (name, topic), false);
-        }
-        for next in self.definitions.values().filter_map(|it| it.next.as_deref()) {
-            if let Some(built) = next.built.as_ref().filter(|_| next.definition.is_grouped())
-                && next.phase < Phase::Switching
-            {
-                let id = id("next", &next.root.0, next.definition.scope());
-                grouping.add(id, (&built.job, &built.rows), next.is_drained);
-            }
+        for member in members {
+            let id = id(oldest(&older, (member.scope, member.topic())));
+            grouping.ids.insert(member.job.to_owned(), id.clone());
+            let roster = grouping.rosters.entry(id).or_default();
+            roster.insert(member.rows.into(), member.outlook);
         }
         grouping
     }
@@ -99,7 +137,9 @@ impl Catalog {
                 _ if job.is_on_flink => format!("{name} runs on Flink"),
                 // A single input is read at its commit points, whoever writes it.
                 _ if reads.len() < 2 => continue,
-                _ if job.kind == Kind::Insert => format!("{name} is an INSERT, which commits alone"),
+                _ if job.kind == Kind::Insert => {
+                    format!("{name} is an INSERT, which commits alone")
+                }
                 _ if !self.has_groups() => {
                     return vec!["views commit alone until: mainstem cluster upgrade".to_owned()];
                 }
@@ -118,10 +158,14 @@ fn oldest<'a>(older: &BTreeMap<Used<'a>, Used<'a>>, topic: Used<'a>) -> Used<'a>
 }
 
 /// No job has such an id, because no topic has a colon. The owner is escaped, because stored formats separate their fields by spaces.
-fn id(kind: &str, name: &str, (owner, group): Scope<'_>) -> Str {
+fn id(((owner, group), topic): Used<'_>) -> Str {
     let group = group.map(|it| format!("/{it}")).unwrap_or_default();
-    let owner = owner.map(|it| format!(":{}", it.escape_default().to_string().replace(' ', "\\x20")));
-    Str::from(format!("{PREFIX}{kind}:{name}{group}{}", owner.unwrap_or_default()))
+    let owner =
+        owner.map(|it| format!(":{}", it.escape_default().to_string().replace(' ', "\\x20")));
+    Str::from(format!(
+        "{PREFIX}group:{topic}{group}{}",
+        owner.unwrap_or_default()
+    ))
 }
 
 #[cfg(test)]
@@ -147,7 +191,11 @@ mod tests {
                 owner: Some(words[1].clone()).filter(|it| it.starts_with("User")),
                 commit_group: Some(words[1].clone()).filter(|it| it == "heavy"),
                 is_on_flink: words[1] == "flink",
-                ..Definition::new(if words[1] == "source" { Kind::Source } else { Kind::View })
+                ..Definition::new(if words[1] == "source" {
+                    Kind::Source
+                } else {
+                    Kind::View
+                })
             };
             catalog.push(words[0].clone(), definition);
         }
@@ -159,8 +207,21 @@ mod tests {
     #[test]
     fn related_views_of_one_owner_share_a_group() {
         let ids = catalog(VIEWS).grouping().ids.into_iter();
-        let ids = Vec::from_iter(ids.map(|(view, id)| format!("{view} {}", id.trim_start_matches("mainstem.group:"))));
-        assert_eq!(ids, ["a z", "b z", "c z", "d x", "e z:User:ann", "g f", "h z/heavy"]);
+        let ids = Vec::from_iter(
+            ids.map(|(view, id)| format!("{view} {}", id.trim_start_matches("mainstem.group:"))),
+        );
+        assert_eq!(
+            ids,
+            [
+                "a z",
+                "b z",
+                "c z",
+                "d x",
+                "e z:User:ann",
+                "g f",
+                "h z/heavy"
+            ]
+        );
     }
 
     #[test]
@@ -172,7 +233,12 @@ mod tests {
             ("a e h", "e has another owner; h has another commit.group"),
         ] {
             let reads = Vec::from_iter(reads.split(' ').map(str::to_owned));
-            assert_eq!(catalog(VIEWS).inconsistencies(&reads, (None, None)).join("; "), wanted);
+            assert_eq!(
+                catalog(VIEWS)
+                    .inconsistencies(&reads, (None, None))
+                    .join("; "),
+                wanted
+            );
         }
     }
 }

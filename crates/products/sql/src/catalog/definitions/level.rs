@@ -12,7 +12,6 @@ use mainstem_protocol::ErrorCode;
 use mainstem_syntax::error::SqlError;
 
 use super::Definitions;
-use crate::jobs::abilities::Abilities;
 use crate::limits::TEAM_WAIT;
 
 /// It isn't UTF-8, so no release takes it for the name of a definition.
@@ -86,7 +85,11 @@ async fn check(cluster: &Cluster) -> Result<(), Obstacle> {
     };
     // Every member gets the whole team.
     let team = decode(&member.assignment);
-    let old = team.iter().filter(|it| !Abilities::of(it).knows_groups);
+    let knows_groups = |abilities: &str| {
+        serde_json::from_str::<serde_json::Value>(abilities)
+            .is_ok_and(|it| it["knows_groups"] == true)
+    };
+    let old = team.iter().filter(|it| !knows_groups(&it.abilities));
     match Vec::from_iter(old.map(|it| it.name.clone())) {
         _ if team.is_empty() => Err(Obstacle::ChangingTeam),
         names if names.is_empty() => Ok(()),

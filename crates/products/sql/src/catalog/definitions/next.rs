@@ -27,6 +27,9 @@ pub(crate) struct Next {
     pub(crate) built: Option<Built>,
     /// True once that job has read everything that the old one has.
     pub(crate) is_drained: bool,
+    /// True once all jobs of the replacement have read that much, and must stop after a common epoch of their group.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) ends_together: bool,
     /// The topics that are emptied at the switch, each with the settings that change.
     pub(crate) emptied: BTreeMap<String, Vec<(String, String)>>,
     /// The same, once the old job has stopped.
@@ -78,7 +81,7 @@ pub(crate) enum Phase {
     Preparing,
     /// Both versions run.
     Building,
-    /// The old jobs are held, and the new ones stop one by one.
+    /// The old jobs are held, and the new ones stop.
     Draining,
     /// The views get their new rows and states. There is no way back.
     Switching,
@@ -145,6 +148,7 @@ impl Next {
             since_ms: now_ms,
             built: None,
             is_drained: false,
+            ends_together: false,
             emptied: BTreeMap::new(),
             renewals: Vec::new(),
             refills: false,
@@ -180,6 +184,7 @@ impl Definition {
             phase,
             since_ms: now_ms,
             is_drained: phase == Phase::Switching,
+            ends_together: false,
             ..*next
         });
         let held = next.as_ref().filter(|it| it.phase >= Phase::Draining);

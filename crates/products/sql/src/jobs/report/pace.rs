@@ -93,7 +93,7 @@ impl Pace {
             match self.published.get(name) {
                 Some((old, _)) if is_same(old, report) => {}
                 Some((old, turn)) if without_counters(old) == without_counters(report) => {
-                    waiting.push((*turn, name))
+                    waiting.push((*turn, name));
                 }
                 Some((old, _))
                     if (old.run, old.state) == (report.run, report.state) && !is_ready(name) => {}

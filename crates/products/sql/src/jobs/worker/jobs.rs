@@ -151,7 +151,12 @@ impl Context {
     }
 
     /// What a job runs, and in which group.
-    fn subject(&self, job: (&str, &Definition), catalog: &Catalog, run: &Run) -> Result<Subject, String> {
+    fn subject(
+        &self,
+        job: (&str, &Definition),
+        catalog: &Catalog,
+        run: &Run,
+    ) -> Result<Subject, String> {
         let mut subject = Subject::of(job, catalog).map_err(|error| error.message)?;
         if let Subject::View(view) = &mut subject {
             let commit_pause = self.options.commit_interval;
@@ -362,10 +367,8 @@ fn spawn(
     let (shared, is_owned) = ((host.clone(), registry.clone()), owner.caller().is_some());
     let setback = run.setback.clone();
     let noted = move |ended: Result<(), JobError>| {
-        if let Some(cause) = ended
-            .as_ref()
-            .err()
-            .and_then(|it| Setback::of(it, is_owned))
+        if let Err(error) = &ended
+            && let Some(cause) = Setback::of(error, is_owned)
         {
             setback.get_or_init(|| (cause, Instant::now()));
         }

@@ -18,6 +18,7 @@ const NONE: &str = "-";
 const INPUT: char = 'i';
 const PARTIAL: char = 'p';
 const INEXACT: char = 'x';
+const FINAL: char = 'f';
 
 /// The contents of a topic during some epochs of its writer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,6 +42,8 @@ pub struct Entry {
     pub is_input: bool,
     /// True if records after the version's ends may be part of an unfinished epoch.
     pub is_partial: bool,
+    /// True if the view has completed the last epoch that it computes in this run.
+    pub is_final: bool,
     pub version: Option<Version>,
 }
 
@@ -63,6 +66,7 @@ impl Entry {
             (self.is_input, INPUT),
             (self.is_partial, PARTIAL),
             (is_inexact, INEXACT),
+            (self.is_final, FINAL),
         ];
         let flags = String::from_iter(flags.iter().filter(|it| it.0).map(|it| it.1));
         let flags = if flags.is_empty() { NONE } else { &flags };
@@ -101,6 +105,7 @@ impl Entry {
             topic_id,
             is_input: flags.contains(INPUT),
             is_partial: flags.contains(PARTIAL),
+            is_final: flags.contains(FINAL),
             version,
         })
     }
@@ -112,7 +117,7 @@ mod tests {
 
     #[test]
     fn the_format_does_not_change() {
-        for text in ["1 7 id - 41 - 1200 0", "1 7 id ipx 3 4 9", "1 7 id p"] {
+        for text in ["1 7 id - 41 - 1200 0", "1 7 id ipxf 3 4 9", "1 7 id p"] {
             assert_eq!(Entry::decode(text.as_bytes()).unwrap().encode(), text);
         }
         let version = Entry::decode(b"1 7 id x 3 4 9").unwrap().version.unwrap();

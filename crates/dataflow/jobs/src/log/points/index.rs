@@ -32,7 +32,12 @@ impl Track {
 
     fn add(&mut self, run: i64, new: Version) {
         // The log has lost records, so the older ends would now split other transactions.
-        if self.newest().is_some_and(|last| last.ends.iter().zip(&new.ends).any(|(last, new)| last > new)) {
+        if self.newest().is_some_and(|last| {
+            last.ends
+                .iter()
+                .zip(&new.ends)
+                .any(|(last, new)| last > new)
+        }) {
             self.versions.clear();
         }
         self.versions

@@ -1,0 +1,9 @@
+//! How a log stores [commit points](crate::points), and the index that a process keeps of them.
+
+mod entry;
+mod index;
+mod topic;
+
+pub use entry::{Entry, Version};
+pub use index::{PointIndex, Track};
+pub use topic::Points;

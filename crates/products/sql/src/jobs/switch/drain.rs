@@ -1,0 +1,162 @@
+//! Stops the old jobs, and then the new ones.
+//!
+//! Invariant: each new job has read at least what the old one has, and all rows of the new ones before it.
+
+use std::time::{Duration, Instant};
+
+use mainstem_exec::snapshot::{Ending, ending_of};
+use mainstem_exec::topics;
+use mainstem_jobs::{Job, fence_job};
+use mainstem_syntax::error::SqlError;
+
+use super::{GLANCE, Step, Switch, inputs, views};
+use crate::catalog::definitions::Catalog;
+use crate::catalog::definitions::next::{Next, Phase};
+use crate::jobs::report::{JobState, Report};
+use crate::jobs::{flink, traces};
+use crate::limits::FLINK_OPERATION;
+
+/// How long a worker may take to stop a job. After that, it is only fenced.
+const STOP: Duration = Duration::from_secs(5);
+
+impl Switch {
+    /// Returns false if the new jobs must run again, because they have stopped at different inputs.
+    pub(super) async fn drain(
+        &mut self,
+        steps: &[Step<'_>],
+        after: &Catalog,
+    ) -> Result<bool, SqlError> {
+        for (name, old, _) in steps.iter().filter(|(_, old, _)| old.is_job()) {
+            // The job in the state of a drill is production's.
+            if old.is_on_flink && !old.is_held {
+                self.stop_on_flink(name, old.run()).await?;
+            } else {
+                self.stop(name, Some(old.run())).await?;
+            }
+        }
+        let can_end_together =
+            |next: &Next| next.definition.is_grouped() && (next.ends_together || !next.is_drained);
+        if after.has_groups()
+            && views(steps).all(|(_, next, _)| can_end_together(next))
+            && let Some(has_ended) = self.end_together(steps, after).await?
+        {
+            return Ok(has_ended);
+        }
+        self.end_in_order(steps, after).await.map(|()| true)
+    }
+
+    async fn mark(&mut self, change: impl Fn(&str, &mut Next)) -> Result<(), SqlError> {
+        self.change(Phase::Draining, |name, old| {
+            let mut new = old.clone();
+            new.next.iter_mut().for_each(|next| change(name, next));
+            new
+        })
+        .await
+    }
+
+    /// Stops the new jobs after one epoch, so that their rows are right for one prefix of the input. `None` if they have no exact epoch.
+    async fn end_together(
+        &mut self,
+        steps: &[Step<'_>],
+        after: &Catalog,
+    ) -> Result<Option<bool>, SqlError> {
+        let (mut goals, mut rows) = (Vec::new(), Vec::new());
+        for (_, next, built) in views(steps) {
+            let goal = self.ends(&inputs(next, steps, after)).await?;
+            rows.extend(goal.is_some().then_some(&*built.rows));
+            goals.push(goal);
+        }
+        if rows.is_empty() {
+            return Ok(None);
+        }
+        if views(steps).any(|(_, next, _)| !next.ends_together) {
+            for ((_, next, built), goal) in views(steps).zip(goals) {
+                self.reach((built, next), &goal, false).await?;
+            }
+            self.mark(|_, next| next.ends_together = true).await?;
+        }
+        while views(steps).any(|(_, next, _)| !next.is_drained) {
+            match ending_of((&self.cluster, &self.options), &rows).await? {
+                Ending::Exact => break,
+                Ending::Pending => tokio::time::sleep(GLANCE.0).await,
+                Ending::Inexact => {
+                    self.mark(|_, next| next.ends_together = false).await?;
+                    return Ok(None);
+                }
+            }
+        }
+        self.mark(|_, next| next.is_drained = true).await?;
+        for (.., built) in views(steps) {
+            self.stop(&built.job, None).await?;
+            topics::wait_until_visible(&self.cluster, &built.rows).await?;
+        }
+        // After a failure, the group has chosen another last epoch, and some jobs may have stopped before it.
+        let ending = ending_of((&self.cluster, &self.options), &rows).await?;
+        Ok(Some(ending == Ending::Exact))
+    }
+
+    /// Stops one new job after the other, in the order of their dependencies.
+    async fn end_in_order(&mut self, steps: &[Step<'_>], after: &Catalog) -> Result<(), SqlError> {
+        let mut goals = Vec::new();
+        for (_, next, _) in views(steps) {
+            goals.push(self.ends(&inputs(next, steps, after)).await?);
+        }
+        for ((name, next, built), mut goal) in views(steps).zip(goals) {
+            if !next.is_drained {
+                let mut own = inputs(next, steps, after);
+                own.retain(|topic| views(steps).any(|(.., it)| it.rows == *topic));
+                let own = traces::ends(&self.cluster, &own).await?;
+                goal.iter_mut().for_each(|goal| goal.extend(own.clone()));
+                self.reach((built, next), &goal, false).await?;
+                self.mark(|other, next| next.is_drained |= other == name)
+                    .await?;
+            }
+            if !next.definition.is_on_flink {
+                self.stop(&built.job, None).await?;
+            } else if !self
+                .stop_on_flink(&built.job, next.definition.run())
+                .await?
+                .is_saved()
+            {
+                let message =
+                    format!("Flink couldn't stop the new version of {name} with a savepoint");
+                return Err(SqlError::new(message));
+            }
+            topics::wait_until_visible(&self.cluster, &built.rows).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits until a worker has stopped a job, and keeps its last step from being committed. `run` is what a held job reports.
+    pub(super) async fn stop(
+        &mut self,
+        job: &str,
+        run: Option<(u64, u64)>,
+    ) -> Result<(), SqlError> {
+        let began = Instant::now();
+        while began.elapsed() < STOP
+            && self
+                .report(job)
+                .await?
+                .is_some_and(|it| Some(it.run) != run)
+        {
+            tokio::time::sleep(GLANCE.0).await;
+        }
+        Ok(fence_job(&self.cluster, &Job::new(job, &[])).await?)
+    }
+
+    /// Waits until the paused supervisor with this `run` has stopped its job on Flink.
+    async fn stop_on_flink(
+        &mut self,
+        job: &str,
+        run: (u64, u64),
+    ) -> Result<flink::Course, SqlError> {
+        let began = Instant::now();
+        let rests =
+            |it: Report| it.run == run && matches!(it.state, JobState::Paused | JobState::Failed);
+        while began.elapsed() < STOP && !self.report(job).await?.is_some_and(rests) {
+            tokio::time::sleep(GLANCE.0).await;
+        }
+        flink::await_rest(&self.cluster, job, FLINK_OPERATION).await
+    }
+}

@@ -1,0 +1,46 @@
+//! Whether views that [end together](mainstem_jobs::Outlook::Ends) have completed their last epoch.
+
+use std::collections::BTreeMap;
+
+use mainstem_client::{ClientError, Cluster, ClusterOptions};
+use mainstem_jobs::points::Track;
+use mainstem_protocol::Str;
+
+use super::{Role, find, synced_points};
+
+/// How far the views are, by their commit points.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ending {
+    Pending,
+    /// They have ended, and their rows are right for one prefix of the input.
+    Exact,
+    /// They lack a part of their last epoch, are in different groups, or have no commit points.
+    Inexact,
+}
+
+/// `topics` have the rows of the views. `cluster` and `own` have the process's login.
+pub async fn ending_of(
+    (cluster, own): (&Cluster, &ClusterOptions),
+    topics: &[&str],
+) -> Result<Ending, ClientError> {
+    let roles = BTreeMap::from_iter(topics.iter().map(|it| (Str::from(*it), Role::Input)));
+    let found = find(cluster, &roles).await?;
+    let Ok(points) = synced_points(own).await else {
+        return Ok(Ending::Inexact);
+    };
+    let index = points.borrow();
+    let finals = found.iter().filter_map(|it| index.writer_of(it));
+    let finals = Vec::from_iter(finals.filter(|(_, track)| track.entry.is_final));
+    if finals.len() < topics.len() {
+        return Ok(Ending::Pending);
+    }
+    let is_exact = |(writer, track): &(&Str, &Track)| {
+        *writer == finals[0].0 && track.newest().is_some_and(|it| it.is_exact)
+    };
+    let mut runs = finals.iter().map(|(_, track)| track.entry.run);
+    Ok(match finals.iter().all(is_exact) {
+        false => Ending::Inexact,
+        true if runs.all(|run| run == finals[0].1.entry.run) => Ending::Exact,
+        true => Ending::Pending,
+    })
+}
