@@ -1,8 +1,11 @@
 //! Threads for work above the log.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 
-use crate::limits::{HUGE_PAGE_JOBS_MAX, NICENESS, STACK_BYTES};
+use crate::limits::{FEW_JOBS, NICENESS, STACK_BYTES};
+
+static HAS_MANY_JOBS: AtomicBool = AtomicBool::new(false);
 
 /// Starts a thread that has enough stack to plan queries.
 pub fn spawn<T: Send + 'static>(
@@ -26,11 +29,23 @@ pub fn spawn_low(
     })
 }
 
-/// Turns huge pages off for good if the process has many jobs. The allocator gives each thread megabytes of its own, which they would make resident.
-pub fn limit_huge_pages(jobs: usize) {
-    let system = mainstem_os::system();
-    if jobs > HUGE_PAGE_JOBS_MAX && system.has_huge_pages() {
+/// The allocator gives each thread megabytes of its own. So a process with many jobs trades some speed for memory, and turns huge pages off for good.
+pub fn adapt_to_jobs(count: usize) {
+    let (system, is_many) = (mainstem_os::system(), count > FEW_JOBS);
+    HAS_MANY_JOBS.store(is_many, Ordering::Relaxed);
+    if is_many && system.has_huge_pages() {
         let _ = system.set_huge_pages(false); // they only cost memory
+    }
+}
+
+/// Lets other threads use the memory that this one has freed, if the process has many jobs.
+pub(crate) fn share_free_memory() {
+    if HAS_MANY_JOBS.load(Ordering::Relaxed) {
+        #[allow(unsafe_code, reason = "the crate mimalloc doesn't wrap this call")]
+        // SAFETY: the call has no preconditions, and touches no memory that is in use.
+        unsafe {
+            libmimalloc_sys::mi_collect(false);
+        }
     }
 }
 

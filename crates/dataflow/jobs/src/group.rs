@@ -21,7 +21,7 @@ use mainstem_protocol::Str;
 use mainstem_stdx::lock;
 use tokio::sync::Notify;
 
-use self::cache::Cache;
+use self::cache::{Batches, Cache};
 use self::schedule::{Joining, Schedule};
 use self::submission::Submission;
 use crate::log::{LogError, Topic};
@@ -55,6 +55,7 @@ struct Shared {
     /// The shortest time between two commits.
     commit_pause: Duration,
     board: Mutex<Board>,
+    batches: Mutex<Batches>,
     /// Wakes the driver.
     news: Notify,
 }
@@ -110,6 +111,7 @@ impl Group {
             id,
             commit_pause,
             board: Mutex::default(),
+            batches: Mutex::default(),
             news: Notify::new(),
         }))
     }

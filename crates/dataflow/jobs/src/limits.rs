@@ -39,6 +39,8 @@ pub const CHECKPOINT_STOPS: usize = 8;
 pub const RELEASE_TIME: Duration = Duration::from_secs(2);
 /// The shortest time between two commits, by default.
 pub const COMMIT_PAUSE: Duration = Duration::from_millis(5);
+/// A group with a longer pause reads on during it only if it has got this much.
+pub const SMALL_FETCH_BYTES: usize = 256 * 1024;
 /// The longest time between two commits of views that a user may choose. Readers wait much longer for a commit point.
 pub const COMMIT_INTERVAL_MAX: Duration = Duration::from_secs(10);
 /// How long to wait for records while something else is left to do.
@@ -75,9 +77,11 @@ pub const FIND_TIME: Duration = Duration::from_secs(3);
 pub const DRY_FINDS_MAX: usize = 20;
 /// The shortest time between two commits of the consumer group's offsets.
 pub const OFFSETS_PAUSE: Duration = Duration::from_millis(100);
-/// In a large group it is this much for each view, up to the maximum.
-pub const OFFSETS_PAUSE_EACH: Duration = Duration::from_millis(10);
-pub const OFFSETS_PAUSE_MAX: Duration = Duration::from_secs(2);
+/// A view that stays busy commits them at an interval that grows with its group, within this range.
+pub const OFFSETS_INTERVAL_EACH: Duration = Duration::from_millis(25);
+pub const OFFSETS_INTERVAL: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(5));
+/// After a rest, so many commits needn't wait for that interval.
+pub const OFFSETS_BURST: i64 = 3;
 /// A view waits this long after a commit before it commits its offsets, so that they include the markers of that commit.
 pub const MARKER_WAIT: Duration = Duration::from_millis(10);
 /// Offsets that don't change are committed again after this time, because groups without members expire.
@@ -127,7 +131,9 @@ pub const CAUSE_CHARS: usize = 200;
 /// The stack of a job's thread. Planners and evaluators of queries recurse over expressions. Only the used part takes memory.
 pub const STACK_BYTES: usize = 128 * 1024 * 1024;
 /// A process with more SQL jobs uses no huge pages. With them, an idle view takes over 2 MiB more.
-pub const HUGE_PAGE_JOBS_MAX: usize = 16;
+pub const FEW_JOBS: usize = 16;
+/// In such a process, a view gives up its free memory after a step with so many records.
+pub const LARGE_STEP_RECORDS: usize = 256;
 /// How much lower the priority of jobs and queries is. On a busy core, they get about a tenth of the time of another thread.
 pub const NICENESS: i32 = 10;
 /// The largest batch in the state topic and in the topic for dead letters. Both can hold more than the records that they come from.

@@ -1,8 +1,9 @@
-//! The newest records of the partitions that a group reads. A member that is further behind reads the log. Pure.
+//! The newest records of the partitions that a group reads. A member that is further behind reads the log.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 
 use mainstem_client::Record;
 use mainstem_protocol::Str;
@@ -19,33 +20,70 @@ pub(super) struct Chunk {
     /// No record has a later leader epoch. `None` before they are committed.
     pub(super) epoch: Option<i32>,
     pub(super) bytes: usize,
-    /// Orders the chunks of all partitions by their arrival.
+    /// Unique. It orders the chunks of all partitions by their arrival.
     pub(super) serial: u64,
 }
 
 impl Chunk {
     pub(super) fn new(range: Range<i64>, records: Vec<Record>, epoch: Option<i32>) -> Self {
+        static SERIALS: AtomicU64 = AtomicU64::new(0);
         Self {
             range,
             bytes: size_of::<Self>() + records.iter().map(size).sum::<usize>(),
             records: Arc::new(records),
             epoch,
-            serial: 0,
+            serial: SERIALS.fetch_add(1, Ordering::Relaxed),
         }
     }
 
-    pub(super) fn count(&self) -> usize {
-        self.records.len()
+    /// Appends the records that the chunks have in their ranges. The last holder of a chunk moves them.
+    pub(super) fn copy_all(parts: Vec<Part>, all: &mut Vec<Record>) {
+        all.reserve(
+            parts
+                .iter()
+                .map(|(it, wanted)| it.indexes(wanted).len())
+                .sum(),
+        );
+        for (chunk, wanted) in parts {
+            let wanted = chunk.indexes(&wanted);
+            match Arc::try_unwrap(chunk.records) {
+                Ok(mut records) => all.extend(records.drain(wanted)),
+                Err(shared) => all.extend_from_slice(&shared[wanted]),
+            }
+        }
     }
 
-    /// Appends the records in a range. The last holder of a chunk moves them.
-    pub(super) fn copy_to(self, wanted: Range<i64>, all: &mut Vec<Record>) {
+    fn indexes(&self, wanted: &Range<i64>) -> Range<usize> {
         let index = |offset| self.records.partition_point(|it| it.offset < offset);
-        let wanted = index(wanted.start)..index(wanted.end);
-        match Arc::try_unwrap(self.records) {
-            Ok(mut records) => all.extend(records.drain(wanted)),
-            Err(shared) => all.extend_from_slice(&shared[wanted]),
-        }
+        index(wanted.start)..index(wanted.end)
+    }
+}
+
+/// A chunk, and the offsets that a view wants of it.
+pub(super) type Part = (Chunk, Range<i64>);
+
+/// The serial of each chunk in a batch, with the indexes of its records.
+type Contents = Vec<(u64, Range<usize>)>;
+
+/// The batches that views compute now. Views at the same position share one, so 200 views don't need 200 copies.
+#[derive(Debug, Default)]
+pub(super) struct Batches(Vec<(Contents, Weak<Vec<Record>>)>);
+
+impl Batches {
+    pub(super) fn merge(&mut self, parts: Vec<Part>) -> Arc<Vec<Record>> {
+        let contents = parts
+            .iter()
+            .map(|(it, wanted)| (it.serial, it.indexes(wanted)));
+        let contents = Vec::from_iter(contents.filter(|(_, indexes)| !indexes.is_empty()));
+        self.0.retain(|(_, batch)| batch.strong_count() > 0);
+        let known = self.0.iter().find(|(other, _)| *other == contents);
+        known.and_then(|(_, it)| it.upgrade()).unwrap_or_else(|| {
+            let mut records = Vec::new();
+            Chunk::copy_all(parts, &mut records);
+            let batch = Arc::new(records);
+            self.0.push((contents, Arc::downgrade(&batch)));
+            batch
+        })
     }
 }
 
@@ -55,18 +93,13 @@ pub(super) struct Cache {
     chunks: BTreeMap<Place, VecDeque<Chunk>>,
     by_topic: BTreeMap<Str, usize>,
     bytes: usize,
-    serial: u64,
 }
 
 impl Cache {
     /// Adds a chunk, and drops the oldest ones that no longer fit.
     pub(super) fn push(&mut self, place: Place, chunk: Chunk) {
-        (self.bytes, self.serial) = (self.bytes + chunk.bytes, self.serial + 1);
+        self.bytes += chunk.bytes;
         *self.by_topic.entry(place.0.clone()).or_default() += chunk.bytes;
-        let chunk = Chunk {
-            serial: self.serial,
-            ..chunk
-        };
         self.chunks.entry(place).or_default().push_back(chunk);
         while self.bytes > GROUP_CACHE_BYTES {
             let firsts = self

@@ -18,7 +18,7 @@ use super::schedule::{Joining, Outcome};
 use super::{Board, Group, Seat};
 use crate::inputs::Inputs;
 use crate::job::Job;
-use crate::limits::{OFFSETS_PAUSE, OFFSETS_PAUSE_EACH, OFFSETS_PAUSE_MAX};
+use crate::limits::{OFFSETS_INTERVAL, OFFSETS_INTERVAL_EACH};
 use crate::log::{Log, LogError, Offsets, Place, Topic};
 use crate::status::{Gauges, Status};
 
@@ -370,12 +370,12 @@ impl<'a, L: Log> Member<'a, L> {
         waits.or_else(|| board.doubt.clone())
     }
 
-    /// The shortest time between two commits of the job's consumer group. Each view of a group needs a request of its own for that.
-    pub(crate) fn offsets_pause(&self) -> Duration {
+    /// The time between two commits of a busy job's consumer group. Each view of a group needs a request of its own for that.
+    pub(crate) fn offsets_interval(&self) -> Duration {
         let members = u32::try_from(self.group.board().seats.len()).unwrap_or(u32::MAX);
-        OFFSETS_PAUSE_EACH
+        OFFSETS_INTERVAL_EACH
             .saturating_mul(members)
-            .clamp(OFFSETS_PAUSE, OFFSETS_PAUSE_MAX)
+            .clamp(OFFSETS_INTERVAL.0, OFFSETS_INTERVAL.1)
     }
 
     /// Drops the turn, and closes the connection that it has read the log with.

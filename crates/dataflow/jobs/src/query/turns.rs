@@ -1,12 +1,14 @@
 //! The loop of a view: it looks at its inputs, takes its turn in the group, and reports how far it is.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use mainstem_client::Record;
 use mainstem_protocol::Str;
 
 use super::Query;
+use crate::background;
 use crate::body::Body;
 use crate::clock::{Read, Settling, Timing, ms};
 use crate::fillers::Fillers;
@@ -15,7 +17,8 @@ use crate::intake::{Intake, size};
 use crate::job::JobError;
 use crate::ledger::Ledger;
 use crate::limits::{
-    IDLE_WAIT, LOOK, MARKER_WAIT, NODE_REST, QUIET_WAIT, SCARCE_STEP_BYTES, STEP_BYTES,
+    IDLE_WAIT, LARGE_STEP_RECORDS, LOOK, MARKER_WAIT, NODE_REST, OFFSETS_PAUSE, QUIET_WAIT,
+    SCARCE_STEP_BYTES, STEP_BYTES,
 };
 use crate::log::{Log, LogError, Topic};
 use crate::progress::Stored;
@@ -124,9 +127,9 @@ impl<B: Body> Query<B> {
             let is_complete = !is_due && !log.has_turn();
             let is_awaited = is_complete && intake.is_awaited(&mut session.inputs);
             let (group, positions) = (&mut session.group, session.inputs.positions());
-            group.pause = log.offsets_pause();
+            group.interval = log.offsets_interval();
             let waited = (log.now() - *unpublished_since.get_or_insert(log.now())).abs();
-            if (is_awaited || !has_turn || waited >= ms(group.pause))
+            if (is_awaited || !has_turn || waited >= ms(OFFSETS_PAUSE))
                 && group.publish(log, positions, is_awaited, status).await
             {
                 unpublished_since = None;
@@ -221,13 +224,18 @@ impl<B: Body> Query<B> {
             log.check_gaps().await?;
         }
         self.step(log, session, &records).await?;
+        let count = records.len();
+        drop(records);
         session.status.note_released();
+        if count >= LARGE_STEP_RECORDS {
+            background::share_free_memory();
+        }
         // The step may have moved the watermark, and so resumed a partition.
         session.inputs.pause(log, session.ledger.clock.ahead());
         if !log.has_unread() {
             log.end_turn().await?;
         }
-        Ok(!records.is_empty())
+        Ok(count > 0)
     }
 
     fn note_doubt(&mut self, session: &Session<'_>, doubt: Option<String>) {
@@ -248,9 +256,9 @@ impl<B: Body> Query<B> {
 async fn gather(
     log: &mut Member<'_, impl Log>,
     session: &mut Session<'_>,
-) -> Result<Vec<Record>, JobError> {
+) -> Result<Arc<Vec<Record>>, JobError> {
     let (status, began) = (session.status, log.now());
-    let (mut records, mut bytes) = (Vec::new(), 0);
+    let (mut records, mut bytes) = (Arc::default(), 0);
     loop {
         session.inputs.advance(log);
         // A job that will wait for memory should hold few records meanwhile.
@@ -262,13 +270,16 @@ async fn gather(
         if !log.has_unread() || bytes >= limit || (log.now() - began).abs() >= ms(QUIET_WAIT) {
             return Ok(records);
         }
-        let before = records.len();
+        let before = Vec::len(&records);
         let read = status
             .unless_stopped(log.read(STEP_BYTES - bytes, &mut records))
             .await;
         read.ok_or(JobError::Stopped)??;
         let added = records[before..].iter().map(size).sum();
-        status.note_held(added);
+        // The first view that has the records accounts for them.
+        if Arc::strong_count(&records) == 1 {
+            status.note_held(added);
+        }
         bytes += added;
     }
 }

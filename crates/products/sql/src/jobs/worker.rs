@@ -305,7 +305,7 @@ impl Definitions for Following {
         context.limit_states(slots);
         context.states.sweep(slots, &self.catalog);
         context.limit_records(slots);
-        mainstem_jobs::background::limit_huge_pages(slots.current().count());
+        mainstem_jobs::background::adapt_to_jobs(slots.current().count());
         let with_counters = self.counted.elapsed() >= COUNTERS;
         if self.team.as_ref() != team {
             let has_others = |it: &Team| it.workers.len() > 1;

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use mainstem_client::OffsetSpec;
 use mainstem_exec::topics::wait_until_visible;
 use mainstem_jobs::{Job, late_topic};
 use mainstem_protocol::Str;
@@ -11,10 +10,11 @@ use mainstem_security::Files;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::{Control, Kind, Name};
 
-use super::{GLANCE, JobListing, Outcome, Session, missing, places};
+use super::{GLANCE, JobListing, Outcome, Session, missing};
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::catalog::permission::check_control;
 use crate::jobs::report::{JobState, Report, read_reports};
+use crate::jobs::traces;
 use crate::jobs::worker::{Worker, WorkerOptions};
 
 /// How long a worker may take to stop a job.
@@ -110,7 +110,8 @@ impl Session {
     /// Returns false if one of the jobs switches to its next version meanwhile.
     async fn wait_unless_replaced(&mut self, names: &BTreeSet<String>) -> Result<bool, SqlError> {
         let catalog = self.catalog().await?;
-        let topics = catalog.topics();
+        // The readers of a topic have one goal. Otherwise each would wait for the records that have arrived meanwhile.
+        let (topics, mut goals) = (catalog.topics(), BTreeMap::new());
         for (name, definition) in catalog.writers_first(names) {
             if let Some(cause) = self.first_report(name).await?.failure() {
                 return Err(SqlError::new(format!("{name} has failed: {cause}")));
@@ -119,11 +120,14 @@ impl Session {
                 continue;
             }
             let cluster = self.connected().await?.cluster.clone();
-            let mut inputs = Vec::new();
+            let mut ends = BTreeMap::new();
             for schema in definition.reads.iter().filter_map(|name| topics.get(name)) {
-                inputs.extend(places(&cluster, &schema.topic).await?);
+                if !goals.contains_key(&schema.topic) {
+                    let found = traces::ends(&cluster, &[&schema.topic]).await?;
+                    goals.insert(schema.topic.clone(), found);
+                }
+                ends.extend(goals[&schema.topic].clone());
             }
-            let ends = cluster.offsets(&inputs, OffsetSpec::LastStable).await?;
             let group = Job::new(name, &[]).id();
             let began = Instant::now();
             loop {
@@ -160,6 +164,7 @@ impl Session {
             let result = definition.writes.as_deref().unwrap_or(name);
             if let Some(schema) = topics.get(result) {
                 wait_until_visible(&cluster, &schema.topic).await?;
+                goals.remove(&schema.topic);
             }
         }
         Ok(true)

@@ -9,7 +9,9 @@ use super::Driver;
 use crate::clock::ms;
 use crate::group::Board;
 use crate::group::cache::Chunk;
-use crate::limits::{IDLE_WAIT, LOOK, SCARCE_STEP_BYTES, STEP_BYTES, STEP_TIME};
+use crate::limits::{
+    COMMIT_PAUSE, IDLE_WAIT, LOOK, SCARCE_STEP_BYTES, SMALL_FETCH_BYTES, STEP_BYTES, STEP_TIME,
+};
 use crate::log::{Log, LogError, Offsets, Place};
 
 impl<L: Log> Driver<'_, L> {
@@ -19,8 +21,12 @@ impl<L: Log> Driver<'_, L> {
         let limit = self.pause_partitions(&group.board());
         let mut before = self.log.positions().clone();
         loop {
-            let pause = ms(group.0.commit_pause) - self.since(self.committed_at);
-            let pause = Duration::from_millis(u64::try_from(pause).unwrap_or(0));
+            let rest = self.pause().saturating_sub(COMMIT_PAUSE);
+            if began.is_some() && bytes < SMALL_FETCH_BYTES && !rest.is_zero() {
+                // One fetch at the end of the pause is cheaper than one for each record.
+                self.log.sleep(rest).await;
+            }
+            let pause = self.pause();
             let is_busy = began.is_some() || self.has_work(&group.board());
             let records = match is_busy {
                 true => self.log.poll(pause).await?,
@@ -37,6 +43,12 @@ impl<L: Log> Driver<'_, L> {
                 return Ok(());
             }
         }
+    }
+
+    /// The time until the next commit may begin.
+    fn pause(&self) -> Duration {
+        let left = ms(self.group.0.commit_pause) - self.since(self.committed_at);
+        Duration::from_millis(u64::try_from(left).unwrap_or(0))
     }
 
     fn has_work(&self, board: &Board) -> bool {

@@ -1,8 +1,12 @@
 //! How a member reads the records of its turn: from the group's cache, or else from the log.
 
+use std::sync::Arc;
+
 use mainstem_client::Record;
+use mainstem_stdx::lock;
 
 use super::Member;
+use crate::group::cache::Chunk;
 use crate::limits::IDLE_WAIT;
 use crate::log::{Log, LogError, Offsets};
 
@@ -13,16 +17,20 @@ impl<L: Log> Member<'_, L> {
     pub(crate) async fn read(
         &mut self,
         bytes: usize,
-        records: &mut Vec<Record>,
+        records: &mut Arc<Vec<Record>>,
     ) -> Result<(), LogError> {
         if self.has_unread() && !self.read_cache(bytes, records)? {
-            self.read_log(records).await?;
+            self.read_log(Arc::make_mut(records)).await?;
         }
         Ok(())
     }
 
     /// False if the cache has none of the records.
-    fn read_cache(&mut self, bytes: usize, records: &mut Vec<Record>) -> Result<bool, LogError> {
+    fn read_cache(
+        &mut self,
+        bytes: usize,
+        records: &mut Arc<Vec<Record>>,
+    ) -> Result<bool, LogError> {
         let reading = self.reading.as_ref().expect("it has joined");
         let chunks = self.change(|board| {
             let mut chunks = Vec::new();
@@ -52,10 +60,14 @@ impl<L: Log> Member<'_, L> {
             self.reading.as_mut().expect("it has joined"),
             !chunks.is_empty(),
         );
-        records.reserve(chunks.iter().map(|(.., it)| it.count()).sum());
+        let mut parts = Vec::new();
         for (place, range, chunk) in chunks {
             reading.advance(&place, chunk.range.end.min(range.end), chunk.epoch);
-            chunk.copy_to(range, records);
+            parts.push((chunk, range));
+        }
+        match records.is_empty() {
+            true => *records = lock(&self.group.0.batches).merge(parts),
+            false => Chunk::copy_all(parts, Arc::make_mut(records)),
         }
         Ok(is_found)
     }
