@@ -5,6 +5,7 @@
 //!
 //! Invariant: nothing outlives a transaction: no setting, lock or named statement. The [`Pool`], or a pooler, gives the connection to another client after each one.
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,6 +45,11 @@ const COLUMNS: &str = "WITH RECURSIVE levels (place, name, is_required, depth, t
             WHERE attrelid = to_regclass($1) AND attnum = place AND to_jsonb(rules) ->> 'collisdeterministic' = 'false')
     FROM levels ORDER BY place, depth DESC";
 
+/// Changes whenever the result of [`COLUMNS`] does, and costs a fraction of it. Each commit checks its tables.
+const COLUMNS_VERSION: &str = "SELECT concat(current_setting('lc_monetary'), array_agg(
+        (attnum, attname, format_type(atttypid, atttypmod), atttypid, attnotnull, atthasdef, attidentity, attcollation)::text ORDER BY attnum))
+    FROM pg_attribute WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped";
+
 /// Floats keep all their digits, and a policy that would hide rows causes an error.
 const READING: &str = "SET LOCAL extra_float_digits = 3; SET LOCAL row_security = off";
 
@@ -75,6 +81,8 @@ pub(super) struct Postgres {
     begin: String,
     is_writing: bool,
     is_reading: bool,
+    /// By the quoted name of a table: its columns, and their [`COLUMNS_VERSION`].
+    known: BTreeMap<String, (String, Vec<Column>)>,
 }
 
 impl Postgres {
@@ -114,6 +122,7 @@ impl Postgres {
             begin,
             is_writing: false,
             is_reading: false,
+            known: BTreeMap::new(),
         }
     }
 
@@ -241,6 +250,13 @@ impl Driver for Postgres {
 
     async fn columns(&mut self, table: &Table) -> Result<Vec<Column>, SinkError> {
         let name = typed(std::slice::from_ref(&table.quoted), &Type::TEXT);
+        let version = self.rows(COLUMNS_VERSION, &name).await?;
+        let version: String = version
+            .first()
+            .map_or(Ok(String::new()), |it| it.try_get(0))?;
+        if let Some((_, known)) = self.known.get(&table.quoted).filter(|it| it.0 == version) {
+            return Ok(known.clone());
+        }
         let rows = self.rows(COLUMNS, &name).await?;
         let columns = rows.iter().map(|row| {
             let column = Column {
@@ -255,7 +271,10 @@ impl Driver for Postgres {
                 None => column,
             })
         });
-        columns.collect()
+        let columns = columns.collect::<Result<Vec<_>, SinkError>>()?;
+        self.known
+            .insert(table.quoted.clone(), (version, columns.clone()));
+        Ok(columns)
     }
 
     async fn select(
