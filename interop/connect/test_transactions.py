@@ -222,6 +222,14 @@ def test_a_sql_sink_commits_a_large_transaction_and_a_refill_once(target, postgr
     assert next_count(4001) == 4000
 
 
+def test_the_status_of_several_tasks_says_that_they_split_transactions(postgres, node):
+    bank = Bank(postgres, node, "postgres")
+    for tasks in (1, 2):
+        bank.start_sink({"tasks.max": tasks})
+        wait("the tasks", lambda tasks=tasks: len(node.tasks("copy")) == tasks)
+        assert ("consistency" in node.run("connector", "status", "copy", "--json")) == (tasks > 1)
+
+
 def requests_by_api(node):
     found = re.findall(r'mainstem_request_seconds_count\{api="(\w+)"} (\d+)', requests.get(f"{node.console_url}/metrics?summary=true", timeout=60).text)
     return Counter({api: int(count) for api, count in found})

@@ -40,6 +40,8 @@ pub struct Extras {
     pub far_end: Option<FarEnd>,
     /// A redrive leaves out the dead letters whose row has a newer record.
     pub row_key: RowKey,
+    /// True for a sink that [takes parts](crate::Sink::takes_parts). With several tasks, its status says that it splits transactions.
+    pub applies_transactions: bool,
 }
 
 impl Extras {
@@ -47,6 +49,7 @@ impl Extras {
         release: None,
         far_end: None,
         row_key: |_, _| None,
+        applies_transactions: false,
     };
 }
 

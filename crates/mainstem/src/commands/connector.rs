@@ -288,6 +288,7 @@ fn report_problems(status: &Value) -> Result<(), Failure> {
             text(topic)
         ));
     }
+    status["consistency"].as_str().into_iter().for_each(warn);
     parts(status)
         .filter(|part| Some(*part) != failed(status))
         .filter_map(|part| part["trace"].as_str())

@@ -27,6 +27,7 @@ pub(crate) const EXTRAS: Extras = Extras {
         Box::pin(super::copied::open(Class::Debezium, context))
     })),
     row_key: |config, _| super::row_key(Class::Debezium, config),
+    applies_transactions: true,
     ..Extras::NONE
 };
 

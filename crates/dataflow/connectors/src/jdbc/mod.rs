@@ -61,6 +61,7 @@ pub(crate) const EXTRAS: Extras = Extras {
         Box::pin(copied::open(Class::Confluent, context))
     })),
     row_key: |config, _| row_key(Class::Confluent, config),
+    applies_transactions: true,
     ..Extras::NONE
 };
 

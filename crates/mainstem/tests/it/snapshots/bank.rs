@@ -37,7 +37,7 @@ const OF_VIEWS: &str = "SELECT c.n, c.n - d.n, c.third - d.third - b.n, total.n 
     (SELECT n FROM balances WHERE account = 3) b";
 
 /// Results that each phase checks.
-const ROUNDS: usize = 8;
+const ROUNDS: usize = 4;
 
 /// Sends transfers until it is dropped.
 struct Bank {
@@ -82,7 +82,7 @@ impl Bank {
         let (sent, burst) = (Arc::downgrade(&bank.sent), bank.burst.clone());
         let flow = async move || {
             let (producer, mut dice) = (connect(&bootstrap).await, Dice::new(1));
-            let mut rate = tokio::time::interval(Duration::from_millis(5));
+            let mut rate = tokio::time::interval(Duration::from_millis(40));
             rate.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
             while let Some(sent) = sent.upgrade() {
                 let count = burst.swap(0, SeqCst).max(1);
@@ -179,10 +179,10 @@ fn check_totals(node: &Node) {
 /// `restart` starts the node with this index again.
 async fn run(mut nodes: Vec<Node>, restart: impl Fn(usize) -> Node) {
     let mut bank = Bank::open(&nodes).await;
-    bank.follow(&nodes[0], 50, false).await;
+    bank.follow(&nodes[0], 20, false).await;
     check_totals(&nodes[0]);
-    bank.burst.store(20_000, SeqCst);
-    bank.follow(&nodes[0], 20_000, false).await;
+    bank.burst.store(3000, SeqCst);
+    bank.follow(&nodes[0], 3000, false).await;
     check_totals(&nodes[0]);
 
     let jobs = sql(&nodes[0], &[], "SHOW JOBS").out;

@@ -147,6 +147,11 @@ pub(super) async fn summary(call: Call, Path(name): Path<String>) -> Reply {
     if let Ok(plan) = checked.plan {
         summary["class"] = plan.connector.alias.into();
         summary["guarantee"] = (plan.connector.guarantee)(&plan.config).name().into();
+        if definition.tasks() > 1
+            && (call.service.options.extras)(plan.connector).applies_transactions
+        {
+            summary["consistency"] = "each task commits by itself; set tasks.max=1 to apply the transactions of a captured database whole".into();
+        }
         summary["dead_letter_topic"] = plan
             .dead_letters()
             .map(|topic| plan.secrets.restore_placeholders(&topic))

@@ -47,9 +47,6 @@ pub(super) async fn run(
         converted: Vec::new(),
         dropped: 0,
     };
-    if sink.outlet.takes_parts() && task.tasks > 1 && task.id.index == 0 {
-        tracing::info!(task = %task.id, "each task commits by itself; set tasks.max=1 to apply the transactions of a captured database whole");
-    }
     let claimed = find_inputs(task, log).await?;
     let kept = report_if_slow(log, &name, &task.status, sink.claim(&claimed)).await?;
     // Until the claim, the previous owner could move past the log ends that were found.
