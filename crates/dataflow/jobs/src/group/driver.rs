@@ -70,14 +70,19 @@ impl Group {
         self.board().wants_claim = false;
         log.claim(&self.0.id).await?;
         let writer = PointWriter::start(log, self.0.id.clone()).await?;
+        let points = log.points();
         self.change(|board| {
+            let index = points.borrow();
+            board
+                .schedule
+                .recall_endings(&index.topics_of(&self.0.id).collect());
             board.is_claimed = true;
             board.wake_all();
         });
         let mut driver = Driver {
             group: self,
             gate: Gate::with_checkpoints(),
-            points: log.points(),
+            points,
             writer,
             read: BTreeMap::new(),
             origins: BTreeMap::new(),

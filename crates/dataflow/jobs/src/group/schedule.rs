@@ -114,6 +114,8 @@ pub(super) struct Schedule {
     readers: BTreeMap<Str, BTreeSet<Str>>,
     pub(super) outputs: Outputs,
     roster: Roster,
+    /// The outputs of views that have completed their last epoch in an earlier run.
+    ended: BTreeSet<Str>,
     /// The outputs of views that wait for an input topic.
     blocked: BTreeSet<Str>,
     /// The outputs of views that have been gone for long, and aren't starting.
@@ -144,6 +146,8 @@ impl Schedule {
     pub(super) fn set_roster(&mut self, roster: &Roster) -> bool {
         let is_new = self.roster != *roster;
         if is_new {
+            self.ended
+                .retain(|it| roster.get(it) == self.roster.get(it));
             self.roster.clone_from(roster);
             self.reconsider();
         }
@@ -380,7 +384,12 @@ impl Schedule {
         if has_stop || !needed.insert(job.clone()) {
             return true;
         }
+        let has_ended = node
+            .output
+            .as_ref()
+            .is_some_and(|it| self.ended.contains(it));
         node.last.is_none()
+            && !has_ended
             && node.inputs.iter().all(|topic| match self.source(topic) {
                 Source::Log => self.cut.get(topic).is_some_and(|(_, ends)| {
                     let ends = places(topic, ends.iter().copied());

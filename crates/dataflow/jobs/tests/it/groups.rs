@@ -400,47 +400,50 @@ fn a_start_replays_a_small_state_from_its_last_snapshot() {
     bank.check("restarted");
 }
 
-/// `debits` goes on, as a view that isn't replaced does.
+/// `debits` goes on, as a view that isn't replaced does. The others stay where they are, also on the next worker.
 #[test]
 fn views_that_end_together_stop_after_one_epoch() {
+    let outlook = |name| match name {
+        "debits" => Outlook::Runs,
+        _ => Outlook::Ends(1),
+    };
+    let roster = VIEWS.map(|(name, _)| (name.into(), outlook(name))).into();
     for seed in 0..8 {
-        let (bank, worker) = (Bank::new(seed), Worker::new("group"));
+        let (bank, first, second) = (Bank::new(seed), Worker::new("group"), Worker::new("group"));
         let have_ended = || {
             let index = bank.log.client(Faults::None).points().borrow().clone();
             let finals = index.topics_of("group").filter(|(_, it)| it.entry.is_final);
             finals.count() == 3
         };
-        let script = async {
-            bank.transfer(20).await;
-            let outlook = |name| {
-                if name == "debits" {
-                    Outlook::Runs
-                } else {
-                    Outlook::Ends(1)
-                }
-            };
-            worker
-                .group
-                .set_roster(&VIEWS.map(|(name, _)| (name.into(), outlook(name))).into());
-            while !have_ended() {
-                assert!(bank.transfers.get() < 1000, "seed {seed}");
-                bank.transfer(1).await;
-            }
+        let goes_on = async |worker: &Worker| {
             let count = || ["credits", "balances", "total"].map(|it| bank.log.records(it).len());
             let before = count();
             bank.transfer(20).await;
             worker.statuses[1].catch_up().await;
-            assert_eq!(count(), before, "seed {seed}");
             let sums = ["balances", "debits"].map(|it| bank.sum(it, &[i64::MAX; 2]));
-            assert_eq!(sums, [0, -bank.transfers.get()], "seed {seed}");
-            assert!(bank.check_snapshot().await >= Some(20), "seed {seed}");
+            assert_eq!(
+                (count(), sums),
+                (before, [0, -bank.transfers.get()]),
+                "seed {seed}"
+            );
+            assert!(have_ended(), "seed {seed}");
         };
-        let faults = |own| Faults::Once {
+        let script = async {
+            bank.transfer(20).await;
+            first.group.set_roster(&roster);
+            while !have_ended() {
+                assert!(bank.transfers.get() < 1000, "seed {seed}");
+                bank.transfer(1).await;
+            }
+            goes_on(&first).await;
+        };
+        let pieces = |own| Faults::Often {
             seed: seed * 10 + own,
-            call: u64::MAX,
-            has_effect: false,
+            every: u64::MAX,
         };
-        block_on(worker.run(&bank.log, faults, script));
+        block_on(first.run(&bank.log, pieces, script));
+        second.group.set_roster(&roster);
+        block_on(second.run(&bank.log, pieces, goes_on(&second)));
         bank.finish("group");
         bank.check(&format!("seed {seed}"));
     }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use mainstem_protocol::Str;
 
 use super::{Node, Outlook, Schedule, Source};
+use crate::points::Track;
 
 impl Node {
     pub(super) fn has_ended(&self) -> bool {
@@ -18,8 +19,8 @@ impl Node {
 }
 
 impl Schedule {
-    /// Makes the new epoch the last one of the views that end together, unless they have one. If one of them misses it, all get another.
-    pub(super) fn choose_last_epochs(&mut self) {
+    /// The outputs of the views that end together.
+    fn ending(&self) -> BTreeMap<u64, Vec<Str>> {
         let mut sets = BTreeMap::<u64, Vec<Str>>::new();
         for (topic, outlook) in &self.roster {
             match outlook {
@@ -29,6 +30,23 @@ impl Schedule {
                 _ => {}
             }
         }
+        sets
+    }
+
+    /// Takes the group's points of earlier runs. Views that had ended don't compute again, because somebody may rely on those points.
+    pub(crate) fn recall_endings(&mut self, tracks: &BTreeMap<&Str, &Track>) {
+        for topics in self.ending().into_values() {
+            let entries = topics.iter().filter_map(|it| Some(&tracks.get(it)?.entry));
+            let runs = BTreeSet::from_iter(entries.map(|it| it.is_final.then_some(it.run)));
+            if let [Some(_)] = Vec::from_iter(runs)[..] {
+                self.ended.extend(topics);
+            }
+        }
+    }
+
+    /// Makes the new epoch the last one of the views that end together, unless they have one. If one of them misses it, all get another.
+    pub(super) fn choose_last_epochs(&mut self) {
+        let mut sets = self.ending();
         let mut kept = BTreeSet::new();
         sets.retain(|_, topics| {
             let jobs = Vec::from_iter(topics.iter().filter_map(|it| self.writers.get(it)));

@@ -90,7 +90,7 @@ impl Switch {
             self.stop(&built.job, None).await?;
             topics::wait_until_visible(&self.cluster, &built.rows).await?;
         }
-        // After a failure, the group has chosen another last epoch, and some jobs may have stopped before it.
+        // If one job has started again, the group has chosen another last epoch, and some may have stopped before it.
         let ending = ending_of((&self.cluster, &self.options), &rows).await?;
         Ok(Some(ending == Ending::Exact))
     }
