@@ -31,6 +31,9 @@ pub(crate) use member::Member;
 pub(crate) use running::Groups;
 pub use running::{GroupPlan, Membership};
 
+/// What the status of a view says while a failed view holds it back. The topic follows.
+pub const WAITS_FOR_VIEW: &str = "it waits for the view that writes topic";
+
 /// The topics that the views of a group write, whether or not they run.
 pub type Roster = BTreeMap<Str, Outlook>;
 
@@ -100,8 +103,9 @@ struct Seat {
     wake: Arc<Notify>,
     gauges: Gauges,
     output: Option<Str>,
-    /// The topics that it has read or written.
-    topics: BTreeSet<Str>,
+    /// The topics that it has read, and those that it has written.
+    read: BTreeSet<Str>,
+    written: BTreeSet<Str>,
     failure: Option<LogError>,
 }
 
@@ -145,7 +149,12 @@ impl Board {
     /// Ends the starts of all members. One whose topic has caused the error gets it, and may fail for good. The others retry.
     fn fail(&mut self, error: &LogError) {
         let culprit = error.topic();
-        let is_blamed = |seat: &Seat| culprit.is_some_and(|it| seat.topics.contains(it));
+        let is_of_write = matches!(error, LogError::Write(_) | LogError::NoOutput { .. });
+        let is_blamed = |seat: &Seat| {
+            culprit.is_some_and(|it| {
+                seat.written.contains(it) || (!is_of_write && seat.read.contains(it))
+            })
+        };
         let is_known = self.seats.values().any(is_blamed);
         for seat in self.seats.values_mut() {
             let failure = match is_known && !is_blamed(seat) {

@@ -64,7 +64,7 @@ pub use clock::{Clock, EventTime, Timing};
 pub use descriptors::{Descriptors, Needs, NoDescriptors};
 pub use disk::{DiskError, StateSpace};
 pub use fencing::{fence_group_of, fence_job};
-pub use group::{Group, GroupPlan, Membership, Outlook, Roster};
+pub use group::{Group, GroupPlan, Membership, Outlook, Roster, WAITS_FOR_VIEW};
 pub use host::Host;
 pub use inputs::{Inputs, Jump};
 pub use job::{Job, JobError, dead_letter_topic, late_topic};

@@ -1,6 +1,7 @@
 //! A query reads one snapshot. The tests here write the commit points themselves, and those in [`bank`] leave that to views.
 
 mod bank;
+mod obstacles;
 
 use std::time::{Duration, Instant};
 

@@ -15,7 +15,7 @@ use mainstem_protocol::Str;
 use tokio::sync::Notify;
 
 use super::schedule::{Joining, Outcome};
-use super::{Board, Group, Seat};
+use super::{Board, Group, Seat, WAITS_FOR_VIEW};
 use crate::inputs::Inputs;
 use crate::job::Job;
 use crate::limits::{OFFSETS_INTERVAL, OFFSETS_INTERVAL_EACH};
@@ -162,7 +162,8 @@ impl<'a, L: Log> Member<'a, L> {
                 wake: self.wake.clone(),
                 gauges: self.gauges.clone(),
                 output: self.output.clone(),
-                topics: BTreeSet::new(),
+                read: BTreeSet::new(),
+                written: BTreeSet::new(),
                 failure: board.is_closed.then_some(LogError::Closed),
             };
             board.seats.insert(job.clone(), seat);
@@ -242,7 +243,7 @@ impl<'a, L: Log> Member<'a, L> {
         };
         self.tell(|board| {
             if let Some(seat) = board.seats.get_mut(job) {
-                seat.topics.extend(inputs.topics().keys().cloned());
+                seat.read.extend(inputs.topics().keys().cloned());
             }
             board.joining.insert(job.clone(), joining);
             board.wants_look = true;
@@ -365,8 +366,7 @@ impl<'a, L: Log> Member<'a, L> {
     pub(crate) fn doubt(&self) -> Option<String> {
         let board = self.group.board();
         let obstacle = board.schedule.obstacle(&self.job.name);
-        let waits =
-            obstacle.map(|topic| format!("it waits for the view that writes topic {topic}"));
+        let waits = obstacle.map(|topic| format!("{WAITS_FOR_VIEW} {topic}"));
         waits.or_else(|| board.doubt.clone())
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use mainstem_client::{Cluster, OffsetSpec, when};
+use mainstem_jobs::WAITS_FOR_VIEW;
 use mainstem_rows::schema::TopicSchema;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::{Name, ReplaceConsent};
@@ -142,7 +143,8 @@ impl Session {
                 self.abandon(root).await?;
                 return Err(error);
             }
-            if let Some(cause) = obstacle.filter(|_| duration > OBSTACLE_TIME_MAX) {
+            let obstacle = obstacle.filter(|_| duration > OBSTACLE_TIME_MAX);
+            if let Some(cause) = obstacle.or_else(|| failed_input(&all, &steps, &reports)) {
                 let error = SqlError::new(format!("{root} isn't replaced yet: {cause}"));
                 return Err(error.hint("it continues once that is mended; see SHOW JOBS"));
             }
@@ -312,6 +314,20 @@ fn obstacle<'a>(
     let switch = switch.filter(|it| it.state == JobState::Retrying);
     all.find_map(|it| it.problem.as_deref())
         .or_else(|| switch?.problem.as_deref())
+}
+
+/// The problem of a next version that waits for a failed view.
+fn failed_input<'a>(
+    all: &Catalog,
+    steps: &[(&str, &Definition, &Next)],
+    reports: &'a BTreeMap<String, Report>,
+) -> Option<&'a str> {
+    steps.iter().find_map(|(.., next)| {
+        let doubt = report_of(next, reports)?.doubt.as_deref();
+        let has_failed = |name: &String| reports.get(name).and_then(Report::failure).is_some();
+        let origins = || all.origins(next.definition.reads.clone());
+        doubt.filter(|it| it.contains(WAITS_FOR_VIEW) && origins().iter().any(has_failed))
+    })
 }
 
 /// The rows that a name has after the steps.

@@ -29,6 +29,8 @@ fn job_row(job: JobListing, catalog: &Catalog) -> Vec<Value> {
         Ok(()) => job.kind.to_string().to_lowercase(),
         Err(_) => "unknown".to_owned(),
     };
+    let causes = catalog.get(&job.name).into_iter();
+    let causes = causes.flat_map(|it| catalog.inconsistencies(&it.reads, it.scope()));
     let report = job.report.unwrap_or_default();
     let delay = Duration::from_millis(report.delay_ms).as_secs_f64();
     let cpu = Duration::from_millis(report.cpu_ms).as_secs_f64();
@@ -59,6 +61,7 @@ fn job_row(job: JobListing, catalog: &Catalog) -> Vec<Value> {
             .then(|| report.disk_bytes.div_ceil(1 << 20))
             .into(),
         ((cpu * 10.0).round() / 10.0).into(),
+        causes.reduce(|all, next| format!("{all}; {next}")).into(),
     ]
 }
 
@@ -166,6 +169,7 @@ impl Session {
             "state",
             "disk_mib",
             "cpu_seconds",
+            "inconsistent_because",
         ];
         let mut listings = self.listings().await?;
         for job in &mut listings {

@@ -10,7 +10,7 @@ use mainstem_syntax::statement::Kind;
 
 use super::Session;
 use crate::catalog::definitions::{Catalog, Definition};
-use crate::jobs::report::Report;
+use crate::jobs::report::JobState;
 use crate::limits::QUIET_SWITCH;
 
 impl Session {
@@ -23,14 +23,11 @@ impl Session {
         let topics = BTreeSet::from_iter(names.iter().filter_map(|it| catalog.topic_of(it)));
         let roles = match topics.len() {
             0 => return Ok(Some(Snapshot::default())),
-            1 => roles(catalog, &topics, &BTreeMap::new()),
+            1 => roles(catalog, &topics, &BTreeSet::new()),
             _ => {
                 // The user's catalog may show a view as a table.
                 let all = self.connected().await?.definitions.catalog().await?;
-                match topics.iter().any(|it| view_of(&all, it).is_some()) {
-                    true => roles(&all, &topics, &self.reports().await?),
-                    false => roles(&all, &topics, &BTreeMap::new()),
-                }
+                roles(&all, &topics, &self.stalled(&all, &topics).await?)
             }
         };
         let cluster = self.connected().await?.cluster.clone();
@@ -47,6 +44,35 @@ impl Session {
             .any(|it| u128::from(when::now_ms().abs_diff(it.since_ms)) <= QUIET_SWITCH.as_millis());
         Ok((!is_brief).then_some(snapshot))
     }
+
+    /// The views before these topics that a query shouldn't wait for.
+    async fn stalled(
+        &mut self,
+        catalog: &Catalog,
+        topics: &BTreeSet<&str>,
+    ) -> Result<BTreeSet<String>, SqlError> {
+        let views = topics.iter().filter_map(|it| view_of(catalog, it));
+        let names = catalog.origins(views.map(|(name, _)| name.to_owned()));
+        if names.is_empty() {
+            return Ok(names);
+        }
+        let (reports, mut stalled) = (self.reports().await?, BTreeSet::new());
+        for name in names {
+            let Some(view) = catalog.get(&name).filter(|it| it.kind == Kind::View) else {
+                continue;
+            };
+            let report = reports.get(&name).filter(|it| it.run == view.run());
+            let stands_still = match report.map(|it| it.state) {
+                Some(JobState::Failed) => true,
+                Some(JobState::Retrying) => self.missing_input(&name).await?.is_some(),
+                _ => false,
+            };
+            if stands_still || view.is_paused || view.hold().is_some() {
+                stalled.insert(name);
+            }
+        }
+        Ok(stalled)
+    }
 }
 
 fn view_of<'a>(catalog: &'a Catalog, topic: &str) -> Option<(&'a str, &'a Definition)> {
@@ -57,18 +83,11 @@ fn view_of<'a>(catalog: &'a Catalog, topic: &str) -> Option<(&'a str, &'a Defini
 fn roles(
     catalog: &Catalog,
     topics: &BTreeSet<&str>,
-    reports: &BTreeMap<String, Report>,
+    stalled: &BTreeSet<String>,
 ) -> BTreeMap<Str, Role> {
     let views = topics.iter().filter_map(|it| view_of(catalog, it));
     let grouped = views.filter(|(_, it)| it.is_grouped());
     let scopes = BTreeSet::from_iter(grouped.map(|(_, it)| it.scope()));
-    let is_stalled = |name: &String| {
-        catalog.get(name).is_some_and(|job| {
-            let report = reports.get(name).filter(|it| it.run == job.run());
-            let has_failed = report.is_some_and(|it| it.failure().is_some());
-            job.kind == Kind::View && (job.is_paused || job.hold().is_some() || has_failed)
-        })
-    };
     let role = |topic: &str| match view_of(catalog, topic) {
         None => Role::Input,
         Some((_, view)) if view.is_on_flink => Role::Flink,
@@ -77,7 +96,7 @@ fn roles(
                 true => origins(catalog, view),
                 false => BTreeSet::new(),
             },
-            is_stalled: catalog.origins([name.to_owned()]).iter().any(is_stalled),
+            is_stalled: !catalog.origins([name.to_owned()]).is_disjoint(stalled),
         },
     };
     (topics.iter().map(|it| (Str::from(*it), role(it)))).collect()
@@ -93,7 +112,7 @@ fn origins(catalog: &Catalog, view: &Definition) -> BTreeSet<Str> {
         };
         match view_of(catalog, topic) {
             Some((_, it)) if it.scope() == view.scope() && it.is_grouped() => {
-                left.extend(&it.reads)
+                left.extend(&it.reads);
             }
             _ => drop(origins.insert(Str::from(topic))),
         }

@@ -83,7 +83,7 @@ impl<L: Log> Member<'_, L> {
         }
         self.change(|board| {
             if let Some(seat) = board.seats.get_mut(&self.job.name) {
-                seat.topics.extend(new.iter().cloned());
+                seat.written.extend(new.iter().cloned());
             }
         })?;
         if self.group_id().is_some() {

@@ -3,7 +3,7 @@
 //! A group is named after its oldest input, so it keeps its id while views come and go. The next version of a view joins the group that it
 //! will have after the switch. An `INSERT` commits alone, because others may write its target too.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_access::own_names::PREFIX;
 use mainstem_jobs::{Outlook, Roster};
@@ -126,29 +126,42 @@ impl Catalog {
         grouping
     }
 
-    /// Why a new view over these names may combine rows from different moments.
-    pub(crate) fn inconsistencies(&self, reads: &[String], scope: Scope<'_>) -> Vec<String> {
-        let mut causes = Vec::new();
-        for name in self.origins(reads.iter().cloned()) {
-            let Some(job) = self.get(&name).filter(|it| it.is_job()) else {
-                continue;
-            };
-            causes.push(match job.scope() {
-                _ if job.is_on_flink => format!("{name} runs on Flink"),
-                // A single input is read at its commit points, whoever writes it.
-                _ if reads.len() < 2 => continue,
+    /// Why a view over these names, or one that it reads, may combine rows from different moments.
+    pub(crate) fn inconsistencies(&self, reads: &[String], scope: Scope<'_>) -> BTreeSet<String> {
+        let origins = self.origins(reads.iter().cloned());
+        let jobs = origins
+            .iter()
+            .filter_map(|name| Some((name, self.get(name).filter(|it| it.is_job())?)));
+        let mut causes = self.mixtures(reads, scope);
+        for (name, job) in jobs {
+            match job.is_on_flink {
+                true => drop(causes.insert(format!("{name} runs on Flink"))),
+                false => causes.extend(self.mixtures(&job.reads, job.scope())),
+            }
+        }
+        causes
+    }
+
+    /// The jobs before these inputs that don't commit with their reader. A single input is read at its commit points, whoever writes it.
+    fn mixtures(&self, reads: &[String], scope: Scope<'_>) -> BTreeSet<String> {
+        let reads = reads.iter().filter(|_| reads.len() > 1).cloned();
+        let cause = |name: String| {
+            let job = self
+                .get(&name)
+                .filter(|it| it.is_job() && !it.is_on_flink)?;
+            Some(match job.scope() {
                 _ if job.kind == Kind::Insert => {
                     format!("{name} is an INSERT, which commits alone")
                 }
                 _ if !self.has_groups() => {
-                    return vec!["views commit alone until: mainstem cluster upgrade".to_owned()];
+                    "views commit alone until: mainstem cluster upgrade".to_owned()
                 }
                 (owner, _) if owner != scope.0 => format!("{name} has another owner"),
                 (_, group) if group != scope.1 => format!("{name} has another commit.group"),
-                _ => continue,
-            });
-        }
-        causes
+                _ => return None,
+            })
+        };
+        self.origins(reads).into_iter().filter_map(cause).collect()
     }
 }
 
@@ -202,7 +215,7 @@ mod tests {
         catalog
     }
 
-    const VIEWS: &str = "z source; y source; x source; a - z; b - y; c - a b; d - x; e User:ann z; f flink z; g - f; h heavy z";
+    const VIEWS: &str = "z source; y source; x source; a - z; b - y; c - a b; d - x; e User:ann z; f flink z; g - f; h heavy z; i - a h";
 
     #[test]
     fn related_views_of_one_owner_share_a_group() {
@@ -219,7 +232,8 @@ mod tests {
                 "d x",
                 "e z:User:ann",
                 "g f",
-                "h z/heavy"
+                "h z/heavy",
+                "i z"
             ]
         );
     }
@@ -229,14 +243,13 @@ mod tests {
         for (reads, wanted) in [
             ("c d", ""),
             ("e", ""),
+            ("i", "h has another commit.group"),
             ("g", "f runs on Flink"),
             ("a e h", "e has another owner; h has another commit.group"),
         ] {
             let reads = Vec::from_iter(reads.split(' ').map(str::to_owned));
             assert_eq!(
-                catalog(VIEWS)
-                    .inconsistencies(&reads, (None, None))
-                    .join("; "),
+                Vec::from_iter(catalog(VIEWS).inconsistencies(&reads, (None, None))).join("; "),
                 wanted
             );
         }
