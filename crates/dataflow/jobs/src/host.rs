@@ -55,10 +55,6 @@ impl Host {
         ClusterLog::sharing(narrow(&self.connections), own, &self.topics)
     }
 
-    pub(crate) fn connections(&self) -> &SharedConnections {
-        &self.connections
-    }
-
     /// Adds a view to its group. `grants` are for the topics that the group writes for it, as far as its owner may not.
     pub fn join(
         &self,
@@ -66,7 +62,9 @@ impl Host {
         owner: &Rights,
         grants: Vec<Grant>,
     ) -> std::io::Result<Membership> {
-        self.groups.join(self, plan, owner, grants)
+        let log = self.log(Clone::clone);
+        self.groups
+            .join((&self.connections, &log), plan, owner, grants)
     }
 
     /// Names the views of each group, by its id. Call it before they start.

@@ -12,7 +12,7 @@ use mainstem_stdx::lock;
 use tokio::sync::watch;
 
 use super::{Group, Roster};
-use crate::host::Host;
+use crate::log::{ClusterLog, Fork};
 use crate::running::RunningJob;
 
 /// Which group a view belongs to.
@@ -58,10 +58,10 @@ struct Known {
 }
 
 impl Groups {
-    /// Starts the group unless it runs. Its driver works for `owner`, with the grants of all members.
+    /// Starts the group unless it runs. Its driver works for `owner`, with the grants of all members. `log` uses the process's `own` connections.
     pub(crate) fn join(
         &self,
-        host: &Host,
+        (own, log): (&SharedConnections, &ClusterLog),
         plan: &GroupPlan,
         owner: &Rights,
         grants: Vec<Grant>,
@@ -71,7 +71,7 @@ impl Groups {
             known.running.retain(|_, it| it.strong_count() > 0);
             let running = known.running.get(&plan.id).and_then(Weak::upgrade);
             let running =
-                running.map_or_else(|| start(host, plan, known.rosters.get(&plan.id)), Ok)?;
+                running.map_or_else(|| start((own, log), plan, known.rosters.get(&plan.id)), Ok)?;
             known
                 .running
                 .insert(plan.id.clone(), Arc::downgrade(&running));
@@ -91,7 +91,7 @@ impl Groups {
             }
             running
                 .connections
-                .send_replace(host.connections().working_for(owner, all));
+                .send_replace(own.working_for(owner, all));
         }
         Ok(Membership {
             running,
@@ -114,14 +114,18 @@ impl Groups {
 }
 
 /// The driver connects only for its first member, which has set the connections by then.
-fn start(host: &Host, plan: &GroupPlan, roster: Option<&Roster>) -> std::io::Result<Arc<Running>> {
+fn start(
+    (own, log): (&SharedConnections, &ClusterLog),
+    plan: &GroupPlan,
+    roster: Option<&Roster>,
+) -> std::io::Result<Arc<Running>> {
     let group = Group::new(plan.id.clone(), plan.commit_pause);
     group.set_roster(roster.unwrap_or(&Roster::new()));
-    let connections = watch::Sender::new(host.connections().clone());
-    let (own, mut log) = (group.clone(), host.log(Clone::clone));
+    let connections = watch::Sender::new(own.clone());
+    let (driven, mut log) = (group.clone(), log.fork());
     log.follow(connections.subscribe());
     let driver = RunningJob::start("group", async move |status| {
-        status.unless_stopped(own.drive(&mut log)).await;
+        status.unless_stopped(driven.drive(&mut log)).await;
         Ok::<_, Infallible>(())
     })?;
     Ok(Arc::new(Running {

@@ -75,9 +75,13 @@ impl Switch {
             }
             self.mark(|_, next| next.ends_together = true).await?;
         }
-        while views(steps).any(|(_, next, _)| !next.is_drained) {
+        let mut is_drained = views(steps).all(|(_, next, _)| next.is_drained);
+        while !is_drained {
             match ending_of((&self.cluster, &self.options), &rows).await? {
-                Ending::Exact => break,
+                Ending::Exact => {
+                    self.mark(|_, next| next.is_drained = true).await?;
+                    is_drained = true;
+                }
                 Ending::Pending => tokio::time::sleep(GLANCE.0).await,
                 Ending::Inexact => {
                     self.mark(|_, next| next.ends_together = false).await?;
@@ -85,7 +89,6 @@ impl Switch {
                 }
             }
         }
-        self.mark(|_, next| next.is_drained = true).await?;
         for (.., built) in views(steps) {
             self.stop(&built.job, None).await?;
             topics::wait_until_visible(&self.cluster, &built.rows).await?;
