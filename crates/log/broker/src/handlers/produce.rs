@@ -22,6 +22,7 @@ use mainstem_protocol::messages::produce_response::{
 use mainstem_protocol::messages::{ProduceRequest, ProduceResponse};
 use mainstem_protocol::{ApiKey, ErrorCode, RecordBatches, Str};
 use mainstem_storage::Verification;
+use mainstem_storage::journal::in_one_group;
 
 use super::leader_hints::LeaderHints;
 use crate::data_dir::space::DiskFull;
@@ -192,10 +193,17 @@ fn key_of(topic: &TopicProduceData, version: i16) -> TopicKey {
     }
 }
 
-pub(crate) async fn handle(
-    cx: RequestContext,
-    mut request: ProduceRequest,
-) -> Staged<ProduceResponse> {
+pub(crate) async fn handle(cx: RequestContext, request: ProduceRequest) -> Staged<ProduceResponse> {
+    // A transaction often has many small batches. With large ones, an early sync overlaps the other appends.
+    let is_transactional = request.transactional_id.is_some();
+    let staged = append_all(cx, request);
+    match is_transactional {
+        true => Box::pin(in_one_group(staged)).await,
+        false => staged.await,
+    }
+}
+
+async fn append_all(cx: RequestContext, mut request: ProduceRequest) -> Staged<ProduceResponse> {
     if let Some(usage) = &cx.usage {
         usage.charge_produce();
     }

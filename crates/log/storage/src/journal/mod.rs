@@ -11,6 +11,7 @@ mod holds;
 mod link;
 pub(crate) mod manifest;
 mod ring;
+mod waking;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -22,6 +23,7 @@ pub use format::LogId;
 pub use group::{Group, Receipt};
 pub(crate) use link::Link;
 pub use ring::JournalOptions;
+pub use waking::in_one_group;
 
 use crate::disk::{Disk, DiskFile, Pages, disk_full};
 use crate::limits::{JOURNAL_BATCH_BYTES_MAX, JOURNAL_GROUP_BYTES_MAX};
@@ -139,7 +141,7 @@ impl Journal {
             && !self.is_paused.load(Ordering::Relaxed)
             && self.change(|ring| ring.copy(entry, batch, end));
         if is_copied && let Some(writer) = self.writer.get() {
-            writer.unpark();
+            waking::wake(writer);
         }
         is_copied
     }

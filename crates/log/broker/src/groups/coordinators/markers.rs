@@ -12,6 +12,7 @@ use mainstem_coordinator::transaction::{
 };
 use mainstem_metadata::MetadataImage;
 use mainstem_protocol::ErrorCode;
+use mainstem_storage::journal::in_one_group;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::marker_queues::MarkerQueues;
@@ -176,7 +177,7 @@ impl MarkerWriter {
             let appended = self.append(&partition, marker);
             (partition, appended)
         };
-        in_turns(partitions, append).await
+        in_one_group(in_turns(partitions, append)).await
     }
 
     /// Skips a partition in which the producer has a newer epoch than the transaction had.
