@@ -6,6 +6,7 @@ use std::thread::JoinHandle;
 use crate::limits::{FEW_JOBS, NICENESS, STACK_BYTES};
 
 static HAS_MANY_JOBS: AtomicBool = AtomicBool::new(false);
+static HAS_FREE_MEMORY: AtomicBool = AtomicBool::new(false);
 
 /// Starts a thread that has enough stack to plan queries.
 pub fn spawn<T: Send + 'static>(
@@ -41,12 +42,22 @@ pub fn adapt_to_jobs(count: usize) {
 /// Lets other threads use the memory that this one has freed, if the process has many jobs.
 pub(crate) fn share_free_memory() {
     if HAS_MANY_JOBS.load(Ordering::Relaxed) {
-        #[allow(unsafe_code, reason = "the crate mimalloc doesn't wrap this call")]
-        // SAFETY: the call has no preconditions, and touches no memory that is in use.
-        unsafe {
-            libmimalloc_sys::mi_collect(false);
-        }
+        collect(false);
+        HAS_FREE_MEMORY.store(true, Ordering::Relaxed);
     }
+}
+
+/// Returns that memory to the system. The allocator would do so only at its next activity. Call it about once a second.
+pub fn release_free_memory() {
+    if HAS_FREE_MEMORY.swap(false, Ordering::Relaxed) {
+        collect(true);
+    }
+}
+
+#[allow(unsafe_code, reason = "the crate mimalloc doesn't wrap this call")]
+fn collect(releases: bool) {
+    // SAFETY: the call has no preconditions, and touches no memory that is in use.
+    unsafe { libmimalloc_sys::mi_collect(releases) };
 }
 
 #[cfg(test)]

@@ -37,8 +37,10 @@ pub const CHECKPOINT_EPOCHS: u64 = 16;
 pub const CHECKPOINT_STOPS: usize = 8;
 /// How long a view may take to leave its group before the whole group is fenced.
 pub const RELEASE_TIME: Duration = Duration::from_secs(2);
-/// The shortest time between two commits, by default.
+/// The shortest time between two commits of a job that commits alone.
 pub const COMMIT_PAUSE: Duration = Duration::from_millis(5);
+/// The same for a group of views, by default. A lone event doesn't wait for it.
+pub const COMMIT_INTERVAL: Duration = Duration::from_millis(25);
 /// A group with a longer pause reads on during it only if it has got this much.
 pub const SMALL_FETCH_BYTES: usize = 256 * 1024;
 /// The longest time between two commits of views that a user may choose. Readers wait much longer for a commit point.

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use mainstem_child::Suspects;
 use mainstem_client::{Cluster, ClusterOptions, LogTable};
-use mainstem_jobs::limits::COMMIT_PAUSE;
+use mainstem_jobs::limits::COMMIT_INTERVAL;
 use mainstem_jobs::team::{Member, Team, WORKERS};
 use mainstem_jobs::worker::{
     self, Definitions, Handover, Joining, Lost, NextRound, Product, Slot, Slots,
@@ -105,7 +105,7 @@ impl WorkerOptions {
             suspects: Suspects::default(),
             state_memory: None,
             state_disk: StateDisk::default(),
-            commit_interval: COMMIT_PAUSE,
+            commit_interval: COMMIT_INTERVAL,
             helps_out: false,
             keeps_seat: false,
             id: format!("process-{process}-{}", since.as_nanos()),
@@ -327,6 +327,7 @@ impl Definitions for Following {
         self.reporter.remove(removed.cloned().collect()).await?;
         if with_counters {
             self.counted = Instant::now();
+            mainstem_jobs::background::release_free_memory();
         }
         Ok(match slots.current().next() {
             None => NextRound::OnChange,
