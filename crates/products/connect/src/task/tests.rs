@@ -396,12 +396,12 @@ fn a_task_retries_until_its_timeout() {
         patient.status.open_problem().unwrap(),
         "c-0: no route; retrying"
     );
-    let error = run(
-        &log,
-        &task("down", &[("errors.retry.timeout", "9000")]),
-        Faults::None,
-    )
-    .unwrap_err();
+    let impatient = task("down", &[("errors.retry.timeout", "9000")]);
+    let wait = async |seconds| {
+        let time = Duration::from_secs(seconds);
+        log.client(Faults::None).sleep(time).await;
+    };
+    let error = run_during(&log, &impatient, Faults::None, wait(60)).unwrap_err();
     assert_eq!(
         error.to_string(),
         "no route; gave up after errors.retry.timeout"
