@@ -1,6 +1,7 @@
 //! A bounded cache for what a stage derives from a schema.
 
-use std::collections::btree_map::{BTreeMap, Entry};
+use mainstem_stdx::OrderedMap;
+use mainstem_stdx::ordered_map::Entry;
 use std::sync::{Arc, Weak};
 
 use mainstem_plugin::Schema;
@@ -10,14 +11,14 @@ use crate::limits::CACHE_ENTRIES_MAX;
 /// Values by the address of a schema, so a hit never compares schemas.
 pub struct SchemaCache<T> {
     /// The weak pointer keeps the address from being reused, and shows when the entry is stale.
-    entries: BTreeMap<usize, (Weak<Schema>, T)>,
+    entries: OrderedMap<usize, (Weak<Schema>, T)>,
     has_grown: bool,
 }
 
 impl<T> Default for SchemaCache<T> {
     fn default() -> Self {
         Self {
-            entries: BTreeMap::new(),
+            entries: OrderedMap::new(),
             has_grown: false,
         }
     }
@@ -46,7 +47,7 @@ impl<T> SchemaCache<T> {
             }
         }
         let (_, value) = match self.entries.entry(Arc::as_ptr(schema).addr()) {
-            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Occupied(entry) => entry,
             Entry::Vacant(entry) => {
                 self.has_grown = true;
                 entry.insert((Arc::downgrade(schema), derive()?))

@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use mainstem_protocol::Str;
-use mainstem_stdx::lock;
+use mainstem_stdx::{OrderedMap, lock};
 use tokio::sync::Notify;
 
 use self::cache::{Batches, Cache};
@@ -66,7 +66,7 @@ struct Shared {
 /// The state of a group.
 #[derive(Debug, Default)]
 struct Board {
-    seats: BTreeMap<Str, Seat>,
+    seats: OrderedMap<Str, Seat>,
     tickets: u64,
     /// True while the driver holds the transactional id, as far as it knows.
     is_claimed: bool,
@@ -78,7 +78,7 @@ struct Board {
     is_collecting: bool,
     /// True once the driver has ended for good.
     is_closed: bool,
-    joining: BTreeMap<Str, Joining>,
+    joining: OrderedMap<Str, Joining>,
     /// In the order of their arrival, so a view comes before its dependents.
     queue: Vec<Submission>,
     /// The jobs with a submission in the open transaction.

@@ -5,10 +5,9 @@
 //!
 //! Small steps have a small limit and a pool of their own, so they never wait for large ones. See [`crate::step`].
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
 
-use mainstem_stdx::lock;
+use mainstem_stdx::{OrderedMap, lock};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::limits::SMALL_STEPS;
@@ -26,7 +25,7 @@ pub struct StepMemory {
 #[derive(Debug)]
 struct Pool {
     all: Arc<Semaphore>,
-    owners: Mutex<BTreeMap<String, Weak<Semaphore>>>,
+    owners: Mutex<OrderedMap<String, Weak<Semaphore>>>,
     total: usize,
     step: u32,
 }

@@ -1,12 +1,13 @@
 //! The sink's tables for `reconcile`. The server prints each cell as the sink encodes it, so both ends compare the same bytes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use mainstem_plugin::{
     BadRecord, Context, Copied, Effect, Error, Heading, Keys, Origin, Pending, Print, Prints,
     Record, Unchecked,
 };
+use mainstem_stdx::OrderedMap;
 
 use super::Server;
 use super::client::{lost, quote, unexpected};
@@ -18,7 +19,7 @@ use super::table::Table;
 
 struct Tables {
     server: Server,
-    tables: BTreeMap<String, Compared>,
+    tables: OrderedMap<String, Compared>,
     scanned: BTreeSet<String>,
     scan: Option<Scan>,
 }
@@ -50,7 +51,7 @@ struct Scan {
 pub(super) async fn open(context: Context) -> Result<Box<dyn Copied>, Error> {
     Ok(Box::new(Tables {
         server: Server::connect(&context).await?,
-        tables: BTreeMap::new(),
+        tables: OrderedMap::new(),
         scanned: BTreeSet::new(),
         scan: None,
     }))

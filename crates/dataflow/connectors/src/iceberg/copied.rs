@@ -1,6 +1,6 @@
 //! The sink's tables for `reconcile`. It converts records to their table's columns as a task does.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use arrow_array::RecordBatch;
@@ -11,6 +11,7 @@ use mainstem_plugin::{
     Context, Copied, Datum, Error, Origin, Pending, Print, Prints, Record, Unchecked,
 };
 use mainstem_sinks::{Defaults, Lake, Printer, SinkError};
+use mainstem_stdx::OrderedMap;
 
 use super::change::{Action, Change};
 use super::config::Settings;
@@ -23,7 +24,7 @@ struct Tables {
     settings: Settings,
     record_columns: RecordColumns,
     /// `None` for a table that doesn't exist.
-    tables: BTreeMap<String, Option<Table>>,
+    tables: OrderedMap<String, Option<Table>>,
     scanned: BTreeSet<String>,
     scan: Option<(String, BoxStream<'static, Result<RecordBatch, SinkError>>)>,
 }
@@ -46,7 +47,7 @@ pub(super) async fn open(context: Context) -> Result<Box<dyn Copied>, Error> {
         lake: settings.catalog.open(&context).await?,
         settings,
         record_columns: RecordColumns::default(),
-        tables: BTreeMap::new(),
+        tables: OrderedMap::new(),
         scanned: BTreeSet::new(),
         scan: None,
     }))
@@ -165,7 +166,7 @@ impl Table {
             let converted = match filled {
                 Ok(filled) => self.printer.prints(&filled.rows, &|_| is_deleted)?,
                 Err(misfits) => {
-                    let (misfits, mut index) = (BTreeMap::from_iter(misfits), 0..);
+                    let (misfits, mut index) = (OrderedMap::from_iter(misfits), 0..);
                     prints.extend(
                         misfits
                             .iter()

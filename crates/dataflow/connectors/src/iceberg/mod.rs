@@ -14,7 +14,7 @@ mod staging;
 mod surveyed;
 mod wanted;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,6 +24,7 @@ use mainstem_plugin::{
     Origin, Partition, Pending, Position, Record, Sink, Trial, Tried,
 };
 use mainstem_sinks::{ColumnNames, Lake, NewTable, SinkError, Target, Upserts};
+use mainstem_stdx::OrderedMap;
 
 use crate::columns;
 use crate::failure::{WithRemedy, failure};
@@ -97,7 +98,7 @@ struct IcebergSink {
     /// One for each row.
     origins: Vec<Origin>,
     /// The tables that this task has used, with their id columns. If one is dropped, it isn't silently created again.
-    seen: BTreeMap<String, Vec<String>>,
+    seen: OrderedMap<String, Vec<String>>,
     /// The latest table that has lost a value for lack of a column, and the field.
     left_out: Option<(String, String)>,
     doubts: columns::Doubts,
@@ -123,7 +124,7 @@ async fn start(context: Context) -> Result<Box<dyn Sink>, Error> {
         early: None,
         rows: Vec::new(),
         origins: Vec::new(),
-        seen: BTreeMap::new(),
+        seen: OrderedMap::new(),
         left_out: None,
         doubts: columns::Doubts::default(),
         unused_key: None,

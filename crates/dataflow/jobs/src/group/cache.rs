@@ -1,12 +1,13 @@
 //! The newest records of the partitions that a group reads. A member that is further behind reads the log.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use mainstem_client::Record;
 use mainstem_protocol::Str;
+use mainstem_stdx::OrderedMap;
 
 use crate::intake::size;
 use crate::limits::GROUP_CACHE_BYTES;
@@ -90,8 +91,8 @@ impl Batches {
 #[derive(Debug, Default)]
 pub(super) struct Cache {
     /// Each in the order of its offsets.
-    chunks: BTreeMap<Place, VecDeque<Chunk>>,
-    by_topic: BTreeMap<Str, usize>,
+    chunks: OrderedMap<Place, VecDeque<Chunk>>,
+    by_topic: OrderedMap<Str, usize>,
     bytes: usize,
 }
 

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 
 use mainstem_protocol::Str;
+use mainstem_stdx::OrderedMap;
 use tokio::sync::watch;
 
 use super::Group;
@@ -30,9 +31,9 @@ struct Driver<'a, L> {
     /// True if members have records to read that are in no epoch.
     has_unread: bool,
     /// Since when the view of each output has been missing.
-    absent_since: BTreeMap<Str, i64>,
+    absent_since: OrderedMap<Str, i64>,
     /// The members that were busy at the last look, each with its last complete epoch.
-    busy: BTreeMap<Str, Option<u64>>,
+    busy: OrderedMap<Str, Option<u64>>,
     looked_at: i64,
     checkpoint_at: i64,
     committed_at: i64,
@@ -89,8 +90,8 @@ impl Group {
             paused: BTreeSet::new(),
             uncut_bytes: 0,
             has_unread: false,
-            absent_since: BTreeMap::new(),
-            busy: BTreeMap::new(),
+            absent_since: OrderedMap::new(),
+            busy: OrderedMap::new(),
             looked_at: log.now(),
             checkpoint_at: log.now(),
             committed_at: 0,

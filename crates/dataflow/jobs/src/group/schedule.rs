@@ -13,6 +13,7 @@ mod versions;
 use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_protocol::Str;
+use mainstem_stdx::OrderedMap;
 
 pub(super) use self::outputs::Outputs;
 use super::{Outlook, Roster};
@@ -107,11 +108,11 @@ enum Source<'a> {
 pub(super) struct Schedule {
     epoch: u64,
     /// The ends of the group's inputs at the newest epoch, each with the epoch since which they hold.
-    cut: BTreeMap<Str, (u64, Vec<i64>)>,
-    nodes: BTreeMap<Str, Node>,
+    cut: OrderedMap<Str, (u64, Vec<i64>)>,
+    nodes: OrderedMap<Str, Node>,
     /// The job that writes each output, and the jobs that read each topic.
-    writers: BTreeMap<Str, Str>,
-    readers: BTreeMap<Str, BTreeSet<Str>>,
+    writers: OrderedMap<Str, Str>,
+    readers: OrderedMap<Str, BTreeSet<Str>>,
     pub(super) outputs: Outputs,
     roster: Roster,
     /// The outputs of views that have completed their last epoch in an earlier run.

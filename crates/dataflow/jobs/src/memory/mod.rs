@@ -16,7 +16,7 @@ use bytes::Bytes;
 use mainstem_client::{NewRecord, Record};
 use mainstem_protocol::Str;
 use mainstem_protocol::hash::partition_of_key;
-use mainstem_stdx::lock;
+use mainstem_stdx::{OrderedMap, lock};
 use tokio::sync::watch;
 
 use crate::log::Place;
@@ -57,12 +57,12 @@ struct Contents {
     appended: u64,
     transactions: u64,
     markers: Vec<Marker>,
-    topics: BTreeMap<Str, StoredTopic>,
+    topics: OrderedMap<Str, StoredTopic>,
     /// Counts the topics that were created.
     ids: u64,
     /// The number of claims of each transactional id.
-    claims: BTreeMap<Str, u64>,
-    groups: BTreeMap<Str, BTreeMap<Place, i64>>,
+    claims: OrderedMap<Str, u64>,
+    groups: OrderedMap<Str, BTreeMap<Place, i64>>,
     is_throttled: bool,
     points: watch::Sender<PointIndex>,
 }
@@ -82,10 +82,10 @@ impl Default for MemoryLog {
             appended: 0,
             transactions: 0,
             markers: Vec::new(),
-            topics: BTreeMap::new(),
+            topics: OrderedMap::new(),
             ids: 0,
-            claims: BTreeMap::new(),
-            groups: BTreeMap::new(),
+            claims: OrderedMap::new(),
+            groups: OrderedMap::new(),
             is_throttled: false,
             points: watch::Sender::default(),
         };

@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_protocol::Str;
+use mainstem_stdx::OrderedMap;
 
 use super::{PointIndex, Track, Version};
 use crate::clock::ms;
@@ -25,7 +26,7 @@ pub struct Gate {
     plain: BTreeSet<Str>,
     /// The topics that have a writer.
     gated: BTreeSet<Str>,
-    waits: BTreeMap<Str, Wait>,
+    waits: OrderedMap<Str, Wait>,
     /// The gaps that the limits allow for.
     gaps: Offsets,
     has_synced: bool,

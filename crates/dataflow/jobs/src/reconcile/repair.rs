@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use mainstem_client::{Isolation, OffsetSpec, Record};
 use mainstem_plugin::{Effect, Error, Keys, Print};
+use mainstem_stdx::OrderedMap;
 
 use super::journal::{Journal, Saved, Summary};
 use super::judge::DISPUTED;
@@ -21,7 +22,7 @@ pub(super) const KEEP_CHANGING: &str = "the rows keep changing; try again";
 /// The records that decide each row. In each partition, they have the last value of every column.
 #[derive(Default)]
 struct History {
-    records: BTreeMap<(String, String), Vec<Deciding>>,
+    records: OrderedMap<(String, String), Vec<Deciding>>,
     bytes: usize,
 }
 

@@ -5,17 +5,18 @@ use std::sync::Arc;
 
 use mainstem_plugin::{self as plugin, Partition};
 use mainstem_protocol::Str;
+use mainstem_stdx::OrderedMap;
 
 use crate::log::{Place, Topic};
 use crate::progress::Position;
 
 #[derive(Default)]
-pub struct Partitions(BTreeMap<Place, Arc<Partition>>);
+pub struct Partitions(OrderedMap<Place, Arc<Partition>>);
 
 impl Partitions {
     /// All partitions of these topics.
     pub fn of(topics: &BTreeMap<Str, Topic>) -> Self {
-        let mut all = BTreeMap::new();
+        let mut all = OrderedMap::new();
         for topic in topics.values() {
             for &index in topic.partitions.keys() {
                 let partition = Partition {

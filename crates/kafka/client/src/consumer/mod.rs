@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use mainstem_protocol::Str;
-use mainstem_stdx::lock;
+use mainstem_stdx::{OrderedMap, lock};
 use tokio::sync::Notify;
 
 use crate::limits::{METADATA_LAG, POLL_BYTES, UNPACK_BYTES_MAX};
@@ -154,7 +154,7 @@ pub struct Consumer {
     shared: Arc<Shared>,
     positions: BTreeMap<Place, i64>,
     epochs: BTreeMap<Place, i32>,
-    boundaries: BTreeMap<Place, Boundary>,
+    boundaries: OrderedMap<Place, Boundary>,
     gaps: BTreeMap<Place, i64>,
     ready: VecDeque<Ready>,
     /// The records of all that is ready, in one list, so that `poll` copies none.
@@ -191,7 +191,7 @@ impl Consumer {
             shared,
             positions: BTreeMap::new(),
             epochs: BTreeMap::new(),
-            boundaries: BTreeMap::new(),
+            boundaries: OrderedMap::new(),
             gaps: BTreeMap::new(),
             ready: VecDeque::new(),
             records: VecDeque::new(),

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use mainstem_protocol::{Str, Uuid};
+use mainstem_stdx::OrderedMap;
 
 use crate::assignment::{assigned, by_topic};
 use crate::consumer::Place;
@@ -57,9 +58,9 @@ pub struct ShareConsumer {
     membership: Membership,
     assigned: Vec<Place>,
     /// By leader. A session is taken out while it has a request in flight, so a caller that stops waiting closes it.
-    sessions: BTreeMap<i32, Session>,
+    sessions: OrderedMap<i32, Session>,
     /// When to try again with each leader that failed.
-    resting: BTreeMap<i32, Instant>,
+    resting: OrderedMap<i32, Instant>,
     /// The leader that was asked last. Only its session can hold records.
     turn: i32,
     /// Fetches in a row that found nothing.
@@ -77,8 +78,8 @@ impl ShareConsumer {
             membership: Membership::subscribe(cluster, options, subscription),
             member,
             assigned: Vec::new(),
-            sessions: BTreeMap::new(),
-            resting: BTreeMap::new(),
+            sessions: OrderedMap::new(),
+            resting: OrderedMap::new(),
             turn: -1,
             misses: 0,
         }

@@ -11,7 +11,7 @@ mod offsets;
 mod positions;
 mod requests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -19,6 +19,7 @@ use mainstem_protocol::batch::BatchBuilder;
 use mainstem_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 use mainstem_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
 use mainstem_protocol::{ErrorCode, Str};
+use mainstem_stdx::OrderedMap;
 
 use crate::cluster::retry;
 use crate::connection::Terms;
@@ -75,7 +76,7 @@ pub struct TransactionalWriter {
     connections: Arc<Connections>,
     coordinator: Coordinator,
     /// The coordinators of the groups whose positions were added.
-    groups: BTreeMap<Str, Coordinator>,
+    groups: OrderedMap<Str, Coordinator>,
     producer: Producer,
     identity: Identity,
     /// Transactions as KIP-890 defines them.
@@ -89,7 +90,7 @@ pub struct TransactionalWriter {
     known_partitions: BTreeSet<(Str, i32)>,
     known_groups: BTreeSet<Str>,
     /// For each partition, a record of the last run that [`Self::append_all`] has added, and the records from that one on.
-    last_runs: BTreeMap<(Str, i32), (Delivery, u64)>,
+    last_runs: OrderedMap<(Str, i32), (Delivery, u64)>,
     /// Why the transaction must be aborted, apart from what the producer reports.
     failure: Option<TransactionError>,
     /// Why the outcome of the last commit stays unknown, after another writer has claimed the id.
@@ -162,7 +163,7 @@ impl TransactionalWriter {
             cluster: cluster.clone(),
             options,
             coordinator,
-            groups: BTreeMap::new(),
+            groups: OrderedMap::new(),
             identity,
             is_v2,
             phase: Phase::Idle,
@@ -170,7 +171,7 @@ impl TransactionalWriter {
             began_at: Instant::now(),
             known_partitions: BTreeSet::new(),
             known_groups: BTreeSet::new(),
-            last_runs: BTreeMap::new(),
+            last_runs: OrderedMap::new(),
             failure: None,
             unknown: None,
             needs_epoch: false,

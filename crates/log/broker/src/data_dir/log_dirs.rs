@@ -17,7 +17,7 @@ use std::sync::{Arc, Mutex};
 
 use mainstem_access::own_names::{METADATA_DIR, METADATA_TOPIC, is_own_folder};
 use mainstem_protocol::Uuid;
-use mainstem_stdx::lock;
+use mainstem_stdx::{OrderedMap, lock};
 use mainstem_storage::disk::{Disk, Entry, is_disk_full, is_no_descriptor};
 use mainstem_storage::journal::LogId;
 use mainstem_storage::log_dir::{
@@ -59,7 +59,7 @@ pub(crate) struct LogDirs {
     is_synced: AtomicBool,
     /// True on a member of a cluster. Other replicas can replace its logs, so it keeps what it cuts, and starts without a log that it can't open.
     is_replicated: bool,
-    unopened: Mutex<BTreeMap<(String, i32), unopened::Unopened>>,
+    unopened: Mutex<OrderedMap<(String, i32), unopened::Unopened>>,
     /// False if no folder of a damaged log is left.
     may_have_damaged: AtomicBool,
     has_started: AtomicBool,

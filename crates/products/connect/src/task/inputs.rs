@@ -11,6 +11,7 @@ use mainstem_jobs::limits::OFFSETS_AGE;
 use mainstem_jobs::{Book, Extent, Inputs, Jump, Log, Moment, Place, Position, Topic};
 use mainstem_protocol::Str;
 use mainstem_protocol::hash::murmur2;
+use mainstem_stdx::OrderedMap;
 use serde_json::Value as Json;
 
 use super::letters::Rejection;
@@ -144,7 +145,7 @@ pub(super) struct Marks<'a> {
     task: &'a Task,
     offsets: &'a Offsets,
     inputs: Inputs,
-    marks: BTreeMap<Place, Mark>,
+    marks: OrderedMap<Place, Mark>,
     letters: Outbox,
     published_at: i64,
     keeps_positions: bool,
@@ -164,7 +165,7 @@ impl<'a> Marks<'a> {
             log.committed(&group).await?,
             log.committed_epochs(&group).await?,
         );
-        let (mut marks, mut wanted) = (BTreeMap::new(), BTreeMap::new());
+        let (mut marks, mut wanted) = (OrderedMap::new(), BTreeMap::new());
         let transport = &task.plan.transport;
         let starts_late = transport.text("consumer.override.auto.offset.reset") == "latest";
         for topic in topics.values() {

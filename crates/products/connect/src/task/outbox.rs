@@ -2,7 +2,7 @@
 //!
 //! Invariant: if a topic refuses records, the whole transaction is aborted. The next attempt has their dead letters instead, and the same offsets.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use bytes::Bytes;
@@ -12,6 +12,7 @@ use mainstem_jobs::{Log, LogError, Offsets};
 use mainstem_plugin::{BadRecord, Error};
 use mainstem_protocol::batch::{BatchBuilder, BatchOptions};
 use mainstem_protocol::{ErrorCode, Str};
+use mainstem_stdx::OrderedMap;
 
 use super::letters::{self, Rejection};
 use super::probe::{self, Blame, Refusal};
@@ -45,7 +46,7 @@ pub(super) struct Encoded {
 #[derive(Default)]
 pub(super) struct Outbox {
     pub(super) bytes: Vec<u8>,
-    records: BTreeMap<Str, Vec<Encoded>>,
+    records: OrderedMap<Str, Vec<Encoded>>,
     count: usize,
     /// The topics that are known to exist.
     existing: BTreeSet<Str>,

@@ -2,11 +2,12 @@
 //!
 //! An epoch ends with each commit that ends between two transactions of the source. A source without records sends nothing.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use mainstem_jobs::points::{Entry, PointWriter, Version};
 use mainstem_jobs::{Log, LogError, Offsets};
 use mainstem_protocol::Str;
+use mainstem_stdx::OrderedMap;
 
 use super::since;
 use crate::limits::ENDS_AGE;
@@ -22,7 +23,7 @@ struct Written {
 
 pub(super) struct SourcePoints {
     writer: PointWriter,
-    topics: BTreeMap<Str, Written>,
+    topics: OrderedMap<Str, Written>,
     /// The topics that this start has written. If one of them is replaced, the next commit fails.
     used: BTreeSet<Str>,
     epoch: u64,
@@ -39,7 +40,7 @@ impl SourcePoints {
     ) -> Result<Self, LogError> {
         let mut points = Self {
             writer: PointWriter::start(log, id.clone()).await?,
-            topics: BTreeMap::new(),
+            topics: OrderedMap::new(),
             used: BTreeSet::new(),
             epoch: 0,
             is_partial: is_inside,

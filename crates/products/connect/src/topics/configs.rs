@@ -10,6 +10,7 @@ use mainstem_client::Record;
 use mainstem_client::stored::Unreadable;
 use mainstem_plugin::Properties;
 use mainstem_security::Home;
+use mainstem_stdx::OrderedMap;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -70,7 +71,7 @@ pub(crate) struct Definition {
     /// How many tasks may have open transactions.
     pub(crate) unfenced_tasks: usize,
     /// The offset after the last restart of each kind.
-    restarts: BTreeMap<Restart, i64>,
+    restarts: OrderedMap<Restart, i64>,
     /// The keys whose latest record this release can't read.
     unreadable: BTreeMap<String, Unreadable>,
 }
@@ -110,7 +111,7 @@ impl Definition {
 
 #[derive(Debug, Default)]
 pub(crate) struct Configs {
-    definitions: BTreeMap<String, Definition>,
+    definitions: OrderedMap<String, Definition>,
     /// The level of each logger that was set for all workers, after the offset of its record.
     pub(crate) loggers: BTreeMap<String, (i64, String)>,
     /// Who wrote the last record, and so runs the connectors.

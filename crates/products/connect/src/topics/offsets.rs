@@ -1,10 +1,9 @@
 //! The topic of offsets. A key is `["connector",{partition}]`, and its value is the offset.
 
-use std::collections::BTreeMap;
-
 use mainstem_client::Record;
 use mainstem_client::stored::Unreadable;
 use mainstem_plugin::SourceOffset;
+use mainstem_stdx::OrderedMap;
 use serde_json::{Map, Value as Json, json};
 
 use super::{Entry, Fold, check_version};
@@ -19,9 +18,9 @@ pub(crate) struct Offsets {
     /// How its keys start.
     prefix: String,
     /// The partition and the value of each key. Most values are replaced at once, so they are parsed on demand.
-    entries: BTreeMap<String, (Object, Vec<u8>)>,
+    entries: OrderedMap<String, (Object, Vec<u8>)>,
     /// The keys whose latest record has a newer format.
-    newer: BTreeMap<String, Unreadable>,
+    newer: OrderedMap<String, Unreadable>,
 }
 
 impl Offsets {
@@ -29,8 +28,8 @@ impl Offsets {
         Self {
             connector: connector.to_owned(),
             prefix: format!("[{},", json!(connector)),
-            entries: BTreeMap::new(),
-            newer: BTreeMap::new(),
+            entries: OrderedMap::new(),
+            newer: OrderedMap::new(),
         }
     }
 

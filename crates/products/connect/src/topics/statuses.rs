@@ -1,9 +1,10 @@
 //! The topic of statuses: what each connector and task does, and which topics they have used.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use mainstem_client::Record;
 use mainstem_jobs::reconcile::Outcome;
+use mainstem_stdx::OrderedMap;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -51,10 +52,10 @@ pub(crate) struct Report {
 
 #[derive(Debug, Default)]
 pub(crate) struct Statuses {
-    pub(crate) connectors: BTreeMap<String, Report>,
-    pub(crate) tasks: BTreeMap<TaskId, Report>,
+    pub(crate) connectors: OrderedMap<String, Report>,
+    pub(crate) tasks: OrderedMap<TaskId, Report>,
     /// By connector.
-    topics: BTreeMap<String, BTreeSet<String>>,
+    topics: OrderedMap<String, BTreeSet<String>>,
 }
 
 impl Statuses {
@@ -97,7 +98,7 @@ impl Statuses {
 
 impl Fold for Statuses {
     fn apply(&mut self, record: &Record) {
-        fn set<K: Ord>(reports: &mut BTreeMap<K, Report>, key: K, value: serde_json::Value) {
+        fn set<K: Ord>(reports: &mut OrderedMap<K, Report>, key: K, value: serde_json::Value) {
             match serde_json::from_value(value) {
                 Ok(report) => reports.insert(key, report),
                 Err(_) => reports.remove(&key),

@@ -24,7 +24,6 @@ pub(crate) use mainstem_access::own_names::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TR
 pub(crate) use share_states::{ShareStates, StateRequest};
 pub(crate) use transactions::TransactionCoordinator;
 
-use std::collections::BTreeMap;
 use std::error::Error;
 use std::fmt::Debug;
 use std::pin::Pin;
@@ -37,7 +36,7 @@ use mainstem_metadata::MetadataImage;
 use mainstem_protocol::batch::{RecordRef, Records};
 use mainstem_protocol::hash::partition_of_coordinator;
 use mainstem_protocol::{ErrorCode, Uuid};
-use mainstem_stdx::lock;
+use mainstem_stdx::{OrderedMap, lock};
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::task::AbortHandle;
@@ -243,7 +242,7 @@ pub(crate) struct Coordinator<M: Machine> {
     loading: Offload,
     settings: M::Settings,
     tools: M::Tools,
-    shards: Mutex<BTreeMap<i32, Started<M>>>,
+    shards: Mutex<OrderedMap<i32, Started<M>>>,
 }
 
 impl<M: Machine> Debug for Coordinator<M> {

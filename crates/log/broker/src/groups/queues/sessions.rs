@@ -2,13 +2,13 @@
 //!
 //! Invariant: a session ends with the connection that opened it, and its records are released then.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use mainstem_coordinator::share::in_flight::Owner;
 use mainstem_protocol::{ErrorCode, Str};
-use mainstem_stdx::lock;
+use mainstem_stdx::{OrderedMap, lock};
 
 use super::Queue;
 use crate::limits::{SHARE_PARTITIONS_MAX, SHARE_SESSION_PARTITIONS_MAX};
@@ -62,7 +62,7 @@ pub(crate) struct Session {
     pub(crate) owner: Owner,
     turns: AtomicUsize,
     /// Empty once the session has ended.
-    slots: Mutex<BTreeMap<PartitionId, Slot>>,
+    slots: Mutex<OrderedMap<PartitionId, Slot>>,
 }
 
 #[derive(Debug, Default)]
@@ -151,7 +151,9 @@ impl Sessions {
             }
         }
         for id in removed {
-            slots.entry(id).and_modify(|slot| slot.is_fetched = false);
+            if let Some(slot) = slots.get_mut(&id) {
+                slot.is_fetched = false;
+            }
         }
         slots.retain(|_, slot| slot.is_fetched || slot.open_queue().is_some());
         table.slots += slots.len();

@@ -14,6 +14,7 @@ use mainstem_protocol::ErrorCode;
 use mainstem_protocol::messages::fetch_request::ReplicaState;
 use mainstem_protocol::messages::{FetchRequest, FetchResponse};
 use mainstem_replication::Appetite;
+use mainstem_stdx::OrderedMap;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinError;
 use tokio::task::coop::consume_budget;
@@ -42,7 +43,7 @@ pub(super) struct Fetcher {
     node: Arc<Node>,
     peers: Arc<Peers>,
     leader: i32,
-    members: BTreeMap<PartitionId, Member>,
+    members: OrderedMap<PartitionId, Member>,
     /// `None` during a round, so that a failure drops both.
     connection: Option<(Link, Session)>,
     /// True if a log start has moved since the last checkpoint. The leader hears of it only afterwards.
@@ -168,7 +169,7 @@ impl Fetcher {
             node,
             peers,
             leader,
-            members: BTreeMap::new(),
+            members: OrderedMap::new(),
             connection: None,
             must_checkpoint: false,
             warnings: Warnings::default(),
@@ -291,7 +292,7 @@ impl Fetcher {
         let lent = self
             .loans
             .lent()
-            .filter_map(|id| self.members.get_key_value(id));
+            .filter_map(|id| Some((id, self.members.get(id)?)));
         let lent = Assigned::from_iter(
             lent.map(|(id, it)| (*id, (it.partition.clone(), it.leader_epoch))),
         );
