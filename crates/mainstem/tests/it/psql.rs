@@ -274,6 +274,10 @@ fn a_cast_in_an_insert_gives_what_the_planner_computes() {
     let cases = [
         ("n", "SMALLINT", "'-32768'|'32768'|'+07'|NULL"),
         ("x", "BIGINT", "'-0'|'9223372036854775808'"),
+        ("x", "VARCHAR", r#"'a"b\'|' é '|''|NULL"#),
+        ("d", "DATE", "CAST('2026-01-31' AS DATE)|CAST(NULL AS DATE)"),
+        ("at", "TIMESTAMP WITHOUT TIME ZONE", "CAST('2026-01-31 12:00:00.5' AS TIMESTAMP(6))|CAST('2026-01-31 12:00:00Z' AS TIMESTAMP(6))"),
+        ("at", "TIMESTAMP WITH TIME ZONE", "CAST('2026-01-31 12:00:00+01' AS TIMESTAMPTZ(6))|CAST('2026-01-31 12:00:00' AS TIMESTAMP(6))"),
         ("f", "DOUBLE PRECISION", "'0.1'|'-0'|'1e300'|'NaN'|'1e999'"),
         ("m", "DECIMAL(4,2)", "'-12.50'|'0.05'|'1.005'|'123.00'|'1.e1'"),
         ("d", "DATE", "'2026-01-31'|'2026-02-30'"),
@@ -287,4 +291,38 @@ fn a_cast_in_an_insert_gives_what_the_planner_computes() {
             assert_eq!(direct, planned, "{value}");
         }
     }
+}
+
+/// The planner takes at most 5,000 values of a statement, so each column here would exceed that.
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn casts_of_parameters_in_an_insert_need_no_planner() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    let mut client = Client::log_in(&node);
+    client.send(
+        b"Q",
+        b"CREATE TABLE t (n BIGINT, x TEXT, b BOOLEAN, d DATE, at TIMESTAMP)\0",
+    );
+    assert_eq!(client.responses(b'Z'), "N C ZI");
+    let row = "($1::BIGINT, $2::VARCHAR, $3::BOOLEAN, $4::DATE, $5::TIMESTAMP WITHOUT TIME ZONE)";
+    let rows = vec![row; 5001].join(", ");
+    client.send(
+        b"P",
+        format!("\0INSERT INTO t VALUES {rows}\0\0\0").as_bytes(),
+    );
+    let mut bind = b"\0\0\0\0\0\x05".to_vec();
+    for value in ["7", "a", "t", "2026-01-31", "2026-01-31 12:00:00"] {
+        bind.extend(u32::try_from(value.len()).unwrap().to_be_bytes());
+        bind.extend(value.bytes());
+    }
+    client.send(b"B", &[&bind[..], b"\0\0"].concat());
+    client.send(b"E", b"\0\0\0\0\0");
+    client.send(b"S", b"");
+    assert_eq!(client.responses(b'Z'), "1 2 C ZI", "{}", client.error);
+    client.send(
+        b"Q",
+        b"SELECT count(*) FROM t WHERE n = 7 AND x = 'a' AND b AND at = d + INTERVAL '12 hours'\0",
+    );
+    assert_eq!(client.responses(b'Z'), "T D5001 C ZI");
 }

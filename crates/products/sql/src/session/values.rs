@@ -290,6 +290,9 @@ fn constant(expr: &Expr, wanted: &DataType) -> Option<String> {
             format: None,
         } => match &**expr {
             Expr::Value(value) => casts::unchanged(&value.value, data_type, wanted),
+            Expr::Cast {
+                data_type: inner, ..
+            } if casts::repeats(data_type, inner) => constant(expr, wanted),
             _ => None,
         },
         Expr::Identifier(word) if word.to_string().eq_ignore_ascii_case("default") => {
