@@ -92,7 +92,9 @@ pub enum SinkError {
     #[error("column \"{column}\" has type {data_type}, which this sink can't store")]
     Type { column: String, data_type: String },
     /// The table was created with other columns.
-    #[error("table {table} has other columns: {found}; expected {wanted}")]
+    #[error(
+        "table {table} has other columns: {found}; expected {wanted}; choose another table, or copy a view that has its columns, as in SELECT userid AS \"userId\""
+    )]
     OtherColumns {
         table: String,
         found: String,

@@ -94,6 +94,29 @@ fn a_replacement_names_what_it_would_lose() {
 }
 
 #[test]
+fn habits_from_other_databases_work_or_name_the_remedy() {
+    let dir = tempfile::tempdir().unwrap();
+    play(dir.path(), include_str!("sql_statements/habits.txt"));
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_view_names_the_columns_that_lose_their_capitals() {
+    let dir = tempfile::tempdir().unwrap();
+    let table = rusqlite::Connection::open(dir.path().join("live.db")).unwrap();
+    table
+        .execute_batch("CREATE TABLE s (voter PRIMARY KEY, n)")
+        .unwrap();
+    let node = play(dir.path(), include_str!("sql_statements/capitals.txt"));
+    let kept = r#"CREATE MATERIALIZED VIEW kept AS SELECT userid AS "userId", n FROM votes"#;
+    let done = node.run_with(&["sql"], kept);
+    assert!(
+        done.code == Some(0) && !done.err.contains("lower case"),
+        "{done:?}"
+    );
+}
+
+#[test]
 fn a_field_without_a_column_is_named() {
     let dir = tempfile::tempdir().unwrap();
     let (long, many) = (

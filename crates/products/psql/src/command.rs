@@ -94,7 +94,8 @@ pub(crate) fn parse(first_word: &str, text: &str) -> Result<Option<Command>> {
         ["reset", rest @ ..] => Command::Reset(name(rest), "RESET"),
         [
             "show",
-            "tables" | "topics" | "jobs" | "functions" | "create",
+            "tables" | "topics" | "jobs" | "functions" | "create" | "materialized" | "views"
+            | "sources" | "sinks",
             ..,
         ] => return Ok(None),
         ["show", rest @ ..] => Command::Show(name(rest)),

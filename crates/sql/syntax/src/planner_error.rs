@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use datafusion_common::DataFusionError;
 use datafusion_common::{Column, Location, SchemaError, Span};
 use mainstem_client::ClientError;
-use mainstem_rows::schema::type_name;
+use mainstem_rows::schema::{identifier, quoted, type_name};
 use mainstem_rows::spelling::Order;
 
 use crate::error::{Fault, Place, SqlError};
@@ -169,6 +169,11 @@ fn unknown_column(error: &SchemaError) -> SqlError {
             let same = names.iter().find(|it| it.eq_ignore_ascii_case(name));
             let nearest = || mainstem_stdx::nearest(name, names.iter().copied());
             match same.copied().or_else(nearest) {
+                Some(meant) if meant == name.to_ascii_lowercase() => error.hint(format!(
+                    "did you mean \"{meant}\"? to keep the capitals in the result, write {} AS {}",
+                    identifier(meant),
+                    quoted(name)
+                )),
                 Some(meant) => error.hint(format!("did you mean \"{meant}\"?")),
                 // Without double quotes, the name would be lower case.
                 None if name.chars().any(char::is_uppercase) => {
@@ -222,6 +227,15 @@ fn plan(message: &str, tables: &[&str]) -> SqlError {
             format!("column \"{column}\" is neither in GROUP BY nor in an aggregate function");
         return SqlError::new(message).hint("add it to GROUP BY, or use a function such as max()");
     }
+    match message.strip_prefix("Unsupported compound identifier '") {
+        Some(rest) if let Some((name, _)) = rest.rsplit_once("'. Expected") => {
+            with_points(name, tables)
+        }
+        _ => unknown_table(message, tables),
+    }
+}
+
+fn unknown_table(message: &str, tables: &[&str]) -> SqlError {
     let missing = message
         .strip_prefix("table '")
         .and_then(|rest| rest.strip_suffix("' not found"))
@@ -233,11 +247,7 @@ fn plan(message: &str, tables: &[&str]) -> SqlError {
         return error;
     }
     if name.contains('.') && !message.contains("'datafusion.public.") {
-        let name = name.strip_prefix("datafusion.").unwrap_or(name);
-        let short = name.rsplit('.').next().unwrap_or(name);
-        return SqlError::new(format!("there is no source or table \"{name}\"")).hint(format!(
-            "if it is a topic: CREATE SOURCE {short} (column TYPE, ...) WITH (topic = '{name}')"
-        ));
+        return with_points(name.strip_prefix("datafusion.").unwrap_or(name), tables);
     }
     let error = SqlError::new(format!("there is no source or table \"{name}\""));
     match mainstem_stdx::nearest(name, tables.iter().copied()) {
@@ -246,6 +256,21 @@ fn plan(message: &str, tables: &[&str]) -> SqlError {
             "CREATE SOURCE {name} (column TYPE, ...) WITH (topic = '...')"
         )),
     }
+}
+
+/// Without quotes, the planner takes `raw.pos.sales` for a catalog, a schema and a table.
+fn with_points(name: &str, tables: &[&str]) -> SqlError {
+    if tables.contains(&name) {
+        return SqlError::new(format!(
+            "the points in {name} separate a schema from a table"
+        ))
+        .of(Fault::NoTable)
+        .hint(format!("such a name needs double quotes: \"{name}\""));
+    }
+    let short = name.rsplit('.').next().unwrap_or(name);
+    SqlError::new(format!("there is no source or table \"{name}\"")).hint(format!(
+        "if it is a topic: CREATE SOURCE {short} (column TYPE, ...) WITH (topic = '{name}')"
+    ))
 }
 
 /// Explains a table in which another database describes itself.
@@ -360,6 +385,8 @@ fn foreign_function(message: &str) -> Option<SqlError> {
         "tumble_proctime" => "use window_time of TUMBLE(t, DESCRIPTOR(time), size), or PROCTIME()",
         "current_watermark" => "a view puts late records into its topic late.NAME by itself",
         "sha1" | "sha2" | "sha512" | "digest" => "use sha256(text) or md5(text)",
+        "arg_max" | "max_by" => "use first_value(value ORDER BY key DESC NULLS LAST)",
+        "arg_min" | "min_by" => "use first_value(value ORDER BY key)",
         "time_bucket" => "use date_bin(INTERVAL '5 minutes', time)",
         _ if mainstem_stdx::nearest(name, guess.split('\'').nth(1)).is_some() => return None,
         _ => return Some(shortened(&format!("Invalid function '{name}'"))),

@@ -147,6 +147,17 @@ pub(super) fn bounds(filter: &Filter) -> bool {
     comparisons.any(|it| it.starts_with('>'))
 }
 
+/// Replaces the error of windows over this input if it compares with `now()`, because its rows then leave, or come late.
+pub(super) fn blame(input: &LogicalPlan, error: SqlError) -> SqlError {
+    let mut below = std::iter::successors(Some(input), |it| it.inputs().first().copied());
+    if !below.any(|it| matches!(it, LogicalPlan::Filter(filter) if is_in(&filter.predicate))) {
+        return error;
+    }
+    SqlError::new("windows can't take rows that were compared with now()").hint(
+        "leave out that condition, and compare window_start with now() when you read the view",
+    )
+}
+
 fn misplaced() -> SqlError {
     SqlError::new("a view can't compare with now() in this way").hint(HINT)
 }

@@ -142,7 +142,8 @@ impl Walker {
         let events = self
             .walk(&call.node.input)?
             .select_with_ticket(schema.iter().map(Expr::from).collect())?;
-        check_time(&events, call.time)?;
+        check_time(&events, call.time)
+            .map_err(|error| super::clocked::blame(&call.node.input, error))?;
         let mut columns = Vec::new();
         for expr in [call.time].into_iter().chain(keys) {
             let refused = || {

@@ -14,8 +14,8 @@ use super::fragment::{Column, Fragment, Growth, Share};
 use super::group::aggregated;
 use super::known::computed;
 use super::time::{EventTime, watermark_hint};
-use super::totals;
 use super::walk::{Spec, Walker, failed, index_of, renamed_leaf};
+use super::{clocked, totals};
 
 /// How the rows of open windows grow.
 const OPEN: Growth = Growth {
@@ -51,12 +51,13 @@ impl Walker {
         input: &LogicalPlan,
     ) -> Result<Fragment, SqlError> {
         let starts = Bound::starts(node);
+        let below = input;
         let mut input = match starts.is_empty() {
             true => self.walk(input)?,
             false => self.walk_final(input)?,
         };
         for (windows, time) in starts {
-            check_time(&input, &time)?;
+            check_time(&input, &time).map_err(|error| clocked::blame(below, error))?;
             // Only a stage without lookups checks its room before it copies rows.
             if windows.hops() > 1 && input.key.is_some() {
                 input = self.cut(input)?;

@@ -153,7 +153,11 @@ impl Session {
         let created = self
             .create(name, (&statement, Inputs::Query(&query)), same, new)
             .await?;
-        self.started(name, created).await
+        let started = self.started(name, created).await?;
+        if created {
+            Box::pin(self.warn_of_spellings(&name.text, &query)).await?;
+        }
+        Ok(started)
     }
 
     /// Starts a job that writes to a source or table. It is called `insert_into_` and the target's name; the next one gets a number.

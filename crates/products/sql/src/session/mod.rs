@@ -25,6 +25,7 @@ mod retention;
 mod sample;
 mod show;
 mod snapshot;
+mod spellings;
 mod start;
 mod store;
 mod trial;
@@ -293,11 +294,12 @@ impl Session {
                 if_exists,
             } => self.rename(kind, (&name, &to), if_exists).await,
             Statement::Cancel(name) => self.cancel(&name).await,
-            Statement::ShowTables => self.show_tables().await,
+            Statement::ShowTables(kind) => self.show_tables(kind).await,
             Statement::ShowTopics => self.show_topics().await,
             Statement::ShowJobs => self.show_jobs().await,
             Statement::ShowCreate(name) => self.show_create(&name).await,
             Statement::Describe(name) => self.describe(&name).await,
+            Statement::DescribeQuery(query) => self.describe_query(query).await,
             Statement::Control(control, name) => self.control(control, &name).await,
             Statement::Drop {
                 kind,

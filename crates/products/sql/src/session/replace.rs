@@ -98,8 +98,10 @@ impl Session {
 
     async fn warn_of(&mut self, statement: &Statement) -> Result<(), SqlError> {
         match statement {
-            Statement::CreateView { query, .. } | Statement::CreatePlainView { query, .. } => {
+            Statement::CreateView { name, query, .. }
+            | Statement::CreatePlainView { name, query } => {
                 self.warnings.extend(cautions(query));
+                Box::pin(self.warn_of_spellings(&name.text, query)).await?;
             }
             Statement::CreateTopic { name, schema } => {
                 let (registry, cluster) =

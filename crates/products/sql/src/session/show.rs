@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use datafusion::arrow::datatypes::Schema;
 use datafusion::sql::sqlparser::ast;
 use mainstem_access::Operation;
 use mainstem_client::when;
@@ -22,6 +23,12 @@ use crate::jobs::view::View;
 
 fn texts<const N: usize>(cells: [&str; N]) -> Vec<Value> {
     cells.map(Value::from).into()
+}
+
+fn described(columns: &Schema) -> Outcome {
+    let fields = columns.fields().iter();
+    let rows = fields.map(|field| texts([field.name(), &type_name(field.data_type()), ""]));
+    Outcome::Listing(&["column", "type", "note"], rows.collect())
 }
 
 fn job_row(job: JobListing, catalog: &Catalog) -> Vec<Value> {
@@ -114,7 +121,7 @@ impl Session {
         ))
     }
 
-    pub(super) async fn show_tables(&mut self) -> Result<Outcome, SqlError> {
+    pub(super) async fn show_tables(&mut self, only: Option<Kind>) -> Result<Outcome, SqlError> {
         let catalog = self.catalog().await?;
         let row = |(name, found): (&str, &Definition)| {
             let topic = found.schema.as_ref().map(|schema| schema.topic.clone());
@@ -122,7 +129,9 @@ impl Session {
             let kind = found.kind.to_string().to_lowercase();
             Some(texts([name, &kind, &topic?]))
         };
-        let rows = catalog.in_order().into_iter().filter_map(row);
+        let mut all = catalog.in_order();
+        all.retain(|(_, found)| only.is_none_or(|kind| kind == found.kind));
+        let rows = all.into_iter().filter_map(row);
         Ok(Outcome::Listing(&["name", "kind", "topic"], rows.collect()))
     }
 
@@ -236,16 +245,13 @@ impl Session {
         Ok(Outcome::Listing(&["statement"], rows))
     }
 
-    async fn describe_plain_view(&mut self, name: &Name) -> Result<Outcome, SqlError> {
-        let columns = self.columns(&name.text).await?;
-        let rows = columns
-            .fields()
-            .iter()
-            .map(|field| texts([field.name(), &type_name(field.data_type()), ""]));
-        Ok(Outcome::Listing(
-            &["column", "type", "note"],
-            rows.collect(),
-        ))
+    pub(super) async fn describe_query(
+        &mut self,
+        mut query: Box<ast::Query>,
+    ) -> Result<Outcome, SqlError> {
+        // EMIT changes no column.
+        query.settings = None;
+        Ok(described(&*self.columns_of(query).await?))
     }
 
     pub(super) async fn describe(&mut self, name: &Name) -> Result<Outcome, SqlError> {
@@ -258,7 +264,7 @@ impl Session {
             .get(&name.text)
             .is_some_and(|found| found.kind == Kind::PlainView)
         {
-            return self.describe_plain_view(name).await;
+            return Ok(described(&*self.columns(&name.text).await?));
         }
         let found = catalog
             .get(&name.text)

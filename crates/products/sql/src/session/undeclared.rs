@@ -124,8 +124,17 @@ impl Session {
     ) -> LocalBoxFuture<'a, Result<SchemaRef, SqlError>> {
         Box::pin(async move {
             let all = generated(&format!("SELECT * FROM {}", quoted(name)))?;
+            self.columns_of(all).await
+        })
+    }
+
+    pub(super) fn columns_of(
+        &mut self,
+        query: Box<ast::Query>,
+    ) -> LocalBoxFuture<'_, Result<SchemaRef, SqlError>> {
+        Box::pin(async move {
             let catalog = self.catalog().await?;
-            let Resolved { query, catalog, .. } = self.resolve(all, catalog).await?;
+            let Resolved { query, catalog, .. } = self.resolve(query, catalog).await?;
             catalog.columns_of(&query)
         })
     }

@@ -128,6 +128,9 @@ fn special(function: &mut Function) -> Result<Option<Expr>, SqlError> {
         return Ok(Some(other));
     }
     let name = name_of(function);
+    if name == "count_if" {
+        return count_if(function).map(|()| None);
+    }
     let (FunctionArguments::List(list), None, None) =
         (&mut function.args, &function.over, &function.filter)
     else {
@@ -182,6 +185,19 @@ fn special(function: &mut Function) -> Result<Option<Expr>, SqlError> {
             _ => None,
         },
     )
+}
+
+/// Turns `count_if(c)` into `count(nullif(c, false))`, which keeps its `FILTER` and `OVER`.
+fn count_if(function: &mut Function) -> Result<(), SqlError> {
+    if let FunctionArguments::List(list) = &mut function.args
+        && let [FunctionArg::Unnamed(FunctionArgExpr::Expr(condition))] = &mut list.args[..]
+    {
+        let no = Expr::value(Value::Boolean(false));
+        *condition = call("nullif", vec![take(condition), no]);
+        function.name = vec![Ident::with_span(function.name.span(), "count")].into();
+        return Ok(());
+    }
+    Err(SqlError::new("count_if takes one condition"))
 }
 
 /// `JSON_OBJECT('key' VALUE value, ...)` or `JSON_ARRAY(value, ...)`, perhaps with `NULL ON NULL` or `ABSENT ON NULL`.

@@ -65,9 +65,13 @@ pub(super) fn translate(options: &mut Options) -> Result<Option<Connector>, SqlE
             let error = SqlError::new(format!(
                 "connector = '{name}' isn't supported, because a TABLE or SOURCE describes a topic"
             ));
-            return Err(error
-                .hint("use kafka or upsert-kafka; CREATE SINK writes to other systems")
-                .at(place));
+            let hint = match name.as_str() {
+                "postgres-cdc" | "mysql-cdc" => {
+                    "a connector captures a database into topics, which SQL reads: mainstem connector create --help"
+                }
+                _ => "use kafka or upsert-kafka; CREATE SINK writes to other systems",
+            };
+            return Err(error.hint(hint).at(place));
         }
     };
     while options

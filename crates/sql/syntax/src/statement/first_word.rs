@@ -1,6 +1,7 @@
 //! Chooses a statement by its first word, and parses the short ones.
 
 use sqlparser::keywords::Keyword;
+use sqlparser::tokenizer::Token;
 
 use super::computed::AddColumns;
 use super::input::Input;
@@ -28,7 +29,7 @@ pub(super) fn statement(input: &mut Input<'_>, add: AddColumns) -> Result<Statem
         return show(input);
     }
     if input.take("DESCRIBE") {
-        return Ok(Statement::Describe(input.table_name()?));
+        return describe(input);
     }
     if input.take("INSERT") {
         return writes::insert(input);
@@ -59,6 +60,17 @@ pub(super) fn statement(input: &mut Input<'_>, add: AddColumns) -> Result<Statem
         return alter(input);
     }
     Err(unknown(input))
+}
+
+fn describe(input: &mut Input<'_>) -> Result<Statement, SqlError> {
+    // A topic can have the name `select`.
+    let second = &input.parser.peek_nth_token_ref(1).token;
+    let is_query = ["SELECT", "WITH", "("].iter().any(|it| input.is_next(it))
+        && !matches!(second, Token::EOF | Token::SemiColon);
+    match is_query {
+        true => input.query().map(Statement::DescribeQuery),
+        false => input.table_name().map(Statement::Describe),
+    }
 }
 
 fn drop(input: &mut Input<'_>) -> Result<Statement, SqlError> {
@@ -137,8 +149,17 @@ fn explain(input: &mut Input<'_>, add: AddColumns) -> Result<Statement, SqlError
 }
 
 fn show(input: &mut Input<'_>) -> Result<Statement, SqlError> {
-    if input.take("TABLES") {
-        return Ok(Statement::ShowTables);
+    if input.take("MATERIALIZED") {
+        input.expect("VIEWS")?;
+        return Ok(Statement::ShowTables(Some(Kind::View)));
+    }
+    let lists = [
+        ("TABLES", None),
+        ("SOURCES", Some(Kind::Source)),
+        ("VIEWS", Some(Kind::PlainView)),
+    ];
+    if let Some((_, kind)) = lists.into_iter().find(|(word, _)| input.take(word)) {
+        return Ok(Statement::ShowTables(kind));
     }
     if input.take("TOPICS") {
         return Ok(Statement::ShowTopics);

@@ -129,12 +129,15 @@ pub enum Statement {
     },
     Query(Box<Query>),
     ShowFunctions,
-    ShowTables,
+    /// `SHOW TABLES`, or only those of one kind, as in `SHOW MATERIALIZED VIEWS`.
+    ShowTables(Option<Kind>),
     ShowTopics,
     ShowJobs,
     /// `SHOW CREATE`: the statement that created something.
     ShowCreate(Name),
     Describe(Name),
+    /// `DESCRIBE SELECT`
+    DescribeQuery(Box<Query>),
     /// `EXPLAIN SELECT`: how a view with this query would work.
     Explain(Box<Query>),
     /// `EXPLAIN CREATE MATERIALIZED VIEW`: the same with the view's options.
@@ -190,7 +193,8 @@ impl Statement {
                 | Explain(_)
                 | Self::ExplainView { .. }
                 | Self::ShowFunctions
-                | ShowTables
+                | Self::DescribeQuery(_)
+                | ShowTables(_)
                 | ShowTopics
                 | ShowJobs
                 | ShowCreate(_)

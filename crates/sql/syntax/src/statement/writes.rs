@@ -20,10 +20,7 @@ pub(super) fn insert(input: &mut Input<'_>) -> Result<Statement, SqlError> {
     if input.is_next("VALUES") {
         let rows = input.query()?;
         if input.is_next("ON") {
-            let error = SqlError::new("ON CONFLICT isn't supported").at(input.place());
-            return Err(
-                error.hint("leave it out: a new row of a TABLE replaces the one with its key")
-            );
+            return Err(on_conflict(input));
         }
         return Ok(Statement::InsertValues {
             into,
@@ -40,6 +37,18 @@ pub(super) fn insert(input: &mut Input<'_>) -> Result<Statement, SqlError> {
         into,
         query: input.query()?,
         options,
+    })
+}
+
+/// Refuses the clause. Without it, the statement does the opposite of `DO NOTHING`.
+fn on_conflict(input: &mut Input<'_>) -> SqlError {
+    let error = SqlError::new("ON CONFLICT isn't supported").at(input.place());
+    while !input.is_at_end() && !input.is_next(";") && !input.take("DO") {
+        input.parser.next_token();
+    }
+    error.hint(match input.is_next("NOTHING") {
+        true => "a new row of a TABLE always replaces the one with its key; to keep that one, SELECT the keys first, and insert only the missing rows",
+        false => "leave it out: a new row of a TABLE replaces the one with its key",
     })
 }
 
