@@ -117,6 +117,13 @@ fn a_view_names_the_columns_that_lose_their_capitals() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_drop_deletes_a_topic_only_on_request() {
+    let dir = tempfile::tempdir().unwrap();
+    play(dir.path(), include_str!("sql_statements/drops.txt"));
+}
+
+#[test]
 fn a_field_without_a_column_is_named() {
     let dir = tempfile::tempdir().unwrap();
     let (long, many) = (
@@ -278,6 +285,41 @@ fn each_statement_needs_the_rights_for_what_it_does() {
         "CREATE MATERIALIZED VIEW w AS SELECT n FROM v",
     ));
     refused(&replace(3), "something that you may not see uses v");
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn deleting_records_needs_the_right_to_delete_their_topic() {
+    let dir = tempfile::tempdir().unwrap();
+    let secured = Secured::start(dir.path(), &[]);
+    secured.add_user("ann");
+    for topic in ["own", "file", "secret"] {
+        secured.must(&format!("topic create {topic}"));
+        succeeded(run(
+            secured.admin(&format!("produce {topic}")),
+            "{\"n\":7}\n",
+        ));
+    }
+    for grant in ["read own", "write own", "read file"] {
+        secured.must(&format!("acl allow ann {grant}"));
+    }
+    let sql = |statement: &str| {
+        let file = dir.path().join("admin.properties");
+        let mut command = secured.user("ann", &format!("sql --command-config {}", file.display()));
+        command.args(["-e", statement]);
+        command
+    };
+    succeeded(run(sql("CREATE SOURCE own (n INT)"), ""));
+    for (statement, why) in [
+        ("DROP SOURCE own DELETE TOPIC", "DELETE on topic own"),
+        ("DROP TABLE file DELETE TOPIC", "DELETE on topic file"),
+        ("DROP TABLE secret DELETE TOPIC", "there is no \"secret\""),
+    ] {
+        fails(sql(statement), 1, &[why]);
+    }
+    secured.must("acl allow ann delete own");
+    let allowed = "SELECT n FROM own; DROP SOURCE own DELETE TOPIC; SHOW TOPICS";
+    assert_eq!(succeeded(run(sql(allowed), "")).out, "7\nfile\t1\t\n");
 }
 
 fn hiding_a_topic_needs_its_rights(secured: &Secured, sql: &dyn Fn(&str) -> std::process::Command) {

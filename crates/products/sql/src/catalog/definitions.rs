@@ -107,6 +107,7 @@ pub(crate) struct Definition {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) narrower: Vec<(String, ColumnType)>,
     /// For a source that was created as a table without a key: the id of its topic, which `DROP TABLE` deletes.
+    /// During a `DROP` with `DELETE TOPIC`, any source or table has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) own_topic: Option<String>,
     /// True for a view with `engine = 'flink'`.

@@ -60,6 +60,11 @@ impl Session {
         let registry = self.registry();
         let loss = retention::will_lose((&cluster, &registry), &name.text, &schema, exists);
         self.warnings.extend(loss.await?);
+        if created && exists && schema.is_table() && self.catalog().await?.over(topic).count() == 1
+        {
+            self.warnings
+                .extend(retention::old_rows(&cluster, &name.text, topic).await?);
+        }
         let done = Outcome::Done(match created {
             true => format!("created {} over topic {topic}{note}", name.text),
             false => format!("{} is unchanged", name.text),

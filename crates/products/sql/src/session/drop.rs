@@ -22,21 +22,37 @@ use crate::catalog::permission::{check_drop, visible};
 use crate::jobs::report::Reporter;
 use crate::jobs::{switch, traces};
 
+/// The optional words of a `DROP`.
+#[derive(Clone, Copy)]
+pub(super) struct DropWords {
+    pub(super) if_exists: bool,
+    pub(super) cascades: bool,
+    pub(super) deletes_topic: bool,
+}
+
 impl Session {
     pub(super) async fn drop(
         &mut self,
         kind: Kind,
         name: &Name,
-        (if_exists, cascades): (bool, bool),
+        words: DropWords,
     ) -> Result<Outcome, SqlError> {
         let all = self.connected().await?.definitions.catalog().await?;
         let catalog = visible(&self.rights, all.clone());
         catalog.check_readable(&name.text)?;
-        let mut deletes_topic = false;
-        match catalog.get(&name.text) {
-            Some(found) if found.kind == kind => {}
+        let with_topics = kind == Kind::Table || words.deletes_topic;
+        let doomed = match catalog.get(&name.text) {
+            // PostgreSQL's catalog lists a source as a table.
+            Some(found)
+                if words.deletes_topic && matches!(found.kind, Kind::Source | Kind::Table) =>
+            {
+                let topic = catalog.topic_of(&name.text).unwrap_or(&name.text);
+                self.deletable_topic((&name.text, topic), None, &all)
+                    .await?
+            }
+            Some(found) if found.kind == kind => None,
             Some(found) if kind == Kind::Table && found.own_topic.is_some() => {
-                deletes_topic = (self.own_topic((&name.text, found), &all).await?).is_some();
+                self.own_topic((&name.text, found), &all).await?
             }
             Some(found) => {
                 return Err(SqlError::new(format!("{} is a {}", name.text, found.kind))
@@ -47,19 +63,22 @@ impl Session {
             None => {
                 let names = unfinished(&self.rights, &name.text, &all)?;
                 return match names.is_empty() {
-                    false => self.finish_drop(kind, &names).await,
-                    true if if_exists => Ok(Outcome::Done(format!("{} doesn't exist", name.text))),
-                    true => Err(missing(name, &catalog)),
+                    false => self.finish_drop(with_topics, &names).await,
+                    true => {
+                        self.drop_undeclared(kind, name, words, (&all, &catalog))
+                            .await
+                    }
                 };
             }
-        }
-        let names = match cascades {
+        };
+        let topic_id = doomed.as_ref().map(|it| it.id.as_str());
+        let names = match words.cascades {
             true => users_first(&name.text, &all),
             false => vec![name.text.as_str()],
         };
         let rights = self.rights.clone();
         let decide = async |now: &Catalog| {
-            let changes = removals(&rights, (&name.text, &names), deletes_topic, (&all, now));
+            let changes = removals(&rights, (&name.text, &names), topic_id, (&all, now));
             changes.map_err(|error| error.at(name.place))
         };
         decide(&all).await?;
@@ -71,11 +90,42 @@ impl Session {
         for (other, found) in &dropped {
             self.audit("sql.drop", other, Some(&found.statement), None);
         }
-        self.finish_drop(kind, &names).await
+        self.finish_drop(with_topics, &names).await
+    }
+
+    /// A name without a definition can be a topic, such as a loaded file.
+    async fn drop_undeclared(
+        &mut self,
+        kind: Kind,
+        name: &Name,
+        words: DropWords,
+        (all, shown): (&Catalog, &Catalog),
+    ) -> Result<Outcome, SqlError> {
+        let text = &name.text;
+        let is_topic = matches!(kind, Kind::Source | Kind::Table)
+            && self.readable_topics().await?.contains(text);
+        if is_topic && words.deletes_topic {
+            // No definition has an empty name, so each one over the topic counts.
+            self.deletable_topic(("", text), None, all).await?;
+            traces::delete_topic(&self.user().await?, text).await?;
+            return Ok(Outcome::Done(format!("deleted topic {text}")));
+        }
+        match (words.if_exists, is_topic) {
+            (true, _) => Ok(Outcome::Done(format!("{text} doesn't exist"))),
+            (false, false) => Err(missing(name, shown)),
+            (false, true) => Err(missing(name, shown).hint(format!(
+                "it is an undeclared topic; to delete it with its records: DROP {kind} {} DELETE TOPIC",
+                identifier(text)
+            ))),
+        }
     }
 
     /// Deletes what dropped definitions have left, and frees their names.
-    async fn finish_drop(&mut self, kind: Kind, names: &[&str]) -> Result<Outcome, SqlError> {
+    async fn finish_drop(
+        &mut self,
+        with_topics: bool,
+        names: &[&str],
+    ) -> Result<Outcome, SqlError> {
         let mut lines = Vec::new();
         for &name in names {
             self.jobs.remove(name);
@@ -85,11 +135,9 @@ impl Session {
                 continue;
             };
             self.clean_up(&unplaced(name), found).await?;
-            if kind == Kind::Table
-                && let Some(topic) = self.own_topic((name, found), &all).await?
-            {
-                traces::delete_topic(&self.user().await?, &topic).await?;
-                lines.push(format!("deleted topic {topic}"));
+            if with_topics && let Some(topic) = self.own_topic((name, found), &all).await? {
+                traces::delete_topic(&self.user().await?, &topic.name).await?;
+                lines.push(format!("deleted topic {}", topic.name));
             }
             self.free_name(name, found).await?;
         }
@@ -184,11 +232,11 @@ impl Session {
     }
 }
 
-/// The change that drops these names. Each comes before those that it uses, and `root` is the last.
+/// The change that drops these names. Each comes before those that it uses, and `root` is the last. `topic_id` is set if its topic goes too.
 fn removals(
     rights: &Rights,
     (root, names): (&str, &[&str]),
-    deletes_topic: bool,
+    topic_id: Option<&str>,
     (planned, now): (&Catalog, &Catalog),
 ) -> Result<Vec<Change>, SqlError> {
     let (shown, mut changes) = (visible(rights, now.clone()), Vec::new());
@@ -209,9 +257,12 @@ fn removals(
     }
     let mut changes = now.with_unused_sources(changes);
     for (name, new) in &mut changes {
-        let found = now.get(name);
-        let found = found.filter(|it| it.is_job() || (deletes_topic && name == root));
+        let own_topic = topic_id.filter(|_| name == root).map(str::to_owned);
+        let found = now
+            .get(name)
+            .filter(|it| it.is_job() || own_topic.is_some());
         *new = found.map(|it| Definition {
+            own_topic,
             aside: Some(Aside::Dropped {
                 root: root.to_owned(),
             }),

@@ -1,10 +1,10 @@
 //! Tables without a key, as pandas and other tools of PostgreSQL create them. Each is a source with a topic of its own, which keeps its rows forever.
 //!
-//! Invariant: `DROP TABLE` deletes only the very topic that `CREATE TABLE` has made.
+//! Invariant: without `DELETE TOPIC`, `DROP TABLE` deletes only the very topic that `CREATE TABLE` has made.
 
 use futures::future::LocalBoxFuture;
 use mainstem_access::Operation;
-use mainstem_client::{Cluster, NewTopic};
+use mainstem_client::{Cluster, NewTopic, TopicDetail};
 use mainstem_exec::topics;
 use mainstem_syntax::error::{Fault, SqlError};
 use mainstem_syntax::statement::{Parsed, Statement};
@@ -72,22 +72,43 @@ impl Session {
         &mut self,
         (name, found): (&str, &Definition),
         all: &Catalog,
-    ) -> Result<Option<String>, SqlError> {
-        let Some(topic) = found.schema.as_ref().map(|it| it.topic.as_str()) else {
+    ) -> Result<Option<TopicDetail>, SqlError> {
+        match (&found.schema, &found.own_topic) {
+            (Some(rows), Some(id)) => {
+                self.deletable_topic((name, &rows.topic), Some(id), all)
+                    .await
+            }
+            _ => Ok(None),
+        }
+    }
+
+    /// The same for any topic. `None` if it doesn't exist, or has another id than this one.
+    pub(super) async fn deletable_topic(
+        &mut self,
+        (name, topic): (&str, &str),
+        id: Option<&str>,
+        all: &Catalog,
+    ) -> Result<Option<TopicDetail>, SqlError> {
+        let now = self.connected().await?.cluster.find_topic(topic).await?;
+        let Some(now) = now.filter(|it| id.is_none_or(|id| id == it.id)) else {
             return Ok(None);
         };
-        let now = self.connected().await?.cluster.find_topic(topic).await?;
-        if now.is_none_or(|it| found.own_topic != Some(it.id)) {
-            return Ok(None);
-        }
         require_topic(&self.rights, Operation::Delete, topic)?;
+        if id.is_none() && now.counts_as_internal() {
+            return Err(SqlError::new(format!(
+                "topic {topic} is internal, so SQL doesn't delete it"
+            )));
+        }
         match all.over(topic).any(|(other, _)| other != name) {
             true => Err(
                 SqlError::new(format!("another definition uses topic {topic}"))
                     .of(Fault::HasUsers)
-                    .hint("DROP SOURCE keeps the topic"),
+                    .hint(match id {
+                        Some(_) => "DROP SOURCE keeps the topic",
+                        None => "SHOW TOPICS names it; DROP it first",
+                    }),
             ),
-            false => Ok(Some(topic.to_owned())),
+            false => Ok(Some(now)),
         }
     }
 

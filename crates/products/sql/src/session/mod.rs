@@ -53,6 +53,7 @@ use crate::jobs::report::Report;
 use crate::jobs::worker::Worker;
 pub use declared::Defined;
 pub use drivers::Relation;
+use drop::DropWords;
 use futures::future::LocalBoxFuture;
 use mainstem_exec::result::Rows;
 use mainstem_exec::secret::hide_passwords;
@@ -306,7 +307,15 @@ impl Session {
                 name,
                 if_exists,
                 cascades,
-            } => self.drop(kind, &name, (if_exists, cascades)).await,
+                deletes_topic,
+            } => {
+                let words = DropWords {
+                    if_exists,
+                    cascades,
+                    deletes_topic,
+                };
+                self.drop(kind, &name, words).await
+            }
         }
     }
 

@@ -5,13 +5,15 @@ use std::time::Instant;
 
 use mainstem_client::{Cluster, OffsetSpec};
 use mainstem_exec::reader::Reader;
+use mainstem_exec::topics::OF_TABLE;
 use mainstem_registry::Registry;
-use mainstem_rows::schema::TopicSchema;
+use mainstem_rows::schema::{TopicSchema, identifier};
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::Kind;
 use mainstem_views::decode::{Decoder, RecordKey, key_names};
 use mainstem_views::limits::SAMPLE_RECORDS;
 
+use super::output::has_records;
 use super::places;
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::define::Query;
@@ -35,6 +37,24 @@ pub(super) async fn will_lose(
         warnings.extend(other_key((cluster, registry), name, rows).await?);
     }
     Ok(warnings)
+}
+
+/// The warning for a new TABLE whose topic has records, if SQL has created that topic. The settings of the topic show that.
+pub(super) async fn old_rows(
+    cluster: &Cluster,
+    name: &str,
+    topic: &str,
+) -> Result<Option<String>, SqlError> {
+    let configs = cluster.topic_configs(&[topic]).await?;
+    let has = |(name, value): &(&str, &str)| {
+        let mut entries = configs.values().flatten();
+        entries.any(|it| it.name == *name && it.value.as_deref() == Some(*value))
+    };
+    let is_old = OF_TABLE.iter().all(has) && has_records(cluster, topic).await?;
+    Ok(is_old.then(|| format!(
+        "{name} starts with the rows that a dropped table or view has left in topic {topic}; to start empty, run DROP TABLE {} DELETE TOPIC, and create it again",
+        identifier(name)
+    )))
 }
 
 /// The warnings for a query or view that reads a table. A view writes its own record keys, so only a table that `is_declared` can have others.

@@ -88,11 +88,17 @@ fn drop(input: &mut Input<'_>) -> Result<Statement, SqlError> {
         }
         return Ok(Statement::DropFunction { name, if_exists });
     };
+    let cascades = !input.take("RESTRICT") && input.take("CASCADE");
+    let deletes_topic = matches!(kind, Kind::Source | Kind::Table) && input.take("DELETE");
+    if deletes_topic {
+        input.expect("TOPIC")?;
+    }
     Ok(Statement::Drop {
         kind,
         name,
         if_exists,
-        cascades: !input.take("RESTRICT") && input.take("CASCADE"),
+        cascades,
+        deletes_topic,
     })
 }
 

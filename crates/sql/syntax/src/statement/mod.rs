@@ -156,6 +156,8 @@ pub enum Statement {
         if_exists: bool,
         /// Whether everything that uses it is dropped too.
         cascades: bool,
+        /// `DELETE TOPIC`
+        deletes_topic: bool,
     },
     /// `ALTER ... RENAME TO`
     Rename {
