@@ -1,6 +1,7 @@
 //! A record as the pages show it. Payloads and offsets travel as text, so 64-bit numbers stay exact.
 
 mod decoder;
+mod envelope;
 mod payload;
 #[cfg(test)]
 mod tests;
@@ -13,6 +14,7 @@ use serde::Serialize;
 
 use crate::limits::ViewLimits;
 pub(crate) use decoder::Decoder;
+use envelope::Unwrapped;
 pub(crate) use payload::{Decoded, Payload, PayloadFormat};
 
 #[derive(Debug, Clone, Serialize, JsonSchema)]
@@ -23,6 +25,12 @@ pub(crate) struct RecordView {
     pub(crate) key: Option<Payload>,
     /// Null for a tombstone.
     pub(crate) value: Option<Payload>,
+    /// Absent unless the key has an envelope.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) unwrapped_key: Option<Unwrapped>,
+    /// Absent unless the value has an envelope.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) unwrapped_value: Option<Unwrapped>,
     /// The first headers, in their stored order.
     pub(crate) headers: Vec<RecordHeader>,
     /// Includes the headers that are left out.
@@ -55,6 +63,7 @@ impl DecodedRecord<'_> {
     pub(crate) fn view(&self, limits: ViewLimits) -> RecordView {
         let record = self.record;
         let payload = |decoded: &Decoded| decoded.view(limits.payload_bytes);
+        let unwrap = |decoded: &Decoded| envelope::unwrap(decoded.content(), limits.payload_bytes);
         let plain = |bytes: &[u8]| Decoded::plain(bytes).view(limits.header_bytes);
         let headers = record.headers.iter().take(limits.headers);
         let headers = headers.map(|(name, value)| RecordHeader {
@@ -67,6 +76,8 @@ impl DecodedRecord<'_> {
             timestamp_ms: record.timestamp,
             key: self.key.as_ref().map(payload),
             value: self.value.as_ref().map(payload),
+            unwrapped_key: self.key.as_ref().and_then(unwrap),
+            unwrapped_value: self.value.as_ref().and_then(unwrap),
             headers: headers.collect(),
             header_count: record.headers.len(),
             event: self.event(limits.header_bytes),

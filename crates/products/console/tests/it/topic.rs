@@ -207,6 +207,67 @@ async fn schemas_encode_and_decode_exactly() {
 }
 
 #[tokio::test]
+async fn lists_have_the_data_inside_envelopes() {
+    let site = site_with_topic().await;
+    let avro = r#"{"type":"record","name":"Envelope","fields":[
+        {"name":"before","type":["null",{"type":"record","name":"Value","fields":[{"name":"id","type":["null","long"]}]}]},
+        {"name":"after","type":["null","Value"]},
+        {"name":"source","type":{"type":"record","name":"Source","fields":[]}},
+        {"name":"op","type":"string"}]}"#;
+    let registry = Client::new(site.options.registry.as_ref().unwrap().url()).unwrap();
+    let registered = registry.register("orders-value", SchemaType::Avro, avro, &[]);
+    registered.await.unwrap();
+    let wrap = |payload: &str| {
+        let doc = "x".repeat(3000);
+        format!(r#"{{"schema":{{"type":"struct","doc":"{doc}"}},"payload":{payload}}}"#)
+    };
+    let (old, new) = (r#"{"id":1}"#, r#"{"id":9007199254740993}"#);
+    let change = |op: &str, after: &str| {
+        format!(r#"{{"before":{old},"after":{after},"source":{{}},"op":"{op}"}}"#)
+    };
+    let (truncate, message) = (r#"{"source":{},"op":"t"}"#, r#"{"source":{},"op":"m"}"#);
+    let long = format!(r#"{{"a":"{}"}}"#, "y".repeat(3000));
+    let rows = [
+        ("text", wrap(&change("u", new)), json!(["u", new])),
+        ("text", wrap(&change("d", "null")), json!(["d", old])),
+        ("text", change("r", new), json!(["r", new])),
+        ("text", change("c", &long), json!(["c", long[..2048]])),
+        ("schema", change("u", new), json!(["u", new])),
+        ("schema", change("d", "null"), json!(["d", old])),
+        ("text", wrap(truncate), json!(["t", "{}"])),
+        ("text", wrap(message), json!([null, message])),
+        ("text", wrap("0.10"), json!([null, "0.10"])),
+        (
+            "text",
+            r#"{"schema":null,"payload":1}"#.into(),
+            json!([null, "1"]),
+        ),
+    ];
+    let without_envelope = [
+        &change("u", r#""{}""#),
+        r#"{"op":"c","after":{}}"#,
+        r#"{"schema":"v1","payload":{}}"#,
+        r#"{"schema":{"name":"a"},"payload":{}}"#,
+        r#"{"schema":null,"payload":{},"id":1}"#,
+        r#"{"schema":null,"payload":{"#,
+    ]
+    .map(|text| ("text", text.to_owned(), json!([null, null])));
+    for (encoding, text, expected) in rows.into_iter().chain(without_envelope) {
+        let value = json!({ "text": text, "encoding": encoding });
+        let draft = json!({ "partition": 0, "key": { "text": wrap(old) }, "value": value });
+        site.post(MESSAGES, draft).await;
+        let (found, _) = search(&site, "limit=1").await;
+        let inner = &found[0]["unwrapped_value"];
+        assert_eq!(
+            json!([inner["op"], inner["data"]["text"]]),
+            expected,
+            "{text}"
+        );
+        assert_eq!(found[0]["unwrapped_key"]["data"]["text"], old);
+    }
+}
+
+#[tokio::test]
 async fn topics_with_secrets_show_no_records() {
     let site = Site::start().await;
     for topic in [mainstem_sql::DEFINITIONS, "connect-configs", "shop-configs"] {

@@ -49,6 +49,41 @@ describe("the records of a topic", () => {
     });
   });
 
+  test("shows change events as rows, and other envelopes as their payload", async () => {
+    const wrap = (payload: unknown) => ({ schema: { type: "struct", doc: "x".repeat(3000) }, payload });
+    const change = (op: string, before: unknown, after: unknown) => ({ before, after, source: {}, op });
+    await site.run(["topic", "create", "changes", "--partitions", "1"]);
+    for (const value of [
+      wrap(change("c", null, { id: 7, op: HOSTILE.markup })),
+      change("d", { id: 7 }, null),
+      null,
+      wrap(change("t", null, null)),
+      wrap("a line"),
+    ]) {
+      const key = { text: JSON.stringify(wrap({ id: 7 })) };
+      await site.api("/api/topics/changes/messages", { key, value: value && { text: JSON.stringify(value) } });
+    }
+    await visit(site, "/topics/changes", async (page) => {
+      await page.getByRole("cell", { name: "null: a tombstone" }).waitFor();
+      await page.getByRole("button", { name: "As a table" }).click();
+      await page.getByRole("cell", { name: "a line", exact: true }).waitFor();
+      const rows = await page.locator("tr:has(th, td + td)").all();
+      const cells = await Promise.all(rows.map((row) => row.locator("th, td").allInnerTexts()));
+      assert.deepEqual(
+        cells.map((row) => row.slice(3, -1)),
+        [
+          ["Op", "Key", "id", "op", "payload"],
+          ["", "id 7", "", "", "a line"],
+          ["t", "id 7", "{}", "", ""],
+          ["", "id 7", "null: a tombstone", "", ""],
+          ["d", "id 7", "7", "", ""],
+          ["c", "id 7", "7", HOSTILE.markup, ""],
+        ],
+      );
+      await audit(page, "topic-changes");
+    });
+  });
+
   test("says how many records the filter couldn't judge", async () => {
     await site.run(["produce", "prices"], 'price=500\n{"price":500}\n{"price":1}\n');
     await visit(site, `/topics/prices?${new URLSearchParams({ where: "price > 400" })}`, async (page) => {

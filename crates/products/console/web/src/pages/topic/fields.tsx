@@ -23,8 +23,19 @@ const OFFERED_MAX = 200;
 
 const parsed = new WeakMap<Row, Fields>();
 
+/** Without the envelopes of Connect and Debezium. */
+const dataOf = (row: Row) => row.unwrapped_value?.data ?? row.value;
+
+function jsonOf(row: Row): string {
+  const data = dataOf(row);
+  if (data?.format !== "json") return "";
+  // A converter's payload may be a text, a number or a list.
+  const needsName = row.unwrapped_value && !data.text.startsWith("{");
+  return needsName ? `{"payload":${data.text}${data.is_truncated ? "" : "}"}` : data.text;
+}
+
 function fieldsOfRow(row: Row): Fields {
-  const fields = parsed.get(row) ?? fieldsOf(row.value?.format === "json" ? row.value.text : "");
+  const fields = parsed.get(row) ?? fieldsOf(jsonOf(row));
   parsed.set(row, fields);
   return fields;
 }
@@ -83,9 +94,9 @@ export function fieldColumns(rows: Row[]): Column<Row>[] {
     const column = fieldColumn(name, rows, fieldsOfRow);
     function cell(row: Row) {
       const fields = fieldsOfRow(row);
-      if (fields.size === 0) return at === 0 && <PayloadLine payload={row.value} absent="null: a tombstone" />;
+      if (fields.size === 0) return at === 0 && <PayloadLine payload={dataOf(row)} absent="null: a tombstone" />;
       // The field may be in the part that the list leaves out.
-      return !fields.has(name) && row.value?.is_truncated ? "…" : column.cell(row);
+      return !fields.has(name) && dataOf(row)?.is_truncated ? "…" : column.cell(row);
     }
     return { ...column, cell };
   });

@@ -115,6 +115,9 @@ function columns(rows: Api["RecordView"][]): Column<Api["RecordView"]>[] {
     title: "Value",
     cell: (row) => <PayloadLine payload={row.value} absent="null: a tombstone" />,
   };
+  const isTable = fields.length > 0;
+  const hasOp = isTable && rows.some((row) => row.unwrapped_value?.op);
+  const op: Column<Api["RecordView"]> = { id: "op", title: "Op", width: 52, cell: (row) => row.unwrapped_value?.op };
   return [
     {
       id: "time",
@@ -124,8 +127,15 @@ function columns(rows: Api["RecordView"][]): Column<Api["RecordView"]>[] {
     },
     { id: "part", title: "Part", width: 52, numeric: true, wide: true, cell: (row) => row.partition },
     { id: "offset", title: "Offset", width: 108, numeric: true, wide: true, cell: (row) => format.count(row.offset) },
-    { id: "key", title: "Key", width: 150, wide: true, cell: (row) => <PayloadLine payload={row.key} /> },
-    ...(fields.length > 0 ? fields : [value]),
+    ...(hasOp ? [op] : []),
+    {
+      id: "key",
+      title: "Key",
+      width: 150,
+      wide: true,
+      cell: (row) => <PayloadLine payload={(isTable && row.unwrapped_key?.data) || row.key} />,
+    },
+    ...(isTable ? fields : [value]),
     {
       id: "size",
       title: "Size",
