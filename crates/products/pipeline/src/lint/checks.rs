@@ -31,7 +31,7 @@ pub(super) fn name(subject: &Subject<'_>) -> Option<Diagnostic> {
         "name it like raw.commerce.orders; the stages are {}",
         STAGES.replace(' ', ", ")
     );
-    (!fits && !is_side_topic(name))
+    (!fits && !is_side_topic(name) && !subject.is_captured)
         .then(|| subject.finding("name", "isn't named stage.domain.entity", &remedy))
 }
 
@@ -98,6 +98,7 @@ pub(super) fn attribute(subject: &Subject<'_>, attribute: Attribute) -> Option<D
         || fields.is_empty()
         || fields.contains(&field)
         || subject.lists("mainstem.contract.event", field)
+        || (attribute == Attribute::SchemaVersion && subject.has_schema_ids())
     {
         return None;
     }
@@ -131,9 +132,10 @@ pub(super) fn god_topic(subject: &Subject<'_>) -> Option<Diagnostic> {
         )
     } else if events.len() > EVENT_TYPES_MAX {
         ("events", format!("has {} event types", events.len()))
-    } else if words::split(entity)
-        .iter()
-        .all(|word| is_in(CATCH_ALLS, word))
+    } else if !subject.is_captured
+        && words::split(entity)
+            .iter()
+            .all(|word| is_in(CATCH_ALLS, word))
     {
         ("name", "has a name that fits any event".to_owned())
     } else {

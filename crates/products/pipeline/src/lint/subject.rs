@@ -1,5 +1,6 @@
 //! A topic, with what the rest of the pipeline shows about it.
 
+use mainstem_schema::SchemaType;
 use mainstem_sql::{Format, Planned};
 
 use crate::diagnostic::Diagnostic;
@@ -11,6 +12,8 @@ pub(super) struct Subject<'a> {
     pub(super) relations: Vec<&'a Planned>,
     /// Applications write it. Otherwise SQL, a connector or a database decides what its records look like.
     pub(super) is_designed: bool,
+    /// It holds change events, and has the name of a database's table.
+    pub(super) is_captured: bool,
 }
 
 impl<'a> Subject<'a> {
@@ -23,9 +26,15 @@ impl<'a> Subject<'a> {
             .connectors
             .iter()
             .filter(|connector| connector.direction == Direction::Source);
-        let is_copied = schemas
+        let is_captured = schemas
             .any(|schema| matches!(schema.format, Format::Debezium | Format::DebeziumAvro))
-            || sources.any(|source| source.topics.contains(&topic.name));
+            || sources.clone().any(|source| {
+                let prefix = source.config.get("topic.prefix");
+                let rest = prefix.and_then(|prefix| topic.name.strip_prefix(prefix.as_str()));
+                rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+                    && source.topics.contains(&topic.name)
+            });
+        let is_copied = is_captured || sources.any(|source| source.topics.contains(&topic.name));
         let is_derived = is_side_topic(&topic.name) || pipeline.script.writes(&topic.name);
         // A connector also delivers the events of an outbox.
         let is_designed = !is_derived && (!is_copied || !topic.events.is_empty());
@@ -33,7 +42,16 @@ impl<'a> Subject<'a> {
             topic,
             relations,
             is_designed,
+            is_captured: is_captured && !is_designed,
         }
+    }
+
+    /// Whether its records have the id of a registered schema. A JSON Schema may also describe plain JSON.
+    pub(super) fn has_schema_ids(&self) -> bool {
+        let mut read = self.relations.iter().filter_map(|it| it.schema.as_ref());
+        let declared = self.topic.schema.as_ref();
+        declared.is_some_and(|schema| schema.kind != SchemaType::Json)
+            || read.any(|schema| matches!(schema.format, Format::Registry(_)))
     }
 
     /// Whether a property that is a list has this item.
