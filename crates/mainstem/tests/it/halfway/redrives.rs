@@ -109,3 +109,15 @@ fn a_letter_waits_if_it_is_new_refused_or_may_be_outdated() {
     let dismissed = node.must("redrive vkeyed --yes --dismiss");
     assert!(dismissed.err.contains("dismissed 2"), "{dismissed:?}");
 }
+
+#[test]
+fn a_redrive_says_that_it_doesnt_know_the_dlqs_of_applications() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = &start(dir.path(), &[]);
+    for topic in ["pay", "pay-dlt"] {
+        succeeded(node.run_with(&["produce", topic], "a"));
+    }
+    let done = node.must("redrive pay");
+    let scope = "no dead letter of pay waits; redrive knows only the DLQs of Mainstem's";
+    assert!(done.err.contains(scope), "{done:?}");
+}
