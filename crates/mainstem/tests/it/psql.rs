@@ -31,6 +31,7 @@ const EXCHANGES: &[(&[u8], &str)] = &[
     (b"QCOPY lines FROM STDIN\0|d\x80\n", "G E22021 ZI"),
     (b"QCOPY lines FROM STDIN (ENCODING 'WIN1252')\0|d\x80\n|c", "G C ZI"),
     (b"QSELECT a FROM lines; DROP TABLE lines\0", "T Dx\ty D€ C N C ZI"),
+    (b"QCREATE TABLE seed (a INT); INSERT INTO seed VALUES (1); TRUNCATE TABLE mainstem.public.seed; SELECT a FROM seed\0", "N C C N C T C ZI"),
     (b"QSELECT '\xff'\0", "E22021 ZI"),
     (b"QSELECT concat('a', chr(0))\0", "T E22021 ZI"),
     (b"QSELECT repeat('a', 9000000)\0", "T E54000 ZI"),

@@ -124,6 +124,22 @@ fn a_drop_deletes_a_topic_only_on_request() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_truncate_reaches_views_and_sinks_or_is_refused() {
+    let dir = tempfile::tempdir().unwrap();
+    play(dir.path(), include_str!("sql_statements/truncate.txt"));
+    let copy = rusqlite::Connection::open(dir.path().join("live.db")).unwrap();
+    let rows = copy.query_row("SELECT group_concat(id) FROM copy", [], |row| row.get(0));
+    assert_eq!(rows, Ok("3".to_owned()));
+}
+
+#[test]
+fn a_table_with_only_a_key_takes_the_columns_of_its_topic() {
+    let dir = tempfile::tempdir().unwrap();
+    play(dir.path(), include_str!("sql_statements/keyed.txt"));
+}
+
+#[test]
 fn a_field_without_a_column_is_named() {
     let dir = tempfile::tempdir().unwrap();
     let (long, many) = (
@@ -312,13 +328,36 @@ fn deleting_records_needs_the_right_to_delete_their_topic() {
     succeeded(run(sql("CREATE SOURCE own (n INT)"), ""));
     for (statement, why) in [
         ("DROP SOURCE own DELETE TOPIC", "DELETE on topic own"),
-        ("DROP TABLE file DELETE TOPIC", "DELETE on topic file"),
+        ("TRUNCATE own", "DELETE on topic own"),
+        ("TRUNCATE secret", "there is no source"),
+        (
+            "CREATE TABLE keyed (PRIMARY KEY (n)) WITH (topic = 'secret')",
+            "READ on topic secret",
+        ),
+        (
+            "CREATE TABLE file (n INT PRIMARY KEY); TRUNCATE file",
+            "WRITE on topic file",
+        ),
+        (
+            "DROP TABLE file; DROP TABLE file DELETE TOPIC",
+            "DELETE on topic file",
+        ),
         ("DROP TABLE secret DELETE TOPIC", "there is no \"secret\""),
     ] {
         fails(sql(statement), 1, &[why]);
     }
     secured.must("acl allow ann delete own");
-    let allowed = "SELECT n FROM own; DROP SOURCE own DELETE TOPIC; SHOW TOPICS";
+    succeeded(run(
+        secured.admin("sql"),
+        "CREATE MATERIALIZED VIEW hidden AS SELECT n FROM own",
+    ));
+    fails(
+        sql("TRUNCATE own"),
+        1,
+        &["a job that you may not see uses own"],
+    );
+    succeeded(run(secured.admin("sql"), "DROP MATERIALIZED VIEW hidden"));
+    let allowed = "SELECT n FROM own; TRUNCATE own; SELECT n FROM own; DROP SOURCE own DELETE TOPIC; SHOW TOPICS";
     assert_eq!(succeeded(run(sql(allowed), "")).out, "7\nfile\t1\t\n");
 }
 

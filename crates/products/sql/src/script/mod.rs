@@ -216,7 +216,7 @@ impl Script {
                 ))?),
                 None,
             ),
-            Statement::CreateWithoutColumns { .. } => {
+            Statement::CreateWithoutColumns { .. } | Statement::CreateWithKey { .. } => {
                 return Err(mainstem_syntax::statement::missing_columns(&name));
             }
             Statement::CreateView { query, options, .. } => {

@@ -29,6 +29,7 @@ mod spellings;
 mod start;
 mod store;
 mod trial;
+mod truncate;
 mod undeclared;
 pub(crate) mod values;
 mod widen;
@@ -185,7 +186,7 @@ impl Session {
     }
 
     /// Runs a statement.
-    pub fn run(&mut self, parsed: Parsed) -> LocalBoxFuture<'_, Result<Outcome, SqlError>> {
+    pub fn run(&mut self, mut parsed: Parsed) -> LocalBoxFuture<'_, Result<Outcome, SqlError>> {
         Box::pin(async move {
             self.warnings.clear();
             if !matches!(parsed.statement, Statement::InsertValues { .. }) {
@@ -201,6 +202,7 @@ impl Session {
             if let Some(outcome) = Box::pin(self.apply_modifiers(&parsed)).await? {
                 return Ok(outcome);
             }
+            Box::pin(self.add_columns(&mut parsed)).await?;
             self.is_confirmed = matches!(
                 parsed.statement,
                 Statement::Replace {
@@ -268,12 +270,14 @@ impl Session {
                 self.create_plain_view(&name, query, text).await
             }
             Statement::Replace { .. } => unreachable!("`run` has unwrapped it"),
+            Statement::CreateWithKey { .. } => unreachable!("`run` has added its columns"),
             Statement::InsertValues {
                 into,
                 columns,
                 rows,
             } => self.insert_values(&into, &columns, &rows).await,
             Statement::Delete { from, rows } => self.delete(&from, rows).await,
+            Statement::Truncate { from, rows } => Box::pin(self.truncate(&from, rows)).await,
             Statement::Query(query) => Ok(Outcome::Rows(self.query(query).await?)),
             Statement::Explain(query) => self.explain_query(query).await,
             Statement::ExplainView {

@@ -10,9 +10,11 @@ use mainstem_access::Operation;
 use mainstem_access::own_names::COLUMNS_PROPERTY;
 use mainstem_dialect::computed::parse;
 use mainstem_rows::scalar::Number;
-use mainstem_rows::schema::{Column, ColumnType, Format, TopicSchema, identifier, quoted};
+use mainstem_rows::schema::{Column, ColumnType, Format, TopicSchema, identifier, named, quoted};
 use mainstem_syntax::error::{Fault, SqlError};
-use mainstem_syntax::statement::{Kind, Name, Statement, generated, kind_of, normal, relations};
+use mainstem_syntax::statement::{
+    Kind, Name, Parsed, Statement, generated, kind_of, missing_columns, normal, relations,
+};
 use mainstem_syntax::walk;
 use mainstem_views::decode::Decoder;
 use mainstem_views::registry::derive;
@@ -250,6 +252,45 @@ impl Session {
             ..Definition::new(kind_of(&rows))
         };
         Ok((source, rows))
+    }
+
+    /// Completes a `CREATE TABLE` that has only a primary key with the columns that a query of its topic gets.
+    pub(super) async fn add_columns(&mut self, parsed: &mut Parsed) -> Result<(), SqlError> {
+        let Parsed {
+            statement, text, ..
+        } = match parsed {
+            Parsed {
+                statement: Statement::Replace { create, .. },
+                ..
+            } => &mut **create,
+            plain => plain,
+        };
+        let Statement::CreateWithKey { name, topic, key } = statement.clone() else {
+            return Ok(());
+        };
+        self.connected().await?;
+        let (_, rows) = self.source_for(&topic, &self.sample(&topic).await?).await?;
+        if rows.format != Format::Json {
+            return Err(self.propose(&name, &topic, Format::Json).await?);
+        }
+        let key = key.iter().map(|part| {
+            let column = named(&rows.columns, &part.text, |it| &it.name);
+            identifier(column.map_or(&part.text, |it| &it.name))
+        });
+        *text = format!(
+            "CREATE TABLE {} ({}, PRIMARY KEY ({})) WITH (topic = '{topic}')",
+            identifier(&name.text),
+            rows.declarations().join(", "),
+            Vec::from_iter(key).join(", ")
+        );
+        // The user hasn't seen this text, so its places mean nothing.
+        let place = name.place;
+        let mut whole = parse(text).map_err(|error| SqlError { place, ..error })?;
+        let Some(Statement::CreateTopic { schema, .. }) = whole.pop().map(|it| it.statement) else {
+            return Err(missing_columns(&name));
+        };
+        *statement = Statement::CreateTopic { name, schema };
+        Ok(())
     }
 
     /// The rows that a `CREATE SOURCE` or `CREATE TABLE` declares.

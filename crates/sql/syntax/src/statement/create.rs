@@ -199,6 +199,23 @@ fn declaration(
             .hint(hint)
             .at(name.place));
     }
+    with_list(name, schema, key, watermark)
+}
+
+fn with_list(
+    name: Name,
+    mut schema: TopicSchema,
+    key: Vec<Name>,
+    watermark: Option<WatermarkClause>,
+) -> Result<Statement, SqlError> {
+    // Inferred types fit the records only with the default options.
+    let is_plain = schema.format == Format::Json
+        && schema.null.is_none()
+        && schema.time_unit == TimestampUnit::Milliseconds;
+    if is_plain && schema.columns.is_empty() && !key.is_empty() && watermark.is_none() {
+        let topic = schema.topic;
+        return Ok(Statement::CreateWithKey { name, topic, key });
+    }
     set_primary_key(&mut schema, key)?;
     if let Some(watermark) = watermark {
         watermark.apply(&mut schema)?;

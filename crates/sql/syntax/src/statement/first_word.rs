@@ -9,9 +9,9 @@ use super::{Control, Kind, Statement, create, writes};
 use crate::error::SqlError;
 
 /// Statements by their first word, to suggest one if a word is misspelled.
-const FIRST_WORDS: [&str; 14] = [
+const FIRST_WORDS: [&str; 15] = [
     "CREATE", "INSERT", "SELECT", "SHOW", "DESCRIBE", "EXPLAIN", "PAUSE", "RESUME", "RESTART",
-    "DROP", "WITH", "DELETE", "ALTER", "CANCEL",
+    "DROP", "WITH", "DELETE", "ALTER", "CANCEL", "TRUNCATE",
 ];
 
 pub(super) fn statement(input: &mut Input<'_>, add: AddColumns) -> Result<Statement, SqlError> {
@@ -36,6 +36,9 @@ pub(super) fn statement(input: &mut Input<'_>, add: AddColumns) -> Result<Statem
     }
     if input.take("DELETE") {
         return writes::delete(input);
+    }
+    if input.take("TRUNCATE") {
+        return writes::truncate(input);
     }
     if input.take("EXPLAIN") {
         return explain(input, add);
@@ -220,7 +223,7 @@ fn unknown(input: &Input<'_>) -> SqlError {
     ));
     // A guess must not lead anybody to a statement that destroys.
     let meant = mainstem_stdx::nearest(&word, FIRST_WORDS);
-    let error = match meant.filter(|it| !matches!(*it, "DROP" | "DELETE")) {
+    let error = match meant.filter(|it| !matches!(*it, "DROP" | "DELETE" | "TRUNCATE")) {
         Some(meant) => error.hint(format!("did you mean {meant}?")),
         None => error.hint(format!("statements start with {}", FIRST_WORDS.join(", "))),
     };

@@ -79,6 +79,12 @@ pub enum Statement {
         topic: String,
         format: Format,
     },
+    /// `CREATE TABLE t (PRIMARY KEY (id))` over JSON. A session infers the columns.
+    CreateWithKey {
+        name: Name,
+        topic: String,
+        key: Vec<Name>,
+    },
     /// `CREATE MATERIALIZED VIEW`: a query that stays up to date and writes its changes to a topic.
     CreateView {
         name: Name,
@@ -107,6 +113,12 @@ pub enum Statement {
     Delete {
         from: Name,
         /// Selects the rows, with their `_key` and `_partition`.
+        rows: Box<Query>,
+    },
+    /// `TRUNCATE`
+    Truncate {
+        from: Name,
+        /// As in a `DELETE` of all rows.
         rows: Box<Query>,
     },
     /// `INSERT INTO`: a query that stays up to date and writes to a source or table.
@@ -177,6 +189,7 @@ impl Statement {
             Self::CreateTopic { name, .. }
             | Self::CreateFromRegistry { name, .. }
             | Self::CreateWithoutColumns { name, .. }
+            | Self::CreateWithKey { name, .. }
             | Self::CreateView { name, .. }
             | Self::CreatePlainView { name, .. }
             | Self::CreateSink { name, .. } => Some(name),

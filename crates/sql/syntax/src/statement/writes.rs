@@ -1,10 +1,10 @@
-//! `INSERT` and `DELETE`.
+//! `INSERT`, `DELETE` and `TRUNCATE`.
 
 use mainstem_rows::schema::quoted;
 use sqlparser::ast::{Query, SetExpr};
 
 use super::input::{Input, prepare};
-use super::{Options, Statement};
+use super::{Name, Options, Statement};
 use crate::dialect::Mainstem;
 use crate::error::SqlError;
 
@@ -56,10 +56,7 @@ fn on_conflict(input: &mut Input<'_>) -> SqlError {
 pub(super) fn delete(input: &mut Input<'_>) -> Result<Statement, SqlError> {
     input.expect("FROM")?;
     let from = input.table_name()?;
-    let mut rows = generated(&format!(
-        "SELECT *, _key, _partition FROM {}",
-        quoted(&from.text)
-    ))?;
+    let mut rows = all_rows(&from)?;
     let has_alias =
         input.take("AS") || !(input.is_next("WHERE") || input.is_next(";") || input.is_at_end());
     if has_alias {
@@ -82,6 +79,25 @@ pub(super) fn delete(input: &mut Input<'_>) -> Result<Statement, SqlError> {
     }
     prepare(&mut rows, from.place)?;
     Ok(Statement::Delete { from, rows })
+}
+
+/// Continues after `TRUNCATE`.
+pub(super) fn truncate(input: &mut Input<'_>) -> Result<Statement, SqlError> {
+    input.take("TABLE");
+    let from = input.table_name()?;
+    // There are no foreign keys, so both mean the same.
+    if !input.take("RESTRICT") {
+        input.take("CASCADE");
+    }
+    let rows = all_rows(&from)?;
+    Ok(Statement::Truncate { from, rows })
+}
+
+fn all_rows(from: &Name) -> Result<Box<Query>, SqlError> {
+    generated(&format!(
+        "SELECT *, _key, _partition FROM {}",
+        quoted(&from.text)
+    ))
 }
 
 /// Parses a query that isn't part of the user's text.
