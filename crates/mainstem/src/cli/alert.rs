@@ -61,6 +61,9 @@ pub(crate) struct DoctorOptions {
     /// The address of Kafka Connect's API, to check connectors.
     #[arg(long, value_name = "URL", env = "MAINSTEM_CONNECT_URL", hide_env_values = true, help_heading = super::CONNECTION)]
     pub(crate) connect_url: Option<String>,
+    /// The address of a node's console, which also has the node's metrics and names Connect's API.
+    #[arg(long, value_name = "URL", env = "MAINSTEM_CONSOLE_URL", hide_env_values = true, help_heading = super::CONNECTION)]
+    pub(crate) console_url: Option<String>,
     /// The /metrics of a Mainstem node, to check errors and contracts.
     #[arg(long, value_name = "URL", help_heading = super::CONNECTION)]
     pub(crate) metrics_url: Option<String>,

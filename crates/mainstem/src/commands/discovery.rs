@@ -127,6 +127,23 @@ pub(super) async fn adopt_cluster(global: &mut Global, console: &str) {
     }
 }
 
+/// Where the console that the user named has its node's metrics, if it serves the cluster with this id.
+pub(super) async fn console_metrics(
+    global: &Global,
+    needs: &[Need<'_>],
+    id: &str,
+) -> Option<String> {
+    let (global, mut http) = (&hasty(global), global.profile.http());
+    for url in split_urls(&named_console(global, needs)?) {
+        http.log_in(url);
+        let found = cluster_id(global, &http.security, Service::Console, url).await;
+        if found.is_ok_and(|found| found == id) {
+            return Some(format!("{}/metrics", url.trim_end_matches('/')));
+        }
+    }
+    None
+}
+
 fn hasty(global: &Global) -> Global {
     Global {
         timeout: global.timeout.min(DISCOVERY_TIME),

@@ -36,7 +36,7 @@ pub(crate) async fn run(global: &Global, options: &DoctorOptions) -> Result<(), 
         for (check, result) in [
             (
                 "alert rules",
-                rules::check(global, options, &cluster, rules).await,
+                rules::check(global, options, &cluster, &detail.id, rules).await,
             ),
             ("settings", settings::check(&cluster, &detail).await),
             ("transactions", transactions(&cluster, is_stalled).await),

@@ -41,6 +41,31 @@ fn doctor_reports_the_rules_that_hold() {
     }
 }
 
+#[cfg(feature = "products")]
+#[test]
+fn doctor_finds_the_metrics_at_the_console_of_its_cluster() {
+    let dir = tempfile::tempdir().unwrap();
+    let [node, stranger] = ["a", "b"].map(|name| Node::start(&dir.path().join(name)));
+    let [own, other] = [&node, &stranger].map(|it| it.url("console").unwrap());
+    let file = dir.path().join("client");
+    std::fs::write(&file, format!("mainstem.console.url={own}")).unwrap();
+    for (variable, flags, is_checked) in [
+        (Some(own), String::new(), true),
+        (None, format!("--command-config {}", file.display()), true),
+        (None, format!("--console-url {other},{own}/"), true),
+        (Some(other), String::new(), false),
+    ] {
+        let mut command = node.command(&["doctor", "--watch", "0s"]);
+        command.args(flags.split_whitespace());
+        command.envs(variable.map(|url| ("MAINSTEM_CONSOLE_URL", url)));
+        let done = crate::node::run(command, "");
+        // The default rules depend on this machine's disk.
+        assert!(matches!(done.code, Some(0 | 1)), "{done:?}");
+        let is_missed = format!("{}{}", done.out, done.err).contains("node's metrics");
+        assert_eq!(is_missed, !is_checked, "{variable:?} {flags}: {done:?}");
+    }
+}
+
 #[test]
 fn doctor_tells_a_wrong_advertised_address_from_a_stopped_node() {
     let dir = tempfile::tempdir().unwrap();
