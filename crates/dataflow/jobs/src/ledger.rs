@@ -44,6 +44,8 @@ const LATE: &[u8] = b"late";
 const LOSS: &[u8] = b"loss";
 /// The name of an input that was deleted and created again follows. The value is the id that it had first.
 const FIRST_ID: &[u8] = b"first id/";
+/// The name of an input follows. The value is a doubt that only a record of that input could raise again.
+const DOUBT: &[u8] = b"doubt/";
 /// The name of a function follows.
 const SPENT: &[u8] = b"calls/";
 /// A cause of dead letters follows.
@@ -231,6 +233,31 @@ impl Ledger {
             Some(kept) => self.runtime.put(Bytes::from_static(LOSS), kept.into()),
             None => self.runtime.remove(Bytes::from_static(LOSS)),
         }
+    }
+
+    /// See [`Output::stored_doubts`](crate::Output::stored_doubts).
+    pub(crate) fn keep_doubts(&mut self, doubts: &[(String, Option<String>)]) {
+        for (topic, doubt) in doubts {
+            let key = [DOUBT, topic.as_bytes()].concat();
+            match doubt {
+                _ if self.runtime.get(&key) == doubt.as_deref().map(str::as_bytes) => {}
+                Some(doubt) => self.runtime.put(key.into(), doubt.clone().into()),
+                None => self.runtime.remove(key.into()),
+            }
+        }
+    }
+
+    /// A doubt of `job`, with the stored ones that it lacks.
+    pub(crate) fn with_doubts(&self, job: &str, mut doubt: Option<String>) -> Option<String> {
+        for (_, stored) in self.runtime.scan(DOUBT) {
+            let stored = String::from_utf8_lossy(stored);
+            doubt = Some(match doubt {
+                Some(doubt) if doubt.contains(&*stored) => doubt,
+                Some(doubt) => format!("{doubt}; {stored}"),
+                None => format!("{job}: {stored}"),
+            });
+        }
+        doubt
     }
 
     /// For each input, the id of the earliest topic with its name that the state has records from. Call it before the first commit.

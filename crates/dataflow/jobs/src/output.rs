@@ -37,6 +37,8 @@ pub struct Output {
     warnings: Vec<String>,
     /// Why the job's results may be wrong. Unlike a warning, it ends with the first step that doesn't set it.
     pub doubt: Option<String>,
+    /// For some input topics, the part of the doubt that must outlast a restart. Other topics keep theirs.
+    pub stored_doubts: Vec<(String, Option<String>)>,
     /// Bytes that may still be written.
     room: usize,
     written: usize,
@@ -68,6 +70,7 @@ impl Output {
             late: Vec::new(),
             warnings: Vec::new(),
             doubt: None,
+            stored_doubts: Vec::new(),
             room: bytes,
             written: 0,
             is_full: false,

@@ -247,6 +247,7 @@ impl<B: Body> Query<B> {
             if is_last && !asks_for_step {
                 log.set_ending();
             }
+            session.ledger.keep_doubts(&output.stored_doubts);
             session.commit(log, &output, unprocessed).await?;
             self.report(session, records, &output);
             // To wait for more while it holds this could deadlock.
@@ -337,10 +338,9 @@ impl<B: Body> Query<B> {
         for problem in output.warnings() {
             status.warn(format!("{}: {problem}", session.job.name));
         }
-        self.doubts[0] = output
-            .doubt
-            .as_ref()
-            .map(|doubt| format!("{}: {doubt}", session.job.name));
+        let name = &session.job.name;
+        let doubt = output.doubt.as_ref().map(|it| format!("{name}: {it}"));
+        self.doubts[0] = session.ledger.with_doubts(name, doubt);
         status.set_doubt(self.doubts.iter().flatten().next_back().cloned());
     }
 }

@@ -165,6 +165,7 @@ async fn start<'a, L: Log, W: Work<L>>(
     };
     let inputs = Inputs::open(log, job, topics, &left, status)?;
     ledger.keep_loss(status);
+    status.set_doubt(ledger.with_doubts(&job.name, status.doubt()));
     let mut session = Session::new(job, status, ledger, inputs, claimed.least);
     session.start_clock(work.timing(), log.now());
     session.introduce(log).await?;

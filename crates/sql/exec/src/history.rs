@@ -195,9 +195,16 @@ impl Rows {
         self.broken.set_doubts(&warning.clone(), 0, vec![warning]);
     }
 
+    fn configure(&self, decoder: &mut Decoder) {
+        decoder.has_raw_keys = self.has_raw_keys;
+        if let Some(used) = self.broken.used(&self.name) {
+            decoder.set_used(&used);
+        }
+    }
+
     async fn read_source(&self, mut reader: Reader) -> Result<()> {
         let (mut decoder, mut bytes, mut read) = (Decoder::new(self.schema.clone()), 0, 0);
-        decoder.has_raw_keys = self.has_raw_keys;
+        self.configure(&mut decoder);
         while !reader.has_caught_up() {
             let records = reader.poll().await.map_err(failed)?;
             self.scanned.add(&records);
@@ -229,7 +236,7 @@ impl Rows {
     /// Also returns true if most records were old versions of their rows.
     async fn read_table(&self, reader: &mut Reader) -> Result<(Latest, bool)> {
         let (mut latest, mut read) = (Latest::new(self.schema.clone())?, 0);
-        latest.decoder().has_raw_keys = self.has_raw_keys;
+        self.configure(latest.decoder());
         let mut has_spilled = false;
         while !reader.has_caught_up() {
             let records = reader.poll().await.map_err(failed)?;
@@ -265,7 +272,7 @@ impl Rows {
     }
 
     fn note_doubts(&self, decoder: &Decoder, records: u64) {
-        let doubts = decoder.doubts(&self.broken.used(&self.name), true);
+        let doubts = decoder.doubts(&self.broken.used(&self.name).unwrap_or_default(), true);
         self.broken.set_doubts(&self.name, records, doubts);
     }
 

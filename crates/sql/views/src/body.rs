@@ -447,7 +447,7 @@ impl Body for ViewBody {
         };
         let stepped = self.pipeline.step(inputs, (clocks, output.room()), state)?;
         self.lost_digits = digits::take_warning().or(self.lost_digits);
-        output.doubt = self.doubt();
+        (output.doubt, output.stored_doubts) = (self.doubt(), self.absent_fields());
         if let (Some(changes), None) = (&stepped.changes, &self.tap) {
             self.write(changes, (records, time), state.threads, output)?;
         }

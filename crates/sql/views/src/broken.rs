@@ -134,16 +134,9 @@ impl Broken {
             .extend(columns);
     }
 
-    /// The columns of a source or table that the statement uses.
-    pub fn used(&self, name: &str) -> Vec<usize> {
-        let found = lock(&self.found);
-        found
-            .used
-            .get(name)
-            .into_iter()
-            .flatten()
-            .copied()
-            .collect()
+    /// The columns of a source or table that the statement uses. `None` if nobody has noted them.
+    pub fn used(&self, name: &str) -> Option<Vec<usize>> {
+        Some(lock(&self.found).used.get(name)?.iter().copied().collect())
     }
 
     pub fn note_lost_digits(&self, warning: &'static str) {

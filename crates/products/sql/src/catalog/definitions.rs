@@ -94,6 +94,9 @@ pub(crate) struct Definition {
     /// For such a source: the warning for the fields of its records that have no column.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) left_out: Option<String>,
+    /// The inferred TEXT columns that their records' schema calls decimals.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) text_numbers: Vec<String>,
     /// False for a job of release 0.4 or earlier. It keeps its spelling of a `_key` with NUL characters, or one key would become two.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_since_release_5: bool,
@@ -188,6 +191,7 @@ impl Definition {
             views: Vec::new(),
             is_inferred: false,
             left_out: None,
+            text_numbers: Vec::new(),
             is_since_release_5: false,
             waits_for: None,
             is_rebuilt: false,

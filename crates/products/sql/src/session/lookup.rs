@@ -11,7 +11,7 @@ use mainstem_exec::result::Rows;
 use mainstem_exec::snapshot::Cut;
 use mainstem_syntax::error::SqlError;
 
-use super::Session;
+use super::{Session, text_numbers};
 use crate::catalog::permission::require_topic;
 use crate::limits::LOOKUP_CHECK;
 
@@ -81,6 +81,7 @@ impl Session {
         let mut warnings = self.begin_reading(&catalog, &[&lookup.table]).await?;
         let snapshot = self.snapshot(&catalog, &[&lookup.table]).await?;
         warnings.extend(snapshot.as_ref().and_then(|it| it.warning.clone()));
+        warnings.extend(text_numbers::warnings(&catalog, &[&lookup.table], None));
         let Some(cut) = snapshot.and_then(|it| it.cut(&schema.topic).cloned()) else {
             return Ok(None);
         };

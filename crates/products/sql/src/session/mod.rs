@@ -28,6 +28,7 @@ mod snapshot;
 mod spellings;
 mod start;
 mod store;
+mod text_numbers;
 mod trial;
 mod truncate;
 mod undeclared;

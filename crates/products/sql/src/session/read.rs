@@ -17,7 +17,7 @@ use mainstem_syntax::planner_error::explain;
 use mainstem_syntax::statement::{Emit, Kind};
 
 use super::undeclared::{self, Resolved, with_way_to_text};
-use super::{GLANCE, Session, check_inputs, lakes, names_table, retention};
+use super::{GLANCE, Session, check_inputs, lakes, names_table, retention, text_numbers};
 use crate::catalog::definitions::next::{Next, Phase};
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::catalog::permission::{allows_topic, is_admin, require_topic};
@@ -91,6 +91,7 @@ impl Session {
         let has_snapshot =
             snapshot.warning.is_none() && ids.keys().all(|it| snapshot.has_point(it));
         warnings.extend(snapshot.warning.take());
+        warnings.extend(text_numbers::warnings(&catalog, &read, Some(&query)));
         warnings.extend(cautions(&query));
         // However the query spells a name, the planner finds only what the user may read.
         topics.retain(|_, rows| allows_topic(&self.rights, Operation::Read, &rows.topic));
@@ -229,7 +230,10 @@ impl Session {
                 let general = format!(
                     "{name} lacks the rows of its dead letters in topic {topic}, unless newer records have replaced them; fix their cause, then: mainstem redrive {name}"
                 );
-                gaps.insert(name, undeclared::left_out(name, catalog).unwrap_or(general));
+                gaps.insert(
+                    name,
+                    undeclared::left_out(name, catalog, &reports[name]).unwrap_or(general),
+                );
             }
         }
         let warning = |name: &String| {

@@ -23,6 +23,7 @@ use super::sample::Sample;
 use super::{Session, retention};
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::catalog::permission::allows_topic;
+use crate::jobs::report::Report;
 
 /// The endings of names that people take for files.
 const FILES: [&str; 9] = [
@@ -244,7 +245,16 @@ impl Session {
         let parsed = parse(&proposed.statement)?.pop().ok_or_else(unknown)?;
         let rows = self.rows_of(parsed.statement).await?;
         let rows = rows.ok_or_else(unknown)?;
+        let mut decoder = Decoder::declared(rows.clone());
+        if let Some(newest) = sample.newest() {
+            // The query itself reports a record that it can't read.
+            let _ = decoder
+                .prepare(&self.registry(), std::slice::from_ref(newest))
+                .await;
+            let _ = decoder.push(newest);
+        }
         let source = Definition {
+            text_numbers: decoder.decimals_as_text(),
             statement: parsed.text,
             schema: Some(rows.clone()),
             is_inferred: true,
@@ -316,13 +326,22 @@ impl Session {
 }
 
 /// The warning for a job with dead letters, if nobody has chosen the columns of its input.
-pub(super) fn left_out(name: &str, catalog: &Catalog) -> Option<String> {
+pub(super) fn left_out(name: &str, catalog: &Catalog, report: &Report) -> Option<String> {
     let job = catalog.get(name)?;
     let is_inferred = |input: &&String| catalog.get(input).is_some_and(|it| it.is_inferred);
     let input = identifier(job.reads.iter().find(is_inferred)?);
+    let causes = Vec::from_iter(report.dead_letters.keys().map(String::as_str));
+    // Only a cause that begins with a column is about a value that doesn't fit it.
+    let advice = match causes.iter().any(|it| it.starts_with('"')) {
+        true => format!(
+            "; the columns of {input} were guessed, so check SHOW CREATE {input}, and correct them with CREATE OR REPLACE"
+        ),
+        false => String::new(),
+    };
     Some(format!(
-        "{name} has left out records, see topic {}; the columns of {input} were guessed, so check SHOW CREATE {input}, and correct them with CREATE OR REPLACE",
-        job.dead_letters
+        "{name} has left out records, see topic {}: {}{advice}",
+        job.dead_letters,
+        causes.join("; ")
     ))
 }
 

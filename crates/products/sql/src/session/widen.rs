@@ -5,13 +5,13 @@
 use std::path::PathBuf;
 use std::time::Instant;
 
-use mainstem_client::Cluster;
+use mainstem_client::{Cluster, Record};
 use mainstem_exec::reader::Reader;
-use mainstem_rows::guess::{grow, rounded};
+use mainstem_rows::guess::rounded;
 use mainstem_rows::schema::TopicSchema;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::{Name, Statement};
-use mainstem_views::decode::guessed_row;
+use mainstem_views::decode::{guessed_row, widen};
 
 use super::Session;
 use super::beside::{Initiator, losses};
@@ -98,11 +98,13 @@ async fn cover(
     rows: &mut TopicSchema,
     narrow: &TopicSchema,
 ) -> Result<(), SqlError> {
-    each_row(cluster, narrow, &mut |row| _ = grow(rows, row)).await?;
+    each_record(cluster, narrow, &mut |record| _ = widen(rows, record)).await?;
     // A pass of its own, because the last record can decide a type.
     let mut found = None;
-    let mut look = |row: &[u8]| found = found.or_else(|| rounded(narrow, rows, row));
-    each_row(cluster, narrow, &mut look).await?;
+    let mut look = |record: &Record| {
+        found = found.or_else(|| rounded(narrow, rows, guessed_row(narrow.format, record)?.0));
+    };
+    each_record(cluster, narrow, &mut look).await?;
     match found {
         Some(column) => Err(SqlError::new(format!(
             "{column} has integers that a DOUBLE would round"
@@ -111,18 +113,14 @@ async fn cover(
     }
 }
 
-async fn each_row(
+async fn each_record(
     cluster: &Cluster,
     source: &TopicSchema,
-    visit: &mut (dyn FnMut(&[u8]) + Send),
+    visit: &mut (dyn FnMut(&Record) + Send),
 ) -> Result<(), SqlError> {
     let mut reader = Reader::begin(cluster.clone(), &[&source.topic]).await?;
     while !reader.has_caught_up() {
-        let records = reader.poll().await?;
-        let rows = records
-            .iter()
-            .filter_map(|it| guessed_row(source.format, it));
-        rows.for_each(&mut *visit);
+        reader.poll().await?.iter().for_each(&mut *visit);
     }
     Ok(())
 }
@@ -149,6 +147,7 @@ async fn plan(
         rebuild::plan(source, &[(&**source, new)].into(), all, Readers::Continued)?;
     (steps[0].new.owner, steps[0].new.is_inferred) = (old.owner.clone(), true);
     steps[0].new.left_out.clone_from(&old.left_out);
+    steps[0].new.text_numbers.clone_from(&old.text_numbers);
     let replaced = replaced_inputs(cluster).await?;
     for step @ Step { name, .. } in &steps {
         let refuse = |cause: String| Err(SqlError::new(cause));

@@ -36,6 +36,23 @@ pub fn grow(rows: &mut TopicSchema, object: &[u8]) -> bool {
     has_grown
 }
 
+/// Widens the column of a field, so that it also holds the type `own`. Returns true if it has changed.
+pub fn grow_to(rows: &mut TopicSchema, field: &str, own: ColumnType) -> bool {
+    let Some(at) = position(rows, field) else {
+        return false;
+    };
+    let known = &mut rows.columns[at].column_type;
+    replace(known, wider(known.clone(), own))
+}
+
+fn replace(known: &mut ColumnType, new: ColumnType) -> bool {
+    let has_grown = new != *known && known.widens_to(&new);
+    if has_grown {
+        *known = new;
+    }
+    has_grown
+}
+
 /// The text of a field that doesn't fit its column, and evidently stands for NULL.
 fn null_mark(column: &Column, raw: &str) -> Option<String> {
     let text = raw.starts_with('"').then(|| json::text(raw))??;
@@ -113,10 +130,7 @@ fn grow_type(known: &mut ColumnType, raw: &str, spelling: Option<&Spelling>) -> 
         _ => {
             let value = json::scalar(raw).unwrap_or(Scalar::Null);
             let new = holding(known, spelling.map_or(value.clone(), |it| it.read(value)));
-            has_grown = new != *known && known.widens_to(&new);
-            if has_grown {
-                *known = new;
-            }
+            has_grown = replace(known, new);
         }
     }
     has_grown

@@ -20,8 +20,9 @@ use crate::scalar::time;
 use crate::scalar::value::Scalar;
 use crate::schema::{ColumnType, SYSTEM_COLUMNS, identifier};
 use crate::spelling::{Order, Spelling};
-pub use growth::{grow, rounded};
+pub use growth::{grow, grow_to, rounded};
 pub use value::Guess;
+pub use value::decimal;
 use value::narrowest;
 
 /// What strings may stand for.

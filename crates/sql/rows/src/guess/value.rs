@@ -169,7 +169,7 @@ pub(super) fn narrowest(value: &Scalar<'_>) -> Option<ColumnType> {
 }
 
 /// The narrowest DECIMAL that holds a number, or else TEXT.
-pub(super) fn decimal(text: &str) -> ColumnType {
+pub fn decimal(text: &str) -> ColumnType {
     let found = Number::parse(text).and_then(|number| {
         let scale = number.scale().max(0);
         let digits = number
@@ -192,6 +192,7 @@ pub(super) fn wider(one: ColumnType, other: ColumnType) -> ColumnType {
         (BigInt, exact @ Decimal(..)) | (exact @ Decimal(..), BigInt) => {
             wider(exact, Decimal(19, 0))
         }
+        (Int, exact @ Decimal(..)) | (exact @ Decimal(..), Int) => wider(exact, Decimal(10, 0)),
         (Decimal(digits, scale), Decimal(others, other)) => {
             let whole = |digits: u8, scale: i8| i64::from(digits) - i64::from(scale);
             let most = i64::from(scale.max(other));

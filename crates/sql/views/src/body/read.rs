@@ -71,6 +71,22 @@ impl ViewBody {
         doubts.reduce(|first, next| format!("{first}; {next}"))
     }
 
+    /// For each captured table, the doubt about the fields that its schema has lost.
+    pub(super) fn absent_fields(&self) -> Vec<(String, Option<String>)> {
+        let mut all: Vec<(String, Option<String>)> = Vec::new();
+        for ((_, decoder), source) in self.decoders.iter().zip(&self.pipeline.sources) {
+            if let Some((topic, doubt)) = decoder.absent_fields(&source.columns, self.is_from_start)
+            {
+                // A query may read a topic several times.
+                match all.iter_mut().find(|it| it.0 == topic) {
+                    Some((_, known)) => *known = known.take().or(doubt),
+                    None => all.push((topic, doubt)),
+                }
+            }
+        }
+        all
+    }
+
     /// Moves the watermark after the records are decoded.
     pub(super) fn advance(&self, records: &[Record], clock: &mut Clock) -> Time {
         let mut times: Vec<i64> = records.iter().map(|record| record.timestamp).collect();

@@ -90,6 +90,9 @@ impl Decoder {
     }
 
     fn accept(&mut self, row: Row<'_>, record: &Record) -> Result<(), Cause> {
+        if let Some(mapping) = &self.direct.mapping {
+            self.doubts.note_schema(mapping, record.timestamp);
+        }
         self.add(&row, record)?;
         self.bytes += record.size();
         // This collects in place, so it only empties the cells and changes the lifetime.

@@ -1,4 +1,4 @@
-//! Signs that a declaration doesn't fit its topic, although the records become rows: a column that no record has, unlikely times, and lost digits.
+//! Signs that a declaration doesn't fit its topic, although the records become rows: a column that no record has or that a schema has lost, unlikely times, and lost digits.
 //!
 //! The texts have no counts and no values, so they stay the same while a view runs.
 
@@ -9,7 +9,7 @@ use mainstem_rows::schema::{TimestampUnit, TopicSchema};
 
 use super::json::Fields;
 use super::loss::Loss;
-use super::mapping::Mapping;
+use super::mapping::{Mapping, Origin};
 use crate::limits::{DOUBTED_COLUMNS_MAX, SAMPLE_RECORDS};
 use mainstem_rows::limits::{GUESSED_COLUMNS_MAX, GUESSED_NAME_BYTES_MAX};
 
@@ -36,6 +36,8 @@ pub(super) struct Doubts {
     sampled: usize,
     /// Their fields that no column reads.
     unused: BTreeSet<String>,
+    /// The timestamp of the newest row, and the mapping of its schema.
+    newest: Option<(i64, Mapping)>,
 }
 
 impl Doubts {
@@ -46,6 +48,7 @@ impl Doubts {
             has_lost: Loss::ALL.map(|_| vec![false; columns]),
             sampled: 0,
             unused: BTreeSet::new(),
+            newest: None,
         }
     }
 
@@ -61,11 +64,28 @@ impl Doubts {
             .zip(others.flatten())
             .for_each(|(own, other)| *own |= other);
         self.sampled = self.sampled.max(other.sampled);
+        if let Some((timestamp, mapping)) = &other.newest {
+            self.note_schema(mapping, *timestamp);
+        }
         for name in other.unused {
             if self.unused.len() < GUESSED_COLUMNS_MAX {
                 self.unused.insert(name);
             }
         }
+    }
+
+    #[inline]
+    pub(super) fn note_schema(&mut self, mapping: &Mapping, timestamp: i64) {
+        match &mut self.newest {
+            Some((newest, _)) if *newest > timestamp => {}
+            Some((newest, known)) if known.is(mapping) => *newest = timestamp,
+            newest => *newest = Some((timestamp, mapping.clone())),
+        }
+    }
+
+    /// For each column, its field in the schema of the newest row.
+    pub(super) fn newest(&self) -> &[Origin] {
+        self.newest.as_ref().map_or(&[], |(_, it)| it.origins())
     }
 
     pub(super) fn note_seen(&mut self, column: usize) {
@@ -139,6 +159,7 @@ impl Doubts {
             let is_certain = is_from_start || !self.is_seen.contains(&true);
             doubts = self.of_missing(&topic.topic, &names(&self.is_seen, false), is_certain);
         }
+        doubts.extend(self.of_absent(topic, used, is_from_start));
         let unlikely = names(&self.is_unlikely, true);
         if !unlikely.is_empty() {
             let (unit, remedy) = unit_and_remedy(topic);
@@ -158,6 +179,28 @@ impl Doubts {
             }
         }
         doubts
+    }
+
+    /// The doubt about the columns in `used` that the schema of the newest row has lost.
+    pub(super) fn of_absent(
+        &self,
+        topic: &TopicSchema,
+        used: &[usize],
+        is_from_start: bool,
+    ) -> Option<String> {
+        // A reader that has continued after a restart can't have seen the field.
+        let had_field = |at| self.is_seen(at) || (!is_from_start && topic.format.is_debezium());
+        let is_absent = |at: &&usize| {
+            let origin = self.newest().get(**at);
+            origin.is_some_and(|it| it.is_absent && it.header.is_none() && had_field(**at))
+        };
+        let absent = used.iter().filter(is_absent);
+        let absent = Vec::from_iter(absent.map(|at| topic.columns[*at].name.as_str()));
+        (!absent.is_empty()).then(|| format!(
+            "the schema of the newest records of topic {} lacks {}, so their rows have NULL there; if it was renamed or dropped, change the query",
+            topic.topic,
+            list(&absent)
+        ))
     }
 
     fn of_missing(&self, topic: &str, columns: &[&str], is_certain: bool) -> Vec<String> {

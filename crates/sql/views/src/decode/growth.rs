@@ -4,27 +4,65 @@ use std::sync::{Arc, OnceLock};
 
 use datafusion::arrow::error::ArrowError;
 use mainstem_client::Record;
-use mainstem_rows::guess::grow;
-use mainstem_rows::schema::{Format, TopicSchema};
+use mainstem_rows::guess::{decimal, grow, grow_to};
+use mainstem_rows::schema::{ColumnType, Format, TimestampUnit, TopicSchema};
 
-use super::Decoder;
 use super::debezium::{self, Change};
+use super::guess::connect_type;
+use super::json::Fields;
+use super::mapping::connect_fields;
+use super::value::{Scalar, Value};
+use super::{Decoder, Meaning, envelope};
 
 /// Gets the rows that a decoder has, and those that it needs.
 pub type Outgrowth = Arc<OnceLock<(TopicSchema, TopicSchema)>>;
 
-/// The JSON object with the row of a record, if its values decide the types.
-pub fn guessed_row(format: Format, record: &Record) -> Option<&[u8]> {
+/// The JSON object with the row of a record, and the schema of its envelope.
+pub fn guessed_row(format: Format, record: &Record) -> Option<(&[u8], Option<&str>)> {
     let value = record.value.as_deref()?;
     match format {
-        Format::Json => Some(value),
+        Format::Json => Some(envelope::open(value)),
         Format::Debezium => match debezium::change(value).ok()? {
             (
                 Change::Row(row) | Change::Update { after: row, .. } | Change::Flattened(row),
-                None,
-            ) => Some(row),
+                schema,
+            ) => Some((row, schema)),
             _ => None,
         },
+        _ => None,
+    }
+}
+
+/// Widens the columns for the types of a record's schema, or else for its values. Returns true if one has changed.
+pub fn widen(rows: &mut TopicSchema, record: &Record) -> bool {
+    let (row, schema) = match guessed_row(rows.format, record) {
+        Some((row, Some(schema))) => (row, schema),
+        Some((row, None)) => return grow(rows, row),
+        None => return false,
+    };
+    let schema = serde_json::from_str(schema).unwrap_or_default();
+    let mut has_grown = false;
+    for field in connect_fields(&schema, rows.format.is_debezium()) {
+        let name = field["field"].as_str().unwrap_or_default();
+        let own = match Meaning::of_connect(field) {
+            Some(Meaning::VariableDecimal) => variable_decimal(row, name),
+            _ => connect_type(field),
+        };
+        has_grown |= own.is_some_and(|own| grow_to(rows, name, own));
+    }
+    has_grown
+}
+
+/// The schema of such a field has no precision, so its value decides.
+fn variable_decimal(row: &[u8], name: &str) -> Option<ColumnType> {
+    let fields = Fields::parse(row).ok()?;
+    let object = Scalar::Nested(fields.get(name)?);
+    match Meaning::VariableDecimal.convert(
+        object,
+        &ColumnType::Text,
+        TimestampUnit::Milliseconds,
+    )? {
+        Value::Text(number) => Some(decimal(&number)),
         _ => None,
     }
 }
@@ -33,11 +71,9 @@ impl Decoder {
     /// Called for a record with a field that may not fit its column.
     #[cold]
     pub(super) fn note_misfit(&self, record: &Record) {
-        if let Some(outgrowth) = &self.outgrowth
-            && let Some(row) = guessed_row(self.schema.format, record)
-        {
+        if let Some(outgrowth) = &self.outgrowth {
             let mut wider = self.schema.clone();
-            if grow(&mut wider, row) {
+            if widen(&mut wider, record) {
                 outgrowth.get_or_init(|| (self.schema.clone(), wider));
             }
         }

@@ -93,7 +93,7 @@ pub fn key_fields(key: &[u8]) -> Vec<String> {
 }
 
 /// `None` if only TEXT holds the field exactly.
-fn connect_type(field: &Value) -> Option<ColumnType> {
+pub(super) fn connect_type(field: &Value) -> Option<ColumnType> {
     Some(match (Meaning::of_connect(field), field["type"].as_str()) {
         (Some(Meaning::Decimal(scale)), _) => {
             let precision = field["parameters"]["connect.decimal.precision"].as_str();

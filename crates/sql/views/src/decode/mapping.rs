@@ -55,6 +55,8 @@ pub(super) struct Origin {
     pub(super) default: Option<String>,
     /// The field comes from an envelope, so perhaps from a change event.
     pub(super) is_from_connect: bool,
+    /// True if the writer's schema has no such field, although the column needs one.
+    pub(super) is_absent: bool,
     /// Set for a nested column.
     pub(super) parts: Option<Parts>,
 }
@@ -71,6 +73,7 @@ impl Origin {
             header: event::header_for(&column.name).map(str::to_owned),
             default: None,
             is_from_connect: false,
+            is_absent: false,
             parts: Parts::of(column, None::<&Value>),
         }
     }
@@ -92,6 +95,7 @@ pub(super) fn of_connect(topic: &TopicSchema, schema: &Value) -> Mapping {
         meaning: written(column).and_then(Meaning::of_connect),
         parts: Parts::of(column, written(column)),
         is_from_connect: true,
+        is_absent: written(column).is_none(),
         ..Origin::by_name(column)
     };
     topic.columns.iter().map(origin).collect()
@@ -133,7 +137,11 @@ pub(super) fn of_avro(topic: &TopicSchema, writer: &avro::Schema) -> Mapping {
                 origin.meaning = Meaning::of_avro(without_null(writer, field.type_id));
                 origin.parts = Parts::of(column, Some((writer, field.type_id)));
             }
-            None => origin.default = fallback.and_then(|fallback| fallback.default.clone()),
+            None => {
+                origin.default = fallback.and_then(|fallback| fallback.default.clone());
+                // Producers may use several versions at once, but a table has one.
+                origin.is_absent = topic.format.is_debezium();
+            }
         }
         origin
     };

@@ -1,6 +1,7 @@
 //! Logical types of Avro, Kafka Connect and Debezium: what a number or a Base64 text stands for.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use mainstem_rows::limits::DAY;
 use mainstem_rows::schema::{ColumnType, TimestampUnit};
 use mainstem_schema::avro::{self, Logical, TimeUnit, format_decimal};
 use serde::Deserialize;
@@ -95,6 +96,10 @@ impl Meaning {
                 decimal(&value, scale)?
             }
             (Self::Date, Scalar::Number(days), ColumnType::Date) => return value::day(&days),
+            // The rows from before a column became a timestamp.
+            (Self::Date, Scalar::Number(days), ColumnType::Timestamp) => {
+                return value::instant(days.parse::<i64>().ok()?.checked_mul(DAY)?);
+            }
             (Self::Timestamp(unit), Scalar::Number(count), ColumnType::Timestamp) => {
                 return value::instant(micros(&count, unit)?);
             }

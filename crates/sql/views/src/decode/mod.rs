@@ -40,12 +40,12 @@ pub use csv::{DELIMITERS, split as csv_fields};
 use direct::Direct;
 use doubts::Doubts;
 use envelope::InlineSchemas;
-pub use growth::{Outgrowth, guessed_row};
+pub use growth::{Outgrowth, guessed_row, widen};
 pub use guess::{guess_changes, guess_rows, is_change_event, key_fields};
 use keys::Follower;
 pub use keys::names as key_names;
 use mainstem_rows::scalar::{ColumnBuilder, Value, number, time, value};
-use mainstem_rows::schema::{Format, SYSTEM_COLUMNS, TopicSchema};
+use mainstem_rows::schema::{ColumnType, Format, SYSTEM_COLUMNS, TopicSchema};
 use mapping::{Mapping, Origin};
 pub(crate) use mapping::{avro_row, without_null};
 pub(crate) use meaning::Meaning;
@@ -65,6 +65,8 @@ pub struct Decoder {
     computer: Option<Box<Computer>>,
     arrow: SchemaRef,
     builders: Vec<ColumnBuilder>,
+    /// The columns that nobody reads. A change event may leave out their values.
+    unused: Vec<usize>,
     deleted: Vec<bool>,
     bytes: usize,
     /// The mapping for records without a schema.
@@ -128,6 +130,7 @@ impl Decoder {
             schema,
             computer,
             builders,
+            unused: Vec::new(),
             deleted: Vec::new(),
             bytes: 0,
             watermark: None,
@@ -150,16 +153,35 @@ impl Decoder {
 
     /// Leaves all other columns null, except for the key and the event time. A wrong value in them still breaks its record.
     pub fn reading(mut self, used: &[usize]) -> Self {
+        self.set_used(used);
+        for at in &self.unused {
+            self.builders[*at] =
+                ColumnBuilder::Unread(self.schema.columns[*at].column_type.arrow(), 0);
+        }
+        self
+    }
+
+    /// Accepts a change event that lacks the unchanged value of any other column. That column is null then.
+    pub fn set_used(&mut self, used: &[usize]) {
         let inputs = self.computer.as_ref().map(|it| it.inputs(used));
         let time = self.schema.watermark.map(|it| it.column);
         let used = inputs.as_deref().unwrap_or(used).iter();
         let read = BTreeSet::from_iter(used.chain(&self.schema.primary_key).chain(&time));
-        for (at, column) in self.schema.columns.iter().enumerate() {
-            if !read.contains(&at) {
-                self.builders[at] = ColumnBuilder::Unread(column.column_type.arrow(), 0);
-            }
-        }
-        self
+        let all = 0..self.schema.columns.len();
+        self.unused = all.filter(|at| !read.contains(at)).collect();
+    }
+
+    /// The TEXT columns that the schema of the newest row calls decimals.
+    pub fn decimals_as_text(&self) -> Vec<String> {
+        let columns = self.schema.columns.iter().zip(self.doubts.newest());
+        let found = columns.filter(|(column, origin)| {
+            column.column_type == ColumnType::Text
+                && matches!(
+                    origin.meaning,
+                    Some(Meaning::Decimal(_) | Meaning::VariableDecimal)
+                )
+        });
+        found.map(|(column, _)| column.name.clone()).collect()
     }
 
     /// Rows since the last batch.
@@ -198,7 +220,22 @@ impl Decoder {
         doubts
     }
 
-    /// The same for all columns.
+    /// The topic, and its doubt about lost fields. `None` unless the decoder has read a change event.
+    pub(crate) fn absent_fields(
+        &self,
+        used: &[usize],
+        is_from_start: bool,
+    ) -> Option<(String, Option<String>)> {
+        if !self.schema.format.is_debezium() || self.doubts.newest().is_empty() {
+            return None;
+        }
+        let inputs = self.computer.as_ref().map(|it| it.inputs(used));
+        let used = inputs.as_deref().unwrap_or(used);
+        let doubt = self.doubts.of_absent(&self.schema, used, is_from_start);
+        Some((self.schema.topic.clone(), doubt))
+    }
+
+    /// [`Self::doubts`] for all columns.
     pub fn all_doubts(&self, is_from_start: bool) -> Vec<String> {
         self.doubts(&Vec::from_iter(0..self.arrow.fields().len()), is_from_start)
     }

@@ -66,6 +66,7 @@ impl Parts {
                 header: None,
                 default: None,
                 is_from_connect: written.is_some(),
+                is_absent: false,
                 parts: Self::of(&part, written),
             });
             columns.push(part);

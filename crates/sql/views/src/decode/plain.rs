@@ -199,6 +199,7 @@ impl Decoder {
         mapping: &'a Mapping,
     ) -> Result<Row<'a>, Cause> {
         let mut scalars = self.scalars(value, mapping)?;
+        self.doubts.note_schema(mapping, record.timestamp);
         // Before any conversion fails, so that no later column counts as missing.
         for (at, (scalar, origin)) in scalars.iter_mut().zip(mapping.origins()).enumerate() {
             if matches!(scalar, None | Some(Scalar::Null))
@@ -216,7 +217,10 @@ impl Decoder {
             let scalar = scalar.unwrap_or(Scalar::Null);
             let is_count = field::is_count(column, origin, &scalar);
             let note = |loss| self.doubts.note_loss(row.len(), loss);
-            let value = field::value(&self.schema, column, origin, scalar, note)?;
+            let value = match field::value(&self.schema, column, origin, scalar, note) {
+                Err(Cause::Unsent { .. }) if self.unused.contains(&row.len()) => Value::Null,
+                value => value?,
+            };
             if let (true, Value::Timestamp(micros)) = (is_count, &value) {
                 self.doubts.note_count(row.len(), *micros);
             }
