@@ -55,6 +55,11 @@ impl Host {
         ClusterLog::sharing(narrow(&self.connections), own, &self.topics)
     }
 
+    /// The commit points that this process reads.
+    pub fn points(&self) -> &Points {
+        &self.points
+    }
+
     /// Adds a view to its group. `grants` are for the topics that the group writes for it, as far as its owner may not.
     pub fn join(
         &self,

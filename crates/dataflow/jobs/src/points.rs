@@ -12,6 +12,6 @@
 mod gate;
 mod writer;
 
-pub use crate::log::points::{Entry, PointIndex, Points, Track, Version};
+pub use crate::log::points::{Entry, PointIndex, Points, Track, Version, notes};
 pub use gate::Gate;
 pub use writer::PointWriter;

@@ -29,7 +29,7 @@ pub use options::{Config, OptionDef, OptionType, Properties};
 pub use print::{Effect, Heading, Keys, Print, Prints};
 pub use record::{Header, Record};
 pub use sink::{Commit, Origin, Partition, Position, Sink};
-pub use source::{Batch, Source, SourceOffset};
+pub use source::{Batch, Source, SourceOffset, TopicDrift};
 pub use stages::{ConvertError, Converter, Part, Plugin, Predicate, Transform, is_called};
 pub use trial::{Finding, Sample, Tried};
 

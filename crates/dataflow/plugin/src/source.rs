@@ -25,6 +25,16 @@ pub struct Batch {
     pub has_more: bool,
 }
 
+/// A topic whose records don't add up to the rows of its table.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TopicDrift {
+    pub topic: String,
+    /// It continues a sentence after "because".
+    pub cause: String,
+    /// Changes when the table drifts again, even for the same cause.
+    pub version: u64,
+}
+
 /// A running task of a source connector.
 pub trait Source {
     /// Returns the next batch: at most about a thousand records or a megabyte. If nothing arrives within a second, the batch is empty.
@@ -48,6 +58,14 @@ pub trait Source {
     fn committed(&mut self) -> Pending<'_, ()> {
         Box::pin(async { Ok(()) })
     }
+
+    /// The topics that may differ from their tables. If the source has transactions, each query, view and sink that reads one warns.
+    fn drifts(&self) -> &[TopicDrift] {
+        &[]
+    }
+
+    /// Called when a comparison has found these topics equal to their tables, after their last drift.
+    fn end_drifts(&mut self, _topics: &[String]) {}
 
     /// Something that needs attention although the task works. The status shows it.
     fn warning(&self) -> Option<String> {

@@ -6,6 +6,7 @@
 //! Invariant: workers share nothing but the topics. There is no leader, so any worker serves any request.
 
 mod abilities;
+mod captures;
 mod connect;
 pub mod docs;
 mod drill;

@@ -7,6 +7,7 @@ pub(crate) mod alter;
 mod answers;
 mod calling;
 mod calls;
+mod drifts;
 mod inputs;
 mod letters;
 mod nulls;

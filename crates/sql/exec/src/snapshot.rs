@@ -44,6 +44,8 @@ pub struct Snapshot {
     cuts: BTreeMap<Str, Cut>,
     /// Set if the ends may not fit together.
     pub warning: Option<String>,
+    /// Has all notes that were published before the query.
+    pub points: Option<watch::Receiver<PointIndex>>,
 }
 
 /// Where one topic ends for a query.
@@ -118,6 +120,7 @@ impl Snapshot {
                 cuts: (search.topics().map(|it| (it.name.clone(), cut(it)))).collect(),
                 warning: doubt
                     .map(|it| format!("the rows may be from different moments, because {it}")),
+                points: Some(points),
             });
         }
     }

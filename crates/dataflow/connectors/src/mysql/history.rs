@@ -5,10 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use mainstem_plugin::SourceOffset;
+use mainstem_plugin::{SourceOffset, TopicDrift};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 
+use super::ddl::CASCADES;
 use super::ddl::{Catalog, ChangeKind, SchemaChange, TableDef, TableId};
 use super::error::{RECOPY, Result};
 use super::limits::{HISTORY_PARTS, REMEMBERED_MAX};
@@ -32,6 +33,8 @@ pub struct History {
     head: Head,
     is_head_changed: bool,
     changed_parts: BTreeSet<u8>,
+    /// The drifts that were noted since the start, with repeated ones.
+    drift_count: u64,
 }
 
 /// The table that is being copied.
@@ -65,6 +68,7 @@ impl History {
             progress: None,
             stored_progress: None,
             head: Head::default(),
+            drift_count: 0,
             is_head_changed: true,
             changed_parts: (0..HISTORY_PARTS).collect(),
         }
@@ -270,10 +274,41 @@ impl History {
             true => table.to_string(),
             false => ANY_TABLE.to_owned(),
         };
-        self.head.drifts.entry(table).or_insert_with(|| {
-            self.is_head_changed = true;
-            cause.to_string()
-        });
+        (self.drift_count, self.is_head_changed) = (self.drift_count + 1, true);
+        (self.head.drifts.entry(table)).or_insert_with(|| cause.to_string());
+    }
+
+    pub fn drifts(&self, settings: &Settings) -> Vec<TopicDrift> {
+        let cause = |table: &str| {
+            let cause = self.head.drifts.get(table);
+            cause.filter(|_| settings.drift_tables.allows(table))
+        };
+        let drift = |id: &TableId| {
+            Some(TopicDrift {
+                cause: cause(&id.to_string()).or(cause(ANY_TABLE))?.clone(),
+                topic: settings.rules.topic(&id.database, &id.name),
+                version: self.drift_count,
+            })
+        };
+        self.followed.iter().filter_map(drift).collect()
+    }
+
+    /// Notes that these topics have been found equal to their tables. The audit finds the causes that last again.
+    pub fn end_drifts(&mut self, settings: &Settings, topics: &[String]) {
+        let mut is_all = true;
+        for id in &self.followed {
+            let (name, topic) = (id.to_string(), settings.rules.topic(&id.database, &id.name));
+            if !topics.contains(&topic) {
+                is_all &= settings.rules.is_signal_table(&name);
+            } else if self.head.drifts.get(&name).is_some_and(|it| it != CASCADES) {
+                self.head.drifts.remove(&name);
+                self.unverified.insert(id.clone());
+            }
+        }
+        if is_all {
+            self.head.drifts.remove(ANY_TABLE);
+        }
+        self.is_head_changed = true;
     }
 
     pub fn warning(&self, settings: &Settings) -> Option<String> {

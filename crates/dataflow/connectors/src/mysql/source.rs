@@ -3,7 +3,7 @@
 //! If a snapshot is ahead of the position, the stream first catches up with it. Then the snapshot is copied, and a new stream starts.
 
 use jiff::Timestamp;
-use mainstem_plugin::{Batch, Context, Error, Pending, Record, Source, SourceOffset};
+use mainstem_plugin::{Batch, Context, Error, Pending, Record, Source, SourceOffset, TopicDrift};
 use serde_json::{Map, Value as Json};
 use tokio::time::Instant;
 
@@ -44,6 +44,7 @@ pub struct Capture {
     lag: Option<(String, Instant)>,
     /// The history's warning.
     drift: Option<String>,
+    drifted: Vec<TopicDrift>,
     last_heartbeat: Instant,
 }
 
@@ -75,11 +76,13 @@ impl Capture {
             audit: Audit::default(),
             lag: None,
             drift: None,
+            drifted: Vec::new(),
             last_heartbeat: Instant::now(),
         };
         if let Err(error) = capture.resume(offsets).await {
             capture.recover(error).await?;
         }
+        capture.drifted = capture.history.drifts(&capture.settings);
         Ok(capture)
     }
 
@@ -207,6 +210,7 @@ impl Capture {
                 tracing::warn!("{text}");
             }
             self.drift = drift;
+            self.drifted = self.history.drifts(&self.settings);
         }
         if self.reported.as_ref() != Some(&self.position) {
             batch.offsets.push(SourceOffset {
@@ -344,6 +348,14 @@ impl Source for Capture {
     fn is_in_transaction(&self) -> bool {
         // While a replica lags, an interrupted snapshot isn't open yet.
         self.position.partial.is_some() || self.snapshot.is_some() || self.lag.is_some()
+    }
+
+    fn drifts(&self) -> &[TopicDrift] {
+        &self.drifted
+    }
+
+    fn end_drifts(&mut self, topics: &[String]) {
+        self.history.end_drifts(&self.settings, topics);
     }
 
     fn warning(&self) -> Option<String> {

@@ -1,6 +1,6 @@
 //! Remembers which table each topic has, and finds the changes that PostgreSQL sends no events for.
 //!
-//! Invariant: a [`Drift`] stays, across restarts, until its table is copied again in a way that repairs it. The ledger is stored in the same
+//! Invariant: a [`Drift`] stays, across restarts, until its table is copied again in a way that repairs it, or is found equal. The ledger is stored in the same
 //! transaction as the position, but as offsets of its own, because it is large and rarely changes.
 //!
 //! A look at the catalog misses what comes and goes between two looks, such as a partition that is created, filled and dropped. The stream
@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use mainstem_plugin::SourceOffset;
+use mainstem_plugin::{SourceOffset, TopicDrift};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 
@@ -59,6 +59,17 @@ struct Entry {
     /// True if [`Drift::Columns`] may have changed the values of the key.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     has_stale_keys: bool,
+    /// Counts the events that have caused a drift, because a comparison covers only those before it.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    events: u64,
+}
+
+#[expect(
+    clippy::trivially_copy_pass_by_ref,
+    reason = "Serde passes a reference"
+)]
+fn is_zero(count: &u64) -> bool {
+    *count == 0
 }
 
 /// A table as the stream had it at a change.
@@ -172,11 +183,13 @@ impl Ledger {
         }
     }
 
-    pub fn note(&mut self, settings: &Settings, sighting: Sighting) {
+    pub fn note(&mut self, settings: &Settings, mut sighting: Sighting) {
         let entry = sighting.topic.as_ref();
         let is_explained = match entry.and_then(|topic| self.entries.get_mut(topic)) {
             Some(entry) if entry.facts.oid == sighting.oid && !entry.is_gone => {
                 self.is_changed |= entry.witness(settings, &sighting);
+                // The next look must not count it again, because a repair may come in between.
+                sighting.truncated_by = None;
                 entry.surprise(&sighting).is_none()
             }
             // Most tables that aren't captured have nothing to do with any topic.
@@ -198,7 +211,8 @@ impl Ledger {
     /// Notes that changes of all tables may be lost.
     pub fn interrupt(&mut self) {
         for entry in self.entries.values_mut() {
-            self.is_changed |= entry.drifts.insert(Drift::Interrupted);
+            entry.flag(Drift::Interrupted, true);
+            self.is_changed = true;
         }
     }
 
@@ -217,15 +231,45 @@ impl Ledger {
         parts.map(|(oid, part)| (*oid, part.storage)).collect()
     }
 
+    /// Notes that a topic has been found equal to its table. The causes that last remain.
+    pub fn end_drifts(&mut self, settings: &Settings, topic: &str) {
+        if let Some(entry) = self.entries.get_mut(topic) {
+            (entry.drifts, entry.repairing, entry.has_stale_keys) = Default::default();
+            entry.judge(settings);
+            self.is_changed = true;
+        }
+    }
+
+    /// The entries with drifts that the user hasn't accepted.
+    fn drifted<'a>(
+        &'a self,
+        settings: &'a Settings,
+    ) -> impl Iterator<Item = (&'a String, &'a Entry)> {
+        self.entries
+            .iter()
+            .filter(|(_, Entry { facts, drifts, .. })| {
+                !drifts.is_empty()
+                    && !settings.is_signal_table(&facts.name)
+                    && settings.drift_tables.allows(&facts.name)
+            })
+    }
+
+    pub fn drifts(&self, settings: &Settings) -> Vec<TopicDrift> {
+        let mut all = Vec::new();
+        for (topic, entry) in self.drifted(settings) {
+            let causes = Vec::from_iter(entry.drifts.iter().map(Drift::to_string));
+            all.push(TopicDrift {
+                topic: topic.clone(),
+                cause: causes.join(", and because "),
+                version: entry.events,
+            });
+        }
+        all
+    }
+
     pub fn warnings(&self, settings: &Settings) -> Vec<String> {
         let mut groups = BTreeMap::<_, Vec<_>>::new();
-        for entry @ Entry { facts, drifts, .. } in self.entries.values() {
-            if drifts.is_empty()
-                || settings.is_signal_table(&facts.name)
-                || !settings.drift_tables.allows(&facts.name)
-            {
-                continue;
-            }
+        for (_, entry @ Entry { facts, drifts, .. }) in self.drifted(settings) {
             let can_copy_alone = facts.is_listed
                 && settings.publication_mode() == "filtered"
                 && settings.copies(&facts.name)
@@ -239,7 +283,7 @@ impl Ledger {
                         "remove the table from the publication: the connector adds it again, sends a truncate event and copies it"
                     }
                     false => {
-                        "stop the connector, empty the copies, delete its offsets and resume it for a new snapshot. mainstem reconcile NAME --repair corrects the rows without one, but this warning then stays"
+                        "stop the connector, empty the copies, delete its offsets and resume it for a new snapshot"
                     }
                 };
                 let names = groups.entry((*drift, repair)).or_default();
@@ -317,6 +361,7 @@ impl Entry {
         if applies {
             self.drifts.insert(drift);
             self.repairing.remove(&drift);
+            self.events += 1;
         }
     }
 
@@ -350,16 +395,16 @@ impl Entry {
             ),
         ];
         for (drift, applies) in findings {
-            self.flag(drift, applies);
+            self.flag(drift, applies && !self.drifts.contains(&drift));
         }
     }
 
     fn update(&mut self, settings: &Settings, facts: Facts) {
         let old = std::mem::replace(&mut self.facts, facts);
         if old.oid != self.facts.oid {
-            self.drifts.insert(Drift::Replaced);
+            self.flag(Drift::Replaced, true);
         } else if self.is_gone {
-            self.drifts.insert(Drift::Interrupted);
+            self.flag(Drift::Interrupted, true);
         } else {
             self.compare(old);
         }

@@ -8,7 +8,7 @@
 //! | | | the copy has just ended, new tables were just found, or `initial_only` is done |
 
 use jiff::Timestamp;
-use mainstem_plugin::{Batch, Context, Error, Pending, Source, SourceOffset};
+use mainstem_plugin::{Batch, Context, Error, Pending, Source, SourceOffset, TopicDrift};
 use serde_json::{Map, Value as Json};
 use tokio::time::Instant;
 
@@ -39,6 +39,7 @@ pub struct Capture {
     warnings: Warnings,
     /// The ledger's warnings. `None` before the first batch.
     drifts: Option<Vec<String>>,
+    drifted: Vec<TopicDrift>,
     last_heartbeat: Instant,
     is_slot_dropped: bool,
 }
@@ -68,6 +69,7 @@ impl Capture {
         let login = settings.login(&context.files)?;
         Ok(Self {
             incremental: Incremental::new(&settings, offsets)?,
+            drifted: ledger.drifts(&settings),
             reader: Reader::open(login, &settings, stored.clone(), ledger).await?,
             settings,
             reported: stored,
@@ -172,6 +174,7 @@ impl Capture {
             let drifts = reader.ledger.warnings(settings);
             log_new(&drifts, self.drifts.as_deref().unwrap_or_default());
             self.drifts = Some(drifts);
+            self.drifted = reader.ledger.drifts(settings);
         }
         offsets.extend(pieces);
         offsets
@@ -205,6 +208,16 @@ impl Source for Capture {
             }
             Ok(())
         })
+    }
+
+    fn drifts(&self) -> &[TopicDrift] {
+        &self.drifted
+    }
+
+    fn end_drifts(&mut self, topics: &[String]) {
+        for topic in topics {
+            self.reader.ledger.end_drifts(&self.settings, topic);
+        }
     }
 
     fn warning(&self) -> Option<String> {

@@ -2,6 +2,7 @@
 
 mod entry;
 mod index;
+pub mod notes;
 mod topic;
 
 pub use entry::{Entry, Version};

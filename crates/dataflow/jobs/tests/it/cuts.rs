@@ -106,6 +106,7 @@ impl Bank<'_> {
         for topic in self.client.find_all(&TOPICS).await.unwrap().into_values() {
             let entry = self.entries.entry(topic.name).or_insert(Entry {
                 is_final: false,
+                note: None,
                 run: self.writer.run(),
                 topic_id: topic.id,
                 is_input: false,

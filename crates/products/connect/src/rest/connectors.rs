@@ -14,6 +14,7 @@ use serde_json::{Map, Value, json};
 
 use super::body::Given;
 use super::{Call, Reply, existing, find, find_or, kind, offsets, plan, status};
+use crate::captures::Capture;
 use crate::error::RequestError;
 use crate::plan::classes;
 use crate::task::alter::Alteration;
@@ -110,6 +111,7 @@ pub(super) async fn create(
     };
     call.service.create_topics().await?.change(decide).await?;
     audit(&call, &update, None);
+    follow(&call, &name, [None, Some(&update.properties)]).await;
     Ok(created(
         (&visitor, &headers),
         &name,
@@ -138,6 +140,7 @@ pub(super) async fn put(
         })
         .await?;
     audit(&call, &update, before.as_ref());
+    follow(&call, &name, [before.as_ref(), Some(&update.properties)]).await;
     let info = get(call, Path(name.clone())).await?;
     Ok(if before.is_none() {
         created((&visitor, &headers), &name, info)
@@ -162,6 +165,7 @@ pub(super) async fn patch(call: Call, Path(name): Path<String>, Json(given): Jso
         Some(&before.properties),
         after.as_ref(),
     );
+    follow(&call, &name, [Some(&before.properties), after.as_ref()]).await;
     get(call, Path(name)).await
 }
 
@@ -184,6 +188,7 @@ pub(super) async fn delete(call: Call, Path(name): Path<String>, query: Query) -
         .change(|configs| existing(configs, &name).map(|found| configs::deletion(&name, found)))
         .await?;
     call.audit_config("connector.delete", &name, Some(&before.properties), None);
+    follow(&call, &name, [Some(&before.properties), None]).await;
     if let Some(cause) = warning {
         let warning = format!("what it holds in the other system isn't released: {cause}");
         tracing::warn!(connector = name, "it is deleted, but {warning}");
@@ -246,6 +251,12 @@ async fn set_target(call: &Call, name: &str, target: Target) -> Reply<()> {
 
 fn checked(call: &Call, name: &str, properties: Properties) -> Reply<Update> {
     Update::check(&call.service, name, properties, Some(&call.rights))
+}
+
+/// Takes a connector's properties before and after a request.
+async fn follow(call: &Call, name: &str, both: [Option<&Properties>; 2]) {
+    let both = both.map(|it| Capture::of(&call.service, name, it?));
+    Capture::follow(both, &call.rights).await;
 }
 
 fn audit(call: &Call, update: &Update, before: Option<&Properties>) {

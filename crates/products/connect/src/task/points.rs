@@ -4,11 +4,13 @@
 
 use std::collections::BTreeSet;
 
-use mainstem_jobs::points::{Entry, PointWriter, Version};
+use mainstem_access::{Operation, Resource, Rights};
+use mainstem_jobs::points::{Entry, PointWriter, Version, notes};
 use mainstem_jobs::{Log, LogError, Offsets};
 use mainstem_protocol::Str;
 use mainstem_stdx::OrderedMap;
 
+use super::drifts::Drifts;
 use super::since;
 use crate::limits::ENDS_AGE;
 
@@ -29,6 +31,7 @@ pub(super) struct SourcePoints {
     epoch: u64,
     is_partial: bool,
     looked_at: i64,
+    pub(super) drifts: Drifts,
 }
 
 impl SourcePoints {
@@ -36,7 +39,7 @@ impl SourcePoints {
     pub(super) async fn start(
         log: &mut impl Log,
         id: Str,
-        is_inside: bool,
+        (is_inside, drifts): (bool, Drifts),
     ) -> Result<Self, LogError> {
         let mut points = Self {
             writer: PointWriter::start(log, id.clone()).await?,
@@ -45,6 +48,7 @@ impl SourcePoints {
             epoch: 0,
             is_partial: is_inside,
             looked_at: log.now(),
+            drifts,
         };
         let index = log.points();
         let earlier = Vec::from_iter(index.borrow().topics_of(&id).map(|it| it.0.clone()));
@@ -114,6 +118,42 @@ impl SourcePoints {
         Ok(())
     }
 
+    /// Publishes the notes, after [`Self::drifts`] has changed.
+    pub(super) async fn note_drifts(
+        &mut self,
+        log: &mut impl Log,
+        rights: &Rights,
+    ) -> Result<(), LogError> {
+        let new = self.drifts.topics().filter(|it| {
+            !self.topics.contains_key(*it) && rights.allows(Operation::Write, Resource::topic(it))
+        });
+        self.look(log, &Vec::from_iter(new.cloned())).await?;
+        self.publish(log).await
+    }
+
+    /// The topics, by their names in the source, that a comparison has found equal since their last drift.
+    pub(super) fn verified(&self, log: &impl Log) -> Vec<String> {
+        (self.drifts).verified(&log.points().borrow(), self.writer.run())
+    }
+
+    /// Ends the note that Connect has published with the connector's creation. Call it between two transactions of the source.
+    pub(super) async fn end_snapshot(
+        &self,
+        log: &mut impl Log,
+        pattern: &Str,
+    ) -> Result<(), LogError> {
+        if log
+            .points()
+            .borrow()
+            .note(notes::SNAPSHOTS, pattern)
+            .is_none()
+        {
+            return Ok(());
+        }
+        let ended = [(pattern.clone(), notes::entry(None))];
+        log.publish_point(&notes::SNAPSHOTS.into(), &ended).await
+    }
+
     async fn end_epoch(&mut self, log: &mut impl Log) -> Result<(), LogError> {
         (self.epoch, self.is_partial) = (self.epoch + 1, false);
         for topic in self.topics.values_mut() {
@@ -164,6 +204,7 @@ impl SourcePoints {
                 is_input: false,
                 is_partial: self.is_partial,
                 is_final: false,
+                note: self.drifts.note(name, self.writer.run()),
                 version: topic.version.clone(),
             };
             (name.clone(), entry)

@@ -7,12 +7,13 @@ use std::sync::Arc;
 
 use mainstem_access::{Grant, Operation, Resource, Rights};
 use mainstem_client::Cluster;
-use mainstem_jobs::reconcile::{self, Ends, Excused, Outcome, Request};
+use mainstem_jobs::reconcile::{self, Ends, Excused, Outcome, Request, Verdict};
 use mainstem_jobs::redrive::{Owner, Progress};
 use mainstem_plugin::{BadRecord, Context, Direction, Error, FarEnd};
 use mainstem_protocol::Str;
 
 use super::stages::{Failure, Stages};
+use crate::captures::Capture;
 use crate::error::{RequestError, lines};
 use crate::ownership::rights_of;
 use crate::plan::{Plan, check, classes};
@@ -54,7 +55,19 @@ impl Comparison {
             Ok(plan) => plan,
             Err(problems) => return Outcome::unknown(lines(&problems)),
         };
+        let capture = Capture::of(&self.service, &self.name, &self.definition.properties);
+        let drifts = match &capture {
+            Some(capture) if request.undo.is_none() => capture.drifts().await,
+            _ => Vec::new(),
+        };
         let outcome = self.compare(&plan, caller.unwrap_or(&owner), request).await;
+        if let Some(capture) = &capture
+            && outcome
+                .as_ref()
+                .is_ok_and(|it| it.verdict == Verdict::Equal)
+        {
+            capture.verify(drifts).await;
+        }
         outcome
             .unwrap_or_else(Outcome::unknown)
             .hiding(&|text| plan.secrets.hide(text))

@@ -9,13 +9,16 @@ use mainstem_convert::json::{DecimalFormat, write_plain};
 use mainstem_jobs::Log;
 use mainstem_jobs::limits::{COMMIT_PAUSE, STEP_TIME};
 use mainstem_plugin::{Datum, Record, Source};
+use mainstem_protocol::Str;
 
 use super::calling::{origin_in_source, transform_all};
 use super::calls::Calls;
+use super::drifts::Drifts;
 use super::outbox::Outbox;
 use super::points::SourcePoints;
 use super::stages::{Failure, Stages, Transformed};
 use super::{Task, TaskError, lock, since};
+use crate::captures;
 use crate::limits::{STEP_BYTES, TRANSACTION_WAIT};
 use crate::topics::Entry;
 use crate::topics::offsets::Offsets;
@@ -39,6 +42,10 @@ struct Running<'a> {
     outbox: Outbox,
     /// `None` if the source has no transactions.
     points: Option<SourcePoints>,
+    /// See [`captures::pattern`].
+    pattern: Option<Str>,
+    /// The topics whose drifts the source was last asked to end. It keeps those with a cause that lasts.
+    verified: Vec<String>,
 }
 
 pub(super) async fn run(
@@ -50,11 +57,21 @@ pub(super) async fn run(
     let mut stages = Stages::new(&task.plan)?;
     let id = task.names.transactional_id(&task.id);
     let points = match source.has_transactions() {
-        true => Some(SourcePoints::start(log, id, source.is_in_transaction()).await?),
+        true => {
+            let mut drifts = Drifts::new(&task.id.connector);
+            drifts.update(source.drifts(), &mut |it| {
+                stages.route(it.into())[..].into()
+            });
+            Some(SourcePoints::start(log, id, (source.is_in_transaction(), drifts)).await?)
+        }
         false => None,
     };
     let mut running = Running {
+        pattern: points
+            .as_ref()
+            .and_then(|_| captures::pattern(&task.plan.config)),
         points,
+        verified: Vec::new(),
         task,
         source,
         offsets,
@@ -188,8 +205,42 @@ impl Running<'_> {
         let written = step.written.saturating_sub(self.outbox.take_refused());
         task.status.note_committed(written, began, log.now());
         self.source.committed().await?;
-        lock(&task.notes).warning = self.source.warning().map(|warning| task.describe(&warning));
+        let repair = self.tell_readers(log).await?;
+        let warning = self.source.warning().map(|it| it + &repair);
+        lock(&task.notes).warning = warning.map(|warning| task.describe(&warning));
         Ok(())
+    }
+
+    /// Publishes the source's notes. Returns the line that its warning ends with.
+    async fn tell_readers(&mut self, log: &mut impl Log) -> Result<String, TaskError> {
+        let Some(points) = &mut self.points else {
+            return Ok(String::new());
+        };
+        let (stages, source) = (&mut self.stages, &mut self.source);
+        if (points.drifts).update(source.drifts(), &mut |it| {
+            stages.route(it.into())[..].into()
+        }) {
+            points.note_drifts(log, &self.task.rights).await?;
+        }
+        if let Some(pattern) = self
+            .pattern
+            .as_ref()
+            .filter(|_| !source.is_in_transaction())
+        {
+            points.end_snapshot(log, pattern).await?;
+        }
+        let verified = points.verified(log);
+        if verified != self.verified && !verified.is_empty() {
+            source.end_drifts(&verified);
+        }
+        self.verified = verified;
+        if source.drifts().is_empty() {
+            return Ok(String::new());
+        }
+        Ok(format!(
+            "\n{} corrects the rows of tables with a key, and ends the warning once they are equal",
+            points.drifts.repair
+        ))
     }
 }
 

@@ -173,8 +173,11 @@ impl Planner<'_> {
         // A contract needs its schema, and a source may take its columns from it.
         self.put_schemas();
         self.put_topics();
+        // A view waits for the first snapshot of a capture source that exists already.
+        self.put_connectors(true);
         self.put_definitions();
-        self.put_services();
+        self.put_connectors(false);
+        self.put_alerts();
         let is_recorded = self.applied.previous.is_none() && self.applied.manifest == *self.wanted;
         if self.goal == Goal::Apply && self.plan.is_empty() && !is_recorded {
             self.step(

@@ -56,6 +56,11 @@ impl Subject {
         view.edition = definition.edition;
         view.surroundings.has_raw_keys = !definition.is_since_release_5;
         for input in &definition.reads {
+            let tables = catalog
+                .origin_rows(input)
+                .into_iter()
+                .filter(|it| it.is_table());
+            (view.surroundings.origins).extend(tables.map(|it| it.topic.clone()));
             if let Some(topic) = catalog.topic_of(input) {
                 view.surroundings
                     .upstream

@@ -2,6 +2,7 @@
 
 mod engine;
 mod insert;
+mod snapshots;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -72,6 +73,8 @@ pub(crate) struct View {
 pub(crate) struct Surroundings {
     /// See [`ViewBody::wait_for`].
     pub(crate) upstream: BTreeMap<String, Vec<Relay>>,
+    /// The topics of the tables that its rows come from, also through other jobs.
+    pub(crate) origins: Vec<String>,
     /// Its inputs whose columns nobody has declared.
     pub(crate) guessed: BTreeSet<String>,
     /// The opposite of the definition's `is_since_release_5`.
@@ -320,6 +323,7 @@ impl View {
         let (mut first, _) = planned.map_err(|error| JobError::Body(Box::new(error)))?;
         let Surroundings {
             upstream,
+            origins,
             guessed,
             has_raw_keys,
             beside,
@@ -336,6 +340,9 @@ impl View {
             status.warn(doubt);
         }
         let job = self.job(&first);
+        if !snapshots::await_first(&host, (&job, origins), &status).await {
+            return Ok(());
+        }
         let registry = registry.with_rights(&owner);
         let body = || {
             let planned = self.plan(); // depends on nothing but the query

@@ -81,6 +81,12 @@ impl Session {
         let mut warnings = self.begin_reading(&catalog, &[&lookup.table]).await?;
         let snapshot = self.snapshot(&catalog, &[&lookup.table]).await?;
         warnings.extend(snapshot.as_ref().and_then(|it| it.warning.clone()));
+        if let Some(snapshot) = &snapshot {
+            warnings.extend(
+                self.source_warnings((&catalog, &[&lookup.table]), snapshot)
+                    .await?,
+            );
+        }
         warnings.extend(text_numbers::warnings(&catalog, &[&lookup.table], None));
         let Some(cut) = snapshot.and_then(|it| it.cut(&schema.topic).cloned()) else {
             return Ok(None);

@@ -91,6 +91,7 @@ impl Session {
         let has_snapshot =
             snapshot.warning.is_none() && ids.keys().all(|it| snapshot.has_point(it));
         warnings.extend(snapshot.warning.take());
+        warnings.extend(self.source_warnings((&catalog, &read), &snapshot).await?);
         warnings.extend(text_numbers::warnings(&catalog, &read, Some(&query)));
         warnings.extend(cautions(&query));
         // However the query spells a name, the planner finds only what the user may read.

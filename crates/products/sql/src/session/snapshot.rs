@@ -2,14 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use mainstem_access::Operation;
 use mainstem_client::when;
 use mainstem_exec::snapshot::{Role, Snapshot};
 use mainstem_protocol::Str;
+use mainstem_rows::schema::TopicSchema;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::Kind;
 
 use super::Session;
 use crate::catalog::definitions::{Catalog, Definition};
+use crate::catalog::permission::allows_topic;
 use crate::jobs::report::JobState;
 use crate::limits::QUIET_SWITCH;
 
@@ -43,6 +46,49 @@ impl Session {
         let is_brief = nexts
             .any(|it| u128::from(when::now_ms().abs_diff(it.since_ms)) <= QUIET_SWITCH.as_millis());
         Ok((!is_brief).then_some(snapshot))
+    }
+
+    /// What capture sources say about the topics from which these names are computed.
+    pub(super) async fn source_warnings(
+        &mut self,
+        (catalog, names): (&Catalog, &[&str]),
+        snapshot: &Snapshot,
+    ) -> Result<Vec<String>, SqlError> {
+        let Some(points) = snapshot
+            .points
+            .as_ref()
+            .filter(|it| it.borrow().has_notes())
+        else {
+            return Ok(Vec::new());
+        };
+        // The user's catalog may show a view as a table.
+        let all = self.connected().await?.definitions.catalog().await?;
+        let mut origins = Vec::new();
+        for rows in names
+            .iter()
+            .filter_map(|it| catalog.get(it)?.schema.as_ref())
+        {
+            origins.push(rows);
+            origins.extend(
+                all.over(&rows.topic)
+                    .flat_map(|(name, _)| all.origin_rows(name)),
+            );
+        }
+        let (points, mut warnings) = (points.borrow(), Vec::new());
+        for rows @ TopicSchema { topic, .. } in origins {
+            // A stream of events may have the connector's prefix by chance.
+            let loading = points.first_snapshot(topic).filter(|_| rows.is_table()).map(|connector| {
+                format!("topic {topic} may lack rows, because connector {connector} hasn't completed its first snapshot")
+            });
+            let warning = loading.or_else(|| points.drift(topic)).map(|it| {
+                match allows_topic(&self.rights, Operation::Read, topic) {
+                    true => it,
+                    false => "the rows may be wrong, because a captured table that they come from may differ from its database".to_owned(),
+                }
+            });
+            warnings.extend(warning.filter(|it| !warnings.contains(it)));
+        }
+        Ok(warnings)
     }
 
     /// The views before these topics that a query shouldn't wait for.

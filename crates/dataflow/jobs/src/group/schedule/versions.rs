@@ -87,6 +87,7 @@ impl Schedule {
                 is_input: false,
                 is_partial: node.is_partial,
                 is_final: node.has_ended(),
+                note: None,
                 version: node.version.clone().map(|version| Version {
                     until: node.done.filter(|done| *done < self.epoch),
                     ..version
@@ -109,6 +110,7 @@ impl Schedule {
                     is_input: true,
                     is_partial: false,
                     is_final: false,
+                    note: None,
                     version: Some(version),
                 };
                 entries.insert(name.clone(), entry);

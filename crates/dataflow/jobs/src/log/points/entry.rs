@@ -5,7 +5,7 @@
 //! ```
 //!
 //! It has the version of the format, the writer's run, the topic id and the flags. Then come the first epoch, the last one or `-`, and the end
-//! of each partition, unless the run has no version of the topic.
+//! of each partition, unless the run has no version of the topic. A note follows on further lines.
 
 use std::fmt::Write;
 
@@ -45,6 +45,8 @@ pub struct Entry {
     /// True if the view has completed the last epoch that it computes in this run.
     pub is_final: bool,
     pub version: Option<Version>,
+    /// What the writer tells the topic's readers. See [`notes`](super::notes).
+    pub note: Option<Str>,
 }
 
 impl Version {
@@ -79,12 +81,16 @@ impl Entry {
                 let _ = write!(text, " {end}");
             }
         }
+        if let Some(note) = &self.note {
+            let _ = write!(text, "\n{note}");
+        }
         text
     }
 
     /// `None` if the text has another format.
     pub(super) fn decode(text: &[u8]) -> Option<Self> {
-        let mut words = str::from_utf8(text).ok()?.split(' ');
+        let mut lines = str::from_utf8(text).ok()?.splitn(2, '\n');
+        let mut words = lines.next()?.split(' ');
         words.next().filter(|it| *it == FORMAT)?;
         let (run, topic_id) = (words.next()?.parse().ok()?, Str::from(words.next()?));
         let flags = words.next()?;
@@ -107,6 +113,7 @@ impl Entry {
             is_partial: flags.contains(PARTIAL),
             is_final: flags.contains(FINAL),
             version,
+            note: lines.next().map(Str::from),
         })
     }
 }
@@ -117,7 +124,12 @@ mod tests {
 
     #[test]
     fn the_format_does_not_change() {
-        for text in ["1 7 id - 41 - 1200 0", "1 7 id ipxf 3 4 9", "1 7 id p"] {
+        for text in [
+            "1 7 id - 41 - 1200 0",
+            "1 7 id ipxf 3 4 9",
+            "1 7 id p",
+            "1 7 id -\na\nb",
+        ] {
             assert_eq!(Entry::decode(text.as_bytes()).unwrap().encode(), text);
         }
         let version = Entry::decode(b"1 7 id x 3 4 9").unwrap().version.unwrap();

@@ -65,6 +65,8 @@ pub struct PointIndex {
     /// By topic and writer.
     tracks: OrderedMap<Str, OrderedMap<Str, Track>>,
     serial: u64,
+    /// The entries with a note.
+    notes: usize,
     /// Grows when a writer names a new topic or partition. A reader may then lack a part of a transaction until it looks at its inputs.
     pub announcements: u64,
     /// The offset up to which the topic of points has been read. `None` before that is of use.
@@ -98,7 +100,14 @@ impl PointIndex {
         if let Some(version) = &entry.version {
             track.add(entry.run, version.clone());
         }
+        self.notes += usize::from(entry.note.is_some());
+        self.notes -= usize::from(track.serial > 0 && track.entry.note.is_some());
         (track.entry, track.published_at, track.serial) = (entry, published_at, self.serial);
+    }
+
+    /// False if no reader needs to look for [notes](super::notes).
+    pub fn has_notes(&self) -> bool {
+        self.notes > 0
     }
 
     /// Drops all older versions. Compaction may have removed the entries that end them.
@@ -121,6 +130,14 @@ impl PointIndex {
         let tracks = self.tracks.get(&topic.name)?.iter();
         let written = tracks.filter(|(_, it)| !it.entry.is_input && it.entry.topic_id == topic.id);
         written.max_by_key(|(_, track)| track.serial)
+    }
+
+    /// The entries of all writers for a name, whichever topic had it then.
+    pub(super) fn tracks_of<'a>(
+        &'a self,
+        name: &str,
+    ) -> impl Iterator<Item = (&'a Str, &'a Track)> + use<'a> {
+        self.tracks.get(name).into_iter().flatten()
     }
 
     /// The topics of a writer, in any of its runs.

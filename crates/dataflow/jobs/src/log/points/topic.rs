@@ -77,11 +77,8 @@ impl Points {
         self.unless_denied(self.read_to_end(true).await)
     }
 
-    pub(crate) async fn publish(
-        &self,
-        writer: &str,
-        entries: &[(Str, Entry)],
-    ) -> Result<(), ClientError> {
+    /// Publishes these entries, whether or not they have changed.
+    pub async fn publish(&self, writer: &str, entries: &[(Str, Entry)]) -> Result<(), ClientError> {
         if self.0.index.borrow().is_denied {
             return Ok(());
         }

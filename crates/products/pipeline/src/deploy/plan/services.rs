@@ -31,8 +31,12 @@ impl Planner<'_> {
         }
     }
 
-    pub(super) fn put_services(&mut self) {
+    /// Adds the steps for the capture sources, or those for all other connectors.
+    pub(super) fn put_connectors(&mut self, captures: bool) {
         for (name, new) in &self.wanted.connectors {
+            if new.contains_key("database.hostname") != captures {
+                continue;
+            }
             let changed = self
                 .cluster
                 .connectors
@@ -48,6 +52,9 @@ impl Planner<'_> {
                 Operation::PutConnector(new.clone()),
             );
         }
+    }
+
+    pub(super) fn put_alerts(&mut self) {
         for (name, new) in &self.wanted.alerts {
             let changed = self
                 .cluster

@@ -118,6 +118,15 @@ impl Catalog {
         found
     }
 
+    /// The rows of [`Self::origins`].
+    pub(crate) fn origin_rows(&self, name: &str) -> Vec<&TopicSchema> {
+        let origins = self.origins([name.to_owned()]);
+        let rows = origins
+            .iter()
+            .filter_map(|it| self.get(it)?.schema.as_ref());
+        rows.collect()
+    }
+
     /// The jobs that compute a topic, with each of their inputs. Those come first that write what others read.
     pub(crate) fn upstream(&self, topic: &str) -> Vec<Relay> {
         let (mut names, mut left) = (BTreeSet::new(), vec![topic]);

@@ -50,6 +50,8 @@ pub(super) struct Run {
     /// Set by the job's thread.
     setback: Arc<OnceLock<(Setback, Instant)>>,
     is_failure_logged: bool,
+    /// The topics that its rows come from, also through other jobs.
+    origins: Vec<String>,
 }
 
 /// Why a job has ended, although its definition may still be right for this worker. If so, the worker starts it again.
@@ -129,6 +131,7 @@ impl Context {
             objection: owner.as_ref().err().cloned(),
             setback: Arc::default(),
             is_failure_logged: false,
+            origins: Vec::from_iter(catalog.origin_rows(job.0).iter().map(|it| it.topic.clone())),
         };
         let home = homes::check(&self.site, definition);
         let hold = definition.hold().filter(|_| !definition.is_leaving_flink());
@@ -207,8 +210,20 @@ impl Context {
     pub(super) fn reports(&self, slots: &Slots<String, Run>) -> BTreeMap<String, Report> {
         let worker = (self.options.id.clone(), self.options.name.clone());
         let jobs = slots.current().filter(|(_, slot)| !slot.task.is_taken());
-        jobs.map(|(name, slot)| (name.clone(), report(&worker, slot)))
-            .collect()
+        let points = self.host.points().index();
+        let points = points.borrow();
+        let with_drift = |(name, slot): (&String, &Slot<Run>)| {
+            let mut report = report(&worker, slot);
+            let mut origins = slot.task.origins.iter().take_while(|_| points.has_notes());
+            if let Some(drift) = origins.find_map(|it| points.drift(it))
+                && report.state != JobState::Failed
+            {
+                let others = report.problem.map(|it| it + "; ");
+                report.problem = Some(others.unwrap_or_default() + &drift);
+            }
+            (name.clone(), report)
+        };
+        jobs.map(with_drift).collect()
     }
 }
 

@@ -1,0 +1,107 @@
+//! The notes about a source's topics that differ from their tables. Pure. See [`mainstem_jobs::points::notes`].
+
+use mainstem_jobs::points::{PointIndex, notes};
+use mainstem_plugin::TopicDrift;
+use mainstem_protocol::Str;
+
+struct Noted {
+    drift: TopicDrift,
+    /// After the transforms.
+    topic: Str,
+    /// With the writer's run, it tells this drift from every earlier one.
+    serial: u64,
+}
+
+pub(super) struct Drifts {
+    /// The command that repairs the topics.
+    pub(super) repair: String,
+    noted: Vec<Noted>,
+    serial: u64,
+}
+
+impl Drifts {
+    pub(super) fn new(connector: &str) -> Self {
+        Self {
+            repair: format!("mainstem reconcile {connector} --repair"),
+            noted: Vec::new(),
+            serial: 0,
+        }
+    }
+
+    /// Takes what the source reports now. Returns true if that has changed.
+    pub(super) fn update(
+        &mut self,
+        now: &[TopicDrift],
+        route: &mut dyn FnMut(&str) -> Str,
+    ) -> bool {
+        if self.noted.iter().map(|it| &it.drift).eq(now) {
+            return false;
+        }
+        self.serial += 1;
+        let before = std::mem::take(&mut self.noted);
+        for drift in now {
+            let known = before.iter().find(|it| it.drift == *drift);
+            self.noted.push(Noted {
+                drift: drift.clone(),
+                topic: route(&drift.topic),
+                serial: known.map_or(self.serial, |it| it.serial),
+            });
+        }
+        true
+    }
+
+    pub(super) fn topics(&self) -> impl Iterator<Item = &Str> {
+        self.noted.iter().map(|it| &it.topic)
+    }
+
+    pub(super) fn note(&self, topic: &Str, run: i64) -> Option<Str> {
+        Some(self.text(self.noted.iter().find(|it| it.topic == *topic)?, run))
+    }
+
+    pub(super) fn verified(&self, points: &PointIndex, run: i64) -> Vec<String> {
+        let is_verified = |it: &&Noted| {
+            let verified = points.note(notes::VERIFIER, &it.topic);
+            verified.is_some_and(|note| *note == self.text(it, run))
+        };
+        let verified = self.noted.iter().filter(is_verified);
+        verified.map(|it| it.drift.topic.clone()).collect()
+    }
+
+    fn text(&self, Noted { drift, serial, .. }: &Noted, run: i64) -> Str {
+        format!(
+            "{run}.{serial} {}; to repair it: {}",
+            drift.cause, self.repair
+        )
+        .into()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_note_changes_with_each_drift_of_its_own_topic() {
+        let (mut drifts, mut notes) = (Drifts::new("c"), Vec::new());
+        // The versions of the topics `a` and `b`, and whether `a` keeps its note.
+        for (versions, is_kept) in [
+            (&[1][..], false),
+            (&[1, 1], true),
+            (&[2, 1], false),
+            (&[], false),
+            (&[2], false),
+        ] {
+            let drift = |(topic, version): (&str, &u64)| TopicDrift {
+                topic: topic.to_owned(),
+                cause: "it was truncated".to_owned(),
+                version: *version,
+            };
+            let now = Vec::from_iter(["a", "b"].into_iter().zip(versions).map(drift));
+            assert!(drifts.update(&now, &mut |topic| topic.to_uppercase().into()));
+            assert!(!drifts.update(&now, &mut |topic| topic.into()));
+            let note = drifts.note(&"A".into(), 7);
+            assert_eq!(notes.contains(&note), is_kept, "{versions:?}");
+            notes.push(note);
+        }
+    }
+}

@@ -1,0 +1,38 @@
+//! Holds back a view that looks rows up, until its captured tables are complete. A lookup that finds nothing is never repeated.
+
+use mainstem_jobs::limits::LOOK;
+use mainstem_jobs::{Host, Job, Log, Status};
+
+/// Returns false if the job is stopped first. `origins` are the topics of the tables that its rows come from.
+pub(super) async fn await_first(
+    host: &Host,
+    (job, origins): (&Job, &[String]),
+    status: &Status,
+) -> bool {
+    if job.tables.is_empty() || job.streams.is_empty() {
+        return true;
+    }
+    let waiting = async {
+        let mut log = host.log(Clone::clone);
+        while let Err(error) = log.sync_points().await {
+            status.interrupt(format!("{error}; retrying"));
+            tokio::time::sleep(LOOK).await;
+        }
+        let mut points = log.points();
+        loop {
+            let cause = origins.iter().find_map(|topic| {
+                let connector = points.borrow().first_snapshot(topic)?.clone();
+                Some(format!("waiting for connector {connector} to complete the first snapshot of topic {topic}"))
+            });
+            match cause {
+                Some(cause) => status.interrupt(cause),
+                None => return status.recover(),
+            }
+            // The reader of points may have ended, and only this starts it again.
+            if tokio::time::timeout(LOOK, points.changed()).await.is_err() {
+                let _ = log.sync_points().await;
+            }
+        }
+    };
+    status.unless_stopped(Box::pin(waiting)).await.is_some()
+}

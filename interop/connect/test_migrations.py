@@ -1,0 +1,156 @@
+"""Schema changes under live views and a sink. After each, a view equals the database's own query, or each query of it says why not."""
+
+import json
+import os
+import subprocess
+from decimal import Decimal
+
+import capture
+import pytest
+from apache import JSON
+from harness import DIR, MAINSTEM, wait
+
+LONG_TEXT = "(SELECT string_agg(md5(i::text), '') FROM generate_series(1, 200) i)"
+DRIFT = "may differ from its table in the database"
+TOTALS = "SELECT count(*) AS c, sum(n) AS n, sum(price) AS price FROM {}"
+
+# The statements, and a part of the warning. Without one, the view must follow by itself.
+POSTGRES = [
+    (f"UPDATE a SET body = {LONG_TEXT} WHERE id = 1; UPDATE a SET n = 7 WHERE id = 1", None),
+    ("ALTER TABLE a ADD COLUMN note text; INSERT INTO a (id, n, price, note) VALUES (3, 3, 3, 'x')", None),
+    ("ALTER TABLE a ALTER price TYPE numeric(12,2); INSERT INTO a (id, n, price) VALUES (4, 4, 25000)", None),
+    ("TRUNCATE a; INSERT INTO a (id, n, price) VALUES (5, 5, 5)", "truncated"),
+    ("TRUNCATE a; INSERT INTO a (id, n, price) VALUES (6, 6, 6)", "truncated"),
+    ("ALTER TABLE a ALTER n TYPE bigint USING n * 2; INSERT INTO a (id, n, price) VALUES (7, 5000000000, 7)", "converted"),
+]
+MARIADB = [
+    ("ALTER TABLE a MODIFY price DECIMAL(12,2); INSERT INTO a (id, n, price) VALUES (4, 4, 25000)", None),
+    ("TRUNCATE a; INSERT INTO a (id, n, price) VALUES (5, 5, 5)", "truncated"),
+    ("TRUNCATE a; INSERT INTO a (id, n, price) VALUES (6, 6, 6)", "truncated"),
+]
+
+
+def query(node, text, *options):
+    """The rows and the warnings."""
+    env = {**os.environ, "MAINSTEM_BOOTSTRAP": node.bootstrap}
+    done = subprocess.run([MAINSTEM, "sql", "--json", *options, "-e", text], env=env, capture_output=True, text=True, check=False)
+    rows = [json.loads(line, parse_float=Decimal) for line in done.stdout.splitlines()]
+    return [tuple(row.values()) for row in rows], done.stderr
+
+
+def numbers(rows):
+    return [tuple(None if value is None else Decimal(value) for value in row) for row in rows]
+
+
+@pytest.mark.parametrize("kind", ["postgres", "mariadb"])
+def test_a_view_is_right_or_warns(request, node, eventually, kind):
+    server = request.getfixturevalue(kind)
+    if kind == "postgres":
+        source, topic, migrations = capture.source(server, "cdc", {}), "cdc.public.a", POSTGRES
+    else:
+        source, topic, migrations = server.source("cdc", {"key.converter": JSON, "value.converter": JSON}), f"cdc.{server.DATABASE}.a", MARIADB
+
+    def migrate(statements):
+        for statement in statements.split("; "):
+            server.sql(statement)
+
+    def warnings(name):
+        return query(node, f"SELECT * FROM {name}")[1]
+
+    def compare(when):
+        def read():
+            rows, warned = query(node, "SELECT * FROM report")
+            return numbers(rows), warned
+
+        eventually(f"the view after {when}", read, (numbers(server.sql(TOTALS.format("a"))), ""), seconds=90)
+
+    migrate("CREATE TABLE a (id int PRIMARY KEY, n int, price numeric(5,2), body text); INSERT INTO a VALUES (1, 10, 10.5, 'x'), (2, 20, 20, 'y')")
+    node.put("cdc", source)
+    wait("the snapshot", lambda: topic in node.run("topic", "list") and len(node.read(topic)) == 2)
+    totals = TOTALS.format(f'"{topic}"')
+    node.sql(f"CREATE MATERIALIZED VIEW totals AS {totals}; CREATE MATERIALIZED VIEW report AS SELECT * FROM totals")
+    node.sql(f"CREATE TABLE ids (id INT PRIMARY KEY) WITH (topic = '{topic}', format = 'debezium')")
+    node.sql(f"CREATE SINK copy FROM ids WITH (connector = '{kind}', url = '{server.url()}')")
+    compare("the snapshot")
+
+    for statements, cause in migrations:
+        migrate(statements)
+        if cause:
+            wait("the warning", lambda cause=cause: cause in warnings("report"))
+            assert "mainstem reconcile cdc --repair" in warnings("ids")
+            eventually("the warnings of all jobs", lambda: node.run("sql", "--json", "-e", "SHOW JOBS").count(DRIFT), 3)
+            node.run("reconcile", "cdc", "--repair", "--yes")
+        compare(statements)
+    eventually("the end of all warnings", lambda: DRIFT in node.run("sql", "--json", "-e", "SHOW JOBS") or "may differ" in str(node.tasks("cdc")), False)
+
+    # A repair makes the topic right, but the view still names the old column. Both warnings outlast a crash.
+    migrate("ALTER TABLE a RENAME COLUMN price TO cost; UPDATE a SET cost = 11")
+    wait("both warnings", lambda: all(part in warnings("report") for part in (DRIFT, 'lacks "price"')))
+    node.restart()
+    assert DRIFT in warnings("report")
+    migrate("CREATE TABLE b (id int PRIMARY KEY); INSERT INTO b VALUES (1)")
+    wait("the connector", lambda: topic.removesuffix("a") + "b" in node.run("topic", "list"))
+    node.run("reconcile", "cdc", "--repair", "--yes")
+    wait("the repair", lambda: DRIFT not in warnings("report"), seconds=30)
+    assert 'lacks "price"' in warnings("report")
+
+
+def test_a_decimal_that_is_text_warns_where_order_matters(postgres, node):
+    postgres.sql("CREATE TABLE a (id int PRIMARY KEY, price numeric); INSERT INTO a VALUES (1, 9.5), (2, 100), (3, 25)")
+    node.put("cdc", capture.source(postgres, "cdc", {}))
+    wait("the snapshot", lambda: capture.is_streaming(postgres, "cdc"))
+    views = {
+        "renamed": 'SELECT id, price AS p FROM "cdc.public.a"',
+        "dear": "SELECT id FROM renamed WHERE p > '20'",
+        "typed": 'SELECT id, CAST(price AS NUMERIC) AS price FROM "cdc.public.a"',
+    }
+    node.sql("; ".join(f"CREATE MATERIALIZED VIEW {name} AS {text}" for name, text in views.items()))
+    for text, warns in [
+        ("SELECT max(price) FROM TOPIC", True),
+        ("SELECT price FROM TOPIC ORDER BY 1 DESC LIMIT 1", True),
+        ("SELECT rank() OVER (ORDER BY a.price) FROM TOPIC a", True),
+        ("SELECT min(p) FROM renamed", True),
+        ("SELECT * FROM dear", True),
+        ("SELECT * FROM TOPIC ORDER BY id", False),
+        ("SELECT max(price::NUMERIC) FROM TOPIC", False),
+        ("SELECT max(price) FROM typed", False),
+    ]:
+        rows, warnings = query(node, text.replace("TOPIC", '"cdc.public.a"'), "--wait")
+        assert rows, warnings
+        assert ('compares column "price"' in warnings) == warns, text
+
+
+def test_a_lookup_waits_for_the_first_snapshot(postgres, node, eventually):
+    """The connector can't log in until the test lets it, so the view would otherwise find an empty table."""
+    products = 3000
+    postgres.sql(f"CREATE TABLE products (id int PRIMARY KEY, name text); INSERT INTO products SELECT i, 'p' || i FROM generate_series(1, {products}) i")
+    node.run("topic", "create", "sales")
+    node.produce("sales", [(None, json.dumps({"product": product})) for product in range(1, products + 1, 30)])
+    folder = DIR / "first-snapshot"
+    folder.mkdir()
+    source = capture.source(postgres, "cdc", {"database.user": "late", "database.password": f"${{file:{DIR / 'password'}}}"})
+    (DIR / "password").write_text(postgres.PASSWORD)
+    pipeline = {"name": "shop", "topics": {"sales": {"external": True}, "cdc.public.products": {}}, "sources": {"cdc": source}}
+    (folder / "pipeline.yaml").write_text(json.dumps(pipeline))
+    (folder / "shop.sql").write_text(
+        """CREATE SOURCE sales (product INT);
+        CREATE TABLE products (id INT PRIMARY KEY, name TEXT) WITH (topic = 'cdc.public.products', format = 'debezium');
+        CREATE MATERIALIZED VIEW named AS SELECT s.product, p.name FROM sales s LEFT JOIN products p ON p.id = s.product;
+        CREATE MATERIALIZED VIEW counted AS SELECT count(*) AS n FROM products;"""
+    )
+    node.run("pipeline", "apply", folder)
+    wait("the view's status", lambda: "waiting for connector cdc" in node.run("sql", "--json", "-e", "SHOW JOBS"), seconds=30)
+    assert "hasn't completed its first snapshot" in query(node, "SELECT * FROM counted")[1]
+
+    postgres.sql(f"CREATE USER late SUPERUSER PASSWORD '{postgres.PASSWORD}'")
+    node.call("POST", "/connectors/cdc/restart?includeTasks=true")
+    eventually("each sale", lambda: query(node, "SELECT count(*), count(name) FROM named"), ([(100, 100)], ""))
+
+
+def test_deleting_a_connector_ends_its_notes(postgres, node):
+    node.run("topic", "create", "cdc.public.a")
+    node.sql("CREATE TABLE a (id INT PRIMARY KEY) WITH (topic = 'cdc.public.a', format = 'debezium')")
+    node.put("cdc", capture.source(postgres, "cdc", {"database.user": "nobody"}))
+    assert "first snapshot" in query(node, "SELECT * FROM a")[1]
+    node.delete("cdc")
+    assert "first snapshot" not in query(node, "SELECT * FROM a")[1]
