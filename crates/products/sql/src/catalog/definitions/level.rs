@@ -25,8 +25,12 @@ const TEAM_LOOK: Duration = Duration::from_millis(100);
 pub(super) enum Obstacle {
     #[error("a node was last started with a release before 0.5: {0}")]
     OldNode(ClientError),
-    #[error("these workers have a release before 0.5: {}", .0.join(", "))]
-    OldWorkers(Vec<String>),
+    #[error("these workers have a release before 0.5: {}", names.join(", "))]
+    OldWorkers {
+        names: Vec<String>,
+        /// During a rebalance, the team may still name workers that have left.
+        is_rebalancing: bool,
+    },
     #[error("workers are joining or leaving, so their releases are unknown")]
     ChangingTeam,
     #[error(transparent)]
@@ -40,7 +44,7 @@ impl From<Obstacle> for SqlError {
             Obstacle::OldNode(_) => {
                 "restart every node with this release first, also those that are down"
             }
-            Obstacle::OldWorkers(_) => "restart them with this release first, or stop them",
+            Obstacle::OldWorkers { .. } => "restart them with this release first, or stop them",
             Obstacle::ChangingTeam => "run the command again",
         };
         Self::new(obstacle.to_string()).hint(hint)
@@ -60,7 +64,13 @@ pub async fn enable_groups(cluster: &Cluster, dry_run: bool) -> Result<(), SqlEr
         match check(cluster).await {
             Ok(()) if dry_run => return Ok(()),
             Ok(()) => return Definitions::new(cluster.clone()).store_level().await,
-            Err(Obstacle::ChangingTeam) if began.elapsed() < TEAM_WAIT => {}
+            Err(
+                Obstacle::ChangingTeam
+                | Obstacle::OldWorkers {
+                    is_rebalancing: true,
+                    ..
+                },
+            ) if began.elapsed() < TEAM_WAIT => {}
             Err(obstacle) => return Err(obstacle.into()),
         }
         tokio::time::sleep(TEAM_LOOK).await;
@@ -80,6 +90,9 @@ pub(super) async fn suits_first_definition(cluster: &Cluster) -> Result<bool, Sq
 async fn check(cluster: &Cluster) -> Result<(), Obstacle> {
     check_nodes(cluster).await?;
     let group = cluster.describe_group(WORKERS).await?;
+    let is_rebalancing = group
+        .as_ref()
+        .is_some_and(|it| it.state.ends_with("Rebalance"));
     let Some(member) = group.and_then(|it| it.members.into_iter().next()) else {
         return Ok(());
     };
@@ -93,7 +106,10 @@ async fn check(cluster: &Cluster) -> Result<(), Obstacle> {
     match Vec::from_iter(old.map(|it| it.name.clone())) {
         _ if team.is_empty() => Err(Obstacle::ChangingTeam),
         names if names.is_empty() => Ok(()),
-        names => Err(Obstacle::OldWorkers(names)),
+        names => Err(Obstacle::OldWorkers {
+            names,
+            is_rebalancing,
+        }),
     }
 }
 
