@@ -45,10 +45,12 @@ def numbers(rows):
 @pytest.mark.parametrize("kind", ["postgres", "mariadb"])
 def test_a_view_is_right_or_warns(request, node, eventually, kind):
     server = request.getfixturevalue(kind)
+    # The sink's own tables are in the same database.
+    options = {"table.include.list": r".*\.[ab]", "key.converter": JSON, "value.converter": JSON}
     if kind == "postgres":
-        source, topic, migrations = capture.source(server, "cdc", {}), "cdc.public.a", POSTGRES
+        source, topic, migrations = capture.source(server, "cdc", options), "cdc.public.a", POSTGRES
     else:
-        source, topic, migrations = server.source("cdc", {"key.converter": JSON, "value.converter": JSON}), f"cdc.{server.DATABASE}.a", MARIADB
+        source, topic, migrations = server.source("cdc", options), f"cdc.{server.DATABASE}.a", MARIADB
 
     def migrate(statements):
         for statement in statements.split("; "):
@@ -89,7 +91,8 @@ def test_a_view_is_right_or_warns(request, node, eventually, kind):
     node.restart()
     assert DRIFT in warnings("report")
     migrate("CREATE TABLE b (id int PRIMARY KEY); INSERT INTO b VALUES (1)")
-    wait("the connector", lambda: topic.removesuffix("a") + "b" in node.run("topic", "list"))
+    other = topic.removesuffix("a") + "b"
+    wait("the connector", lambda: other in node.run("topic", "list") and node.read(other))
     node.run("reconcile", "cdc", "--repair", "--yes")
     wait("the repair", lambda: DRIFT not in warnings("report"), seconds=30)
     assert 'lacks "price"' in warnings("report")
