@@ -46,3 +46,5 @@ pub(crate) const COPY_BYTES: usize = 32 << 20;
 pub(crate) const COPY_BATCH_BYTES: usize = 32 << 20;
 /// How long `CREATE MATERIALIZED VIEW` waits for the view's rows.
 pub(crate) const FILL_TIME_MAX: Duration = Duration::from_secs(30);
+/// The stack of the node's thread for a connection. It plans no query, and `ulimit -d` counts the whole stack.
+pub(crate) const RELAY_STACK_BYTES: usize = 8 << 20;

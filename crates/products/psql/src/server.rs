@@ -4,7 +4,6 @@ use std::io;
 use std::sync::Arc;
 
 use mainstem_access::{Rights, Surface};
-use mainstem_sql::background;
 use mainstem_web::{Guest, LimitedListener};
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
@@ -12,7 +11,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::error::{PsqlError, Result};
-use crate::limits::{CLOSE_TIME_MAX, CONNECTIONS_MAX, LOGIN_TIME_MAX};
+use crate::limits::{CLOSE_TIME_MAX, CONNECTIONS_MAX, LOGIN_TIME_MAX, RELAY_STACK_BYTES};
 use crate::options::PsqlOptions;
 use crate::relay::{self, Purpose, halves};
 use crate::seats::CancelKey;
@@ -47,7 +46,8 @@ fn spawn(server: Arc<Server>, stream: TcpStream, guest: Guest) -> io::Result<()>
             tracing::debug!(%error, "a PostgreSQL client has gone");
         }
     };
-    background::spawn("psql-client", work).map(drop)
+    let thread = std::thread::Builder::new().name("psql-client".to_owned());
+    thread.stack_size(RELAY_STACK_BYTES).spawn(work).map(drop)
 }
 
 impl Server {
