@@ -380,7 +380,7 @@ fn case(dice: &mut Dice, format: Format, has_envelopes: bool) -> Case {
 /// Returns how many records took the fast path.
 fn compare(case: &Case) -> usize {
     let schemas = load(&case.writers);
-    let [mut fast, mut plain, narrow] = [(); 3].map(|()| {
+    let [mut fast, mut plain, narrow, mut wide] = [(); 4].map(|()| {
         let new = Decoder::new(case.topic.clone());
         (1..)
             .zip(&schemas)
@@ -388,6 +388,7 @@ fn compare(case: &Case) -> usize {
     });
     let used = Vec::from_iter((0..case.topic.columns.len()).step_by(3));
     let mut narrow = narrow.reading(&used);
+    wide.set_used(&used);
     let (mut taken, seen) = (0, |it: &Decoder| {
         (it.all_doubts(true), it.watermark(), it.bytes())
     });
@@ -397,7 +398,7 @@ fn compare(case: &Case) -> usize {
         assert_eq!(pushed, plain.push_plainly(record), "{record:?}");
         assert_eq!(
             (narrow.push(record), seen(&narrow)),
-            (pushed, seen(&plain)),
+            (wide.push_plainly(record), seen(&wide)),
             "{record:?}"
         );
         assert_eq!(seen(&fast), seen(&plain), "{record:?}");
@@ -413,7 +414,7 @@ fn compare(case: &Case) -> usize {
     assert_eq!((&fast.rows, &fast.deleted), (&plain.rows, &plain.deleted));
     assert_eq!(
         narrow.finish().unwrap().rows.project(&used).unwrap(),
-        plain.rows.project(&used).unwrap()
+        wide.finish().unwrap().rows.project(&used).unwrap()
     );
     taken
 }

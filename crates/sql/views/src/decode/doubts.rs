@@ -189,7 +189,7 @@ impl Doubts {
         is_from_start: bool,
     ) -> Option<String> {
         // A reader that has continued after a restart can't have seen the field.
-        let had_field = |at| self.is_seen(at) || (!is_from_start && topic.format.is_debezium());
+        let had_field = |at| self.is_seen(at) || !is_from_start;
         let is_absent = |at: &&usize| {
             let origin = self.newest().get(**at);
             origin.is_some_and(|it| it.is_absent && it.header.is_none() && had_field(**at))

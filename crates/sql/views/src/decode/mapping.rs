@@ -55,7 +55,7 @@ pub(super) struct Origin {
     pub(super) default: Option<String>,
     /// The field comes from an envelope, so perhaps from a change event.
     pub(super) is_from_connect: bool,
-    /// True if the writer's schema has no such field, although the column needs one.
+    /// True if the schema of a change event has no such field. Other producers may use several versions at once, but a table has one.
     pub(super) is_absent: bool,
     /// Set for a nested column.
     pub(super) parts: Option<Parts>,
@@ -95,7 +95,7 @@ pub(super) fn of_connect(topic: &TopicSchema, schema: &Value) -> Mapping {
         meaning: written(column).and_then(Meaning::of_connect),
         parts: Parts::of(column, written(column)),
         is_from_connect: true,
-        is_absent: written(column).is_none(),
+        is_absent: topic.format.is_debezium() && written(column).is_none(),
         ..Origin::by_name(column)
     };
     topic.columns.iter().map(origin).collect()
@@ -139,7 +139,6 @@ pub(super) fn of_avro(topic: &TopicSchema, writer: &avro::Schema) -> Mapping {
             }
             None => {
                 origin.default = fallback.and_then(|fallback| fallback.default.clone());
-                // Producers may use several versions at once, but a table has one.
                 origin.is_absent = topic.format.is_debezium();
             }
         }
