@@ -67,7 +67,7 @@ fn a_number_that_exceeds_a_bare_decimal_gets_the_reason() {
 }
 
 fn enveloped(payload: &str) -> String {
-    let schema = r#"{"type":"struct","fields":[{"field":"id","type":"int32"},
+    let schema = r#"{"type":"struct","fields":[{"field":"id","type":"int32"},{"field":"payload","type":"string"},
         {"field":"m","type":"bytes","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"2"}},
         {"field":"at","type":"int64","name":"io.debezium.time.MicroTimestamp"}]}"#;
     format!(r#"{{"schema":{schema},"payload":{payload}}}"#)
