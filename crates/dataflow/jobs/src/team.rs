@@ -108,7 +108,7 @@ impl Seat {
     /// The next team. Cancel-safe.
     pub async fn next(&mut self) -> Result<Team, GroupError> {
         loop {
-            // A rebalance waits for every member to take its events.
+            // Each member must poll its events, or a rebalance can't finish.
             let visit = async { self.visitor.as_mut()?.next().await.ok() };
             let event = tokio::select! {
                 event = self.membership.next() => event?,

@@ -1,4 +1,4 @@
-//! The newest records of the partitions that a group reads. A member that is further behind reads the log.
+//! The newest records of the partitions that a group reads. A member reads older records from the log.
 
 use std::collections::VecDeque;
 use std::ops::Range;

@@ -294,7 +294,7 @@ fn a_slow_view_delays_only_its_dependents() {
     }
 }
 
-/// Writes more than the group's cache holds, so that the views that are behind must read the log.
+/// Writes more than the group's cache holds. Lagging views must then read the log.
 async fn evict(bank: &Bank, worker: &Worker) {
     let (topic, padding) = ("transfers".into(), vec![0; 1 << 20]);
     let headers = [(&b"padding"[..], Some(&padding[..]))];
