@@ -97,3 +97,6 @@ pub const SCRUB_BYTES: usize = 1 << 20;
 pub const CUT_BYTES_MAX: u64 = 1 << 30;
 pub const CUT_FILES_MAX: usize = 16;
 pub const CUT_RETENTION_MS: i64 = 7 * 24 * 3_600 * 1_000;
+/// Up to this much of `min.compaction.lag.ms` counts from the write, too. Otherwise a record with an old timestamp could remove a version
+/// that a running query needs.
+pub const COMPACTION_WRITE_LAG_MS: i64 = 15_000;

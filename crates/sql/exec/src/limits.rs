@@ -22,8 +22,9 @@ pub const SNAPSHOT_WAIT_MAX: Duration = Duration::from_secs(120);
 pub const SNAPSHOT_GLANCE: Duration = Duration::from_millis(20);
 /// Offsets after its snapshot in which a scan looks for the traces of compaction.
 pub const COMPACTION_PROBE: i64 = 10_000;
-/// The default of `log.cleaner.backoff.ms`. Records that are newer count as compacted only if they have gaps.
-pub const COMPACTION_BACKOFF: Duration = Duration::from_secs(15);
+/// A node compacts no record this soon after its write, if the topic has a `min.compaction.lag.ms` as long. Newer ones count as compacted
+/// only if they have gaps.
+pub const COMPACTION_WRITE_LAG: Duration = Duration::from_secs(15);
 /// Different warnings of a `SELECT ... EMIT CHANGES`.
 pub const ENDLESS_WARNINGS_MAX: usize = 20;
 /// How often a lake gets new files by default. A few large files are faster to read than many small ones.

@@ -9,7 +9,7 @@ use mainstem_client::{
 };
 use mainstem_protocol::Str;
 
-use crate::limits::{COMPACTION_BACKOFF, COMPACTION_PROBE};
+use crate::limits::{COMPACTION_PROBE, COMPACTION_WRITE_LAG};
 use crate::snapshot::Cut;
 use crate::topics;
 
@@ -119,7 +119,7 @@ impl Reader {
         if places.iter().any(|it| self.gaps()[it] > cut.ends[it]) {
             return Ok(true);
         }
-        if oldest == i64::MAX || cut.age() < COMPACTION_BACKOFF {
+        if oldest == i64::MAX || cut.age() < COMPACTION_WRITE_LAG {
             return Ok(false);
         }
         let configs = match self.cluster.topic_config(topic).await {

@@ -9,6 +9,7 @@
 //! The dirty part is 50 to 119: compaction ends where the segment with the first open transaction starts.
 
 use crate::LogConfig;
+use crate::limits::COMPACTION_WRITE_LAG_MS;
 use crate::log::Log;
 use crate::segment::Segment;
 
@@ -80,13 +81,15 @@ impl Log {
     /// The base offset of the first segment that can't be compacted yet: the active one, or one with records that are too young, not
     /// durable or in an open transaction.
     fn compactable_end(&self, start: i64, high_watermark: i64, now_ms: i64) -> i64 {
-        let youngest_ms = match self.config.min_compaction_lag_ms {
-            ..=0 => i64::MAX,
-            lag_ms => now_ms.saturating_sub(lag_ms),
+        let lag_ms = self.config.min_compaction_lag_ms;
+        let is_young = |segment: &Segment| {
+            let written_ms = now_ms.abs_diff(segment.modified_ms());
+            segment.newest_ms() > now_ms.saturating_sub(lag_ms)
+                || written_ms < lag_ms.min(COMPACTION_WRITE_LAG_MS).unsigned_abs()
         };
         let active = self.segments.active().base_offset();
         let mut closed = self.closed_from(start);
-        let young = closed.find(|segment| segment.newest_ms() > youngest_ms);
+        let young = closed.find(|segment| lag_ms > 0 && is_young(segment));
         let young = young.map_or(active, Segment::base_offset);
         // Without the flushed end, a power cut could take the last record of a key after an earlier one was removed.
         let end = self.last_stable(high_watermark).min(self.flushed_end);

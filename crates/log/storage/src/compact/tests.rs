@@ -12,15 +12,16 @@ mod interrupted;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use mainstem_protocol::batch::BatchHeader;
+use mainstem_protocol::batch::{BatchBuilder, BatchHeader, BatchOptions};
 
 use consumer::{Read, latest, read};
 use history::{Cleaned, DELETE_RETENTION_MS, History, Outcome, Written, open};
 
 use crate::compact::{Compaction, Step};
 use crate::disk::{BudgetDisk, Disk, MemDisk};
+use crate::limits::COMPACTION_WRITE_LAG_MS;
 use crate::producers::Producers;
-use crate::{OpenMode, ReadError, Span};
+use crate::{OpenMode, ReadError, Span, validate_internal};
 
 /// What a naive compactor keeps. It works on the whole history in memory.
 #[derive(Debug, Default)]
@@ -362,4 +363,27 @@ fn a_hash_of_16_bits_would_lose_records() {
     check([u64::MAX; 2]).unwrap();
     // The hash has a random secret, so about one attempt in fifty finds no collision.
     assert!((0..6).any(|_| check([0xffff << 48, 0]).is_err()));
+}
+
+/// The lag of a record with an old timestamp has passed when it is written.
+#[test]
+fn the_start_of_the_compaction_lag_counts_from_the_write() {
+    for (lag_ms, waits_ms) in [(0, 0), (100, 100), (600_000, COMPACTION_WRITE_LAG_MS)] {
+        let mut log = open(Arc::new(MemDisk::new()), OpenMode::default()).unwrap();
+        log.config.min_compaction_lag_ms = lag_ms;
+        let now_ms = 1_000_000;
+        for _ in 0..100 {
+            let mut builder = BatchBuilder::new(BatchOptions::default());
+            builder.append(1, Some(b"key"), Some(b"value"), &[]);
+            let batch = validate_internal(builder.build().unwrap(), 0).unwrap();
+            log.append_as_leader(&batch, 0, now_ms).unwrap();
+        }
+        let mut history = History::new(log, 1);
+        history.sync().unwrap();
+        let is_due = |after_ms| history.log.dirt(100, now_ms + after_ms).dirty_bytes > 0;
+        assert_eq!(
+            (is_due(waits_ms - 1), is_due(waits_ms)),
+            (lag_ms == 0, true)
+        );
+    }
 }
