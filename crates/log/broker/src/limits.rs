@@ -105,6 +105,8 @@ pub const DISK_FULL_WARNING: Duration = Duration::from_secs(60);
 pub const SYNC_THREADS: usize = 8;
 /// A start or a stop with more logs syncs the whole file system, although that also waits for the data of other programs.
 pub const LOGS_SYNCED_SINGLY_MAX: usize = 1_000;
+/// A larger batch of the transaction coordinator is compressed. It names every partition of a transaction, twice for each commit.
+pub const TRANSACTION_PLAIN_BYTES: usize = 2048;
 /// Files of the journal. Each has this share of `journal.bytes`, and one of the [`DESCRIPTORS_KEPT`].
 pub const JOURNAL_FILES_MAX: usize = 32;
 /// The journal takes at most one part in this many of the disk.

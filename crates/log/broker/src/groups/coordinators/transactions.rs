@@ -9,10 +9,12 @@ use mainstem_coordinator::transaction::{
 use mainstem_metadata::MetadataImage;
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::batch::{BatchBuilder, BatchOptions, RecordRef, Records};
+use mainstem_protocol::compress::Codec;
 
 use super::markers::MarkerWriter;
 use super::{Coordinator, EncodeError, Machine, ShardInputs};
 use crate::config::Properties;
+use crate::limits::TRANSACTION_PLAIN_BYTES;
 
 pub(crate) type TransactionCoordinator = Coordinator<Transactions>;
 
@@ -76,6 +78,9 @@ impl Machine for Transactions {
         for record in records {
             let (key, value) = record.encode()?;
             builder.append(now_ms, Some(&key), value.as_deref(), &[]);
+        }
+        if builder.size_estimate() > TRANSACTION_PLAIN_BYTES {
+            builder.options_mut().codec = Codec::Lz4;
         }
         Ok(builder.build()?)
     }
