@@ -13,11 +13,12 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 from statistics import median
+from typing import cast
 
 import requests
 from capture import is_streaming, source
 from confluent_kafka import Consumer, Producer, TopicPartition
-from harness import RANDOM, Postgres, run_chosen, wait
+from harness import RANDOM, Cluster, Postgres, Worker, run_chosen, wait
 from measure import children, family_cpu_seconds
 from servers import Node
 
@@ -73,9 +74,11 @@ class Pipeline:
     def cpu(self) -> float:
         return family_cpu_seconds(self.node.process.pid)
 
-    def mib(self) -> int:
-        family = [self.node.process.pid, *children(self.node.process.pid)]
-        return sum(int(Path(f"/proc/{process}/status").read_text().split("VmRSS:")[1].split()[0]) for process in family) >> 10
+    def memory(self) -> str:
+        """The node and its child processes run the same binary. The sum of their RSS counts its pages once for each, and PSS once for all."""
+        texts = [Path(f"/proc/{process}/smaps_rollup").read_text() for process in (self.node.process.pid, *children(self.node.process.pid))]
+        rss, pss = (sum(int(text.split(f"\n{name}:")[1].split()[0]) for text in texts) >> 10 for name in ("Rss", "Pss"))
+        return f"{rss} MiB (PSS {pss})"
 
 
 @contextmanager
@@ -100,8 +103,10 @@ def lone() -> None:
         with pipeline() as it:
             it.create(views)
             receive, ages = it.follow(), []
-            it.send()
-            receive()
+            # The journal prepares its first file only when it is needed.
+            for _ in paced(10, SECONDS):
+                it.send()
+                receive()
             before = it.metrics()
             for _ in paced(10):
                 began = time.monotonic()
@@ -140,6 +145,20 @@ def backlog() -> None:
         print(f"3 views, a backlog: {it.sent / (time.monotonic() - began):,.0f} events a second, {it.sent / (it.cpu() - used):,.0f} for a CPU-second")
 
 
+def replicated() -> None:
+    """The same on three nodes, with a worker beside them. It needs `XTASK`, the path of that binary."""
+    cluster = Cluster(nodes=3)
+    worker, it = Worker(cluster), Pipeline(cast("Node", cluster))
+    it.send(2_000_000)
+    it.producer.flush()
+    began = time.monotonic()
+    it.create(THREE)
+    it.follow()()
+    print(f"3 views, a backlog on three nodes: {it.sent / (time.monotonic() - began):,.0f} events a second")
+    worker.kill()
+    cluster.close()
+
+
 def bare() -> None:
     """The least that a commit of 200 views can cost: each has a topic for its rows, and one for its state."""
     with pipeline() as it:
@@ -160,12 +179,14 @@ def many() -> None:
     with pipeline() as it:
         began = time.monotonic()
         it.create(MANY)
-        print(f"200 views: created in {time.monotonic() - began:.0f} s, {it.mib()} MiB when idle")
+        print(f"200 views: created in {time.monotonic() - began:.0f} s, {it.memory()} when idle")
 
         def catch_up() -> None:
             wait("the views", lambda: total(it.metrics(), "job_read_records") >= len(MANY) * it.sent, seconds=600, pause=1)
 
-        it.send(10)
+        # After a rest, each view commits its group's offsets for a few events in a row.
+        for _ in paced(1):
+            it.send()
         catch_up()
         before, used = it.metrics(), it.cpu()
         for _ in paced(1, 2 * SECONDS):
@@ -177,7 +198,9 @@ def many() -> None:
         used = it.cpu()
         it.send(75_000)
         catch_up()
-        print(f"200 views, a burst of 1.5 MB: {it.cpu() - used:.1f} CPU-seconds, then {it.mib()} MiB")
+        used = it.cpu() - used
+        time.sleep(SECONDS)
+        print(f"200 views, a burst of 1.5 MB: {used:.1f} CPU-seconds, and {SECONDS} s later {it.memory()}")
 
 
 def heavy() -> None:
@@ -247,4 +270,4 @@ def database() -> None:
     print(f"from a commit through 3 views to a sink's row: {ours * 1000:.1f} ms; logical replication: {theirs * 1000:.2f} ms; ratio {ours / theirs:.0f}")
 
 
-run_chosen(lone, steady, interval, backlog, bare, many, heavy, restart, database)
+run_chosen(lone, steady, interval, backlog, replicated, bare, many, heavy, restart, database)
