@@ -35,11 +35,11 @@ pub use running::{GroupPlan, Membership};
 pub const WAITS_FOR_VIEW: &str = "it waits for the view that writes topic";
 
 /// The topics that the views of a group write, whether or not they run.
-pub type Roster = BTreeMap<Str, Outlook>;
+pub type Roster = BTreeMap<Str, ExpectedState>;
 
 /// What a group expects of one of its views.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outlook {
+pub enum ExpectedState {
     Runs,
     /// All views with this number stop after one common epoch, and their commit points say so.
     Ends(u64),

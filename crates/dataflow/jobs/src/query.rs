@@ -15,7 +15,7 @@ use crate::job::{Job, JobError};
 use crate::limits::{
     COMMIT_PAUSE, COMPUTE_TIME, OUTPUT_BYTES, RECORD_OUTPUT_BYTES, TIMED_STEP_RECORDS_MIN,
 };
-use crate::log::{ClusterLog, Fork, Log};
+use crate::log::{ClusterLog, Log, Reopen};
 use crate::output::Output;
 use crate::session::Session;
 use crate::share::Reserved;
@@ -23,13 +23,13 @@ use crate::status::Status;
 use crate::{step, task};
 
 /// Runs a job as a group of one, under its own transactional id. See [`run_in`].
-pub async fn run<L: Fork, B: Body>(
+pub async fn run<L: Reopen, B: Body>(
     log: &mut L,
     job: &Job,
     body: impl FnMut() -> B,
     status: &Status,
 ) -> Result<(), JobError> {
-    let (group, mut driver) = (Group::new(job.id(), COMMIT_PAUSE), log.fork());
+    let (group, mut driver) = (Group::new(job.id(), COMMIT_PAUSE), log.reopen());
     tokio::select! {
         biased;
         done = run_in(&group, log, job, body, status) => done,
@@ -64,7 +64,7 @@ pub async fn run_dry(
 ) -> Result<(), JobError> {
     let cluster = ClusterLog::new(cluster);
     let mut own = DryLog {
-        cluster: cluster.fork(),
+        cluster: cluster.reopen(),
         job,
         on_commit: async || {},
     };

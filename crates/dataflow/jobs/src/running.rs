@@ -55,9 +55,10 @@ impl RunningJob {
                 let measured = poll_fn(|context| {
                     let polled = work.as_mut().poll(context);
                     status.set_cpu_time(threads::cpu_time());
-                    // Planning a query needs far more stack than running it.
+                    // Planning a query needs far more stack and memory than running it.
                     if status.has_started() && !std::mem::replace(&mut is_trimmed, true) {
                         mainstem_os::system().trim_stack();
+                        background::share_free_memory();
                     }
                     polled
                 });

@@ -20,7 +20,7 @@ use tokio::sync::watch;
 
 use crate::limits::{SNAPSHOT_GLANCE, SNAPSHOT_WAIT, SNAPSHOT_WAIT_MAX};
 use crate::topics;
-pub use ending::{Ending, ending_of};
+pub use ending::{LastEpoch, last_epoch_of};
 use search::{Obstacle, Search};
 
 /// What writes a topic that a query reads.
@@ -65,7 +65,7 @@ enum Doubt {
     #[error("topic {topic} is behind or stands still; see SHOW JOBS")]
     Behind { topic: Str },
     #[error("topic {topic} has only a part of a large transaction, and its writer is silent")]
-    Abandoned { topic: Str },
+    SilentWriter { topic: Str },
     #[error("topic {topic} has an open transaction, or has lost records")]
     Unstable { topic: Str },
     #[error("the commit points can't be read: {cause}")]

@@ -6,9 +6,11 @@
 //! A look at the catalog misses what comes and goes between two looks, such as a partition that is created, filled and dropped. The stream
 //! shows those as [`Sighting`]s. It is never ahead of the catalog, so the next look must explain each one.
 
+mod warnings;
+
 use std::collections::{BTreeMap, BTreeSet};
 
-use mainstem_plugin::{SourceOffset, TopicDrift};
+use mainstem_plugin::SourceOffset;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 
@@ -18,7 +20,6 @@ use super::facts::Facts;
 use super::limits::{GONE_MAX, SIGHTINGS_MAX};
 use super::settings::Settings;
 use crate::cdc::pieces::{self, Unreadable};
-use crate::cdc::warnings::list;
 
 const VERSION: u64 = 1;
 
@@ -238,64 +239,6 @@ impl Ledger {
             entry.judge(settings);
             self.is_changed = true;
         }
-    }
-
-    /// The entries with drifts that the user hasn't accepted.
-    fn drifted<'a>(
-        &'a self,
-        settings: &'a Settings,
-    ) -> impl Iterator<Item = (&'a String, &'a Entry)> {
-        self.entries
-            .iter()
-            .filter(|(_, Entry { facts, drifts, .. })| {
-                !drifts.is_empty()
-                    && !settings.is_signal_table(&facts.name)
-                    && settings.drift_tables.allows(&facts.name)
-            })
-    }
-
-    pub fn drifts(&self, settings: &Settings) -> Vec<TopicDrift> {
-        let mut all = Vec::new();
-        for (topic, entry) in self.drifted(settings) {
-            let causes = Vec::from_iter(entry.drifts.iter().map(Drift::to_string));
-            all.push(TopicDrift {
-                topic: topic.clone(),
-                cause: causes.join(", and because "),
-                version: entry.events,
-            });
-        }
-        all
-    }
-
-    pub fn warnings(&self, settings: &Settings) -> Vec<String> {
-        let mut groups = BTreeMap::<_, Vec<_>>::new();
-        for (_, entry @ Entry { facts, drifts, .. }) in self.drifted(settings) {
-            let can_copy_alone = facts.is_listed
-                && settings.publication_mode() == "filtered"
-                && settings.copies(&facts.name)
-                && !settings.skips('t');
-            for drift in drifts {
-                let repair = match can_copy_alone {
-                    _ if settings.signal_table().is_some() && entry.can_overwrite(*drift) => {
-                        "send an execute-snapshot signal for the table"
-                    }
-                    true => {
-                        "remove the table from the publication: the connector adds it again, sends a truncate event and copies it"
-                    }
-                    false => {
-                        "stop the connector, empty the copies, delete its offsets and resume it for a new snapshot"
-                    }
-                };
-                let names = groups.entry((*drift, repair)).or_default();
-                names.push(facts.name.clone());
-            }
-        }
-        let warnings = groups.iter().map(|((drift, repair), names)| {            format!(
-                "{}: copies may differ, because {drift}. To repair them, {repair}. To accept the difference, set drift.ignore.list",
-                list(names)
-            )
-        });
-        warnings.collect()
     }
 
     /// The offsets to store, if anything has changed since the last call.

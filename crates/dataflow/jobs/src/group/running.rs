@@ -12,7 +12,7 @@ use mainstem_stdx::{OrderedMap, lock};
 use tokio::sync::watch;
 
 use super::{Group, Roster};
-use crate::log::{ClusterLog, Fork};
+use crate::log::{ClusterLog, Reopen};
 use crate::running::RunningJob;
 
 /// Which group a view belongs to.
@@ -122,7 +122,7 @@ fn start(
     let group = Group::new(plan.id.clone(), plan.commit_pause);
     group.set_roster(roster.unwrap_or(&Roster::new()));
     let connections = watch::Sender::new(own.clone());
-    let (driven, mut log) = (group.clone(), log.fork());
+    let (driven, mut log) = (group.clone(), log.reopen());
     log.follow(connections.subscribe());
     let driver = RunningJob::start("group", async move |status| {
         status.unless_stopped(driven.drive(&mut log)).await;

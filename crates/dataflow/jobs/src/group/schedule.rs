@@ -7,6 +7,7 @@
 //! Every view also stops at the checkpoints, so that a query finds an epoch that slow views have in common.
 
 mod ending;
+mod membership;
 mod outputs;
 mod versions;
 
@@ -16,14 +17,14 @@ use mainstem_protocol::Str;
 use mainstem_stdx::OrderedMap;
 
 pub(super) use self::outputs::Outputs;
-use super::{Outlook, Roster};
+use super::{ExpectedState, Roster};
 use crate::limits::CHECKPOINT_STOPS;
 use crate::log::{Offsets, Place, Topic};
 use crate::points::Version;
 
 /// A job that has its state, and wants turns.
 #[derive(Debug)]
-pub(super) struct Joining {
+pub(crate) struct Joining {
     pub(super) inputs: BTreeMap<Str, Topic>,
     pub(super) output: Option<Str>,
     /// All topics that it may write.
@@ -82,7 +83,7 @@ struct Node {
     offered: Option<(u64, bool)>,
     /// The last committed epoch.
     done: Option<u64>,
-    /// It computes no epoch after this one. See [`Outlook::Ends`].
+    /// It computes no epoch after this one. See [`ExpectedState::Ends`].
     last: Option<u64>,
     /// True if it needs a turn even without new records.
     needs_turn: bool,
@@ -130,177 +131,6 @@ pub(super) struct Schedule {
     wants_epoch: bool,
     /// True if the commit point may have changed.
     has_changed: bool,
-}
-
-/// Membership.
-impl Schedule {
-    /// Drops everything that depends on the driver's claim.
-    pub(super) fn reset(&mut self) {
-        *self = Self {
-            roster: std::mem::take(&mut self.roster),
-            blocked: std::mem::take(&mut self.blocked),
-            ..Self::default()
-        };
-    }
-
-    /// Returns true if it has changed.
-    pub(super) fn set_roster(&mut self, roster: &Roster) -> bool {
-        let is_new = self.roster != *roster;
-        if is_new {
-            self.ended
-                .retain(|it| roster.get(it) == self.roster.get(it));
-            self.roster.clone_from(roster);
-            self.reconsider();
-        }
-        is_new
-    }
-
-    /// Says whether the view with this output waits for an input topic.
-    pub(super) fn set_blocked(&mut self, output: &Str) {
-        if self.blocked.insert(output.clone()) {
-            self.reconsider();
-        }
-    }
-
-    pub(super) fn set_overdue(&mut self, overdue: BTreeSet<Str>) {
-        if std::mem::replace(&mut self.overdue, overdue) != self.overdue {
-            self.reconsider();
-        }
-    }
-
-    pub(super) fn join(&mut self, job: &Str, joining: Joining) {
-        self.remove(job);
-        for topic in joining.inputs.keys() {
-            let readers = self.readers.entry(topic.clone()).or_default();
-            readers.insert(job.clone());
-        }
-        if let Some(output) = &joining.output {
-            self.writers.insert(output.clone(), job.clone());
-            self.blocked.remove(output);
-            self.overdue.remove(output);
-        }
-        self.required.extend(joining.positions.clone());
-        let node = Node {
-            inputs: joining.inputs.into_keys().collect(),
-            output: joining.output,
-            activity: Activity::Idle,
-            least: joining.positions.clone(),
-            positions: joining.positions,
-            held: BTreeSet::new(),
-            stops: BTreeMap::new(),
-            offered: None,
-            done: None,
-            last: None,
-            needs_turn: true,
-            is_slow: false,
-            is_partial: false,
-            version: None,
-        };
-        self.nodes.insert(job.clone(), node);
-        self.reconsider();
-    }
-
-    pub(super) fn leave(&mut self, job: &Str) {
-        self.halt(job, Activity::Gone);
-        self.readers.retain(|_, readers| {
-            readers.remove(job);
-            !readers.is_empty()
-        });
-        self.cut.retain(|topic, _| self.readers.contains_key(topic));
-    }
-
-    fn remove(&mut self, job: &Str) {
-        self.leave(job);
-        self.nodes.remove(job);
-        self.writers.retain(|_, writer| writer != job);
-    }
-
-    pub(super) fn pause(&mut self, job: &Str) {
-        self.halt(job, Activity::Paused);
-    }
-
-    pub(super) fn resume(&mut self, job: &Str) {
-        if let Some(node) = self.nodes.get_mut(job) {
-            (node.activity, node.needs_turn) = (Activity::Idle, true);
-            self.reconsider();
-        }
-    }
-
-    fn halt(&mut self, job: &Str, activity: Activity) {
-        let Some(node) = self.nodes.get_mut(job) else {
-            return;
-        };
-        node.activity = activity;
-        self.awaited.remove(job);
-        self.drop_stops(job, &|_| true);
-        self.reconsider();
-    }
-
-    /// A view that has done the newest epoch sees a change of its sources only in the next one.
-    fn reconsider(&mut self) {
-        self.wants_epoch = true;
-    }
-
-    pub(super) fn has_joined(&self, job: &Str) -> bool {
-        self.nodes
-            .get(job)
-            .is_some_and(|it| it.activity != Activity::Gone)
-    }
-
-    /// True if a view of the group writes the topic.
-    pub(super) fn is_output(&self, topic: &Str) -> bool {
-        !matches!(self.source(topic), Source::Log)
-    }
-
-    fn source(&self, topic: &Str) -> Source<'_> {
-        let writer = self.writers.get(topic);
-        let activity = writer.map(|job| (job, self.nodes[job].activity));
-        match (activity, self.roster.get(topic)) {
-            (Some((job, Activity::Idle | Activity::Working)), _) => Source::View(job),
-            (Some((_, Activity::Paused)), _) | (_, Some(Outlook::Stopped)) => Source::Stalled,
-            (_, Some(_)) if self.blocked.contains(topic) => Source::Stalled,
-            (_, Some(_)) => Source::Absent,
-            (_, None) => Source::Log,
-        }
-    }
-
-    /// The topics that members read.
-    pub(super) fn inputs(&self) -> impl Iterator<Item = &Str> {
-        self.readers.keys()
-    }
-
-    /// The topics that members write.
-    pub(super) fn written(&self) -> impl Iterator<Item = &Str> {
-        let writers = self.writers.iter();
-        writers
-            .filter(|(_, job)| self.has_joined(job))
-            .map(|(topic, _)| topic)
-    }
-
-    /// The topics that members write, have written, or will write.
-    pub(super) fn known_outputs(&self) -> impl Iterator<Item = &Str> {
-        self.writers.keys().chain(self.roster.keys())
-    }
-
-    /// False while a view is missing that isn't overdue yet.
-    pub(super) fn is_complete(&self) -> bool {
-        self.absent().all(|topic| self.overdue.contains(topic))
-    }
-
-    /// The outputs whose views haven't joined.
-    pub(super) fn absent(&self) -> impl Iterator<Item = &Str> {
-        let topics = self.roster.keys();
-        topics.filter(|topic| matches!(self.source(topic), Source::Absent))
-    }
-
-    pub(super) fn count_readers(&self, topic: &Str) -> usize {
-        self.readers.get(topic).map_or(0, BTreeSet::len)
-    }
-
-    fn readers_of(&self, topic: &Str) -> impl Iterator<Item = &Node> {
-        let readers = self.readers.get(topic).into_iter().flatten();
-        readers.map(|job| &self.nodes[job])
-    }
 }
 
 /// Epochs and turns.

@@ -2,19 +2,22 @@
 //!
 //! Each claim starts with a new consumer, a new writer and new metadata, so nothing is left of what failed before.
 
+mod claimed;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use mainstem_client::{
-    ClientError, Cluster, ClusterOptions, Consumer, ConsumerOptions, EpochEnd, Epochs, Isolation,
-    NewRecord, NewTopic, OffsetSpec, Outcome, ProducerOptions, Record, SharedConnections,
-    TopicDetail, TransactionalWriter, WriterOptions,
+    ClientError, Cluster, ClusterOptions, Consumer, ConsumerOptions, Epochs, Isolation, NewRecord,
+    NewTopic, OffsetSpec, Outcome, ProducerOptions, Record, SharedConnections, TopicDetail,
+    TransactionalWriter, WriterOptions,
 };
 use mainstem_protocol::{ErrorCode, Str};
 use tokio::sync::watch;
 
+use self::claimed::{Claimed, Published};
 use super::points::{Entry, PointIndex, Points};
-use super::{Fork, Log, LogError, Offsets, Place, Topic};
+use super::{Log, LogError, Offsets, Place, Reopen, Topic};
 use crate::limits::{
     ALL_OFFSETS_AGE, FEW_PARTITIONS, FIND_TIME, IDLE_FETCH, LOOK, NODE_REST, RECORD_BYTES_MAX,
     REST, TRANSACTION_TIME,
@@ -22,76 +25,6 @@ use crate::limits::{
 use crate::topic_watch::TopicWatch;
 
 const CLAIMED: &str = "a job claims its id before it does anything else";
-
-/// The connections of a worker.
-#[derive(Debug)]
-struct Claimed {
-    cluster: Cluster,
-    consumer: Consumer,
-    /// `None` in a dry run.
-    writer: Option<TransactionalWriter>,
-    /// The ids of the topics that were written.
-    written: BTreeMap<Str, Str>,
-    /// `None` if the next commit of offsets must have all of them.
-    published: Option<Published>,
-    /// What [`Log::rejoin`] has found.
-    joined: BTreeMap<Place, EpochEnd>,
-}
-
-/// The offsets that a group has.
-#[derive(Debug)]
-struct Published {
-    group: Str,
-    positions: BTreeMap<Place, i64>,
-    epochs: Epochs,
-    /// When all of them were committed.
-    whole_at: Instant,
-}
-
-impl Claimed {
-    /// Checks that no topic was replaced, and adds records to the transaction. `read` are the ids of the topics that are read.
-    async fn write<'a>(
-        &mut self,
-        records: impl Iterator<Item = NewRecord<'a>>,
-        read: &BTreeMap<Str, Str>,
-    ) -> Result<(), LogError> {
-        let records = Vec::from_iter(records);
-        let runs = records.chunk_by(|left, right| left.topic == right.topic);
-        // The writer would wait minutes for a deleted topic.
-        self.check_ids(read, runs.map(|run| run[0].topic).collect())
-            .await?;
-        Ok(self.writer().append_all(&records).await?)
-    }
-
-    fn writer(&mut self) -> &mut TransactionalWriter {
-        self.writer.as_mut().expect(CLAIMED)
-    }
-
-    async fn check_ids(
-        &mut self,
-        read: &BTreeMap<Str, Str>,
-        written: BTreeSet<&Str>,
-    ) -> Result<(), LogError> {
-        let names = BTreeSet::from_iter(read.keys().chain(written.iter().copied()));
-        let names = Vec::from_iter(names.into_iter().cloned());
-        let found = self.cluster.find_lineages(&names).await?.into_iter();
-        let found = BTreeMap::from_iter(found.map(|it| (it.name, Str::from(it.id))));
-        let id_of = |topic: &Str| {
-            let id = found.get(topic.as_str());
-            id.ok_or_else(|| LogError::Missing {
-                topic: topic.clone(),
-            })
-        };
-        for topic in written {
-            let id = id_of(topic)?;
-            let known = self.written.insert(topic.clone(), id.clone());
-            check_id(topic, known.as_ref().unwrap_or(id), id)?;
-        }
-        // Fetch names topics by their names. An id is never used twice, so if it is the same now, it was the same when the records were read.
-        read.iter()
-            .try_for_each(|(topic, known)| check_id(topic, known, id_of(topic)?))
-    }
-}
 
 /// Adds partitions to a topic that has fewer than this.
 pub async fn grow_topic(
@@ -128,15 +61,6 @@ fn some_of(topics: &[&str]) -> Str {
         }
         _ => topics.concat(),
     })
-}
-
-fn check_id(topic: &Str, known: &Str, found: &Str) -> Result<(), LogError> {
-    match known == found {
-        true => Ok(()),
-        false => Err(LogError::Replaced {
-            topic: topic.clone(),
-        }),
-    }
 }
 
 /// A cluster as the log of a job. It must be used within a Tokio runtime.
@@ -264,8 +188,8 @@ impl ClusterLog {
     }
 }
 
-impl Fork for ClusterLog {
-    fn fork(&self) -> Self {
+impl Reopen for ClusterLog {
+    fn reopen(&self) -> Self {
         let own = (self.own.clone(), self.points.clone());
         Self {
             changes: self.changes.clone(),

@@ -216,8 +216,8 @@ pub trait Log {
 }
 
 /// A log that can be opened a second time.
-pub trait Fork: Log + Sized {
+pub trait Reopen: Log + Sized {
     /// The same log with the same rights, before any claim.
     #[must_use]
-    fn fork(&self) -> Self;
+    fn reopen(&self) -> Self;
 }

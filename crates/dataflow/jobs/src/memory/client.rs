@@ -14,7 +14,7 @@ use super::faults::{Fate, Planner};
 use super::{Contents, Faults, Marker, MemoryLog};
 use crate::clock::ms;
 use crate::limits::{STARTS_MAX, TRANSACTION_TIME};
-use crate::log::{Fork, Log, LogError, Offsets, Place, Topic};
+use crate::log::{Log, LogError, Offsets, Place, Reopen, Topic};
 use crate::points::{Entry, PointIndex};
 
 /// How long a call takes.
@@ -133,9 +133,9 @@ fn check(contents: &Contents, ids: &BTreeMap<Str, Str>, topic: &Str) -> Result<(
     }
 }
 
-impl Fork for MemoryClient {
+impl Reopen for MemoryClient {
     /// Both count their calls together.
-    fn fork(&self) -> Self {
+    fn reopen(&self) -> Self {
         Self {
             planner: self.planner.clone(),
             ..Self::new(self.log.clone(), Faults::None)

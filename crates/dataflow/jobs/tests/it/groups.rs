@@ -13,7 +13,7 @@ use mainstem_client::{NewRecord, Record};
 use mainstem_jobs::limits::{COMMIT_PAUSE, SNAPSHOT_OFFSETS};
 use mainstem_jobs::points::PointIndex;
 use mainstem_jobs::{
-    Body, Clock, Faults, Group, Job, JobError, Log, MemoryLog, Outlook, Output, OutputRecord,
+    Body, Clock, ExpectedState, Faults, Group, Job, JobError, Log, MemoryLog, Output, OutputRecord,
     State, Status, StepMemory, run_in,
 };
 use mainstem_protocol::Str;
@@ -102,7 +102,11 @@ struct Worker {
 impl Worker {
     fn new(id: &str) -> Self {
         let group = Group::new(id.into(), COMMIT_PAUSE);
-        group.set_roster(&VIEWS.map(|(name, _)| (name.into(), Outlook::Runs)).into());
+        group.set_roster(
+            &VIEWS
+                .map(|(name, _)| (name.into(), ExpectedState::Runs))
+                .into(),
+        );
         let statuses = Default::default();
         Self { group, statuses }
     }
@@ -403,11 +407,11 @@ fn a_start_replays_a_small_state_from_its_last_snapshot() {
 /// `debits` goes on, as a view that isn't replaced does. The others stay where they are, also on the next worker.
 #[test]
 fn views_that_end_together_stop_after_one_epoch() {
-    let outlook = |name| match name {
-        "debits" => Outlook::Runs,
-        _ => Outlook::Ends(1),
+    let expected = |name| match name {
+        "debits" => ExpectedState::Runs,
+        _ => ExpectedState::Ends(1),
     };
-    let roster = VIEWS.map(|(name, _)| (name.into(), outlook(name))).into();
+    let roster = VIEWS.map(|(name, _)| (name.into(), expected(name))).into();
     for seed in 0..8 {
         let (bank, first, second) = (Bank::new(seed), Worker::new("group"), Worker::new("group"));
         let have_ended = || {

@@ -1,4 +1,4 @@
-//! Whether views that [end together](mainstem_jobs::Outlook::Ends) have completed their last epoch.
+//! Whether views that [end together](mainstem_jobs::ExpectedState::Ends) have completed their last epoch.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use super::{Role, find, synced_points};
 
 /// How far the views are, by their commit points.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ending {
+pub enum LastEpoch {
     Pending,
     /// They have ended, and their rows are right for one prefix of the input.
     Exact,
@@ -19,28 +19,28 @@ pub enum Ending {
 }
 
 /// `topics` have the rows of the views. `cluster` and `own` have the process's login.
-pub async fn ending_of(
+pub async fn last_epoch_of(
     (cluster, own): (&Cluster, &ClusterOptions),
     topics: &[&str],
-) -> Result<Ending, ClientError> {
+) -> Result<LastEpoch, ClientError> {
     let roles = BTreeMap::from_iter(topics.iter().map(|it| (Str::from(*it), Role::Input)));
     let found = find(cluster, &roles).await?;
     let Ok(points) = synced_points(own).await else {
-        return Ok(Ending::Inexact);
+        return Ok(LastEpoch::Inexact);
     };
     let index = points.borrow();
     let finals = found.iter().filter_map(|it| index.writer_of(it));
     let finals = Vec::from_iter(finals.filter(|(_, track)| track.entry.is_final));
     if finals.len() < topics.len() {
-        return Ok(Ending::Pending);
+        return Ok(LastEpoch::Pending);
     }
     let is_exact = |(writer, track): &(&Str, &Track)| {
         *writer == finals[0].0 && track.newest().is_some_and(|it| it.is_exact)
     };
     let mut runs = finals.iter().map(|(_, track)| track.entry.run);
     Ok(match finals.iter().all(is_exact) {
-        false => Ending::Inexact,
-        true if runs.all(|run| run == finals[0].1.entry.run) => Ending::Exact,
-        true => Ending::Pending,
+        false => LastEpoch::Inexact,
+        true if runs.all(|run| run == finals[0].1.entry.run) => LastEpoch::Exact,
+        true => LastEpoch::Pending,
     })
 }

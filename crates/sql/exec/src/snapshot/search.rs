@@ -105,7 +105,7 @@ impl<'a> Search<'a> {
     pub(super) fn abandoned(&self) -> Option<Doubt> {
         let mut read = self.abandoned.iter();
         let topic = read.find(|it| self.roles.contains_key(*it))?.clone();
-        Some(Doubt::Abandoned { topic })
+        Some(Doubt::SilentWriter { topic })
     }
 
     /// The ends of the topics that have points.

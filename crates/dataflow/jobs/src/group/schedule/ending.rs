@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_protocol::Str;
 
-use super::{Node, Outlook, Schedule, Source};
+use super::{ExpectedState, Node, Schedule, Source};
 use crate::points::Track;
 
 impl Node {
@@ -22,9 +22,9 @@ impl Schedule {
     /// The outputs of the views that end together.
     fn ending(&self) -> BTreeMap<u64, Vec<Str>> {
         let mut sets = BTreeMap::<u64, Vec<Str>>::new();
-        for (topic, outlook) in &self.roster {
-            match outlook {
-                Outlook::Ends(number) if !self.blocked.contains(topic) => {
+        for (topic, expected) in &self.roster {
+            match expected {
+                ExpectedState::Ends(number) if !self.blocked.contains(topic) => {
                     sets.entry(*number).or_default().push(topic.clone());
                 }
                 _ => {}

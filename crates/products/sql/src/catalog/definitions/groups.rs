@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_access::own_names::PREFIX;
-use mainstem_jobs::{Outlook, Roster};
+use mainstem_jobs::{ExpectedState, Roster};
 use mainstem_protocol::Str;
 use mainstem_syntax::statement::Kind;
 
@@ -29,7 +29,7 @@ struct Member<'a> {
     scope: Scope<'a>,
     /// The topic that it writes. For a next version, that isn't the view's own.
     rows: &'a str,
-    outlook: Outlook,
+    expected: ExpectedState,
 }
 
 impl<'a> Member<'a> {
@@ -39,7 +39,7 @@ impl<'a> Member<'a> {
             view,
             scope: view.scope(),
             rows: &view.schema.as_ref().filter(|_| view.is_grouped())?.topic,
-            outlook: Outlook::Runs,
+            expected: ExpectedState::Runs,
         })
     }
 
@@ -53,10 +53,10 @@ impl<'a> Member<'a> {
             // Its job works for the author, if the view has no owner.
             scope: (view.scope.0.or(next.author.as_deref()), view.scope.1),
             rows: &built.rows,
-            outlook: match (next.ends_together, next.is_drained) {
-                (true, _) => Outlook::Ends(next.root.1),
-                (false, true) => Outlook::Stopped,
-                (false, false) => Outlook::Runs,
+            expected: match (next.ends_together, next.is_drained) {
+                (true, _) => ExpectedState::Ends(next.root.1),
+                (false, true) => ExpectedState::Stopped,
+                (false, false) => ExpectedState::Runs,
             },
             ..view
         })
@@ -121,7 +121,7 @@ impl Catalog {
             let id = id(oldest(&older, (member.scope, member.topic())));
             grouping.ids.insert(member.job.to_owned(), id.clone());
             let roster = grouping.rosters.entry(id).or_default();
-            roster.insert(member.rows.into(), member.outlook);
+            roster.insert(member.rows.into(), member.expected);
         }
         grouping
     }

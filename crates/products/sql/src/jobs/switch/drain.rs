@@ -4,7 +4,7 @@
 
 use std::time::{Duration, Instant};
 
-use mainstem_exec::snapshot::{Ending, ending_of};
+use mainstem_exec::snapshot::{LastEpoch, last_epoch_of};
 use mainstem_exec::topics;
 use mainstem_jobs::{Job, fence_job};
 use mainstem_syntax::error::SqlError;
@@ -77,13 +77,13 @@ impl Switch {
         }
         let mut is_drained = views(steps).all(|(_, next, _)| next.is_drained);
         while !is_drained {
-            match ending_of((&self.cluster, &self.options), &rows).await? {
-                Ending::Exact => {
+            match last_epoch_of((&self.cluster, &self.options), &rows).await? {
+                LastEpoch::Exact => {
                     self.mark(|_, next| next.is_drained = true).await?;
                     is_drained = true;
                 }
-                Ending::Pending => tokio::time::sleep(GLANCE.0).await,
-                Ending::Inexact => {
+                LastEpoch::Pending => tokio::time::sleep(GLANCE.0).await,
+                LastEpoch::Inexact => {
                     self.mark(|_, next| next.ends_together = false).await?;
                     return Ok(None);
                 }
@@ -94,8 +94,8 @@ impl Switch {
             topics::wait_until_visible(&self.cluster, &built.rows).await?;
         }
         // If one job has started again, the group has chosen another last epoch, and some may have stopped before it.
-        let ending = ending_of((&self.cluster, &self.options), &rows).await?;
-        Ok(Some(ending == Ending::Exact))
+        let ending = last_epoch_of((&self.cluster, &self.options), &rows).await?;
+        Ok(Some(ending == LastEpoch::Exact))
     }
 
     /// Stops one new job after the other, in the order of their dependencies.

@@ -1,0 +1,89 @@
+//! What a job holds during one claim of its transactional id, and how it notices that a topic was replaced meanwhile.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
+
+use mainstem_client::{Cluster, Consumer, EpochEnd, Epochs, NewRecord, TransactionalWriter};
+use mainstem_protocol::Str;
+
+use super::CLAIMED;
+use crate::log::{LogError, Place};
+
+/// The connections of a worker.
+#[derive(Debug)]
+pub(super) struct Claimed {
+    pub(super) cluster: Cluster,
+    pub(super) consumer: Consumer,
+    /// `None` in a dry run.
+    pub(super) writer: Option<TransactionalWriter>,
+    /// The ids of the topics that were written.
+    pub(super) written: BTreeMap<Str, Str>,
+    /// `None` if the next commit of offsets must have all of them.
+    pub(super) published: Option<Published>,
+    /// What [`Log::rejoin`] has found.
+    pub(super) joined: BTreeMap<Place, EpochEnd>,
+}
+
+/// The offsets that a group has.
+#[derive(Debug)]
+pub(super) struct Published {
+    pub(super) group: Str,
+    pub(super) positions: BTreeMap<Place, i64>,
+    pub(super) epochs: Epochs,
+    /// When all of them were committed.
+    pub(super) whole_at: Instant,
+}
+
+impl Claimed {
+    /// Checks that no topic was replaced, and adds records to the transaction. `read` are the ids of the topics that are read.
+    pub(super) async fn write<'a>(
+        &mut self,
+        records: impl Iterator<Item = NewRecord<'a>>,
+        read: &BTreeMap<Str, Str>,
+    ) -> Result<(), LogError> {
+        let records = Vec::from_iter(records);
+        let runs = records.chunk_by(|left, right| left.topic == right.topic);
+        // The writer would wait minutes for a deleted topic.
+        self.check_ids(read, runs.map(|run| run[0].topic).collect())
+            .await?;
+        Ok(self.writer().append_all(&records).await?)
+    }
+
+    pub(super) fn writer(&mut self) -> &mut TransactionalWriter {
+        self.writer.as_mut().expect(CLAIMED)
+    }
+
+    pub(super) async fn check_ids(
+        &mut self,
+        read: &BTreeMap<Str, Str>,
+        written: BTreeSet<&Str>,
+    ) -> Result<(), LogError> {
+        let names = BTreeSet::from_iter(read.keys().chain(written.iter().copied()));
+        let names = Vec::from_iter(names.into_iter().cloned());
+        let found = self.cluster.find_lineages(&names).await?.into_iter();
+        let found = BTreeMap::from_iter(found.map(|it| (it.name, Str::from(it.id))));
+        let id_of = |topic: &Str| {
+            let id = found.get(topic.as_str());
+            id.ok_or_else(|| LogError::Missing {
+                topic: topic.clone(),
+            })
+        };
+        for topic in written {
+            let id = id_of(topic)?;
+            let known = self.written.insert(topic.clone(), id.clone());
+            check_id(topic, known.as_ref().unwrap_or(id), id)?;
+        }
+        // Fetch names topics by their names. An id is never used twice, so if it is the same now, it was the same when the records were read.
+        read.iter()
+            .try_for_each(|(topic, known)| check_id(topic, known, id_of(topic)?))
+    }
+}
+
+fn check_id(topic: &Str, known: &Str, found: &Str) -> Result<(), LogError> {
+    match known == found {
+        true => Ok(()),
+        false => Err(LogError::Replaced {
+            topic: topic.clone(),
+        }),
+    }
+}
