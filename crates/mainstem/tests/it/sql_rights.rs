@@ -235,3 +235,23 @@ fn a_refused_view_keeps_the_rows_of_a_dropped_one() {
     fails(refused, 1, &["on topic ann_v"]);
     assert_eq!(records(&secured, "ann_v"), "{\"id\":1}\n");
 }
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_reader_is_warned_of_a_hidden_job_without_its_name() {
+    let dir = tempfile::tempdir().unwrap();
+    let secured = scene(dir.path());
+    admin(
+        &secured,
+        "CREATE MATERIALIZED VIEW hidden AS SELECT id FROM orders;
+         CREATE MATERIALIZED VIEW ann_total AS SELECT sum(id) AS n FROM hidden",
+    );
+    let warnings = || succeeded(run(ann(&secured, "SELECT * FROM ann_total"), "")).err;
+    assert!(!warnings().contains("may be old"));
+    admin(&secured, "PAUSE hidden");
+    let said = warnings();
+    assert!(
+        said.contains("may be old") && !said.contains("hidden"),
+        "{said}"
+    );
+}

@@ -16,7 +16,7 @@ pub const INDEX_STEP_RECORDS: usize = 256;
 pub const INDEX_UNDO_BYTES: usize = 32 << 20;
 pub const INDEX_UNDO_AGE: Duration = Duration::from_secs(10);
 /// How long a query waits for a snapshot without any progress, and how long at all. After that, it reads the newest rows and warns.
-pub const SNAPSHOT_WAIT: Duration = Duration::from_secs(5);
+pub const SNAPSHOT_WAIT: Duration = Duration::from_secs(12);
 pub const SNAPSHOT_WAIT_MAX: Duration = Duration::from_secs(120);
 /// How often it looks at the offsets meanwhile.
 pub const SNAPSHOT_GLANCE: Duration = Duration::from_millis(20);

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use mainstem_client::{ClientError, Cluster, ClusterOptions, OffsetSpec, SharedConnections, when};
 use mainstem_jobs::limits::POINT_WAIT;
-use mainstem_jobs::points::{PointIndex, Points};
+use mainstem_jobs::points::{PointIndex, Points, Version};
 use mainstem_jobs::{Offsets, Topic, background};
 use mainstem_protocol::Str;
 use mainstem_stdx::lock;
@@ -174,6 +174,17 @@ impl Cut {
             }
         }
         Some(ends)
+    }
+
+    /// True if the topic's writer says that these ends lack a part of their epoch, or have more.
+    pub fn is_inexact(&self) -> bool {
+        self.points.as_ref().is_some_and(|points| {
+            let index = points.borrow();
+            let tracks = Vec::from_iter(index.writer_of(&self.topic).map(|(_, track)| track));
+            let mut versions = PointIndex::common(&tracks).map(|it| it[0]);
+            let is_read = |it: &&Version| covers(&self.ends, &it.ends_of(&self.topic).collect());
+            versions.find(is_read).is_some_and(|it| !it.is_exact)
+        })
     }
 
     /// True while the topic's writer is in the middle of an epoch.

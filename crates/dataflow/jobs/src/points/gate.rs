@@ -274,7 +274,7 @@ impl Gate {
                 wait.since = Some(now);
                 wait.has_given_up = silence >= ms(PARTIAL_WAIT);
                 wait.doubt = (silence >= ms(COMMON_POINT_WAIT)).then(|| {
-                    format!("topic {first} has only a part of a large transaction, so it waits for {writer}")
+                    format!("it waits for {writer}, which is paused or down in the middle of a large transaction")
                 });
             }
             Choice::Ahead | Choice::Apart | Choice::Uncovered { .. } => {

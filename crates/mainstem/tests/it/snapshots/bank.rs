@@ -161,7 +161,20 @@ impl Bank {
             let warnings = self.check(node, round).await.unwrap_err();
             assert!(warnings.contains(NO_SNAPSHOT), "{warnings}");
         }
-        succeeded(sql(node, &[], "RESUME debits"));
+        let jobs = sql(node, &[], "SHOW JOBS").out;
+        assert_eq!(jobs.matches("debits is paused").count(), 2, "{jobs}");
+        // The total is still wrong when the statement returns, unless the backlog is done by then.
+        self.burst.store(20_000, SeqCst);
+        while self.sent.load(SeqCst) < sent + 20_000 {
+            assert!(began.elapsed() < PATIENCE);
+            tokio::task::yield_now().await;
+        }
+        ask(&mut self.session, "RESUME debits").await.unwrap();
+        let total = ask(&mut self.session, "SELECT n FROM total").await.unwrap();
+        assert!(
+            total.values == "0" || total.warnings.contains(NO_SNAPSHOT),
+            "{total:?}"
+        );
         self.follow(node, 10, true).await;
     }
 }

@@ -26,6 +26,8 @@ use crate::jobs::traces;
 use crate::limits::{QUIET_SWITCH, SWITCH_WAIT_MAX};
 use crate::query;
 
+const HIDDEN_PROBLEM: &str = "the rows may be old or incomplete, because a job that computes them is behind, is paused or has a problem; its owner or an admin sees the cause";
+
 impl Session {
     /// Warnings about those of these names that are tables, and whose topics forget rows.
     pub(super) async fn lost_rows(
@@ -183,12 +185,27 @@ impl Session {
             self.wait_for(&jobs).await?;
         }
         warnings.extend(self.stale(catalog, &jobs).await?);
+        if !is_admin(&self.rights) && Box::pin(self.has_hidden_problem(catalog, &jobs)).await? {
+            warnings.push(HIDDEN_PROBLEM.to_owned());
+        }
         for name in &jobs {
             warnings.extend(
                 retention::shortfall(&self.connected().await?.cluster, name, catalog).await?,
             );
         }
         Ok(warnings)
+    }
+
+    /// True if there is such a warning about a job that computes these names, and that the user may not see.
+    async fn has_hidden_problem(
+        &mut self,
+        shown: &Catalog,
+        names: &BTreeSet<String>,
+    ) -> Result<bool, SqlError> {
+        let all = self.connected().await?.definitions.catalog().await?;
+        let mut hidden = all.origins(names.iter().cloned());
+        hidden.retain(|it| !names.contains(it) || !shown.get(it).is_some_and(Definition::is_job));
+        Ok(!self.stale(&all, &hidden).await?.is_empty())
     }
 
     /// Warnings about jobs that don't work, so their results are old, and about those that lack rows or doubt their input.

@@ -31,13 +31,19 @@ fn described(columns: &Schema) -> Outcome {
     Outcome::Listing(&["column", "type", "note"], rows.collect())
 }
 
-fn job_row(job: JobListing, catalog: &Catalog) -> Vec<Value> {
+/// `lossy` are the jobs that have missed records.
+fn job_row(job: JobListing, catalog: &Catalog, lossy: &[String]) -> Vec<Value> {
     let kind = match catalog.check_readable(&job.name) {
         Ok(()) => job.kind.to_string().to_lowercase(),
         Err(_) => "unknown".to_owned(),
     };
     let causes = catalog.get(&job.name).into_iter();
     let causes = causes.flat_map(|it| catalog.inconsistencies(&it.reads, it.scope()));
+    let origins = catalog.origins(lossy.first().map(|_| job.name.clone()));
+    let losses = lossy
+        .iter()
+        .filter(|it| **it != job.name && origins.contains(*it));
+    let causes = causes.chain(losses.map(|it| format!("{it} has missed records")));
     let report = job.report.unwrap_or_default();
     let delay = Duration::from_millis(report.delay_ms).as_secs_f64();
     let cpu = Duration::from_millis(report.cpu_ms).as_secs_f64();
@@ -188,12 +194,14 @@ impl Session {
                 report.problem = report.problem.take().or(loss);
             }
         }
+        let has_loss = |it: &&JobListing| it.report.as_ref().is_some_and(|it| it.loss.is_some());
+        let lossy = Vec::from_iter(listings.iter().filter(has_loss).map(|it| it.name.clone()));
         listings.extend(self.next_versions(&catalog).await?);
         Ok(Outcome::Listing(
             columns,
             listings
                 .into_iter()
-                .map(|job| job_row(job, &catalog))
+                .map(|job| job_row(job, &catalog, &lossy))
                 .collect(),
         ))
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_access::Operation;
 use mainstem_client::when;
-use mainstem_exec::snapshot::{Role, Snapshot};
+use mainstem_exec::snapshot::{Cut, Role, Snapshot};
 use mainstem_protocol::Str;
 use mainstem_rows::schema::TopicSchema;
 use mainstem_syntax::error::SqlError;
@@ -34,7 +34,15 @@ impl Session {
             }
         };
         let cluster = self.connected().await?.cluster.clone();
-        let snapshot = Box::pin(Snapshot::take((&cluster, &self.options), &roles)).await?;
+        let mut snapshot = Box::pin(Snapshot::take((&cluster, &self.options), &roles)).await?;
+        let is_inexact = |it: &&&str| snapshot.cut(it).is_some_and(Cut::is_inexact);
+        if let (None, Some(topic)) = (&snapshot.warning, topics.iter().find(is_inexact))
+            && is_mixed(&self.connected().await?.definitions.catalog().await?, topic)
+        {
+            snapshot.warning = Some(format!(
+                "the rows may be from different moments, because topic {topic} has combined rows of a view that stood still"
+            ));
+        }
         if snapshot.warning.is_none() {
             return Ok(Some(snapshot));
         }
@@ -123,6 +131,15 @@ impl Session {
 
 fn view_of<'a>(catalog: &'a Catalog, topic: &str) -> Option<(&'a str, &'a Definition)> {
     catalog.over(topic).find(|(_, it)| it.kind == Kind::View)
+}
+
+/// True if inexact rows of this topic may never have been right, and no other warning says so. A pause has a warning of its own, and a
+/// watermark holds rows back as documented.
+fn is_mixed(catalog: &Catalog, topic: &str) -> bool {
+    let names = catalog.origins(view_of(catalog, topic).map(|(name, _)| name.to_owned()));
+    let mut origins = names.iter().filter_map(|it| catalog.get(it));
+    let is_timed = |it: &Definition| it.schema.as_ref().is_some_and(|it| it.watermark.is_some());
+    origins.clone().any(|it| it.reads.len() > 1) && !origins.any(|it| it.is_paused || is_timed(it))
 }
 
 /// Views that differ in their owner or `commit.group` choose their cuts independently, so a query doesn't wait until those agree.

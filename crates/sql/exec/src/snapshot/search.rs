@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use mainstem_jobs::limits::COMMON_POINT_WAIT;
+use mainstem_jobs::limits::PARTIAL_WAIT;
 use mainstem_jobs::points::{PointIndex, Track};
 use mainstem_jobs::{Offsets, Topic};
 use mainstem_protocol::Str;
@@ -72,7 +72,7 @@ impl<'a> Search<'a> {
             };
             published.extend(newest.ends_of(topic));
             let silence = u128::from(now.saturating_sub(track.published_at).max(0).unsigned_abs());
-            if track.entry.is_partial && silence >= COMMON_POINT_WAIT.as_millis() {
+            if track.entry.is_partial && silence >= PARTIAL_WAIT.as_millis() {
                 abandoned.insert(topic.name.clone());
             } else if track.entry.is_partial {
                 partial.insert(topic.name.clone());

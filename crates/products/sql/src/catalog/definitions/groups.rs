@@ -153,6 +153,7 @@ impl Catalog {
                 _ if job.kind == Kind::Insert => {
                     format!("{name} is an INSERT, which commits alone")
                 }
+                _ if job.is_paused => format!("{name} is paused"),
                 _ if !self.has_groups() => {
                     "views commit alone until: mainstem cluster upgrade".to_owned()
                 }
