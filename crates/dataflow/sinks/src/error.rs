@@ -218,6 +218,8 @@ pub enum SinkError {
     NoTransactions { table: String, engine: String },
     #[error("an upsert needs a primary key or unique index on ({key}), and table {table} has none")]
     NoIndex { table: String, key: String },
+    #[error("table {table} takes no rows: {cause}")]
+    InTable { table: String, cause: Box<Self> },
     #[error("a row of table {table} with another key has the same value in a unique index")]
     Collision { table: String },
     #[error(

@@ -32,6 +32,8 @@ pub const POSTGRES_NAME_BYTES: usize = 63;
 pub const MYSQL_NAME_CHARS: usize = 64;
 /// The size of a key in InnoDB. The columns of a new table's key get equal shares.
 pub const MYSQL_KEY_BYTES: usize = 3072;
+/// The digits of a `DECIMAL` in MySQL. No column is widened beyond them.
+pub const MYSQL_DIGITS_MAX: i32 = 65;
 /// The size of a request to MySQL that has several rows.
 pub const MYSQL_REQUEST_BYTES: usize = 1 << 20;
 /// Keys in one DELETE. MySQL compares each row that it finds with all of them.

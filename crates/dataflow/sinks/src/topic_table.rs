@@ -74,7 +74,7 @@ impl TopicTable {
                 Writer::Database(database, table) => {
                     database.check(table, &self.layout).await?;
                     let positions = database.claim(partitions).await?;
-                    database.fit(table, true, Permits::ALL).await?;
+                    database.fit(table, true, Permits::JOB).await?;
                     table.check_columns()?;
                     if positions.is_empty() {
                         database.note_empty_start(table).await?;

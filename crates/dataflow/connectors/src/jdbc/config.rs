@@ -36,6 +36,18 @@ pub(super) const OPTIONS: &[OptionDef] = &[
     OptionDef::new("auto.create", Boolean, "false", "Creates missing tables."),
     OptionDef::new("auto.evolve", Boolean, "false", "Adds missing columns."),
     OptionDef::new(
+        "auto.widen",
+        Boolean,
+        "false",
+        "Widens a column that can't hold every value of its field, such as `INT` to `BIGINT`. Confluent's sink doesn't have this option.",
+    ),
+    OptionDef::new(
+        "table.errors.tolerance",
+        Choice(&["none", "all"]),
+        "none",
+        "With `all`, the rows for a table that refuses every write count as bad records, and the other tables continue. Confluent's sink doesn't have this option.",
+    ),
+    OptionDef::new(
         "quote.sql.identifiers",
         Choice(&["always", "never"]),
         "always",
@@ -170,6 +182,8 @@ impl Settings {
             permits: Permits {
                 may_create: config.boolean("auto.create"),
                 may_add_columns: config.boolean("auto.evolve"),
+                may_widen_types: config.boolean("auto.widen"),
+                may_skip_tables: config.text("table.errors.tolerance") == "all",
             },
             dialect,
             table: config.text("table.name.format").to_owned(),

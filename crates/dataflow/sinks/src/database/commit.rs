@@ -23,6 +23,8 @@ pub(super) struct Commit<'a> {
     pub(super) awaits_references: bool,
     /// True if the transaction has other parts. Its caller then begins it, empties the table for a refill, and ends it.
     pub(super) is_part: bool,
+    /// See [`super::tables::Permits::may_skip_tables`].
+    pub(super) skips_tables: bool,
 }
 
 /// The steps that store the positions. They come last, so that a claim never waits for the rows of an old worker.
@@ -157,6 +159,12 @@ impl Commit<'_> {
                 }
             };
             driver.script("ROLLBACK TO part").await?;
+            if !is_about_row(&cause) {
+                let (table, cause) = (statement.table.name.clone(), Box::new(cause));
+                let cause = SinkError::InTable { table, cause };
+                refused.extend(rows.iter().map(|row| RefusedRow::new(row.change, &cause)));
+                continue;
+            }
             if let [row] = rows {
                 refused.push(RefusedRow::new(row.change, &cause));
                 continue;
@@ -169,9 +177,12 @@ impl Commit<'_> {
         SinkError::refuse(refused)
     }
 
-    /// True if the values of some row are the problem.
+    /// True if the values of some row are the problem, or a table that may be skipped.
     fn is_refusal(&self, error: &SinkError) -> bool {
-        is_about_row(error) && !(self.awaits_references && error.is_retriable())
+        match is_about_row(error) {
+            true => !(self.awaits_references && error.is_retriable()),
+            false => self.skips_tables && is_about_table(error),
+        }
     }
 }
 
@@ -182,6 +193,19 @@ pub(super) fn is_about_row(error: &SinkError) -> bool {
         SinkError::Collision { .. } | SinkError::LargeRow { .. } => true,
         SinkError::Mysql(error) => mysql_codes::is_refusal(error),
         SinkError::Sqlite(error) => sqlite::is_refusal(error),
+        _ => false,
+    }
+}
+
+/// True if the table doesn't fit the statement, or denies it. Trouble of the whole database, such as a full disk, isn't that.
+fn is_about_table(error: &SinkError) -> bool {
+    match error {
+        SinkError::Postgres(error) => error.code().is_some_and(|it| it.code().starts_with("42")),
+        SinkError::Sqlite(error) => error
+            .sqlite_error_code()
+            .is_none_or(|it| it == rusqlite::ErrorCode::Unknown),
+        SinkError::Mysql(_) => error.mysql_code() == Some(mysql_codes::ACCESS_DENIED_TO_TABLE),
+        SinkError::NoIndex { .. } => true,
         _ => false,
     }
 }

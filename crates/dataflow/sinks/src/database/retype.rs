@@ -1,13 +1,15 @@
 //! Widens the columns of a table when those of its rows have become wider.
 //!
-//! Invariant: a column changes only if it has the very type that the sink gives the narrower rows. A type that somebody else has chosen stays.
+//! Invariant: the column of a job changes only if it has the very type that the sink gives the narrower rows. A type that somebody else
+//! has chosen stays. A connector doesn't know the earlier types, so it needs `auto.widen`, and then widens any column.
 
 use arrow_schema::DataType;
 
 use super::Driver;
 use super::cell::Cell;
-use super::dialect::Dialect;
+use super::dialect::{Dialect, PostgresType};
 use super::table::{Column, Table};
+use crate::limits::MYSQL_DIGITS_MAX;
 use crate::{Layout, SinkError};
 
 impl Table {
@@ -18,30 +20,58 @@ impl Table {
         narrower: &[(String, DataType)],
         definition: &str,
     ) -> Vec<String> {
-        let (dialect, table) = (self.dialect, &self.quoted);
+        let dialect = self.dialect;
         let columns = self.columns.iter().zip(layout.schema.fields());
         let statements = columns.filter_map(|(column, field)| {
-            let (found, wanted) = (&self.find(column)?.data_type, column.data_type.as_ref()?);
+            let (stored, wanted) = (self.find(column)?, column.data_type.as_ref()?);
+            let found = &stored.data_type;
             let earlier = narrower.iter().filter(|(name, _)| *name == column.name);
             let mut earlier = earlier.filter_map(|(_, it)| dialect.column_type(it));
             if is_same(found, wanted) || !earlier.any(|it| is_same(found, &it)) {
                 return None;
             }
-            let name = dialect.quote(&column.name);
-            match dialect {
-                Dialect::Postgres => Some(format!("ALTER TABLE {table} ALTER {name} TYPE {wanted}")),
-                Dialect::Mysql => {
-                    let attributes = attributes(definition, self.find(column)?);
-                    Some(format!("ALTER TABLE {table} MODIFY {name} {wanted}{attributes}"))
-                }
-                // SQLite can't change a type, but its columns of integers keep fractions and times, too.
-                Dialect::Sqlite => dialect.loses(field.data_type(), found).then(|| format!(
-                    "ALTER TABLE {table} ADD mainstem_wider {wanted}; UPDATE {table} SET mainstem_wider = {name}; \
-                     ALTER TABLE {table} DROP {name}; ALTER TABLE {table} RENAME mainstem_wider TO {name}"
-                )),
-            }
+            let is_needed = dialect != Dialect::Sqlite || dialect.loses(field.data_type(), found);
+            is_needed.then(|| self.alter(stored, wanted, definition))
         });
         statements.collect()
+    }
+
+    fn alter(&self, column: &Column, wanted: &str, definition: &str) -> String {
+        let (table, name) = (&self.quoted, self.dialect.quote(&column.name));
+        match self.dialect {
+            Dialect::Postgres => format!("ALTER TABLE {table} ALTER {name} TYPE {wanted}"),
+            Dialect::Mysql => {
+                let attributes = attributes(definition, column);
+                format!("ALTER TABLE {table} MODIFY {name} {wanted}{attributes}")
+            }
+            // SQLite can't change a type, but its columns of integers keep fractions and times, too.
+            Dialect::Sqlite => format!(
+                "ALTER TABLE {table} ADD mainstem_wider {wanted}; UPDATE {table} SET mainstem_wider = {name}; \
+                 ALTER TABLE {table} DROP {name}; ALTER TABLE {table} RENAME mainstem_wider TO {name}"
+            ),
+        }
+    }
+
+    /// The columns that can't hold every value of the rows, each with a type that holds those and its own.
+    pub(super) fn narrow_columns(&self) -> Vec<(&Column, String)> {
+        let mut narrow = Vec::new();
+        for column in &self.columns {
+            if let (Some(found), Some(wanted)) = (self.find(column), &column.data_type) {
+                let wider = common_type(self.dialect, &found.data_type, wanted);
+                narrow.extend(wider.map(|it| (found, it)));
+            }
+        }
+        narrow
+    }
+
+    pub(super) async fn widen_types(&self, driver: &mut dyn Driver) -> Result<(), SinkError> {
+        for (column, wider) in self.narrow_columns() {
+            let definition = self.shown_definition(driver).await?;
+            driver
+                .script(&self.alter(column, &wider, &definition))
+                .await?;
+        }
+        Ok(())
     }
 
     /// MySQL's `CREATE TABLE` for a table that exists. Empty for the other databases.
@@ -69,12 +99,111 @@ fn attributes<'a>(definition: &'a str, column: &Column) -> &'a str {
     rest.unwrap_or_default().trim_end_matches(',')
 }
 
-/// Databases report a type in other words than it was declared with. MariaDB adds a width to integers.
 fn is_same(found: &str, declared: &str) -> bool {
-    let plain = |name: &str| match name.to_lowercase().as_str() {
-        "integer" | "int(11)" => "int".to_owned(),
-        "bigint(20)" => "bigint".to_owned(),
-        other => other.replace("decimal", "numeric"),
-    };
     plain(found) == plain(declared)
+}
+
+/// Databases report a type in other words than it was declared with. MariaDB adds a width to integers.
+fn plain(name: &str) -> String {
+    let name = name.to_lowercase();
+    match name.as_str() {
+        "integer" | "int(11)" => "int",
+        "smallint(6)" => "smallint",
+        "bigint(20)" => "bigint",
+        "float" => "real",
+        "double" => "double precision",
+        "longtext" => "text",
+        "datetime(6)" => "timestamp",
+        other => return other.replace("decimal", "numeric"),
+    }
+    .to_owned()
+}
+
+/// The digits before and after the point of an exact number.
+fn digits(name: &str) -> Option<(i32, i32)> {
+    Some(match name {
+        "smallint" => (5, 0),
+        "int" => (10, 0),
+        "bigint" => (19, 0),
+        "numeric" => (i32::MAX, i32::MAX),
+        _ => {
+            let limits = name.strip_prefix("numeric(")?;
+            let precision: i32 = limits.split([',', ')']).next()?.parse().ok()?;
+            let places = PostgresType::of(name).places?;
+            (precision - places, places)
+        }
+    })
+}
+
+/// The type that holds the values of both. `None` if `found` does, or no type is known to.
+fn common_type(dialect: Dialect, found: &str, wanted: &str) -> Option<String> {
+    let (old, new) = (plain(found), plain(wanted));
+    let is_wider = match (digits(&old), digits(&new)) {
+        // SQLite keeps any value in any column, but rounds a long decimal in one for numbers.
+        _ if dialect == Dialect::Sqlite => old == "numeric" && new == "text",
+        (Some(old), Some(new)) if old.0 >= new.0 && old.1 >= new.1 => false,
+        (Some(old), Some(new)) if old.0 > new.0 || old.1 > new.1 => {
+            let places = old.1.max(new.1);
+            let precision = match dialect {
+                Dialect::Mysql => MYSQL_DIGITS_MAX.min(old.0.max(new.0) + places),
+                _ => old.0.max(new.0) + places,
+            };
+            return Some(format!("NUMERIC({precision},{places})")).filter(|it| !is_same(found, it));
+        }
+        (Some(_), Some(_)) => true,
+        (Some(_), None) => old != "numeric" && matches!(&*new, "double precision" | "text"),
+        _ => {
+            (old == "real" && new == "double precision")
+                || (old == "date" && new.starts_with("timestamp"))
+        }
+    };
+    is_wider.then(|| wanted.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_common_type_holds_the_values_of_both() {
+        use Dialect::{Mysql, Postgres, Sqlite};
+        for (dialect, found, wanted, common) in [
+            (Postgres, "integer", "INT", None),
+            (Postgres, "integer", "BIGINT", Some("BIGINT")),
+            (Postgres, "bigint", "INT", None),
+            (Postgres, "numeric", "NUMERIC(38,9)", None),
+            (Postgres, "numeric(5,2)", "NUMERIC", Some("NUMERIC")),
+            (
+                Postgres,
+                "numeric(8,2)",
+                "NUMERIC(6,4)",
+                Some("NUMERIC(10,4)"),
+            ),
+            (Postgres, "bigint", "NUMERIC(6,2)", Some("NUMERIC(21,2)")),
+            (Postgres, "integer", "TEXT", Some("TEXT")),
+            (Postgres, "uuid", "TEXT", None),
+            (
+                Postgres,
+                "real",
+                "DOUBLE PRECISION",
+                Some("DOUBLE PRECISION"),
+            ),
+            (Postgres, "date", "TIMESTAMPTZ", Some("TIMESTAMPTZ")),
+            (Mysql, "int(11)", "INT", None),
+            (Mysql, "int(11)", "BIGINT", Some("BIGINT")),
+            (
+                Mysql,
+                "decimal(5,2)",
+                "DECIMAL(12,2)",
+                Some("DECIMAL(12,2)"),
+            ),
+            (Mysql, "decimal(65,30)", "DECIMAL(65,0)", None),
+            (Mysql, "tinyint(1)", "BOOLEAN", None),
+            (Sqlite, "INT", "INTEGER", None),
+            (Sqlite, "NUMERIC", "TEXT", Some("TEXT")),
+        ] {
+            let seen = common_type(dialect, found, wanted);
+            assert_eq!(seen.as_deref(), common, "{found} and {wanted}");
+        }
+    }
 }

@@ -267,7 +267,7 @@ mod tests {
             action: Action::Upsert,
             cells: vec![Cell::Int(id)],
         }));
-        block_on(database.prepare(&mut tables, &changes, Permits::ALL))?;
+        block_on(database.prepare(&mut tables, &changes, Permits::JOB))?;
         let partition = partition();
         block_on(database.commit(&tables, &changes, &[Position { partition, next }]))
     }

@@ -29,12 +29,18 @@ use crate::{Job, Layout, RefusedRow, SinkError};
 pub struct Permits {
     pub may_create: bool,
     pub may_add_columns: bool,
+    pub may_widen_types: bool,
+    /// If a table refuses a statement, its rows are refused, and the commit doesn't fail.
+    pub may_skip_tables: bool,
 }
 
 impl Permits {
-    pub(crate) const ALL: Self = Self {
+    pub(crate) const JOB: Self = Self {
         may_create: true,
         may_add_columns: true,
+        // A job knows the earlier types of its rows, and widens only those.
+        may_widen_types: false,
+        may_skip_tables: false,
     };
 }
 
@@ -71,6 +77,8 @@ pub struct Database {
     large: Option<Large>,
     /// In MySQL, a definition would commit the earlier parts. So it needs another connection.
     mysql: Option<Box<MysqlServer>>,
+    /// As the last [`Self::prepare`] has permitted.
+    skips_tables: bool,
 }
 
 impl Database {
@@ -135,6 +143,7 @@ impl Database {
             unnamed: BTreeMap::new(),
             large: None,
             mysql: None,
+            skips_tables: false,
         })
     }
 
@@ -239,6 +248,7 @@ impl Database {
         permits: Permits,
     ) -> BoxFuture<'a, Result<(), SinkError>> {
         Box::pin(async move {
+            self.skips_tables = permits.may_skip_tables;
             if self.known.len() > TABLES_MAX {
                 self.known.clear();
                 self.written.clear();
@@ -335,6 +345,7 @@ impl Database {
             // A job has only one table, so another sink writes the row that a foreign key refers to. A connector may have yet to read it.
             awaits_references: matches!(self.claim, Claim::Job(_)),
             is_part: self.large.is_some(),
+            skips_tables: self.skips_tables,
         };
         let driver = &mut *self.driver;
         let stored = match commit.is_part {
@@ -403,7 +414,8 @@ impl Database {
         permits: Permits,
     ) -> Result<(), SinkError> {
         table.found = self.known.get(&table.name).cloned().unwrap_or_default();
-        if !table.found.is_empty() && table.check_columns().is_ok() {
+        let is_narrow = permits.may_widen_types && !table.narrow_columns().is_empty();
+        if !table.found.is_empty() && table.check_columns().is_ok() && !is_narrow {
             return Ok(());
         }
         let (driver, wish) = (&mut *self.driver, (is_written, permits));
@@ -415,7 +427,10 @@ impl Database {
             }
             // The earlier parts have locked the table. So the transaction starts again once the table is wider.
             (Some(_), Some(_))
-                if permits.may_add_columns && !table.found.is_empty() && table.can_widen() =>
+                if is_narrow
+                    || (permits.may_add_columns
+                        && !table.found.is_empty()
+                        && table.can_widen()) =>
             {
                 driver.end_with("ROLLBACK").await?;
                 define_alone(driver, table, wish).await?;
@@ -480,6 +495,9 @@ async fn define(
     let has_existed = !table.found.is_empty();
     table.found = driver.columns(table).await?.into();
     let name = table.name.clone();
+    if permits.may_widen_types {
+        table.widen_types(driver).await?;
+    }
     match table.found.is_empty() {
         true if has_existed => return Err(SinkError::Dropped { table: name }),
         true if !permits.may_create => return Err(SinkError::NoTable { table: name }),
@@ -487,7 +505,7 @@ async fn define(
             driver.script(&table.create()).await?;
             table.is_created = true;
         }
-        false if permits.may_add_columns && table.can_widen() => {
+        false if permits.may_add_columns && table.can_widen() && table.check_columns().is_err() => {
             driver.script(&table.widen()).await?;
         }
         _ => {}

@@ -91,6 +91,7 @@ impl Audit {
                 seal: Seal::NONE,
                 awaits_references: false,
                 is_part: false,
+                skips_tables: false,
             };
             commit.write_what_fits(driver).await?;
         }
