@@ -6,7 +6,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use mainstem_broker::{RunningNode, TopicTable};
-use mainstem_connect::{Connect, KEPT_PARTITION_BY, Kept, KeptConnector};
+use mainstem_connect::{Connect, KEPT_PARTITION_BY, Keeper, Kept, KeptConnector};
 use mainstem_sql::Files;
 use tokio::sync::watch;
 
@@ -85,7 +85,12 @@ impl Tables {
             )
         };
         let connectors = tables.iter().map(named).collect();
-        match connect.keep(&Kept { offset, connectors }).await {
+        let kept = Kept {
+            keeper: Keeper::Metadata,
+            offset,
+            connectors,
+        };
+        match connect.keep(&kept).await {
             Ok(taken) => taken
                 .first()
                 .map(|name| format!("another connector has the name {name}; delete it")),
@@ -170,5 +175,7 @@ fn connector(table: &TopicTable, lake: &[(&'static str, String)]) -> KeptConnect
         fixed: fixed.map(owned).into_iter().chain(columns).collect(),
         optional: &[COLUMNS],
         defaults: defaults.into_iter().chain(lake).map(owned).collect(),
+        owner: None,
+        is_paused: None,
     }
 }

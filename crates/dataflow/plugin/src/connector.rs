@@ -36,6 +36,8 @@ pub struct Extras {
     /// Ends what a source holds in the other system, such as a session. The runtime calls it when no task runs: before it deletes the connector,
     /// and before it removes offsets.
     pub release: Option<Release>,
+    /// Removes what a source has created in the other system, such as a replication slot. Only `DROP SOURCE` calls it.
+    pub discard: Option<Release>,
     /// Without it, `reconcile` can't tell whether a copy is right.
     pub far_end: Option<FarEnd>,
     /// A redrive leaves out the dead letters whose row has a newer record.
@@ -47,6 +49,7 @@ pub struct Extras {
 impl Extras {
     pub const NONE: Self = Self {
         release: None,
+        discard: None,
         far_end: None,
         row_key: |_, _| None,
         applies_transactions: false,

@@ -81,6 +81,9 @@ pub trait Captured {
     /// Their topics, before any transform. True for a topic that got the rows from before the source's start too.
     fn topics(&self) -> Vec<(Arc<str>, bool)>;
 
+    /// Leaves out the tables of all other topics. The runtime calls it before the first scan.
+    fn retain(&mut self, _topics: &[String]) {}
+
     /// The next rows, as a snapshot sends them. `None` after the last one; then it starts again.
     fn scan(&mut self) -> Pending<'_, Option<Vec<Record>>>;
 

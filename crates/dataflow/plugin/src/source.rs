@@ -33,6 +33,8 @@ pub struct TopicDrift {
     pub cause: String,
     /// Changes when the table drifts again, even for the same cause.
     pub version: u64,
+    /// True if no repair may be tried, because it wouldn't make the readers right.
+    pub is_final: bool,
 }
 
 /// A running task of a source connector.
@@ -66,6 +68,16 @@ pub trait Source {
 
     /// Called when a comparison has found these topics equal to their tables, after their last drift.
     fn end_drifts(&mut self, _topics: &[String]) {}
+
+    /// Topics that must exist with the next commit, even without a record.
+    fn take_new_topics(&mut self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// How far a running snapshot is.
+    fn snapshot_progress(&self) -> Option<String> {
+        None
+    }
 
     /// Something that needs attention although the task works. The status shows it.
     fn warning(&self) -> Option<String> {

@@ -10,7 +10,7 @@ use mainstem_stdx::lock;
 use mainstem_web::Limits;
 use tokio::net::TcpListener;
 
-use crate::kept::Kept;
+use crate::kept::{Kept, KeptTask};
 use crate::metrics::TaskMetrics;
 use crate::options::ConnectOptions;
 use crate::readable::{self, ReadableConnector};
@@ -65,6 +65,14 @@ impl Connect {
     /// Creates, changes and deletes the connectors that the nodes keep. Returns the names that users' connectors have taken.
     pub async fn keep(&self, kept: &Kept) -> Result<Vec<String>, impl std::error::Error + use<>> {
         kept.store(&self.0).await
+    }
+
+    /// The tasks of those connectors that run on this worker.
+    pub async fn kept_tasks(
+        &self,
+        kept: &Kept,
+    ) -> Result<Vec<KeptTask>, impl std::error::Error + use<>> {
+        kept.tasks(&self.0).await
     }
 
     /// The connectors of one class whose topics a caller may read. Any thread may call this.

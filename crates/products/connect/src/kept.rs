@@ -1,17 +1,22 @@
-//! Connectors that the nodes keep by themselves, because the cluster's metadata asks for them.
+//! Connectors that the nodes keep by themselves, because the cluster's metadata or a SQL statement asks for them.
 //!
-//! Invariant: every node does this, and they never fight. A connector has the metadata offset of its last change, and a node that hasn't
+//! Invariant: every node does this, and they never fight. A connector has the offset of its last change in the log that asks for it, and a node that hasn't
 //! reached that offset leaves it alone.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use mainstem_access::{Caller, Rights};
 use mainstem_plugin::Properties;
+use mainstem_stdx::lock;
 
+use crate::captures::Capture;
 use crate::error::RequestError;
-use crate::plan::options::KEPT_AT;
+use crate::metrics::TaskMetrics;
+use crate::plan::options::{KEPT_AT, SQL_AT, SQL_DISCARD};
 use crate::service::Service;
-use crate::topics::Entry;
-use crate::topics::configs::{self, Configs};
+use crate::topics::configs::{self, Configs, Target};
+use crate::topics::statuses::State;
+use crate::topics::{Entry, TaskId};
 use crate::update::Update;
 
 /// The options of a kept connector.
@@ -23,13 +28,52 @@ pub struct KeptConnector {
     pub optional: &'static [&'static str],
     /// An administrator may change these, and add others.
     pub defaults: Properties,
+    /// The caller whose rights it has. `None`: the node's.
+    pub owner: Option<String>,
+    /// Applies when its options change. `None` leaves that to the API.
+    pub is_paused: Option<bool>,
 }
 
-/// All connectors that the metadata asks for at an offset, by their names.
+/// What asks for connectors.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Keeper {
+    Metadata,
+    /// A statement decides all options.
+    Sql,
+}
+
+impl Keeper {
+    fn marker(self) -> &'static str {
+        match self {
+            Self::Metadata => KEPT_AT,
+            Self::Sql => SQL_AT,
+        }
+    }
+}
+
+/// All connectors that a keeper asks for at an offset of its log, by their names.
 #[derive(Clone, Debug)]
 pub struct Kept {
+    pub keeper: Keeper,
     pub offset: i64,
     pub connectors: BTreeMap<String, KeptConnector>,
+}
+
+/// How the task of a kept connector is doing.
+pub struct KeptTask {
+    pub state: KeptState,
+    /// Why it has failed or retries, or its warning.
+    pub trace: Option<String>,
+    pub metrics: TaskMetrics,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KeptState {
+    Starting,
+    Running,
+    Retrying,
+    Paused,
+    Failed,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -42,9 +86,9 @@ enum Step {
 
 impl Kept {
     fn step(&self, name: &str, stored: Option<&Properties>) -> Option<Step> {
-        let wanted = self.connectors.get(name);
+        let (wanted, marker) = (self.connectors.get(name), self.keeper.marker());
         if let Some(stored) = stored {
-            match stored.get(KEPT_AT).and_then(|at| at.parse::<i64>().ok()) {
+            match stored.get(marker).and_then(|at| at.parse::<i64>().ok()) {
                 None => return wanted.map(|_| Step::Taken),
                 Some(at) if at > self.offset => return None,
                 Some(_) if wanted.is_none() => return Some(Step::Delete),
@@ -53,6 +97,7 @@ impl Kept {
         }
         let mut properties = wanted?.defaults.clone();
         properties.extend(stored.cloned().unwrap_or_default());
+        properties.retain(|name, _| self.keeper != Keeper::Sql || name == "name" || name == marker);
         for name in wanted?.optional {
             properties.remove(*name);
         }
@@ -61,7 +106,7 @@ impl Kept {
             return None;
         }
         properties.insert("name".to_owned(), name.to_owned());
-        properties.insert(KEPT_AT.to_owned(), self.offset.to_string());
+        properties.insert(marker.to_owned(), self.offset.to_string());
         Some(Step::Store(properties))
     }
 
@@ -74,17 +119,24 @@ impl Kept {
             let stored = configs.get(name);
             match (self.step(name, stored.map(|it| &it.properties)), stored) {
                 (Some(Step::Store(properties)), _) => {
+                    let wanted = &self.connectors[name];
                     // Its table may be production's.
-                    if service.options.is_drill && stored.is_none() {
-                        entries.push(configs::target(name, configs::Target::Paused));
-                    }
-                    let update = Update::check(service, name, properties.clone(), None);
+                    let is_held = service.options.is_drill && stored.is_none();
+                    entries.extend(match is_held.then_some(true).or(wanted.is_paused) {
+                        Some(true) => Some(configs::target(name, Target::Paused)),
+                        Some(false) => Some(configs::target(name, Target::Started)),
+                        None => None,
+                    });
+                    let owner = wanted.owner.as_deref().and_then(Caller::parse);
+                    let mut update = Update::check(service, name, properties.clone(), None);
+                    update.iter_mut().for_each(|it| it.owner.clone_from(&owner));
                     entries.extend(match update.and_then(|it| it.entries(service, configs)) {
                         Ok(valid) => valid,
                         // No caller waits for the cause, so one task reports it.
                         Err(_) => {
                             let local = stored.and_then(|it| it.local.as_ref());
-                            let connector = configs::connector(name, &properties, None, local);
+                            let connector =
+                                configs::connector(name, &properties, owner.as_ref(), local);
                             [connector]
                                 .into_iter()
                                 .chain(configs::tasks(name, &properties, 1))
@@ -111,12 +163,71 @@ impl Kept {
         };
         let (entries, taken) = topics.configs.read(|configs| self.decide(service, configs));
         // A change fences the other workers' changes, even if it is empty.
-        if !entries.is_empty() {
-            topics
-                .change(|configs| Ok(self.decide(service, configs).0))
-                .await?;
+        if entries.is_empty() {
+            return Ok(taken);
         }
+        // Before the task starts, because whoever has waited for that relies on the note of the first snapshot.
+        for both in topics
+            .configs
+            .read(|configs| self.captures(service, configs))
+        {
+            Capture::follow(both, &Rights::UNRESTRICTED).await;
+        }
+        topics
+            .change(|configs| Ok(self.decide(service, configs).0))
+            .await?;
         Ok(taken)
+    }
+
+    /// The capture sources that are about to be created or deleted, each before and after that.
+    fn captures(&self, service: &Service, configs: &Configs) -> Vec<[Option<Capture>; 2]> {
+        let mut changes = Vec::new();
+        for (name, stored) in configs.all() {
+            if self.step(name, Some(&stored.properties)) == Some(Step::Delete) {
+                changes.push([Capture::of(service, name, &stored.properties), None]);
+            }
+        }
+        let is_new = |name: &&String| {
+            (configs.get(name)).is_none_or(|it| it.properties.contains_key(SQL_DISCARD))
+        };
+        for name in self.connectors.keys().filter(is_new) {
+            if let Some(Step::Store(properties)) = self.step(name, None)
+                && !properties.contains_key(SQL_DISCARD)
+            {
+                changes.push([None, Capture::of(service, name, &properties)]);
+            }
+        }
+        changes
+    }
+
+    /// The first tasks of these connectors that run on this worker, with their present options.
+    pub(crate) async fn tasks(&self, service: &Service) -> Result<Vec<KeptTask>, RequestError> {
+        let Some(topics) = service.topics().await? else {
+            return Ok(Vec::new());
+        };
+        let own = lock(&service.metrics).clone();
+        let task = |metrics: TaskMetrics| {
+            let name = &metrics.connector;
+            let stored = topics.configs.read(|it| it.get(name).cloned())?;
+            let wanted = &self.connectors.get(name)?.fixed;
+            let is_current = metrics.task == 0
+                && metrics.position >= stored.generation
+                && (wanted.iter()).all(|(name, value)| stored.properties.get(name) == Some(value));
+            let id = TaskId::new(name, 0);
+            let report = topics.statuses.read(|it| it.current(&id, &stored));
+            is_current.then(|| KeptTask {
+                state: match report.state {
+                    State::Failed => KeptState::Failed,
+                    State::Paused | State::Stopped => KeptState::Paused,
+                    _ if report.trace.is_some() && !report.is_warning => KeptState::Retrying,
+                    State::Running => KeptState::Running,
+                    State::Unassigned | State::Restarting => KeptState::Starting,
+                },
+                trace: report.trace,
+                metrics,
+            })
+        };
+        Ok(own.into_iter().filter_map(task).collect())
     }
 }
 
@@ -138,8 +249,11 @@ mod tests {
             fixed: properties("mode=new"),
             optional: &["types"],
             defaults: properties("lake=here"),
+            owner: None,
+            is_paused: None,
         };
         let kept = Kept {
+            keeper: Keeper::Metadata,
             offset: 5,
             connectors: [("a".to_owned(), wanted)].into(),
         };

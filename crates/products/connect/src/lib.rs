@@ -30,9 +30,9 @@ mod worker;
 
 pub use connect::Connect;
 pub use drill::pause_all;
-pub use kept::{Kept, KeptConnector};
+pub use kept::{Keeper, Kept, KeptConnector, KeptState, KeptTask};
 pub use metrics::TaskMetrics;
 pub use options::ConnectOptions;
-pub use plan::options::KEPT_PARTITION_BY;
+pub use plan::options::{KEPT_PARTITION_BY, SQL_DISCARD};
 pub use plan::secrets::Variables;
 pub use readable::ReadableConnector;

@@ -62,3 +62,7 @@ pub(crate) const TRIAL_TIME: Duration = Duration::from_secs(8);
 pub(crate) const RECONCILES_MAX: usize = 4;
 /// A comparison ends if its caller hasn't asked for it within this time.
 pub(crate) const RECONCILE_LEASE: Duration = Duration::from_secs(30);
+/// How often a source looks for drifts to repair, and its pause after a repair that got nowhere.
+pub(crate) const DRIFT_LOOK: Duration = Duration::from_millis(250);
+pub(crate) const REPAIR_RETRY: (Duration, Duration) =
+    (Duration::from_secs(1), Duration::from_secs(600));

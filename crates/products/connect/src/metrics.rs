@@ -20,6 +20,12 @@ pub struct TaskMetrics {
     pub lag: u64,
     /// The time of the last commit, in milliseconds since 1970.
     pub committed_at: Option<i64>,
+    /// See [`mainstem_plugin::Source::snapshot_progress`].
+    pub snapshot: Option<String>,
+    /// True once this start of a source has committed, even nothing.
+    pub has_committed: bool,
+    /// The configuration that it has acted on.
+    pub(crate) position: i64,
     pub(crate) audience: Audience,
 }
 

@@ -125,6 +125,16 @@ impl Plan {
         (self.connector.local_path)(&self.config).or_else(|| self.secrets.file.clone())
     }
 
+    /// See [`options::SQL_DISCARD`].
+    pub(crate) fn discards(&self) -> bool {
+        self.common.get(options::SQL_DISCARD).is_some()
+    }
+
+    pub(crate) fn repairs_drift(&self) -> bool {
+        matches!(self.connector.direction, Direction::Source(_))
+            && self.transport.boolean(options::AUTO_REPAIR)
+    }
+
     pub(crate) fn tolerates_errors(&self) -> bool {
         self.errors.text("errors.tolerance") == "all"
     }

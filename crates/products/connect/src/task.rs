@@ -15,6 +15,7 @@ mod outbox;
 mod points;
 mod probe;
 pub(crate) mod reconcile;
+pub(crate) mod repairs;
 mod sink;
 mod source;
 mod stages;
@@ -27,7 +28,7 @@ use std::time::Duration;
 use mainstem_access::{Denied, Rights};
 use mainstem_jobs::limits::IDLE_WAIT;
 use mainstem_jobs::{JobError, Log, LogError, Retry, Status};
-use mainstem_plugin::{Context, Direction, Error, Files};
+use mainstem_plugin::{Context, Direction, Error, Files, TopicDrift};
 use mainstem_protocol::Str;
 use mainstem_stdx::lock;
 
@@ -100,6 +101,12 @@ pub(crate) struct Notes {
     /// The topics that were used since the worker last took them, and when.
     pub(crate) topics: BTreeMap<Str, i64>,
     pub(crate) warning: Option<String>,
+    /// The drifts that readers were told of.
+    pub(crate) drifts: Vec<TopicDrift>,
+    /// See [`mainstem_plugin::Source::snapshot_progress`].
+    pub(crate) snapshot: Option<String>,
+    /// True once this start of a source has committed, even nothing.
+    pub(crate) has_committed: bool,
     pub(crate) bad_records: u64,
     /// Dead letters that their topic has refused, so that they are cut or left out.
     pub(crate) refused_letters: u64,
@@ -184,6 +191,14 @@ impl Task {
             return Ok(());
         }
         self.plan.permit(&self.rights)?;
+        if self.plan.discards() {
+            Box::pin(alter::run(self, log, alter::Alteration::Reset)).await?;
+            lock(&self.notes).has_committed = true;
+            status.note_started();
+            status.recover();
+            status.stopped().await;
+            return Ok(());
+        }
         match self.plan.connector.direction {
             Direction::Source(start) => match status
                 .unless_stopped(start(self.context(), offsets.all()))

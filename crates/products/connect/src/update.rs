@@ -14,7 +14,7 @@ pub(crate) struct Update {
     pub(crate) name: String,
     pub(crate) properties: Properties,
     plan: Plan,
-    owner: Option<Caller>,
+    pub(crate) owner: Option<Caller>,
 }
 
 impl Update {

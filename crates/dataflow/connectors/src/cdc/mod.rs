@@ -1,5 +1,6 @@
 //! What the sources for PostgreSQL and MySQL share: Debezium's options, names and envelope, and incremental snapshots.
 
+pub mod descriptions;
 pub mod envelope;
 pub mod forms;
 pub mod incremental;

@@ -83,6 +83,16 @@ pub const DELIMITER: OptionDef = OptionDef::new(
     ".",
     "Separates the parts of a topic name.",
 );
+pub const DEFAULT_SCHEMA: OptionDef = OptionDef::optional(
+    "topic.default.schema",
+    String,
+    "The tables of this schema get the topic `prefix.table`. Debezium doesn't have this option.",
+);
+pub const TABLES_TOPIC: OptionDef = OptionDef::optional(
+    "tables.topic",
+    String,
+    "A compacted topic for the columns of each table. With it, an empty table gets its topic too, and a table without a key is left out. Debezium doesn't have this option.",
+);
 pub const HEARTBEAT_INTERVAL: OptionDef = OptionDef::new(
     "heartbeat.interval.ms",
     Int(0, i32::MAX as i64),

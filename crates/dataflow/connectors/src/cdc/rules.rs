@@ -1,12 +1,13 @@
 //! The options that both sources share, in the form that they use: what to capture, and under which names.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use mainstem_convert::java::whole_match;
 use mainstem_plugin::{Config, Problem};
 use regex::Regex;
 
-use super::options::{SIGNAL_TABLE, UNSUPPORTED};
+use super::options::{DEFAULT_SCHEMA, SIGNAL_TABLE, TABLES_TOPIC, UNSUPPORTED};
 
 pub const TABLE_LIST: &str = "table.include.list";
 
@@ -25,6 +26,8 @@ pub struct Rules {
     skipped: Vec<char>,
     pub has_tombstones: bool,
     pub heartbeat: Option<Duration>,
+    /// See [`super::descriptions`].
+    pub tables_topic: Option<Arc<str>>,
 }
 
 /// An include list or an exclude list.
@@ -54,6 +57,7 @@ impl Rules {
                 .collect(),
             has_tombstones: config.boolean("tombstones.on.delete"),
             heartbeat: (!heartbeat.is_zero()).then_some(heartbeat),
+            tables_topic: config.get(TABLES_TOPIC.name).map(Arc::from),
         })
     }
 
@@ -109,7 +113,16 @@ impl Rules {
     }
 
     pub fn topic(&self, schema: &str, table: &str) -> String {
-        let topic = [&*self.prefix, schema, table].join(self.config.text("topic.delimiter"));
+        let is_default = self.config.get(DEFAULT_SCHEMA.name) == Some(schema);
+        let [schema, table] = [schema, table].map(|name| match self.tables_topic {
+            Some(_) => escaped(name),
+            None => name.to_owned(),
+        });
+        let parts: &[&str] = match is_default {
+            true => &[&self.prefix, &table],
+            false => &[&self.prefix, &schema, &table],
+        };
+        let topic = parts.join(self.config.text("topic.delimiter"));
         topic.replace(|character| !is_topic_character(character), "_")
     }
 
@@ -188,6 +201,15 @@ pub fn is_plain_name(pattern: &str) -> bool {
         .replace("[.]", ".");
     name.chars()
         .all(|it| it.is_alphanumeric() || "._- ".contains(it))
+}
+
+/// SQL knows a table by its topic, so `a b` must not get the topic of `a_b`.
+fn escaped(name: &str) -> String {
+    let part = |it: char| match is_topic_character(it) && it != '.' {
+        true => it.to_string(),
+        false => format!("_u{:04x}", u32::from(it)),
+    };
+    name.chars().map(part).collect()
 }
 
 fn is_topic_character(character: char) -> bool {

@@ -10,11 +10,12 @@ use super::rules::Rules;
 
 pub struct Shape {
     pub topic: Arc<str>,
-    key: Arc<Schema>,
-    row: Arc<Schema>,
+    pub(super) key: Arc<Schema>,
+    pub(super) row: Arc<Schema>,
     source: Arc<Schema>,
     envelope: Arc<Schema>,
     has_tombstones: bool,
+    needs_key: bool,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -60,6 +61,7 @@ impl Shape {
             row,
             source: source.clone(),
             has_tombstones: rules.has_tombstones,
+            needs_key: rules.tables_topic.is_some(),
         })
     }
 
@@ -89,6 +91,9 @@ impl Shape {
         header: Option<Header>,
         records: &mut Vec<Record>,
     ) {
+        if self.needs_key && self.key.fields().is_empty() {
+            return;
+        }
         let mut record = Record {
             topic: self.topic.clone(),
             partition: None,

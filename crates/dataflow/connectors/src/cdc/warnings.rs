@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use mainstem_plugin::Config;
+
 use super::limits::LISTED_MAX;
 
 /// The first few warnings about records. Each is logged once, and stays until the task restarts.
@@ -23,6 +25,12 @@ impl Warnings {
         let all = Vec::from_iter(others.into_iter().chain(&self.0).map(String::as_str));
         (!all.is_empty()).then(|| all.join("\n"))
     }
+}
+
+/// Reads an option of the runtime, which a connector's own options don't list.
+pub fn repairs_drift(config: &Config) -> bool {
+    let options = config.with_prefix("drift.repair.");
+    (options.get("enabled")).is_some_and(|it| it.eq_ignore_ascii_case("true"))
 }
 
 /// The first few names, for a message.

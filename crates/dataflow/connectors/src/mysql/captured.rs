@@ -197,6 +197,12 @@ impl Captured for Reading {
         self.tables.iter().map(topic).collect()
     }
 
+    fn retain(&mut self, topics: &[String]) {
+        let is_kept = |topic: &str| topics.iter().any(|it| it == topic);
+        self.tables.retain(|(_, topic)| is_kept(topic));
+        self.unchecked.retain(|topic, _| is_kept(topic));
+    }
+
     fn scan(&mut self) -> Pending<'_, Option<Vec<Record>>> {
         Box::pin(self.next_rows())
     }

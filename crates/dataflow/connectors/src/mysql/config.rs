@@ -171,6 +171,8 @@ pub const OPTIONS: &[OptionDef] = &[
     shared::SCHEMA_NAMES,
     shared::FIELD_NAMES,
     shared::DELIMITER,
+    shared::DEFAULT_SCHEMA,
+    shared::TABLES_TOPIC,
     shared::HEARTBEAT_INTERVAL,
     shared::HEARTBEAT_QUERY,
     shared::HEARTBEAT_PREFIX,

@@ -64,6 +64,10 @@ pub enum CaptureError {
     #[error("the user may not read the binlog. Grant it REPLICATION SLAVE")]
     CannotReplicate,
     #[error(
+        "the user lacks privileges. An administrator must run:\nGRANT SELECT, RELOAD, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO {0};"
+    )]
+    Unprepared(String),
+    #[error(
         "without GTIDs, snapshot.locking.mode=none can lose changes. Use minimal, or set gtid_mode=ON on the server"
     )]
     NeedsLock,

@@ -9,12 +9,13 @@ use mainstem_plugin::{SourceOffset, TopicDrift};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 
-use super::ddl::CASCADES;
+use super::ddl::{ANOTHER_KEY, CASCADES};
 use super::ddl::{Catalog, ChangeKind, SchemaChange, TableDef, TableId};
 use super::error::{RECOPY, Result};
 use super::limits::{HISTORY_PARTS, REMEMBERED_MAX};
 use super::server::Server;
 use super::settings::Settings;
+use crate::cdc::descriptions::{OTHER_KEY, without_table};
 use crate::cdc::pieces::{self, Unreadable};
 use crate::cdc::warnings::list;
 
@@ -133,6 +134,11 @@ impl History {
             partition(prefix, "head"),
         ));
         offsets
+    }
+
+    /// True if a definition has changed since the last [`Self::take_offsets`].
+    pub fn has_new_definitions(&self) -> bool {
+        !self.changed_parts.is_empty()
     }
 
     pub fn follows(&self, id: &TableId) -> bool {
@@ -268,14 +274,17 @@ impl History {
         self.head.unlogged = now;
     }
 
-    /// Notes that the copies of a table may differ from it. The first cause stays.
+    /// Notes that the copies of a table may differ from it. The first cause stays, unless the key changes.
     pub fn drift(&mut self, table: impl ToString, cause: impl ToString) {
         let table = match self.head.drifts.len() < REMEMBERED_MAX {
             true => table.to_string(),
             false => ANY_TABLE.to_owned(),
         };
         (self.drift_count, self.is_head_changed) = (self.drift_count + 1, true);
-        (self.head.drifts.entry(table)).or_insert_with(|| cause.to_string());
+        let cause = cause.to_string();
+        if cause == ANOTHER_KEY || !self.head.drifts.contains_key(&table) {
+            self.head.drifts.insert(table, cause);
+        }
     }
 
     pub fn drifts(&self, settings: &Settings) -> Vec<TopicDrift> {
@@ -284,13 +293,19 @@ impl History {
             cause.filter(|_| settings.drift_tables.allows(table))
         };
         let drift = |id: &TableId| {
+            let cause = cause(&id.to_string()).or(cause(ANY_TABLE))?;
+            let is_final = is_final(settings, cause);
             Some(TopicDrift {
-                cause: cause(&id.to_string()).or(cause(ANY_TABLE))?.clone(),
+                cause: if is_final { OTHER_KEY } else { cause }.to_owned(),
+                is_final,
                 topic: settings.rules.topic(&id.database, &id.name),
                 version: self.drift_count,
             })
         };
-        self.followed.iter().filter_map(drift).collect()
+        let gone = self.head.abandoned.iter();
+        let gone = gone.filter(|id| settings.rules.tables_topic.is_some() && !self.streams(id));
+        let gone = gone.map(|id| without_table(settings.rules.topic(&id.database, &id.name)));
+        self.followed.iter().filter_map(drift).chain(gone).collect()
     }
 
     /// Notes that these topics have been found equal to their tables. The audit finds the causes that last again.
@@ -300,7 +315,12 @@ impl History {
             let (name, topic) = (id.to_string(), settings.rules.topic(&id.database, &id.name));
             if !topics.contains(&topic) {
                 is_all &= settings.rules.is_signal_table(&name);
-            } else if self.head.drifts.get(&name).is_some_and(|it| it != CASCADES) {
+            } else if self
+                .head
+                .drifts
+                .get(&name)
+                .is_some_and(|it| it != CASCADES && !is_final(settings, it))
+            {
                 self.head.drifts.remove(&name);
                 self.unverified.insert(id.clone());
             }
@@ -318,7 +338,12 @@ impl History {
             .iter()
             .filter(|(table, _)| settings.drift_tables.allows(table));
         let drifts = Vec::from_iter(shown.map(|(table, cause)| format!("{table} ({cause})")));
-        (!drifts.is_empty()).then(|| format!("copies may differ: {}. {RECOPY}. To accept the difference, add it to drift.ignore.list", list(&drifts)))
+        let remedy = if settings.repairs_drift {
+            "The connector repairs them, unless a key has changed"
+        } else {
+            RECOPY
+        };
+        (!drifts.is_empty()).then(|| format!("copies may differ: {}. {remedy}. To accept the difference, add it to drift.ignore.list", list(&drifts)))
     }
 
     fn admit(&mut self, id: &TableId) {
@@ -341,6 +366,10 @@ impl History {
             self.head.abandoned.truncate(REMEMBERED_MAX);
         }
     }
+}
+
+fn is_final(settings: &Settings, cause: &str) -> bool {
+    settings.rules.tables_topic.is_some() && cause == ANOTHER_KEY
 }
 
 /// This function is part of the stored format.

@@ -11,6 +11,7 @@ use super::ddl::TableId;
 use super::provenance;
 use super::session::Login;
 use crate::cdc::rules::{Filter, Rules};
+use crate::cdc::warnings::repairs_drift;
 
 const SYSTEM_DATABASES: [&str; 4] = ["mysql", "sys", "information_schema", "performance_schema"];
 
@@ -34,6 +35,8 @@ pub struct Settings {
     pub has_queries: bool,
     /// The tables whose drift the status shows.
     pub drift_tables: Filter,
+    /// True if the runtime repairs drifted topics, so a warning needs no remedy.
+    pub repairs_drift: bool,
 }
 
 impl Settings {
@@ -68,6 +71,7 @@ impl Settings {
             },
             has_queries: config.boolean("include.query"),
             drift_tables: Filter::exclude(config, "drift.ignore.list")?,
+            repairs_drift: repairs_drift(config),
         })
     }
 

@@ -99,6 +99,11 @@ impl Snapshot {
         })
     }
 
+    /// The tables that aren't complete, with the current one first.
+    pub fn tables(&self) -> impl ExactSizeIterator<Item = &TableId> {
+        self.plans.iter().map(|plan| &plan.id)
+    }
+
     pub fn is_done(&self) -> bool {
         self.plans.is_empty()
     }

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::audit::Audit;
 use super::changes::{Changes, Tables};
 use super::chunks::{ChunkState, Chunks};
-use super::error::{CaptureError, Loss, Result};
+use super::error::{CaptureError, Loss, Result, code};
 use super::history::History;
 use super::limits::{LAG_PAUSE, LAG_STALL_MAX};
 use super::position::Position;
@@ -19,10 +19,11 @@ use super::session::{Login, Session};
 use super::settings::{Settings, SnapshotMode};
 use super::snapshot::Snapshot;
 use super::stream::Stream;
+use crate::cdc::descriptions::{self, Descriptions};
 use crate::cdc::envelope;
 use crate::cdc::incremental::{Incremental, missing_table};
 use crate::cdc::limits::POLL_TIMEOUT;
-use crate::cdc::warnings::Warnings;
+use crate::cdc::warnings::{Warnings, list};
 
 pub struct Capture {
     settings: Settings,
@@ -45,6 +46,9 @@ pub struct Capture {
     /// The history's warning.
     drift: Option<String>,
     drifted: Vec<TopicDrift>,
+    descriptions: Descriptions,
+    /// The tables that `tables.topic` leaves out. `None` before the first descriptions.
+    keyless: Option<Vec<String>>,
     last_heartbeat: Instant,
 }
 
@@ -58,7 +62,17 @@ impl Capture {
         let login = settings.login(&context.files)?;
         let mut queries = Session::open(&login).await?;
         let server = Server::inspect(&mut queries, &settings).await?;
-        server.audit(&mut queries, &settings).await?;
+        match server.audit(&mut queries, &settings).await {
+            Err(error)
+                if error.has_code(&code::DENIED) && settings.rules.tables_topic.is_some() =>
+            {
+                let [account] = queries
+                    .row("SELECT REPLACE(QUOTE(CURRENT_USER()), '@', '''@''')")
+                    .await?;
+                return Err(CaptureError::Unprepared(account).into());
+            }
+            audited => audited?,
+        }
         let mut capture = Self {
             incremental: Incremental::new(&settings.rules, offsets)?,
             chunks: ChunkState::default(),
@@ -77,6 +91,8 @@ impl Capture {
             lag: None,
             drift: None,
             drifted: Vec::new(),
+            descriptions: Descriptions::default(),
+            keyless: None,
             last_heartbeat: Instant::now(),
         };
         if let Err(error) = capture.resume(offsets).await {
@@ -203,6 +219,11 @@ impl Capture {
                 .run((&self.settings, &self.server), queries, history, reached)
                 .await?;
         }
+        if self.settings.rules.tables_topic.is_some()
+            && (self.keyless.is_none() || self.history.has_new_definitions())
+        {
+            self.describe(&mut batch.records)?;
+        }
         batch.offsets = self.history.take_offsets(&self.settings.rules.prefix);
         if !batch.offsets.is_empty() {
             let drift = self.history.warning(&self.settings);
@@ -220,6 +241,19 @@ impl Capture {
             self.reported = Some(self.position.clone());
         }
         Ok(batch)
+    }
+
+    /// Adds the records for `tables.topic`.
+    fn describe(&mut self, records: &mut Vec<Record>) -> Result<()> {
+        let (settings, catalog) = (&self.settings, &self.history.catalog);
+        let mut keyless = Vec::new();
+        for (id, definition) in catalog.tables.iter().filter(|it| settings.captures(it.0)) {
+            keyless.extend(definition.key().is_empty().then(|| id.to_string()));
+            let table = self.tables.get(settings, catalog, id)?;
+            (self.descriptions).update(&settings.rules, &table.shape, records);
+        }
+        self.keyless = Some(keyless);
+        Ok(())
     }
 
     async fn read(&mut self) -> Result<Batch> {
@@ -341,6 +375,14 @@ impl Source for Capture {
         })
     }
 
+    fn take_new_topics(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.descriptions.new_topics)
+    }
+
+    fn snapshot_progress(&self) -> Option<String> {
+        descriptions::progress(self.snapshot.as_ref()?.tables().map(ToString::to_string))
+    }
+
     fn has_transactions(&self) -> bool {
         true
     }
@@ -363,8 +405,12 @@ impl Source for Capture {
             let text = "the server lacks transactions that the connector has read from another one. The connector waits for it to catch up".to_owned();
             return self.warnings.after(self.drift.iter().chain([&text]));
         }
-        let findings = self.audit.warnings(&self.settings);
+        let mut findings = self.audit.warnings(&self.settings);
+        findings.extend(self.keyless.iter().filter(|it| !it.is_empty()).map(|names| {
+            format!("{}: not captured, because the table has no primary key. Add one, or name the table in table.exclude.list", list(names))
+        }));
         let is_idle = self.snapshot.is_none()
+            && self.keyless.is_none()
             && self
                 .history
                 .streamed()

@@ -188,6 +188,12 @@ impl Captured for Tables {
         self.scans.iter().map(topic).collect()
     }
 
+    fn retain(&mut self, topics: &[String]) {
+        let is_kept = |topic: &str| topics.iter().any(|it| it == topic);
+        self.scans.retain(|scan| is_kept(&scan.table.shape.topic));
+        self.unchecked.retain(|topic, _| is_kept(topic));
+    }
+
     fn scan(&mut self) -> Pending<'_, Option<Vec<Record>>> {
         Box::pin(async { Ok(self.next_rows().await?) })
     }

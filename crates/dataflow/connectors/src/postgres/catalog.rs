@@ -29,6 +29,7 @@ pub struct TableEntry {
     pub has_generated_key: bool,
     /// True if the user may add the table to the existing publication, and read all its rows.
     pub is_permitted: bool,
+    pub is_owned: bool,
     pub published: Option<Published>,
     /// The publication's `publish_via_partition_root`, if it exists.
     pub via_root: Option<bool>,
@@ -158,6 +159,12 @@ impl TableEntry {
         settings.publication_mode() == "filtered"
             && self.published.is_none()
             && self.is_wanted(settings)
+            && !self.lacks_key(settings)
+    }
+
+    /// True if the options need a key, and the table has no primary one.
+    pub fn lacks_key(&self, settings: &Settings) -> bool {
+        settings.tables_topic.is_some() && !self.keys.iter().any(|key| key.is_primary)
     }
 
     /// True if the stream has this column. Before version 18 it has no generated ones, even if the catalog lists them as published.
@@ -228,7 +235,7 @@ pub async fn tables(
              (SELECT pubviaroot FROM pg_publication WHERE pubname = {publication}) AS via_root,
              ((SELECT pg_has_role(pubowner, 'USAGE') FROM pg_publication WHERE pubname = {publication}) AND pg_has_role(relowner, 'USAGE')
                  AND has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT') AND NOT row_security_active(c.oid)
-             ) IS TRUE AS is_permitted,
+             ) IS TRUE AS is_permitted, pg_has_role(relowner, 'USAGE') AS is_owned,
              (SELECT inhparent::int8 FROM pg_inherits WHERE inhrelid = c.oid AND c.relispartition) AS parent,
              ARRAY(
                  SELECT json_build_object(

@@ -165,6 +165,8 @@ pub const OPTIONS: &[OptionDef] = &[
     options::SCHEMA_NAMES,
     options::FIELD_NAMES,
     options::DELIMITER,
+    options::DEFAULT_SCHEMA,
+    options::TABLES_TOPIC,
     options::HEARTBEAT_INTERVAL,
     options::HEARTBEAT_QUERY,
     options::HEARTBEAT_PREFIX,

@@ -46,6 +46,9 @@ pub enum Drift {
     PartitionKey,
     #[error("the table's key was changed, so earlier events may have other keys")]
     KeyChanged,
+    /// The same for a source whose tables SQL knows.
+    #[error("{}", crate::cdc::descriptions::OTHER_KEY)]
+    OtherKey,
     #[error(
         "the key is deferrable, so a delete can hit another row that has just taken its key. Make the key NOT DEFERRABLE"
     )]

@@ -115,6 +115,7 @@ impl<'a> Survey<'a> {
         let wanted = identities.find(|wanted| wanted.tables.is_match(&name))?;
         let lost_its_index = table.identity == 'i' && matches!(present(table), OldRow::Missing);
         if !settings.captures(&table.schema, &table.name)
+            || (table.lacks_key(settings) && !table.is_partition)
             || (wanted.code == table.identity && !lost_its_index)
         {
             return None;

@@ -134,6 +134,11 @@ impl Ledger {
         }
     }
 
+    /// True if the stream has shown something that the last look doesn't explain.
+    pub fn needs_look(&self) -> bool {
+        !self.sightings.is_empty()
+    }
+
     /// Notes that the copy of a table begins. Returns true if a truncate event must precede it.
     pub fn copy(
         &mut self,
@@ -142,9 +147,14 @@ impl Ledger {
         facts: Facts,
         key: Vec<String>,
     ) -> bool {
+        self.check_key(settings, topic, &key);
         let has_topic = |sighting: &Sighting| sighting.topic.as_deref() == Some(topic);
         let mut seen = self.sightings.iter().filter(|sighting| has_topic(sighting));
         let mut is_stale = seen.clone().any(|sighting| sighting.oid != facts.oid);
+        let has_other_key = self
+            .entries
+            .get(topic)
+            .is_some_and(|it| it.drifts.contains(&Drift::OtherKey));
         if let Some(mut previous) = self.entries.remove(topic) {
             previous.update(settings, facts.clone());
             is_stale |= !previous.drifts.is_empty()
@@ -155,6 +165,7 @@ impl Ledger {
             .retain(|sighting| !has_topic(sighting) && sighting.oid != facts.oid);
         let mut entry = Entry::new(settings, facts);
         entry.key = Some(key);
+        entry.flag(Drift::OtherKey, has_other_key);
         entry.flag(Drift::StaleRows, is_stale && settings.skips('t'));
         self.entries.insert(topic.to_owned(), entry);
         self.is_changed = true;
@@ -222,6 +233,12 @@ impl Ledger {
         self.horizon.map(|horizon| horizon.publication)
     }
 
+    /// The topics whose tables exist.
+    pub fn tables(&self) -> impl Iterator<Item = (&String, &Facts)> {
+        let entries = self.entries.iter().filter(|(_, entry)| !entry.is_gone);
+        entries.map(|(topic, entry)| (topic, &entry.facts))
+    }
+
     pub fn has_topic(&self, topic: &str) -> bool {
         self.entries.contains_key(topic)
     }
@@ -232,10 +249,26 @@ impl Ledger {
         parts.map(|(oid, part)| (*oid, part.storage)).collect()
     }
 
+    /// Compares the key in the catalog with that of the topic's events, so that a change shows without another event.
+    pub fn check_key(&mut self, settings: &Settings, topic: &str, key: &[String]) {
+        if let Some(entry) = self.entries.get_mut(topic)
+            && settings.tables_topic.is_some()
+            && entry
+                .key
+                .as_ref()
+                .is_some_and(|old| old != key && !key.is_empty())
+            && !entry.drifts.contains(&Drift::OtherKey)
+        {
+            entry.flag(Drift::OtherKey, true);
+            self.is_changed = true;
+        }
+    }
+
     /// Notes that a topic has been found equal to its table. The causes that last remain.
     pub fn end_drifts(&mut self, settings: &Settings, topic: &str) {
         if let Some(entry) = self.entries.get_mut(topic) {
-            (entry.drifts, entry.repairing, entry.has_stale_keys) = Default::default();
+            entry.drifts.retain(|it| *it == Drift::OtherKey);
+            (entry.repairing, entry.has_stale_keys) = Default::default();
             entry.judge(settings);
             self.is_changed = true;
         }
@@ -422,7 +455,11 @@ impl Entry {
     fn witness(&mut self, settings: &Settings, sighting: &Sighting) -> bool {
         let previous = self.key.replace(sighting.key.clone());
         let has_other_key = previous.as_ref().is_some_and(|key| *key != sighting.key);
-        self.flag(Drift::KeyChanged, has_other_key);
+        let drift = match settings.tables_topic {
+            Some(_) => Drift::OtherKey,
+            None => Drift::KeyChanged,
+        };
+        self.flag(drift, has_other_key);
         if sighting.truncated_by.is_some() {
             self.truncated_by = sighting.truncated_by;
             if self.rewritten_by == self.truncated_by {

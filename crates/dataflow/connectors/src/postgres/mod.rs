@@ -22,6 +22,7 @@ mod provenance;
 mod publication;
 mod session;
 mod settings;
+mod setup;
 mod snapshot;
 mod source;
 mod startup;
@@ -75,6 +76,7 @@ pub static CONNECTOR: Connector = Connector {
 };
 
 pub(crate) const EXTRAS: Extras = Extras {
+    discard: Some(|context, _| Box::pin(setup::discard(context))),
     far_end: Some(FarEnd::Captured(|context| {
         Box::pin(captured::open(context))
     })),

@@ -89,6 +89,8 @@ impl Monitor {
             let horizon = survey.horizon().ok_or_else(dropped)?;
             let found = facts::read(session, settings, &survey, &ledger.parts()).await?;
             self.gone.extend(ledger.look(settings, horizon, found));
+            // A source of SQL tells only the readers of such a table.
+            self.gone.retain(|_| settings.tables_topic.is_none());
         }
         let mut warnings = survey.warnings();
         warnings.extend(self.findings(settings, &survey.tables, &unlogged, ledger.as_deref()));
@@ -150,6 +152,10 @@ impl Monitor {
         };
         let is_filtered = settings.publication_mode() == "filtered";
         let findings = [
+            (
+                names(&|table| table.is_wanted(settings) && table.lacks_key(settings)),
+                "not captured, because the table has no primary key. Add one, or name the table in table.exclude.list",
+            ),
             (
                 Vec::from_iter(self.gone.iter().cloned()),
                 "dropped, renamed or removed from the publication. Its copies keep their rows. If that was intended, restart the task",

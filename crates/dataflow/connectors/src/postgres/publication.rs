@@ -85,7 +85,8 @@ pub async fn prepare(
     let is_empty = tables
         .iter()
         .all(|table| settings.is_signal_table(&table.full_name()));
-    if is_empty && resumed.is_none() && settings.publication_mode() == "filtered" {
+    let needs_tables = settings.publication_mode() == "filtered" && settings.tables_topic.is_none();
+    if is_empty && resumed.is_none() && needs_tables {
         return Err(CaptureError::NoTables);
     }
     // A wrong key is easy to fix now. Once the WAL has changes without it, only a new snapshot helps.
@@ -102,7 +103,9 @@ pub async fn prepare(
 async fn set_identities(session: &mut Session, settings: &Settings) -> Result<()> {
     let survey = survey(session, settings).await?;
     for table in &survey.tables {
-        if let Some(Ok(wanted)) = survey.autoset(table) {
+        if let Some(Ok(wanted)) = survey.autoset(table)
+            && (table.is_owned || settings.tables_topic.is_none())
+        {
             let (table, identity) = (table.sql(), &wanted.sql);
             session
                 .execute(&format!("ALTER TABLE {table} REPLICA IDENTITY {identity}"))
@@ -118,7 +121,7 @@ async fn publish(
     resumed: Option<&Position>,
 ) -> Result<()> {
     let name = identifier(&settings.publication);
-    let survey = survey(session, settings).await?;
+    let mut survey = survey(session, settings).await?;
     let obstacles = survey.obstacles();
     let mut conflicts = conflicts(settings, &survey)?;
     if survey.horizon().is_none() {
@@ -133,10 +136,13 @@ async fn publish(
                 "CREATE PUBLICATION {name} {scope} WITH (publish_via_partition_root = {via_root})"
             ))
             .await?;
+        // No table is permitted before its publication exists.
+        survey = self::survey(session, settings).await?;
     }
     let mut tables = Vec::from_iter(survey.tables.iter().filter(|table| table.is_due(settings)));
-    if let Some(Position { copied, .. }) = resumed {
-        let is_ahead = |oid| copied.as_ref().is_some_and(|copied| !copied.has_begun(oid));
+    if resumed.is_some() || settings.tables_topic.is_some() {
+        let is_ahead =
+            |oid| resumed.is_none_or(|it| it.copied.as_ref().is_some_and(|it| !it.has_begun(oid)));
         // A new table that can't be published must not stop the others. The monitor warns about it.
         tables.retain(|table| {
             is_ahead(table.oid)

@@ -10,6 +10,7 @@ use super::config::UNSUPPORTED;
 use super::limits::NAME_BYTES_MAX;
 use super::session::{Login, identifier};
 use crate::cdc::rules::{Filter, Rules, pattern, require};
+use crate::cdc::warnings::repairs_drift;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum SnapshotMode {
@@ -38,6 +39,8 @@ pub struct Settings {
     pub snapshot: SnapshotMode,
     /// The tables whose drift the status shows.
     pub drift_tables: Filter,
+    /// True if the runtime repairs drifted topics, so a warning needs no remedy.
+    pub repairs_drift: bool,
     pub identities: Vec<Identity>,
 }
 
@@ -72,6 +75,7 @@ impl Settings {
             publication: config.text("publication.name").to_owned(),
             snapshot,
             drift_tables: Filter::exclude(config, "drift.ignore.list")?,
+            repairs_drift: repairs_drift(config),
             identities: identities(config)?,
         })
     }

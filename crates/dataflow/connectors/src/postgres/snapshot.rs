@@ -23,6 +23,7 @@ use super::publication;
 use super::session::{DATA_ROW, Login, READY, Session, commas, identifier, literal};
 use super::settings::Settings;
 use super::table::Table;
+use crate::cdc::descriptions;
 use crate::cdc::limits::POLL_TIMEOUT;
 
 pub struct Snapshot {
@@ -121,6 +122,15 @@ impl Snapshot {
     /// The snapshot includes exactly the transactions that commit before this.
     pub fn lsn(&self) -> Lsn {
         self.at.lsn
+    }
+
+    /// The tables that aren't complete, with the current one first.
+    pub fn scans(&self) -> impl Iterator<Item = &Scan> {
+        self.scans.iter().chain(&self.empty)
+    }
+
+    pub fn progress(&self) -> Option<String> {
+        descriptions::progress(self.scans.iter().map(|scan| scan.entry.full_name()))
     }
 
     /// The table whose copy continues after a key.

@@ -8,22 +8,26 @@
 //! | | | the copy has just ended, new tables were just found, or `initial_only` is done |
 
 use jiff::Timestamp;
-use mainstem_plugin::{Batch, Context, Error, Pending, Source, SourceOffset, TopicDrift};
+use mainstem_plugin::{Batch, Context, Error, Pending, Record, Source, SourceOffset, TopicDrift};
+use mainstem_stdx::OrderedMap;
+use pgwire_replication::Lsn;
 use serde_json::{Map, Value as Json};
 use tokio::time::Instant;
 
-use super::catalog::TableEntry;
+use super::catalog::{self, TableEntry};
 use super::chunks::Chunks;
-use super::error::Result;
+use super::error::{CaptureError, Result};
 use super::events::Events;
+use super::facts::Facts;
 use super::ledger::Ledger;
 use super::monitor::{Monitor, log_new};
 use super::position::{Copied, Position};
 use super::session::{Login, Session};
 use super::settings::{Settings, SnapshotMode};
-use super::snapshot::Snapshot;
-use super::startup;
+use super::snapshot::{Scan, Snapshot};
 use super::stream::Stream;
+use super::{setup, startup};
+use crate::cdc::descriptions::Descriptions;
 use crate::cdc::envelope;
 use crate::cdc::incremental::Incremental;
 use crate::cdc::limits::POLL_TIMEOUT;
@@ -40,6 +44,13 @@ pub struct Capture {
     /// The ledger's warnings. `None` before the first batch.
     drifts: Option<Vec<String>>,
     drifted: Vec<TopicDrift>,
+    descriptions: Descriptions,
+    /// The tables as they were at their last description, by topic.
+    described: OrderedMap<String, Facts>,
+    /// The snapshot whose tables are described.
+    described_snapshot: Option<Lsn>,
+    /// True if the ledger may have changed since the last descriptions.
+    has_new_facts: bool,
     last_heartbeat: Instant,
     is_slot_dropped: bool,
 }
@@ -76,6 +87,10 @@ impl Capture {
             monitor: Monitor::default(),
             warnings: Warnings::default(),
             drifts: None,
+            descriptions: Descriptions::default(),
+            described: OrderedMap::new(),
+            described_snapshot: None,
+            has_new_facts: true,
             last_heartbeat: Instant::now(),
             is_slot_dropped: false,
         })
@@ -110,8 +125,12 @@ impl Capture {
             sightings,
             ..
         } = events;
+        let has_sightings = !sightings.is_empty() && settings.tables_topic.is_some();
         for sighting in sightings {
             reader.ledger.note(settings, sighting);
+        }
+        if has_sightings && reader.ledger.needs_look() {
+            self.monitor.make_due();
         }
         self.warnings.extend(warnings);
         if reader.is_streaming()
@@ -136,6 +155,47 @@ impl Capture {
         self.merge_chunk(&mut batch);
         batch.offsets.extend(self.take_offsets());
         Ok(batch)
+    }
+
+    /// The records for `tables.topic`. They come first, and from the same snapshot as the rows.
+    async fn describe(&mut self) -> Result<Vec<Record>> {
+        let (settings, reader, mut records) = (&self.settings, &mut self.reader, Vec::new());
+        if let Some(snapshot) = &reader.snapshot {
+            if self.described_snapshot.replace(snapshot.lsn()) != Some(snapshot.lsn()) {
+                for scan in snapshot.scans() {
+                    (self.descriptions).update(settings, &scan.table.shape, &mut records);
+                }
+            }
+            return Ok(records);
+        }
+        if !std::mem::take(&mut self.has_new_facts) {
+            return Ok(records);
+        }
+        let mut changed = Vec::from_iter(reader.ledger.tables());
+        changed.retain(|(topic, facts)| self.described.get(*topic) != Some(facts));
+        let mut keys = Vec::new();
+        let entries = match changed.is_empty() {
+            true => Vec::new(),
+            false => catalog::tables(&mut reader.queries, &settings.publication, None).await?,
+        };
+        for entry in entries {
+            let Some((topic, facts)) = changed.iter().find(|(_, it)| it.oid == entry.oid) else {
+                continue;
+            };
+            let scan = Scan::new(&mut reader.queries, settings, entry, &Copied::default()).await;
+            let scan = scan.map_err(CaptureError::of_listed_table)?;
+            // A table that was renamed or dropped meanwhile gets no description.
+            if *scan.table.shape.topic == ***topic && !scan.table.entries.is_empty() {
+                (self.descriptions).update(settings, &scan.table.shape, &mut records);
+                self.described.insert((*topic).clone(), (*facts).clone());
+                keys.push(((*topic).clone(), scan.table.key_names()));
+            }
+        }
+        for (topic, key) in keys {
+            reader.ledger.check_key(settings, &topic, &key);
+        }
+        self.drifted = reader.ledger.drifts(settings);
+        Ok(records)
     }
 
     fn merge_chunk(&mut self, batch: &mut Batch) {
@@ -175,6 +235,11 @@ impl Capture {
             log_new(&drifts, self.drifts.as_deref().unwrap_or_default());
             self.drifts = Some(drifts);
             self.drifted = reader.ledger.drifts(settings);
+            self.has_new_facts = true;
+            // No repair may begin before `describe` has checked the keys.
+            for drift in &mut self.drifted {
+                drift.is_final |= settings.tables_topic.is_some();
+            }
         }
         offsets.extend(pieces);
         offsets
@@ -183,7 +248,23 @@ impl Capture {
 
 impl Source for Capture {
     fn poll(&mut self) -> Pending<'_, Batch> {
-        Box::pin(self.next_batch())
+        Box::pin(async {
+            let described = match self.settings.tables_topic {
+                Some(_) => Box::pin(self.describe()).await?,
+                None => Vec::new(),
+            };
+            let mut batch = self.next_batch().await?;
+            batch.records.splice(..0, described);
+            Ok(batch)
+        })
+    }
+
+    fn take_new_topics(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.descriptions.new_topics)
+    }
+
+    fn snapshot_progress(&self) -> Option<String> {
+        self.reader.snapshot.as_ref()?.progress()
     }
 
     fn has_transactions(&self) -> bool {
@@ -236,6 +317,9 @@ impl Reader {
         ledger: Ledger,
     ) -> Result<Self> {
         let mut queries = Session::for_queries(&login).await?;
+        if stored.is_none() && settings.tables_topic.is_some() {
+            setup::check(&login, &mut queries, settings).await?;
+        }
         startup::check_server(&mut queries, &settings.config).await?;
         let position = stored.clone().unwrap_or_default();
         let mut reader = Self {

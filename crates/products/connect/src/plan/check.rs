@@ -76,6 +76,11 @@ pub(crate) fn check(environment: &Environment, given: &Properties) -> Checked {
     for problem in &mut problems {
         problem.message = secrets.hide(&problem.message);
     }
+    // A statement of SQL has no place for these warnings, and no old configuration depends on them.
+    if given.contains_key(options::SQL_AT) && problems.is_empty() {
+        let unknown = unknown_options(given, &sections).into_iter();
+        problems.extend(unknown.map(|it| Problem::new("WITH", it)));
+    }
     Checked {
         warnings: [unknown_options(given, &sections), unknown_providers(given)].concat(),
         plan: plan.filter(|_| problems.is_empty()).ok_or(problems),

@@ -12,6 +12,12 @@ pub(crate) const KEPT_AT: &str = "mainstem.kept.at";
 /// In a kept connector, this option has the text of a topic's property. Its author may be no admin, so it's never resolved.
 pub const KEPT_PARTITION_BY: &str = "iceberg.tables.default-partition-by";
 
+/// The same for a connector that a SQL statement declares.
+pub(crate) const SQL_AT: &str = "mainstem.sql.at";
+/// With this option, a task only removes its offsets, and what it has created in the other system.
+pub const SQL_DISCARD: &str = "mainstem.sql.discard";
+pub(crate) const AUTO_REPAIR: &str = "drift.repair.enabled";
+
 pub(crate) const RECONCILE_INTERVAL: &str = "reconcile.interval.ms";
 
 /// For all connectors.
@@ -66,6 +72,11 @@ pub(crate) const COMMON: &[OptionDef] = &[
         RECONCILE_INTERVAL,
         Int(1000, i64::MAX),
         "Compares the connector's two ends on a schedule, with this many milliseconds between two runs.",
+    ),
+    OptionDef::optional(
+        "mainstem.sql.*",
+        String,
+        "The workers set these on the connector of a SQL statement, and delete it with its definition. Leave them out of a copy.",
     ),
 ];
 
@@ -152,6 +163,12 @@ pub(crate) const SINK: &[OptionDef] = &[
 ];
 
 pub(crate) const SOURCE: &[OptionDef] = &[
+    OptionDef::new(
+        AUTO_REPAIR,
+        Boolean,
+        "false",
+        "A source that captures a database repairs a topic by itself when it may differ from its table.",
+    ),
     OptionDef::new(
         "exactly.once.support",
         Choice(&["requested", "required"]),

@@ -62,6 +62,7 @@ pub(super) async fn start(
         topics,
         name,
         definition,
+        only: None,
     };
     // Plugins may block, and their futures aren't `Send`.
     let work = move || {

@@ -13,16 +13,16 @@ struct Noted {
 }
 
 pub(super) struct Drifts {
-    /// The command that repairs the topics.
-    pub(super) repair: String,
+    /// The command that repairs the topics. `None` if the connector does that by itself.
+    pub(super) repair: Option<String>,
     noted: Vec<Noted>,
     serial: u64,
 }
 
 impl Drifts {
-    pub(super) fn new(connector: &str) -> Self {
+    pub(super) fn new(connector: &str, repairs: bool) -> Self {
         Self {
-            repair: format!("mainstem reconcile {connector} --repair"),
+            repair: (!repairs).then(|| format!("mainstem reconcile {connector} --repair")),
             noted: Vec::new(),
             serial: 0,
         }
@@ -68,9 +68,11 @@ impl Drifts {
     }
 
     fn text(&self, Noted { drift, serial, .. }: &Noted, run: i64) -> Str {
+        let remedy = self.repair.iter().map(|it| format!("; to repair it: {it}"));
         format!(
-            "{run}.{serial} {}; to repair it: {}",
-            drift.cause, self.repair
+            "{run}.{serial} {}{}",
+            drift.cause,
+            String::from_iter(remedy)
         )
         .into()
     }
@@ -82,7 +84,7 @@ mod tests {
 
     #[test]
     fn a_note_changes_with_each_drift_of_its_own_topic() {
-        let (mut drifts, mut notes) = (Drifts::new("c"), Vec::new());
+        let (mut drifts, mut notes) = (Drifts::new("c", false), Vec::new());
         // The versions of the topics `a` and `b`, and whether `a` keeps its note.
         for (versions, is_kept) in [
             (&[1][..], false),
@@ -92,6 +94,7 @@ mod tests {
             (&[2], false),
         ] {
             let drift = |(topic, version): (&str, &u64)| TopicDrift {
+                is_final: false,
                 topic: topic.to_owned(),
                 cause: "it was truncated".to_owned(),
                 version: *version,

@@ -71,6 +71,11 @@ impl Outbox {
         }
     }
 
+    /// Makes the next commit create a topic, even without a record.
+    pub(super) fn include(&mut self, topic: &str) {
+        self.records.entry(topic.into()).or_default();
+    }
+
     pub(super) fn memory(&self) -> usize {
         self.bytes.len() + self.count * size_of::<Encoded>()
     }

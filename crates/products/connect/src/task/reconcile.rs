@@ -37,6 +37,8 @@ pub(crate) struct Comparison {
     pub(crate) topics: Arc<Topics>,
     pub(crate) name: String,
     pub(crate) definition: Definition,
+    /// Limits a source to the table of this topic, by its name before any transform.
+    pub(crate) only: Option<String>,
 }
 
 impl Comparison {
@@ -56,10 +58,14 @@ impl Comparison {
             Err(problems) => return Outcome::unknown(lines(&problems)),
         };
         let capture = Capture::of(&self.service, &self.name, &self.definition.properties);
-        let drifts = match &capture {
+        let mut drifts = match &capture {
             Some(capture) if request.undo.is_none() => capture.drifts().await,
             _ => Vec::new(),
         };
+        if let (Some(only), Ok(mut stages)) = (&self.only, Stages::new(&plan)) {
+            let only = stages.route(only.as_str().into());
+            drifts.retain(|(topic, _)| **topic == *only);
+        }
         let outcome = self.compare(&plan, caller.unwrap_or(&owner), request).await;
         if let Some(capture) = &capture
             && outcome

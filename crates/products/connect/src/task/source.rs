@@ -58,7 +58,7 @@ pub(super) async fn run(
     let id = task.names.transactional_id(&task.id);
     let points = match source.has_transactions() {
         true => {
-            let mut drifts = Drifts::new(&task.id.connector);
+            let mut drifts = Drifts::new(&task.id.connector, task.plan.repairs_drift());
             drifts.update(source.drifts(), &mut |it| {
                 stages.route(it.into())[..].into()
             });
@@ -104,6 +104,9 @@ impl Running<'_> {
         loop {
             let batch = self.source.poll().await?;
             self.task.status.note_read(batch.records.len());
+            for topic in self.source.take_new_topics() {
+                self.outbox.include(&self.stages.route(topic.into()));
+            }
             match round {
                 Some(_) => step.waiting.extend(batch.records),
                 None => step.written += self.write_all(batch.records).await?,
@@ -207,7 +210,9 @@ impl Running<'_> {
         self.source.committed().await?;
         let repair = self.tell_readers(log).await?;
         let warning = self.source.warning().map(|it| it + &repair);
-        lock(&task.notes).warning = warning.map(|warning| task.describe(&warning));
+        let mut notes = lock(&task.notes);
+        notes.warning = warning.map(|warning| task.describe(&warning));
+        (notes.snapshot, notes.has_committed) = (self.source.snapshot_progress(), true);
         Ok(())
     }
 
@@ -222,6 +227,9 @@ impl Running<'_> {
         }) {
             points.note_drifts(log, &self.task.rights).await?;
         }
+        if lock(&self.task.notes).drifts != source.drifts() {
+            lock(&self.task.notes).drifts = source.drifts().to_vec();
+        }
         if let Some(pattern) = self
             .pattern
             .as_ref()
@@ -234,13 +242,13 @@ impl Running<'_> {
             source.end_drifts(&verified);
         }
         self.verified = verified;
-        if source.drifts().is_empty() {
-            return Ok(String::new());
-        }
-        Ok(format!(
-            "\n{} corrects the rows of tables with a key, and ends the warning once they are equal",
-            points.drifts.repair
-        ))
+        Ok(match &points.drifts.repair {
+            _ if source.drifts().is_empty() => String::new(),
+            Some(command) => format!(
+                "\n{command} corrects the rows of tables with a key, and ends the warning once they are equal"
+            ),
+            None => "\nThe connector repairs tables with a key by itself".to_owned(),
+        })
     }
 }
 

@@ -19,7 +19,7 @@ use crate::plan::check;
 use crate::plan::options::RECONCILE_INTERVAL;
 use crate::service::Service;
 use crate::task::reconcile::Comparison;
-use crate::task::{Notes, Task, TaskError};
+use crate::task::{Notes, Task, TaskError, repairs};
 use crate::topics::configs::{Definition, Target};
 use crate::topics::statuses::{Report, State};
 use crate::topics::{TaskId, Topics};
@@ -50,6 +50,7 @@ pub(super) fn start(
         topics: topics.clone(),
         name: task.connector.clone(),
         definition: definition.clone(),
+        only: None,
     };
     let work = async move |task: &Task, log: &mut ClusterLog| {
         schedule(task, comparison);
@@ -96,6 +97,12 @@ pub(super) fn start(
 
 /// The first task compares the ends for all of them.
 fn schedule(task: &Task, comparison: Comparison) {
+    if task.plan.discards() {
+        return;
+    }
+    if task.plan.repairs_drift() && task.id.index == 0 {
+        repairs::schedule(task, comparison.clone());
+    }
     let millis: u64 = task.plan.common.number(RECONCILE_INTERVAL);
     if millis > 0 && task.id.index == 0 {
         let compare = move || {
@@ -167,6 +174,9 @@ pub(super) fn metrics(task: &TaskId, slot: &Slot<Run>, audience: Audience) -> Ta
         dropped: notes.dropped,
         lag: status.map_or(0, Status::lag),
         committed_at: status.and_then(Status::committed_at),
+        snapshot: notes.snapshot.clone(),
+        has_committed: notes.has_committed,
+        position: slot.task.position,
         audience,
     }
 }
@@ -198,9 +208,13 @@ pub(crate) fn spawn(
         let grants = grants(&service.names, &id);
         let cluster = service.options.cluster.working_for(&rights, grants.clone());
         let mut log = service.host.log(|all| all.working_for(&rights, grants));
+        let extras = (service.options.extras)(plan.connector);
         let task = Task {
             is_drill: service.options.is_drill,
-            release: (service.options.extras)(plan.connector).release,
+            release: extras
+                .discard
+                .filter(|_| plan.discards())
+                .or(extras.release),
             id,
             tasks,
             run: definition.position(),

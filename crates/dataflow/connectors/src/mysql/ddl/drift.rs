@@ -7,6 +7,7 @@ use super::tokens::Cursor;
 use super::{ColumnDef, Family, TableDef};
 
 pub const CASCADES: &str = "the binlog may lack the changes that a foreign key cascades";
+pub const ANOTHER_KEY: &str = "it has another key";
 
 /// `STRICT_TRANS_TABLES` and `STRICT_ALL_TABLES`.
 const STRICT: u64 = 3 << 21;
@@ -52,6 +53,9 @@ pub(super) fn cause(
     traces: &Traces,
     sql_mode: u64,
 ) -> Option<String> {
+    if key_names(old) != key_names(new) {
+        return Some(ANOTHER_KEY.to_owned());
+    }
     if let Some(name) = traces.removed.first() {
         return Some(format!("its column {name} was renamed or dropped"));
     }
@@ -73,7 +77,7 @@ pub(super) fn cause(
             return Some(format!("its column {name} {effect}"));
         }
     }
-    (key_names(old) != key_names(new)).then(|| "it has another key".to_owned())
+    None
 }
 
 /// The first clause of an `ALTER TABLE` that isn't known to keep the rows, as a cause.

@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 pub use self::definition::{ColumnDef, Family, Literal, PRIMARY, TableDef, TableId, quote};
-pub use self::drift::CASCADES;
+pub use self::drift::{ANOTHER_KEY, CASCADES};
 use self::statement::Statement;
 use self::tokens::{Cursor, Lexer};
 use super::limits::{COLUMNS_MAX, INDEXES_MAX};

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use mainstem_plugin::TopicDrift;
 
 use super::{Drift, Entry, Ledger, Settings};
+use crate::cdc::descriptions::without_table;
 use crate::cdc::warnings::list;
 
 impl Ledger {
@@ -30,7 +31,13 @@ impl Ledger {
                 topic: topic.clone(),
                 cause: causes.join(", and because "),
                 version: entry.events,
+                is_final: entry.drifts.contains(&Drift::OtherKey),
             });
+        }
+        if settings.tables_topic.is_some() {
+            all.retain(|it| !self.entries[&it.topic].is_gone);
+            let gone = self.entries.iter().filter(|(_, entry)| entry.is_gone);
+            all.extend(gone.map(|(topic, _)| without_table(topic.clone())));
         }
         all
     }
@@ -42,7 +49,11 @@ impl Ledger {
                 && settings.publication_mode() == "filtered"
                 && settings.copies(&facts.name)
                 && !settings.skips('t');
-            for drift in drifts {
+            let is_final = drifts.contains(&Drift::OtherKey);
+            for drift in drifts
+                .iter()
+                .filter(|it| !is_final || **it == Drift::OtherKey)
+            {
                 let repair = match can_copy_alone {
                     _ if settings.signal_table().is_some() && entry.can_overwrite(*drift) => {
                         "send an execute-snapshot signal for the table"
@@ -59,8 +70,15 @@ impl Ledger {
             }
         }
         let warnings = groups.iter().map(|((drift, repair), names)| {
+            let remedy = match drift {
+                Drift::OtherKey => String::new(),
+                _ if settings.repairs_drift => ". The connector repairs them".to_owned(),
+                _ => format!(
+                    ". To repair them, {repair}. To accept the difference, set drift.ignore.list"
+                ),
+            };
             format!(
-                "{}: copies may differ, because {drift}. To repair them, {repair}. To accept the difference, set drift.ignore.list",
+                "{}: copies may differ, because {drift}{remedy}",
                 list(names)
             )
         });

@@ -36,10 +36,13 @@ pub(super) struct SourceEnds {
 impl SourceEnds {
     pub(super) async fn new(
         of: &Comparison,
-        tables: Box<dyn Captured>,
+        mut tables: Box<dyn Captured>,
         mut stages: Stages,
         repairer: (Cluster, String),
     ) -> Result<Self, Error> {
+        if let Some(only) = &of.only {
+            tables.retain(std::slice::from_ref(only));
+        }
         let all = tables.topics();
         let mut route = |topic: Arc<str>| (topic.clone(), stages.route(topic));
         let routes = all.iter().map(|(topic, _)| route(topic.clone())).collect();

@@ -1,0 +1,66 @@
+//! The descriptions of the captured tables, in the topic that `tables.topic` names. SQL reads them, so it knows a table without a row too.
+//!
+//! The key of a record is the table's topic. The value has the fields `key` and `row`. Both are null, and their schemas are those of the table.
+
+use std::sync::Arc;
+
+use mainstem_plugin::{Datum, Field, Kind, Record, Schema, TopicDrift, Value};
+use mainstem_stdx::OrderedMap;
+
+use super::rules::Rules;
+use super::shape::Shape;
+
+/// The descriptions that a task has sent.
+#[derive(Default)]
+pub struct Descriptions {
+    sent: OrderedMap<Arc<str>, Schema>,
+    /// The topics that may not exist yet.
+    pub new_topics: Vec<String>,
+}
+
+impl Descriptions {
+    /// Adds the record of a table, unless it is known as it is.
+    pub fn update(&mut self, rules: &Rules, shape: &Shape, records: &mut Vec<Record>) {
+        let Some(topic) = &rules.tables_topic else {
+            return;
+        };
+        let field = |name, schema: &Schema| Field::new(name, schema.clone().optional());
+        let fields = vec![field("key", &shape.key), field("row", &shape.row)];
+        let schema = Schema::new(Kind::Struct(fields));
+        match self.sent.insert(shape.topic.clone(), schema.clone()) {
+            Some(old) if old == schema => return,
+            Some(_) => {}
+            None => self.new_topics.push(shape.topic.to_string()),
+        }
+        let name = Value::String((*shape.topic).into());
+        records.push(Record {
+            topic: topic.clone(),
+            key: Datum::new(Arc::new(Schema::new(Kind::String)), name),
+            value: Datum::new(Arc::new(schema), Value::Struct(vec![Value::Null; 2])),
+            ..Record::default()
+        });
+    }
+}
+
+/// Readers find a row by one key for the whole topic. A repair would delete the old keys, and with them the rows.
+pub const OTHER_KEY: &str =
+    "the table has another primary key. To follow it, drop the source and create it again";
+
+/// The drift of a topic that has lost its table.
+pub fn without_table(topic: String) -> TopicDrift {
+    TopicDrift {
+        topic,
+        cause: "the table was dropped, renamed or left out".to_owned(),
+        version: 0,
+        is_final: true,
+    }
+}
+
+/// The status of a snapshot. `left` has the names of the tables that aren't complete, with the current one first.
+pub fn progress(mut left: impl ExactSizeIterator<Item = String>) -> Option<String> {
+    let current = left.next()?;
+    Some(format!(
+        "copying {current}; tables after it: {}",
+        left.len()
+    ))
+}

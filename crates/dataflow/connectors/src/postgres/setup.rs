@@ -1,0 +1,94 @@
+//! What a database needs before `CREATE SOURCE`, and what `DROP SOURCE` removes from it.
+
+use mainstem_plugin::{Context, Error};
+
+use super::catalog;
+use super::error::{CaptureError, Result};
+use super::limits::{DISCARD_PAUSE, DISCARD_TRIES};
+use super::session::{Login, Session, identifier, literal};
+use super::settings::Settings;
+use super::startup::drop_slot;
+use crate::cdc::limits::LISTED_MAX;
+
+const DENIED: &str = "42501";
+
+/// Fails with all statements that an administrator must run. It changes nothing.
+pub async fn check(login: &Login, queries: &mut Session, settings: &Settings) -> Result<()> {
+    let slot = literal(&settings.slot);
+    let sql = format!(
+        "SELECT quote_ident(current_user), quote_ident(current_database()), current_setting('wal_level'),
+             has_database_privilege(current_database(), 'CREATE'),
+             (SELECT CASE WHEN count(*) + 2 > current_setting('max_replication_slots')::int THEN count(*) + 10 ELSE 0 END
+              FROM pg_replication_slots WHERE slot_name <> {slot})"
+    );
+    let [user, database, level, may_create, slots] = queries.row(&sql).await?;
+    let is_denied = matches!(
+        Session::for_replication(login).await,
+        Err(CaptureError::Server { code, .. }) if code == DENIED
+    );
+    let needs = [
+        (
+            level != "logical",
+            "ALTER SYSTEM SET wal_level = logical; -- then restart PostgreSQL".to_owned(),
+        ),
+        (
+            slots != "0",
+            format!("ALTER SYSTEM SET max_replication_slots = {slots}; -- then restart PostgreSQL"),
+        ),
+        (is_denied, format!("ALTER ROLE {user} REPLICATION;")),
+        (
+            may_create != "t",
+            format!("GRANT CREATE ON DATABASE {database} TO {user};"),
+        ),
+    ];
+    let mut fixes = Vec::from_iter(needs.into_iter().filter_map(|(is, fix)| is.then_some(fix)));
+    let mut tables = catalog::tables(queries, &settings.publication, None).await?;
+    tables.retain(|table| table.is_wanted(settings));
+    // A single table of somebody else only gets a warning.
+    if !tables.is_empty() && !tables.iter().any(|table| table.is_owned) {
+        let oids = Vec::from_iter(tables.iter().map(|table| table.oid.to_string())).join(",");
+        // Membership in a superuser's role would give away the whole server.
+        let sql = format!(
+            "SELECT to_json(ARRAY(SELECT DISTINCT CASE WHEN rolsuper THEN format('ALTER TABLE %s OWNER TO %I;', c.oid::regclass, current_user)
+                 ELSE format('GRANT %I TO %I; -- or change the owner of its tables', rolname, current_user) END
+             FROM pg_class c JOIN pg_roles r ON r.oid = relowner WHERE c.oid IN ({oids}) LIMIT {LISTED_MAX}))"
+        );
+        let [statements] = queries.row(&sql).await?;
+        let statements: Vec<String> =
+            serde_json::from_str(&statements).map_err(|_| CaptureError::Malformed("result"))?;
+        fixes.extend(statements);
+    }
+    match fixes.is_empty() {
+        true => Ok(()),
+        false => Err(CaptureError::Unprepared(fixes.join("\n"))),
+    }
+}
+
+/// Drops the slot and the publication.
+pub async fn discard(context: Context) -> Result<(), Error> {
+    let settings = Settings::new(&context.config)?;
+    let login = settings.login(&context.files)?;
+    let publication = format!(
+        "DROP PUBLICATION IF EXISTS {}",
+        identifier(&settings.publication)
+    );
+    let dropped = async {
+        let mut session = Session::for_queries(&login).await?;
+        // The server notices a moment later that the task has closed its stream.
+        for _ in 0..DISCARD_TRIES {
+            match catalog::slot(&mut session, &settings.slot).await? {
+                Some(slot) if slot.process.is_some() => tokio::time::sleep(DISCARD_PAUSE).await,
+                Some(_) => break,
+                None => return session.execute(&publication).await,
+            }
+        }
+        drop_slot(&mut session, &settings).await?;
+        session.execute(&publication).await
+    };
+    dropped.await.map_err(|error| {
+        let slot = literal(&settings.slot);
+        Error::fatal(format!(
+            "its replication slot may be left, and would retain WAL: {error}. Run: SELECT pg_drop_replication_slot({slot}); {publication};"
+        ))
+    })
+}
