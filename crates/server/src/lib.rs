@@ -7,6 +7,7 @@ mod catalog;
 mod cloud;
 mod console;
 mod contracts;
+mod databases;
 mod drill;
 mod error;
 mod ingest;

@@ -10,3 +10,5 @@ pub(crate) const TABLES_PAUSE: std::time::Duration = std::time::Duration::from_m
 pub(crate) const CLUSTER_KEY_CHECK: std::time::Duration = std::time::Duration::from_secs(1);
 /// The pause of the process for queries when it is out of threads or descriptors.
 pub(crate) const ACCEPT_PAUSE: std::time::Duration = std::time::Duration::from_millis(100);
+/// How often a worker reports on the connectors of SQL statements.
+pub(crate) const DATABASES_LOOK: std::time::Duration = std::time::Duration::from_millis(200);

@@ -10,6 +10,7 @@ use mainstem_registry::Registry;
 use mainstem_sql::WorkerOptions;
 use mainstem_web::{Endpoint, Gate};
 
+use crate::databases::Databases;
 use crate::error::PrepareError;
 use crate::tables::{self, Tables};
 
@@ -199,10 +200,12 @@ impl Sockets {
             None => Connect::new(options),
         };
         services.connect = Some(connect.clone());
+        let databases = Databases::new(worker);
         let thread = ServiceThread::spawn("connect", Priority::Normal, async move |stop| {
             let stop = async {
                 tokio::select! {
                     never = tables::keep(tables, Some(&connect)) => match never {},
+                    never = Box::pin(databases.keep(&connect)) => match never {},
                     _ = stop => {}
                 }
             };

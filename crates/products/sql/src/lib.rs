@@ -24,6 +24,7 @@ pub use catalog::permission::{Refusal, allows_topic, is_admin, require_topic};
 pub use datafusion::arrow;
 pub use define::disorder::Disorder;
 pub use define::free_insert_name;
+pub use jobs::connectors::{ConnectorWatch, DeclaredConnector};
 pub use jobs::flink::FlinkOptions;
 pub use jobs::owners::Owners;
 pub use jobs::report::{JobState, ReplacedInputs, Report, TimeReport, replaced_inputs};

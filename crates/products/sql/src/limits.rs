@@ -78,3 +78,10 @@ pub(crate) const FEW_BUSY_JOBS: usize = 8;
 pub(crate) const REPORTS_PER_SECOND: usize = 4;
 /// Characters of the option `commit.group`.
 pub(crate) const COMMIT_GROUP_CHARS: usize = 64;
+/// How long a statement waits for a worker of Connect, and how long for a connector that retries.
+pub(crate) const CONNECTOR_WAIT: Duration = Duration::from_secs(45);
+pub(crate) const CONNECTOR_RETRIES: Duration = Duration::from_secs(4);
+/// How long `CREATE SOURCE` waits for the snapshot of a database. It continues afterwards.
+pub(crate) const FIRST_SNAPSHOT_WAIT: Duration = Duration::from_secs(10);
+/// The longest name of a database's source or sink, in bytes.
+pub(crate) const CONNECTOR_NAME_MAX: usize = 63;

@@ -3,6 +3,7 @@
 //! Every session and worker reads the same ones. Each definition has a number, and uses only definitions with lower numbers.
 //! A definition that this release can't read keeps its name, counts as a failed job, and is never changed.
 
+pub(crate) mod connectors;
 pub(crate) mod groups;
 mod index;
 pub(crate) mod level;
@@ -97,6 +98,9 @@ pub(crate) struct Definition {
     /// The inferred TEXT columns that their records' schema calls decimals.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) text_numbers: Vec<String>,
+    /// Those that are enums in a captured database.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) enums: Vec<String>,
     /// False for a job of release 0.4 or earlier. It keeps its spelling of a `_key` with NUL characters, or one key would become two.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_since_release_5: bool,
@@ -155,6 +159,8 @@ pub(crate) enum Aside {
     Leftover { id: String, end: i64 },
     /// A definition whose state or topic the `DROP` of the name `root` still has to delete. It keeps its key, so nothing else can take its name.
     Dropped { root: String },
+    /// The source of a whole database, or a sink of one. Connect runs it. Once it `is_dropped`, its task only cleans up.
+    Connector { is_dropped: bool },
 }
 
 impl Definition {
@@ -192,6 +198,7 @@ impl Definition {
             is_inferred: false,
             left_out: None,
             text_numbers: Vec::new(),
+            enums: Vec::new(),
             is_since_release_5: false,
             waits_for: None,
             is_rebuilt: false,
@@ -219,7 +226,7 @@ impl Definition {
     }
 
     /// Reads a stored definition. An unreadable one becomes a job without rows, which still protects the names that it uses.
-    fn decode(stored: &[u8]) -> Self {
+    pub(crate) fn decode(stored: &[u8]) -> Self {
         VERSION.decode(stored).unwrap_or_else(|cause| Self {
             number: field(stored, "number"),
             reads: field(stored, "reads"),

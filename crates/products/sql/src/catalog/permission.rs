@@ -28,6 +28,10 @@ pub enum Refusal {
     NoTopic { topic: String },
     #[error("only an admin may use a SINK, because it reaches files, secrets and other systems")]
     Sink,
+    #[error(
+        "only an admin may use the SOURCE of a database, because it reaches secrets and other systems"
+    )]
+    Database,
     #[error("only an admin may run a view on Flink, because Flink has a login of its own")]
     Flink,
     #[error(
@@ -51,6 +55,7 @@ impl Refusal {
             Self::Reserved { .. } | Self::Internal { .. } => "choose another topic",
             Self::NoTopic { .. } => "use only letters, digits, '.', '_' and '-'",
             Self::Sink
+            | Self::Database
             | Self::Flink
             | Self::Service
             | Self::NotOwner { .. }

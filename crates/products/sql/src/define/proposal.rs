@@ -7,7 +7,7 @@ use mainstem_rows::schema::{TopicSchema, identifier};
 use mainstem_rows::spelling::Spelling;
 use mainstem_schema::SchemaType;
 use mainstem_syntax::statement::Kind;
-use mainstem_views::decode::{guess_changes, guess_rows, key_fields};
+use mainstem_views::decode::{Described, guess_changes, guess_rows, key_fields};
 
 /// A statement that declares a topic.
 pub(crate) struct Proposed {
@@ -106,6 +106,21 @@ pub(crate) fn for_changes(
         is_key_known,
         left_out,
     })
+}
+
+/// For the description of a captured table. Its columns keep their spelling. `None` if it has no key.
+pub(crate) fn for_description(topic: &str, table: &mut Described) -> Option<Proposed> {
+    let (mut fields, key) = (std::mem::take(&mut table.fields), &table.key);
+    let left_out = retain_columns(&mut fields);
+    let column = |it: &Guessed| format!("{} {}", identifier(&it.field), it.column_type);
+    let columns = Vec::from_iter(fields.iter().map(column)).join(", ");
+    let key = key
+        .iter()
+        .map(|it| identifier(it))
+        .reduce(|all, next| all + ", " + &next)?;
+    let list = format!(" ({columns}, PRIMARY KEY ({key}))");
+    let text = statement(Kind::Table, topic, &list, topic, &[("format", "debezium")]);
+    Some(Proposed::new(text, left_out))
 }
 
 /// For rows that [`for_values`] or [`for_changes`] has found in JSON, under the name of their topic.

@@ -99,6 +99,9 @@ pub struct Report {
     /// True until a view has processed the records that were there at its start.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_filling: bool,
+    /// How far the source of a database is with a snapshot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub snapshot: Option<String>,
     /// The last scheduled comparison of its ends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reconciled: Option<Outcome>,
@@ -201,6 +204,7 @@ impl Report {
             doubt: status.doubt(),
             loss: status.loss(),
             is_filling: status.is_filling(),
+            snapshot: None,
             reconciled: status.reconciled(),
             input_ids: status.input_ids(),
             others: BTreeMap::new(),

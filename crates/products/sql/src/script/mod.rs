@@ -219,6 +219,10 @@ impl Script {
             Statement::CreateWithoutColumns { .. } | Statement::CreateWithKey { .. } => {
                 return Err(mainstem_syntax::statement::missing_columns(&name));
             }
+            Statement::CreateCapture { .. } => {
+                let error = SqlError::new("a pipeline can't have the SOURCE of a database");
+                return Err(error.hint("list the source under connectors"));
+            }
             Statement::CreateView { query, options, .. } => {
                 with_query(draft.view(&name, query, options)?)
             }

@@ -23,7 +23,7 @@ use crate::define::disorder::Disorder;
 use crate::define::{Draft, free_insert_name};
 
 const REPEATED_ROWS: &str = "a row can arrive twice here, after a crash or if you create the sink again; in a history, its copies have the same _partition and _offset";
-const STORED_PASSWORD: &str = "everybody who can read the cluster can read this password; ${env:MAINSTEM_DB_PASSWORD} in its place keeps it on the worker";
+pub(super) const STORED_PASSWORD: &str = "everybody who can read the cluster can read this password; ${env:MAINSTEM_DB_PASSWORD} in its place keeps it on the worker";
 
 impl Session {
     /// Creating something again with the same definition changes nothing, so a script can run twice.

@@ -3,6 +3,7 @@
 //! If the cluster has no worker, the session starts one. Then views and sinks run as long as the session.
 
 mod beside;
+mod connectors;
 mod create;
 mod declared;
 mod drivers;
@@ -203,6 +204,10 @@ impl Session {
             if let Some(outcome) = Box::pin(self.apply_modifiers(&parsed)).await? {
                 return Ok(outcome);
             }
+            let for_connector = self.run_for_connector(&parsed.statement, &parsed.text);
+            if let Some(outcome) = Box::pin(for_connector).await? {
+                return Ok(outcome);
+            }
             Box::pin(self.add_columns(&mut parsed)).await?;
             self.is_confirmed = matches!(
                 parsed.statement,
@@ -271,6 +276,7 @@ impl Session {
                 self.create_plain_view(&name, query, text).await
             }
             Statement::Replace { .. } => unreachable!("`run` has unwrapped it"),
+            Statement::CreateCapture { .. } => unreachable!("`run` has created it"),
             Statement::CreateWithKey { .. } => unreachable!("`run` has added its columns"),
             Statement::InsertValues {
                 into,
@@ -346,9 +352,10 @@ impl Session {
                 Some(&it.name).filter(|it| catalog.functions().contains_key(&*it.text))
             }
             // A declaration takes the place of guessed columns.
-            other => other
-                .created()
-                .filter(|it| catalog.get(&it.text).is_some_and(|it| !it.is_inferred)),
+            other => other.created().filter(|it| {
+                let found = catalog.get(&it.text).or(catalog.connector(&it.text));
+                found.is_some_and(|it| !it.is_inferred)
+            }),
         };
         let Some(Name { text, .. }) = name else {
             return Ok(None);

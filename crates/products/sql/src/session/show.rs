@@ -16,7 +16,7 @@ use super::undeclared::{Inputs, Resolved};
 use super::{JobListing, Outcome, Session, missing, retention, unknown};
 use crate::catalog::definitions::next::Role;
 use crate::catalog::definitions::{Catalog, Definition};
-use crate::catalog::permission::{Refusal, allows_topic, is_reserved};
+use crate::catalog::permission::{Refusal, allows_topic, is_admin, is_reserved};
 use crate::jobs::flink;
 use crate::jobs::report::{JobState, TimeReport};
 use crate::jobs::view::View;
@@ -47,7 +47,10 @@ fn job_row(job: JobListing, catalog: &Catalog, lossy: &[String]) -> Vec<Value> {
     let report = job.report.unwrap_or_default();
     let delay = Duration::from_millis(report.delay_ms).as_secs_f64();
     let cpu = Duration::from_millis(report.cpu_ms).as_secs_f64();
-    let state = match (&report.problem, report.worker.is_empty()) {
+    let state = match (
+        report.problem.as_ref().or(report.snapshot.as_ref()),
+        report.worker.is_empty(),
+    ) {
         (None, true) => "unassigned: waits for a worker".to_owned(),
         (None, false) => report.state.to_string(),
         (Some(problem), _) => format!("{}: {problem}", report.state),
@@ -57,7 +60,7 @@ fn job_row(job: JobListing, catalog: &Catalog, lossy: &[String]) -> Vec<Value> {
     let time = report.event_time.as_ref();
     let watermark = time.and_then(|time| time.watermark_ms);
     vec![
-        job.name.into(),
+        job.name.clone().into(),
         kind.into(),
         report.worker.into(),
         report.read.into(),
@@ -137,8 +140,20 @@ impl Session {
         };
         let mut all = catalog.in_order();
         all.retain(|(_, found)| only.is_none_or(|kind| kind == found.kind));
-        let rows = all.into_iter().filter_map(row);
-        Ok(Outcome::Listing(&["name", "kind", "topic"], rows.collect()))
+        let mut rows = Vec::from_iter(all.into_iter().filter_map(row));
+        for (source, _) in catalog.connectors().filter(|it| it.1.kind == Kind::Source) {
+            if only.is_none_or(|it| it == Kind::Source) && is_admin(&self.rights) {
+                rows.push(texts([source, "source", ""]));
+            }
+            let tables = Box::pin(self.tables_of(source)).await?.into_iter();
+            let tables = tables.filter(|(topic, _)| {
+                only.is_none_or(|it| it == Kind::Table)
+                    && catalog.get(topic).is_none()
+                    && allows_topic(&self.rights, Operation::Read, topic)
+            });
+            rows.extend(tables.map(|(topic, _)| texts([&topic, "table", &topic])));
+        }
+        Ok(Outcome::Listing(&["name", "kind", "topic"], rows))
     }
 
     /// The topics that the user may see, without the cluster's own. Each has the sources, tables and views that describe it.
@@ -197,6 +212,7 @@ impl Session {
         let has_loss = |it: &&JobListing| it.report.as_ref().is_some_and(|it| it.loss.is_some());
         let lossy = Vec::from_iter(listings.iter().filter(has_loss).map(|it| it.name.clone()));
         listings.extend(self.next_versions(&catalog).await?);
+        listings.extend(Box::pin(self.connector_listings(&catalog)).await?);
         Ok(Outcome::Listing(
             columns,
             listings
@@ -241,7 +257,10 @@ impl Session {
             .infer(Inputs::Name(name), &catalog)
             .await?
             .added_to(catalog);
-        let found = catalog.get(&name.text);
+        let connector = catalog
+            .connector(&name.text)
+            .filter(|_| is_admin(&self.rights));
+        let found = catalog.get(&name.text).or(connector);
         let found = found.ok_or_else(|| missing(name, &catalog))?;
         catalog.check_readable(&name.text)?;
         if found.statement.is_empty() {

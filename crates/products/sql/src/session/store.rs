@@ -26,10 +26,17 @@ impl Session {
     ) -> Result<bool, SqlError> {
         let cluster = self.connected().await?.cluster.clone();
         let mut definitions = Definitions::new(cluster.clone());
-        let all = definitions.catalog().await?;
-        let shown = visible(&self.rights, all.clone());
+        let mut all = definitions.catalog().await?;
+        let mut shown = visible(&self.rights, all.clone());
         if exists(name, &same, (&all, &shown))? {
             return Box::pin(self.resume_creation((name, statement), &all, new)).await;
+        }
+        let mut captured = Vec::from_iter(inputs.names().into_iter().map(|it| it.text));
+        captured.retain(|it| all.database_of(it).is_some());
+        if !captured.is_empty() {
+            Box::pin(self.add_new_columns(&captured, &shown)).await?;
+            all = definitions.catalog().await?;
+            shown = visible(&self.rights, all.clone());
         }
         if let Inputs::Query(query) = inputs {
             self.warnings.extend(cautions(query));

@@ -1,4 +1,4 @@
-//! Warns of a query that orders decimals as text. A decimal without a precision, or with too many digits, is TEXT in an undeclared topic.
+//! Warns of a query that orders decimals or enums as text. A decimal without a precision, or with too many digits, is TEXT in an undeclared topic.
 
 use std::ops::ControlFlow::{self, Continue};
 
@@ -21,7 +21,7 @@ pub(super) fn warnings(catalog: &Catalog, names: &[&str], query: Option<&Query>)
     // Each name that a decimal has, with its source and its column there.
     let mut decimals = Vec::new();
     for (source, definition) in origins.iter().filter_map(|it| Some((it, catalog.get(it)?))) {
-        let columns = definition.text_numbers.iter();
+        let columns = definition.text_numbers.iter().chain(&definition.enums);
         decimals.extend(columns.map(|column| (column.clone(), source, column)));
     }
     if decimals.is_empty() {
@@ -45,10 +45,7 @@ pub(super) fn warnings(catalog: &Catalog, names: &[&str], query: Option<&Query>)
             }
             let aliases = uses.aliases.iter().filter(|it| it.0 == name);
             let aliases = Vec::from_iter(aliases.map(|it| &it.1));
-            let warning = format!(
-                "{reader} compares column {column:?} of {} as TEXT, although it is a decimal; cast it to NUMERIC, or declare the topic: SHOW CREATE {0}",
-                identifier(source)
-            );
+            let warning = warning(catalog, reader, source, column);
             let is_ordered = uses
                 .ordered
                 .iter()
@@ -71,6 +68,18 @@ pub(super) fn warnings(catalog: &Catalog, names: &[&str], query: Option<&Query>)
         check("the query", query);
     }
     warnings
+}
+
+fn warning(catalog: &Catalog, reader: &str, source: &str, column: &String) -> String {
+    let name = identifier(source);
+    let kind = match catalog
+        .get(source)
+        .is_some_and(|it| it.enums.contains(column))
+    {
+        true => "an enum; write its order with CASE".to_owned(),
+        false => format!("a decimal; cast it to NUMERIC, or declare the topic: SHOW CREATE {name}"),
+    };
+    format!("{reader} compares column {column:?} of {name} as TEXT, although it is {kind}")
 }
 
 /// What a query does with the names of columns.

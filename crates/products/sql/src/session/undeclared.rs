@@ -56,6 +56,16 @@ pub(super) enum Inputs<'a> {
     Query(&'a ast::Query),
 }
 
+impl Inputs<'_> {
+    pub(super) fn names(self) -> Vec<Name> {
+        match self {
+            Self::None => Vec::new(),
+            Self::Name(name) => vec![name.clone()],
+            Self::Query(query) => relations(query),
+        }
+    }
+}
+
 impl Inferred {
     /// Adds the sources whose names are free, in memory only.
     pub(super) fn added_to(&self, mut catalog: Catalog) -> Catalog {
@@ -158,11 +168,7 @@ impl Session {
         inputs: Inputs<'_>,
         catalog: &Catalog,
     ) -> Result<Inferred, SqlError> {
-        let names = match inputs {
-            Inputs::None => Vec::new(),
-            Inputs::Name(name) => vec![name.clone()],
-            Inputs::Query(query) => relations(query),
-        };
+        let names = inputs.names();
         let texts = names.iter().map(|name| name.text.clone()).collect();
         let stored = names
             .iter()
@@ -192,6 +198,11 @@ impl Session {
         for name in names {
             if !topics.contains(&name.text) {
                 check_spelling(&name, &topics, catalog)?;
+                continue;
+            }
+            if let Some(table) = Box::pin(self.captured(&name.text, catalog)).await? {
+                inferred.warnings.extend(table.missing_columns(&name.text));
+                inferred.sources.push((name.text, table));
                 continue;
             }
             let sample = self.sample(&name.text).await?;

@@ -39,7 +39,10 @@ impl Worker {
 
 impl Session {
     /// Returns once the source no longer has the `narrow` columns. Several jobs may ask at once.
-    async fn widen(&mut self, (narrow, wide): &(TopicSchema, TopicSchema)) -> Result<(), SqlError> {
+    pub(super) async fn widen(
+        &mut self,
+        (narrow, wide): &(TopicSchema, TopicSchema),
+    ) -> Result<(), SqlError> {
         let (name, began) = (&narrow.topic, Instant::now());
         let cluster = self.connected().await?.cluster.clone();
         let mut failed: Option<(String, SqlError)> = None;
@@ -47,7 +50,9 @@ impl Session {
             let all = self.connected().await?.definitions.catalog().await?;
             let old = all.get(name).and_then(|it| Some((it, it.schema.clone()?)));
             let is_narrow = |it: &TopicSchema| {
-                it.changed_types(narrow).count() == 0 && it.spellings == narrow.spellings
+                it.changed_types(narrow).count() == 0
+                    && it.spellings == narrow.spellings
+                    && it.columns.len() == narrow.columns.len()
             };
             let Some((old, mut rows)) = old.filter(|(_, it)| is_narrow(it)) else {
                 return Ok(());
@@ -65,6 +70,8 @@ impl Session {
                     for (column, wider) in rows.columns.iter_mut().zip(&wide.columns) {
                         column.column_type = wider.column_type.clone();
                     }
+                    let added = wide.columns.iter().skip(rows.columns.len());
+                    rows.columns.extend(added.cloned());
                     rows.spellings.clone_from(&wide.spellings);
                     // A refusal comes before the whole topic is read.
                     plan(&cluster, (old, &rows), &all).await?;
@@ -148,6 +155,7 @@ async fn plan(
     (steps[0].new.owner, steps[0].new.is_inferred) = (old.owner.clone(), true);
     steps[0].new.left_out.clone_from(&old.left_out);
     steps[0].new.text_numbers.clone_from(&old.text_numbers);
+    steps[0].new.enums.clone_from(&old.enums);
     let replaced = replaced_inputs(cluster).await?;
     for step @ Step { name, .. } in &steps {
         let refuse = |cause: String| Err(SqlError::new(cause));

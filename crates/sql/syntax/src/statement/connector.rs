@@ -67,7 +67,7 @@ pub(super) fn translate(options: &mut Options) -> Result<Option<Connector>, SqlE
             ));
             let hint = match name.as_str() {
                 "postgres-cdc" | "mysql-cdc" => {
-                    "a connector captures a database into topics, which SQL reads: mainstem connector create --help"
+                    "capture the database, and then read shop.TABLE: CREATE SOURCE shop WITH (connector = 'postgres-cdc', url = '...')"
                 }
                 _ => "use kafka or upsert-kafka; CREATE SINK writes to other systems",
             };

@@ -78,6 +78,10 @@ pub(super) fn replace(
             .at(start));
     }
     let (statement, rest) = (create(input, add)?, since(start, input));
+    if let Statement::CreateCapture { .. } = statement {
+        let error = SqlError::new("the SOURCE of a database can't be replaced");
+        return Err(error.hint("DROP it and CREATE it again").at(start));
+    }
     if input.modifiers.if_not_exists {
         return Err(SqlError::new("OR REPLACE and IF NOT EXISTS exclude each other").at(place));
     }
@@ -126,6 +130,10 @@ fn topic(input: &mut Input<'_>, is_table: bool, add: AddColumns) -> Result<State
     skip_comment(input)?;
     let with = input.place();
     let mut options = Options::parse(input, name.place)?;
+    let connector = options.clone().take("connector");
+    if !is_table && !has_list && connector.is_some_and(|it| it.0.ends_with("-cdc")) {
+        return Ok(Statement::CreateCapture { name, options });
+    }
     // Flink calls every topic a TABLE.
     let is_stream =
         connector::translate(&mut options)? == Some(Connector::Kafka) && list.key.is_empty();

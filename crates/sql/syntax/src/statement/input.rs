@@ -180,7 +180,11 @@ impl<'a> Input<'a> {
     /// PostgreSQL's clients write `public.` or `mainstem.public.` before a name.
     pub(super) fn table_name(&mut self) -> Result<Name, SqlError> {
         self.skip_schema();
-        self.name()
+        let mut name = self.name()?;
+        while self.take(".") {
+            name.text = format!("{}.{}", name.text, self.name()?.text);
+        }
+        Ok(name)
     }
 
     fn skip_schema(&mut self) {
@@ -316,6 +320,7 @@ impl<'a> Input<'a> {
 pub(super) fn prepare(query: &mut Query, place: Option<Place>) -> Result<(), SqlError> {
     check_size(query, place)?;
     super::relations::drop_database(query);
+    super::relations::join_parts(query);
     super::type_names::rename_in_casts(query);
     windows::rewrite(query)?;
     super::named_windows::resolve(query)?;

@@ -48,7 +48,7 @@ pub use line_ends::with_line_feeds;
 use mainstem_rows::schema::{Format, TopicSchema};
 pub use options::Options;
 pub use postgres::parse_postgres;
-pub use relations::relations;
+pub use relations::{SCHEMAS, relations};
 pub use renaming::{with_input, with_name};
 pub use service::{Service, locate_calls};
 pub use type_names::meaning as type_meaning;
@@ -84,6 +84,11 @@ pub enum Statement {
         name: Name,
         topic: String,
         key: Vec<Name>,
+    },
+    /// `CREATE SOURCE` with a CDC connector: all tables of a database.
+    CreateCapture {
+        name: Name,
+        options: Options,
     },
     /// `CREATE MATERIALIZED VIEW`: a query that stays up to date and writes its changes to a topic.
     CreateView {
@@ -190,6 +195,7 @@ impl Statement {
             | Self::CreateFromRegistry { name, .. }
             | Self::CreateWithoutColumns { name, .. }
             | Self::CreateWithKey { name, .. }
+            | Self::CreateCapture { name, .. }
             | Self::CreateView { name, .. }
             | Self::CreatePlainView { name, .. }
             | Self::CreateSink { name, .. } => Some(name),

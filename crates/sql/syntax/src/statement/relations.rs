@@ -2,13 +2,25 @@
 
 use std::ops::ControlFlow;
 
-use sqlparser::ast::{ObjectName, Query, TableFactor, Visitor};
+use sqlparser::ast::{
+    Expr, Ident, ObjectName, Query, TableAlias, TableFactor, Visitor, VisitorMut,
+};
 use sqlparser::tokenizer::Span;
 
 use sqlparser::ast::ObjectNamePart::Identifier;
 
 use super::{Name, normal, place};
 use crate::walk;
+
+/// A name that begins with one of these is looked up in that schema or database.
+pub const SCHEMAS: [&str; 6] = [
+    "public",
+    "pg_catalog",
+    "pg_temp",
+    "information_schema",
+    "mainstem",
+    "datafusion",
+];
 
 /// Each name once, without table functions and the names of `WITH` clauses. Example: `a.b` for `FROM a.b`, but `b` for `FROM public.b`.
 pub fn relations(query: &Query) -> Vec<Name> {
@@ -50,6 +62,59 @@ pub(super) fn drop_database(query: &mut Query) {
         }
         ControlFlow::<()>::Continue(())
     });
+}
+
+/// Turns `shop.orders` into `"shop.orders" AS orders`, and its column `shop.orders.id` into `orders.id`.
+pub(super) fn join_parts(query: &mut Query) {
+    let mut joined = Joined::default();
+    let _ = walk::visit_mut(query, &mut joined);
+    if joined.0.is_empty() {
+        return;
+    }
+    let _ = walk::expressions_mut(query, |expr| {
+        if let Expr::CompoundIdentifier(parts) = expr {
+            let words = Vec::from_iter(parts.iter().cloned().map(normal));
+            let is_table =
+                |table: &&Vec<String>| words.len() > table.len() && words.starts_with(table);
+            let skipped = joined.0.iter().find(is_table).map_or(0, |it| it.len() - 1);
+            parts.drain(..skipped);
+        }
+        ControlFlow::<()>::Continue(())
+    });
+}
+
+/// The parts of the names that it has joined.
+#[derive(Default)]
+struct Joined(Vec<Vec<String>>);
+
+impl VisitorMut for Joined {
+    type Break = ();
+
+    fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<()> {
+        if let TableFactor::Table {
+            name,
+            alias,
+            args: None,
+            ..
+        } = factor
+            && let parts = Vec::from_iter(name.0.iter().filter_map(|it| it.as_ident().cloned()))
+            && let [first, .., last] = &parts[..]
+            && !SCHEMAS.contains(&&*normal(first.clone()))
+        {
+            let words = Vec::from_iter(parts.iter().cloned().map(normal));
+            let whole =
+                Ident::with_quote_and_span('"', first.span.union(&last.span), words.join("."));
+            name.0 = vec![Identifier(whole)];
+            alias.get_or_insert_with(|| TableAlias {
+                explicit: true,
+                name: last.clone(),
+                columns: Vec::new(),
+                at: None,
+            });
+            self.0.push(words);
+        }
+        ControlFlow::Continue(())
+    }
 }
 
 #[derive(Default)]

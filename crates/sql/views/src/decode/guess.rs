@@ -2,6 +2,7 @@
 
 use mainstem_rows::guess::{Guessed, Strings, Survey};
 use mainstem_rows::schema::ColumnType;
+use mainstem_rows::spelling::Spelling;
 use serde_json::Value;
 
 use super::debezium::{self, Change};
@@ -9,6 +10,9 @@ use super::envelope;
 use super::json::Fields;
 use super::mapping::connect_fields;
 use super::meaning::Meaning;
+
+/// The first type of a `numeric` without a precision. It can grow to the 20 fractional digits of a quotient in PostgreSQL.
+pub const UNCONSTRAINED_NUMERIC: ColumnType = ColumnType::Decimal(27, 9);
 
 /// Continues a survey with some values. Those that aren't objects don't count.
 fn guess_fields(values: &[&[u8]], mut survey: Survey) -> Vec<Guessed> {
@@ -90,6 +94,54 @@ fn with_schemas<'a>(
 pub fn key_fields(key: &[u8]) -> Vec<String> {
     let fields = guess_fields(&[envelope::open(key).0], Survey::default()).into_iter();
     fields.map(|it| it.field).collect()
+}
+
+/// A table, as the `tables.topic` of a capture source describes it.
+#[derive(Default)]
+pub struct Described {
+    pub fields: Vec<Guessed>,
+    pub key: Vec<String>,
+    /// The fields that are TEXT here, but have another order in the database: decimals with too many digits, and enums.
+    pub text_numbers: Vec<String>,
+    pub enums: Vec<String>,
+}
+
+pub fn described(description: &[u8]) -> Described {
+    let description: Value = serde_json::from_slice(description).unwrap_or_default();
+    let fields = |part: &str| {
+        let mut parts = connect_fields(&description["schema"], false).iter();
+        let found = parts.find(|it| it["field"] == part);
+        found.map_or(&[][..], |it| connect_fields(it, false)).iter()
+    };
+    let name = |field: &Value| field["field"].as_str().unwrap_or_default().to_owned();
+    let mut table = Described {
+        key: fields("key").map(name).collect(),
+        ..Described::default()
+    };
+    for field in fields("row") {
+        let meaning = Meaning::of_connect(field);
+        let column_type = match (&meaning, connect_type(field)) {
+            (Some(Meaning::VariableDecimal), _) => UNCONSTRAINED_NUMERIC,
+            // The key of a stored source can't widen, and tables often outgrow theirs.
+            (_, Some(ColumnType::Int)) if table.key.contains(&name(field)) => ColumnType::BigInt,
+            (_, own) => own.unwrap_or(ColumnType::Text),
+        };
+        if matches!(
+            (meaning, &column_type),
+            (Some(Meaning::Decimal(_)), ColumnType::Text)
+        ) {
+            table.text_numbers.push(name(field));
+        } else if field["name"] == "io.debezium.data.Enum" {
+            table.enums.push(name(field));
+        }
+        table.fields.push(Guessed {
+            field: name(field),
+            column_type,
+            spelling: Spelling::default(),
+            needs_order: false,
+        });
+    }
+    table
 }
 
 /// `None` if only TEXT holds the field exactly.

@@ -41,7 +41,10 @@ use direct::Direct;
 use doubts::Doubts;
 use envelope::InlineSchemas;
 pub use growth::{Outgrowth, guessed_row, widen};
-pub use guess::{guess_changes, guess_rows, is_change_event, key_fields};
+pub use guess::{
+    Described, UNCONSTRAINED_NUMERIC, described, guess_changes, guess_rows, is_change_event,
+    key_fields,
+};
 use keys::Follower;
 pub use keys::names as key_names;
 use mainstem_rows::scalar::{ColumnBuilder, Value, number, time, value};

@@ -1,0 +1,134 @@
+//! The tables of a database's source. Their columns and keys come from the descriptions that its connector writes.
+
+use bytes::Bytes;
+use mainstem_client::{LogTable, TableError};
+use mainstem_dialect::computed::parse;
+use mainstem_rows::schema::{Column, ColumnType};
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::statement::{Kind, Statement};
+use mainstem_views::decode::{described, widen};
+
+use crate::catalog::definitions::connectors::tables_topic;
+use crate::catalog::definitions::{Catalog, Definition};
+use crate::define::proposal::{for_description, for_rows};
+use crate::session::Session;
+
+/// The tables that `CREATE SOURCE` names.
+const LISTED_TABLES: usize = 5;
+
+impl Session {
+    /// The topic and the description of each table, also of one that is dropped by now.
+    pub(in crate::session) async fn tables_of(
+        &mut self,
+        source: &str,
+    ) -> Result<Vec<(String, Bytes)>, SqlError> {
+        let table =
+            match LogTable::open(&self.connected().await?.cluster, &tables_topic(source)).await {
+                Err(TableError::Missing { .. }) => return Ok(Vec::new()),
+                opened => opened.map_err(|error| SqlError::new(error.to_string()))?,
+            };
+        let entry = |(key, value): (&Bytes, &Bytes)| {
+            let key: serde_json::Value = serde_json::from_slice(key).ok()?;
+            let topic = key["payload"].as_str()?;
+            let is_own = topic.split_once('.')?.0 == source;
+            is_own.then(|| (topic.to_owned(), value.clone()))
+        };
+        Ok(table.read(|entries| entries.iter().filter_map(entry).collect()))
+    }
+
+    /// The end of the line that confirms a source.
+    pub(super) async fn summary(
+        &mut self,
+        source: &str,
+        snapshot: Option<String>,
+    ) -> Result<String, SqlError> {
+        let tables = self.tables_of(source).await?;
+        let names = Vec::from_iter(tables.iter().take(LISTED_TABLES).map(|it| &*it.0));
+        let mut text = match (names.join(", "), tables.len() - names.len()) {
+            (names, _) if names.is_empty() => ", and has no table yet".to_owned(),
+            (names, 0) => format!(", and captures {names}"),
+            (names, more) => format!(", and captures {names} and {more} more"),
+        };
+        text.extend(
+            snapshot.map(|it| format!("\nits snapshot continues, and SHOW JOBS follows it: {it}")),
+        );
+        Ok(text)
+    }
+
+    /// The inferred source of a captured table. `None` for any other topic.
+    pub(in crate::session) async fn captured(
+        &mut self,
+        topic: &str,
+        catalog: &Catalog,
+    ) -> Result<Option<Definition>, SqlError> {
+        let Some(source) = catalog.database_of(topic) else {
+            return Ok(None);
+        };
+        let tables = self.tables_of(source).await?;
+        let Some((_, description)) = tables.iter().find(|it| it.0 == topic) else {
+            return Ok(None);
+        };
+        let mut table = described(description);
+        let proposed = for_description(topic, &mut table).ok_or_else(|| {
+            SqlError::new(format!(
+                "{topic} isn't captured, because its table has no primary key"
+            ))
+        })?;
+        let Some(Statement::CreateTopic { mut schema, .. }) =
+            parse(&proposed.statement)?.pop().map(|it| it.statement)
+        else {
+            return Ok(None);
+        };
+        // A `numeric` may have no precision, or less than older records have.
+        let is_decimal = |it: &Column| matches!(it.column_type, ColumnType::Decimal(..));
+        if schema.columns.iter().any(is_decimal) {
+            let mut wide = schema.clone();
+            for record in self.sample(topic).await?.records() {
+                widen(&mut wide, record);
+            }
+            for (column, wider) in schema.columns.iter_mut().zip(wide.columns) {
+                if is_decimal(column) && is_decimal(&wider) {
+                    *column = wider;
+                }
+            }
+        }
+        Ok(Some(Definition {
+            statement: for_rows(&schema).trim_end_matches(';').to_owned(),
+            schema: Some(schema),
+            is_inferred: true,
+            left_out: proposed.left_out,
+            text_numbers: table.text_numbers,
+            enums: table.enums,
+            ..Definition::new(Kind::Table)
+        }))
+    }
+
+    /// Gives the stored sources of captured tables the columns that those have gained, so that a new definition can use them.
+    pub(in crate::session) async fn add_new_columns(
+        &mut self,
+        names: &[String],
+        catalog: &Catalog,
+    ) -> Result<(), SqlError> {
+        for name in names {
+            let stored = catalog.get(name).filter(|it| it.is_inferred);
+            let Some(narrow) = stored.and_then(|it| it.schema.clone()) else {
+                continue;
+            };
+            let now = self.captured(name, catalog).await?.and_then(|it| it.schema);
+            let mut added = now.map(|it| it.columns).unwrap_or_default();
+            added.retain(|new| narrow.columns.iter().all(|old| old.name != new.name));
+            let Some(first) = added.first().map(|it| it.name.clone()) else {
+                continue;
+            };
+            let mut wide = narrow.clone();
+            wide.columns.extend(added);
+            if let Err(error) = Box::pin(self.widen(&(narrow, wide))).await {
+                self.warnings.push(format!(
+                    "views and sinks don't get the new column {first:?} of {name}, because {}",
+                    error.message
+                ));
+            }
+        }
+        Ok(())
+    }
+}

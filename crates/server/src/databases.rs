@@ -1,0 +1,139 @@
+//! Runs the connectors that SQL statements declare, and reports on them as on jobs. See `docs/adr/0066-a-database-as-one-object.md`.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+
+use mainstem_client::ClusterOptions;
+use mainstem_connect::{Connect, Keeper, Kept, KeptConnector, KeptState, KeptTask, SQL_DISCARD};
+use mainstem_jobs::worker::Lost;
+use mainstem_sql::{
+    ConnectorWatch, DEFINITIONS, DeclaredConnector, JobState, Report, TopicWatch, WorkerOptions,
+};
+
+use crate::limits::{DATABASES_LOOK, TABLES_CHECK};
+
+/// Follows the definitions for one worker of Connect.
+pub(crate) struct Databases {
+    cluster: ClusterOptions,
+    topics: TopicWatch,
+    /// The id and the name of the worker.
+    worker: (String, String),
+}
+
+impl Databases {
+    pub(crate) fn new(worker: &WorkerOptions) -> Self {
+        Self {
+            cluster: worker.cluster.clone(),
+            topics: worker.topics.clone(),
+            worker: (format!("{} connect", worker.id), worker.name.clone()),
+        }
+    }
+
+    pub(crate) async fn keep(self, connect: &Connect) -> Infallible {
+        loop {
+            self.topics.until_it_may_exist(DEFINITIONS).await;
+            let Err(error) = self.follow(connect).await;
+            tracing::debug!(%error, "can't follow the connectors of SQL statements");
+            tokio::time::sleep(5 * DATABASES_LOOK).await;
+        }
+    }
+
+    /// Without connectors, it wakes only when a definition changes.
+    async fn follow(&self, connect: &Connect) -> Result<Infallible, Lost> {
+        let mut watch = ConnectorWatch::open(self.cluster.clone()).await?;
+        let mut stored = None;
+        loop {
+            let (offset, declared) = watch.declared()?;
+            let connectors = declared.iter().map(|it| (it.name.clone(), connector(it)));
+            let kept = Kept {
+                keeper: Keeper::Sql,
+                offset,
+                connectors: connectors.collect(),
+            };
+            // Somebody may delete a connector through the API, or free a name.
+            let is_due = |(old, _, at): &(BTreeMap<_, _>, Vec<_>, tokio::time::Instant)| {
+                *old != kept.connectors || (!old.is_empty() && at.elapsed() > TABLES_CHECK)
+            };
+            if stored.as_ref().is_none_or(is_due) {
+                let taken = connect.keep(&kept).await?;
+                stored = Some((kept.connectors.clone(), taken, tokio::time::Instant::now()));
+            }
+            if declared.is_empty() {
+                watch.changed(offset).await?;
+                continue;
+            }
+            let (tasks, mut reports) = (connect.kept_tasks(&kept).await?, BTreeMap::new());
+            for it in &declared {
+                let task = tasks.iter().find(|task| task.metrics.connector == it.name);
+                let is_taken = stored.iter().any(|(_, taken, _)| taken.contains(&it.name));
+                if task.is_some() || is_taken {
+                    reports.insert(it.name.clone(), self.report(it, task));
+                }
+            }
+            watch.publish(reports).await?;
+            tokio::time::sleep(DATABASES_LOOK).await;
+        }
+    }
+
+    /// Without a task, another connector has its name.
+    fn report(&self, declared: &DeclaredConnector, task: Option<&KeptTask>) -> Report {
+        let (worker_id, worker) = self.worker.clone();
+        let report = Report {
+            worker_id,
+            worker,
+            run: declared.run,
+            ..Report::default()
+        };
+        let Some(KeptTask {
+            state,
+            trace,
+            metrics,
+        }) = task
+        else {
+            return Report {
+                state: JobState::Failed,
+                problem: Some("a connector of Connect's API has this name".to_owned()),
+                ..report
+            };
+        };
+        let (name, count) = (&declared.name, metrics.bad_records);
+        let letters = (count > 0)
+            .then(|| format!("dead letters in connect-dlq.{name} since its start: {count}"));
+        let problems = trace.clone().into_iter().chain(letters);
+        Report {
+            state: match state {
+                // Before its first commit, a source hasn't described its tables.
+                KeptState::Running if declared.is_source && !metrics.has_committed => {
+                    JobState::Starting
+                }
+                KeptState::Starting => JobState::Starting,
+                KeptState::Running => JobState::Running,
+                KeptState::Retrying => JobState::Retrying,
+                KeptState::Paused => JobState::Paused,
+                KeptState::Failed => JobState::Failed,
+            },
+            problem: problems.reduce(|all, next| format!("{all}; {next}")),
+            read: metrics.read,
+            written: metrics.written,
+            lag: metrics.lag,
+            snapshot: metrics.snapshot.clone(),
+            ..report
+        }
+    }
+}
+
+fn connector(declared: &DeclaredConnector) -> KeptConnector {
+    let mut fixed = declared.properties.clone();
+    // Another value starts the task again.
+    let ((number, restarts), is_paused) = (declared.run, declared.is_paused);
+    let run = format!("{number} {restarts} {is_paused}");
+    fixed.insert("mainstem.sql.run".to_owned(), run);
+    fixed.extend((declared.is_dropped).then(|| (SQL_DISCARD.to_owned(), "true".to_owned())));
+    KeptConnector {
+        fixed,
+        optional: &[],
+        defaults: BTreeMap::new(),
+        owner: declared.owner.clone(),
+        is_paused: Some(is_paused),
+    }
+}
