@@ -1,0 +1,166 @@
+"""A database as one object: `CREATE SOURCE`, views over its tables, and a sink of all of them. The database's own queries are the judge."""
+
+import re
+
+import pytest
+import requests
+from harness import DIR, wait
+from test_migrations import LONG_TEXT, numbers, query
+
+TABLES = [
+    "CREATE TABLE customers (id int PRIMARY KEY, name varchar(40) NOT NULL)",
+    "CREATE TABLE orders (id bigint PRIMARY KEY, customer int, n int, price numeric(5,2), body text)",
+    "CREATE TABLE refunds (id int PRIMARY KEY, amount numeric(8,2))",
+    "CREATE TABLE audit (line text)",
+    "INSERT INTO customers VALUES (1, 'Ann'), (2, 'Bob')",
+    "INSERT INTO orders VALUES (1, 1, 10, 10.5, 'x'), (2, 2, 20, 9.5, 'y')",
+    "INSERT INTO audit VALUES ('no key')",
+]
+REPORT = "SELECT count(*) AS c, sum(o.n) AS n, max(o.price) AS price, sum(length(o.body)) AS body FROM {0}orders o JOIN {0}customers c ON c.id = o.customer"
+ROWS = "SELECT id, n, price FROM {0}orders ORDER BY id"
+
+# None of these needs a person.
+BOTH = [
+    "ALTER TABLE orders ADD COLUMN tier int DEFAULT 3",
+    "TRUNCATE orders; INSERT INTO orders (id, customer, n, price, body) VALUES (5, 1, 5, 5, 'z')",
+    "INSERT INTO audit VALUES ('x'); UPDATE orders SET id = 6",
+]
+MIGRATIONS = {
+    "postgres": [
+        f"UPDATE orders SET body = {LONG_TEXT} WHERE id = 1; UPDATE orders SET n = 7 WHERE id = 1",
+        *BOTH,
+        "ALTER TABLE orders ALTER n TYPE bigint USING n * 2; INSERT INTO orders VALUES (7, 2, 5000000000, 7, '')",
+    ],
+    "mariadb": [*BOTH, "ALTER TABLE orders MODIFY price DECIMAL(12,2); INSERT INTO orders (id, customer, n, price, body) VALUES (8, 2, 8, 25000, '')"],
+}
+
+
+def source(server, kind="postgres", url=None):
+    return f"CREATE SOURCE shop WITH (connector = '{kind}-cdc', url = '{url or server.url()}')"
+
+
+def migrate(server, statements):
+    for statement in statements.split("; "):
+        server.sql(statement)
+
+
+def read(node, text):
+    rows, warnings = query(node, text)
+    return numbers(rows), warnings
+
+
+@pytest.mark.parametrize("kind", ["postgres", "mariadb"])
+def test_views_and_a_sink_follow_a_database(request, node, postgres, eventually, kind):
+    server = request.getfixturevalue(kind)
+    migrate(server, "; ".join(TABLES))
+    postgres.sql("CREATE DATABASE copy")
+    warned = query(node, source(server, kind))[1]
+    assert "audit: not captured, because the table has no primary key" in warned
+    assert read(node, ROWS.format("shop.")) == (numbers(server.sql(ROWS.format(""))), "")
+    assert read(node, "SELECT count(*), sum(amount) FROM shop.refunds") == ([(0, None)], "")
+    node.sql(f"CREATE MATERIALIZED VIEW report AS {REPORT.format('shop.')}")
+    node.sql(f"CREATE SINK copy FROM shop WITH (connector = 'postgres', url = '{postgres.url('copy')}')")
+
+    def compare(when, report=REPORT, view="report"):
+        eventually(f"the view after {when}", lambda: read(node, f"SELECT * FROM {view}"), (numbers(server.sql(report.format(""))), ""), seconds=90)
+        wait("the sink's table", lambda: postgres.sql("SELECT to_regclass('orders')", "copy")[0][0])
+        eventually(f"the copy after {when}", lambda: numbers(postgres.sql(ROWS.format(""), "copy")), numbers(server.sql(ROWS.format(""))), seconds=90)
+
+    compare("the snapshot")
+    for statements in MIGRATIONS[kind]:
+        migrate(server, statements)
+        compare(statements)
+
+    node.restart()
+    migrate(server, "CREATE TABLE tiers (tier int PRIMARY KEY, rate int); INSERT INTO tiers VALUES (3, 11)")
+    eventually("the new table", lambda: read(node, "SELECT * FROM shop.tiers"), ([(3, 11)], ""))
+    rated = "SELECT sum(t.rate * o.n) AS n FROM {0}orders o JOIN {0}tiers t ON t.tier = o.tier"
+    node.sql(f"CREATE MATERIALIZED VIEW rated AS {rated.format('shop.')}")
+    compare("a view of a new column", rated, "rated")
+    server.sql("DROP TABLE tiers")
+    wait("the warning", lambda: "the table was dropped" in query(node, "SELECT * FROM rated")[1])
+    compare("the end of another table")
+
+    assert "uses shop" in node.refusal("sql", "-e", "DROP SOURCE shop")
+    node.sql("DROP SOURCE shop CASCADE")
+    assert "shop." not in node.run("topic", "list")
+    assert postgres.sql("SELECT (SELECT count(*) FROM pg_replication_slots), (SELECT count(*) FROM pg_publication)") == [(0, 0)]
+    server.sql("DELETE FROM orders WHERE id = 6")
+    node.sql(source(server, kind))
+    assert read(node, ROWS.format("shop.")) == (numbers(server.sql(ROWS.format(""))), "")
+
+
+def test_the_statements_in_the_error_prepare_the_database(postgres, node):
+    postgres.sql("CREATE ROLE app; CREATE USER reader PASSWORD 'secret'")
+    postgres.sql('CREATE TABLE "Vote" ("Id" int PRIMARY KEY, "userId" numeric); ALTER TABLE "Vote" OWNER TO app')
+    postgres.sql('INSERT INTO "Vote" VALUES (1, 9.5), (2, 100), (3, 1.0 / 3)')
+    create = source(postgres, url=f"postgres://reader:secret@127.0.0.1:{postgres.port}/postgres")
+    assert "password authentication failed" in node.refusal("sql", "-e", create.replace("secret", "wrong"))
+    fixes = re.findall(r"^\W*((?:ALTER|GRANT) .*?;)", node.refusal("sql", "-e", create), re.MULTILINE)
+    assert len(fixes) == 3
+    for fix in fixes:
+        postgres.sql(fix)
+    node.sql(create)
+    text = 'SELECT max("userId"), min("userId"), sum("userId") FROM {}"Vote"'
+    assert read(node, text.format("shop.")) == (postgres.sql(text.format("")), "")
+
+
+def test_a_row_takes_at_most_200_bytes_of_log(postgres, node):
+    rows = 5000
+    columns = "i AS id, i % 977 AS customer, (i * 7 % 10000 / 100.0)::numeric(8,2) AS price, left(md5(i::text), 12) AS code, now() + i * interval '1 s' AS at"
+    postgres.sql(f"CREATE TABLE orders AS SELECT {columns} FROM generate_series(1, {rows}) i; ALTER TABLE orders ADD PRIMARY KEY (id)")
+    node.run("sql", "--wait", "-e", source(postgres))
+    metrics = requests.get(f"{node.console_url}/metrics", timeout=60).text
+    assert 0 < sum(map(float, re.findall(r'^mainstem_log_bytes\{topic="shop.orders".* (\S+)$', metrics, re.MULTILINE))) <= 200 * rows
+
+
+def test_a_lake_gets_every_table(postgres, node, eventually):
+    migrate(postgres, "; ".join(TABLES))
+    node.sql(f"{source(postgres)}; CREATE SINK lake FROM shop WITH (connector = 'iceberg', warehouse = '{DIR / 'shop-lake'}', commit.interval.ms = 100)")
+    migrate(postgres, "DELETE FROM orders WHERE id = 1; UPDATE customers SET name = 'Eve'")
+    node.sql("PAUSE shop; RESUME shop")
+    eventually("the lake", lambda: node.refusal("reconcile", "lake"), "")
+    assert sorted(path.name for path in (DIR / "shop-lake" / "shop").iterdir()) == ["customers", "orders"]
+
+
+@pytest.mark.parametrize("kind", ["postgres", "mariadb"])
+def test_a_table_with_another_key_warns_and_stops_no_other(request, node, postgres, eventually, kind):
+    server = request.getfixturevalue(kind)
+    migrate(server, "CREATE TABLE k (id int PRIMARY KEY, code int NOT NULL); CREATE TABLE w (id int PRIMARY KEY); INSERT INTO k VALUES (1, 10); INSERT INTO w VALUES (1)")
+    postgres.sql("CREATE DATABASE copy")
+    node.sql(f"{source(server, kind)}; CREATE MATERIALIZED VIEW wide AS SELECT sum(id) AS s FROM shop.w")
+    node.sql(f"CREATE SINK copy FROM shop WITH (connector = 'postgres', url = '{postgres.url('copy')}')")
+    wait("the sink's table", lambda: postgres.sql("SELECT to_regclass('k')", "copy")[0][0])
+    drop, widen = {"postgres": ("CONSTRAINT k_pkey", "ALTER id TYPE bigint"), "mariadb": ("PRIMARY KEY", "MODIFY id bigint")}[kind]
+    server.sql(f"ALTER TABLE k DROP {drop}, ADD PRIMARY KEY (code)")
+    wait("the warning without an event", lambda: "another primary key" in query(node, "SELECT * FROM shop.k")[1])
+    migrate(server, f"INSERT INTO k VALUES (2, 20); ALTER TABLE w {widen}; INSERT INTO w VALUES (5000000000)")
+    eventually("the wider key", lambda: read(node, "SELECT * FROM wide"), ([(5000000001,)], ""))
+    eventually("the other table", lambda: postgres.sql("SELECT sum(id) FROM w", "copy"), [(5000000001,)])
+    wait("the sink's warning", lambda: "connect-dlq.copy" in node.sql("SHOW JOBS"), 30)
+    node.restart()
+    wait("the warning", lambda: "another primary key" in query(node, "SELECT * FROM shop.k")[1])
+    assert read(node, "SELECT count(*) FROM shop.k")[0] == [(2,)]
+
+
+def test_odd_names_and_types_arrive_or_warn(postgres, node, eventually):
+    postgres.sql("CREATE DATABASE copy")
+    postgres.sql("CREATE SCHEMA sales; CREATE TYPE mood AS ENUM ('sad', 'happy')")
+    for number, name in enumerate(['"a b"', "a_b", 'sales."x.y"']):
+        postgres.sql(f"CREATE TABLE {name} (id int PRIMARY KEY, m mood, wide numeric(50,10), v numeric(5,2)); INSERT INTO {name} VALUES ({number}, 'sad', 9.5, 1.26)")
+    assert "table.include.list" in node.refusal("sql", "-e", source(postgres).replace(")", ", table.include.lst = 'public.a_b')"))
+    node.sql(f"{source(postgres)}; CREATE SINK copy FROM shop WITH (connector = 'postgres', url = '{postgres.url('copy')}')")
+    for number, name in enumerate(["a_u0020b", "a_b", "sales.x_u002ey"]):
+        assert read(node, f'SELECT id FROM "shop.{name}"') == ([(number,)], "")
+    wait("the table of another schema", lambda: postgres.sql("SELECT to_regclass('sales__x_u002ey')", "copy")[0][0])
+    assert "is an enum" in query(node, "SELECT max(m) FROM shop.a_b")[1]
+    assert "is a decimal" in query(node, "SELECT min(wide) FROM shop.a_b")[1]
+    postgres.sql("ALTER TABLE a_b ALTER v TYPE numeric(5,1); UPDATE a_b SET m = 'happy'")
+    eventually("the narrower type", lambda: read(node, "SELECT v FROM shop.a_b"), (postgres.sql("SELECT v FROM a_b"), ""))
+
+
+def test_mariadb_gets_its_grant_from_the_error(mariadb, node):
+    migrate(mariadb, f"CREATE TABLE t (id int PRIMARY KEY); CREATE USER weak@'127.0.0.1'; GRANT SELECT ON {mariadb.DATABASE}.* TO weak@'127.0.0.1'")
+    create = source(mariadb, "mariadb", f"mysql://weak@127.0.0.1:{mariadb.port}/{mariadb.DATABASE}")
+    mariadb.sql(re.search(r"GRANT .*;", node.refusal("sql", "-e", create))[0])
+    assert "captures shop.t" in query(node, create)[1]
