@@ -11,7 +11,7 @@ use mainstem_jobs::team::Team;
 use mainstem_jobs::worker::{
     Definitions, Handover, Joining, Lost, NextRound, Product, Slot, Slots, Worker,
 };
-use mainstem_stdx::lock;
+use mainstem_stdx::{OrderedMap, lock};
 use tokio::sync::watch;
 
 use crate::abilities::{self, Abilities};
@@ -243,7 +243,8 @@ fn share(service: &Service, configs: &Configs, team: &Team) -> BTreeSet<TaskId> 
     let tasks = configs.all().flat_map(|(name, definition)| {
         (0..definition.tasks()).map(|index| TaskId::new(name, index))
     });
-    let mut tasks: BTreeMap<String, TaskId> = tasks.map(|task| (task.to_string(), task)).collect();
+    let mut tasks: OrderedMap<String, TaskId> =
+        tasks.map(|task| (task.to_string(), task)).collect();
     let names: Vec<String> = tasks.keys().cloned().collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     let all: Vec<Abilities> = team.workers.iter().map(Abilities::of).collect();

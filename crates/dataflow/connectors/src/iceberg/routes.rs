@@ -1,9 +1,8 @@
 //! Decides which tables get a record.
 
-use std::collections::BTreeMap;
-
 use mainstem_convert::java;
 use mainstem_plugin::{BadRecord, Config, Datum, Problem};
+use mainstem_stdx::OrderedMap;
 use regex::Regex;
 
 use super::change::Change;
@@ -96,8 +95,8 @@ impl Routes {
         &self,
         rows: &[Change],
         refused: &mut Vec<(usize, BadRecord)>,
-    ) -> BTreeMap<String, Vec<usize>> {
-        let mut routed: BTreeMap<String, Vec<usize>> = BTreeMap::new();
+    ) -> OrderedMap<String, Vec<usize>> {
+        let mut routed: OrderedMap<String, Vec<usize>> = OrderedMap::new();
         match self {
             Self::All(tables) => {
                 for table in tables {

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use mainstem_plugin::{
     BadRecord, Config, Datum, Origin, Partition, Position, Problem, Record, Schema,
 };
+use mainstem_stdx::OrderedMap;
 
 use super::error::S3Error;
 use super::format::{Content, Encoder};
@@ -43,7 +44,7 @@ struct Span {
     records: usize,
     bytes: usize,
     /// By directory.
-    files: BTreeMap<String, File>,
+    files: OrderedMap<String, File>,
     /// It has no name, so the system removes it after a crash.
     disk: Option<Arc<std::fs::File>>,
 }
@@ -205,7 +206,7 @@ impl Spans {
                 .map(|interval| self.partitioner.next_tick(now, interval)),
             records: 0,
             bytes: 0,
-            files: BTreeMap::new(),
+            files: OrderedMap::new(),
             disk: None,
         }
     }
