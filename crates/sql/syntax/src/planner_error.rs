@@ -252,6 +252,7 @@ fn unknown_table(message: &str, tables: &[&str]) -> SqlError {
     let error = SqlError::new(format!("there is no source or table \"{name}\""));
     match mainstem_stdx::nearest(name, tables.iter().copied()) {
         Some(meant) => error.hint(format!("did you mean \"{meant}\"?")),
+        None if name.contains('.') => with_points(name, tables),
         None => error.hint(format!(
             "CREATE SOURCE {name} (column TYPE, ...) WITH (topic = '...')"
         )),
