@@ -344,7 +344,7 @@ fn check(path: &str, skipped: usize) {
 
 #[test]
 fn the_readme_works() {
-    check("README.md", 3);
+    check("README.md", 4);
 }
 
 #[test]

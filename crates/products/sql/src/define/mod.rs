@@ -1,6 +1,5 @@
 //! Turns a statement into a definition, with every check that needs no cluster. Sessions and scripts share it.
 
-pub(crate) mod connector;
 pub(crate) mod disorder;
 pub(crate) mod function;
 pub(crate) mod plain_view;

@@ -10,7 +10,7 @@ use mainstem_syntax::statement::Kind;
 
 use super::report::{Report, Reporter};
 use crate::catalog::definitions::{DEFINITIONS, Definition};
-use crate::define::connector::properties;
+use crate::jobs::connector_options::properties;
 
 /// The source of a database, or a sink of one.
 #[derive(Clone, Debug)]

@@ -1,6 +1,7 @@
 //! Views and sinks as jobs: the workers that run them, and what they report.
 
 pub(crate) mod abilities;
+pub(crate) mod connector_options;
 pub(crate) mod connectors;
 pub(crate) mod flink;
 pub(crate) mod growing;

@@ -15,7 +15,7 @@ use super::create::STORED_PASSWORD;
 use super::{GLANCE, JobListing, Outcome, Session};
 use crate::catalog::definitions::{Aside, Catalog, Change, Definition};
 use crate::catalog::permission::{Refusal, is_admin, require_admin};
-use crate::define::connector::properties;
+use crate::jobs::connector_options::properties;
 use crate::jobs::report::{JobState, Report};
 use crate::limits::{CONNECTOR_NAME_MAX, CONNECTOR_RETRIES, CONNECTOR_WAIT, FIRST_SNAPSHOT_WAIT};
 
