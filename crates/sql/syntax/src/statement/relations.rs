@@ -83,6 +83,12 @@ pub(super) fn join_parts(query: &mut Query) {
     });
 }
 
+/// True for `public.t`, and for `DATABASE.public.t`. A client of the PostgreSQL port may connect to a database of any name.
+fn is_qualified(parts: &[Ident]) -> bool {
+    let is_schema = |part: &Ident| SCHEMAS.contains(&&*normal(part.clone()));
+    parts.first().is_some_and(is_schema) || matches!(parts, [_, schema, _] if is_schema(schema))
+}
+
 /// The parts of the names that it has joined.
 #[derive(Default)]
 struct Joined(Vec<Vec<String>>);
@@ -99,7 +105,7 @@ impl VisitorMut for Joined {
         } = factor
             && let parts = Vec::from_iter(name.0.iter().filter_map(|it| it.as_ident().cloned()))
             && let [first, .., last] = &parts[..]
-            && !SCHEMAS.contains(&&*normal(first.clone()))
+            && !is_qualified(&parts)
         {
             let words = Vec::from_iter(parts.iter().cloned().map(normal));
             let whole =
