@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 
 use mainstem_client::ClusterOptions;
-use mainstem_connect::{Connect, Keeper, Kept, KeptConnector, KeptState, KeptTask, SQL_DISCARD};
+use mainstem_connect::{
+    Connect, DeclaredIn, Kept, KeptConnector, KeptState, KeptTask, SQL_DISCARD,
+};
 use mainstem_jobs::worker::Lost;
 use mainstem_sql::{
     ConnectorWatch, DEFINITIONS, DeclaredConnector, JobState, Report, TopicWatch, WorkerOptions,
@@ -46,7 +48,7 @@ impl Databases {
             let (offset, declared) = watch.declared()?;
             let connectors = declared.iter().map(|it| (it.name.clone(), connector(it)));
             let kept = Kept {
-                keeper: Keeper::Sql,
+                declared_in: DeclaredIn::Sql,
                 offset,
                 connectors: connectors.collect(),
             };

@@ -6,7 +6,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use mainstem_broker::{RunningNode, TopicTable};
-use mainstem_connect::{Connect, KEPT_PARTITION_BY, Keeper, Kept, KeptConnector};
+use mainstem_connect::{Connect, DeclaredIn, KEPT_PARTITION_BY, Kept, KeptConnector};
 use mainstem_sql::Files;
 use tokio::sync::watch;
 
@@ -86,7 +86,7 @@ impl Tables {
         };
         let connectors = tables.iter().map(named).collect();
         let kept = Kept {
-            keeper: Keeper::Metadata,
+            declared_in: DeclaredIn::Metadata,
             offset,
             connectors,
         };

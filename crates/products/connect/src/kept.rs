@@ -34,15 +34,15 @@ pub struct KeptConnector {
     pub is_paused: Option<bool>,
 }
 
-/// What asks for connectors.
+/// The log that asks for connectors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Keeper {
+pub enum DeclaredIn {
     Metadata,
     /// A statement decides all options.
     Sql,
 }
 
-impl Keeper {
+impl DeclaredIn {
     fn marker(self) -> &'static str {
         match self {
             Self::Metadata => KEPT_AT,
@@ -51,10 +51,10 @@ impl Keeper {
     }
 }
 
-/// All connectors that a keeper asks for at an offset of its log, by their names.
+/// All connectors that a log asks for at an offset, by their names.
 #[derive(Clone, Debug)]
 pub struct Kept {
-    pub keeper: Keeper,
+    pub declared_in: DeclaredIn,
     pub offset: i64,
     pub connectors: BTreeMap<String, KeptConnector>,
 }
@@ -86,7 +86,7 @@ enum Step {
 
 impl Kept {
     fn step(&self, name: &str, stored: Option<&Properties>) -> Option<Step> {
-        let (wanted, marker) = (self.connectors.get(name), self.keeper.marker());
+        let (wanted, marker) = (self.connectors.get(name), self.declared_in.marker());
         if let Some(stored) = stored {
             match stored.get(marker).and_then(|at| at.parse::<i64>().ok()) {
                 None => return wanted.map(|_| Step::Taken),
@@ -97,7 +97,9 @@ impl Kept {
         }
         let mut properties = wanted?.defaults.clone();
         properties.extend(stored.cloned().unwrap_or_default());
-        properties.retain(|name, _| self.keeper != Keeper::Sql || name == "name" || name == marker);
+        properties.retain(|name, _| {
+            self.declared_in != DeclaredIn::Sql || name == "name" || name == marker
+        });
         for name in wanted?.optional {
             properties.remove(*name);
         }
@@ -253,7 +255,7 @@ mod tests {
             is_paused: None,
         };
         let kept = Kept {
-            keeper: Keeper::Metadata,
+            declared_in: DeclaredIn::Metadata,
             offset: 5,
             connectors: [("a".to_owned(), wanted)].into(),
         };

@@ -12,13 +12,13 @@ use super::shape::Shape;
 
 /// The descriptions that a task has sent.
 #[derive(Default)]
-pub struct Descriptions {
+pub struct TableDescriptions {
     sent: OrderedMap<Arc<str>, Schema>,
     /// The topics that may not exist yet.
     pub new_topics: Vec<String>,
 }
 
-impl Descriptions {
+impl TableDescriptions {
     /// Adds the record of a table, unless it is known as it is.
     pub fn update(&mut self, rules: &Rules, shape: &Shape, records: &mut Vec<Record>) {
         let Some(topic) = &rules.tables_topic else {

@@ -19,7 +19,7 @@ use super::session::{Login, Session};
 use super::settings::{Settings, SnapshotMode};
 use super::snapshot::Snapshot;
 use super::stream::Stream;
-use crate::cdc::descriptions::{self, Descriptions};
+use crate::cdc::descriptions::{self, TableDescriptions};
 use crate::cdc::envelope;
 use crate::cdc::incremental::{Incremental, missing_table};
 use crate::cdc::limits::POLL_TIMEOUT;
@@ -46,7 +46,7 @@ pub struct Capture {
     /// The history's warning.
     drift: Option<String>,
     drifted: Vec<TopicDrift>,
-    descriptions: Descriptions,
+    descriptions: TableDescriptions,
     /// The tables that `tables.topic` leaves out. `None` before the first descriptions.
     keyless: Option<Vec<String>>,
     last_heartbeat: Instant,
@@ -91,7 +91,7 @@ impl Capture {
             lag: None,
             drift: None,
             drifted: Vec::new(),
-            descriptions: Descriptions::default(),
+            descriptions: TableDescriptions::default(),
             keyless: None,
             last_heartbeat: Instant::now(),
         };

@@ -27,7 +27,7 @@ use super::settings::{Settings, SnapshotMode};
 use super::snapshot::{Scan, Snapshot};
 use super::stream::Stream;
 use super::{setup, startup};
-use crate::cdc::descriptions::Descriptions;
+use crate::cdc::descriptions::TableDescriptions;
 use crate::cdc::envelope;
 use crate::cdc::incremental::Incremental;
 use crate::cdc::limits::POLL_TIMEOUT;
@@ -44,7 +44,7 @@ pub struct Capture {
     /// The ledger's warnings. `None` before the first batch.
     drifts: Option<Vec<String>>,
     drifted: Vec<TopicDrift>,
-    descriptions: Descriptions,
+    descriptions: TableDescriptions,
     /// The tables as they were at their last description, by topic.
     described: OrderedMap<String, Facts>,
     /// The snapshot whose tables are described.
@@ -87,7 +87,7 @@ impl Capture {
             monitor: Monitor::default(),
             warnings: Warnings::default(),
             drifts: None,
-            descriptions: Descriptions::default(),
+            descriptions: TableDescriptions::default(),
             described: OrderedMap::new(),
             described_snapshot: None,
             has_new_facts: true,

@@ -7,7 +7,7 @@ use mainstem_rows::schema::{TopicSchema, identifier};
 use mainstem_rows::spelling::Spelling;
 use mainstem_schema::SchemaType;
 use mainstem_syntax::statement::Kind;
-use mainstem_views::decode::{Described, guess_changes, guess_rows, key_fields};
+use mainstem_views::decode::{DescribedTable, guess_changes, guess_rows, key_fields};
 
 /// A statement that declares a topic.
 pub(crate) struct Proposed {
@@ -109,7 +109,7 @@ pub(crate) fn for_changes(
 }
 
 /// For the description of a captured table. Its columns keep their spelling. `None` if it has no key.
-pub(crate) fn for_description(topic: &str, table: &mut Described) -> Option<Proposed> {
+pub(crate) fn for_description(topic: &str, table: &mut DescribedTable) -> Option<Proposed> {
     let (mut fields, key) = (std::mem::take(&mut table.fields), &table.key);
     let left_out = retain_columns(&mut fields);
     let column = |it: &Guessed| format!("{} {}", identifier(&it.field), it.column_type);

@@ -98,7 +98,7 @@ pub fn key_fields(key: &[u8]) -> Vec<String> {
 
 /// A table, as the `tables.topic` of a capture source describes it.
 #[derive(Default)]
-pub struct Described {
+pub struct DescribedTable {
     pub fields: Vec<Guessed>,
     pub key: Vec<String>,
     /// The fields that are TEXT here, but have another order in the database: decimals with too many digits, and enums.
@@ -106,7 +106,7 @@ pub struct Described {
     pub enums: Vec<String>,
 }
 
-pub fn described(description: &[u8]) -> Described {
+pub fn described(description: &[u8]) -> DescribedTable {
     let description: Value = serde_json::from_slice(description).unwrap_or_default();
     let fields = |part: &str| {
         let mut parts = connect_fields(&description["schema"], false).iter();
@@ -114,9 +114,9 @@ pub fn described(description: &[u8]) -> Described {
         found.map_or(&[][..], |it| connect_fields(it, false)).iter()
     };
     let name = |field: &Value| field["field"].as_str().unwrap_or_default().to_owned();
-    let mut table = Described {
+    let mut table = DescribedTable {
         key: fields("key").map(name).collect(),
-        ..Described::default()
+        ..DescribedTable::default()
     };
     for field in fields("row") {
         let meaning = Meaning::of_connect(field);

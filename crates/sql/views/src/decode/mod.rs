@@ -42,7 +42,7 @@ use doubts::Doubts;
 use envelope::InlineSchemas;
 pub use growth::{Outgrowth, guessed_row, widen};
 pub use guess::{
-    Described, UNCONSTRAINED_NUMERIC, described, guess_changes, guess_rows, is_change_event,
+    DescribedTable, UNCONSTRAINED_NUMERIC, described, guess_changes, guess_rows, is_change_event,
     key_fields,
 };
 use keys::Follower;
