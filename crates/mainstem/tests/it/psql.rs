@@ -22,6 +22,7 @@ const EXCHANGES: &[(&[u8], &str)] = &[
     (b"QEND; BEGIN; SAVEPOINT s; SELECT 1 / 0\0", "C C C T E22012 ZE"),
     (b"QROLLBACK TO s; DECLARE c CURSOR FOR SELECT id FROM t ORDER BY id; FETCH 1 FROM c; FETCH ALL c; END\0", "C C T D1 C T D2 C C ZI"),
     (b"QSHOW MATERIALIZED VIEWS\0", "T C ZI"),
+    (b"QSELECT min(id) FROM analytics.public.t\0", "T D1 C ZI"),
     (b"QFETCH c\0", "E34000 ZI"),
     (b"QSHOW session_authorization; SELECT current_setting('session_authorization')\0", "T Danybody C T Danybody C ZI"),
     (b"QSET TimeZone = 'Asia/Tokyo'; SELECT TIMESTAMPTZ '2026-01-31 00:00Z'; RESET TimeZone\0", "C T D2026-01-31 09:00:00+09 C C ZI"),
