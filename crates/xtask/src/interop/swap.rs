@@ -23,7 +23,7 @@ const CHECKS_MIN: usize = 5;
 const EXPECTED: &str = "to exist, but it was missing. Creating...";
 
 /// The test rejects records of a queue, and the machine's disk may be nearly full.
-const EXPECTED_ALERTS: [&str; 2] = ["queue-failures", "disk-filling"];
+const EXPECTED_ALERTS: [&str; 3] = ["queue-failures", "disk-filling", "disk-full"];
 
 /// The first snapshot of a new cluster.
 const FORMATTED: &str = "00000000000000000000-0000000000.checkpoint";
