@@ -52,7 +52,7 @@ pub struct NodeOptions {
     /// Without a directory, it is one in the data directory.
     pub state_disk: StateDisk,
     /// See [`WorkerOptions::commit_interval`].
-    pub commit_interval: Duration,
+    pub commit_interval: Option<Duration>,
     pub flink: Option<mainstem_sql::FlinkOptions>,
 }
 
@@ -71,7 +71,7 @@ pub struct NodeProducts {
     files: Files,
     lake: Option<String>,
     state_memory: Option<u64>,
-    commit_interval: Duration,
+    commit_interval: Option<Duration>,
     state_disk: StateDisk,
     flink: Option<mainstem_sql::FlinkOptions>,
     /// What else has metrics, once the node runs.

@@ -21,7 +21,7 @@ pub struct WorkerOptions {
     /// See [`mainstem_sql::WorkerOptions::state_memory`].
     pub state_memory: Option<u64>,
     pub state_disk: mainstem_sql::StateDisk,
-    pub commit_interval: Duration,
+    pub commit_interval: Option<Duration>,
     pub flink: Option<mainstem_sql::FlinkOptions>,
     pub services: ServiceOptions,
 }

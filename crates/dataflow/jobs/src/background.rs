@@ -1,12 +1,8 @@
 //! Threads for work above the log.
 
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 
 use crate::limits::{FEW_JOBS, NICENESS, STACK_BYTES};
-
-static HAS_MANY_JOBS: AtomicBool = AtomicBool::new(false);
-static HAS_FREE_MEMORY: AtomicBool = AtomicBool::new(false);
 
 /// Starts a thread that has enough stack to plan queries.
 pub fn spawn<T: Send + 'static>(
@@ -32,32 +28,17 @@ pub fn spawn_low(
 
 /// The allocator gives each thread megabytes of its own. So a process with many jobs trades some speed for memory, and turns huge pages off for good.
 pub fn adapt_to_jobs(count: usize) {
-    let (system, is_many) = (mainstem_os::system(), count > FEW_JOBS);
-    HAS_MANY_JOBS.store(is_many, Ordering::Relaxed);
-    if is_many && system.has_huge_pages() {
+    let system = mainstem_os::system();
+    if count > FEW_JOBS && system.has_huge_pages() {
         let _ = system.set_huge_pages(false); // they only cost memory
     }
 }
 
-/// Lets other threads use the memory that this one has freed, if the process has many jobs.
-pub(crate) fn share_free_memory() {
-    if HAS_MANY_JOBS.load(Ordering::Relaxed) {
-        collect(false);
-        HAS_FREE_MEMORY.store(true, Ordering::Relaxed);
-    }
-}
-
-/// Returns that memory to the system. The allocator would do so only at its next activity. Call it about once a second.
-pub fn release_free_memory() {
-    if HAS_FREE_MEMORY.swap(false, Ordering::Relaxed) {
-        collect(true);
-    }
-}
-
+/// Returns free memory to the system. The allocator would keep an empty page of each size for this thread, which are several megabytes.
 #[allow(unsafe_code, reason = "the crate mimalloc doesn't wrap this call")]
-fn collect(releases: bool) {
+pub(crate) fn release_free_memory() {
     // SAFETY: the call has no preconditions, and touches no memory that is in use.
-    unsafe { libmimalloc_sys::mi_collect(releases) };
+    unsafe { libmimalloc_sys::mi_collect(true) };
 }
 
 #[cfg(test)]

@@ -35,6 +35,11 @@ impl ConsumerGroup {
         }
     }
 
+    /// Lets the next commits come as quickly as after a rest.
+    pub(crate) fn clear_debt(&mut self) {
+        self.debt = 0;
+    }
+
     /// The shortest time from the last commit to the next one.
     fn pause(&self) -> Duration {
         let excess = self.debt - (OFFSETS_BURST - 1) * ms(self.interval);

@@ -55,8 +55,8 @@ pub struct Group(Arc<Shared>);
 struct Shared {
     /// The transactional id, and the name in commit points.
     id: Str,
-    /// The shortest time between two commits.
-    commit_pause: Duration,
+    /// The shortest time between two commits. `None`: it depends on the inputs.
+    commit_pause: Option<Duration>,
     board: Mutex<Board>,
     batches: Mutex<Batches>,
     /// Wakes the driver.
@@ -110,7 +110,7 @@ struct Seat {
 }
 
 impl Group {
-    pub fn new(id: Str, commit_pause: Duration) -> Self {
+    pub fn new(id: Str, commit_pause: Option<Duration>) -> Self {
         Self(Arc::new(Shared {
             id,
             commit_pause,

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use mainstem_access::{Grant, Rights};
 use mainstem_client::{ClusterOptions, SharedConnections};
@@ -11,7 +12,7 @@ use tokio::sync::Notify;
 
 use crate::descriptors::{Descriptors, Needs, NoDescriptors};
 use crate::group::{GroupPlan, Groups, Membership, Roster};
-use crate::limits::{GLANCE, IDLE_GLANCE};
+use crate::limits::IDLE_GLANCE;
 use crate::log::ClusterLog;
 use crate::points::Points;
 use crate::running::RunningJob;
@@ -102,11 +103,11 @@ impl Host {
     }
 
     /// Waits until the worker should look at its jobs again. `is_quiet` is true if its last look found nothing new.
-    pub(crate) async fn rest(&self, is_quiet: bool) {
+    pub(crate) async fn rest(&self, is_quiet: bool, least: Duration) {
         if is_quiet {
             // Rights and retries depend on more than the jobs, so the worker looks anyway.
             let _ = tokio::time::timeout(IDLE_GLANCE, self.activity.notified()).await;
         }
-        tokio::time::sleep(GLANCE).await;
+        tokio::time::sleep(least).await;
     }
 }

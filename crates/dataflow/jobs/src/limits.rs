@@ -6,6 +6,8 @@ use std::time::Duration;
 pub const STEP_BYTES: usize = 16 * 1024 * 1024;
 /// The same while steps wait for memory.
 pub const SCARCE_STEP_BYTES: usize = 2 * 1024 * 1024;
+/// The same in a group whose views read each other. Its cache must hold several steps of each, or a view that lags a little reads the log.
+pub const CHAINED_STEP_BYTES: usize = 6 * 1024 * 1024;
 /// Output of one step. If there is more, the step is repeated with fewer records.
 pub const OUTPUT_BYTES: usize = 64 * 1024 * 1024;
 /// Output of a step with a single record. If there is more, the job fails.
@@ -41,8 +43,12 @@ pub const RELEASE_TIME: Duration = Duration::from_secs(2);
 pub const COMMIT_PAUSE: Duration = Duration::from_millis(5);
 /// The same for a group of views, by default. A lone event doesn't wait for it.
 pub const COMMIT_INTERVAL: Duration = Duration::from_millis(25);
+/// The same if a capture task or another group has batched its input already, and so has used a part of that time.
+pub const BATCHED_COMMIT_INTERVAL: Duration = Duration::from_millis(10);
 /// A group with a longer pause reads on during it only if it has got this much.
 pub const SMALL_FETCH_BYTES: usize = 256 * 1024;
+/// A group seeks past so many of its own records. Fewer are cheaper to read, because a seek repeats the fetch.
+pub const SKIPPED_OFFSETS_MIN: i64 = 1024;
 /// The longest time between two commits of views that a user may choose. Readers wait much longer for a commit point.
 pub const COMMIT_INTERVAL_MAX: Duration = Duration::from_secs(10);
 /// How long to wait for records while something else is left to do.
@@ -57,6 +63,9 @@ pub const NODE_REST: Duration = Duration::from_secs(300);
 pub const IDLE_FETCH: Duration = Duration::from_secs(10);
 /// How often a worker looks at jobs that work.
 pub const GLANCE: Duration = Duration::from_millis(100);
+/// With many jobs, it waits this long for each, up to the maximum.
+pub const GLANCE_EACH: Duration = Duration::from_micros(2500);
+pub const GLANCE_MAX: Duration = Duration::from_millis(500);
 /// How often a worker looks at jobs that all rest.
 pub const IDLE_GLANCE: Duration = Duration::from_secs(1);
 /// Threads that serve the sockets and timers of all jobs of a process.
@@ -80,8 +89,9 @@ pub const DRY_FINDS_MAX: usize = 20;
 /// The shortest time between two commits of the consumer group's offsets.
 pub const OFFSETS_PAUSE: Duration = Duration::from_millis(100);
 /// A view that stays busy commits them at an interval that grows with its group, within this range.
-pub const OFFSETS_INTERVAL_EACH: Duration = Duration::from_millis(25);
-pub const OFFSETS_INTERVAL: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(5));
+pub const OFFSETS_INTERVAL_EACH: Duration = Duration::from_millis(50);
+pub const OFFSETS_INTERVAL: (Duration, Duration) =
+    (Duration::from_secs(1), Duration::from_secs(10));
 /// After a rest, so many commits needn't wait for that interval.
 pub const OFFSETS_BURST: i64 = 3;
 /// A view waits this long after a commit before it commits its offsets, so that they include the markers of that commit.
@@ -134,7 +144,7 @@ pub const CAUSE_CHARS: usize = 200;
 pub const STACK_BYTES: usize = 128 * 1024 * 1024;
 /// A process with more SQL jobs uses no huge pages. With them, an idle view takes over 2 MiB more.
 pub const FEW_JOBS: usize = 16;
-/// In such a process, a view gives up its free memory after a step with so many records.
+/// A view releases its free memory a second after its last step with so many records.
 pub const LARGE_STEP_RECORDS: usize = 256;
 /// How much lower the priority of jobs and queries is. On a busy core, they get about a tenth of the time of another thread.
 pub const NICENESS: i32 = 10;

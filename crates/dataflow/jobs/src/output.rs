@@ -28,6 +28,13 @@ pub enum Rejected {
     Row { key: Bytes, cause: String },
 }
 
+/// The records that a step has written, and their memory.
+#[derive(Debug, Default)]
+pub(crate) struct Results {
+    pub(crate) records: Vec<OutputRecord>,
+    pub(crate) bytes: usize,
+}
+
 /// The output of a step. It becomes visible together with the step's state and positions, or not at all.
 #[derive(Debug)]
 pub struct Output {
@@ -160,6 +167,13 @@ impl Output {
     /// What was written, in order.
     pub fn records(&self) -> &[OutputRecord] {
         &self.records
+    }
+
+    pub(crate) fn take_results(&mut self) -> Results {
+        Results {
+            records: std::mem::take(&mut self.records),
+            bytes: self.written,
+        }
     }
 
     /// Problems that don't stop the job.

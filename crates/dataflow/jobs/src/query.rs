@@ -29,7 +29,7 @@ pub async fn run<L: Reopen, B: Body>(
     body: impl FnMut() -> B,
     status: &Status,
 ) -> Result<(), JobError> {
-    let (group, mut driver) = (Group::new(job.id(), COMMIT_PAUSE), log.reopen());
+    let (group, mut driver) = (Group::new(job.id(), Some(COMMIT_PAUSE)), log.reopen());
     tokio::select! {
         biased;
         done = run_in(&group, log, job, body, status) => done,
@@ -73,7 +73,7 @@ pub async fn run_dry(
         job,
         on_commit,
     };
-    let group = Group::new(job.id(), COMMIT_PAUSE);
+    let group = Group::new(job.id(), Some(COMMIT_PAUSE));
     let (mut member, mut fenced) = (Member::new(&mut own, &group, job, None, status), None);
     tokio::select! {
         biased;
@@ -95,6 +95,8 @@ struct Query<B> {
     has_few_calls: bool,
     /// The records that it computes in about [`COMPUTE_TIME`].
     records_max: usize,
+    /// When it last computed a large step, unless it has released its free memory since.
+    large_step_at: Option<i64>,
     /// Why its own results may be wrong, and why its group holds it back. The status shows the second one first.
     doubts: [Option<String>; 2],
 }
@@ -107,6 +109,7 @@ impl<B: Body> Query<B> {
             partitions: 1,
             has_few_calls: false,
             records_max: usize::MAX,
+            large_step_at: None,
             doubts: [None, None],
         }
     }
@@ -242,14 +245,16 @@ impl<B: Body> Query<B> {
         (records, unprocessed, is_last): (&[Record], &[Record], bool),
     ) -> Result<(), JobError> {
         let mut next = Some(computed);
-        while let Some((output, reserved)) = next.take() {
+        while let Some((mut output, reserved)) = next.take() {
             let asks_for_step = output.asks_for_step();
             if is_last && !asks_for_step {
                 log.set_ending();
             }
             session.ledger.keep_doubts(&output.stored_doubts);
+            let written = output.records().len();
+            log.set_results(output.take_results());
             session.commit(log, &output, unprocessed).await?;
-            self.report(session, records, &output);
+            self.report(session, (records, written), &output);
             // To wait for more while it holds this could deadlock.
             drop((output, reserved));
             session.ledger.tend(log, session.status).await?;
@@ -331,10 +336,15 @@ impl<B: Body> Query<B> {
     }
 
     /// Reports a step that is committed.
-    fn report(&mut self, session: &Session<'_>, records: &[Record], output: &Output) {
+    fn report(
+        &mut self,
+        session: &Session<'_>,
+        (records, written): (&[Record], usize),
+        output: &Output,
+    ) {
         let oldest = records.iter().map(|record| record.timestamp).min();
         let (status, now) = (session.status, session.committed_at);
-        status.note_committed(output.records().len(), oldest.unwrap_or(now), now);
+        status.note_committed(written, oldest.unwrap_or(now), now);
         for problem in output.warnings() {
             status.warn(format!("{}: {problem}", session.job.name));
         }

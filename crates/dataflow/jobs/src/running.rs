@@ -58,7 +58,7 @@ impl RunningJob {
                     // Planning a query needs far more stack and memory than running it.
                     if status.has_started() && !std::mem::replace(&mut is_trimmed, true) {
                         mainstem_os::system().trim_stack();
-                        background::share_free_memory();
+                        background::release_free_memory();
                     }
                     polled
                 });

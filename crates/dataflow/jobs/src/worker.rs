@@ -7,13 +7,13 @@ mod product;
 mod slots;
 
 use std::convert::Infallible;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use mainstem_client::Cluster;
 use mainstem_stdx::Backoff;
 
 use crate::host::Host;
-use crate::limits::{LEAVE_TIME, RESTART};
+use crate::limits::{GLANCE, GLANCE_EACH, GLANCE_MAX, LEAVE_TIME, RESTART};
 use crate::team::{Member, Seat, Team};
 
 pub use product::{Definitions, Lost, NextRound, Product};
@@ -90,13 +90,16 @@ impl<P: Product> Worker<P> {
         let rounds = async {
             let (seat, mut team) = self.joining.join(definitions.cluster()).await?;
             let seat = self.seat.insert(seat);
+            let mut changed_at = Instant::now();
             while definitions.begin_round() {
                 let next = round(&mut definitions, &mut self.slots, team.as_ref()).await?;
+                let least = glance(self.slots.current().count(), changed_at.elapsed());
                 tokio::select! {
                     changed = seat.next() => team = Some(changed?),
                     changed = definitions.changed() => changed?,
-                    () = self.host.rest(next == NextRound::OnActivity), if next != NextRound::OnChange => {}
+                    () = self.host.rest(next == NextRound::OnActivity, least), if next != NextRound::OnChange => continue,
                 }
+                changed_at = Instant::now();
             }
             Ok(())
         };
@@ -131,6 +134,15 @@ impl Joining {
         let is_alone = !self.is_in_cluster && others.is_none_or(|group| group.members.is_empty());
         let seat = Seat::take(cluster, &self.group, &self.me, self.keeps_seat);
         Ok((seat, is_alone.then(|| Team::alone(&self.me))))
+    }
+}
+
+/// The shortest time between two rounds. A round's cost grows with the tasks, but somebody may wait for the effect of a recent change.
+fn glance(tasks: usize, since_change: Duration) -> Duration {
+    let tasks = u32::try_from(tasks).unwrap_or(u32::MAX);
+    match since_change < RESTART.1 {
+        true => GLANCE,
+        false => GLANCE_EACH.saturating_mul(tasks).clamp(GLANCE, GLANCE_MAX),
     }
 }
 

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use mainstem_jobs::limits::{COMMIT_INTERVAL, COMMIT_INTERVAL_MAX};
+use mainstem_jobs::limits::COMMIT_INTERVAL_MAX;
 use mainstem_monitor::Unit;
 use mainstem_monitor::alerts::parse_quantity;
 
@@ -80,16 +80,12 @@ pub(crate) struct StateOptions {
     /// Disk space for those states, such as 100GiB. With 0, a view fails when it outgrows memory [default: all but 1GiB of what is free]
     #[arg(long, value_name = "SIZE", value_parser = memory)]
     state_disk: Option<u64>,
-    /// The shortest time between two commits of views, from 1ms to 10s. With a longer one, results are older and cost less [default: 25ms]
+    /// The shortest time between two commits of views, from 1ms to 10s. With a longer one, results are older and cost less [default: 25ms, or 10ms for views over a captured database]
     #[arg(long, value_name = "TIME", value_parser = commit_interval)]
-    commit_interval: Option<Duration>,
+    pub(crate) commit_interval: Option<Duration>,
 }
 
 impl StateOptions {
-    pub(crate) fn commit_interval(&self) -> Duration {
-        self.commit_interval.unwrap_or(COMMIT_INTERVAL)
-    }
-
     pub(crate) fn disk(&self) -> mainstem_sql::StateDisk {
         mainstem_sql::StateDisk {
             directory: self.state_dir.clone(),

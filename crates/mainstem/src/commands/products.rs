@@ -47,7 +47,7 @@ pub(super) fn of_node(
         http_rejects_whole: keeps(LegacyBehaviour::HttpErrors),
         state_memory: options.state.state_memory,
         state_disk: options.state.disk(),
-        commit_interval: options.state.commit_interval(),
+        commit_interval: options.state.commit_interval,
         flink: options.flink.read()?,
     };
     Ok(NodeProducts::prepare(options, config)?)

@@ -20,7 +20,7 @@ pub(crate) async fn run(global: &Global, options: &cli::WorkerOptions) -> Result
         files: options.files.clone(),
         state_memory: options.state.state_memory,
         state_disk: options.state.disk(),
-        commit_interval: options.state.commit_interval(),
+        commit_interval: options.state.commit_interval,
         flink: options.flink.read()?,
         services: services(&options.services, true),
     })?;

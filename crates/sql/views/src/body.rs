@@ -474,6 +474,8 @@ impl Body for ViewBody {
         if let Some(tap) = &self.tap {
             tap.set(stepped.changes, output);
         }
+        // An idle view would otherwise keep a megabyte of its last step.
+        self.origins.fill_with(Vec::new);
         Ok(())
     }
 

@@ -17,7 +17,7 @@ use crate::log::Place;
 #[derive(Clone, Debug)]
 pub(super) struct Chunk {
     pub(super) range: Range<i64>,
-    records: Arc<Vec<Record>>,
+    pub(super) records: Arc<Vec<Record>>,
     /// No record has a later leader epoch. `None` before they are committed.
     pub(super) epoch: Option<i32>,
     pub(super) bytes: usize,
@@ -76,6 +76,12 @@ impl Batches {
             .iter()
             .map(|(it, wanted)| (it.serial, it.indexes(wanted)));
         let contents = Vec::from_iter(contents.filter(|(_, indexes)| !indexes.is_empty()));
+        if let [(serial, indexes)] = &contents[..] {
+            let is_whole = |it: &&Chunk| it.serial == *serial && it.records.len() == indexes.len();
+            if let Some(chunk) = parts.iter().map(|it| &it.0).find(is_whole) {
+                return chunk.records.clone();
+            }
+        }
         self.0.retain(|(_, batch)| batch.strong_count() > 0);
         let known = self.0.iter().find(|(other, _)| *other == contents);
         known.and_then(|(_, it)| it.upgrade()).unwrap_or_else(|| {

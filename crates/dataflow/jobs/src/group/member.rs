@@ -20,6 +20,7 @@ use crate::inputs::Inputs;
 use crate::job::Job;
 use crate::limits::{OFFSETS_INTERVAL, OFFSETS_INTERVAL_EACH};
 use crate::log::{Log, LogError, Offsets, Place, Topic};
+use crate::output::Results;
 use crate::status::{Gauges, Status};
 
 /// A job's seat in its group.
@@ -39,6 +40,8 @@ pub(crate) struct Member<'a, L> {
     /// `None` before it has joined.
     reading: Option<Reading>,
     turn: Option<Turn>,
+    /// They go with the next commit.
+    results: Results,
 }
 
 /// Where a member is in its inputs.
@@ -105,6 +108,7 @@ impl<L> Member<'_, L> {
     /// Gives up the seat. Commits are the job's own again.
     pub(crate) fn leave(&mut self) {
         (self.reading, self.turn, self.commits_with_group) = (None, None, false);
+        self.results = Results::default();
         let (job, ticket) = (&self.job.name, self.ticket);
         self.group.change(|board| {
             if board.seats.get(job).is_some_and(|it| it.ticket == ticket) {
@@ -135,6 +139,7 @@ impl<'a, L: Log> Member<'a, L> {
             written: BTreeSet::new(),
             reading: None,
             turn: None,
+            results: Results::default(),
         }
     }
 

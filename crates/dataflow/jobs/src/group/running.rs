@@ -21,7 +21,7 @@ pub struct GroupPlan {
     /// The transactional id. All views with the same one have the same owner.
     pub id: Str,
     /// The shortest time between two commits.
-    pub commit_pause: Duration,
+    pub commit_pause: Option<Duration>,
 }
 
 /// Keeps a group running, and the grants of one member in its login.

@@ -1,7 +1,7 @@
-//! The records of one commit of a member, on their way to the driver's transaction. They share one buffer.
+//! The records of one commit of a member, on their way to the driver's transaction.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use mainstem_client::{NewRecord, Record};
@@ -10,6 +10,7 @@ use mainstem_protocol::hash::partition_of_key;
 
 use super::schedule::Outcome;
 use crate::log::Offsets;
+use crate::output::{OutputRecord, Results};
 
 /// A header as the writer takes it.
 pub(super) type Header<'a> = (&'a [u8], Option<&'a [u8]>);
@@ -40,14 +41,23 @@ struct Encoded {
 
 #[derive(Debug)]
 pub(super) struct Records {
+    /// The results of the step. They are most of the records, so they are moved and never copied.
+    results: Vec<OutputRecord>,
+    /// The results that dependents read from the cache, for each partition.
+    shared: Vec<Arc<Vec<Record>>>,
+    /// The topics of all records, without neighbouring repetitions.
+    topics: Vec<Str>,
+    /// The keys, values and headers of all other records.
     bytes: Bytes,
+    /// With those of the results.
+    size: usize,
     /// Consecutive records of one topic.
     runs: Vec<(Str, Vec<Encoded>)>,
     headers: Vec<(Range<usize>, Option<Range<usize>>)>,
 }
 
 impl Records {
-    pub(super) fn copy<'a>(records: impl Iterator<Item = NewRecord<'a>>) -> Self {
+    pub(super) fn new<'a>(results: Results, records: impl Iterator<Item = NewRecord<'a>>) -> Self {
         let (mut bytes, mut headers) = (Vec::new(), Vec::new());
         let mut runs: Vec<(Str, Vec<Encoded>)> = Vec::new();
         let mut store = |part: &[u8]| {
@@ -71,7 +81,15 @@ impl Records {
                 None => runs.push((record.topic.clone(), vec![encoded])),
             }
         }
+        let same_topic = results
+            .records
+            .chunk_by(|left, right| left.topic == right.topic);
+        let topics = same_topic.map(|run| &run[0].topic);
         Self {
+            topics: Vec::from_iter(topics.chain(runs.iter().map(|run| &run.0)).cloned()),
+            size: results.bytes + bytes.len(),
+            results: results.records,
+            shared: Vec::new(),
             bytes: bytes.into(),
             runs,
             headers,
@@ -79,55 +97,50 @@ impl Records {
     }
 
     pub(super) fn topics(&self) -> impl Iterator<Item = &Str> {
-        self.runs.iter().map(|(topic, _)| topic)
+        self.topics.iter()
     }
 
     pub(super) fn bytes(&self) -> usize {
-        self.bytes.len()
+        self.size
     }
 
-    /// Chooses the partitions of a topic's records as a producer does, and returns them as a consumer gets them, but without offsets.
+    /// Takes the results, and chooses their partitions as a producer does. Returns them as a consumer gets them, but without offsets.
     ///
-    /// Records without a key go to the partition that `turn` picks. `None` if a record names a partition beyond `count`.
-    pub(super) fn route(
-        &mut self,
-        topic: &Str,
-        count: u32,
-        turn: u64,
-    ) -> Option<BTreeMap<i32, Vec<Record>>> {
+    /// Records without a key go to the partition that `turn` picks. `None` if one is for another topic, or names a partition beyond `count`.
+    pub(super) fn route(&mut self, topic: &Str, count: u32, turn: u64) -> Option<Vec<Vec<Record>>> {
         let sticky = u32::try_from(turn.checked_rem(count.into())?).ok()?;
-        let (bytes, mut routed) = (&self.bytes, BTreeMap::<i32, Vec<Record>>::new());
-        let part = |range: &Range<usize>| bytes.slice(range.clone());
-        let own = self.runs.iter_mut().filter(|run| run.0 == *topic);
-        for record in own.flat_map(|run| &mut run.1) {
-            let key = record.key.as_ref().map(part);
-            let hashed = || {
-                key.as_ref()
-                    .map_or(sticky, |key| partition_of_key(key, count))
-            };
-            let partition = *record
-                .partition
-                .get_or_insert_with(|| hashed().cast_signed());
-            if partition.cast_unsigned() >= count {
-                return None;
-            }
-            let headers = self.headers[record.headers.clone()].iter();
-            routed.entry(partition).or_default().push(Record {
-                topic: topic.clone(),
+        let mut counts = vec![0; count as usize];
+        for record in &mut self.results {
+            let key = record.key.as_ref();
+            let hashed = || key.map_or(sticky, |key| partition_of_key(key, count));
+            let partition = record.partition.unwrap_or_else(|| hashed().cast_signed());
+            *counts
+                .get_mut(partition.cast_unsigned() as usize)
+                .filter(|_| record.topic == *topic)? += 1;
+            record.partition = Some(partition);
+        }
+        let mut routed = Vec::from_iter(counts.into_iter().map(Vec::with_capacity));
+        for record in std::mem::take(&mut self.results) {
+            let partition = record.partition.expect("it was just chosen");
+            routed[partition.cast_unsigned() as usize].push(Record {
+                topic: record.topic,
                 partition,
                 offset: 0,
                 timestamp: record.timestamp,
-                key,
-                value: record.value.as_ref().map(part),
-                headers: Vec::from_iter(
-                    headers.map(|(name, value)| (part(name), value.as_ref().map(part))),
-                ),
+                key: record.key,
+                value: record.value,
+                headers: Vec::new(),
             });
         }
         Some(routed)
     }
 
-    /// The argument of [`Self::iter`].
+    /// Takes back the routed results of a partition.
+    pub(super) fn share(&mut self, results: Arc<Vec<Record>>) {
+        self.shared.push(results);
+    }
+
+    /// The argument of [`Self::list`].
     pub(super) fn headers(&self) -> Vec<Header<'_>> {
         let headers = self.headers.iter();
         Vec::from_iter(
@@ -135,20 +148,35 @@ impl Records {
         )
     }
 
-    pub(super) fn iter<'a>(
-        &'a self,
-        headers: &'a [Header<'a>],
-    ) -> impl Iterator<Item = NewRecord<'a>> {
-        self.runs.iter().flat_map(move |(topic, run)| {
-            run.iter().map(move |record| NewRecord {
+    /// Appends all records, in the order of each partition.
+    pub(super) fn list<'a>(&'a self, headers: &'a [Header<'a>], all: &mut Vec<NewRecord<'a>>) {
+        all.extend(self.results.iter().map(NewRecord::from));
+        for results in &self.shared {
+            all.extend(results.iter().map(|record| NewRecord {
+                topic: &results[0].topic,
+                partition: Some(record.partition),
+                timestamp: record.timestamp,
+                key: record.key.as_deref(),
+                value: record.value.as_deref(),
+                headers: &[],
+            }));
+        }
+        for (topic, run) in &self.runs {
+            all.extend(run.iter().map(|record| NewRecord {
                 topic,
                 partition: record.partition,
                 timestamp: record.timestamp,
                 key: record.key.as_ref().map(|it| self.part(it)),
                 value: record.value.as_ref().map(|it| self.part(it)),
                 headers: &headers[record.headers.clone()],
-            })
-        })
+            }));
+        }
+    }
+
+    pub(super) fn count(&self) -> usize {
+        let shared = self.shared.iter().map(|it| it.len());
+        let others = self.runs.iter().map(|it| it.1.len());
+        self.results.len() + shared.chain(others).sum::<usize>()
     }
 
     fn part(&self, range: &Range<usize>) -> &[u8] {

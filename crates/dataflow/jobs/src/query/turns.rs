@@ -17,8 +17,8 @@ use crate::intake::{Intake, size};
 use crate::job::JobError;
 use crate::ledger::Ledger;
 use crate::limits::{
-    IDLE_WAIT, LARGE_STEP_RECORDS, LOOK, MARKER_WAIT, NODE_REST, OFFSETS_PAUSE, QUIET_WAIT,
-    SCARCE_STEP_BYTES, STEP_BYTES,
+    IDLE_WAIT, LARGE_STEP_RECORDS, LOOK, MARKER_WAIT, NODE_REST, OFFSETS_PAUSE, PIECE_ROWS,
+    QUIET_WAIT, SCARCE_STEP_BYTES, STEP_BYTES,
 };
 use crate::log::{Log, LogError, Topic};
 use crate::progress::Stored;
@@ -119,6 +119,10 @@ impl<B: Body> Query<B> {
             };
             let had_records = has_turn && self.take_turn(log, session).await?;
             is_due &= !has_turn;
+            let is_old = |at: &mut i64| (log.now() - *at).abs() >= ms(LOOK);
+            if self.large_step_at.take_if(is_old).is_some() {
+                background::release_free_memory();
+            }
             intake.report(log, session.inputs.lag(), !had_records);
             status.set_filling(
                 status.is_filling() && (log.has_turn() || !session.inputs.have_caught_up()),
@@ -204,7 +208,7 @@ impl<B: Body> Query<B> {
         let waits = [
             offsets.map(|it| it.max(MARKER_WAIT)),
             (!is_filled).then_some(IDLE_WAIT),
-            (!may_rest).then_some(LOOK),
+            (!may_rest || self.large_step_at.is_some()).then_some(LOOK),
         ];
         waits.into_iter().flatten().min().unwrap_or(NODE_REST)
     }
@@ -228,7 +232,11 @@ impl<B: Body> Query<B> {
         drop(records);
         session.status.note_released();
         if count >= LARGE_STEP_RECORDS {
-            background::share_free_memory();
+            self.large_step_at = Some(log.now());
+        }
+        // A commit of offsets costs little beside such a step, and somebody may wait for the end of a backlog.
+        if count >= PIECE_ROWS {
+            session.group.clear_debt();
         }
         // The step may have moved the watermark, and so resumed a partition.
         session.inputs.pause(log, session.ledger.clock.ahead());

@@ -10,7 +10,7 @@ use futures::FutureExt;
 use futures::executor::block_on;
 use futures::future::{Either, join, join_all, select};
 use mainstem_client::{NewRecord, Record};
-use mainstem_jobs::limits::{COMMIT_PAUSE, SNAPSHOT_OFFSETS};
+use mainstem_jobs::limits::{COMMIT_PAUSE, SKIPPED_OFFSETS_MIN, SNAPSHOT_OFFSETS};
 use mainstem_jobs::points::PointIndex;
 use mainstem_jobs::{
     Body, Clock, ExpectedState, Faults, Group, Job, JobError, Log, MemoryLog, Output, OutputRecord,
@@ -101,7 +101,7 @@ struct Worker {
 
 impl Worker {
     fn new(id: &str) -> Self {
-        let group = Group::new(id.into(), COMMIT_PAUSE);
+        let group = Group::new(id.into(), Some(COMMIT_PAUSE));
         group.set_roster(
             &VIEWS
                 .map(|(name, _)| (name.into(), ExpectedState::Runs))
@@ -365,6 +365,26 @@ fn records_of_another_producer_in_the_topic_of_a_view_are_not_lost() {
         block_on(worker.run(&bank.log, |_| Faults::None, script));
         assert_eq!(bank.totals().last(), Some(&1000), "seed {seed}");
     }
+}
+
+/// The driver seeks past the records of large steps. Those of another producer come before and after them.
+#[test]
+fn large_steps_lose_no_record_of_another_producer() {
+    let (bank, worker) = (Bank::new(2), Worker::new("group"));
+    let script = async {
+        for round in 0..3 {
+            for at in 0..3 * SKIPPED_OFFSETS_MIN {
+                let account = format!("{round}/{at}").into_bytes();
+                bank.log.write("transfers", Some(b"0"), Some(&account));
+            }
+            worker.catch_up().await;
+            let gift = format!("gift {round}").into_bytes();
+            bank.log.write("credits", Some(&gift), Some(b"100"));
+        }
+        worker.catch_up().await;
+    };
+    block_on(worker.run(&bank.log, |_| Faults::None, script));
+    assert_eq!(bank.totals().last(), Some(&300));
 }
 
 /// A second worker starts the views while the first one still runs them, in the same group or in another.

@@ -13,7 +13,6 @@ use std::time::{Duration, Instant, SystemTime};
 
 use mainstem_child::Suspects;
 use mainstem_client::{Cluster, ClusterOptions, LogTable};
-use mainstem_jobs::limits::COMMIT_INTERVAL;
 use mainstem_jobs::team::{Member, Team, WORKERS};
 use mainstem_jobs::worker::{
     self, Definitions, Handover, Joining, Lost, NextRound, Product, Slot, Slots,
@@ -63,7 +62,7 @@ pub struct WorkerOptions {
     pub state_memory: Option<u64>,
     pub state_disk: StateDisk,
     /// The shortest time between two commits of views. A longer one costs freshness, and saves work.
-    pub commit_interval: Duration,
+    pub commit_interval: Option<Duration>,
     /// Whether it runs only what no other worker can.
     pub helps_out: bool,
     /// Whether a worker with the same id comes back after a restart.
@@ -105,7 +104,7 @@ impl WorkerOptions {
             suspects: Suspects::default(),
             state_memory: None,
             state_disk: StateDisk::default(),
-            commit_interval: COMMIT_INTERVAL,
+            commit_interval: None,
             helps_out: false,
             keeps_seat: false,
             id: format!("process-{process}-{}", since.as_nanos()),
@@ -327,7 +326,6 @@ impl Definitions for Following {
         self.reporter.remove(removed.cloned().collect()).await?;
         if with_counters {
             self.counted = Instant::now();
-            mainstem_jobs::background::release_free_memory();
         }
         Ok(match slots.current().next() {
             None => NextRound::OnChange,

@@ -10,7 +10,8 @@ use crate::clock::ms;
 use crate::group::Board;
 use crate::group::cache::Chunk;
 use crate::limits::{
-    COMMIT_PAUSE, IDLE_WAIT, LOOK, SCARCE_STEP_BYTES, SMALL_FETCH_BYTES, STEP_BYTES, STEP_TIME,
+    BATCHED_COMMIT_INTERVAL, CHAINED_STEP_BYTES, COMMIT_INTERVAL, COMMIT_PAUSE, IDLE_WAIT, LOOK,
+    SCARCE_STEP_BYTES, SKIPPED_OFFSETS_MIN, SMALL_FETCH_BYTES, STEP_BYTES, STEP_TIME,
 };
 use crate::log::{Log, LogError, Offsets, Place};
 
@@ -19,6 +20,7 @@ impl<L: Log> Driver<'_, L> {
     pub(super) async fn read(&mut self) -> Result<(), LogError> {
         let (group, mut began, mut bytes) = (self.group, None, 0);
         let limit = self.pause_partitions(&group.board());
+        self.skip_own_records(&group.board());
         let mut before = self.log.positions().clone();
         loop {
             let rest = self.pause().saturating_sub(COMMIT_PAUSE);
@@ -39,15 +41,43 @@ impl<L: Log> Driver<'_, L> {
             }
             let began = *began.get_or_insert(self.log.now());
             let is_old = self.since(began) >= ms(STEP_TIME) && pause.is_zero();
-            if is_drained || is_old || bytes >= limit {
+            let is_wanted = self.uncut_bytes >= limit && self.has_work(&group.board());
+            if is_drained || is_old || bytes >= limit || is_wanted {
                 return Ok(());
             }
         }
     }
 
+    /// The driver reads an output only for its markers, and for the records of other producers.
+    fn skip_own_records(&mut self, board: &Board) {
+        let mut skipped = Offsets::new();
+        for (place, next) in self.log.positions() {
+            let end = board.schedule.outputs.known_end(place);
+            let is_far = |end: &i64| end - next >= SKIPPED_OFFSETS_MIN;
+            if let Some(end) = end.filter(|end| is_far(end) && !self.origins.contains_key(&place.0))
+            {
+                skipped.insert(place.clone(), end);
+            }
+        }
+        self.seek(skipped);
+    }
+
+    fn seek(&mut self, moved: Offsets) {
+        if !moved.is_empty() {
+            let mut positions = self.log.positions().clone();
+            positions.extend(moved);
+            self.log.assign(&self.read, &positions);
+        }
+    }
+
     /// The time until the next commit may begin.
     fn pause(&self) -> Duration {
-        let left = ms(self.group.0.commit_pause) - self.since(self.committed_at);
+        let interval = match self.group.0.commit_pause {
+            Some(chosen) => chosen,
+            None if self.origins.keys().any(|it| self.gate.is_gated(it)) => BATCHED_COMMIT_INTERVAL,
+            None => COMMIT_INTERVAL,
+        };
+        let left = ms(interval) - self.since(self.committed_at);
         Duration::from_millis(u64::try_from(left).unwrap_or(0))
     }
 
@@ -86,14 +116,24 @@ impl<L: Log> Driver<'_, L> {
         }
     }
 
+    /// A group whose members wait for memory should hold few records meanwhile.
+    fn epoch_bytes(&self, board: &Board) -> usize {
+        let seat = board.seats.values().next();
+        match seat.is_some_and(|it| it.gauges.is_memory_scarce()) {
+            true => SCARCE_STEP_BYTES,
+            false if self.read.len() > self.origins.len() => CHAINED_STEP_BYTES,
+            false => STEP_BYTES,
+        }
+    }
+
     /// Pauses the inputs that no member can use now. Returns the size of an epoch.
     fn pause_partitions(&mut self, board: &Board) -> usize {
-        let (schedule, limit) = (&board.schedule, epoch_bytes(board));
+        let (schedule, limit) = (&board.schedule, self.epoch_bytes(board));
         let mut paused = BTreeSet::new();
         for (name, topic) in &self.origins {
             // A commit point is only of use once all of its topics are read.
             let is_gated = self.gate.is_gated(name);
-            let is_full = board.cache.bytes_of(name) >= limit / 2
+            let is_full = board.cache.bytes_of(name) >= limit
                 && !schedule.has_idle(Some(name).filter(|_| !is_gated));
             let is_paused = |place: &Place| is_full || (!is_gated && schedule.is_held(place));
             paused.extend(topic.places().filter(is_paused));
@@ -151,7 +191,7 @@ impl<L: Log> Driver<'_, L> {
         let (required, is_full) = group.change(|board| {
             (
                 board.schedule.take_required(),
-                self.uncut_bytes >= epoch_bytes(board),
+                self.uncut_bytes >= self.epoch_bytes(board),
             )
         });
         for (place, offset) in &required {
@@ -162,7 +202,9 @@ impl<L: Log> Driver<'_, L> {
         self.points.mark_unchanged();
         self.gate.advance(self.log, &self.origins, is_full).await?;
         let is_reached = self.reach_limits(is_full);
-        let is_checkpoint = self.since(self.checkpoint_at) >= ms(LOOK) || self.gate.has_more();
+        // In a backlog, a view that skipped epochs would leave its dependents idle meanwhile.
+        let is_due = self.since(self.checkpoint_at) >= ms(LOOK);
+        let is_checkpoint = is_due || is_full || self.gate.has_more();
         group.change(|board| {
             let (schedule, limits) = (&mut board.schedule, self.gate.limits());
             let mut cut = BTreeMap::new();
@@ -192,26 +234,13 @@ impl<L: Log> Driver<'_, L> {
     fn reach_limits(&mut self, is_full: bool) -> bool {
         let read = self.log.positions();
         let limits = self.gate.limits().iter();
-        let ahead = Vec::from_iter(limits.filter(|(place, limit)| read.get(place) < Some(limit)));
-        let skips = is_full || ahead.iter().any(|(place, _)| self.paused.contains(place));
-        if skips && !ahead.is_empty() {
-            let mut positions = read.clone();
-            positions.extend(
-                ahead
-                    .iter()
-                    .map(|(place, limit)| ((*place).clone(), **limit)),
-            );
-            self.log.assign(&self.read, &positions);
+        let ahead = limits.filter(|(place, limit)| read.get(place) < Some(limit));
+        let ahead = Offsets::from_iter(ahead.map(|(place, limit)| (place.clone(), *limit)));
+        let is_reached = ahead.is_empty();
+        let skips = is_full || ahead.keys().any(|place| self.paused.contains(place));
+        if skips {
+            self.seek(ahead);
         }
-        skips || ahead.is_empty()
-    }
-}
-
-/// A group whose members wait for memory should hold few records meanwhile.
-fn epoch_bytes(board: &Board) -> usize {
-    let seat = board.seats.values().next();
-    match seat.is_some_and(|it| it.gauges.is_memory_scarce()) {
-        true => SCARCE_STEP_BYTES,
-        false => STEP_BYTES,
+        skips || is_reached
     }
 }

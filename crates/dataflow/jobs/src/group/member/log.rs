@@ -131,13 +131,11 @@ impl<L: Log> Log for Member<'_, L> {
         records: impl Iterator<Item = NewRecord<'a>>,
         expected: &Offsets,
     ) -> Result<Offsets, LogError> {
-        match self.commits_with_group {
-            true => self
-                .submit(Records::copy(records))
-                .await
-                .map(|()| Offsets::new()),
-            false => self.own.commit_at(records, expected).await,
+        if !self.commits_with_group {
+            return self.own.commit_at(records, expected).await;
         }
+        let records = Records::new(std::mem::take(&mut self.results), records);
+        self.submit(records).await.map(|()| Offsets::new())
     }
 
     fn points(&self) -> watch::Receiver<PointIndex> {

@@ -1,6 +1,6 @@
 //! How a member hands its records to the driver and to its dependents, and ends its turn.
 
-use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use mainstem_client::Record;
@@ -14,6 +14,7 @@ use crate::group::schedule::Outcome;
 use crate::group::submission::{Records, Submission};
 use crate::limits::{MEMBER_WAIT, OUTPUT_BYTES};
 use crate::log::{Log, LogError, Offsets};
+use crate::output::Results;
 
 impl<L: Log> Member<'_, L> {
     /// Says that the next commit is the last one for the records that were read. If they reach the goal, it ends the turn.
@@ -21,6 +22,12 @@ impl<L: Log> Member<'_, L> {
         if let Some(turn) = &mut self.turn {
             turn.is_ending = true;
         }
+    }
+
+    /// Adds the results of a step to the next commit, which must be one of a turn.
+    pub(crate) fn set_results(&mut self, results: Results) {
+        assert!(self.commits_with_group, "a job joins before its first step");
+        self.results = results;
     }
 
     /// Ends a turn that has nothing left to read, unless its last commit has done so.
@@ -31,7 +38,7 @@ impl<L: Log> Member<'_, L> {
         };
         // Readers must get the new version before anybody learns that the job has caught up.
         if self.change(|board| board.schedule.is_partial(job))? {
-            let nothing = Records::copy(std::iter::empty());
+            let nothing = Records::new(Results::default(), std::iter::empty());
             return self.hand_in(nothing, None, Some(outcome), is_slow).await;
         }
         self.tell(|board| {
@@ -99,8 +106,8 @@ impl<L: Log> Member<'_, L> {
     /// `routed` has the records of the output by partition, if dependents get them at once.
     async fn hand_in(
         &mut self,
-        records: Records,
-        routed: Option<BTreeMap<i32, Vec<Record>>>,
+        mut records: Records,
+        routed: Option<Vec<Vec<Record>>>,
         outcome: Option<Outcome>,
         is_slow: bool,
     ) -> Result<(), LogError> {
@@ -109,7 +116,7 @@ impl<L: Log> Member<'_, L> {
         self.tell(|board| {
             let is_offered = routed.is_some() || !has_output;
             let expected = match (&self.output, routed) {
-                (Some(output), Some(routed)) => predict(board, output, routed),
+                (Some(output), Some(routed)) => predict(board, output, routed, &mut records),
                 _ => Offsets::new(),
             };
             match (&outcome, &self.reading) {
@@ -157,20 +164,29 @@ impl<L: Log> Member<'_, L> {
 }
 
 /// Gives the records their offsets, and puts them into the cache. Returns where their partitions must end.
-fn predict(board: &mut Board, output: &Str, routed: BTreeMap<i32, Vec<Record>>) -> Offsets {
+fn predict(
+    board: &mut Board,
+    output: &Str,
+    routed: Vec<Vec<Record>>,
+    all: &mut Records,
+) -> Offsets {
     let mut expected = Offsets::new();
-    for (partition, mut records) in routed {
+    for (partition, mut records) in (0..).zip(routed).filter(|it| !it.1.is_empty()) {
         let (place, count) = (
             (output.clone(), partition),
             i64::try_from(records.len()).unwrap_or(0),
         );
-        if let Some(range) = board.schedule.outputs.predict(&place, count) {
-            for (record, offset) in records.iter_mut().zip(range.end - count..) {
-                record.offset = offset;
-            }
-            expected.insert(place.clone(), range.end);
-            board.cache.push(place, Chunk::new(range, records, None));
+        let Some(range) = board.schedule.outputs.predict(&place, count) else {
+            all.share(Arc::new(records));
+            continue;
+        };
+        for (record, offset) in records.iter_mut().zip(range.end - count..) {
+            record.offset = offset;
         }
+        expected.insert(place.clone(), range.end);
+        let chunk = Chunk::new(range, records, None);
+        all.share(chunk.records.clone());
+        board.cache.push(place, chunk);
     }
     expected
 }

@@ -118,6 +118,12 @@ impl Outputs {
         self.tail(place).map(|tail| *tail = confirmed).is_some()
     }
 
+    /// Up to where dependents have the committed records of a partition. The driver needn't read those.
+    pub(crate) fn known_end(&self, (topic, index): &Place) -> Option<i64> {
+        let tail = self.tails(topic).get(usize::try_from(*index).ok()?)?;
+        (!tail.is_pending).then_some(tail.readable)
+    }
+
     /// Notes that the driver has read a partition up to `position`. Returns from where on that is news to dependents.
     pub(crate) fn pass(&mut self, place: &Place, position: i64) -> Option<i64> {
         let tail = self
