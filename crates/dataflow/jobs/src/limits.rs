@@ -7,7 +7,7 @@ pub const STEP_BYTES: usize = 16 * 1024 * 1024;
 /// The same while steps wait for memory.
 pub const SCARCE_STEP_BYTES: usize = 2 * 1024 * 1024;
 /// The same in a group whose views read each other. Its cache must hold several steps of each, or a view that lags a little reads the log.
-pub const CHAINED_STEP_BYTES: usize = 6 * 1024 * 1024;
+pub const CHAINED_STEP_BYTES: usize = STEP_BYTES / 2;
 /// Output of one step. If there is more, the step is repeated with fewer records.
 pub const OUTPUT_BYTES: usize = 64 * 1024 * 1024;
 /// Output of a step with a single record. If there is more, the job fails.
@@ -22,6 +22,8 @@ pub const SMALL_PLAN_SHARE: usize = 2;
 pub const STEP_THREADS_MAX: usize = 8;
 /// Records, rows or keys that one of them takes at a time. That is about a millisecond of work, which pays for a thread's start.
 pub const PIECE_ROWS: usize = 4096;
+/// Records that a commit passes to its producer at once. They should stay in the CPU's cache meanwhile.
+pub const WRITE_CHUNK: usize = 2048;
 /// How long records are gathered for one step.
 pub const STEP_TIME: Duration = Duration::from_millis(100);
 /// A step that takes longer makes the next ones smaller.
@@ -44,7 +46,7 @@ pub const COMMIT_PAUSE: Duration = Duration::from_millis(5);
 /// The same for a group of views, by default. A lone event doesn't wait for it.
 pub const COMMIT_INTERVAL: Duration = Duration::from_millis(25);
 /// The same if a capture task or another group has batched its input already, and so has used a part of that time.
-pub const BATCHED_COMMIT_INTERVAL: Duration = Duration::from_millis(10);
+pub const BATCHED_COMMIT_INTERVAL: Duration = Duration::from_millis(7);
 /// A group with a longer pause reads on during it only if it has got this much.
 pub const SMALL_FETCH_BYTES: usize = 256 * 1024;
 /// A group seeks past so many of its own records. Fewer are cheaper to read, because a seek repeats the fetch.

@@ -80,7 +80,7 @@ pub(crate) struct StateOptions {
     /// Disk space for those states, such as 100GiB. With 0, a view fails when it outgrows memory [default: all but 1GiB of what is free]
     #[arg(long, value_name = "SIZE", value_parser = memory)]
     state_disk: Option<u64>,
-    /// The shortest time between two commits of views, from 1ms to 10s. With a longer one, results are older and cost less [default: 25ms, or 10ms for views over a captured database]
+    /// The shortest time between two commits of views, from 1ms to 10s. With a longer one, results are older and cost less [default: 25ms, or 7ms for views over a captured database]
     #[arg(long, value_name = "TIME", value_parser = commit_interval)]
     pub(crate) commit_interval: Option<Duration>,
 }

@@ -9,7 +9,6 @@ use mainstem_client::Record;
 use mainstem_protocol::Str;
 use mainstem_stdx::OrderedMap;
 
-use crate::intake::size;
 use crate::limits::GROUP_CACHE_BYTES;
 use crate::log::Place;
 
@@ -26,11 +25,16 @@ pub(super) struct Chunk {
 }
 
 impl Chunk {
-    pub(super) fn new(range: Range<i64>, records: Vec<Record>, epoch: Option<i32>) -> Self {
+    /// `bytes` is the memory of the records.
+    pub(super) fn new(
+        range: Range<i64>,
+        (records, bytes): (Vec<Record>, usize),
+        epoch: Option<i32>,
+    ) -> Self {
         static SERIALS: AtomicU64 = AtomicU64::new(0);
         Self {
             range,
-            bytes: size_of::<Self>() + records.iter().map(size).sum::<usize>(),
+            bytes: size_of::<Self>() + bytes,
             records: Arc::new(records),
             epoch,
             serial: SERIALS.fetch_add(1, Ordering::Relaxed),
@@ -52,6 +56,11 @@ impl Chunk {
                 Err(shared) => all.extend_from_slice(&shared[wanted]),
             }
         }
+    }
+
+    /// About the memory of its records in this range.
+    pub(super) fn bytes_in(&self, wanted: &Range<i64>) -> usize {
+        self.bytes / self.records.len().max(1) * self.indexes(wanted).len()
     }
 
     fn indexes(&self, wanted: &Range<i64>) -> Range<usize> {

@@ -140,7 +140,7 @@ impl Records {
         self.shared.push(results);
     }
 
-    /// The argument of [`Self::list`].
+    /// The argument of [`Self::iter`].
     pub(super) fn headers(&self) -> Vec<Header<'_>> {
         let headers = self.headers.iter();
         Vec::from_iter(
@@ -148,35 +148,32 @@ impl Records {
         )
     }
 
-    /// Appends all records, in the order of each partition.
-    pub(super) fn list<'a>(&'a self, headers: &'a [Header<'a>], all: &mut Vec<NewRecord<'a>>) {
-        all.extend(self.results.iter().map(NewRecord::from));
-        for results in &self.shared {
-            all.extend(results.iter().map(|record| NewRecord {
-                topic: &results[0].topic,
-                partition: Some(record.partition),
-                timestamp: record.timestamp,
-                key: record.key.as_deref(),
-                value: record.value.as_deref(),
-                headers: &[],
-            }));
-        }
-        for (topic, run) in &self.runs {
-            all.extend(run.iter().map(|record| NewRecord {
+    /// All records, in the order of each partition.
+    pub(super) fn iter<'a>(
+        &'a self,
+        headers: &'a [Header<'a>],
+    ) -> impl Iterator<Item = NewRecord<'a>> {
+        let shared = self.shared.iter().flat_map(|it| it.iter());
+        let shared = shared.map(|record| NewRecord {
+            topic: &record.topic,
+            partition: Some(record.partition),
+            timestamp: record.timestamp,
+            key: record.key.as_deref(),
+            value: record.value.as_deref(),
+            headers: &[],
+        });
+        let others = self.runs.iter().flat_map(move |(topic, run)| {
+            run.iter().map(move |record| NewRecord {
                 topic,
                 partition: record.partition,
                 timestamp: record.timestamp,
                 key: record.key.as_ref().map(|it| self.part(it)),
                 value: record.value.as_ref().map(|it| self.part(it)),
                 headers: &headers[record.headers.clone()],
-            }));
-        }
-    }
-
-    pub(super) fn count(&self) -> usize {
-        let shared = self.shared.iter().map(|it| it.len());
-        let others = self.runs.iter().map(|it| it.1.len());
-        self.results.len() + shared.chain(others).sum::<usize>()
+            })
+        });
+        let results = self.results.iter().map(NewRecord::from);
+        results.chain(shared).chain(others)
     }
 
     fn part(&self, range: &Range<usize>) -> &[u8] {

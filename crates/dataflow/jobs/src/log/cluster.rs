@@ -453,8 +453,10 @@ impl Log for ClusterLog {
         self.wait_for_quota().await;
         let claimed = self.claimed.as_mut().expect(CLAIMED);
         if let Err(error) = claimed.write(records, &self.ids).await {
-            // A job that has lost a right doesn't claim again, and its open transaction would hold back all readers.
-            if error.is_denied() {
+            // After these errors the job may not claim again, and its open transaction would hold back all readers.
+            if error.is_denied()
+                || matches!(error, LogError::Missing { .. } | LogError::Replaced { .. })
+            {
                 let _ = claimed.writer().abort().await; // otherwise it times out
             }
             return Err(error);

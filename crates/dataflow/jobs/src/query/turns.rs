@@ -13,7 +13,7 @@ use crate::body::Body;
 use crate::clock::{Read, Settling, Timing, ms};
 use crate::fillers::Fillers;
 use crate::group::Member;
-use crate::intake::{Intake, size};
+use crate::intake::Intake;
 use crate::job::JobError;
 use crate::ledger::Ledger;
 use crate::limits::{
@@ -278,12 +278,10 @@ async fn gather(
         if !log.has_unread() || bytes >= limit || (log.now() - began).abs() >= ms(QUIET_WAIT) {
             return Ok(records);
         }
-        let before = Vec::len(&records);
         let read = status
             .unless_stopped(log.read(STEP_BYTES - bytes, &mut records))
             .await;
-        read.ok_or(JobError::Stopped)??;
-        let added = records[before..].iter().map(size).sum();
+        let added = read.ok_or(JobError::Stopped)??;
         // The first view that has the records accounts for them.
         if Arc::strong_count(&records) == 1 {
             status.note_held(added);

@@ -103,15 +103,10 @@ impl<L: Log> Driver<'_, L> {
             return Ok(Offsets::new());
         }
         let headers = Vec::from_iter(submissions.iter().map(|it| it.records.headers()));
-        let mut records = Vec::with_capacity(submissions.iter().map(|it| it.records.count()).sum());
-        for (it, headers) in submissions.iter().zip(&headers) {
-            it.records.list(headers, &mut records);
-        }
+        let all = submissions.iter().zip(&headers);
+        let records = all.flat_map(|(it, headers)| it.records.iter(headers));
         let expected = submissions.iter().flat_map(|it| it.expected.clone());
-        let ends = self
-            .log
-            .commit_at(records.into_iter(), &expected.collect())
-            .await?;
+        let ends = self.log.commit_at(records, &expected.collect()).await?;
         self.committed_at = self.log.now();
         Ok(ends)
     }

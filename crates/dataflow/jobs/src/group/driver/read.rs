@@ -9,6 +9,7 @@ use super::Driver;
 use crate::clock::ms;
 use crate::group::Board;
 use crate::group::cache::Chunk;
+use crate::intake::size;
 use crate::limits::{
     BATCHED_COMMIT_INTERVAL, CHAINED_STEP_BYTES, COMMIT_INTERVAL, COMMIT_PAUSE, IDLE_WAIT, LOOK,
     SCARCE_STEP_BYTES, SKIPPED_OFFSETS_MIN, SMALL_FETCH_BYTES, STEP_BYTES, STEP_TIME,
@@ -176,7 +177,8 @@ impl<L: Log> Driver<'_, L> {
             }
             // The list of a poll has room for all of its partitions.
             records.shrink_to_fit();
-            let chunk = Chunk::new(start..*next, records, epochs.get(place).copied());
+            let memory = records.iter().map(size).sum();
+            let chunk = Chunk::new(start..*next, (records, memory), epochs.get(place).copied());
             bytes += if is_origin { chunk.bytes } else { 0 };
             self.has_unread |= !is_origin;
             self.group.board().cache.push(place.clone(), chunk);

@@ -7,30 +7,31 @@ use mainstem_stdx::lock;
 
 use super::Member;
 use crate::group::cache::Chunk;
+use crate::intake::size;
 use crate::limits::IDLE_WAIT;
 use crate::log::{Log, LogError, Offsets};
 
 impl<L: Log> Member<'_, L> {
-    /// Appends the next records of the turn. Cancel-safe.
+    /// Appends the next records of the turn, and returns their memory. Cancel-safe.
     ///
     /// From the cache, it takes about `bytes`. It takes up to twice as much if that is all, because an epoch should be one step.
     pub(crate) async fn read(
         &mut self,
         bytes: usize,
         records: &mut Arc<Vec<Record>>,
-    ) -> Result<(), LogError> {
-        if self.has_unread() && !self.read_cache(bytes, records)? {
-            self.read_log(Arc::make_mut(records)).await?;
+    ) -> Result<usize, LogError> {
+        match self.read_cache(bytes, records)? {
+            Some(added) => Ok(added),
+            None => self.read_log(Arc::make_mut(records)).await,
         }
-        Ok(())
     }
 
-    /// False if the cache has none of the records.
+    /// `None` if the cache has none of the records.
     fn read_cache(
         &mut self,
         bytes: usize,
         records: &mut Arc<Vec<Record>>,
-    ) -> Result<bool, LogError> {
+    ) -> Result<Option<usize>, LogError> {
         let reading = self.reading.as_ref().expect("it has joined");
         let chunks = self.change(|board| {
             let mut chunks = Vec::new();
@@ -56,25 +57,26 @@ impl<L: Log> Member<'_, L> {
             }
             chunks
         })?;
-        let (reading, is_found) = (
-            self.reading.as_mut().expect("it has joined"),
-            !chunks.is_empty(),
-        );
+        if chunks.is_empty() {
+            return Ok(None);
+        }
+        let (reading, mut added) = (self.reading.as_mut().expect("it has joined"), 0);
         let mut parts = Vec::new();
         for (place, range, chunk) in chunks {
             reading.advance(&place, chunk.range.end.min(range.end), chunk.epoch);
+            added += chunk.bytes_in(&range);
             parts.push((chunk, range));
         }
         match records.is_empty() {
             true => *records = lock(&self.group.0.batches).merge(parts),
             false => Chunk::copy_all(parts, Arc::make_mut(records)),
         }
-        Ok(is_found)
+        Ok(Some(added))
     }
 
-    async fn read_log(&mut self, records: &mut Vec<Record>) -> Result<(), LogError> {
+    async fn read_log(&mut self, records: &mut Vec<Record>) -> Result<usize, LogError> {
         let (Some(reading), Some(turn)) = (&mut self.reading, &mut self.turn) else {
-            return Ok(());
+            return Ok(0);
         };
         let wanted = reading
             .unread()
@@ -93,8 +95,12 @@ impl<L: Log> Member<'_, L> {
                 reading.advance(place, end.min(*next), epochs.get(place).copied());
             }
         }
-        records.append(&mut more);
-        Ok(())
+        let added = more.iter().map(size).sum();
+        match records.is_empty() {
+            true => *records = more,
+            false => records.append(&mut more),
+        }
+        Ok(added)
     }
 
     /// Call it once the turn has nothing left to read. Compaction may have removed records that only later ones replace.

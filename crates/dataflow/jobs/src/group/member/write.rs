@@ -12,6 +12,7 @@ use crate::group::Board;
 use crate::group::cache::Chunk;
 use crate::group::schedule::Outcome;
 use crate::group::submission::{Records, Submission};
+use crate::intake::size;
 use crate::limits::{MEMBER_WAIT, OUTPUT_BYTES};
 use crate::log::{Log, LogError, Offsets};
 use crate::output::Results;
@@ -180,11 +181,13 @@ fn predict(
             all.share(Arc::new(records));
             continue;
         };
+        let mut bytes = 0;
         for (record, offset) in records.iter_mut().zip(range.end - count..) {
             record.offset = offset;
+            bytes += size(record);
         }
         expected.insert(place.clone(), range.end);
-        let chunk = Chunk::new(range, records, None);
+        let chunk = Chunk::new(range, (records, bytes), None);
         all.share(chunk.records.clone());
         board.cache.push(place, chunk);
     }

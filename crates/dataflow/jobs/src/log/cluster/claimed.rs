@@ -7,6 +7,7 @@ use mainstem_client::{Cluster, Consumer, EpochEnd, Epochs, NewRecord, Transactio
 use mainstem_protocol::Str;
 
 use super::CLAIMED;
+use crate::limits::WRITE_CHUNK;
 use crate::log::{LogError, Place};
 
 /// The connections of a worker.
@@ -38,15 +39,25 @@ impl Claimed {
     /// Checks that no topic was replaced, and adds records to the transaction. `read` are the ids of the topics that are read.
     pub(super) async fn write<'a>(
         &mut self,
-        records: impl Iterator<Item = NewRecord<'a>>,
+        mut records: impl Iterator<Item = NewRecord<'a>>,
         read: &BTreeMap<Str, Str>,
     ) -> Result<(), LogError> {
-        let records = Vec::from_iter(records);
-        let runs = records.chunk_by(|left, right| left.topic == right.topic);
-        // The writer would wait minutes for a deleted topic.
-        self.check_ids(read, runs.map(|run| run[0].topic).collect())
-            .await?;
-        Ok(self.writer().append_all(&records).await?)
+        let (mut chunk, mut checked) = (Vec::new(), None::<BTreeSet<&Str>>);
+        loop {
+            chunk.clear();
+            chunk.extend(records.by_ref().take(WRITE_CHUNK));
+            let runs = chunk.chunk_by(|left, right| left.topic == right.topic);
+            let topics = BTreeSet::from_iter(runs.map(|run| run[0].topic));
+            if checked.as_ref().is_none_or(|it| !topics.is_subset(it)) {
+                checked.get_or_insert_default().extend(&topics);
+                // The writer would wait minutes for a deleted topic.
+                self.check_ids(read, topics).await?;
+            }
+            self.writer().append_all(&chunk).await?;
+            if chunk.len() < WRITE_CHUNK {
+                return Ok(());
+            }
+        }
     }
 
     pub(super) fn writer(&mut self) -> &mut TransactionalWriter {
