@@ -164,3 +164,59 @@ def test_mariadb_gets_its_grant_from_the_error(mariadb, node):
     create = source(mariadb, "mariadb", f"mysql://weak@127.0.0.1:{mariadb.port}/{mariadb.DATABASE}")
     mariadb.sql(re.search(r"GRANT .*;", node.refusal("sql", "-e", create))[0])
     assert "captures shop.t" in query(node, create)[1]
+
+
+# For each database: its tables, and queries that either equal its own result or warn with these words.
+DIFFERENCES = {
+    "postgres": (
+        [
+            'CREATE TABLE t (id int PRIMARY KEY, code char(4), name text COLLATE "en-x-icu", plain text COLLATE "C", lost numeric(5,2), twice int GENERATED ALWAYS AS (id * 2) STORED)',
+            "INSERT INTO t VALUES (1, 'a', 'a', 'a', 'NaN'), (2, 'b', 'B', 'B', 1)",
+            "CREATE TABLE parent (id int PRIMARY KEY)",
+        ],
+        [
+            ("SELECT count(*) FROM {}t WHERE code = 'a'", "trailing spaces"),
+            ("SELECT id FROM {}t ORDER BY name LIMIT 1", "uses a collation"),
+            ("SELECT id FROM {}t ORDER BY lower(name) LIMIT 1", None),
+            ("SELECT count(DISTINCT name) FROM {}t", None),
+            ("SELECT id FROM {}t ORDER BY plain LIMIT 1", None),
+            ("SELECT count(lost) FROM {}t", "can't hold"),
+            ("SELECT * FROM {}t", "generated columns"),
+        ],
+    ),
+    "mariadb": (
+        [
+            "CREATE TABLE t (id int PRIMARY KEY, code varchar(4), plain varchar(4) COLLATE utf8mb4_bin, lost date)",
+            "INSERT IGNORE INTO t VALUES (1, 'a', 'a', '0000-00-00'), (2, 'A', 'A', '2026-01-31')",
+        ],
+        [
+            ("SELECT count(*) FROM {}t WHERE code = 'a'", "ignores case"),
+            ("SELECT count(DISTINCT code) FROM {}t", "ignores case"),
+            ("SELECT count(*) FROM (SELECT code FROM {0}t UNION SELECT code FROM {0}t) u", "ignores case"),
+            ("SELECT count(*) FROM {0}t a JOIN {0}t b USING (code)", "ignores case"),
+            ("SELECT count(DISTINCT lower(rtrim(code))) FROM {}t", None),
+            ("SELECT count(DISTINCT plain) FROM {}t", None),
+            ("SELECT count(lost) FROM {}t", "can't hold"),
+        ],
+    ),
+}
+
+
+@pytest.mark.parametrize("kind", ["postgres", "mariadb"])
+def test_a_query_equals_the_database_or_says_why_not(request, node, kind):
+    server, (tables, queries) = request.getfixturevalue(kind), DIFFERENCES[kind]
+    migrate(server, "; ".join(tables))
+    node.run("sql", "--wait", "-e", source(server, kind))
+    node.sql("CREATE VIEW named AS SELECT code AS label FROM shop.t; CREATE MATERIALIZED VIEW labels AS SELECT label, count(*) AS n FROM named GROUP BY 1")
+    node.restart()
+    for text, cause in queries:
+        rows, warnings = query(node, text.format("shop."))
+        assert (rows == [tuple(row) for row in server.sql(text.format(""))]) == (cause is None), text
+        assert cause in warnings if cause else not warnings, text
+    assert 'labels compares column "code"' in query(node, "SELECT sum(n) FROM labels")[1]
+    if kind == "postgres":
+        assert query(node, "SELECT * FROM shop.parent") == ([], "")
+        server.sql("CREATE TABLE child () INHERITS (parent)")
+        wait("the warning", lambda: "inherit from" in query(node, "SELECT * FROM shop.parent")[1])
+        server.sql("DROP TABLE child")
+        wait("its end", lambda: not query(node, "SELECT * FROM shop.parent")[1])

@@ -76,7 +76,7 @@ type JobValue = fn(&Report) -> f64;
 
 /// The name, the type, the help and the value of each metric that all jobs have.
 #[allow(clippy::cast_precision_loss, reason = "Prometheus has only floats")]
-const JOB_FAMILIES: [(&str, &str, &str, JobValue); 9] = [
+const JOB_FAMILIES: [(&str, &str, &str, JobValue); 10] = [
     (
         "mainstem_job_up",
         "gauge",
@@ -134,6 +134,12 @@ const JOB_FAMILIES: [(&str, &str, &str, JobValue); 9] = [
         "counter",
         "Processor time of the job's threads since it started.",
         |report| report.cpu_ms as f64 / 1000.0,
+    ),
+    (
+        "mainstem_job_unmatched_lookups_total",
+        "counter",
+        "Rows for which a lookup join has found no row, since the job was created.",
+        |report| report.unmatched.unwrap_or(0) as f64,
     ),
 ];
 

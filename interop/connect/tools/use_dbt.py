@@ -1,4 +1,4 @@
-"""dbt builds, rebuilds, changes and tests the project in `dbt/`, whose views and materialized views depend on each other."""
+"""dbt builds, rebuilds, changes and tests the project in `dbt/`, whose seed, table, views and materialized views depend on each other."""
 
 import json
 import shutil
@@ -12,7 +12,7 @@ import psycopg2
 from dbt.cli.main import dbtRunner
 from steps import URL, step
 
-MODELS = ["orders", "by_city", "large_cities", "overall", "pages"]
+MODELS = ["orders", "by_city", "large_cities", "overall", "pages", "by_country"]
 
 
 def dbt(words: str) -> Any:
@@ -64,8 +64,10 @@ shutil.copytree(Path(__file__).parent / "dbt", ".", dirs_exist_ok=True)
 address = urlsplit(URL)
 target = {"host": address.hostname, "port": address.port, "user": address.username, "password": address.password, "dbname": address.path[1:]}
 Path("profiles.yml").write_text(json.dumps({"shop": {"target": "it", "outputs": {"it": {"type": "postgres", "schema": "public", "threads": 2, **target}}}}))
+step("seed", dbt, "seed")
 run("the first run")
 step("a new row", sql, "INSERT INTO events (id, city, amount) VALUES (100, 'Turin', 0.10)")
+step("seed again", dbt, "seed")
 run("the second run")
 step("test", dbt, "test")
 run("a full refresh", "run --full-refresh")

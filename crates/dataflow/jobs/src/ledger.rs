@@ -40,7 +40,9 @@ const CLOCK: Lines = Lines {
     words: 2,
 };
 const STAMP: &[u8] = b"stamp";
-const LATE: &[u8] = b"late";
+/// Counts since the job was created.
+pub(crate) const LATE: &[u8] = b"late";
+pub(crate) const UNMATCHED: &[u8] = b"unmatched";
 const LOSS: &[u8] = b"loss";
 /// The name of an input that was deleted and created again follows. The value is the id that it had first.
 const FIRST_ID: &[u8] = b"first id/";
@@ -305,15 +307,17 @@ impl Ledger {
         Ok(())
     }
 
-    fn late(&self) -> u64 {
-        self.runtime.get(LATE).map_or(0, number)
+    pub(crate) fn total(&self, counter: &[u8]) -> u64 {
+        self.runtime.get(counter).map_or(0, number)
     }
 
-    /// Counts late records of the current step.
-    pub(crate) fn count_late(&mut self, records: usize) {
-        let count = self.late() + u64::try_from(records).unwrap_or(0);
-        self.runtime
-            .put(Bytes::from_static(LATE), Bytes::from(count.to_string()));
+    /// Adds records of the current step to a count.
+    pub(crate) fn add(&mut self, counter: &'static [u8], records: usize) {
+        if records > 0 {
+            let count = self.total(counter) + u64::try_from(records).unwrap_or(0);
+            self.runtime
+                .put(Bytes::from_static(counter), Bytes::from(count.to_string()));
+        }
     }
 
     /// `None` if the job doesn't follow event time.
@@ -322,7 +326,7 @@ impl Ledger {
         self.clock.is_used().then(|| EventTime {
             watermark: (watermark != Clock::START).then_some(watermark),
             waits_for: self.clock.waits_for().cloned(),
-            late: self.late(),
+            late: self.total(LATE),
         })
     }
 

@@ -31,13 +31,16 @@ pub enum Rejected {
 /// The records that a step has written, and their memory.
 #[derive(Debug, Default)]
 pub(crate) struct Results {
-    pub(crate) records: Vec<OutputRecord>,
+    /// In order. Each thread of a step has written some, and joining them would copy every record.
+    pub(crate) pieces: Vec<Vec<OutputRecord>>,
     pub(crate) bytes: usize,
 }
 
 /// The output of a step. It becomes visible together with the step's state and positions, or not at all.
 #[derive(Debug)]
 pub struct Output {
+    /// The records before `records`.
+    pieces: Vec<Vec<OutputRecord>>,
     records: Vec<OutputRecord>,
     rejected: Vec<Rejected>,
     late: Vec<Record>,
@@ -46,6 +49,8 @@ pub struct Output {
     pub doubt: Option<String>,
     /// For some input topics, the part of the doubt that must outlast a restart. Other topics keep theirs.
     pub stored_doubts: Vec<(String, Option<String>)>,
+    /// Rows for which a lookup join has found no row.
+    pub unmatched: usize,
     /// Bytes that may still be written.
     room: usize,
     written: usize,
@@ -72,12 +77,14 @@ impl Output {
     /// An output for a limited number of bytes.
     pub fn with_room(bytes: usize) -> Self {
         Self {
+            pieces: Vec::new(),
             records: Vec::new(),
             rejected: Vec::new(),
             late: Vec::new(),
             warnings: Vec::new(),
             doubt: None,
             stored_doubts: Vec::new(),
+            unmatched: 0,
             room: bytes,
             written: 0,
             is_full: false,
@@ -120,7 +127,9 @@ impl Output {
         match self.room.checked_sub(other.written) {
             Some(room) if !self.is_full => {
                 (self.room, self.written) = (room, self.written + other.written);
-                self.records.extend(other.records);
+                self.pieces
+                    .push(std::mem::replace(&mut self.records, other.records));
+                self.pieces.extend(other.pieces);
             }
             _ => self.is_full = true,
         }
@@ -165,13 +174,19 @@ impl Output {
     }
 
     /// What was written, in order.
-    pub fn records(&self) -> &[OutputRecord] {
-        &self.records
+    pub fn records(&self) -> impl Iterator<Item = &OutputRecord> {
+        self.pieces.iter().flatten().chain(&self.records)
+    }
+
+    /// How many records were written.
+    pub fn count(&self) -> usize {
+        self.pieces.iter().map(Vec::len).sum::<usize>() + self.records.len()
     }
 
     pub(crate) fn take_results(&mut self) -> Results {
+        self.pieces.push(std::mem::take(&mut self.records));
         Results {
-            records: std::mem::take(&mut self.records),
+            pieces: std::mem::take(&mut self.pieces),
             bytes: self.written,
         }
     }

@@ -251,7 +251,7 @@ impl<B: Body> Query<B> {
                 log.set_ending();
             }
             session.ledger.keep_doubts(&output.stored_doubts);
-            let written = output.records().len();
+            let written = output.count();
             log.set_results(output.take_results());
             session.commit(log, &output, unprocessed).await?;
             self.report(session, (records, written), &output);
@@ -284,7 +284,7 @@ impl<B: Body> Query<B> {
         let computed = self.compute(log, &[], session).await?;
         let is_due = is_due || (ticks && session.ledger.state.changed(&[]).next().is_some());
         match computed {
-            Some(computed) if is_due || !computed.0.records().is_empty() => {
+            Some(computed) if is_due || computed.0.count() > 0 => {
                 self.commit(log, session, computed, (&[], &[], true))
                     .await?;
             }

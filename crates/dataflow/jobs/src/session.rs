@@ -2,15 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use mainstem_client::{NewRecord, Record};
+use mainstem_client::Record;
 use mainstem_protocol::Str;
 
 use crate::clock::Timing;
 use crate::consumer_group::ConsumerGroup;
 use crate::inputs::Inputs;
 use crate::job::{Job, JobError};
-use crate::ledger::Ledger;
 use crate::ledger::moved::new_side_topic;
+use crate::ledger::{LATE, Ledger, UNMATCHED};
 use crate::letters::{Letter, copy, headers_of};
 use crate::log::Log;
 use crate::output::{Output, Rejected};
@@ -91,20 +91,21 @@ impl<'a> Session<'a> {
         self.commit(log, &Output::default(), &[]).await
     }
 
-    /// Commits the output, the clock, the changes of the state and the positions in one transaction. Records that are `unprocessed` will be read
-    /// again after a crash.
+    /// Commits dead letters, late records, the clock, the changes of the state and the positions in one transaction. Records that are `unprocessed` will be read
+    /// again after a crash. A view passes its results to its group before.
     pub(crate) async fn commit(
         &mut self,
         log: &mut impl Log,
         output: &Output,
         unprocessed: &[Record],
     ) -> Result<(), JobError> {
-        let (records, rejected, late) = (output.records(), output.rejected(), output.late());
+        let (rejected, late) = (output.rejected(), output.late());
         let late_topic = self.job.late_topic();
         if !late.is_empty() {
             self.create_side_topic(log, &late_topic).await?;
-            self.ledger.count_late(late.len());
         }
+        self.ledger.add(LATE, late.len());
+        self.ledger.add(UNMATCHED, output.unmatched);
         if !rejected.is_empty() {
             self.create_side_topic(log, &self.job.dead_letters).await?;
             self.ledger.count(rejected.iter().map(Rejected::cause));
@@ -135,16 +136,13 @@ impl<'a> Session<'a> {
         let late = late
             .iter()
             .map(|(record, headers)| copy(record, headers, &late_topic));
-        let records = records
-            .iter()
-            .map(NewRecord::from)
-            .chain(letters)
-            .chain(late);
+        let records = letters.chain(late);
         let mut keys = Vec::new();
         let records = records.chain(self.ledger.records(&mut keys, now));
         log.commit(records).await?;
         self.ledger.commit();
         self.status.set_event_time(self.ledger.event_time());
+        self.status.set_unmatched(self.ledger.total(UNMATCHED));
         self.status.set_state_bytes(self.ledger.state.memory());
         self.committed_at = log.now();
         if !rejected.is_empty() {

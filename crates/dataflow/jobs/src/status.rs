@@ -65,6 +65,7 @@ pub struct Status {
     dead_letters: Mutex<BTreeMap<String, u64>>,
     input_ids: Mutex<BTreeMap<String, String>>,
     event_time: Mutex<Option<EventTime>>,
+    unmatched: AtomicU64,
     problems: Mutex<Problems>,
     reconciled: Mutex<Option<Outcome>>,
     failure: OnceLock<String>,
@@ -94,6 +95,7 @@ impl Default for Status {
             dead_letters: Mutex::default(),
             input_ids: Mutex::default(),
             event_time: Mutex::default(),
+            unmatched: AtomicU64::default(),
             problems: Mutex::default(),
             reconciled: Mutex::default(),
             failure: OnceLock::new(),
@@ -190,6 +192,11 @@ impl Status {
     /// Dead letters by cause, since the job was created.
     pub fn dead_letters(&self) -> BTreeMap<String, u64> {
         lock(&self.dead_letters).clone()
+    }
+
+    /// Rows for which a lookup join has found no row, since the job was created.
+    pub fn unmatched(&self) -> u64 {
+        self.unmatched.load(Ordering::Relaxed)
     }
 
     /// The id that each input topic had when a view first read it. If it has another one now, the view can't be computed again.
@@ -436,6 +443,10 @@ impl Status {
 
     pub(crate) fn set_event_time(&self, time: Option<EventTime>) {
         *lock(&self.event_time) = time;
+    }
+
+    pub(crate) fn set_unmatched(&self, rows: u64) {
+        self.unmatched.store(rows, Ordering::Relaxed);
     }
 
     pub(crate) fn set_skipped(&self, records: u64) {

@@ -29,7 +29,7 @@ pub(crate) enum Action {
     Catalog(Box<Query>),
     Session(Box<Parsed>),
     Lookup(Rc<Bound>),
-    /// `CREATE TABLE` without a key, as a `CREATE SOURCE`.
+    /// `CREATE TABLE` without a key, as a `CREATE SOURCE`. With a query, it is a `CREATE VIEW`.
     Keyless(Box<Parsed>),
     Declare(Box<Declare<Self>>),
     Fetch(Fetch),
@@ -81,6 +81,13 @@ impl Action {
             {
                 return Ok(Self::Keyless(source.into()));
             }
+            Err(_) if let Some(mut view) = as_kind(text, "VIEW") => {
+                if let Statement::CreatePlainView { query, .. } = &mut view.statement {
+                    names::drop_schemas(query);
+                    names::name_result(query);
+                }
+                return Ok(Self::Keyless(view.into()));
+            }
             Err(error) => return for_catalog().ok_or(PsqlError::Syntax(Box::new(error))),
         };
         if let Statement::Query(query) = &mut parsed.statement {
@@ -121,18 +128,22 @@ impl Action {
 
 /// A plain `CREATE TABLE` as a `CREATE SOURCE`. With options, a missing key is more likely a mistake.
 fn as_source(text: &str) -> Option<Parsed> {
+    let has_options = tokens(text)?
+        .windows(2)
+        .any(|it| it[0].1.to_string().eq_ignore_ascii_case("with") && it[1].1 == Token::LParen);
+    as_kind(text, "SOURCE").filter(|_| !has_options)
+}
+
+/// A `CREATE TABLE` with another word for `TABLE`.
+fn as_kind(text: &str, kind: &str) -> Option<Parsed> {
     let mut words = Words::new(text);
     let start = words
         .take("create")
         .then(|| words.place())
         .filter(|_| words.take("table"))?;
-    let source = format!("{}SOURCE{}", &text[..start], &text[start + "TABLE".len()..]);
-    let has_options = tokens(text)?
-        .windows(2)
-        .any(|it| it[0].1.to_string().eq_ignore_ascii_case("with") && it[1].1 == Token::LParen);
-    mainstem_sql::parse(&source)
-        .ok()
-        .filter(|_| !has_options)?
+    let (before, after) = (&text[..start], &text[start + "TABLE".len()..]);
+    mainstem_sql::parse(&format!("{before}{kind:5}{after}"))
+        .ok()?
         .pop()
 }
 

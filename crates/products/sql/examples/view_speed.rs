@@ -92,7 +92,7 @@ fn main() {
                     .expect("computes");
                 state.commit();
                 read += step.len();
-                written += output.records().len();
+                written += output.count();
             }
             let speed = read as f64 / begin.elapsed().as_secs_f64();
             println!("{name}, steps of {size}: {speed:.0} rows/s, {read} in, {written} out");

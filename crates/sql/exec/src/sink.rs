@@ -15,7 +15,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use datafusion::arrow::array::RecordBatch;
-use datafusion::arrow::datatypes::Schema;
+use datafusion::arrow::compute::cast;
+use datafusion::arrow::datatypes::{DataType, Field, Schema};
 use datafusion::arrow::error::ArrowError;
 use mainstem_access::Rights;
 use mainstem_jobs::{Host, JobError, Status};
@@ -158,6 +159,8 @@ pub struct SinkJob {
     /// True if a new sink may write to a target that has rows.
     keeps_rows: bool,
     refills: bool,
+    /// True if a new table in PostgreSQL gets `timestamptz` columns.
+    has_zoned_times: bool,
     /// See `Definition::refills_from`.
     refills_from: Option<String>,
     /// See `Definition::narrower`.
@@ -227,6 +230,13 @@ impl SinkJob {
             Connector::Iceberg | Connector::Other(_) => None,
             _ => options.choose("refill", &[("true", true), ("false", false)])?,
         };
+        let has_zoned_times = match connector {
+            Connector::Server(server) if server.name() == "postgres" => options.choose(
+                "timestamp.type",
+                &[("timestamp", false), ("timestamptz", true)],
+            )?,
+            _ => None,
+        };
         let keeps_rows = options.choose("existing.rows", &[("refuse", false), ("keep", true)])?;
         let dead_letters = options.dead_letters(&name.text);
         let reconcile = crate::view_ends::interval(&mut options)?;
@@ -241,6 +251,7 @@ impl SinkJob {
             interval: Duration::from_millis(interval),
             keeps_rows: keeps_rows.unwrap_or(false),
             refills: refills.unwrap_or(false),
+            has_zoned_times: has_zoned_times.unwrap_or(false),
             refills_from: None,
             narrower: Vec::new(),
             outgrowth: None,
@@ -431,7 +442,15 @@ impl SinkJob {
             false => self.from.columns.len(),
         };
         let fields = all.fields().iter().take(count);
-        let fields = fields.map(|field| field.as_ref().clone().with_nullable(true));
+        let fields = fields.map(|field| {
+            let data_type = match field.data_type() {
+                DataType::Timestamp(unit, _) if self.has_zoned_times => {
+                    DataType::Timestamp(*unit, Some("+00:00".into()))
+                }
+                other => other.clone(),
+            };
+            Field::new(field.name(), data_type, true)
+        });
         Layout {
             schema: Arc::new(Schema::new(fields.collect::<Vec<_>>())),
             primary_key: self.from.primary_key.clone(),
@@ -502,9 +521,14 @@ impl SinkJob {
 
     fn visible(&self, changes: Changes) -> Result<Changes, ArrowError> {
         let schema = self.layout().schema;
-        let columns = changes.rows.columns().iter().take(schema.fields().len());
-        let columns = columns.map(mainstem_rows::encode::nested_as_json);
-        let rows = RecordBatch::try_new(schema.clone(), columns.collect::<Result<_, _>>()?)?;
+        let mut columns = Vec::new();
+        for (values, field) in changes.rows.columns().iter().zip(schema.fields()) {
+            columns.push(cast(
+                &mainstem_rows::encode::nested_as_json(values)?,
+                field.data_type(),
+            )?);
+        }
+        let rows = RecordBatch::try_new(schema, columns)?;
         Ok(Changes { rows, ..changes })
     }
 }

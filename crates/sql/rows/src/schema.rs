@@ -280,6 +280,28 @@ impl TopicSchema {
         key(self) == key(new) && changed.all(|(old, new)| old.column_type.widens_to(new))
     }
 
+    /// True if the `new` rows have more columns, each of which may be NULL, and nothing else changes.
+    pub fn only_gains(&self, new: &Self) -> bool {
+        let mut rest = new.clone();
+        for (at, column) in new.columns.iter().enumerate().rev() {
+            if column.nullable && self.columns.iter().all(|it| it.name != column.name) {
+                rest.columns.remove(at);
+                rest.spellings.remove(&column.name);
+                rest.fallbacks.remove(&column.name);
+                let time = rest.watermark.iter_mut().map(|it| &mut it.column);
+                for later in rest
+                    .primary_key
+                    .iter_mut()
+                    .chain(time)
+                    .filter(|it| **it > at)
+                {
+                    *later -= 1;
+                }
+            }
+        }
+        rest == *self && new != self
+    }
+
     /// The name, the type and the spelling of each column, as a statement has them.
     pub fn declarations(&self) -> Vec<String> {
         Vec::from_iter(self.columns.iter().map(|it| {

@@ -454,6 +454,7 @@ impl Body for ViewBody {
         if stepped.is_unfinished {
             output.ask_for_step();
         }
+        output.unmatched = stepped.unmatched;
         let warnings = stepped.warnings.into_iter();
         warnings.for_each(|warning| output.warn(warning));
         let late: BTreeSet<usize> = stepped

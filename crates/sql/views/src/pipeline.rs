@@ -51,6 +51,7 @@ pub struct Stepped {
     /// Rows that can't be computed.
     pub failed: Vec<Failed>,
     pub late: Vec<Place>,
+    pub unmatched: usize,
     /// More has closed than fits into this step.
     pub(crate) is_unfinished: bool,
     pub warnings: Vec<String>,
@@ -178,6 +179,7 @@ impl Pipeline {
             event_times: Vec::new(),
             failed: Vec::new(),
             late: Vec::new(),
+            unmatched: 0,
             warnings: Vec::new(),
             // For stages, lateness is only a watermark that comes later.
             time: Time {
@@ -225,6 +227,7 @@ impl Pipeline {
             changes: result.map(|changes| changes.project(columns)).transpose()?,
             failed,
             late: flow.late,
+            unmatched: flow.unmatched,
             is_unfinished: flow.is_unfinished || unfinished(flow.state).is_some(),
             warnings: flow.warnings,
         })

@@ -1,11 +1,14 @@
 //! The descriptions of the captured tables, in the topic that `tables.topic` names. SQL reads them, so it knows a table without a row too.
 //!
 //! The key of a record is the table's topic. The value has the fields `key` and `row`. Both are null, and their schemas are those of the table.
+//! Each parameter of the value's schema is a remark on what the events don't show: its name is a kind and a column, such as `equality email`.
+//!
+//! A column that has lost a value gets a record of its own, so that it outlasts the task. Its key is the topic and the column, and its value is the loss.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use mainstem_plugin::{Datum, Field, Kind, Record, Schema, TopicDrift, Value};
-use mainstem_stdx::OrderedMap;
+use mainstem_stdx::{OrderedMap, lock};
 
 use super::rules::Rules;
 use super::shape::Shape;
@@ -20,26 +23,70 @@ pub struct TableDescriptions {
 
 impl TableDescriptions {
     /// Adds the record of a table, unless it is known as it is.
-    pub fn update(&mut self, rules: &Rules, shape: &Shape, records: &mut Vec<Record>) {
+    pub fn update(
+        &mut self,
+        rules: &Rules,
+        (shape, remarks): (&Shape, Vec<String>),
+        records: &mut Vec<Record>,
+    ) {
         let Some(topic) = &rules.tables_topic else {
             return;
         };
         let field = |name, schema: &Schema| Field::new(name, schema.clone().optional());
         let fields = vec![field("key", &shape.key), field("row", &shape.row)];
-        let schema = Schema::new(Kind::Struct(fields));
+        let mut schema = Schema::new(Kind::Struct(fields));
+        for remark in remarks {
+            schema.parameters.push((remark, String::new()));
+        }
         match self.sent.insert(shape.topic.clone(), schema.clone()) {
             Some(old) if old == schema => return,
             Some(_) => {}
             None => self.new_topics.push(shape.topic.to_string()),
         }
-        let name = Value::String((*shape.topic).into());
         records.push(Record {
             topic: topic.clone(),
-            key: Datum::new(Arc::new(Schema::new(Kind::String)), name),
+            key: text(&shape.topic),
             value: Datum::new(Arc::new(schema), Value::Struct(vec![Value::Null; 2])),
             ..Record::default()
         });
     }
+}
+
+/// The records for the lost values of all tables, until the task takes them. Clones share them.
+#[derive(Clone)]
+pub struct LostValues {
+    topic: Option<Arc<str>>,
+    records: Arc<Mutex<Vec<Record>>>,
+}
+
+impl LostValues {
+    /// Without a topic for descriptions, it keeps nothing.
+    pub(super) fn new(topic: Option<Arc<str>>) -> Self {
+        let records = Arc::default();
+        Self { topic, records }
+    }
+
+    pub(super) fn note(&self, table: &str, column: &str, loss: &str) {
+        if let Some(topic) = &self.topic {
+            lock(&self.records).push(Record {
+                topic: topic.clone(),
+                key: text(&format!("{table} {column}")),
+                value: text(loss),
+                ..Record::default()
+            });
+        }
+    }
+
+    pub fn move_to(&self, records: &mut Vec<Record>) {
+        records.append(&mut lock(&self.records));
+    }
+}
+
+fn text(text: &str) -> Datum {
+    Datum::new(
+        Arc::new(Schema::new(Kind::String)),
+        Value::String(text.into()),
+    )
 }
 
 /// Readers find a row by one key for the whole topic. A repair would delete the old keys, and with them the rows.

@@ -7,6 +7,7 @@ use mainstem_convert::java::whole_match;
 use mainstem_plugin::{Config, Problem};
 use regex::Regex;
 
+use super::descriptions::LostValues;
 use super::options::{DEFAULT_SCHEMA, SIGNAL_TABLE, TABLES_TOPIC, UNSUPPORTED};
 
 pub const TABLE_LIST: &str = "table.include.list";
@@ -28,6 +29,7 @@ pub struct Rules {
     pub heartbeat: Option<Duration>,
     /// See [`super::descriptions`].
     pub tables_topic: Option<Arc<str>>,
+    pub lost_values: LostValues,
 }
 
 /// An include list or an exclude list.
@@ -42,6 +44,7 @@ impl Rules {
         check(config)?;
         check_signals(config)?;
         let heartbeat = Duration::from_millis(config.number("heartbeat.interval.ms"));
+        let tables_topic = config.get(TABLES_TOPIC.name).map(Arc::from);
         Ok(Self {
             config: config.clone(),
             prefix: config.text("topic.prefix").to_owned(),
@@ -57,7 +60,8 @@ impl Rules {
                 .collect(),
             has_tombstones: config.boolean("tombstones.on.delete"),
             heartbeat: (!heartbeat.is_zero()).then_some(heartbeat),
-            tables_topic: config.get(TABLES_TOPIC.name).map(Arc::from),
+            lost_values: LostValues::new(tables_topic.clone()),
+            tables_topic,
         })
     }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use mainstem_plugin::{Datum, Field, Header, Kind, Record, Schema, Value};
 use mainstem_stdx::OrderedMap;
 
+use super::descriptions::LostValues;
 use super::envelope::{self, Envelope};
 use super::rules::Rules;
 
@@ -16,6 +17,7 @@ pub struct Shape {
     envelope: Arc<Schema>,
     has_tombstones: bool,
     needs_key: bool,
+    lost_values: LostValues,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -62,7 +64,13 @@ impl Shape {
             source: source.clone(),
             has_tombstones: rules.has_tombstones,
             needs_key: rules.tables_topic.is_some(),
+            lost_values: rules.lost_values.clone(),
         })
+    }
+
+    /// Tells the table's readers that the field of a column can't hold one of its values.
+    pub fn note_loss(&self, column: &str, loss: &str) {
+        self.lost_values.note(&self.topic, column, loss);
     }
 
     /// Null if the table has no key.

@@ -4,6 +4,7 @@
 
 use jiff::Timestamp;
 use mainstem_plugin::{Batch, Context, Error, Pending, Record, Source, SourceOffset, TopicDrift};
+use mainstem_stdx::OrderedMap;
 use serde_json::{Map, Value as Json};
 use tokio::time::Instant;
 
@@ -222,8 +223,9 @@ impl Capture {
         if self.settings.rules.tables_topic.is_some()
             && (self.keyless.is_none() || self.history.has_new_definitions())
         {
-            self.describe(&mut batch.records)?;
+            Box::pin(self.describe(&mut batch.records)).await?;
         }
+        self.settings.rules.lost_values.move_to(&mut batch.records);
         batch.offsets = self.history.take_offsets(&self.settings.rules.prefix);
         if !batch.offsets.is_empty() {
             let drift = self.history.warning(&self.settings);
@@ -244,13 +246,23 @@ impl Capture {
     }
 
     /// Adds the records for `tables.topic`.
-    fn describe(&mut self, records: &mut Vec<Record>) -> Result<()> {
+    async fn describe(&mut self, records: &mut Vec<Record>) -> Result<()> {
+        let sql = "SELECT table_schema, table_name, column_name FROM information_schema.columns WHERE RIGHT(collation_name, 4) <> '_bin'";
+        let mut remarks = OrderedMap::<_, Vec<String>>::new();
+        for [database, table, column] in self.queries.rows(sql).await? {
+            let id = self.server.blank.id(&database, &table).to_string();
+            remarks
+                .entry(id)
+                .or_default()
+                .push(format!("equality {column}"));
+        }
         let (settings, catalog) = (&self.settings, &self.history.catalog);
         let mut keyless = Vec::new();
         for (id, definition) in catalog.tables.iter().filter(|it| settings.captures(it.0)) {
             keyless.extend(definition.key().is_empty().then(|| id.to_string()));
             let table = self.tables.get(settings, catalog, id)?;
-            (self.descriptions).update(&settings.rules, &table.shape, records);
+            let own = remarks.remove(&id.to_string()).unwrap_or_default();
+            (self.descriptions).update(&settings.rules, (&table.shape, own), records);
         }
         self.keyless = Some(keyless);
         Ok(())

@@ -307,6 +307,8 @@ impl Table {
                 return Err(TableError::Lossy { column, loss });
             }
             self.warnings.push(format!("in {column}, {loss}"));
+            let name = &self.columns[at].definition.name;
+            self.shape.note_loss(name, &loss.to_string());
             self.columns[at].reported.push(loss);
         }
         Ok(value)

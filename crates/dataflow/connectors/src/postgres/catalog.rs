@@ -21,6 +21,10 @@ pub struct TableEntry {
     pub identity: char,
     /// The table of which this one is a partition.
     pub parent: Option<u32>,
+    /// True if other tables name it in `INHERITS`.
+    pub is_inherited: bool,
+    /// The generated columns, which the stream may lack.
+    pub computed: Vec<String>,
     /// The indexes that can be a replica identity.
     pub keys: Vec<KeyEntry>,
     /// `pg_attribute.attgenerated` of the generated columns, by name. Empty before PostgreSQL 18, which allows them in any identity.
@@ -89,6 +93,8 @@ pub struct ColumnEntry {
     pub modifier: i32,
     /// What follows `::` in a cast to the column's type and collation.
     pub cast: String,
+    /// Set if its texts don't compare as their bytes do: `order`, or `equality` if that differs too.
+    pub comparison: Option<String>,
     pub is_required: bool,
     pub is_identity: bool,
     pub default: Option<String>,
@@ -237,6 +243,8 @@ pub async fn tables(
                  AND has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT') AND NOT row_security_active(c.oid)
              ) IS TRUE AS is_permitted, pg_has_role(relowner, 'USAGE') AS is_owned,
              (SELECT inhparent::int8 FROM pg_inherits WHERE inhrelid = c.oid AND c.relispartition) AS parent,
+             relkind = 'r' AND relhassubclass AND EXISTS (SELECT FROM pg_inherits WHERE inhparent = c.oid) AS is_inherited,
+             ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = c.oid AND attgenerated <> '' AND NOT attisdropped) AS computed,
              ARRAY(
                  SELECT json_build_object(
                      'name', (SELECT relname FROM pg_class WHERE oid = indexrelid), 'is_primary', indisprimary, 'is_chosen', indisreplident,
@@ -343,6 +351,9 @@ pub async fn columns(
            )
            SELECT attname AS name, atttypid::int8 AS type_oid, atttypmod AS modifier, attnotnull AS is_required,
                format_type(atttypid, atttypmod) || coalesce(' COLLATE ' || nullif(attcollation, 0)::regcollation, '') AS "cast",
+               (SELECT CASE WHEN NOT collisdeterministic OR format_type(atttypid, NULL) ~ '^character$|^bpchar$|citext$' THEN 'equality'
+                            WHEN collprovider = 'd' AND 'a' < 'B' OR collname !~ '^(default|C|POSIX|ucs_basic|pg_c_utf8|pg_unicode_fast)($|[.])' THEN 'order' END
+                FROM pg_collation WHERE oid = attcollation) AS comparison,
                CASE WHEN attgenerated = '' THEN pg_get_expr(adbin, 0) END AS "default", array_position((TABLE best), attnum) AS key_rank,
                t.relreplident = 'f' OR EXISTS (SELECT FROM pg_index i WHERE {IS_IDENTITY} AND attnum = ANY ({INDEXED})) AS is_identity
            FROM stored JOIN pg_class t ON t.oid = attrelid LEFT JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum

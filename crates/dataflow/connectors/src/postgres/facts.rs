@@ -35,6 +35,9 @@ pub struct Facts {
     pub is_deferrable: bool,
     /// True if the changes of a partition don't identify rows by the table's key.
     pub has_unfit_partition: bool,
+    /// See [`TableEntry::is_inherited`].
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_inherited: bool,
     /// The tables that hold the rows: the partitions, or the table itself.
     pub parts: BTreeMap<u32, Part>,
     /// The highest column number so far.
@@ -100,6 +103,7 @@ pub async fn read(
             continue;
         };
         facts.name = table.full_name();
+        facts.is_inherited = table.is_inherited;
         facts.has_unfit_partition = unfit.contains(&facts.oid);
         facts.columns.retain(|name, column| {
             table.sends(name, column.is_generated) && settings.captures_column(&facts.name, name)

@@ -25,6 +25,7 @@ use super::settings::Settings;
 use super::table::Table;
 use crate::cdc::descriptions;
 use crate::cdc::limits::POLL_TIMEOUT;
+use crate::cdc::shape::Shape;
 
 pub struct Snapshot {
     /// In the transaction that sees the snapshot.
@@ -241,6 +242,25 @@ impl Snapshot {
 }
 
 impl Scan {
+    /// The table's shape, and its [remarks](crate::cdc::descriptions).
+    pub fn description(&self) -> (&Shape, Vec<String>) {
+        let (mut remarks, columns) = (Vec::new(), &self.table.entries);
+        for column in columns {
+            if let Some(kind) = &column.comparison {
+                remarks.push(format!("{kind} {}", column.name));
+            }
+        }
+        for name in &self.entry.computed {
+            if columns.iter().all(|it| it.name != *name) {
+                remarks.push(format!("generated {name}"));
+            }
+        }
+        if self.entry.is_inherited {
+            remarks.push("inherited".to_owned());
+        }
+        (&self.table.shape, remarks)
+    }
+
     pub async fn new(
         session: &mut Session,
         settings: &Settings,

@@ -163,7 +163,7 @@ impl Capture {
         if let Some(snapshot) = &reader.snapshot {
             if self.described_snapshot.replace(snapshot.lsn()) != Some(snapshot.lsn()) {
                 for scan in snapshot.scans() {
-                    (self.descriptions).update(settings, &scan.table.shape, &mut records);
+                    (self.descriptions).update(settings, scan.description(), &mut records);
                 }
             }
             return Ok(records);
@@ -186,7 +186,7 @@ impl Capture {
             let scan = scan.map_err(CaptureError::of_listed_table)?;
             // A table that was renamed or dropped meanwhile gets no description.
             if *scan.table.shape.topic == ***topic && !scan.table.entries.is_empty() {
-                (self.descriptions).update(settings, &scan.table.shape, &mut records);
+                (self.descriptions).update(settings, scan.description(), &mut records);
                 self.described.insert((*topic).clone(), (*facts).clone());
                 keys.push(((*topic).clone(), scan.table.key_names()));
             }
@@ -255,6 +255,7 @@ impl Source for Capture {
             };
             let mut batch = self.next_batch().await?;
             batch.records.splice(..0, described);
+            self.settings.lost_values.move_to(&mut batch.records);
             Ok(batch)
         })
     }

@@ -87,14 +87,16 @@ impl Table {
     }
 
     pub fn key(&mut self, row: &[Cell]) -> Result<Datum> {
-        let values = self.key.convert(&self.relation, row, &mut self.warnings)?;
+        let values = self
+            .key
+            .convert((&self.relation, &self.shape), row, &mut self.warnings)?;
         Ok(self.shape.key(values))
     }
 
     pub fn value(&mut self, row: &[Cell]) -> Result<Value> {
         let values = self
             .value
-            .convert(&self.relation, row, &mut self.warnings)?;
+            .convert((&self.relation, &self.shape), row, &mut self.warnings)?;
         Ok(self.shape.row(values))
     }
 
@@ -178,7 +180,7 @@ impl Projection {
 
     fn convert(
         &mut self,
-        relation: &Relation,
+        (relation, shape): (&Relation, &Shape),
         row: &[Cell],
         warnings: &mut Vec<String>,
     ) -> Result<Vec<Value>> {
@@ -195,6 +197,7 @@ impl Projection {
             if let Some(Cell::Text(text)) = row.get(*index)
                 && let Some(loss) = mapping.take_loss(text)
             {
+                shape.note_loss(&field.name, loss);
                 warnings.push(format!(
                     "in {}.{}, {loss}",
                     relation.full_name(),

@@ -42,7 +42,7 @@ struct Encoded {
 #[derive(Debug)]
 pub(super) struct Records {
     /// The results of the step. They are most of the records, so they are moved and never copied.
-    results: Vec<OutputRecord>,
+    results: Vec<Vec<OutputRecord>>,
     /// The results that dependents read from the cache, for each partition.
     shared: Vec<Arc<Vec<Record>>>,
     /// The topics of all records, without neighbouring repetitions.
@@ -81,14 +81,15 @@ impl Records {
                 None => runs.push((record.topic.clone(), vec![encoded])),
             }
         }
-        let same_topic = results
-            .records
-            .chunk_by(|left, right| left.topic == right.topic);
+        let pieces = results.pieces.iter();
+        let same_topic = pieces.flat_map(|it| it.chunk_by(|left, right| left.topic == right.topic));
         let topics = same_topic.map(|run| &run[0].topic);
+        let mut topics = Vec::from_iter(topics.chain(runs.iter().map(|run| &run.0)).cloned());
+        topics.dedup();
         Self {
-            topics: Vec::from_iter(topics.chain(runs.iter().map(|run| &run.0)).cloned()),
+            topics,
             size: results.bytes + bytes.len(),
-            results: results.records,
+            results: results.pieces,
             shared: Vec::new(),
             bytes: bytes.into(),
             runs,
@@ -110,7 +111,7 @@ impl Records {
     pub(super) fn route(&mut self, topic: &Str, count: u32, turn: u64) -> Option<Vec<Vec<Record>>> {
         let sticky = u32::try_from(turn.checked_rem(count.into())?).ok()?;
         let mut counts = vec![0; count as usize];
-        for record in &mut self.results {
+        for record in self.results.iter_mut().flatten() {
             let key = record.key.as_ref();
             let hashed = || key.map_or(sticky, |key| partition_of_key(key, count));
             let partition = record.partition.unwrap_or_else(|| hashed().cast_signed());
@@ -120,7 +121,7 @@ impl Records {
             record.partition = Some(partition);
         }
         let mut routed = Vec::from_iter(counts.into_iter().map(Vec::with_capacity));
-        for record in std::mem::take(&mut self.results) {
+        for record in std::mem::take(&mut self.results).into_iter().flatten() {
             let partition = record.partition.expect("it was just chosen");
             routed[partition.cast_unsigned() as usize].push(Record {
                 topic: record.topic,
@@ -172,7 +173,7 @@ impl Records {
                 headers: &headers[record.headers.clone()],
             })
         });
-        let results = self.results.iter().map(NewRecord::from);
+        let results = self.results.iter().flatten().map(NewRecord::from);
         results.chain(shared).chain(others)
     }
 

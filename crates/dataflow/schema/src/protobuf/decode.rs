@@ -31,6 +31,10 @@ pub(super) fn payload<'a>(
     Ok((id, decoder.message(id, input, Value::Absent)?))
 }
 
+pub(super) fn message_of(schema: &Schema, payload: &[u8]) -> Result<MessageId, Violation> {
+    select_message(schema, &mut Input(payload))
+}
+
 /// Reads the message indexes. For example, `[1, 0]` is the first message inside the second one.
 fn select_message(schema: &Schema, input: &mut Input) -> Result<MessageId, Violation> {
     let unknown = || {

@@ -83,6 +83,11 @@ impl Schema {
         decode::payload(self, payload)
     }
 
+    /// The message type that the payload's indexes select.
+    pub fn message_of(&self, payload: &[u8]) -> Result<MessageId, Violation> {
+        decode::message_of(self, payload)
+    }
+
     /// Appends the payload for a value of the first message type.
     pub fn encode(&self, value: &Value, out: &mut Vec<u8>) -> Result<(), Violation> {
         let (message, start) = (self.first_message()?, out.len());

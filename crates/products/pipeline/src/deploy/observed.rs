@@ -23,6 +23,8 @@ pub(super) struct Observed {
     /// The jobs that have a state topic or committed offsets.
     pub job_states: BTreeSet<String>,
     pub replaced_inputs: ReplacedInputs,
+    /// The sources that only gain columns, and whose readers can go on. The flag is true if no record can have the new fields yet.
+    pub extended: Vec<(String, bool)>,
     pub connectors: BTreeMap<String, Properties>,
     pub alerts: BTreeMap<String, RuleDefinition>,
     /// True for Apache Kafka.
@@ -38,8 +40,8 @@ pub(super) struct ObservedTopic {
     /// The cluster's values for the other properties.
     pub defaults: Properties,
     pub has_records: bool,
-    /// Some partition doesn't start at offset 0 any more.
-    pub is_truncated: bool,
+    /// The offsets before the starts of its partitions.
+    pub expired: i64,
     /// The groups with committed offsets, except those of SQL jobs.
     pub groups: BTreeSet<String>,
 }

@@ -49,6 +49,8 @@ pub(super) enum Operation {
     Define(Box<Defined>),
     /// Replaces a definition and its readers. The list has those whose statements have changed.
     Redefine(Vec<Defined>),
+    /// Gives a source more columns, and lets its readers go on. See `Observed::extended` for the flag.
+    Extend(Box<Defined>, bool),
     /// Removes a definition if it exists, and then its job's state.
     Undefine,
     PutConnector(Properties),

@@ -23,6 +23,8 @@ impl Connection<'_> {
             Statement::CreateTopic { schema, .. } if is_keyless || schema.is_table() => {
                 ("CREATE TABLE".to_owned(), false)
             }
+            Statement::CreatePlainView { .. } if is_keyless => ("SELECT".to_owned(), true),
+            Statement::Rebuild { .. } => ("REBUILD".to_owned(), false),
             Statement::CreatePlainView { .. } => ("CREATE VIEW".to_owned(), false),
             _ => ("CREATE".to_owned(), false),
         };
@@ -30,9 +32,15 @@ impl Connection<'_> {
             Statement::CreateView { name, .. } => Some(name.clone()),
             _ => None,
         };
-        let outcome = match is_keyless {
-            true => self.session.create_keyless(parsed).await?,
-            false => self.session.run(parsed).await?,
+        let outcome = match parsed.statement {
+            Statement::CreatePlainView { name, query } if is_keyless => {
+                let if_not_exists = parsed.modifiers.if_not_exists;
+                self.session
+                    .create_table_as(name, query, if_not_exists)
+                    .await?
+            }
+            _ if is_keyless => self.session.create_keyless(parsed).await?,
+            _ => self.session.run(parsed).await?,
         };
         self.note_change()?;
         self.output.warn(self.session.take_warnings())?;
@@ -49,10 +57,14 @@ impl Connection<'_> {
                 cause.map(|it| format!("{} doesn't have all its rows yet: {it}", view.text)),
             )?;
         }
-        match outcome {
-            _ if has_count => Ok(format!("{tag} {}", self.session.changed_rows())),
-            Outcome::Done(message) => self.output.notice(&message).map(|()| tag),
-            _ => Ok(tag),
+        if let Outcome::Done(message) = outcome
+            && (is_keyless || !has_count)
+        {
+            self.output.notice(&message)?;
         }
+        Ok(match has_count {
+            true => format!("{tag} {}", self.session.changed_rows()),
+            false => tag,
+        })
     }
 }

@@ -105,8 +105,10 @@ pub(crate) fn affected<'a>(name: &str, catalog: &'a Catalog) -> Vec<(&'a str, &'
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Readers {
     Rebuilt,
-    /// Only columns become wider. So a view goes on where it is, unless its state depends on them.
+    /// Columns only become wider, or are added. So a view goes on where it is, unless its state depends on them, or its rows gain one.
     Continued,
+    /// The same for added columns that no record has a value for yet. So old rows are right with NULL there.
+    Extended,
 }
 
 /// New statements with their texts, by the names that they define.
@@ -131,7 +133,8 @@ pub(crate) fn plan(
             ))
             .hint(format!("first: DROP {} {}", old.kind, identifier(other)))
         };
-        let kept = (readers == Readers::Continued).then(|| continued((other, old), before, &after));
+        let kept = (readers != Readers::Rebuilt)
+            .then(|| continued((other, old), (before, &after), readers));
         let (mut new, query) = match (statements.get(other), kept.flatten()) {
             (Some(&(statement, text)), _) => define((statement.clone(), text), old, &after)?,
             (None, Some(new)) => (new, None),
@@ -225,8 +228,8 @@ fn again(old: &Definition, catalog: &Catalog) -> Result<(Definition, Option<Quer
 /// A view or an `INSERT` for wider inputs, if it can go on with its state and its rows.
 fn continued(
     job @ (_, old): (&str, &Definition),
-    before: &Catalog,
-    after: &Catalog,
+    (before, after): (&Catalog, &Catalog),
+    readers: Readers,
 ) -> Option<Definition> {
     let planned = |catalog| match Subject::of(job, catalog).ok()? {
         Subject::View(view) => view.plan().ok(),
@@ -235,13 +238,30 @@ fn continued(
     let ((was, rows), (now, wider)) = (planned(before)?, planned(after)?);
     let mut sources = was.pipeline.sources.iter().zip(&now.pipeline.sources);
     let reads_same = sources.all(|(was, now)| {
-        (was.columns.iter()).all(|at| was.schema.columns.get(*at) == now.schema.columns.get(*at))
+        let (old, new) = (was.schema.arrow(), now.schema.arrow());
+        let read = was.columns.iter().map(|at| old.fields().get(*at));
+        read.eq(now.columns.iter().map(|at| new.fields().get(*at)))
     });
+    let gains = wider.columns.len() > rows.columns.len();
+    if gains && readers != Readers::Extended {
+        return None;
+    }
     let layout = &was.pipeline.layout;
-    let keeps_state = now.pipeline.can_read(layout) && (layout.is_empty() || reads_same);
+    let keeps_state =
+        !old.is_on_flink && now.pipeline.can_read(layout) && (layout.is_empty() || reads_same);
     (keeps_state && rows.has_room_for(&wider)).then(|| Definition {
         schema: old.schema.as_ref().map(|old| TopicSchema {
             columns: wider.columns,
+            primary_key: if gains {
+                wider.primary_key
+            } else {
+                old.primary_key.clone()
+            },
+            watermark: if gains {
+                wider.watermark
+            } else {
+                old.watermark
+            },
             ..old.clone()
         }),
         ..old.clone()

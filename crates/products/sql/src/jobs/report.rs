@@ -84,6 +84,9 @@ pub struct Report {
     /// The processor time of its threads since it started.
     #[serde(default)]
     pub cpu_ms: u64,
+    /// Rows for which a lookup join has found no row, since the job was created.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unmatched: Option<u64>,
     /// Dead letters by cause, since the job was created.
     pub dead_letters: BTreeMap<String, u64>,
     /// `None` if its query doesn't need watermarks.
@@ -198,6 +201,7 @@ impl Report {
             state_bytes: status.state_bytes(),
             disk_bytes: status.disk_bytes(),
             cpu_ms: status.cpu_ms(),
+            unmatched: Some(status.unmatched()).filter(|it| *it > 0),
             dead_letters: status.dead_letters(),
             event_time: status.event_time().map(TimeReport::new),
             problem: failure.or_else(|| status.open_problem()),

@@ -366,9 +366,18 @@ pub(super) async fn losses(
         }
         let starts = cluster.offsets(&places, OffsetSpec::Earliest).await?;
         let is_replaced = replaced.contains(&(name.clone(), topic.clone()));
-        if is_replaced || starts.values().any(|start| *start > 0) {
+        let expired: i64 = starts.values().sum();
+        if is_replaced || expired > 0 {
+            let ends = cluster.offsets(&places, OffsetSpec::Latest).await?;
+            let amount = match is_replaced {
+                true => "it was deleted and created again".to_owned(),
+                false => format!(
+                    "the first {expired} of its {} offsets",
+                    ends.values().sum::<i64>()
+                ),
+            };
             losses.push(format!(
-                "lose what {name} got from records that topic {topic} no longer has"
+                "lose what {name} got from records that topic {topic} no longer has: {amount}"
             ));
         } else if !rows.is_table() && retention::compacts(cluster, topic).await? {
             // Compaction doesn't move the start, so nothing shows whether it has removed records.

@@ -11,7 +11,7 @@ use mainstem_exec::result::Rows;
 use mainstem_exec::snapshot::Cut;
 use mainstem_syntax::error::SqlError;
 
-use super::{Session, text_numbers};
+use super::Session;
 use crate::catalog::permission::require_topic;
 use crate::limits::LOOKUP_CHECK;
 
@@ -87,7 +87,10 @@ impl Session {
                     .await?,
             );
         }
-        warnings.extend(text_numbers::warnings(&catalog, &[&lookup.table], None));
+        warnings.extend(
+            self.column_warnings(&catalog, &[&lookup.table], None)
+                .await?,
+        );
         let Some(cut) = snapshot.and_then(|it| it.cut(&schema.topic).cloned()) else {
             return Ok(None);
         };

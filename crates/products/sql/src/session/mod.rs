@@ -3,6 +3,7 @@
 //! If the cluster has no worker, the session starts one. Then views and sinks run as long as the session.
 
 mod beside;
+mod column_warnings;
 mod connectors;
 mod create;
 mod declared;
@@ -29,7 +30,7 @@ mod snapshot;
 mod spellings;
 mod start;
 mod store;
-mod text_numbers;
+mod table_as;
 mod trial;
 mod truncate;
 mod undeclared;
@@ -222,7 +223,7 @@ impl Session {
             if let Statement::CreateFunction(function) = &create.statement {
                 return Box::pin(self.create_function(function, create.text, true)).await;
             }
-            match Box::pin(self.replace(&create, consent)).await? {
+            match Box::pin(self.replace(&create, consent, false)).await? {
                 Some(outcome) => Ok(outcome),
                 None => Box::pin(self.dispatch(*create)).await,
             }
@@ -305,6 +306,9 @@ impl Session {
                 to,
                 if_exists,
             } => self.rename(kind, (&name, &to), if_exists).await,
+            Statement::Rebuild { name, consent } => {
+                Box::pin(self.rebuild_view(&name, consent)).await
+            }
             Statement::Cancel(name) => self.cancel(&name).await,
             Statement::ShowTables(kind) => self.show_tables(kind).await,
             Statement::ShowTopics => self.show_topics().await,

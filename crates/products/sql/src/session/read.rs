@@ -17,7 +17,7 @@ use mainstem_syntax::planner_error::explain;
 use mainstem_syntax::statement::{Emit, Kind};
 
 use super::undeclared::{self, Resolved, with_way_to_text};
-use super::{GLANCE, Session, check_inputs, lakes, names_table, retention, text_numbers};
+use super::{GLANCE, Session, check_inputs, lakes, names_table, retention};
 use crate::catalog::definitions::next::{Next, Phase};
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::catalog::permission::{allows_topic, is_admin, require_topic};
@@ -94,7 +94,7 @@ impl Session {
             snapshot.warning.is_none() && ids.keys().all(|it| snapshot.has_point(it));
         warnings.extend(snapshot.warning.take());
         warnings.extend(self.source_warnings((&catalog, &read), &snapshot).await?);
-        warnings.extend(text_numbers::warnings(&catalog, &read, Some(&query)));
+        warnings.extend(self.column_warnings(&catalog, &read, Some(&query)).await?);
         warnings.extend(cautions(&query));
         // However the query spells a name, the planner finds only what the user may read.
         topics.retain(|_, rows| allows_topic(&self.rights, Operation::Read, &rows.topic));

@@ -1,12 +1,13 @@
 //! Replacements for a pipeline. It has planned the changes and got consent itself, and can change a definition together with its readers.
 
 use mainstem_dialect::computed::parse;
+use mainstem_rows::schema::Fallback;
 use mainstem_syntax::error::SqlError;
-use mainstem_syntax::statement::{ReplaceConsent, Statement};
+use mainstem_syntax::statement::{Kind, ReplaceConsent, Statement};
 
 use super::beside::Initiator;
 use super::declared::unplaced;
-use super::replace::check_undisturbed;
+use super::replace::{changed_meanwhile, check_undisturbed};
 use super::undeclared::Inferred;
 use super::{Defined, Session};
 use crate::catalog::definitions::Catalog;
@@ -25,7 +26,7 @@ impl Session {
         removed: &[&str],
     ) -> Result<Vec<String>, SqlError> {
         let all = self.catalog().await?.without(|it| removed.contains(&it));
-        let steps = plan(root, changed, &all).unwrap_or_default();
+        let steps = plan(root, changed, &all, Readers::Rebuilt).unwrap_or_default();
         let inputs = steps.iter().flat_map(|it| it.new.reads.clone());
         let outside = inputs.filter(|input| steps.iter().all(|it| it.name != *input));
         let is_paused = |name: &String| all.get(name).is_some_and(|it| it.is_paused);
@@ -44,7 +45,7 @@ impl Session {
         allows_loss: bool,
     ) -> Result<(), SqlError> {
         let all = self.catalog().await?;
-        let steps = plan(root, changed, &all)?;
+        let steps = plan(root, changed, &all, Readers::Rebuilt)?;
         let initiator = Initiator::Pipeline(match allows_loss {
             true => ReplaceConsent::Force,
             false => ReplaceConsent::Confirmed,
@@ -64,6 +65,29 @@ impl Session {
         Ok(())
     }
 
+    /// True if a source only gains columns, and all its readers can go on where they are. `is_unwritten` says that no record has the new fields yet.
+    pub async fn can_extend(
+        &mut self,
+        new: &Defined,
+        is_unwritten: bool,
+    ) -> Result<bool, SqlError> {
+        Ok(extension(new, is_unwritten, &self.catalog().await?).is_some())
+    }
+
+    /// Gives such a source its new columns.
+    pub async fn extend(&mut self, new: &Defined, is_unwritten: bool) -> Result<(), SqlError> {
+        let all = self.catalog().await?;
+        let steps =
+            extension(new, is_unwritten, &all).ok_or_else(|| changed_meanwhile(&new.name))?;
+        let (inferred, initiator) = (
+            Inferred::default(),
+            Initiator::Pipeline(ReplaceConsent::Confirmed),
+        );
+        Box::pin(self.rebuild(&new.name, steps, (&all, &inferred), initiator))
+            .await
+            .map(drop)
+    }
+
     /// Ends the replacements of these names. It cancels those that aren't switching yet, and waits for the others.
     pub async fn end_replacements(&mut self, names: &[&str]) -> Result<(), SqlError> {
         for root in names {
@@ -78,7 +102,38 @@ impl Session {
     }
 }
 
-fn plan(root: &str, changed: &[Defined], all: &Catalog) -> Result<Vec<Step>, SqlError> {
+/// The steps that give a source more columns. `None` if one of them would rebuild something, or leave rows without their values.
+fn extension(new: &Defined, is_unwritten: bool, all: &Catalog) -> Option<Vec<Step>> {
+    let (old, rows) = (all.get(&new.name)?.schema.as_ref()?, new.schema.as_ref()?);
+    if new.is_job() || !old.only_gains(rows) {
+        return None;
+    }
+    let has_no_default = |(name, fallback): (&String, &Fallback)| {
+        let is_null = fallback.aliases.is_empty()
+            && fallback.default.as_deref().is_none_or(|it| it == "null");
+        is_null || old.columns.iter().any(|it| it.name == *name)
+    };
+    let are_null = is_unwritten && rows.fallbacks.iter().all(has_no_default);
+    let readers = if are_null {
+        Readers::Extended
+    } else {
+        Readers::Continued
+    };
+    let steps = plan(&new.name, std::slice::from_ref(new), all, readers).ok()?;
+    let misses_values =
+        |it: &Step| !are_null && it.old.kind == Kind::Sink && it.old.reads.contains(&new.name);
+    steps
+        .iter()
+        .all(|it| !it.starts_over() && !misses_values(it))
+        .then_some(steps)
+}
+
+fn plan(
+    root: &str,
+    changed: &[Defined],
+    all: &Catalog,
+    readers: Readers,
+) -> Result<Vec<Step>, SqlError> {
     check_undisturbed(root, all)?;
     let mut statements = Vec::new();
     for new in changed {
@@ -92,5 +147,5 @@ fn plan(root: &str, changed: &[Defined], all: &Catalog) -> Result<Vec<Step>, Sql
         statements.extend(statement.map(|it| (new, it)));
     }
     let statements = (statements.iter()).map(|(new, it)| (&*new.name, (it, &*new.text)));
-    Ok(rebuild::plan(root, &statements.collect(), all, Readers::Rebuilt)?.0)
+    Ok(rebuild::plan(root, &statements.collect(), all, readers)?.0)
 }

@@ -4,28 +4,72 @@
 
 use mainstem_access::{Operation, Rights};
 use mainstem_client::Cluster;
+use mainstem_dialect::computed::parse;
 use mainstem_dialect::meaning::cautions;
 use mainstem_exec::topics;
 use mainstem_rows::schema::identifier;
-use mainstem_syntax::error::SqlError;
-use mainstem_syntax::statement::{Kind, Parsed, ReplaceConsent, Statement, same_text};
+use mainstem_syntax::error::{Fault, SqlError};
+use mainstem_syntax::statement::{Kind, Name, Parsed, ReplaceConsent, Statement, same_text};
 
 use super::beside::{Initiator, gaps, is_built, new_rows};
 use super::hiding::check_new_name;
 use super::output::{check_empty, has_records};
 use super::store::new_sources;
 use super::undeclared::{Inferred, Inputs};
-use super::{Outcome, Session, retention};
+use super::{Outcome, Session, missing, retention};
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::catalog::permission::{check_drop, check_job, check_new, require_topic, visible};
 use crate::define::rebuild::{self, Readers, Statements, Step, affected};
 
 impl Session {
-    /// Returns `None` if there is nothing to replace.
+    /// Replaces a view by the same query. That corrects the rows that depend on when their input arrived, such as those of a lookup join.
+    pub(super) async fn rebuild_view(
+        &mut self,
+        name: &Name,
+        consent: Option<ReplaceConsent>,
+    ) -> Result<Outcome, SqlError> {
+        let catalog = self.catalog().await?;
+        let old = catalog
+            .get(&name.text)
+            .ok_or_else(|| missing(name, &catalog))?;
+        if old.kind != Kind::View {
+            let error =
+                SqlError::new(format!("{} is a {}", name.text, old.kind)).of(Fault::WrongKind);
+            return Err(error
+                .hint("REBUILD takes a MATERIALIZED VIEW")
+                .at(name.place));
+        }
+        let create = parse(&old.statement)?
+            .pop()
+            .ok_or_else(|| missing(name, &catalog))?;
+        let mut error = match self.replace(&create, consent, true).await {
+            Ok(outcome) => return outcome.ok_or_else(|| missing(name, &catalog)),
+            Err(error) => SqlError {
+                place: name.place,
+                ..error
+            },
+        };
+        if error.confirmed.is_some() {
+            let word = if consent.is_none() {
+                "CONFIRMED"
+            } else {
+                "FORCE"
+            };
+            let confirmed = format!("REBUILD {} {word}", identifier(&name.text));
+            error = error.hint(format!(
+                "the old version runs on; to accept that, write {confirmed}"
+            ));
+            error.confirmed = Some(confirmed.into());
+        }
+        Err(error)
+    }
+
+    /// Returns `None` if there is nothing to replace. With `even_if_same`, that is only so for an unknown name.
     pub(super) async fn replace(
         &mut self,
         create: &Parsed,
         consent: Option<ReplaceConsent>,
+        even_if_same: bool,
     ) -> Result<Option<Outcome>, SqlError> {
         let all = self.connected().await?.definitions.catalog().await?;
         let shown = visible(&self.rights, all.clone());
@@ -56,7 +100,7 @@ impl Session {
                 return Err(error.hint(format!("first: DROP {kind} {}", identifier(&name.text))));
             }
         };
-        if is_same && old.waits_for.is_none() && old.next.is_none() {
+        if is_same && !even_if_same && old.waits_for.is_none() && old.next.is_none() {
             return Ok(None);
         }
         check_owner(&self.rights, &name.text, (&all, &shown))?;
@@ -71,12 +115,18 @@ impl Session {
         check_undisturbed(&name.text, &all)?;
         let inferred = self.infer(inputs, &shown).await?;
         let new = Statements::from([(&*name.text, (&statement, &*create.text))]);
+        let readers = match (&statement, &old.schema) {
+            (Statement::CreateTopic { schema, .. }, Some(rows)) if rows.only_gains(schema) => {
+                Readers::Continued
+            }
+            _ => Readers::Rebuilt,
+        };
         // Errors of the planner name tables and columns, so it first sees only what the user may.
         if self.rights.caller().is_some() {
             let known = inferred.added_to(shown.clone());
-            rebuild::plan(&name.text, &new, &known, Readers::Rebuilt)?;
+            rebuild::plan(&name.text, &new, &known, readers)?;
         }
-        let steps = self.steps(&name.text, &new, (&all, &inferred))?;
+        let steps = self.steps(&name.text, (&new, readers), (&all, &inferred))?;
         let cluster = self.connected().await?.cluster.clone();
         let hiding = check_new_name(&cluster, &self.rights, &name.text, &steps[0].new).await?;
         let known = inferred.added_to(all.clone());
@@ -119,12 +169,12 @@ impl Session {
     fn steps(
         &self,
         name: &str,
-        new: &Statements<'_>,
+        (new, readers): (&Statements<'_>, Readers),
         (all, inferred): (&Catalog, &Inferred),
     ) -> Result<Vec<Step>, SqlError> {
         new_sources(&self.rights, inferred, &mut all.clone())?;
         let (mut steps, after) =
-            rebuild::plan(name, new, &inferred.added_to(all.clone()), Readers::Rebuilt)?;
+            rebuild::plan(name, new, &inferred.added_to(all.clone()), readers)?;
         for step in &mut steps {
             step.author = self.rights.caller().map(ToString::to_string);
             if step.name == name {
@@ -360,7 +410,7 @@ fn check_unchanged(name: &str, steps: &[Step], catalog: &Catalog) -> Result<(), 
     }
 }
 
-fn changed_meanwhile(name: &str) -> SqlError {
+pub(super) fn changed_meanwhile(name: &str) -> SqlError {
     SqlError::new(format!(
         "somebody has changed {name}, its inputs or its readers meanwhile"
     ))

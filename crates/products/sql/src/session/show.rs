@@ -78,6 +78,7 @@ fn job_row(job: JobListing, catalog: &Catalog, lossy: &[String]) -> Vec<Value> {
             .into(),
         ((cpu * 10.0).round() / 10.0).into(),
         causes.reduce(|all, next| format!("{all}; {next}")).into(),
+        report.unmatched.into(),
     ]
 }
 
@@ -200,6 +201,7 @@ impl Session {
             "disk_mib",
             "cpu_seconds",
             "inconsistent_because",
+            "unmatched_lookups",
         ];
         let mut listings = self.listings().await?;
         for job in &mut listings {

@@ -197,8 +197,8 @@ fn with_utc(json: &str, wanted: &DataType, zone: Tz) -> Result<String, SqlError>
     })
 }
 
-/// The computed row. `now()` has nanoseconds, which aren't worth a warning about lost digits.
-pub(crate) fn row_as_json(batch: &RecordBatch) -> Result<String, ArrowError> {
+/// Computed rows. `now()` has nanoseconds, which aren't worth a warning about lost digits.
+pub(crate) fn rows_as_json(batch: &RecordBatch) -> Result<Vec<String>, ArrowError> {
     let mut columns = Vec::new();
     for (field, values) in batch.schema_ref().fields().iter().zip(batch.columns()) {
         let values = match field.data_type() {
@@ -210,7 +210,12 @@ pub(crate) fn row_as_json(batch: &RecordBatch) -> Result<String, ArrowError> {
         };
         columns.push((field.name(), values));
     }
-    Cells::new(&RecordBatch::try_from_iter(columns)?)?.json(0)
+    let batch = RecordBatch::try_from_iter(columns)?;
+    let (cells, mut rows) = (Cells::new(&batch)?, Vec::new());
+    for row in 0..batch.num_rows() {
+        rows.push(cells.json(row)?);
+    }
+    Ok(rows)
 }
 
 /// The names and raw values of a JSON object, in their order. Empty for anything else.

@@ -138,7 +138,16 @@ async fn plan(
     (old, rows): (&Definition, &TopicSchema),
     all: &Catalog,
 ) -> Result<Vec<Step>, SqlError> {
-    let (text, source) = (for_rows(rows), &rows.topic);
+    // The statement for a format of the registry has no columns.
+    let is_derived = rows.format.schema_type().is_some();
+    let (text, source) = (
+        if is_derived {
+            old.statement.clone()
+        } else {
+            for_rows(rows)
+        },
+        &rows.topic,
+    );
     if !old.is_inferred {
         return Err(SqlError::new(format!("{source} is declared now")));
     }

@@ -23,7 +23,7 @@ use mainstem_views::registry::sql_error;
 use super::output::create_output;
 use super::{Outcome, Session, retention};
 use crate::limits::{DELETED_ROWS_MAX, INSERT_TARGET_AGE};
-use crate::session::values::{self, Values, in_zone, row_as_json};
+use crate::session::values::{self, Values, in_zone, rows_as_json};
 use overlap::Overlap;
 use target::{KeyForm, Target};
 
@@ -85,7 +85,7 @@ impl Session {
                     return Err(SqlError::new("a value in VALUES has several rows"));
                 }
                 if batch.num_rows() > 0 {
-                    computed = row_as_json(&batch).map_err(failed)?;
+                    computed = rows_as_json(&batch).map_err(failed)?.remove(0);
                 }
             }
             self.warnings.extend(found.all_warnings());

@@ -100,7 +100,7 @@ fn errors_point_at_their_place() {
         ),
         (
             "VACUUM",
-            "1:1+6 a statement can't start with \"VACUUM\" | statements start with CREATE, INSERT, SELECT, SHOW, DESCRIBE, EXPLAIN, PAUSE, RESUME, RESTART, DROP, WITH, DELETE, ALTER, CANCEL, TRUNCATE",
+            "1:1+6 a statement can't start with \"VACUUM\" | statements start with CREATE, INSERT, SELECT, SHOW, DESCRIBE, EXPLAIN, PAUSE, RESUME, RESTART, DROP, WITH, DELETE, ALTER, CANCEL, TRUNCATE, REBUILD",
         ),
         ("SELECT 'a", "1:8+1 unterminated string literal"),
     ];

@@ -66,11 +66,7 @@ pub(super) fn replace(
     since: impl Fn(Option<Place>, &Input<'_>) -> String,
 ) -> Result<Statement, SqlError> {
     input.expect("REPLACE")?;
-    let words = [
-        ("FORCE", ReplaceConsent::Force),
-        ("CONFIRMED", ReplaceConsent::Confirmed),
-    ];
-    let word = words.into_iter().find(|(word, _)| input.take(word));
+    let consent = consent(input);
     let start = input.place();
     if input.is_next("SINK") {
         return Err(SqlError::new("a SINK can't be replaced")
@@ -92,8 +88,15 @@ pub(super) fn replace(
             text: format!("CREATE {rest}"),
             modifiers: input.modifiers,
         }),
-        consent: word.map(|(_, consent)| consent),
+        consent,
     })
+}
+
+pub(super) fn consent(input: &mut Input<'_>) -> Option<ReplaceConsent> {
+    match input.take("FORCE") {
+        true => Some(ReplaceConsent::Force),
+        false => input.take("CONFIRMED").then_some(ReplaceConsent::Confirmed),
+    }
 }
 
 fn view(input: &mut Input<'_>) -> Result<Statement, SqlError> {

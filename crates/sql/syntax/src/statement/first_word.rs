@@ -9,9 +9,9 @@ use super::{Control, Kind, Statement, create, writes};
 use crate::error::SqlError;
 
 /// Statements by their first word, to suggest one if a word is misspelled.
-const FIRST_WORDS: [&str; 15] = [
+const FIRST_WORDS: [&str; 16] = [
     "CREATE", "INSERT", "SELECT", "SHOW", "DESCRIBE", "EXPLAIN", "PAUSE", "RESUME", "RESTART",
-    "DROP", "WITH", "DELETE", "ALTER", "CANCEL", "TRUNCATE",
+    "DROP", "WITH", "DELETE", "ALTER", "CANCEL", "TRUNCATE", "REBUILD",
 ];
 
 pub(super) fn statement(input: &mut Input<'_>, add: AddColumns) -> Result<Statement, SqlError> {
@@ -52,6 +52,14 @@ pub(super) fn statement(input: &mut Input<'_>, add: AddColumns) -> Result<Statem
         if input.take(word) {
             return Ok(Statement::Control(control, input.table_name()?));
         }
+    }
+    if input.take("REBUILD") {
+        if input.take("MATERIALIZED") {
+            input.expect("VIEW")?;
+        }
+        let name = input.table_name()?;
+        let consent = create::consent(input);
+        return Ok(Statement::Rebuild { name, consent });
     }
     if input.take("CANCEL") {
         return Ok(Statement::Cancel(input.table_name()?));

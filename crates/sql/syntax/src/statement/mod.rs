@@ -107,6 +107,11 @@ pub enum Statement {
         create: Box<Parsed>,
         consent: Option<ReplaceConsent>,
     },
+    /// `REBUILD`: replaces a view by the same query, computed from the start.
+    Rebuild {
+        name: Name,
+        consent: Option<ReplaceConsent>,
+    },
     /// `INSERT INTO ... VALUES`
     InsertValues {
         into: Name,

@@ -7,7 +7,7 @@ use mainstem_client::Record;
 use mainstem_jobs::{Clock, Output, Threads};
 
 use super::ViewBody;
-use crate::stage::{Decoded, Time};
+use crate::stage::{Decoded, Stage, Time};
 
 impl ViewBody {
     /// Returns the rows of each source, and passes their event times to the clock.
@@ -89,7 +89,10 @@ impl ViewBody {
 
     /// Moves the watermark after the records are decoded.
     pub(super) fn advance(&self, records: &[Record], clock: &mut Clock) -> Time {
-        let mut times: Vec<i64> = records.iter().map(|record| record.timestamp).collect();
+        let all = || records.iter().map(|record| record.timestamp);
+        let is_dedupe = |stage: &Stage| matches!(stage, Stage::Dedupe(_));
+        let needs_median = self.pipeline.stages.iter().any(is_dedupe);
+        let mut times = Vec::from_iter(all().take_while(|_| needs_median));
         let middle = times.len() / 2;
         let median = match times.is_empty() {
             true => 0,
@@ -97,7 +100,7 @@ impl ViewBody {
         };
         Time {
             records: median,
-            newest: times.into_iter().max().unwrap_or(clock.now()),
+            newest: all().max().unwrap_or(clock.now()),
             now: clock.now(),
             watermark_before: clock.watermark(),
             watermark: clock.advance(),

@@ -113,7 +113,6 @@ impl ViewBody {
             Some(()) => added.write(piece, &shared),
             None => Ok(Output::default()),
         })?;
-        output.reserve(count);
         pieces.into_iter().for_each(|piece| output.append(piece));
         if added
             .old_keys

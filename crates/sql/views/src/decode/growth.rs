@@ -12,7 +12,8 @@ use super::guess::connect_type;
 use super::json::Fields;
 use super::mapping::connect_fields;
 use super::value::{Scalar, Value};
-use super::{Decoder, Meaning, envelope};
+use super::{Decoder, Meaning, Part, envelope};
+use crate::registry::row_fields;
 
 /// Gets the rows that a decoder has, and those that it needs.
 pub type Outgrowth = Arc<OnceLock<(TopicSchema, TopicSchema)>>;
@@ -73,7 +74,14 @@ impl Decoder {
     pub(super) fn note_misfit(&self, record: &Record) {
         if let Some(outgrowth) = &self.outgrowth {
             let mut wider = self.schema.clone();
-            if widen(&mut wider, record) {
+            let mut has_grown = widen(&mut wider, record);
+            if let Some(((writer, _), _)) = Part::value(record).and_then(|it| self.writers.find(it))
+            {
+                for (name, own) in row_fields(writer, wider.format.is_debezium()) {
+                    has_grown |= grow_to(&mut wider, &name, own);
+                }
+            }
+            if has_grown {
                 outgrowth.get_or_init(|| (self.schema.clone(), wider));
             }
         }

@@ -49,6 +49,7 @@ use keys::Follower;
 pub use keys::names as key_names;
 use mainstem_rows::scalar::{ColumnBuilder, Value, number, time, value};
 use mainstem_rows::schema::{ColumnType, Format, SYSTEM_COLUMNS, TopicSchema};
+use mainstem_schema::SchemaType;
 use mapping::{Mapping, Origin};
 pub(crate) use mapping::{avro_row, without_null};
 pub(crate) use meaning::Meaning;
@@ -75,6 +76,8 @@ pub struct Decoder {
     /// The mapping for records without a schema.
     by_name: Mapping,
     writers: Writers,
+    /// A Protobuf message that was read, although the columns are those of another one.
+    other_message: Option<String>,
     inline: InlineSchemas,
     /// Whether the row is the payload of a value that is an envelope.
     opens_envelopes: bool,
@@ -122,6 +125,7 @@ impl Decoder {
             arrow: Arc::new(Schema::new(fields)),
             by_name: mapping::by_name(&schema),
             writers: Writers::default(),
+            other_message: None,
             inline: InlineSchemas::default(),
             opens_envelopes: schema.format == Format::Json && !envelope::is_declared(&schema),
             direct: Direct::default(),
@@ -208,7 +212,12 @@ impl Decoder {
         registry: &Registry,
         records: &[Record],
     ) -> Result<(), RegistryError> {
-        self.writers.load(&self.schema, registry, records).await
+        self.writers.load(&self.schema, registry, records).await?;
+        let is_protobuf = self.schema.format.schema_type() == Some(SchemaType::Protobuf);
+        if is_protobuf && self.other_message.is_none() {
+            self.other_message = self.writers.other_message(&self.schema, records);
+        }
+        Ok(())
     }
 
     /// Why the rows so far may be wrong, for the declared columns in `used`. `is_from_start` if the decoder began with the topic's first record.
@@ -220,6 +229,12 @@ impl Decoder {
             .report(&self.schema, used, (is_from_start, self.is_guessed));
         doubts.extend(self.follower.doubt(&self.schema));
         doubts.extend(self.watch.doubts(&self.schema));
+        if let Some(message) = &self.other_message {
+            doubts.push(format!(
+                "topic {} also has the Protobuf message {message:?}, whose rows have NULL in the columns that it lacks; declare a column for each of its fields",
+                self.schema.topic
+            ));
+        }
         doubts
     }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use mainstem_client::Record;
 use mainstem_registry::{Registry, RegistryError};
-use mainstem_rows::schema::TopicSchema;
+use mainstem_rows::schema::{TopicSchema, named};
 use mainstem_schema::Schema;
 use mainstem_schema::wire::{self, KEY_ID_HEADER, SchemaId, VALUE_ID_HEADER};
 
@@ -99,6 +99,26 @@ impl Writers {
     pub(super) fn find<'a>(&self, part: Part<'a>) -> Option<(&Writer, Cow<'a, [u8]>)> {
         let (id, payload) = part.locate().ok()?;
         Some((self.0.get(&id)?, payload))
+    }
+
+    /// A Protobuf message among these records that the columns aren't made for: it lacks one of them, and has a field that none reads.
+    pub(super) fn other_message(&self, topic: &TopicSchema, records: &[Record]) -> Option<String> {
+        let mut own = records.iter().filter(|it| it.topic == *topic.topic);
+        let mut last = None;
+        own.find_map(|record| {
+            let ((schema, _), payload) = self.find(Part::value(record)?)?;
+            let Schema::Protobuf(schema) = &**schema else {
+                return None;
+            };
+            let id = schema.message_of(&payload).ok()?;
+            if last.replace(id) == Some(id) || id == schema.first_message().ok()? {
+                return None;
+            }
+            let (message, columns) = (&schema[id], topic.stored_columns());
+            let read = columns.map(|it| named(&message.fields, &it.name, |field| &field.name));
+            let (all, found) = (topic.stored_columns().count(), read.flatten().count());
+            (found < all && found < message.fields.len()).then(|| message.name.clone())
+        })
     }
 
     /// Converts a key or value with a schema id to JSON.

@@ -123,9 +123,18 @@ async fn latest(
 
 /// The top-level fields of a schema, with the types that their columns would have.
 pub fn schema_fields(schema: &Schema) -> Vec<(String, ColumnType)> {
-    let fields = fields(schema, false).into_iter().flatten();
+    let mut fields = row_fields(schema, false);
+    for (_, column_type) in &mut fields {
+        *column_type = column_type.flat();
+    }
     fields
-        .map(|field| (field.name, field.column_type.flat()))
+}
+
+/// The same for the row of a record, with nested types.
+pub(crate) fn row_fields(schema: &Schema, is_debezium: bool) -> Vec<(String, ColumnType)> {
+    let fields = fields(schema, is_debezium).into_iter().flatten();
+    fields
+        .map(|field| (field.name, field.column_type))
         .collect()
 }
 

@@ -9,6 +9,7 @@ use mainstem_registry::RegistryError;
 use mainstem_syntax::error::{SqlError, Unavailable};
 
 pub use columns::derive;
+pub(crate) use columns::row_fields;
 pub use columns::schema_fields;
 pub use output::{AvroIds, avro_record};
 

@@ -130,16 +130,19 @@ impl KeyedInput {
         Ok(&bytes[..bytes.len() - rest.len()])
     }
 
-    /// Reads the rows of a key as they are now.
-    pub(super) fn read(&mut self, key: &[u8], state: &State) -> Result<(), Corrupt> {
+    /// Reads the rows of a key as they are now. False if it has none.
+    pub(super) fn read(&mut self, key: &[u8], state: &State) -> Result<bool, Corrupt> {
         let entry = entry_of(key, &mut self.entry);
         if self.is_unique {
-            return self.now.push(entry, state.get(entry));
+            let value = state.get(entry);
+            return self.now.push(entry, value).map(|()| value.is_some());
         }
+        let mut has_rows = false;
         for (entry, value) in state.scan(entry) {
             self.now.push(entry, Some(value))?;
+            has_rows = true;
         }
-        Ok(())
+        Ok(has_rows)
     }
 
     /// Returns how many rows had to be read that haven't changed.

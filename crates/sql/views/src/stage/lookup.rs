@@ -56,9 +56,11 @@ impl Lookup {
             stage: self,
             state: flow.state,
             failed: Vec::new(),
+            unmatched: 0,
             room: flow.room,
         };
         let parts = run.result(0..rows.num_rows())?;
+        flow.unmatched += run.unmatched;
         let failed = run.failed.into_iter().map(|(row, cause)| Failed {
             place: Place::Row { relation, row },
             cause,
@@ -75,6 +77,8 @@ struct Run<'a> {
     rows: RecordBatch,
     state: &'a State,
     failed: Vec<(usize, String)>,
+    /// The rows whose key some table lacks.
+    unmatched: usize,
     /// Bytes that the result may still take.
     room: usize,
 }
@@ -86,12 +90,20 @@ impl Run<'_> {
             return Ok(Vec::new());
         }
         let keys: BTreeSet<Vec<u8>> = range.clone().map(|row| self.key(row)).collect();
-        let mut inputs = Vec::new();
+        let (mut inputs, mut missing) = (Vec::new(), BTreeSet::new());
         for table in &mut self.stage.tables {
             for key in &keys {
-                table.read(key, self.state)?;
+                if !table.read(key, self.state)? {
+                    missing.insert(key.clone());
+                }
             }
             inputs.push(table.finish()?);
+        }
+        if range.len() == self.rows.num_rows() && !missing.is_empty() {
+            self.unmatched = range
+                .clone()
+                .filter(|row| missing.contains(&self.key(*row)))
+                .count();
         }
         let rows = self.rows.slice(range.start, range.len());
         inputs.insert(self.stage.source.leaf, rows);

@@ -166,6 +166,8 @@ pub struct Flow<'a> {
     pub failed: Vec<Failed>,
     /// Rows of sources that came too late.
     pub late: Vec<Place>,
+    /// Rows for which a lookup join has found no row.
+    pub unmatched: usize,
     /// Problems that don't stop the view.
     pub warnings: Vec<String>,
     pub time: Time,

@@ -1,6 +1,6 @@
 //! Steps for SQL definitions. A definition never changes in place: it is removed and created again, with everything that depends on it.
 //!
-//! Only a function does, so that its jobs keep their positions.
+//! Only a function does, and a source that gains columns, so that their jobs keep their positions.
 
 use std::collections::BTreeSet;
 
@@ -46,9 +46,10 @@ pub(super) fn fresh<'a>(wanted: &'a Manifest, cluster: &Observed) -> BTreeSet<&'
     loop {
         let count = names.len();
         for new in &wanted.definitions {
-            let is_intact = find(&cluster.definitions, &new.name)
-                .is_some_and(|old| old.is_same(new))
-                && result_topic(new).is_none_or(|topic| cluster.topics.contains_key(topic))
+            let is_intact = find(&cluster.definitions, &new.name).is_some_and(|old| {
+                old.is_same(new) || cluster.extended.iter().any(|it| it.0 == new.name)
+            }) && result_topic(new)
+                .is_none_or(|topic| cluster.topics.contains_key(topic))
                 && !needs_refill(new, wanted, cluster);
             let has_fresh_input = new.uses().any(|name| names.contains(name))
                 || new.topic().is_some_and(|topic| topics.contains(topic));
@@ -122,6 +123,12 @@ impl Planner<'_> {
                     &new.name,
                     Operation::Define(Box::new(new.clone())),
                 ) = details;
+            } else if let Some((_, is_unwritten)) =
+                self.cluster.extended.iter().find(|it| it.0 == new.name)
+            {
+                let operation = Operation::Extend(Box::new(new.clone()), *is_unwritten);
+                self.step(Action::Change, noun(new), &new.name, operation)
+                    .push("it gains columns, and its readers keep their state".to_owned());
             }
         }
     }

@@ -84,9 +84,10 @@ impl<'a> Planner<'a> {
             }
             None if self.earlier_rows(Some(&input.name)).is_none() => None,
             None => Some(format!("topic {name} starts empty")),
-            Some(topic) if topic.is_truncated && topic.has_policy("delete") => {
-                Some(format!("records of topic {name} have expired"))
-            }
+            Some(topic) if topic.expired > 0 && topic.has_policy("delete") => Some(format!(
+                "up to {} records of topic {name} have expired",
+                topic.expired
+            )),
             Some(topic) if topic.has_policy("compact") && !rows.is_table() => {
                 Some(format!("topic {name} is compacted"))
             }

@@ -51,6 +51,9 @@ impl Target {
                     None => error.into(),
                 })?;
             }
+            Operation::Extend(source, is_unwritten) => {
+                Box::pin(session.extend(source, *is_unwritten)).await?
+            }
             Operation::Undefine => session.undefine(name).await?,
             Operation::PutConnector(config) => {
                 self.connect_client()?

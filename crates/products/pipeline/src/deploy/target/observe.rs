@@ -8,13 +8,16 @@ use mainstem_jobs::Job;
 use mainstem_jobs::team::WORKERS;
 use mainstem_monitor::alerts::RuleStore;
 use mainstem_protocol::ErrorCode;
+use mainstem_schema::SchemaType;
 use reqwest::Method;
 
 use super::store::{Pipelines, check_readable};
 use super::{Target, sample};
 use crate::deploy::error::DeployError;
 use crate::deploy::limits::GROUPS;
-use crate::deploy::manifest::{Applied, Manifest, Properties, ResourceKind, SchemaSpec, subject};
+use crate::deploy::manifest::{
+    Applied, Manifest, Properties, ResourceKind, SchemaSpec, find, subject,
+};
 use crate::deploy::observed::{Observed, ObservedSubject, ObservedTopic};
 
 impl Target {
@@ -64,6 +67,26 @@ impl Target {
             observed
                 .subjects
                 .extend(found.map(|found| (name.to_owned(), found)));
+        }
+        for new in &wanted.definitions {
+            let old = find(&observed.definitions, &new.name);
+            if let Some(topic) = new
+                .topic()
+                .filter(|_| old.is_some_and(|old| !new.is_job() && !old.is_same(new)))
+            {
+                let known = observed.subjects.get(&subject(topic));
+                let has_schema_ids = new.schema.as_ref().is_some_and(|it| {
+                    it.format
+                        .schema_type()
+                        .is_some_and(|it| it != SchemaType::Json)
+                });
+                let is_unwritten = has_schema_ids
+                    && wanted.schemas.contains_key(topic)
+                    && known.is_some_and(|it| it.matching.is_none());
+                if Box::pin(session.can_extend(new, is_unwritten)).await? {
+                    observed.extended.push((new.name.clone(), is_unwritten));
+                }
+            }
         }
         // Asking for one group would create `__consumer_offsets`. Listing them doesn't.
         let groups = self.cluster.groups().await?;
@@ -130,7 +153,7 @@ impl Target {
             {
                 topic.partitions += 1;
                 topic.has_records |= !range.is_empty();
-                topic.is_truncated |= range.start > 0;
+                topic.expired += range.start;
             }
             let target = ConfigTarget::Topic(detail.name.clone());
             for entry in self.cluster.configs(&target, None).await? {

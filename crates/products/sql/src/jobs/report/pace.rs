@@ -191,6 +191,7 @@ fn without_counters(report: &Report) -> Report {
         state_bytes: 0,
         disk_bytes: 0,
         cpu_ms: 0,
+        unmatched: report.unmatched.map(|_| 0),
         event_time: report.event_time.as_ref().map(time),
         ..report.clone()
     }

@@ -1,5 +1,7 @@
 //! The tables of a database's source. Their columns and keys come from the descriptions that its connector writes.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use mainstem_client::{LogTable, TableError};
 use mainstem_dialect::computed::parse;
@@ -12,6 +14,7 @@ use crate::catalog::definitions::connectors::tables_topic;
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::define::proposal::{for_description, for_rows};
 use crate::session::Session;
+use crate::session::column_warnings::{Cause, Difference};
 
 /// The tables that `CREATE SOURCE` names.
 const LISTED_TABLES: usize = 5;
@@ -22,6 +25,13 @@ impl Session {
         &mut self,
         source: &str,
     ) -> Result<Vec<(String, Bytes)>, SqlError> {
+        let mut tables = self.descriptions(source).await?;
+        tables.retain(|(key, _)| !key.contains(' '));
+        Ok(tables)
+    }
+
+    /// The same with the lost values, whose keys also name a column.
+    async fn descriptions(&mut self, source: &str) -> Result<Vec<(String, Bytes)>, SqlError> {
         let table =
             match LogTable::open(&self.connected().await?.cluster, &tables_topic(source)).await {
                 Err(TableError::Missing { .. }) => return Ok(Vec::new()),
@@ -34,6 +44,46 @@ impl Session {
             is_own.then(|| (topic.to_owned(), value.clone()))
         };
         Ok(table.read(|entries| entries.iter().filter_map(entry).collect()))
+    }
+
+    /// Where the tables of a database's source differ from the database, as far as they are among these names.
+    pub(in crate::session) async fn differences(
+        &mut self,
+        names: &BTreeSet<String>,
+        catalog: &Catalog,
+    ) -> Result<Vec<Difference>, SqlError> {
+        let (mut sources, mut found) = (Vec::new(), Vec::new());
+        for source in names.iter().filter_map(|it| catalog.database_of(it)) {
+            if sources.contains(&source) {
+                continue;
+            }
+            sources.push(source);
+            for (key, value) in self.descriptions(source).await? {
+                let (table, column) = key.split_once(' ').unwrap_or((&key, ""));
+                if !names.contains(table) {
+                    continue;
+                }
+                let value: serde_json::Value = serde_json::from_slice(&value).unwrap_or_default();
+                if let Some(loss) = value["payload"].as_str() {
+                    found.push(Difference::new(table, column, Cause::Lost(loss.to_owned())));
+                }
+                let Some(remarks) = value["schema"]["parameters"].as_object() else {
+                    continue;
+                };
+                for remark in remarks.keys() {
+                    let (kind, column) = remark.split_once(' ').unwrap_or((remark, ""));
+                    let cause = match kind {
+                        "order" => Cause::Order,
+                        "equality" => Cause::Equality,
+                        "generated" => Cause::Generated,
+                        "inherited" => Cause::Inherited,
+                        _ => continue,
+                    };
+                    found.push(Difference::new(table, column, cause));
+                }
+            }
+        }
+        Ok(found)
     }
 
     /// The end of the line that confirms a source.
@@ -127,6 +177,14 @@ impl Session {
                     "views and sinks don't get the new column {first:?} of {name}, because {}",
                     error.message
                 ));
+                continue;
+            }
+            for sink in catalog.readers(name) {
+                if catalog.get(sink).is_some_and(|it| it.kind == Kind::Sink) {
+                    self.warnings.push(format!(
+                        "{sink} gets the new column {first:?} only with the next change of each row; to fill it now: mainstem reconcile {sink} --repair"
+                    ));
+                }
             }
         }
         Ok(())

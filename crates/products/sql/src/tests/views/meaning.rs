@@ -42,7 +42,7 @@ fn as_view(query: &str, records: &[Record], edition: Edition) -> Result<String, 
     let stepped = body.step(records, &mut Clock::at(0), &mut state, &mut output);
     stepped.expect("computes");
     assert!(output.rejected().is_empty(), "{query}");
-    let values = output.records().iter().filter_map(|it| it.value.clone());
+    let values = output.records().filter_map(|it| it.value.clone());
     Ok(shown(values.map(|it| {
         super::without_hidden_key(&String::from_utf8_lossy(&it))
     })))

@@ -207,12 +207,11 @@ impl Running {
         assert_eq!(output.rejected(), []);
         self.late
             .extend(output.late().iter().map(|record| record.offset));
-        self.written
-            .extend(output.records().iter().map(|written| Record {
-                key: written.key.clone(),
-                value: written.value.clone(),
-                ..record("v", 0, 0, String::new())
-            }));
+        self.written.extend(output.records().map(|written| Record {
+            key: written.key.clone(),
+            value: written.value.clone(),
+            ..record("v", 0, 0, String::new())
+        }));
         match output.asks_for_step() {
             true => 1 + self.step(&[]),
             false => 1,

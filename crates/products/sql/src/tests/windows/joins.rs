@@ -146,7 +146,7 @@ fn a_pair_that_fails_is_rejected_and_the_others_pass() {
         &mut output,
     )
     .unwrap();
-    assert_eq!((output.records().len(), output.rejected().len()), (2, 1));
+    assert_eq!((output.count(), output.rejected().len()), (2, 1));
 }
 
 #[test]

@@ -108,10 +108,6 @@ fn a_pair_or_total_that_fails_is_rejected() {
             &mut output,
         )
         .unwrap();
-        assert_eq!(
-            (output.records().len(), output.rejected().len()),
-            (2, 1),
-            "{sql}"
-        );
+        assert_eq!((output.count(), output.rejected().len()), (2, 1), "{sql}");
     }
 }

@@ -46,7 +46,7 @@ impl Observed {
                 }
             }
             ["no", "record"] => self.pipelines.clear(),
-            ["expire", topic] => self.topic(topic).is_truncated = true,
+            ["expire", topic] => self.topic(topic).expired = 100,
             ["clear", topic] => self.topic(topic).has_records = false,
             ["remove", topic] => drop(self.topics.remove(topic)),
             ["set", topic, property, value] => self
@@ -136,7 +136,9 @@ impl Observed {
         let name = step.name.clone();
         match step.operation.clone() {
             Operation::Record => {}
-            Operation::Redefine(_) => panic!("only a real cluster can tell what it replaces"),
+            Operation::Redefine(_) | Operation::Extend(..) => {
+                panic!("only a real cluster can tell what it replaces")
+            }
             Operation::CreateTopic(new) => {
                 let topic = ObservedTopic {
                     partitions: new.partitions.unwrap_or(1),
