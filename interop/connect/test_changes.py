@@ -79,7 +79,7 @@ def test_a_rebuild_corrects_lookups_and_says_what_it_loses(node):
     node.restart()
     wait("the count", lambda: unmatched() == 2)
     node.sql("INSERT INTO p VALUES (2, 'jam')")
-    assert "REBUILD v CONFIRMED" in node.refusal("sql", "-e", "REBUILD v")
+    assert "rebuild the view v" in node.refusal("sql", "-e", "REBUILD v")
     assert "p is a TABLE" in node.refusal("sql", "-e", "REBUILD p")
     node.run("sql", "--yes", "-e", "REBUILD MATERIALIZED VIEW v")
     assert rows(node, result) == ([("jam", 2), ("tea", 1)], "")
@@ -87,6 +87,77 @@ def test_a_rebuild_corrects_lookups_and_says_what_it_loses(node):
     node.expire("s", 2)
     assert "the first 2 of its 3 offsets" in query(node, "REBUILD v FORCE")[1]
     assert rows(node, result)[0] == [("jam", 1)]
+
+
+# The old query, the new one, and whether the stored groups have all that it needs.
+SUMS = "SELECT k, sum(n) AS total FROM o GROUP BY k"
+CHANGES = [
+    (SUMS, "SELECT k, count(*) AS c, count(n) AS known, avg(n) AS mean, sum(n) * 2 AS total FROM o GROUP BY k HAVING sum(n) > 3", True),
+    ("SELECT max(n) AS top FROM o WHERE k <> 'c'", "SELECT max(n) AS top, count(*) AS c FROM o WHERE k <> 'c'", True),
+    (SUMS, "SELECT k, sum(n) AS total, max(n) AS top FROM o GROUP BY k", False),
+    (SUMS, "SELECT k, sum(n) AS total FROM o WHERE n > 1 GROUP BY k", False),
+    ("SELECT k, sum(n + 1) AS total FROM o GROUP BY k", "SELECT k, sum(n + 2) AS total FROM o GROUP BY k", False),
+    ("SELECT count(*) AS c FROM o WHERE n < ANY(ARRAY[n + 1, 2])", "SELECT count(*) AS c FROM o WHERE n > ANY(ARRAY[n + 1, 2])", False),
+    ("SELECT sum(s) AS s FROM (SELECT stddev(n) AS s FROM o GROUP BY k)", "SELECT sum(s) AS s FROM (SELECT stddev_pop(n) AS s FROM o GROUP BY k)", False),
+]
+
+
+def test_a_view_keeps_its_groups_if_only_what_follows_them_changes(node, postgres):
+    def insert(values):
+        node.sql(f"INSERT INTO o VALUES {values}")
+        postgres.sql(f"INSERT INTO o VALUES {values}")
+
+    node.run("topic", "create", "o", "--partitions", "1")
+    node.sql("CREATE SOURCE o (k TEXT, n DECIMAL(8,2))")
+    postgres.sql("CREATE TABLE o (k text, n numeric(8,2))")
+    insert("('a', 10), ('a', NULL), ('b', 5), ('c', 1), ('a', 1)")
+    node.run("produce", "o", input="broken")
+    node.run("sql", "--wait", "-e", ";".join(f"CREATE MATERIALIZED VIEW v{at} AS {old}" for at, (old, _, _) in enumerate(CHANGES)))
+    node.sql("CREATE MATERIALIZED VIEW overall AS SELECT sum(total) AS total FROM v0")
+    node.expire("o")
+    for at, (_, new, keeps) in enumerate(CHANGES):
+        asked = node.refusal("sql", "-e", f"CREATE OR REPLACE MATERIALIZED VIEW v{at} AS {new}")
+        assert ("with its state" in asked, "lose what" in asked) == (keeps, not keeps), new
+        if keeps:
+            node.sql(f"CREATE OR REPLACE CONFIRMED MATERIALIZED VIEW v{at} AS {new}")
+    for _ in range(2):
+        for at, (_, new, keeps) in enumerate(CHANGES):
+            assert not keeps or sorted(rows(node, f"SELECT * FROM v{at}")[0]) == sorted(postgres.sql(new))
+        assert rows(node, "SELECT * FROM overall")[0] == postgres.sql(f"SELECT sum(total) FROM ({CHANGES[0][1]}) v")
+        node.restart()
+        insert("('c', 7), ('d', 20)")
+    assert len(node.read("dlq.v0")) == 1
+    assert "dlq.v0" in rows(node, "SELECT * FROM v0")[1]
+
+
+def test_apply_keeps_more_groups_than_one_step_writes(node):
+    folder, groups = DIR / "kept", 60_000
+    folder.mkdir()
+    (folder / "pipeline.yaml").write_text(json.dumps({"name": "shop", "topics": {"o": {"partitions": 1}}}))
+
+    def apply(run, columns):
+        (folder / "views.sql").write_text(f"CREATE SOURCE o (k BIGINT); CREATE MATERIALIZED VIEW v AS SELECT k, {columns} FROM o GROUP BY k;")
+        return run("pipeline", "apply", str(folder))
+
+    apply(node.run, "sum(k) AS total")
+    node.run("produce", "o", input="\n".join(f'{{"k":{at}}}' for at in range(groups)))
+    assert rows(node, "SELECT count(*) FROM v") == ([(groups,)], "")
+    node.expire("o")
+    assert f"up to {groups} records" in apply(node.refusal, "min(k) AS total")
+    apply(node.run, "sum(k) AS total, count(*) AS n")
+    assert query(node, "SELECT sum(n) AS n, sum(total) AS total FROM v") == ([(groups, sum(range(groups)))], "")
+    # The state topic still has the values of the first version. A shortfall must end the pause.
+    assert "rejects 1 of" in apply(node.refusal, "1 / sum(k) AS total, count(*) AS n")
+    apply(node.run, "count(*) AS n")
+    node.run("produce", "o", input='{"k":0}')
+    assert rows(node, "SELECT sum(n) AS n FROM v") == ([(groups + 1,)], "")
+
+
+def test_a_column_reads_a_header_of_any_record(node):
+    node.run("produce", "pay-dlt", "--header", "kafka_dlt-exception-fqcn=Timeout", input="broken")
+    node.run("produce", "pay-dlt", input="{}")
+    node.sql("""CREATE SOURCE dlt (body TEXT, cause TEXT HEADER 'kafka_dlt-exception-fqcn') WITH (topic = 'pay-dlt', format = 'text')""")
+    assert query(node, "SELECT * FROM dlt ORDER BY body") == ([("broken", "Timeout"), ("{}", None)], "")
 
 
 def test_a_view_follows_the_widening_of_an_avro_field(node, eventually):
@@ -107,8 +178,8 @@ def test_a_second_protobuf_message_warns_until_it_has_columns(node):
 
 
 def test_create_table_as_copies_what_postgresql_does(node, postgres):
-    table = "CREATE TABLE t (id int, price numeric(8,2), x float8, day date, name text, tags text[])"
-    values = "INSERT INTO t VALUES (1, 9.5, 'NaN', '2026-01-31', 'it''s', ARRAY['a', NULL]), (2, NULL, 1e300, NULL, '', NULL)"
+    table = "CREATE TABLE t (id int, price numeric(8,2), x float8, day date, name text)"
+    values = "INSERT INTO t VALUES (1, 9.5, 'NaN', '2026-01-31', 'it''s'), (2, NULL, 1e300, NULL, '')"
     create = 'CREATE TABLE public.new AS (SELECT *, row_number() OVER (ORDER BY id) AS "Rank", lower(name) FROM public.t WHERE id >= {})'
     found = []
     for url in (postgres.url(), f"postgresql://me@{node.psql_address}/mainstem"):

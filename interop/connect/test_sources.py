@@ -220,3 +220,20 @@ def test_a_query_equals_the_database_or_says_why_not(request, node, kind):
         wait("the warning", lambda: "inherit from" in query(node, "SELECT * FROM shop.parent")[1])
         server.sql("DROP TABLE child")
         wait("its end", lambda: not query(node, "SELECT * FROM shop.parent")[1])
+
+
+def test_the_template_keeps_its_report(node, postgres, eventually):
+    folder = DIR / "report"
+    migrate(postgres, "; ".join(TABLES))
+    node.run("pipeline", "init", folder, "--template", "database-report")
+    apply = ["pipeline", "apply", str(folder), f"--var=data={folder}", f"--var=url={postgres.url()}"]
+    node.run(*apply)
+    postgres.sql("TRUNCATE orders")
+    postgres.sql("INSERT INTO orders VALUES (3, 1, 1, 7.5), (4, 1, 1, 1)")
+    eventually("the report", lambda: query(node, "SELECT * FROM revenue"), ([("Ann", 2, 8.5)], ""))
+    assert "shop" in node.run("pipeline", "status", "database-report")
+    assert "source shop" not in node.run(*apply)
+    assert "DROP SOURCE shop CASCADE" in node.refusal(*apply[:-1], f"{apply[-1]}?sslmode=disable")
+    node.run("pipeline", "delete", "database-report", "--with-data", "--yes")
+    assert postgres.sql("SELECT * FROM pg_replication_slots") == []
+    assert "shop." not in node.run("topic", "list")

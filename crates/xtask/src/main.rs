@@ -45,6 +45,8 @@ enum Task {
     Fire(fire::Options),
     /// Start nodes of Mainstem or Apache Kafka, and kill and restart them as the standard input says.
     Nodes(interop::launcher::Options),
+    /// Start a local Flink cluster for views with engine = 'flink' (docs/sql/flink.md).
+    Flink,
     /// Check the schema registry and the connectors with real databases and other people's clients.
     Connect(connect::Options),
     /// Check and build the console's pages, and test them in a browser.
@@ -70,6 +72,7 @@ fn main() -> Result<()> {
         Task::Cluster(options) => interop::cluster::run(&options),
         Task::Fire(options) => fire::run(&options),
         Task::Nodes(options) => interop::launcher::run(options),
+        Task::Flink => interop::flink::serve(),
         Task::Connect(options) => connect::run(&options),
         Task::Console(options) => console::run(&options),
         Task::Judges(options) => judges::run(&options),

@@ -68,7 +68,7 @@ pub use group::{ExpectedState, Group, GroupPlan, Membership, Roster, WAITS_FOR_V
 pub use host::Host;
 pub use inputs::{Inputs, Jump};
 pub use job::{Job, JobError, dead_letter_topic, late_topic};
-pub use ledger::moved::{Bearings, new_side_topic, new_state_topic};
+pub use ledger::moved::{Bearings, body_key, new_side_topic, new_state_topic};
 pub use log::{ClusterLog, Log, LogError, Offsets, Place, Reopen, Topic, grow_topic};
 pub use memory::{Faults, MemoryClient, MemoryLog};
 pub use output::{Output, OutputRecord, Rejected};

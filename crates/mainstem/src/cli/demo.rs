@@ -16,7 +16,7 @@ use mainstem_pipeline::Template;
   mainstem demo --bootstrap 127.0.0.1:9092 --keep")]
 pub(crate) struct DemoOptions {
     /// The pipeline to run [default: orders-payments and anomaly-detection]
-    #[arg(long, value_name = "NAME", value_parser = super::pipeline::template(|template| ![Template::STARTER, Template::SEMANTIC_SEARCH].contains(template)))]
+    #[arg(long, value_name = "NAME", value_parser = super::pipeline::template(|template| ![Template::STARTER, Template::DATABASE_REPORT, Template::SEMANTIC_SEARCH].contains(template)))]
     pub(crate) template: Option<Template>,
     /// How long events are sent.
     #[arg(long = "duration", alias = "seconds", value_name = "TIME", default_value = "20s", value_parser = mainstem_terminal::spelling::seconds)]

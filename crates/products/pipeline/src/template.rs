@@ -25,6 +25,10 @@ impl Template {
         name: "cdc-to-warehouse",
         summary: "Follows PostgreSQL or MariaDB into Iceberg and SQLite",
     };
+    pub const DATABASE_REPORT: Self = Self {
+        name: "database-report",
+        summary: "Captures a whole database in one statement, and keeps a report",
+    };
     pub const MICROSERVICE_FANOUT: Self = Self {
         name: "microservice-fanout",
         summary: "An outbox, one topic and three independent services",
@@ -41,10 +45,11 @@ impl Template {
         name: "semantic-search",
         summary: "Keeps embeddings of a PostgreSQL table in pgvector",
     };
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::STARTER,
         Self::ORDERS_PAYMENTS,
         Self::CDC_TO_WAREHOUSE,
+        Self::DATABASE_REPORT,
         Self::MICROSERVICE_FANOUT,
         Self::ANOMALY_DETECTION,
         Self::FRAUD_FEATURES,

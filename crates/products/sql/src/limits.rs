@@ -85,3 +85,5 @@ pub(crate) const CONNECTOR_RETRIES: Duration = Duration::from_secs(4);
 pub(crate) const FIRST_SNAPSHOT_WAIT: Duration = Duration::from_secs(10);
 /// The longest name of a database's source or sink, in bytes.
 pub(crate) const CONNECTOR_NAME_MAX: usize = 63;
+/// How long a view stays paused in one phase, while its next version continues with its state.
+pub(crate) const HOLD_TIME_MAX: Duration = Duration::from_secs(3600);

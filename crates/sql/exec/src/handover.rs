@@ -4,7 +4,7 @@
 //! See `docs/adr/0054-replacing-a-view.md`.
 
 use std::collections::hash_map::RandomState;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::hash::BuildHasher;
 
 use futures::future::LocalBoxFuture;
@@ -13,9 +13,10 @@ use mainstem_client::{
     TransactionError, TransactionalWriter, WriterOptions,
 };
 use mainstem_jobs::limits::TRANSACTION_TIME;
-use mainstem_jobs::{Bearings, Job, Topic, new_side_topic, new_state_topic};
+use mainstem_jobs::{Bearings, Job, Topic, body_key, new_side_topic, new_state_topic};
 use mainstem_protocol::Str;
 use mainstem_protocol::dead_letter::{JOB, TOPIC};
+use mainstem_views::pipeline::Pipeline;
 
 use crate::limits::{HANDOVER_BYTES, HANDOVER_TIME};
 use crate::reader::Reader;
@@ -70,6 +71,14 @@ pub struct Handover<'a> {
     pub number: u64,
 }
 
+/// The state topics of two versions of a view, and their stages. See [`Pipeline::converted`].
+pub struct Seed<'a> {
+    pub from: Str,
+    pub to: Str,
+    pub old: &'a Pipeline,
+    pub new: &'a Pipeline,
+}
+
 /// The only writer of a job's topics.
 pub struct Claim {
     cluster: Cluster,
@@ -105,18 +114,77 @@ impl Claim {
     /// The future is boxed, so the loops over the records are compiled here, with optimisation.
     pub fn hand_over<'a>(&'a mut self, what: &'a Handover<'_>) -> LocalBoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            if let Err(error) = self.write(what).await {
-                let _ = self.writer.abort().await; // otherwise the next claim does
-                return Err(error);
-            }
-            match self.writer.commit().await {
-                Outcome::Committed => {
-                    Ok(topics::wait_until_visible(&self.cluster, &what.to.rows).await?)
-                }
-                Outcome::Aborted(error) => Err(error.into()),
-                Outcome::Unknown(error) => Err(error.into()),
-            }
+            let written = self.write(what).await;
+            self.end(written, &what.to.rows).await
         })
+    }
+
+    /// Gives a job that hasn't run yet the state and the positions of one that has stopped.
+    pub fn seed<'a>(&'a mut self, seed: &'a Seed<'_>) -> LocalBoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let written = self.write_seed(seed).await;
+            self.end(written, &seed.to).await
+        })
+    }
+
+    /// Commits what was written without an error, and waits until readers of this topic see it.
+    async fn end(&mut self, written: Result<()>, topic: &str) -> Result<()> {
+        if let Err(error) = written {
+            let _ = self.writer.abort().await; // otherwise the next claim does
+            return Err(error);
+        }
+        match self.writer.commit().await {
+            Outcome::Committed => Ok(topics::wait_until_visible(&self.cluster, topic).await?),
+            Outcome::Aborted(error) => Err(error.into()),
+            Outcome::Unknown(error) => Err(error.into()),
+        }
+    }
+
+    async fn write_seed(&mut self, seed: &Seed<'_>) -> Result<()> {
+        let (cluster, mut bearings) = (self.cluster.clone(), Bearings::default());
+        let unreadable = || HandoverError::Unreadable {
+            topic: seed.from.clone(),
+        };
+        cluster
+            .create_topic_if_missing(&new_state_topic(&seed.to))
+            .await?;
+        topics::find(&cluster, &seed.to).await?;
+        topics::wait_until_visible(&cluster, &seed.from).await?;
+        // The topic can still have values of earlier versions of the view. Only the last one of a key must be readable.
+        let mut unread = HashSet::new();
+        let mut reader = read(&cluster, &seed.from).await?;
+        while let Some(mut records) = next(&mut reader).await? {
+            records.retain(|it| !bearings.load(key_of(it), it.value.as_deref()));
+            for record in &mut records {
+                let (key, value) = (key_of(record), record.value.as_deref());
+                unread.remove(key);
+                match key
+                    .get(1..)
+                    .zip(value)
+                    .map(|entry| seed.new.converted(seed.old, entry))
+                {
+                    Some(Ok(Some(new))) => record.value = Some(new.into()),
+                    Some(Err(_)) => drop(unread.insert(key.to_vec())),
+                    _ => {}
+                }
+            }
+            let copies = records
+                .iter()
+                .map(|it| NewRecord::new(&seed.to, it.key.as_deref(), it.value.as_deref()));
+            self.writer.append_all(&Vec::from_iter(copies)).await?;
+        }
+        let moved = bearings
+            .moved(0, &BTreeMap::new())
+            .filter(|_| unread.is_empty());
+        let (mut entries, first) = moved.zip(seed.new.first_entries()).ok_or_else(unreadable)?;
+        for (key, value) in first {
+            entries.insert(body_key(&key), value);
+        }
+        for (key, value) in &entries {
+            let record = NewRecord::new(&seed.to, Some(key), Some(value));
+            self.writer.append_all(&[record]).await?;
+        }
+        Ok(())
     }
 
     async fn write(&mut self, what: &Handover<'_>) -> Result<()> {

@@ -1,4 +1,4 @@
-//! How a column's fields are written, if a plain conversion doesn't read them: its marks for NULL, and the order of the parts of its dates.
+//! How a column's fields are written, if a plain conversion doesn't read them: its marks for NULL, the order of the parts of its dates, and its header.
 
 use std::fmt;
 
@@ -37,6 +37,9 @@ pub struct Spelling {
     pub nulls: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub order: Option<Order>,
+    /// The record header that has the value, unless a field does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub header: Option<String>,
 }
 
 /// The order of month, day and year. The name of a month, or a year of four digits at the start, overrides it.
@@ -50,7 +53,7 @@ pub enum Order {
 
 impl Spelling {
     pub fn is_plain(&self) -> bool {
-        self.nulls.is_empty() && self.order.is_none()
+        *self == Self::default()
     }
 }
 
@@ -59,6 +62,9 @@ impl fmt::Display for Spelling {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(order) = self.order {
             write!(out, " FORMAT '{}'", order.name())?;
+        }
+        if let Some(header) = &self.header {
+            write!(out, " HEADER '{}'", header.replace('\'', "''"))?;
         }
         let mut nulls = self.nulls.iter();
         nulls.try_for_each(|it| write!(out, " NULL IF '{}'", it.replace('\'', "''")))

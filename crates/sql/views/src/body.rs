@@ -24,14 +24,11 @@ use mainstem_syntax::error::SqlError;
 use crate::calls::Answers;
 use crate::decode::{Decoder, Outgrowth};
 use crate::limits::{DEDUPE_WITHIN, IDLE_TIME};
-use crate::pipeline::Pipeline;
+use crate::pipeline::{LAYOUT, Pipeline};
 use crate::planned::{ColumnLineage, Explained, Plan};
 use crate::registry::{AvroIds, job_error};
 use crate::stage::{Failed, Place, Stage, StepError, unfinished};
 pub use tap::{Tap, Tapped};
-
-/// The key of the state's entry that has the layout of all others.
-const LAYOUT: [u8; 3] = [codec::VERSION, 0xFF, 0xFF];
 
 /// Why a view can't go on.
 #[derive(Debug, thiserror::Error)]

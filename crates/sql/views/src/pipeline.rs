@@ -4,17 +4,22 @@ mod processing;
 
 use datafusion::arrow::array::AsArray;
 use datafusion::arrow::datatypes::SchemaRef;
+use datafusion::logical_expr::LogicalPlan;
 use mainstem_dialect::window::{ProcessingTime, versions};
 use mainstem_jobs::State;
+use mainstem_rows::codec::{self, Corrupt};
 use mainstem_rows::encode::Cells;
 use mainstem_rows::schema::TopicSchema;
 use mainstem_syntax::error::SqlError;
 
 use crate::decode::Decoder;
 use crate::stage::{
-    Changes, Decoded, Failed, Flow, Place, Relation, Stage, StepError, Store, Tickets, Time,
-    unfinished,
+    Aggregate, Changes, Decoded, Failed, Flow, Place, Relation, Stage, StepError, Store, Tickets,
+    Time, unfinished,
 };
+
+/// The key of the state's entry that has the layout of all others.
+pub(crate) const LAYOUT: [u8; 3] = [codec::VERSION, 0xFF, 0xFF];
 
 /// A topic that the query reads.
 pub struct Source {
@@ -61,6 +66,8 @@ pub struct Stepped {
 pub struct Pipeline {
     pub sources: Vec<Source>,
     pub stages: Vec<Stage>,
+    /// The plan of each stage that runs one. `EXPLAIN` leaves out too much to compare two of them.
+    pub plans: Vec<Option<LogicalPlan>>,
     pub processing: Option<ProcessingTime>,
     /// The relation that has the result, and its columns there.
     pub result: (usize, Vec<usize>),
@@ -106,6 +113,42 @@ impl Pipeline {
                 .eq(self.layout.lines().map(unnumbered))
     }
 
+    /// The aggregate from whose groups the whole result is computed, row by row, and the number of its relation.
+    pub fn last_aggregate(&self) -> Option<(&Aggregate, usize)> {
+        let is_stateful = |stage: &Stage| !matches!(stage, Stage::Rows(_));
+        let at = self.stages.iter().rposition(is_stateful)?;
+        let result = self.sources.len() + at;
+        let follows =
+            |stage: &Stage| matches!(stage, Stage::Rows(it) if it.reads_only_from(result));
+        match &self.stages[at..] {
+            [Stage::Aggregate(stage), rest @ ..] if rest.iter().all(follows) => {
+                Some((stage, result))
+            }
+            _ => None,
+        }
+    }
+
+    /// The value of an entry of the state that `old` has written, for this pipeline. `None` if it stays. See [`Aggregate::can_follow`].
+    pub fn converted(&self, old: &Self, entry: (&[u8], &[u8])) -> Result<Option<Vec<u8>>, Corrupt> {
+        match self.last_aggregate().zip(old.last_aggregate()) {
+            Some(_) if entry.0 == LAYOUT => {
+                let is_readable = old.can_read(&String::from_utf8_lossy(entry.1));
+                is_readable.then_some(None).ok_or(Corrupt)
+            }
+            Some(((own, _), (old, _))) => own.converted(old, entry),
+            None => Err(Corrupt),
+        }
+    }
+
+    /// The entries that complete such a state: the layout, and the one that makes it write its rows.
+    pub fn first_entries(&self) -> Option<[(Vec<u8>, Vec<u8>); 2]> {
+        let (stage, result) = self.last_aggregate()?;
+        Some([
+            (LAYOUT.to_vec(), self.layout.clone().into_bytes()),
+            stage.first_cursor(result),
+        ])
+    }
+
     /// The topics whose watermarks the query follows.
     pub(crate) fn timed(&self) -> impl Iterator<Item = &TopicSchema> {
         self.sources
@@ -125,7 +168,7 @@ impl Pipeline {
     }
 
     /// True if a stage needs watermarks.
-    pub(crate) fn uses_time(&self) -> bool {
+    pub fn uses_time(&self) -> bool {
         self.stages.iter().any(Stage::uses_time)
     }
 

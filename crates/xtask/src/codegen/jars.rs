@@ -23,7 +23,7 @@ const STREAMS: &[(&str, &str, &str)] = &[
     ("org.slf4j", "slf4j-nop", "1.7.36"),
 ];
 
-/// A cluster for Flink's SQL, with its gateway and its connector for Kafka.
+/// A cluster for Flink's SQL, with its gateway, its connector for Kafka, and the formats of views.
 const FLINK: &[(&str, &str, &str)] = &[
     (
         "org.apache.flink",
@@ -36,6 +36,11 @@ const FLINK: &[(&str, &str, &str)] = &[
     ("org.apache.flink", "flink-connector-base", FLINK_VERSION),
     ("org.apache.flink", "flink-json", FLINK_VERSION),
     ("org.apache.flink", "flink-connector-kafka", "5.0.0-2.2"),
+    (
+        "org.apache.flink",
+        "flink-sql-avro-confluent-registry",
+        "2.2.0",
+    ),
     LOGGER,
 ];
 
@@ -65,7 +70,7 @@ pub fn fetch_streams() -> Result<PathBuf> {
 
 /// The directory with Flink and what it needs.
 pub fn fetch_flink() -> Result<PathBuf> {
-    fetch_into(&format!("flink-sql-{FLINK_VERSION}"), FLINK)
+    fetch_into(&format!("flink-views-{FLINK_VERSION}"), FLINK)
 }
 
 /// The jar of a logger that prints a broker's log. It must not be on the same class path as the silent one in [`ARTIFACTS`].

@@ -60,6 +60,22 @@ pub fn run(which: Which, profile: Profile) -> Result<()> {
     node.stop()
 }
 
+/// `cargo xtask flink`: the cluster of these tests, until the standard input ends.
+pub fn serve() -> Result<()> {
+    let dir = TempDir::new("flink")?;
+    let flink = Flink::start(dir.path().to_owned(), HEAP, INTERVAL)?;
+    let (_gateway, variables) = flink.start_gateway().with_context(|| flink.logs())?;
+    eprintln!(
+        "Flink runs until Ctrl-D, with its logs in {}. Start nodes and workers with:",
+        dir.path().display()
+    );
+    for (name, value) in variables {
+        println!("export {name}={value}");
+    }
+    std::io::copy(&mut std::io::stdin(), &mut std::io::sink())?;
+    Ok(())
+}
+
 /// Runs the demo and the join, and compares their results.
 fn join(mainstem: &Mainstem, flink: &mut Flink) -> Result<()> {
     let demo = ["demo", "--headless", "--keep", "--seconds", SECONDS];

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use mainstem_client::NewTopic;
 use mainstem_protocol::Str;
 
-use super::{CLOCK, CONFIGS, PROGRESS, RUNTIME, STAMP, new_topic};
+use super::{BODY, CLOCK, CONFIGS, PROGRESS, RUNTIME, STAMP, new_topic};
 use crate::log::Topic;
 use crate::progress::{Position, Progress};
 use crate::state::State;
@@ -73,6 +73,11 @@ impl Bearings {
         let entries = entries.map(|(key, value)| ([&[RUNTIME], key].concat(), value.to_vec()));
         Some(entries.collect())
     }
+}
+
+/// The record key for an entry of the body's state.
+pub fn body_key(key: &[u8]) -> Vec<u8> {
+    [&[BODY], key].concat()
 }
 
 pub fn new_state_topic(name: &str) -> NewTopic {

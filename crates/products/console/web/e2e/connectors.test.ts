@@ -7,6 +7,14 @@ import { HOSTILE, audit, tabTo, useNode, visit } from "./harness";
 describe("connectors", () => {
   const site = useNode();
 
+  test("a whole database starts as a statement that hasn't run", async () => {
+    await visit(site, "/connectors?new=1", async (page) => {
+      await page.getByRole("link", { name: "A whole database" }).click();
+      await page.getByText("CREATE SOURCE shop").waitFor();
+      assert.doesNotMatch(await page.content(), /has failed/);
+    });
+  });
+
   test("the form creates and edits a connector, and no secret comes back", async () => {
     const broken = createServer((socket) => socket.destroy())
       .listen(0, "127.0.0.1")

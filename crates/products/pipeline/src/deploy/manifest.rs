@@ -121,7 +121,8 @@ impl Manifest {
         manifest.owner.clone_from(&pipeline.owner);
         let functions = pipeline.script.functions().iter().map(Defined::function);
         let others = pipeline.script.definitions().iter().map(Defined::from);
-        manifest.definitions = functions.chain(others).collect();
+        let databases = pipeline.script.databases().iter().map(Defined::database);
+        manifest.definitions = functions.chain(databases).chain(others).collect();
         for topic in &pipeline.topics {
             let name = topic.name.clone();
             manifest

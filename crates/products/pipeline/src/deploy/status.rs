@@ -90,6 +90,8 @@ impl Status {
                 .keys()
                 .map(|name| connector(name, snapshot)),
         );
+        let databases = manifest.definitions.iter().filter(|it| it.is_database());
+        parts.extend(databases.map(|it| connector(&it.name, snapshot)));
         parts.extend(groups(manifest, snapshot));
         for (name, rule) in &manifest.quality {
             let tail = tails.get(name.as_str()).copied().unwrap_or_default();

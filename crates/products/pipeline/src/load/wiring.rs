@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use mainstem_jobs::late_topic;
 use mainstem_metadata::config::default_divert_topic;
 use mainstem_schema::SchemaType;
-use mainstem_sql::{ColumnType, Disorder, Format, Kind, Planned, TopicSchema};
+use mainstem_sql::{ColumnType, Defined, Disorder, Format, Kind, Planned, TopicSchema};
 
 use crate::diagnostic::{Place, suggest};
 use crate::model::{Direction, Pipeline, SchemaFile};
@@ -41,6 +41,13 @@ fn declared(reader: &mut Reader, pipeline: &Pipeline) {
             known.extend([topic.to_owned(), late_topic(&planned.name)]);
         }
     }
+    let is_captured = |topic: &str| {
+        pipeline
+            .script
+            .databases()
+            .iter()
+            .any(|it| Defined::database(it).captures(topic))
+    };
     let of_sql = definitions
         .iter()
         .filter_map(|planned| Some((&pipeline.places[&planned.name], planned.topic()?)));
@@ -52,7 +59,7 @@ fn declared(reader: &mut Reader, pipeline: &Pipeline) {
     });
     for (place, topic) in of_sql
         .chain(of_connectors)
-        .filter(|(_, topic)| !known.contains(*topic))
+        .filter(|(_, topic)| !known.contains(*topic) && !is_captured(topic))
     {
         let otherwise = "add it to \"topics\", with external: true if somebody else owns it";
         reader.report(

@@ -2,6 +2,7 @@
 
 pub(crate) mod disorder;
 pub(crate) mod function;
+pub(crate) mod kept_state;
 pub(crate) mod plain_view;
 pub(crate) mod proposal;
 pub(crate) mod rebuild;
@@ -18,6 +19,7 @@ use mainstem_syntax::statement::{Kind, Name, Options, kind_of, same_text};
 use mainstem_views::body::ViewBody;
 
 use crate::catalog::definitions::{Catalog, Definition};
+use crate::jobs::flink::{Schemas, Script};
 use crate::jobs::stored_sink::stored_sink;
 use crate::jobs::view::View;
 use crate::plan;
@@ -68,7 +70,7 @@ impl Draft<'_> {
             return Err(SqlError::new(message).hint(hint).at(name.place));
         }
         if is_on_flink {
-            crate::jobs::flink::Script::new(&view, (&body, &result), 0)?;
+            Script::new(&view, (&body, &result), 0, &Schemas::new())?;
         } else {
             body.check_bounds()?;
         }

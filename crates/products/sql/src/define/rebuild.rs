@@ -27,6 +27,8 @@ pub(crate) struct Step {
     pub(crate) author: Option<String>,
     /// Flink's state has the offsets of its inputs. So a view on Flink that reads a rebuilt one can't keep its state, and neither can its readers.
     pub(crate) starts_anew: bool,
+    /// See `Next::keeps_state`.
+    pub(crate) keeps_state: bool,
 }
 
 impl Step {
@@ -60,6 +62,7 @@ impl Step {
         let is_own = |topic: &String| {
             let mut jobs = catalog.jobs().into_iter();
             self.starts_over()
+                && !self.keeps_state
                 && catalog.over(topic).next().is_none()
                 && jobs.all(|(name, job)| name == self.name || job.dead_letters != *topic)
         };
@@ -164,6 +167,7 @@ pub(crate) fn plan(
             emptied,
             author: old.owner.clone(),
             starts_anew,
+            keeps_state: false,
         });
     }
     Ok((steps, after))

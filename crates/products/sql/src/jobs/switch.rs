@@ -20,9 +20,9 @@ use super::owners::Owners;
 use super::report::{JobState, Report, read_reports};
 use super::subject::Subject;
 use super::traces;
-use crate::catalog::definitions::next::{Built, Next, Phase};
+use crate::catalog::definitions::next::{Built, Next, Phase, Shortfall};
 use crate::catalog::definitions::{Catalog, Change, Definition, Definitions};
-use crate::limits::{CATCH_UP_TIME, DRAIN_TIME_MAX, FLINK_OPERATION};
+use crate::limits::{CATCH_UP_TIME, DRAIN_TIME_MAX, FLINK_OPERATION, HOLD_TIME_MAX};
 pub(crate) use takeover::discard;
 
 /// The pause after an error.
@@ -121,20 +121,52 @@ impl Switch {
         if let Some(error) = steps.iter().find_map(|it| it.2.objection(it.0)) {
             return Err(error);
         }
+        let held = steps
+            .iter()
+            .find(|it| it.2.keeps_state && phase < Phase::Draining);
+        let completed = Box::pin(self.complete(phase, &steps, (&catalog, &after)));
+        let Some((name, _, next)) = held else {
+            return completed.await.map(|()| true);
+        };
+        // The input of a held view goes on expiring.
+        let spent = Duration::from_millis(when::now_ms().abs_diff(next.since_ms));
+        match tokio::time::timeout(HOLD_TIME_MAX.saturating_sub(spent), completed).await {
+            Ok(done) => done?,
+            Err(_) => {
+                let cause = format!(
+                    "that has paused it for {} minutes",
+                    HOLD_TIME_MAX.as_secs() / 60
+                );
+                self.give_up((name, phase), Shortfall::State { cause })
+                    .await?;
+            }
+        }
+        Ok(true)
+    }
+
+    async fn complete(
+        &mut self,
+        phase: Phase,
+        steps: &[Step<'_>],
+        (before, after): (&Catalog, &Catalog),
+    ) -> Result<(), SqlError> {
         match phase {
             Phase::Preparing => {
-                self.await_writers(&steps, &after).await?;
-                self.prepare(&steps).await?;
+                self.await_writers(steps, after).await?;
+                self.prepare(steps).await?;
+                for step in steps.iter().filter(|it| it.2.keeps_state) {
+                    self.seed(*step, before, after).await?;
+                }
                 self.enter(phase, Phase::Building).await?;
             }
             Phase::Building => {
                 let began = Instant::now();
-                self.catch_up(&steps, &after).await?;
-                if began.elapsed() <= CATCH_UP_TIME + checkpoint_time(&steps, &after)
-                    && self.check_rows(&steps, &after).await?
+                self.catch_up(steps, after).await?;
+                if began.elapsed() <= CATCH_UP_TIME + checkpoint_time(steps, after)
+                    && self.check_rows(steps, after).await?
                 {
                     // Without the rights, the old version isn't even paused.
-                    self.renewals(&steps, &after).await?;
+                    self.renewals(steps, after).await?;
                     self.enter(phase, Phase::Draining).await?;
                 }
             }
@@ -142,17 +174,17 @@ impl Switch {
                 let has_savepoint =
                     |(_, old, next): &Step<'_>| old.is_on_flink || next.definition.is_on_flink;
                 let limit = match steps.iter().any(has_savepoint) {
-                    true => DRAIN_TIME_MAX + checkpoint_time(&steps, &after) + FLINK_OPERATION,
+                    true => DRAIN_TIME_MAX + checkpoint_time(steps, after) + FLINK_OPERATION,
                     false => DRAIN_TIME_MAX,
                 };
                 let drained = async {
-                    match self.drain(&steps, &after).await? {
-                        true => self.renewals(&steps, &after).await.map(Some),
+                    match self.drain(steps, after).await? {
+                        true => self.renewals(steps, after).await.map(Some),
                         false => Ok(None),
                     }
                 };
                 match tokio::time::timeout(limit, drained).await {
-                    Ok(Ok(Some(renewals))) => self.commit(&steps, &renewals).await?,
+                    Ok(Ok(Some(renewals))) => self.commit(steps, &renewals).await?,
                     // The old version must not stand still for long.
                     ended => {
                         self.enter(phase, Phase::Building).await?;
@@ -160,9 +192,9 @@ impl Switch {
                     }
                 }
             }
-            Phase::Switching => self.switch(&steps, &after).await?,
+            Phase::Switching => self.switch(steps, after).await?,
         }
-        Ok(true)
+        Ok(())
     }
 
     /// Stores a change of each definition, unless the replacement has left this phase.

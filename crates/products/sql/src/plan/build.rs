@@ -83,7 +83,12 @@ pub(super) async fn build(
         };
         relation.identity.clone().unwrap_or_else(all)
     });
+    let plans = walker.stages.iter().map(|stage| match stage {
+        Spec::Plan(fragment) => Some(fragment.plan.clone()),
+        _ => None,
+    });
     Ok(Pipeline {
+        plans: plans.collect(),
         sources: sources.collect(),
         identities: identities.collect(),
         processing: walker.processing.clone(),

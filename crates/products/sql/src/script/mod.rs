@@ -23,6 +23,7 @@ use crate::catalog::definitions::{Catalog, Definition};
 use crate::define::disorder::Disorder;
 use crate::define::function::{check_alone, key};
 use crate::define::{Draft, Query, check_dead_letters};
+use crate::jobs::connector_options::properties;
 use crate::jobs::view::View;
 use crate::plan::trace_computed;
 pub use rehearsal::{Rehearsal, Scene, Trouble};
@@ -38,6 +39,8 @@ pub struct Script {
     views: Vec<View>,
     /// The statements of the functions, by their keys.
     functions: BTreeMap<String, String>,
+    /// The same for the sources of databases. Their tables are unknown here, so a script declares those that it reads.
+    databases: BTreeMap<String, String>,
     catalog: Catalog,
     registry: Registry,
 }
@@ -83,6 +86,7 @@ impl Default for Script {
             indexes: BTreeMap::new(),
             views: Vec::new(),
             functions: BTreeMap::new(),
+            databases: BTreeMap::new(),
             catalog: Catalog::default(),
             registry: Registry::in_memory(),
         }
@@ -166,6 +170,22 @@ impl Script {
         &self.functions
     }
 
+    pub fn databases(&self) -> &BTreeMap<String, String> {
+        &self.databases
+    }
+
+    fn add_database(&mut self, name: &Name, text: &str) -> Result<(), SqlError> {
+        let source = Definition {
+            statement: text.to_owned(),
+            ..Definition::new(Kind::Source)
+        };
+        properties(&name.text, &source)?;
+        match self.databases.insert(name.text.clone(), source.statement) {
+            Some(_) => Err(defined_twice(name)),
+            None => Ok(()),
+        }
+    }
+
     fn add_function(&mut self, function: &Function, text: &str) -> Result<(), SqlError> {
         if function.service.is_none() {
             let error = SqlError::new("a pipeline can have only a FUNCTION with LANGUAGE HTTP");
@@ -219,10 +239,7 @@ impl Script {
             Statement::CreateWithoutColumns { .. } | Statement::CreateWithKey { .. } => {
                 return Err(mainstem_syntax::statement::missing_columns(&name));
             }
-            Statement::CreateCapture { .. } => {
-                let error = SqlError::new("a pipeline can't have the SOURCE of a database");
-                return Err(error.hint("list the source under connectors"));
-            }
+            Statement::CreateCapture { .. } => return self.add_database(&name, &parsed.text),
             Statement::CreateView { query, options, .. } => {
                 with_query(draft.view(&name, query, options)?)
             }

@@ -16,6 +16,7 @@ use super::{GLANCE, Outcome, Session, missing, places, retention};
 use crate::catalog::definitions::next::{Built, Next, Phase, Shortfall, switch_job};
 use crate::catalog::definitions::{Catalog, Change, Definition};
 use crate::catalog::permission::{Refusal, check_drop};
+use crate::define::kept_state;
 use crate::define::rebuild::Step;
 use crate::jobs::report::{JobState, ReplacedInputs, Report, replaced_inputs};
 use crate::jobs::{flink, switch};
@@ -89,13 +90,14 @@ impl Session {
                 let mut next = Box::new(next.clone());
                 (next.root.1, next.definition.number) = (first, number);
                 let old = catalog.get(&step.name).unwrap_or(&step.old).clone();
-                changes.push((
-                    step.name.clone(),
-                    Some(Definition {
-                        next: Some(next),
-                        ..old
-                    }),
-                ));
+                let mut new = Definition {
+                    next: Some(next),
+                    ..old
+                };
+                if step.keeps_state {
+                    new = new.in_phase(Some(Phase::Preparing), when::now_ms());
+                }
+                changes.push((step.name.clone(), Some(new)));
             }
             Ok(changes)
         };
@@ -258,7 +260,7 @@ async fn next_of(
         Initiator::Statement(ReplaceConsent::Confirmed)
         | Initiator::Pipeline(ReplaceConsent::Confirmed) => {
             let expired = losses(cluster, step, (steps, all), &ReplacedInputs::new()).await?;
-            (true, expired.is_empty())
+            (true, expired.is_empty() && !step.keeps_state)
         }
         Initiator::Widening => (false, true),
     };
@@ -268,6 +270,7 @@ async fn next_of(
         refills: step.emptied.is_some(),
         author: step.author.clone(),
         starts_anew: step.starts_anew,
+        keeps_state: step.keeps_state,
         held_for: step.old.waits_for.clone(),
         must_process_all,
         must_read_all,
@@ -281,6 +284,9 @@ fn objection(root: &str, steps: &[(&str, &Definition, &Next)]) -> Option<SqlErro
     if next.shortfall == Some(Shortfall::Empty) {
         let hint = "the old version runs on; run the query as a SELECT to see the cause";
         return Some(error.hint(hint));
+    }
+    if let Some(Shortfall::State { .. }) = next.shortfall {
+        return Some(error.hint("the old version runs on; add the new query under another name"));
     }
     let own = steps.iter().find(|(name, ..)| *name == root);
     Some(SqlError {
@@ -346,6 +352,30 @@ pub(super) fn is_built(topic: &str, steps: &[Step]) -> bool {
     queries.any(|it| it.result.topic == topic)
 }
 
+/// Lets the views that would lose history keep their state, where that is possible. Others read their input again, so they need no pause.
+pub(super) async fn keep_states(
+    cluster: &Cluster,
+    steps: &mut [Step],
+    all: &Catalog,
+) -> Result<(), SqlError> {
+    let replaced = replaced_inputs(cluster).await?;
+    for at in 0..steps.len() {
+        let step = &steps[at];
+        let mut inputs = step
+            .new
+            .reads
+            .iter()
+            .filter_map(|it| new_rows(it, steps, all));
+        let is_candidate = step.query.is_some() && !inputs.any(|it| is_built(&it.topic, steps));
+        steps[at].keeps_state = is_candidate
+            && !losses(cluster, step, (steps, all), &replaced)
+                .await?
+                .is_empty()
+            && kept_state::is_possible(step, all);
+    }
+    Ok(())
+}
+
 /// What a job that starts over can't read again, as items of the confirmation.
 pub(super) async fn losses(
     cluster: &Cluster,
@@ -399,7 +429,10 @@ pub(super) async fn gaps(
         steps.iter().find(|it| it.name == name)
     });
     let replaced = replaced_inputs(cluster).await?;
-    for step in steps.iter().filter(|it| it.starts_over()) {
+    for step in steps
+        .iter()
+        .filter(|it| it.starts_over() && !it.keeps_state)
+    {
         gaps.extend(losses(cluster, step, (steps, all), &replaced).await?);
     }
     for step in steps.iter().filter(|it| it.query.is_some()) {

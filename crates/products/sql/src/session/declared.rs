@@ -15,7 +15,7 @@ use super::store::check_free;
 use super::trial::trial_of;
 use crate::catalog::definitions::trial::FlinkTrial;
 use crate::catalog::definitions::{Aside, Definition};
-use crate::catalog::permission::{Refusal, require_admin};
+use crate::catalog::permission::{Refusal, is_admin, require_admin};
 use crate::define::check_dead_letters;
 use crate::script::Planned;
 
@@ -46,13 +46,30 @@ impl Defined {
         }
     }
 
+    /// The source of a database.
+    pub fn database(source: (&String, &String)) -> Self {
+        Self {
+            kind: Kind::Source,
+            ..Self::function(source)
+        }
+    }
+
+    pub fn is_database(&self) -> bool {
+        self.kind == Kind::Source && self.schema.is_none()
+    }
+
+    /// True for the source of a database, if this is the topic of one of its tables.
+    pub fn captures(&self, topic: &str) -> bool {
+        self.is_database() && topic.split_once('.').is_some_and(|it| it.0 == self.name)
+    }
+
     pub fn is_function(&self) -> bool {
         self.kind == Kind::PlainView && self.name.ends_with("()")
     }
 
     /// Ignores white space and comments.
     pub fn is_same(&self, other: &Self) -> bool {
-        match self.is_job() || self.is_function() {
+        match self.is_job() || self.schema.is_none() {
             true => self.kind == other.kind && same_text(&self.text, &other.text),
             false => {
                 (&self.name, self.kind, &self.schema) == (&other.name, other.kind, &other.schema)
@@ -104,7 +121,7 @@ impl From<&Planned> for Defined {
 }
 
 impl Session {
-    /// The cluster's functions, and then its other definitions in the order of their creation. It creates no topic.
+    /// The cluster's functions and databases, and then its other definitions in the order of their creation. It creates no topic.
     pub async fn defined(&mut self) -> Result<Vec<Defined>, SqlError> {
         let catalog = self.catalog().await?;
         let all = catalog
@@ -123,7 +140,11 @@ impl Session {
             .iter()
             .filter(|(_, it)| it.aside == Some(Aside::Function));
         let functions = functions.map(|(key, it)| Defined::function((key, &it.statement)));
-        Ok(functions.chain(all).collect())
+        let databases = catalog
+            .connectors()
+            .filter(|(_, it)| it.kind == Kind::Source && is_admin(&self.rights));
+        let databases = databases.map(|(name, it)| Defined::database((name, &it.statement)));
+        Ok(functions.chain(databases).chain(all).collect())
     }
 
     /// Fails if one of these names has a definition that this release can't read.
@@ -155,7 +176,7 @@ impl Session {
         let cluster = self.connected().await?.cluster.clone();
         let mut catalog = self.catalog().await?.without(|it| removed.contains(&it));
         let mut trials = Vec::new();
-        for new in new {
+        for new in new.iter().filter(|it| !it.is_database()) {
             if new.is_function() {
                 let function = Definition::function(new.text.clone());
                 catalog.asides.insert(new.name.clone(), function);
@@ -217,8 +238,13 @@ impl Session {
                 .await
                 .map(drop);
         }
-        match self.catalog().await?.get(name) {
+        let catalog = self.catalog().await?;
+        match catalog.get(name) {
             Some(_) => self.remove(&unplaced(name)).await,
+            None if catalog.is_database(name) => {
+                require_admin(&self.rights, Refusal::Database)?;
+                Box::pin(self.drop_connector(name, false)).await.map(drop)
+            }
             None => {
                 let refusal = Refusal::NotOwner {
                     name: name.to_owned(),

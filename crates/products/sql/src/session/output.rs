@@ -87,6 +87,7 @@ impl Session {
         }
         let (trial, statement) = (trial_of(&new, &query.view), new.statement.clone());
         let step = Step {
+            keeps_state: false,
             name: name.clone(),
             old: new.clone(),
             new,

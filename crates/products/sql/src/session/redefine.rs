@@ -5,7 +5,7 @@ use mainstem_rows::schema::Fallback;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::{Kind, ReplaceConsent, Statement};
 
-use super::beside::Initiator;
+use super::beside::{Initiator, keep_states};
 use super::declared::unplaced;
 use super::replace::{changed_meanwhile, check_undisturbed};
 use super::undeclared::Inferred;
@@ -16,7 +16,7 @@ use crate::define::rebuild::{self, Readers, Step};
 use crate::jobs::traces;
 
 impl Session {
-    /// The names that a replacement of `root` would rebuild, once the `removed` ones are gone. It writes nothing.
+    /// The names that a replacement of `root` would rebuild, once the `removed` ones are gone, and whether each keeps its state. It writes nothing.
     ///
     /// Returns none if the replacement can't be planned, involves Flink, or would wait for a paused job.
     pub async fn replaceable(
@@ -24,9 +24,9 @@ impl Session {
         root: &str,
         changed: &[Defined],
         removed: &[&str],
-    ) -> Result<Vec<String>, SqlError> {
+    ) -> Result<Vec<(String, bool)>, SqlError> {
         let all = self.catalog().await?.without(|it| removed.contains(&it));
-        let steps = plan(root, changed, &all, Readers::Rebuilt).unwrap_or_default();
+        let mut steps = plan(root, changed, &all, Readers::Rebuilt).unwrap_or_default();
         let inputs = steps.iter().flat_map(|it| it.new.reads.clone());
         let outside = inputs.filter(|input| steps.iter().all(|it| it.name != *input));
         let is_paused = |name: &String| all.get(name).is_some_and(|it| it.is_paused);
@@ -34,7 +34,10 @@ impl Session {
         if all.origins(outside).iter().any(is_paused) || steps.iter().any(has_flink) {
             return Ok(Vec::new());
         }
-        Ok(Vec::from_iter(steps.into_iter().map(|it| it.name)))
+        keep_states(&self.connected().await?.cluster, &mut steps, &all).await?;
+        Ok(Vec::from_iter(
+            steps.into_iter().map(|it| (it.name, it.keeps_state)),
+        ))
     }
 
     /// Builds the new versions of `root` and its readers beside the old ones, and returns after the switch.
@@ -45,12 +48,15 @@ impl Session {
         allows_loss: bool,
     ) -> Result<(), SqlError> {
         let all = self.catalog().await?;
-        let steps = plan(root, changed, &all, Readers::Rebuilt)?;
+        let mut steps = plan(root, changed, &all, Readers::Rebuilt)?;
+        keep_states(&self.connected().await?.cluster, &mut steps, &all).await?;
         let initiator = Initiator::Pipeline(match allows_loss {
             true => ReplaceConsent::Force,
             false => ReplaceConsent::Confirmed,
         });
-        let views = steps.iter().filter(|it| it.query.is_some());
+        let views = steps
+            .iter()
+            .filter(|it| it.query.is_some() && !it.keeps_state);
         let views = Vec::from_iter(views.map(|it| (it.name.clone(), it.new.dead_letters.clone())));
         let inferred = Inferred::default();
         Box::pin(self.rebuild(root, steps, (&all, &inferred), initiator)).await?;

@@ -11,7 +11,7 @@ use mainstem_rows::schema::identifier;
 use mainstem_syntax::error::{Fault, SqlError};
 use mainstem_syntax::statement::{Kind, Name, Parsed, ReplaceConsent, Statement, same_text};
 
-use super::beside::{Initiator, gaps, is_built, new_rows};
+use super::beside::{Initiator, gaps, is_built, keep_states, new_rows};
 use super::hiding::check_new_name;
 use super::output::{check_empty, has_records};
 use super::store::new_sources;
@@ -126,10 +126,13 @@ impl Session {
             let known = inferred.added_to(shown.clone());
             rebuild::plan(&name.text, &new, &known, readers)?;
         }
-        let steps = self.steps(&name.text, (&new, readers), (&all, &inferred))?;
+        let mut steps = self.steps(&name.text, (&new, readers), (&all, &inferred))?;
         let cluster = self.connected().await?.cluster.clone();
         let hiding = check_new_name(&cluster, &self.rights, &name.text, &steps[0].new).await?;
         let known = inferred.added_to(all.clone());
+        if !even_if_same {
+            keep_states(&cluster, &mut steps, &known).await?;
+        }
         let gaps = gaps(&cluster, &steps, &known).await?;
         let effects = [self.effects(&cluster, &steps, &known).await?, gaps.clone()].concat();
         if consent.is_none() && !effects.is_empty() {
@@ -221,6 +224,9 @@ impl Session {
                 effects.push(format!(
                     "refill the sink {name}: all rows of {table} are deleted first, and new rows that it refuses go to the DLQ"
                 ));
+            }
+            if step.keeps_state {
+                effects.push(format!("pause {name} until the switch: its new version continues with its state, because its input has lost records"));
             }
             for topic in step.side_topics(all) {
                 if has_records(cluster, &topic).await? {

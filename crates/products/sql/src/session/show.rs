@@ -106,7 +106,8 @@ impl Session {
         let view = View::new(name, query, options, topics)?;
         let (body, result) = view.plan()?;
         if view.flink.is_some() {
-            let lines = flink::explain(&flink::Script::new(&view, (&body, &result), 0)?);
+            let schemas = flink::schemas(&self.registry(), &body).await?;
+            let lines = flink::explain(&flink::Script::new(&view, (&body, &result), 0, &schemas)?);
             return Ok(Outcome::Listing(
                 &["script"],
                 lines.iter().map(|line| texts([line])).collect(),

@@ -266,6 +266,7 @@ impl Found {
             _ => Spelling {
                 nulls: self.nulls.clone(),
                 order: self.orders.first().copied(),
+                header: None,
             },
         };
         let field = self.name.clone();

@@ -163,7 +163,12 @@ fn declaration(
     } = list.unwrap_or_default();
     let topic = options.take("topic");
     let topic = topic.map_or_else(|| name.text.clone(), |(topic, _)| topic);
-    let format = format(&mut options, &columns, &name)?;
+    let is_field = |it: &Column| spellings.get(&it.name).is_none_or(|it| it.header.is_none());
+    let fields = columns
+        .iter()
+        .rposition(is_field)
+        .map_or(0, |last| last + 1);
+    let format = format(&mut options, &columns[..fields], &name)?;
     // Without columns, the session proposes a TABLE.
     if format.is_debezium() && !is_table && (has_list || format != Format::Debezium) {
         let message = "format 'debezium' has changes of rows, so it needs a TABLE";
@@ -408,6 +413,8 @@ fn column(input: &mut Input<'_>, list: &mut List) -> Result<(), SqlError> {
             is_key = true;
         } else if input.take("FORMAT") {
             spelling.order = Some(date_order(input, &column_type)?);
+        } else if input.take("HEADER") {
+            spelling.header = Some(option_value(input)?);
         } else if !input.take("NULL") {
             break;
         } else if input.take("IF") {

@@ -66,11 +66,17 @@ impl Origin {
         self.header.is_some() || self.default.is_some()
     }
 
-    fn by_name(column: &Column) -> Self {
+    fn by_name(topic: &TopicSchema, column: &Column) -> Self {
+        let declared = topic
+            .spellings
+            .get(&column.name)
+            .and_then(|it| it.header.as_deref());
         Self {
             field: column.name.clone(),
             meaning: None,
-            header: event::header_for(&column.name).map(str::to_owned),
+            header: declared
+                .or(event::header_for(&column.name))
+                .map(str::to_owned),
             default: None,
             is_from_connect: false,
             is_absent: false,
@@ -80,7 +86,11 @@ impl Origin {
 }
 
 pub(super) fn by_name(topic: &TopicSchema) -> Mapping {
-    topic.columns.iter().map(Origin::by_name).collect()
+    topic
+        .columns
+        .iter()
+        .map(|it| Origin::by_name(topic, it))
+        .collect()
 }
 
 /// For the `schema` that Connect's JSON converter writes into an envelope.
@@ -96,7 +106,7 @@ pub(super) fn of_connect(topic: &TopicSchema, schema: &Value) -> Mapping {
         parts: Parts::of(column, written(column)),
         is_from_connect: true,
         is_absent: topic.format.is_debezium() && written(column).is_none(),
-        ..Origin::by_name(column)
+        ..Origin::by_name(topic, column)
     };
     topic.columns.iter().map(origin).collect()
 }
@@ -128,7 +138,7 @@ pub(super) fn of_avro(topic: &TopicSchema, writer: &avro::Schema) -> Mapping {
                 .iter()
                 .find(|field| named(&field.aliases, &column.name, String::as_str).is_some())
         };
-        let mut origin = Origin::by_name(column);
+        let mut origin = Origin::by_name(topic, column);
         match find(&column.name).or_else(old_name).or_else(new_name) {
             Some(field) => {
                 if !field.name.eq_ignore_ascii_case(&column.name) {

@@ -242,7 +242,11 @@ impl Decoder {
                 self.doubts.sample(&fields, mapping);
                 Ok(scalars)
             }
-            Format::Text => Ok(vec![Some(Scalar::Text(json::text_of(value)?.into()))]),
+            Format::Text => {
+                let mut scalars = vec![Some(Scalar::Text(json::text_of(value)?.into()))];
+                scalars.resize(self.schema.columns.len(), None);
+                Ok(scalars)
+            }
             Format::Csv { delimiter } => csv::line(
                 json::text_of(value)?,
                 delimiter.into(),

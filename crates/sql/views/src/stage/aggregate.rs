@@ -3,6 +3,7 @@
 mod adding;
 mod arguments;
 mod grouping;
+mod kept;
 mod partial;
 mod running;
 mod settling;
@@ -126,6 +127,9 @@ impl Group {
 
 impl Aggregate {
     pub(super) fn step(&mut self, flow: &mut Flow<'_>) -> Result<Changes, StepError> {
+        if let Some(kept) = self.kept_groups(flow)? {
+            return Ok(kept);
+        }
         let changes = flow.relations[self.relation].changes.clone();
         self.apply(changes.as_ref(), flow)
     }

@@ -28,6 +28,11 @@ impl Unkeyed {
         }
     }
 
+    /// True if it reads no relation before this one.
+    pub(crate) fn reads_only_from(&self, first: usize) -> bool {
+        self.inputs.iter().all(|(relation, _)| *relation >= first)
+    }
+
     pub(super) fn step(&mut self, flow: &mut Flow<'_>) -> Result<Changes, StepError> {
         let (mut parts, mut room) = (Vec::new(), RESULT_BYTES);
         for (leaf, (relation, columns)) in self.inputs.iter().enumerate() {

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use mainstem_sql::{Defined, Kind, hide_passwords};
 
 use super::sinks::needs_refill;
-use super::{Planner, Risk};
+use super::{Goal, Planner, Risk};
 use crate::deploy::manifest::{Applied, Manifest, ResourceKind, find, label, noun, result_topic};
 use crate::deploy::observed::Observed;
 use crate::deploy::step::{Action, Operation};
@@ -72,6 +72,9 @@ impl Planner<'_> {
             if !self.owns(ResourceKind::Definition, &old.name) || self.keeps(&old.name) || changes {
                 continue;
             }
+            if old.is_database() && !self.may_drop_database(old) {
+                continue;
+            }
             for user in existing
                 .iter()
                 .filter(|user| user.uses().any(|name| name == old.name))
@@ -99,6 +102,26 @@ impl Planner<'_> {
                 self.step(Action::Delete, "state of", job, Operation::Undefine);
             }
         }
+    }
+
+    /// Its topics go with it, and other pipelines may read them. So only a deletion with all data drops it.
+    fn may_drop_database(&mut self, source: &Defined) -> bool {
+        let (label, remedy) = (
+            label(source),
+            format!("DROP SOURCE {} CASCADE", source.name),
+        );
+        match self.goal {
+            Goal::DeleteWithData => return true,
+            Goal::Delete => self.plan.notes.push(format!(
+                "{label} keeps capturing; to end that, and delete its topics: {remedy}"
+            )),
+            Goal::Apply => {
+                let cause = format!("{label} can't change or go without the topics of its tables");
+                self.plan
+                    .object(Risk::Conflict, cause, format!("first: {remedy}"));
+            }
+        }
+        false
     }
 
     pub(super) fn put_definitions(&mut self) {
@@ -145,7 +168,7 @@ impl Planner<'_> {
                     .writes
                     .as_ref()
                     .and_then(|name| find(all, name)?.topic());
-                target.or(result_topic(writer)) == Some(topic)
+                target.or(result_topic(writer)) == Some(topic) || writer.captures(topic)
             };
             let exists = self.cluster.topics.contains_key(topic) && !self.deleted.contains(topic);
             if !exists && !self.wanted.topics.contains_key(topic) && !all.iter().any(writes) {

@@ -4,11 +4,27 @@ use std::collections::BTreeSet;
 
 use mainstem_sql::{Defined, Kind, TopicSchema};
 
-use super::{Planner, Risk};
+use super::{Plan, Planner, Risk};
 use crate::deploy::manifest::{ResourceKind, find, label, result_topic};
 use crate::deploy::writer::Output;
 
 const NEW_VIEW: &str = "keep the view and add the new query under another name";
+
+fn incomplete(view: &Defined) -> String {
+    format!("{} can't be rebuilt in full: ", label(view))
+}
+
+impl Plan {
+    /// Notes that the new version of a view continues with the state of the old one.
+    pub(in crate::deploy) fn keep_state(&mut self, view: &Defined) {
+        self.obstacles
+            .retain(|it| !it.cause.starts_with(&incomplete(view)));
+        self.notes.push(format!(
+            "{} keeps its state, and pauses until the switch",
+            label(view)
+        ));
+    }
+}
 
 impl<'a> Planner<'a> {
     /// A fresh view starts with an empty topic, or its rows would be there twice.
@@ -25,7 +41,7 @@ impl<'a> Planner<'a> {
             if self.has_results(view)
                 && let Some(gap) = self.gap_before(view)
             {
-                let cause = format!("{} can't be rebuilt in full: {gap}", label(view));
+                let cause = incomplete(view) + &gap;
                 self.plan.object(Risk::DataLoss, cause, NEW_VIEW);
             }
             if !topic.has_records {

@@ -1,7 +1,7 @@
 //! Turns the steps that delete views and create them again into replacements, so that the old versions serve during the backfill.
 //!
 //! A replacement covers one changed definition and all that depend on it. It is possible if no other step touches their inputs, topics or schemas.
-//! The plan keeps its obstacles, because a replacement reads the same inputs and changes the same tables.
+//! The plan keeps its obstacles, because a replacement reads the same inputs and changes the same tables. Only a view that keeps its state loses nothing.
 
 use std::path::PathBuf;
 
@@ -38,9 +38,19 @@ impl Target {
         let mut session = self.session(PathBuf::new());
         for root in changed.iter().filter(|_| !observed.lacks_workers) {
             let names = Box::pin(session.replaceable(&root.name, &changed, &removed)).await?;
-            let group = Vec::from_iter(rebuilt.iter().filter(|it| names.contains(&it.old.name)));
+            let group = Vec::from_iter(
+                rebuilt
+                    .iter()
+                    .filter(|it| names.iter().any(|(name, _)| *name == it.old.name)),
+            );
             if group.len() == names.len() && is_separate(&group, &plan.steps) {
                 merge(&root.name, &group, &mut plan.steps);
+                for view in group
+                    .iter()
+                    .filter(|it| names.contains(&(it.new.name.clone(), true)))
+                {
+                    plan.keep_state(&view.new);
+                }
             }
         }
         for step in &plan.steps {

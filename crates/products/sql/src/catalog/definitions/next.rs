@@ -42,6 +42,10 @@ pub(crate) struct Next {
     /// True for a view that can't take over what was built. It starts again at the switch, and the build only proves that it works.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) starts_anew: bool,
+    /// True for a view whose next version starts with the old state, because its input has lost records. The old job is held from the
+    /// start, so no record is processed twice, and its dead letters stay.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) keeps_state: bool,
     /// True while a cancellation waits for Flink to stop a next version.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_cancelled: bool,
@@ -72,6 +76,8 @@ pub(crate) enum Shortfall {
     Rejected { records: u64, cause: String },
     #[error("may lack rows, because records of topic {topic} have expired during its backfill")]
     Expired { topic: String },
+    #[error("can't continue with the state of the old one: {cause}")]
+    State { cause: String },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -154,6 +160,7 @@ impl Next {
             refills: false,
             author: None,
             starts_anew: false,
+            keeps_state: false,
             is_cancelled: false,
             held_for: None,
             must_process_all: false,
@@ -187,7 +194,9 @@ impl Definition {
             ends_together: false,
             ..*next
         });
-        let held = next.as_ref().filter(|it| it.phase >= Phase::Draining);
+        let held = next
+            .as_ref()
+            .filter(|it| it.phase >= Phase::Draining || it.keeps_state);
         let earlier = self.next.as_ref().and_then(|it| it.held_for.clone());
         let waits_for = held.map(|it| it.root.0.clone()).or(earlier);
         Self {

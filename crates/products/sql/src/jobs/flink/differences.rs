@@ -10,10 +10,12 @@ pub(super) enum Difference {
     Delay,
     Records,
     NotJson,
+    Avro,
     Collections,
     Overflow,
     Rounding,
     Functions,
+    Estimates,
     Late,
     Clocks,
     Alignment,
@@ -39,6 +41,12 @@ impl Difference {
             }
             Self::NotJson => {
                 "bad records of a SOURCE: one that isn't a JSON object is skipped without a dead letter, and a dead letter has only the declared fields, as text"
+            }
+            Self::Avro => {
+                "Avro: a record that the topic's schema of today can't read blocks the job, such as one without a schema id or with a new symbol of an enum"
+            }
+            Self::Estimates => {
+                "estimates: approx_distinct and approx_percentile_cont are exact, and store each distinct value"
             }
             Self::Collections => {
                 "ARRAY and MAP: an element that doesn't fit is rounded or NULL, and a time must end in Z"
@@ -86,7 +94,10 @@ pub(crate) fn explain(script: &Script) -> Vec<String> {
         .differences
         .iter()
         .map(|it| format!("-- {}", it.text()));
-    let client = BTreeMap::from([("bootstrap.servers".to_owned(), "HOST:PORT".to_owned())]);
+    let client = BTreeMap::from(
+        ["bootstrap.servers", "schema.registry.url"]
+            .map(|it| (it.to_owned(), "HOST:PORT".to_owned())),
+    );
     let statements = script
         .set_statements()
         .chain(script.definitions(&client))

@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use course::Course;
 pub(crate) use differences::explain;
-pub(crate) use script::Script;
+pub(crate) use script::{Schemas, Script, schemas};
 pub(crate) use supervisor::Supervisor;
 
 use crate::limits::FLINK_POLL;

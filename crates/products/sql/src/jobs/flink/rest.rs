@@ -31,7 +31,7 @@ pub(super) struct Handle(String);
 
 pub(super) fn connect(options: &FlinkOptions) -> Result<(Gateway, Manager), FlinkError> {
     let is_secret = |name: &str| {
-        ["password", "secret", "jaas", ".key"]
+        ["password", "secret", "jaas", ".key", "user.info"]
             .iter()
             .any(|word| name.contains(word))
     };

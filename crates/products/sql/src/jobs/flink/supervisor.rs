@@ -9,6 +9,8 @@ use mainstem_client::when::now_ms;
 use mainstem_client::{Cluster, ClusterOptions, LogTable, TableError, TableWriter};
 use mainstem_exec::topics::{RECORD_BYTES_MAX, create_topic};
 use mainstem_jobs::{Job, JobError, Status};
+use mainstem_registry::Registry;
+use mainstem_syntax::error::SqlError;
 use md5::{Digest, Md5};
 use serde::Serialize;
 
@@ -16,7 +18,8 @@ use super::course::{Action, Checkpoint, Course, Phase, Seen, VERSION};
 use super::error::FlinkError;
 use super::progress::Progress;
 use super::rest::{self, Gateway, Handle, Manager};
-use super::{FlinkOptions, Script};
+use super::script::REGISTRY_OPTIONS;
+use super::{FlinkOptions, Script, schemas};
 use crate::jobs::view::View;
 use crate::limits::{FLINK_POLL, FLINK_TRANSACTION_MS};
 
@@ -58,10 +61,21 @@ struct Claimed<'a> {
 impl Supervisor {
     pub(crate) async fn run(mut self, status: Arc<Status>) -> Result<(), JobError> {
         let view = self.successor.as_ref().unwrap_or(&self.view);
-        let planned = view
-            .plan()
-            .and_then(|(body, result)| Script::new(view, (&body, &result), self.number));
-        let script = planned.map_err(|error| JobError::Body(Box::new(error)))?;
+        let planned = async {
+            let (body, result) = view.plan()?;
+            let schemas = schemas(&Registry::new(self.cluster.clone()), &body).await?;
+            let script = Script::new(view, (&body, &result), self.number, &schemas)?;
+            match script.needs_registry() && !self.flink.client.contains_key(REGISTRY_OPTIONS[0].0)
+            {
+                true => Err(SqlError::new(
+                    "Flink needs the schema registry for Avro; add schema.registry.url to the file of --flink-client",
+                )),
+                false => Ok(script),
+            }
+        };
+        let script = planned
+            .await
+            .map_err(|error| JobError::Body(Box::new(error)))?;
         self.flink
             .client
             .entry("bootstrap.servers".to_owned())

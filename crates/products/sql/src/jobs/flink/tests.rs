@@ -8,13 +8,15 @@ use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::Statement;
 
 use super::course::{Action, Checkpoint, Course, Phase, Seen};
-use super::{Script, explain};
+use super::{Schemas, Script, explain};
 use crate::jobs::view::View;
 
 const INPUTS: &str = "
     CREATE SOURCE s (id BIGINT, n INT, word TEXT, ts TIMESTAMP, WATERMARK FOR ts AS ts);
     CREATE TABLE t (id BIGINT PRIMARY KEY, price DECIMAL(8,2));
     CREATE TABLE lists (id BIGINT PRIMARY KEY, tags ARRAY<TEXT>);
+    CREATE TABLE changes (id BIGINT PRIMARY KEY, price DECIMAL(8,2)) WITH (format = 'debezium');
+    CREATE SOURCE sales (id BIGINT) WITH (format = 'avro');
     CREATE SOURCE lines (line TEXT) WITH (format = 'text');";
 
 fn script(options: &str, query: &str) -> Result<String, SqlError> {
@@ -36,7 +38,9 @@ fn script(options: &str, query: &str) -> Result<String, SqlError> {
                     0,
                     "Flink's rows have no order"
                 );
-                return Ok(explain(&Script::new(&view, (&body, &result), 7)?).join("\n"));
+                return Ok(
+                    explain(&Script::new(&view, (&body, &result), 7, &Schemas::new())?).join("\n"),
+                );
             }
             other => panic!("{other:?}"),
         }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::hash::{BuildHasher, RandomState};
 
 use mainstem_access::{Operation, Rights};
-use mainstem_client::{Cluster, OffsetSpec, Record, Renewal};
+use mainstem_client::{Cluster, OffsetSpec, Record, Renewal, when};
 use mainstem_exec::reader::Reader;
 use mainstem_exec::topics;
 use mainstem_jobs::Job;
@@ -30,20 +30,29 @@ impl Switch {
                 None => self.rejected(step).await?,
                 expired => expired,
             };
-            if found.is_none() {
-                continue;
+            if let Some(found) = found {
+                self.give_up((name, next.phase), found).await?;
+                return Ok(false);
             }
-            self.change(Phase::Building, |other, old| {
-                let mut new = old.clone();
-                if let Some(next) = new.next.as_mut().filter(|_| other == name) {
-                    next.shortfall.clone_from(&found);
-                }
-                new
-            })
-            .await?;
-            return Ok(false);
         }
         Ok(true)
+    }
+
+    /// Stores why the replacement goes no further. It may be long until somebody cancels it, so no old job stays held.
+    pub(super) async fn give_up(
+        &mut self,
+        (name, phase): (&str, Phase),
+        shortfall: Shortfall,
+    ) -> Result<(), SqlError> {
+        self.change(phase, |other, old| {
+            let mut new = old.clone();
+            if let Some(next) = &mut new.next {
+                next.shortfall = (other == name).then(|| shortfall.clone());
+                next.keeps_state = false;
+            }
+            new.in_phase(Some(phase), when::now_ms())
+        })
+        .await
     }
 
     /// Nothing shows whether the next version had read the records before they expired.

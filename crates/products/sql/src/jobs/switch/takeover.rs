@@ -1,21 +1,53 @@
-//! The point of no return, and the phase after it: the views get the rows and the states of their next versions.
+//! Moves rows and states between the versions of a view. After the point of no return, the views get those of their next versions.
 
 use std::collections::BTreeMap;
 
 use mainstem_client::{Cluster, Renewal, when};
 use mainstem_exec::grants::handover_grants;
-use mainstem_exec::handover::{Claim, Handover, HandoverError};
+use mainstem_exec::handover::{Claim, Handover, HandoverError, Seed};
 use mainstem_exec::topics;
-use mainstem_jobs::{fence_group_of, fence_job};
+use mainstem_jobs::{Job, fence_group_of, fence_job};
 use mainstem_protocol::Str;
 use mainstem_syntax::error::SqlError;
 
 use super::{Step, Switch};
-use crate::catalog::definitions::next::{Built, Next, Phase};
+use crate::catalog::definitions::next::{Built, Next, Phase, Shortfall};
 use crate::catalog::definitions::{Catalog, Change};
+use crate::jobs::subject::Subject;
 use crate::jobs::{flink, traces};
 
 impl Switch {
+    /// Gives a next version the state of the old one. See [`Next::keeps_state`].
+    pub(super) async fn seed(
+        &mut self,
+        (name, old, next): Step<'_>,
+        before: &Catalog,
+        after: &Catalog,
+    ) -> Result<(), SqlError> {
+        self.stop(name, Some(old.run())).await?;
+        let planned = |view, catalog| Subject::of((name, view), catalog)?.into_view()?.plan();
+        let ((was, _), (now, _)) = (planned(old, before)?, planned(&next.definition, after)?);
+        let (own, job) = (Job::new(name, &[]), Job::new(&Built::beside(name).job, &[]));
+        fence_group_of(&self.cluster, &own).await?;
+        let seed = Seed {
+            from: own.state_topic(),
+            to: job.state_topic(),
+            old: &was.pipeline,
+            new: &now.pipeline,
+        };
+        let failed = |error: HandoverError| SqlError::new(error.to_string());
+        let mut claim = Claim::new(&self.cluster, &job).await.map_err(failed)?;
+        match claim.seed(&seed).await {
+            Err(error @ HandoverError::Unreadable { .. }) => {
+                let cause = error.to_string();
+                self.give_up((name, next.phase), Shortfall::State { cause })
+                    .await?;
+                Err(failed(error))
+            }
+            seeded => seeded.map_err(failed),
+        }
+    }
+
     /// Passes the point of no return.
     pub(super) async fn commit(
         &mut self,
@@ -26,6 +58,7 @@ impl Switch {
         for &(name, old, next) in steps {
             let mut renewed = renewals.get(name).into_iter().flatten();
             if next.built == Some(Built::beside(name))
+                && !next.keeps_state
                 && renewed.all(|it| it.topic != old.dead_letters)
             {
                 traces::dismiss_letters(&self.cluster, name, &old.dead_letters).await?;

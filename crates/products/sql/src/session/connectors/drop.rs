@@ -55,7 +55,7 @@ impl Session {
         }
     }
 
-    pub(super) async fn drop_connector(
+    pub(in crate::session) async fn drop_connector(
         &mut self,
         name: &str,
         cascades: bool,

@@ -30,7 +30,7 @@ pub(crate) fn unfinished(state: &State) -> Option<usize> {
     number.try_into().ok()
 }
 
-fn entries_of(result: usize) -> Vec<u8> {
+pub(crate) fn entries_of(result: usize) -> Vec<u8> {
     let mut start = UNFINISHED.to_vec();
     codec::write_integer(result as i128, &mut start);
     start

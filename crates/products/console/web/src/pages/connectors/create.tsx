@@ -45,6 +45,10 @@ export function Create() {
         {({ plugins }) => (
           <>
             <Section title="Sources" note="write to topics">
+              <a class="connector-plugin" href="/sql?example=database">
+                <span class="strong">A whole database</span>
+                <span class="dim small clip">PostgreSQL, MySQL or MariaDB, with one statement of SQL</span>
+              </a>
               {plugins.filter(({ kind }) => kind === "source").map(link)}
             </Section>
             <Section title="Sinks" note="read from topics">

@@ -30,6 +30,20 @@ function asWritten(run: Run | undefined) {
   };
 }
 
+const DATABASE_EXAMPLE = `-- The other connectors are 'mysql-cdc' and 'mariadb-cdc'. The node reads the password from its environment.
+CREATE SOURCE shop WITH (connector = 'postgres-cdc', url = 'postgres://USER:\${env:PGPASSWORD}@HOST:5432/DATABASE');
+SHOW TABLES;`;
+
+/** Fills the editor with the example that the address names, without running it. */
+function useExample() {
+  const example = param("example");
+  useLayoutEffect(() => {
+    if (example !== "database") return;
+    draft.value = DATABASE_EXAMPLE;
+    setParams({ example: null });
+  }, [example]);
+}
+
 /** Runs what the address names. Only reads enter the address, because other statements may contain passwords. */
 function useLink({ run, start }: ReturnType<typeof useRun>) {
   const linked = param("q");
@@ -56,6 +70,7 @@ export default function Sql() {
   const isLive = param("live") !== "off";
   const runner = useRun(isLive);
   useLink(runner);
+  useExample();
   const run = asWritten(runner.run);
   const tables = useTables(run);
   const names = tables.rows?.map(([name = ""]) => name);

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
-    Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, NamedWindowDefinition,
-    NamedWindowExpr, WindowFrameBound, WindowSpec, WindowType,
+    Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentClause, FunctionArguments,
+    NamedWindowDefinition, NamedWindowExpr, WindowFrameBound, WindowSpec, WindowType,
 };
 use mainstem_rows::schema::ColumnType;
 use mainstem_syntax::walk;
 
 use super::expressions::string;
-use super::{Difference, Printer, Sql, refusal};
+use super::{Difference, LOCAL, Printer, Sql, refusal, text};
 
 /// Functions with the same name and the same results in Flink.
 const EQUAL: &str = "coalesce count dense_rank hop hop_end hop_rowtime hop_start if ifnull lag max min nullif proctime rank row_number session \
@@ -34,17 +34,27 @@ const RENAMED: [(&str, &str); 7] = [
     ("trunc", "TRUNCATE"),
 ];
 
+/// The numeric fields of PostgreSQL's patterns, and Java's. A longer one comes before its prefix.
+const PATTERN_FIELDS: [(&str, &str); 12] = [
+    ("YYYY", "yyyy"),
+    ("YY", "yy"),
+    ("MM", "MM"),
+    ("DDD", "DDD"),
+    ("DD", "dd"),
+    ("HH24", "HH"),
+    ("HH12", "hh"),
+    ("HH", "hh"),
+    ("MI", "mm"),
+    ("SS", "ss"),
+    ("MS", "SSS"),
+    ("US", "SSSSSS"),
+];
+
 impl Printer {
     pub(super) fn call(&mut self, call: &Function) -> Sql {
         let function = call.name.to_string().to_lowercase();
         let list = match &call.args {
-            FunctionArguments::List(list)
-                if list.clauses.is_empty()
-                    && call.within_group.is_empty()
-                    && call.null_treatment.is_none() =>
-            {
-                list
-            }
+            FunctionArguments::List(list) if call.null_treatment.is_none() => list,
             _ => return Err(refusal(call)),
         };
         let mut arguments = Vec::new();
@@ -59,10 +69,42 @@ impl Printer {
             .duplicate_treatment
             .map(|it| format!("{it} "))
             .unwrap_or_default();
-        let mut sql = self.function(&function, &distinct, &arguments)?;
-        if let Some(filter) = &call.filter {
-            sql = format!("{sql} FILTER (WHERE {})", self.expr(filter)?);
-        }
+        let filter = match &call.filter {
+            Some(filter) => format!(" FILTER (WHERE {})", self.expr(filter)?),
+            None => String::new(),
+        };
+        let order = match (&list.clauses[..], &call.within_group[..]) {
+            ([], []) => None,
+            ([], [key]) => Some(key),
+            ([FunctionArgumentClause::OrderBy(keys)], []) if keys.len() == 1 => keys.first(),
+            _ => return Err(refusal(call)),
+        };
+        let ascends = order.is_none_or(|it| it.options.asc != Some(false));
+        let sql = match (&*function, &arguments[..], order.map(|it| &it.expr)) {
+            // Flink's own LISTAGG has no order.
+            ("string_agg", [value, separator], key)
+                if call.over.is_none() && key.is_none_or(|it| it == *value) =>
+            {
+                let (value, separator) = (self.expr(value)?, self.expr(separator)?);
+                let values =
+                    format!("ARRAY_AGG({distinct}CAST({value} AS STRING) IGNORE NULLS){filter}");
+                format!("ARRAY_JOIN(ARRAY_SORT({values}, {ascends}), {separator})")
+            }
+            ("approx_percentile_cont", &[value, share], None)
+            | ("approx_percentile_cont", &[share], Some(value))
+                if ascends =>
+            {
+                self.differences
+                    .extend([Difference::Estimates, Difference::Rounding]);
+                format!(
+                    "PERCENTILE({distinct}{}, {}){filter}",
+                    self.expr(value)?,
+                    self.expr(share)?
+                )
+            }
+            (_, _, None) => self.function(&function, &distinct, &arguments)? + &filter,
+            _ => return Err(refusal(call)),
+        };
         Ok(match &call.over {
             Some(WindowType::WindowSpec(window)) => format!("{sql} OVER {}", self.window(window)?),
             Some(WindowType::NamedWindow(window)) => format!("{sql} OVER {}", self.ident(window)),
@@ -110,6 +152,34 @@ impl Printer {
                 })?;
                 (format!("CONCAT_WS('', {texts})"), Difference::Functions)
             }
+            ("approx_distinct", [value]) => (
+                format!("COUNT(DISTINCT {})", self.expr(value)?),
+                Difference::Estimates,
+            ),
+            ("split_part", [whole, separator, place])
+                if let Ok(place @ 1..) = word(place).parse::<i32>() =>
+            {
+                let (whole, separator) = (self.expr(whole)?, self.expr(separator)?);
+                let part = format!("SPLIT_INDEX({whole}, {separator}, {})", place - 1);
+                (
+                    format!("CASE WHEN {whole} IS NOT NULL THEN COALESCE({part}, '') END"),
+                    Difference::Functions,
+                )
+            }
+            ("to_char", [time, pattern]) if let Some(pattern) = string(pattern) => {
+                return Ok(format!(
+                    "DATE_FORMAT(CAST({} AS {LOCAL}), {})",
+                    self.expr(time)?,
+                    java_pattern(pattern)?
+                ));
+            }
+            // Flink's weeks begin on Sunday.
+            ("date_trunc", [field, time]) if word(field).eq_ignore_ascii_case("week") => {
+                let time = format!("CAST({} AS {LOCAL})", self.expr(time)?);
+                return Ok(format!(
+                    "TIMESTAMPADD(DAY, -CAST(MOD(DAYOFWEEK({time}) + 5, 7) AS INT), FLOOR({time} TO DAY))"
+                ));
+            }
             ("date_trunc", [field, time]) => {
                 return Ok(format!(
                     "FLOOR({} TO {})",
@@ -145,6 +215,9 @@ impl Printer {
     }
 
     pub(super) fn extract(&mut self, field: &str, time: &Expr) -> Sql {
+        if field.eq_ignore_ascii_case("week") {
+            return Ok(format!("WEEK({})", self.expr(time)?));
+        }
         match unit(field)?.as_str() {
             "SECOND" => {
                 Err(refusal("EXTRACT(SECOND ...)").hint("write SECOND(time) for whole seconds"))
@@ -204,6 +277,10 @@ impl Printer {
         let mut sql = base
             + &self.clause("PARTITION BY", &window.partition_by)?
             + &self.order(&window.order_by)?;
+        // Flink needs an order. By a part of the key, all rows of a partition are peers, so each has all in its frame.
+        if window.order_by.is_empty() && window.window_frame.is_none() {
+            sql += &self.clause("ORDER BY", window.partition_by.first())?;
+        }
         if let Some(frame) = &window.window_frame {
             let end = frame
                 .end_bound
@@ -238,5 +315,31 @@ pub(super) fn unit(word: &str) -> Sql {
     {
         true => Ok(word),
         false => Err(refusal(format!("the unit {word}"))),
+    }
+}
+
+/// A pattern of `to_char` as a constant for `DATE_FORMAT`.
+fn java_pattern(pattern: &str) -> Sql {
+    let (mut java, mut rest) = (String::new(), pattern);
+    while let Some(next) = rest.get(..1) {
+        let field = PATTERN_FIELDS
+            .iter()
+            .find(|it| rest.starts_with(it.0))
+            .copied();
+        let Some((ours, theirs)) = field.or(" -/:.,_".contains(next).then_some((next, next)))
+        else {
+            break;
+        };
+        // Java would read two equal fields in a row as one.
+        if field.is_some() && java.ends_with(&theirs[..1]) {
+            break;
+        }
+        (java, rest) = (java + theirs, &rest[ours.len()..]);
+    }
+    match rest.is_empty() {
+        true => Ok(text(&java)),
+        false => {
+            Err(refusal(format!("the pattern {pattern:?} of to_char")).hint("use date_format"))
+        }
     }
 }

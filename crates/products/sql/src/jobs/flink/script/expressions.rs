@@ -8,6 +8,7 @@ use mainstem_rows::schema::ColumnType;
 use mainstem_syntax::statement::{span, type_meaning};
 
 use super::calls::unit;
+use super::fields::{has_path, json_text};
 use super::{Difference, LOCAL, Printer, Sql, bounded, interval, refusal, text, type_name};
 
 impl Printer {
@@ -31,6 +32,11 @@ impl Printer {
                 expr, data_type, ..
             } => self.cast("TRY_CAST", expr, data_type)?,
             Expr::Interval(length) => length_of(length)?,
+            Expr::BinaryOp {
+                left,
+                op: BinaryOperator::LongArrow,
+                right,
+            } => self.json_part(left, right)?,
             Expr::BinaryOp { left, op, right } => self.binary(left, op, right)?,
             Expr::UnaryOp {
                 op: op @ (UnaryOperator::Not | UnaryOperator::Minus | UnaryOperator::Plus),
@@ -78,6 +84,30 @@ impl Printer {
                 }
                 other => Err(refusal(other)),
             })
+    }
+
+    /// `json ->> key`, also after a chain of `->`.
+    fn json_part<'a>(&mut self, mut json: &'a Expr, mut key: &'a Expr) -> Sql {
+        let mut path = String::new();
+        loop {
+            let step = match (string(key), key.to_string().parse::<u32>()) {
+                (Some(field), _) if has_path(field) => format!("[\"{field}\"]"),
+                (_, Ok(index)) => format!("[{index}]"),
+                _ => return Err(refusal(format!("the key {key} of ->>"))),
+            };
+            path.insert_str(0, &step);
+            let Expr::BinaryOp {
+                left,
+                op: BinaryOperator::Arrow,
+                right,
+            } = json
+            else {
+                break;
+            };
+            (json, key) = (left, right);
+        }
+        self.differences.insert(Difference::Functions);
+        Ok(json_text(&self.expr(json)?, &text(&format!("lax ${path}"))))
     }
 
     fn cast(&mut self, function: &str, value: &Expr, to: &DataType) -> Sql {

@@ -112,3 +112,35 @@ fn timestamp(field: &str, unit: TimestampUnit) -> String {
         part(1)
     )
 }
+
+/// Microseconds since 1970 as ISO 8601, for a column of this type. A text that doesn't fit stands for a time beyond the year 9999.
+pub(super) fn instant(micros: &str, of: &ColumnType) -> String {
+    let fraction = format!("MOD(MOD({micros}, 1000000) + 1000000, 1000000)");
+    let seconds = format!("CAST(TO_TIMESTAMP_LTZ(({micros} - {fraction}) / 1000000, 0) AS STRING)");
+    match of {
+        ColumnType::Date => format!("COALESCE(SUBSTR({seconds}, 1, 10), '?')"),
+        _ => format!(
+            "COALESCE(SUBSTR({seconds}, 1, 19) || '.' || LPAD(CAST({fraction} AS STRING), 6, '0'), '?')"
+        ),
+    }
+}
+
+/// The name must pass [`has_path`].
+pub(super) fn json_path(field: &str) -> String {
+    text(&format!("lax $[\"{field}\"]"))
+}
+
+pub(super) fn has_path(field: &str) -> bool {
+    !field.contains(['"', '\\', ',', '\n', '\r'])
+}
+
+/// A field of a JSON object as text.
+pub(super) fn json_field(object: &str, field: &str) -> String {
+    json_text(object, &json_path(field))
+}
+
+/// The part of a JSON text at a path. A string loses its quotes.
+pub(super) fn json_text(json: &str, path: &str) -> String {
+    let scalar = format!("JSON_VALUE({json}, {path})");
+    format!("CASE WHEN {scalar} IS NULL THEN JSON_QUERY({json}, {path}) ELSE {scalar} END")
+}

@@ -6,22 +6,31 @@ use mainstem_protocol::dead_letter;
 use mainstem_rows::schema::{Column, ColumnType, Format, SYSTEM_COLUMNS, TopicSchema};
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::names_system_column;
+use mainstem_views::body::ViewBody;
 use mainstem_views::decode::Cause;
 
-use super::fields::{has_collection, misfits, nullable, unconverted, value};
+use super::avro::{self, Reading, Schemas};
+use super::changes;
+use super::fields::{
+    has_collection, has_path, json_field, json_path, misfits, nullable, unconverted, value,
+};
 use super::{
-    Difference, INSTANT, LOCAL, Printer, Sql, Table, commas, interval, name, options, refusal,
-    text, type_name,
+    AVRO_FORMAT, Difference, INSTANT, LOCAL, Printer, Sql, Table, commas, interval, name, options,
+    refusal, text, type_name,
 };
 use crate::jobs::view::View;
 
-const JSON: &str = "CAST(`$value` AS STRING)";
-const KEY: &str = "CAST(`$key` AS STRING)";
+pub(super) const JSON: &str = "CAST(`$value` AS STRING)";
+pub(super) const KEY: &str = "CAST(`$key` AS STRING)";
 
 pub(super) struct Input<'a> {
-    pub(super) called: &'a str,
-    pub(super) rows: &'a TopicSchema,
-    pub(super) view: &'a View,
+    called: &'a str,
+    rows: &'a TopicSchema,
+    view: &'a View,
+    /// The columns whose fields it reads, and whether each is part of the key. The others are NULL.
+    read: Vec<(&'a Column, bool)>,
+    /// Empty for other formats.
+    avro: Reading,
 }
 
 pub(super) struct Translated {
@@ -31,19 +40,71 @@ pub(super) struct Translated {
     pub(super) letters: String,
 }
 
-impl Input<'_> {
+impl<'a> Input<'a> {
+    pub(super) fn new(
+        (called, rows): (&'a str, &'a TopicSchema),
+        (view, body): (&'a View, &ViewBody),
+        schemas: &Schemas,
+    ) -> Result<Self, SqlError> {
+        let is_known = match rows.format {
+            Format::Json => true,
+            Format::Debezium => rows.watermark.is_none(),
+            format => format == Format::AVRO && !rows.is_table(),
+        };
+        if !is_known {
+            let what = format!("the format of {called}");
+            return Err(refusal(what).hint("Flink reads JSON, an Avro SOURCE, and Debezium's JSON without a WATERMARK; put a view without Flink before this one"));
+        }
+        let source = body.pipeline.sources.iter().find(|it| it.name == called);
+        // A record with a schema has no bad values to find, unless the query needs them.
+        let reads_all = rows.format == Format::Json || !rows.computed.is_empty();
+        let mut read = Vec::new();
+        for at in rows.stored_places() {
+            let (column, is_key) = (&rows.columns[at], rows.primary_key.contains(&at));
+            let is_time = rows.watermark.is_some_and(|it| it.column == at);
+            if !(reads_all
+                || is_key
+                || is_time
+                || source.is_some_and(|it| it.columns.contains(&at)))
+            {
+                continue;
+            }
+            if let Some(spelling) = rows.spellings.get(&column.name) {
+                return Err(refusal(format!("column {} with{spelling}", column.name)));
+            }
+            let is_flat = !column.column_type.is_nested() && has_path(&column.name);
+            if !is_flat && (rows.is_table() || rows.format != Format::Json) {
+                return Err(refusal(format!(
+                    "the type or name of column \"{}\" in {called}",
+                    column.name
+                )));
+            }
+            read.push((column, is_key));
+        }
+        let avro = match rows.format == Format::AVRO {
+            true => avro::reading(&read, schemas.get(&rows.topic).map(|it| &**it))?,
+            false => Reading::default(),
+        };
+        Ok(Self {
+            called,
+            rows,
+            view,
+            read,
+            avro,
+        })
+    }
+
     pub(super) fn translate(
         &self,
         printer: &mut Printer,
         group: &str,
     ) -> Result<Translated, SqlError> {
-        let (called, rows) = (self.called, self.rows);
-        if rows.format != Format::Json {
-            return Err(refusal(format!(
-                "the format of {called}, which isn't plain JSON,"
-            )));
-        }
-        printer.note_if(!rows.is_table(), Difference::NotJson);
+        let rows = self.rows;
+        printer.note_if(rows.format == Format::AVRO, Difference::Avro);
+        printer.note_if(
+            !rows.is_table() && rows.format == Format::Json,
+            Difference::NotJson,
+        );
         for difference in [Difference::Late, Difference::Clocks, Difference::Alignment] {
             printer.note_if(rows.watermark.is_some(), difference);
         }
@@ -51,26 +112,42 @@ impl Input<'_> {
             self.stored().any(|it| has_collection(&it.column_type)),
             Difference::Collections,
         );
+        Ok(Translated {
+            table: self.records(printer, group)?,
+            views: [self.fields(), self.relation(printer)?],
+            letters: self.letters(),
+        })
+    }
+
+    /// The view with the text of each field.
+    fn fields(&self) -> String {
+        let (rows, mut from) = (self.rows, self.part("records"));
         let mut fields = vec!["*".to_owned()];
-        if rows.is_table() {
-            for column in self.stored() {
-                fields.push(format!("{} AS {}", self.field(column)?, name(&column.name)));
-            }
+        if rows.format == Format::AVRO {
+            fields = vec!["`$key`, `$partition`, `$offset`, `$time`".to_owned()];
+            fields.extend(rows.watermark.map(|_| "`$event`".to_owned()));
+        } else if rows.format == Format::Debezium {
+            from += &changes::fields(&self.read);
+        } else if rows.is_table() {
             fields.push(format!(
                 "`$value` IS NULL OR {JSON} IS JSON OBJECT AS `$is_object`"
             ));
         }
-        let fields = format!(
-            "CREATE TEMPORARY VIEW {} AS SELECT\n  {}\nFROM {}",
-            self.part("fields"),
-            fields.join(",\n  "),
-            self.part("records")
-        );
-        Ok(Translated {
-            table: self.records(printer, group)?,
-            views: [fields, self.relation(printer)?],
-            letters: self.letters(),
-        })
+        for column in self.stored() {
+            let (field, called) = (self.field(column), name(&column.name));
+            if field != called || rows.format == Format::AVRO {
+                fields.push(format!("{field} AS {called}"));
+            }
+        }
+        let (view, fields) = (self.part("fields"), fields.join(",\n  "));
+        format!("CREATE TEMPORARY VIEW {view} AS SELECT\n  {fields}\nFROM {from}")
+    }
+
+    fn is_deleted(&self) -> &'static str {
+        match self.rows.format {
+            Format::Debezium => changes::IS_DELETED,
+            _ => "`$value` IS NULL",
+        }
     }
 
     fn part(&self, part: &str) -> String {
@@ -92,41 +169,38 @@ impl Input<'_> {
     }
 
     /// A field of the records. Flink's JSON format drops deletions, so a TABLE takes its fields from the bytes.
-    fn field(&self, column: &Column) -> Sql {
-        if let Some(spelling) = self.rows.spellings.get(&column.name) {
-            return Err(refusal(format!("column {} with{spelling}", column.name)));
+    fn field(&self, column: &Column) -> String {
+        let Some((_, is_key)) = self.read.iter().find(|it| it.0 == column) else {
+            return format!(
+                "CAST(NULL AS {})",
+                type_name(&unconverted(&column.column_type), INSTANT)
+            );
+        };
+        if let Some(text) = self.avro.texts.get(&column.name) {
+            return text.clone();
         }
-        if !self.rows.is_table() {
-            return Ok(name(&column.name));
+        if !self.rows.is_table() || self.rows.format == Format::Debezium {
+            return name(&column.name);
         }
-        if column.column_type.is_nested() || column.name.contains(['"', '\\', ',', '\n', '\r']) {
-            return Err(refusal(format!(
-                "the type or name of column \"{}\" in the table {}",
-                column.name, self.called
-            )));
-        }
-        let path = text(&format!("lax $[\"{}\"]", column.name));
-        let field = format!("JSON_VALUE({JSON}, {path})");
-        let field =
-            format!("CASE WHEN {field} IS NULL THEN JSON_QUERY({JSON}, {path}) ELSE {field} END");
-        if self.key().all(|it| it != column) {
-            return Ok(field);
+        let (path, field) = (json_path(&column.name), json_field(JSON, &column.name));
+        if !is_key {
+            return field;
         }
         let whole = if self.rows.primary_key.len() == 1 {
             KEY
         } else {
             "NULL"
         };
-        Ok(format!(
+        format!(
             "CASE WHEN `$value` IS NOT NULL THEN {field} WHEN {KEY} IS JSON OBJECT THEN JSON_VALUE({KEY}, {path}) ELSE {whole} END"
-        ))
+        )
     }
 
     /// The name and the value of each column, then of each system column.
     fn values(
         &self,
         printer: &mut Printer,
-        field: impl Fn(&Column) -> Sql,
+        field: &dyn Fn(&Column) -> String,
     ) -> Result<Vec<(String, String)>, SqlError> {
         let system = [
             KEY.to_owned(),
@@ -139,7 +213,7 @@ impl Input<'_> {
         for column in self.stored() {
             printer.columns.insert(
                 column.name.clone(),
-                value(&field(column)?, &column.column_type, self.rows),
+                value(&field(column), &column.column_type, self.rows),
             );
         }
         for (at, column) in self.rows.columns.iter().enumerate() {
@@ -172,6 +246,13 @@ impl Input<'_> {
                 vec!["`$value` BYTES".to_owned()],
                 options(&[("value.format", "raw")]),
             ),
+            false if self.rows.format == Format::AVRO => (
+                self.avro.columns.clone(),
+                options(&[
+                    ("value.format", AVRO_FORMAT),
+                    ("value.avro-confluent.schema", &self.avro.schema),
+                ]),
+            ),
             false => (
                 self.stored()
                     .map(|it| {
@@ -200,7 +281,7 @@ impl Input<'_> {
         );
         if let Some(watermark) = self.rows.watermark {
             let (_, time) = self
-                .values(printer, |it| self.field(it))?
+                .values(printer, &|it| self.field(it))?
                 .swap_remove(watermark.column);
             // A record without a time would fail the job before it can become a dead letter.
             columns.push(format!("`$event` AS COALESCE(CAST({time} AS TIMESTAMP(3)), TIMESTAMP '1970-01-01 00:00:00.000')"));
@@ -232,7 +313,9 @@ impl Input<'_> {
     /// Why a record doesn't fit, or NULL.
     fn cause(&self) -> String {
         let mut causes = Vec::new();
-        if self.rows.is_table() {
+        if self.rows.format == Format::Debezium {
+            causes = changes::causes(&self.read);
+        } else if self.rows.is_table() {
             causes.push((
                 format!("NOT `$is_object` AND {JSON} IS JSON"),
                 Cause::NotObject,
@@ -243,7 +326,7 @@ impl Input<'_> {
             .rows
             .watermark
             .and_then(|it| self.rows.columns.get(it.column));
-        for column in self.stored() {
+        for &(column, is_key) in &self.read {
             let (field, of) = (name(&column.name), &column.column_type);
             let article = if *of == ColumnType::Int { "an" } else { "a" };
             let cause = || Cause::Type {
@@ -257,11 +340,9 @@ impl Input<'_> {
                     .map(|misfit| (misfit, cause())),
             );
             if !column.nullable || time == Some(column) {
-                let is_in_value = self.rows.is_table() && self.key().all(|it| it != column);
-                let unless_deleted = if is_in_value {
-                    " AND `$value` IS NOT NULL"
-                } else {
-                    ""
+                let unless_deleted = match self.rows.is_table() && !is_key {
+                    true => format!(" AND NOT ({})", self.is_deleted()),
+                    false => String::new(),
                 };
                 causes.push((
                     format!(
@@ -285,7 +366,7 @@ impl Input<'_> {
 
     /// The view that the query reads.
     fn relation(&self, printer: &mut Printer) -> Sql {
-        let mut values = self.values(printer, |it| Ok(name(&it.name)))?;
+        let mut values = self.values(printer, &|it| name(&it.name))?;
         if let Some(watermark) = self.rows.watermark {
             "`$event`".clone_into(&mut values[watermark.column].1);
         }
@@ -326,7 +407,10 @@ impl Input<'_> {
             ),
             _ => {
                 latest(
-                    format!("SELECT\n  {all},\n  `$value` IS NULL AS `$is_deleted`\n{fitting}"),
+                    format!(
+                        "SELECT\n  {all},\n  {} AS `$is_deleted`\n{fitting}",
+                        self.is_deleted()
+                    ),
                     "PROCTIME()",
                 ) + " AND NOT `$is_deleted`"
             }

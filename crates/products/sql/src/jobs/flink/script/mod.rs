@@ -3,7 +3,9 @@
 //! Invariant: every name and text passes through [`name`] or [`text`], and all other output is from a fixed list. So a statement can't reach other
 //! topics, connectors or functions with Flink's login.
 
+mod avro;
 mod calls;
+mod changes;
 mod expressions;
 mod fields;
 mod input;
@@ -17,12 +19,25 @@ use serde::{Deserialize, Serialize};
 use super::differences::{Difference, Differences};
 use crate::jobs::view::View;
 use crate::limits::FLINK_SCRIPT_BYTES;
+pub(crate) use avro::{Schemas, schemas};
 use mainstem_rows::limits::DAY;
-use mainstem_rows::schema::{ColumnType, TopicSchema};
+use mainstem_rows::schema::{ColumnType, Format, TopicSchema};
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::relations;
 use mainstem_views::body::ViewBody;
 use queries::Printer;
+
+/// The format of Flink for records with a schema id.
+const AVRO_FORMAT: &str = "avro-confluent";
+/// The properties of Confluent's clients that name the registry, and the options of that format for them.
+pub(super) const REGISTRY_OPTIONS: [(&str, &str); 3] = [
+    ("schema.registry.url", "url"),
+    (
+        "basic.auth.credentials.source",
+        "basic-auth.credentials-source",
+    ),
+    ("basic.auth.user.info", "basic-auth.user-info"),
+];
 
 /// A piece of Flink's SQL, or why there is none.
 type Sql = Result<String, SqlError>;
@@ -47,6 +62,14 @@ struct Table {
     options: BTreeMap<String, String>,
 }
 
+impl Table {
+    fn is_avro(&self) -> bool {
+        self.options
+            .get("value.format")
+            .is_some_and(|it| it == AVRO_FORMAT)
+    }
+}
+
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Reader {
     pub(super) topic: String,
@@ -59,6 +82,7 @@ impl Script {
         view: &View,
         (body, result): (&ViewBody, &TopicSchema),
         number: u64,
+        schemas: &Schemas,
     ) -> Result<Self, SqlError> {
         if body.has_lookup() {
             let hint = "give the TABLE a WATERMARK and join it FOR SYSTEM_TIME AS OF the event time, or look up in a view without Flink";
@@ -79,7 +103,10 @@ impl Script {
             &view.query,
             (result, body.key()),
         )?];
-        if inputs.values().any(|rows| !rows.is_table()) {
+        if inputs
+            .values()
+            .any(|rows| !rows.is_table() && rows.format == Format::Json)
+        {
             // `json.ignore-parse-errors` would also swallow the errors of chained operators, even those of the sink.
             script
                 .settings
@@ -88,7 +115,8 @@ impl Script {
         let mut letters = Vec::new();
         for (at, (called, rows)) in inputs.into_iter().enumerate() {
             let group = format!("{prefix}{at}");
-            let input = input::Input { called, rows, view }.translate(&mut printer, &group)?;
+            let input = input::Input::new((called, rows), (view, body), schemas)?
+                .translate(&mut printer, &group)?;
             script.tables.push(input.table);
             script.views.extend(input.views);
             script.inputs.push(Reader {
@@ -136,6 +164,10 @@ impl Script {
         self.settings.insert("pipeline.name".to_owned(), name);
     }
 
+    pub(super) fn needs_registry(&self) -> bool {
+        self.tables.iter().any(Table::is_avro)
+    }
+
     pub(super) fn set_statements(&self) -> impl Iterator<Item = String> {
         self.settings
             .iter()
@@ -148,9 +180,14 @@ impl Script {
         client: &BTreeMap<String, String>,
     ) -> impl Iterator<Item = String> {
         let tables = self.tables.iter().map(|table| {
-            let client = client
-                .iter()
-                .map(|(key, value)| (format!("properties.{key}"), value.clone()));
+            let client = client.iter().filter_map(|(key, value)| {
+                let option = match REGISTRY_OPTIONS.iter().find(|it| it.0 == key) {
+                    Some((_, own)) if table.is_avro() => format!("value.{AVRO_FORMAT}.{own}"),
+                    Some(_) => return None,
+                    None => format!("properties.{key}"),
+                };
+                Some((option, value.clone()))
+            });
             let options: BTreeMap<_, _> = client.chain(table.options.clone()).collect();
             let options = options
                 .iter()
