@@ -8,6 +8,7 @@ import pytest
 import requests
 from harness import DIR, wait
 from test_migrations import query
+from test_sources import without_password
 
 VIEWS = """
 CREATE SOURCE sales WITH (format = 'avro');
@@ -34,7 +35,7 @@ def test_a_compatible_field_rebuilds_nothing(node, postgres, eventually):
     folder, city, n = DIR / "compatible", {"name": "city", "type": "string"}, {"name": "n", "type": "long"}
     folder.mkdir()
     (folder / "views.sql").write_text(VIEWS)
-    sink = {"from": "totals", "connector": "postgres", "url": postgres.url()}
+    sink = {"from": "totals", "connector": "postgres", "url": without_password(postgres)}
     (folder / "pipeline.yaml").write_text(json.dumps({"name": "shop", "topics": {"sales": {"partitions": 1, "schema": "sale.avsc"}}, "sinks": {"live": sink}}))
 
     def pipeline(run, command, *fields):

@@ -2,6 +2,7 @@
 
 import re
 
+import psycopg
 import pytest
 import requests
 from harness import DIR, wait
@@ -37,6 +38,12 @@ MIGRATIONS = {
 
 def source(server, kind="postgres", url=None):
     return f"CREATE SOURCE shop WITH (connector = '{kind}-cdc', url = '{url or server.url()}')"
+
+
+def without_password(server):
+    """A URL that a pipeline accepts."""
+    (DIR / "secrets").write_text(f"password={server.PASSWORD}")
+    return server.url().replace(f":{server.PASSWORD}@", f":${{file:{DIR}/secrets:password}}@")
 
 
 def migrate(server, statements):
@@ -226,14 +233,37 @@ def test_the_template_keeps_its_report(node, postgres, eventually):
     folder = DIR / "report"
     migrate(postgres, "; ".join(TABLES))
     node.run("pipeline", "init", folder, "--template", "database-report")
-    apply = ["pipeline", "apply", str(folder), f"--var=data={folder}", f"--var=url={postgres.url()}"]
+    apply = ["pipeline", "apply", str(folder), f"--var=data={folder}", f"--var=url={without_password(postgres)}"]
     node.run(*apply)
     postgres.sql("TRUNCATE orders")
     postgres.sql("INSERT INTO orders VALUES (3, 1, 1, 7.5), (4, 1, 1, 1)")
     eventually("the report", lambda: query(node, "SELECT * FROM revenue"), ([("Ann", 2, 8.5)], ""))
-    assert "shop" in node.run("pipeline", "status", "database-report")
+    wait("its health", lambda: not node.refusal("pipeline", "status", "database-report"))
     assert "source shop" not in node.run(*apply)
     assert "DROP SOURCE shop CASCADE" in node.refusal(*apply[:-1], f"{apply[-1]}?sslmode=disable")
     node.run("pipeline", "delete", "database-report", "--with-data", "--yes")
     assert postgres.sql("SELECT * FROM pg_replication_slots") == []
     assert "shop." not in node.run("topic", "list")
+
+
+def test_a_table_that_the_target_refuses_stops_no_other(node, postgres, eventually):
+    def state():
+        return str(query(node, "SHOW JOBS")[0])
+
+    migrate(postgres, "; ".join([*TABLES, "INSERT INTO refunds VALUES (1, 1)", "CREATE DATABASE copy"]))
+    postgres.sql("CREATE TYPE refunds AS ENUM ('a'); CREATE VIEW customers AS SELECT 1 AS id, 'a' AS name", "copy")
+    node.run("sql", "--wait", "-e", source(postgres))
+    node.sql(f"CREATE SINK copy FROM shop WITH (connector = 'postgres', url = '{postgres.url('copy')}')")
+    eventually("the letters", lambda: "connect-dlq.copy: 3" in state(), True)
+    assert len(postgres.sql("SELECT * FROM orders", "copy")) == 2
+    node.restart()
+    postgres.sql("DELETE FROM orders WHERE id = 1")
+    eventually("the other table", lambda: len(postgres.sql("SELECT * FROM orders", "copy")), 1)
+    eventually("the letters after a restart", lambda: "connect-dlq.copy: 3" in state(), True)
+    postgres.sql("DROP TYPE refunds; DROP VIEW customers", "copy")
+    node.sql("RESTART copy")
+    node.run("redrive", "copy", "--yes")
+    eventually("the end of the warning", lambda: "connect-dlq" in state(), False)
+    eventually("the rows", lambda: postgres.sql("SELECT count(*) FROM pg_tables WHERE tablename IN ('refunds', 'customers')", "copy"), [(2,)])
+    with psycopg.connect(f"postgresql://me@{node.psql_address}/mainstem") as client:
+        assert ("shop.refunds", True) in client.execute("SELECT tablename, hasindexes FROM pg_tables").fetchall()

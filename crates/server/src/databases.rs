@@ -11,6 +11,7 @@ use mainstem_jobs::worker::Lost;
 use mainstem_sql::{
     ConnectorWatch, DEFINITIONS, DeclaredConnector, JobState, Report, TopicWatch, WorkerOptions,
 };
+use mainstem_stdx::OrderedMap;
 
 use crate::limits::{DATABASES_LOOK, TABLES_CHECK};
 
@@ -44,6 +45,8 @@ impl Databases {
     async fn follow(&self, connect: &Connect) -> Result<Infallible, Lost> {
         let mut watch = ConnectorWatch::open(self.cluster.clone()).await?;
         let mut stored = None;
+        // For each connector: the bad records of its task, and the dead letters that waited then.
+        let mut letters = OrderedMap::<String, (u64, u64)>::default();
         loop {
             let (offset, declared) = watch.declared()?;
             let connectors = declared.iter().map(|it| (it.name.clone(), connector(it)));
@@ -58,6 +61,7 @@ impl Databases {
             };
             if stored.as_ref().is_none_or(is_due) {
                 let taken = connect.keep(&kept).await?;
+                letters.clear();
                 stored = Some((kept.connectors.clone(), taken, tokio::time::Instant::now()));
             }
             if declared.is_empty() {
@@ -68,9 +72,19 @@ impl Databases {
             for it in &declared {
                 let task = tasks.iter().find(|task| task.metrics.connector == it.name);
                 let is_taken = stored.iter().any(|(_, taken, _)| taken.contains(&it.name));
-                if task.is_some() || is_taken {
-                    reports.insert(it.name.clone(), self.report(it, task));
+                let Some(bad) = task
+                    .map(|it| it.metrics.bad_records)
+                    .or(is_taken.then_some(0))
+                else {
+                    continue;
+                };
+                if letters.get(&it.name).is_none_or(|known| known.0 != bad) {
+                    letters.insert(
+                        it.name.clone(),
+                        (bad, connect.waiting_letters(&it.name).await?),
+                    );
                 }
+                reports.insert(it.name.clone(), self.report(it, task, letters[&it.name].1));
             }
             watch.publish(reports).await?;
             tokio::time::sleep(DATABASES_LOOK).await;
@@ -78,7 +92,12 @@ impl Databases {
     }
 
     /// Without a task, another connector has its name.
-    fn report(&self, declared: &DeclaredConnector, task: Option<&KeptTask>) -> Report {
+    fn report(
+        &self,
+        declared: &DeclaredConnector,
+        task: Option<&KeptTask>,
+        waiting: u64,
+    ) -> Report {
         let (worker_id, worker) = self.worker.clone();
         let report = Report {
             worker_id,
@@ -98,9 +117,12 @@ impl Databases {
                 ..report
             };
         };
-        let (name, count) = (&declared.name, metrics.bad_records);
-        let letters = (count > 0)
-            .then(|| format!("dead letters in connect-dlq.{name} since its start: {count}"));
+        let name = &declared.name;
+        let letters = (waiting > 0).then(|| {
+            format!(
+                "dead letters wait in connect-dlq.{name}: {waiting}; see mainstem redrive {name}"
+            )
+        });
         let problems = trace.clone().into_iter().chain(letters);
         Report {
             state: match state {

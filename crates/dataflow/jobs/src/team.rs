@@ -15,6 +15,7 @@ use mainstem_client::{
     MemberOptions, Membership,
 };
 use mainstem_protocol::Str;
+use mainstem_stdx::SharedSort;
 
 pub use assign::assign;
 
@@ -199,7 +200,7 @@ fn line(worker: &Member) -> String {
 /// A line for each worker, in order.
 fn encode(members: &[GroupMember]) -> Bytes {
     let mut lines: Vec<&[u8]> = members.iter().map(|member| &member.metadata[..]).collect();
-    lines.sort_unstable();
+    lines.shared_sort();
     lines.concat().into()
 }
 

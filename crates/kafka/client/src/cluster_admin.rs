@@ -17,6 +17,7 @@ use mainstem_protocol::messages::{
     IncrementalAlterConfigsRequest, UpdateFeaturesRequest, describe_quorum_request,
     update_features_request,
 };
+use mainstem_stdx::SharedSort;
 
 use crate::admin::{ConfigChange, check};
 use crate::connection::Connection;
@@ -146,7 +147,7 @@ impl ClusterDetail {
         let unfenced = self.nodes.iter().map(|node| (node, false));
         let fenced = self.fenced.iter().map(|node| (node, true));
         let mut all: Vec<_> = unfenced.chain(fenced).collect();
-        all.sort_by_key(|(node, _)| node.id);
+        all.shared_sort_by_key(|(node, _)| node.id);
         all
     }
 }
@@ -434,7 +435,7 @@ impl Cluster {
         };
         check("the quorum", log.error_code, None)?;
         let mut voters: Vec<_> = log.current_voters.iter().map(|it| it.replica_id).collect();
-        voters.sort_unstable();
+        voters.shared_sort();
         Ok(QuorumDetail {
             leader: Some(log.leader_id),
             epoch: Some(log.leader_epoch),

@@ -67,6 +67,14 @@ impl Connect {
         kept.store(&self.0).await
     }
 
+    /// The dead letters of a connector that are neither redriven nor dismissed.
+    pub async fn waiting_letters(
+        &self,
+        connector: &str,
+    ) -> Result<u64, impl std::error::Error + use<>> {
+        crate::redrives::waiting(&self.0, connector).await
+    }
+
     /// The tasks of those connectors that run on this worker.
     pub async fn kept_tasks(
         &self,

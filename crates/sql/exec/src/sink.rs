@@ -107,6 +107,22 @@ impl Connector {
         })
     }
 
+    /// The options `refill` and `timestamp.type`, which only some databases have.
+    fn table_options(self, options: &mut Options) -> Result<(bool, bool), SqlError> {
+        let refills = match self {
+            Self::Iceberg | Self::Other(_) => None,
+            _ => options.choose("refill", &[("true", true), ("false", false)])?,
+        };
+        let types = [("timestamp", false), ("timestamptz", true)];
+        let has_zoned_times = match self {
+            Self::Server(server) if server.name() == "postgres" => {
+                options.choose("timestamp.type", &types)?
+            }
+            _ => None,
+        };
+        Ok((refills == Some(true), has_zoned_times == Some(true)))
+    }
+
     fn lake_form(self, options: &mut Options, from: &TopicSchema) -> Result<LakeForm, SqlError> {
         match self {
             Self::Iceberg | Self::Other(System::Rest) => lake_form::take(options, from),
@@ -226,17 +242,7 @@ impl SinkJob {
             }
         };
         let interval = options.number("commit.interval.ms")?.unwrap_or(interval);
-        let refills = match connector {
-            Connector::Iceberg | Connector::Other(_) => None,
-            _ => options.choose("refill", &[("true", true), ("false", false)])?,
-        };
-        let has_zoned_times = match connector {
-            Connector::Server(server) if server.name() == "postgres" => options.choose(
-                "timestamp.type",
-                &[("timestamp", false), ("timestamptz", true)],
-            )?,
-            _ => None,
-        };
+        let (refills, has_zoned_times) = connector.table_options(&mut options)?;
         let keeps_rows = options.choose("existing.rows", &[("refuse", false), ("keep", true)])?;
         let dead_letters = options.dead_letters(&name.text);
         let reconcile = crate::view_ends::interval(&mut options)?;
@@ -250,8 +256,8 @@ impl SinkJob {
             roots,
             interval: Duration::from_millis(interval),
             keeps_rows: keeps_rows.unwrap_or(false),
-            refills: refills.unwrap_or(false),
-            has_zoned_times: has_zoned_times.unwrap_or(false),
+            refills,
+            has_zoned_times,
             refills_from: None,
             narrower: Vec::new(),
             outgrowth: None,

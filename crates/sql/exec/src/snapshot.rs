@@ -33,6 +33,8 @@ pub enum Role {
         origins: BTreeSet<Str>,
         /// True if it or a view that it reads doesn't run, so that waiting is of no use.
         is_stalled: bool,
+        /// True if a switch has written its rows. They have no point until the view runs again, but they are no first backfill either.
+        needs_point: bool,
     },
     /// Flink publishes no points. Those of the topic are from an earlier version of the view.
     Flink,

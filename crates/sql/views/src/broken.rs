@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 
 use mainstem_client::Record;
-use mainstem_stdx::lock;
+use mainstem_stdx::{SharedSort, lock};
 
 use crate::decode::Cause;
 use crate::limits::{CAUSES_MAX, PLACES_MAX};
@@ -157,7 +157,7 @@ impl Broken {
     /// What was found so far, the most frequent cause first.
     pub fn report(&self) -> Vec<BrokenRecords> {
         let mut report: Vec<BrokenRecords> = lock(&self.found).causes.values().cloned().collect();
-        report.sort_by_key(|records| std::cmp::Reverse(records.count));
+        report.shared_sort_by_key(|records| std::cmp::Reverse(records.count));
         report
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use mainstem_convert::java::whole_match;
 use mainstem_plugin::{Config, Problem};
+use mainstem_stdx::SharedSort;
 use regex::Regex;
 
 use super::descriptions::LostValues;
@@ -144,7 +145,7 @@ impl Rules {
         let columns = columns.into_iter().enumerate();
         let mut key =
             Vec::from_iter(columns.filter_map(|(index, name)| Some((rank(name)?, index))));
-        key.sort_unstable();
+        key.shared_sort();
         Some(key.into_iter().map(|(_, index)| index).collect())
     }
 

@@ -75,6 +75,7 @@ fn row_key(class: Class, config: &Config) -> Option<Vec<String>> {
 }
 
 struct JdbcSink {
+    name: String,
     database: Database,
     class: Class,
     mapper: Mapper,
@@ -99,6 +100,7 @@ async fn start(class: Class, context: Context) -> Result<Box<dyn Sink>, Error> {
         Url::Postgres(url) => Database::postgres(&url.permit(&files)?, &connector).await,
     };
     Ok(Box::new(JdbcSink {
+        name: connector.to_string(),
         database: database.map_err(|error| class.failure(error))?,
         class,
         mapper,
@@ -207,7 +209,7 @@ impl Sink for JdbcSink {
 
     fn warning(&self) -> Option<String> {
         let late = self.late_table.iter().map(|table| format!(
-            "table {table} was created after earlier records were copied, so it lacks their rows; copy them with: mainstem reconcile NAME --repair"
+            "table {table} was created after earlier records were copied, so it lacks their rows; copy them with: mainstem reconcile {} --repair", self.name
         ));
         let others = self.mapper.warning().map(|text| self.class.reword(&text));
         late.chain(others)

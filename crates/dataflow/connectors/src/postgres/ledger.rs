@@ -11,6 +11,7 @@ mod warnings;
 use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_plugin::SourceOffset;
+use mainstem_stdx::SharedSort;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 
@@ -316,7 +317,7 @@ impl Ledger {
     fn evict(&mut self) {
         let gone = self.entries.iter().filter(|(_, entry)| entry.is_gone);
         let mut gone = Vec::from_iter(gone.map(|(topic, entry)| (entry.facts.oid, topic.clone())));
-        gone.sort_unstable();
+        gone.shared_sort();
         for (_, topic) in gone.iter().rev().skip(GONE_MAX) {
             self.entries.remove(topic);
         }

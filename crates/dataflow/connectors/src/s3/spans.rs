@@ -12,7 +12,7 @@ use std::sync::Arc;
 use mainstem_plugin::{
     BadRecord, Config, Datum, Origin, Partition, Position, Problem, Record, Schema,
 };
-use mainstem_stdx::OrderedMap;
+use mainstem_stdx::{OrderedMap, SharedSort};
 
 use super::error::S3Error;
 use super::format::{Content, Encoder};
@@ -185,7 +185,7 @@ impl Spans {
     /// Moves the largest spans to the disk until the rest fits.
     pub fn spill(&mut self, memory_max: usize) -> Result<(), S3Error> {
         let mut spans = Vec::from_iter(self.open.values_mut().map(|span| (span.memory(), span)));
-        spans.sort_by_key(|(memory, _)| *memory);
+        spans.shared_sort_by_key(|(memory, _)| *memory);
         let mut total = 0;
         for (memory, span) in spans {
             total += memory;

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use mainstem_client::when::now_ms;
+use mainstem_stdx::SharedSort;
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -134,7 +135,7 @@ impl Outcome {
         }
         self.listed.append(&mut rest);
         self.listed.truncate(listed_max);
-        self.listed.sort();
+        self.listed.shared_sort();
     }
 
     pub(super) fn decide(&mut self) {

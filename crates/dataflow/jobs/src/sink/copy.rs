@@ -531,7 +531,7 @@ impl<'a, B: Book, S: Sink<B::Cause>> Copying<'a, S, B> {
     }
 
     fn note_warning(&self) {
-        const LEFT_OUT: &str = "a transaction was applied without its bad records; restart the task to end this warning";
+        const LEFT_OUT: &str = "a transaction was applied without its bad records; redrive them, and restart the task to end this warning";
         let doubt = self.cuts.as_ref().and_then(Cuts::doubt);
         let own = doubt
             .into_iter()

@@ -1,6 +1,7 @@
 //! Prints a schema byte for byte as Java's `Schema.toString` does. A named type is defined where it
 //! first appears, unless it comes from a reference.
 
+use mainstem_stdx::SharedSort;
 use serde_json::Value;
 
 use super::{Field, Kind, Logical, Named, Properties, Schema, Type, TypeId, split_name};
@@ -150,7 +151,7 @@ impl Printer<'_> {
     fn put_aliases(&self, object: &mut Properties, aliases: &[String], namespace: &str) {
         let mut aliases: Vec<_> = aliases.iter().collect();
         if self.order == Order::Sorted {
-            aliases.sort();
+            aliases.shared_sort();
         }
         if !aliases.is_empty() {
             put(

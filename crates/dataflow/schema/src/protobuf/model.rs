@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use mainstem_stdx::SharedSort;
 use prost_reflect::{
     self as reflect, Cardinality, EnumDescriptor, FieldDescriptor, FileDescriptor, Kind,
     MessageDescriptor,
@@ -224,7 +225,7 @@ impl Builder {
 
     fn message(&mut self, source: &MessageDescriptor) -> Message {
         let mut fields: Vec<_> = source.fields().map(|field| self.field(&field)).collect();
-        fields.sort_by_key(|field| field.number);
+        fields.shared_sort_by_key(|field| field.number);
         let mut message = Message {
             name: source.name().to_owned(),
             full_name: source.full_name().to_owned(),

@@ -198,9 +198,12 @@ pub(super) fn is_about_row(error: &SinkError) -> bool {
 }
 
 /// True if the table doesn't fit the statement, or denies it. Trouble of the whole database, such as a full disk, isn't that.
-fn is_about_table(error: &SinkError) -> bool {
+pub(super) fn is_about_table(error: &SinkError) -> bool {
     match error {
-        SinkError::Postgres(error) => error.code().is_some_and(|it| it.code().starts_with("42")),
+        // The others are for a view that takes no rows, and for a column that a view uses.
+        SinkError::Postgres(error) => error.code().is_some_and(|it| {
+            it.code().starts_with("42") || ["55000", "0A000"].contains(&it.code())
+        }),
         SinkError::Sqlite(error) => error
             .sqlite_error_code()
             .is_none_or(|it| it == rusqlite::ErrorCode::Unknown),

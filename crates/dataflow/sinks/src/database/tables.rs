@@ -9,7 +9,7 @@ use mainstem_plugin::{Partition, Position};
 
 use super::action::Action;
 use super::claims::{Claims, Past};
-use super::commit::{Commit, Seal};
+use super::commit::{Commit, Seal, is_about_table};
 use super::dialect::Dialect;
 use super::job_claim::JobClaim;
 use super::mysql::Mysql;
@@ -257,17 +257,17 @@ impl Database {
             for change in changes {
                 *is_written[change.table].get_or_insert(false) |= change.action.has_row();
             }
-            for (table, is_written) in tables.iter_mut().zip(is_written) {
-                if let Some(is_written) = is_written {
-                    self.fit(table, is_written, permits).await?;
-                    self.name(table).await?;
-                }
-            }
             let mut problems = Vec::new();
-            for table in tables.iter_mut() {
+            for (table, is_written) in tables.iter_mut().zip(is_written) {
+                problems.push(match is_written {
+                    Some(is_written) => self.fit_or_skip(table, is_written, permits).await?,
+                    None => None,
+                });
+            }
+            for (table, problem) in tables.iter_mut().zip(&mut problems) {
                 // Later rows may have created or widened the table.
                 table.found = self.known.get(&table.name).cloned().unwrap_or_default();
-                problems.push(table.check_columns().err());
+                *problem = problem.take().or_else(|| table.check_columns().err());
             }
             for change in changes.iter().filter(|it| it.action == Action::Truncate) {
                 if let Claim::Connector(claims) = &self.claim {
@@ -290,6 +290,26 @@ impl Database {
             });
             SinkError::refuse(refused.collect())
         })
+    }
+
+    /// Returns why the database refuses a table that may be skipped.
+    async fn fit_or_skip(
+        &mut self,
+        table: &mut Table,
+        is_written: bool,
+        permits: Permits,
+    ) -> Result<Option<SinkError>, SinkError> {
+        let fitted = match self.fit(table, is_written, permits).await {
+            Ok(()) => self.name(table).await,
+            failed => failed,
+        };
+        match fitted {
+            Err(cause) if permits.may_skip_tables && is_about_table(&cause) => {
+                let (table, cause) = (table.name.clone(), Box::new(cause));
+                Ok(Some(SinkError::InTable { table, cause }))
+            }
+            fitted => fitted.map(|()| None),
+        }
     }
 
     /// Stores prepared changes and positions in one transaction. In [`SinkError::Refused`], `row` is the index of a change.
@@ -384,7 +404,18 @@ impl Database {
         if table.found.is_empty() || self.written.contains(&table.name) {
             return Ok(());
         }
-        let has_rows = !self.is_empty(table).await?;
+        // A denied query would end the open transaction of PostgreSQL.
+        let is_guarded = self.large.is_some() && self.driver.dialect() == Dialect::Postgres;
+        if is_guarded {
+            self.driver.script("SAVEPOINT look").await?;
+        }
+        let is_empty = self.is_empty(table).await;
+        if is_guarded {
+            self.driver
+                .script("ROLLBACK TO look; RELEASE SAVEPOINT look")
+                .await?;
+        }
+        let has_rows = !is_empty?;
         if let Claim::Connector(claims) = &self.claim {
             let past = claims
                 .past(&mut *self.driver, &table.name, has_rows)
@@ -468,10 +499,22 @@ async fn define_inside(
     }
     let millis = DEFINITION_PATIENCE.as_millis();
     driver
-        .script(&format!("SET LOCAL lock_timeout = {millis}"))
+        .script(&format!(
+            "SAVEPOINT definition; SET LOCAL lock_timeout = {millis}"
+        ))
         .await?;
     match define(driver, table, wish).await {
-        Ok(()) => driver.script("SET LOCAL lock_timeout = DEFAULT").await,
+        Ok(()) => {
+            driver
+                .script("SET LOCAL lock_timeout = DEFAULT; RELEASE definition")
+                .await
+        }
+        Err(error) if wish.1.may_skip_tables && is_about_table(&error) => {
+            driver
+                .script("ROLLBACK TO definition; RELEASE definition")
+                .await?;
+            Err(error)
+        }
         failed => end_definition(driver, failed).await,
     }
 }

@@ -16,7 +16,7 @@ use mainstem_metadata::mirror::Phase;
 use mainstem_metadata::{Changed, ConfigResource, MetadataImage, Topic};
 use mainstem_protocol::Uuid;
 use mainstem_replication::Assignment;
-use mainstem_stdx::in_parallel;
+use mainstem_stdx::{SharedSort, in_parallel};
 use mainstem_storage::Repair;
 
 use crate::bucket::Bucket;
@@ -283,7 +283,7 @@ impl Applier {
             open.push(Arc::new(partition));
         }
         self.configure_partitions(image, &properties, topic, &open[known..]);
-        open.sort_by_key(|partition| partition.index);
+        open.shared_sort_by_key(|partition| partition.index);
         self.partitions.put(&topic.name, topic.id, open);
         Ok(repairs)
     }

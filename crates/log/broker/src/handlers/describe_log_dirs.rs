@@ -7,6 +7,7 @@ use mainstem_protocol::messages::describe_log_dirs_response::{
 };
 use mainstem_protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 use mainstem_protocol::{ErrorCode, Str};
+use mainstem_stdx::SharedSort;
 
 use crate::handlers::context::{RequestContext, Staged};
 
@@ -51,7 +52,7 @@ async fn described(
         }
     }
     let topics = topics.into_iter().map(|(name, mut partitions)| {
-        partitions.sort_by_key(|partition| partition.partition_index);
+        partitions.shared_sort_by_key(|partition| partition.partition_index);
         DescribeLogDirsTopic { name, partitions }
     });
     let topics = topics.collect();

@@ -13,6 +13,8 @@ pub(super) async fn run(global: &Global, options: &DeleteOptions) -> Result<(), 
     let plan = target.plan_deletion(&name, options.with_data).await?;
     if !global.yes {
         say(global, plan.to_string().trim_end());
+    } else {
+        plan.notes.iter().for_each(|note| say(global, note));
     }
     let scope = if options.with_data {
         "with its topics"

@@ -25,6 +25,9 @@ const VIEWS: &str = "CREATE SOURCE transfers (sender INT, receiver INT, amount B
     SELECT n FROM total";
 const REPLACE: &str = "CREATE OR REPLACE FORCE MATERIALIZED VIEW credits AS
     SELECT receiver AS account, sum(amount) AS n, count(*) AS transfers FROM transfers GROUP BY receiver";
+/// Without a column, the view gets a new topic.
+const RENEW: &str = "CREATE OR REPLACE FORCE MATERIALIZED VIEW credits AS
+    SELECT receiver AS account, sum(amount) AS n FROM transfers GROUP BY receiver";
 
 /// The number of transfers from the input, and then values that must be 0.
 const WITH_INPUT: &str = "SELECT t.n, t.n - c.n, t.third - d.n FROM
@@ -138,8 +141,8 @@ impl Bank {
         }
     }
 
-    async fn replace(&mut self, node: &Node) {
-        let mut command = node.command(&["sql", "-e", REPLACE]);
+    async fn replace(&mut self, node: &Node, statement: &str) {
+        let mut command = node.command(&["sql", "-e", statement]);
         let replacing = std::thread::spawn(move || command.output().unwrap());
         for round in (0..).take_while(|_| !replacing.is_finished()) {
             // The views stand still for the switch, and the test can't bound how long that takes.
@@ -209,7 +212,8 @@ async fn run(mut nodes: Vec<Node>, restart: impl Fn(usize) -> Node) {
     bank.follow(&nodes[at], 10, true).await;
     check_totals(&nodes[0]);
 
-    bank.replace(&nodes[0]).await;
+    bank.replace(&nodes[0], REPLACE).await;
+    bank.replace(&nodes[0], RENEW).await;
     check_totals(&nodes[0]);
     // The balances are wrong while only one of their inputs moves, so this comes last.
     bank.pause(&nodes[0]).await;

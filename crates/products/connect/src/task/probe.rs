@@ -13,6 +13,7 @@ use mainstem_client::{
 use mainstem_jobs::{LogError, Place};
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::batch::BatchBuilder;
+use mainstem_stdx::SharedSort;
 
 use super::Task;
 use crate::limits::{PROBE_BYTES, PROBE_TIME};
@@ -105,7 +106,7 @@ impl Probe<'_> {
     /// Searches for the limit from the largest record down, because few are above it.
     async fn find_large(&mut self, sizes: &[usize]) -> Result<Blame, LogError> {
         let mut order = Vec::from_iter(0..sizes.len());
-        order.sort_by_key(|index| std::cmp::Reverse(sizes[*index]));
+        order.shared_sort_by_key(|index| std::cmp::Reverse(sizes[*index]));
         // `order[..refused]` are too large, and `order[taken..]` aren't.
         let (mut refused, mut taken) = (0, order.len());
         while refused < taken {

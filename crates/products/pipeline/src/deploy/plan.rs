@@ -96,7 +96,11 @@ impl Plan {
             let is_same = |repair: &Step| {
                 (repair.action, repair.kind, &repair.name) == (step.action, step.kind, &step.name)
             };
-            let is_known = has_same_schemas || !matches!(step.operation, Operation::PutSchema(_));
+            let is_known = has_same_schemas
+                || !matches!(
+                    step.operation,
+                    Operation::PutSchema(_) | Operation::Extend(..)
+                );
             step.is_drift = is_known && repairs.iter().any(is_same);
         }
     }

@@ -107,7 +107,7 @@ pub(crate) struct Definition {
     /// The name whose replacement has begun. Its job must not run, because its state or its input may be gone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) waits_for: Option<String>,
-    /// True if a user has agreed that this sink empties its table for the topic `refills_from`.
+    /// True if a user has agreed that this sink empties its table for the topic `refills_from`. For a view: true if a switch has given it rows.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_rebuilt: bool,
     /// For a sink: the types that columns had before a replacement made them wider. Its table may still have them.

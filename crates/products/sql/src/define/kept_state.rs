@@ -5,6 +5,7 @@
 use mainstem_dialect::meaning::Edition;
 use mainstem_syntax::statement::names_system_column;
 use mainstem_views::body::ViewBody;
+use mainstem_views::pipeline::Source;
 use mainstem_views::stage::Stage;
 
 use super::rebuild::Step;
@@ -62,8 +63,19 @@ fn has_same_groups(old: &ViewBody, new: &ViewBody) -> bool {
         && old.dedupe_within == new.dedupe_within
         && was.stages[..earlier].iter().zip(&now.stages).all(is_same)
         && Some(&was.plans[..earlier]) == now.plans.get(..earlier)
-        && sources.all(|(was, now)| was.schema == now.schema && was.columns == now.columns)
+        && sources.all(|(was, now)| reads_same(was, now))
         && old.explain()[..count] == new.explain()[..count]
         && earlier_stores(&was.layout) == earlier_stores(&now.layout)
         && needed.can_follow(stored)
+}
+
+fn reads_same(old: &Source, new: &Source) -> bool {
+    (old.schema == new.schema || old.schema.only_gains(&new.schema)) && has_same_columns(old, new)
+}
+
+/// True if two plans use the same columns of an input, with the same types.
+pub(super) fn has_same_columns(old: &Source, new: &Source) -> bool {
+    let (was, now) = (old.schema.arrow(), new.schema.arrow());
+    let read = old.columns.iter().map(|at| was.fields().get(*at));
+    read.eq(new.columns.iter().map(|at| now.fields().get(*at)))
 }

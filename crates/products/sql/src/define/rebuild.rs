@@ -11,6 +11,7 @@ use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::{Kind, Statement};
 
 use crate::catalog::definitions::{Catalog, Definition};
+use crate::define::kept_state::has_same_columns;
 use crate::define::{Draft, Query, check_dead_letters};
 use crate::jobs::stored_sink::stored_sink;
 use crate::jobs::subject::Subject;
@@ -241,11 +242,7 @@ fn continued(
     };
     let ((was, rows), (now, wider)) = (planned(before)?, planned(after)?);
     let mut sources = was.pipeline.sources.iter().zip(&now.pipeline.sources);
-    let reads_same = sources.all(|(was, now)| {
-        let (old, new) = (was.schema.arrow(), now.schema.arrow());
-        let read = was.columns.iter().map(|at| old.fields().get(*at));
-        read.eq(now.columns.iter().map(|at| new.fields().get(*at)))
-    });
+    let reads_same = sources.all(|(was, now)| has_same_columns(was, now));
     let gains = wider.columns.len() > rows.columns.len();
     if gains && readers != Readers::Extended {
         return None;

@@ -22,6 +22,7 @@ use mainstem_syntax::error::SqlError;
 use mainstem_syntax::planner_error::explain;
 use mainstem_syntax::statement::{Kind, Name, Statement, relations};
 use mainstem_views::broken::Broken;
+use mainstem_views::decode::{DescribedTable, UNCONSTRAINED_NUMERIC, described};
 
 use super::Session;
 use super::undeclared::Resolved;
@@ -43,6 +44,27 @@ pub struct Relation {
 }
 
 impl Relation {
+    /// Makes an undeclared topic the captured table that it is.
+    fn describe(&mut self, table: DescribedTable) {
+        let place = |name: &String| table.fields.iter().position(|it| it.field == *name);
+        self.key = table.key.iter().filter_map(place).collect();
+        let fields = table.fields.iter();
+        self.columns = fields
+            .clone()
+            .map(|it| {
+                Field::new(
+                    &it.field,
+                    it.column_type.arrow(),
+                    !table.key.contains(&it.field),
+                )
+            })
+            .collect();
+        self.is_guessed = fields
+            .clone()
+            .any(|it| it.column_type == UNCONSTRAINED_NUMERIC);
+        self.kind = Some(Kind::Table);
+    }
+
     /// The query of a view.
     pub fn query(&self) -> Option<String> {
         Some(self.parsed()?.to_string())
@@ -86,7 +108,18 @@ impl Session {
                     kind,
                 }
             };
-            Ok(names.into_iter().map(relation).collect())
+            let mut all = Vec::from_iter(names.into_iter().map(relation));
+            for (source, _) in catalog.connectors().filter(|it| it.1.kind == Kind::Source) {
+                for (topic, description) in self.tables_of(source).await? {
+                    if let Some(own) = all
+                        .iter_mut()
+                        .find(|it| it.kind.is_none() && it.name == topic)
+                    {
+                        own.describe(described(&description));
+                    }
+                }
+            }
+            Ok(all)
         })
     }
 

@@ -29,9 +29,8 @@ impl Session {
         consent: Option<ReplaceConsent>,
     ) -> Result<Outcome, SqlError> {
         let catalog = self.catalog().await?;
-        let old = catalog
-            .get(&name.text)
-            .ok_or_else(|| missing(name, &catalog))?;
+        let old = catalog.get(&name.text).or(catalog.connector(&name.text));
+        let old = old.ok_or_else(|| missing(name, &catalog))?;
         if old.kind != Kind::View {
             let error =
                 SqlError::new(format!("{} is a {}", name.text, old.kind)).of(Fault::WrongKind);
@@ -115,12 +114,7 @@ impl Session {
         check_undisturbed(&name.text, &all)?;
         let inferred = self.infer(inputs, &shown).await?;
         let new = Statements::from([(&*name.text, (&statement, &*create.text))]);
-        let readers = match (&statement, &old.schema) {
-            (Statement::CreateTopic { schema, .. }, Some(rows)) if rows.only_gains(schema) => {
-                Readers::Continued
-            }
-            _ => Readers::Rebuilt,
-        };
+        let readers = readers_of(&statement, old);
         // Errors of the planner name tables and columns, so it first sees only what the user may.
         if self.rights.caller().is_some() {
             let known = inferred.added_to(shown.clone());
@@ -321,6 +315,15 @@ impl Session {
             self.jobs.insert(job);
         }
         Ok(lines.join("\n"))
+    }
+}
+
+fn readers_of(new: &Statement, old: &Definition) -> Readers {
+    match (new, &old.schema) {
+        (Statement::CreateTopic { schema, .. }, Some(rows)) if rows.only_gains(schema) => {
+            Readers::Continued
+        }
+        _ => Readers::Rebuilt,
     }
 }
 

@@ -31,8 +31,8 @@ fn described(columns: &Schema) -> Outcome {
     Outcome::Listing(&["column", "type", "note"], rows.collect())
 }
 
-/// `lossy` are the jobs that have missed records.
-fn job_row(job: JobListing, catalog: &Catalog, lossy: &[String]) -> Vec<Value> {
+/// `lossy` are the jobs that lack rows, each with the cause.
+fn job_row(job: JobListing, catalog: &Catalog, lossy: &[(String, &str)]) -> Vec<Value> {
     let kind = match catalog.check_readable(&job.name) {
         Ok(()) => job.kind.to_string().to_lowercase(),
         Err(_) => "unknown".to_owned(),
@@ -42,8 +42,8 @@ fn job_row(job: JobListing, catalog: &Catalog, lossy: &[String]) -> Vec<Value> {
     let origins = catalog.origins(lossy.first().map(|_| job.name.clone()));
     let losses = lossy
         .iter()
-        .filter(|it| **it != job.name && origins.contains(*it));
-    let causes = causes.chain(losses.map(|it| format!("{it} has missed records")));
+        .filter(|it| it.0 != job.name && origins.contains(&it.0));
+    let causes = causes.chain(losses.map(|(name, cause)| format!("{name} {cause}")));
     let report = job.report.unwrap_or_default();
     let delay = Duration::from_millis(report.delay_ms).as_secs_f64();
     let cpu = Duration::from_millis(report.cpu_ms).as_secs_f64();
@@ -212,8 +212,14 @@ impl Session {
                 report.problem = report.problem.take().or(loss);
             }
         }
-        let has_loss = |it: &&JobListing| it.report.as_ref().is_some_and(|it| it.loss.is_some());
-        let lossy = Vec::from_iter(listings.iter().filter(has_loss).map(|it| it.name.clone()));
+        let lossy = Vec::from_iter(listings.iter().filter_map(|job| {
+            let report = job.report.as_ref()?;
+            let loss = report.loss.as_ref().map(|_| "has missed records");
+            Some((
+                job.name.clone(),
+                loss.or(report.failure().map(|_| "has failed"))?,
+            ))
+        }));
         listings.extend(self.next_versions(&catalog).await?);
         listings.extend(Box::pin(self.connector_listings(&catalog)).await?);
         Ok(Outcome::Listing(

@@ -160,6 +160,10 @@ fn roles(
                 false => BTreeSet::new(),
             },
             is_stalled: !catalog.origins([name.to_owned()]).is_disjoint(stalled),
+            needs_point: view.is_rebuilt
+                && topics.len() > 1
+                && scopes.len() == 1
+                && catalog.has_groups(),
         },
     };
     (topics.iter().map(|it| (Str::from(*it), role(it)))).collect()

@@ -10,6 +10,7 @@ use mainstem_protocol::Str;
 use mainstem_registry::Registry;
 use mainstem_security::Files;
 use mainstem_security::redact::Secrets;
+use mainstem_stdx::SharedSort;
 use mainstem_views::decode::Decoder;
 use mainstem_views::registry::job_error;
 
@@ -152,7 +153,7 @@ impl mainstem_jobs::Sink for Connected<'_> {
                 rejected.push((at, self.hide(&cause)));
             }
         }
-        rejected.sort_by_key(|(at, _)| *at);
+        rejected.shared_sort_by_key(|(at, _)| *at);
         // A change of the key gives two rows.
         rejected.dedup_by_key(|(at, _)| *at);
         Ok(rejected)
@@ -180,7 +181,7 @@ impl mainstem_jobs::Sink for Connected<'_> {
         let refused = self.outlet.as_mut().expect(CLAIMED).commit(positions).await;
         let mut refused = refused.map_err(|error| self.without_secrets(error))?;
         // The target may refuse both rows of a changed key.
-        refused.sort_by_key(|(record, _)| (record.partition, record.offset));
+        refused.shared_sort_by_key(|(record, _)| (record.partition, record.offset));
         refused.dedup_by_key(|(record, _)| (record.partition, record.offset));
         let hide = |(record, cause)| (record, self.hide(&cause));
         Ok(refused.into_iter().map(hide).collect())

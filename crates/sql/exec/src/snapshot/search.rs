@@ -112,6 +112,9 @@ impl<'a> Search<'a> {
     ///
     /// Each party takes its first cut at or after the ends so far. Ends only grow, so once none moves, the parties agree on what they share.
     pub(super) fn choose(&self, index: &PointIndex) -> Result<Offsets, Obstacle> {
+        if let Some(obstacle) = self.missing_point(index) {
+            return Err(obstacle);
+        }
         let parties = self.parties(index);
         let cuts = Vec::from_iter(parties.iter().map(|it| self.cuts(it)));
         let mut ends = Offsets::new();
@@ -126,6 +129,29 @@ impl<'a> Search<'a> {
                 return Ok(ends);
             }
         }
+    }
+
+    /// A view that has rows from a switch, but no point yet. On a cluster without points, none will come.
+    fn missing_point(&self, index: &PointIndex) -> Option<Obstacle> {
+        for topic in self.topics.values().filter(|_| !index.is_empty()) {
+            if let Some(Role::View {
+                needs_point: true,
+                is_stalled,
+                ..
+            }) = self.roles.get(&topic.name)
+                && topic.ends().any(|(_, end)| end > 0)
+                && index
+                    .writer_of(topic)
+                    .is_none_or(|(_, it)| it.newest().is_none())
+            {
+                return Some(Obstacle {
+                    topic: topic.name.clone(),
+                    is_stalled: *is_stalled,
+                    uncovered: None,
+                });
+            }
+        }
+        None
     }
 
     /// Changes while a writer gets closer to the floors. Mere activity doesn't count, because another view of its group may have failed.

@@ -93,7 +93,7 @@ pub(super) fn compare(mainstem: &Mainstem, flink: &Flink, variables: &Variables)
 fn moved(mainstem: &Mainstem, flink: &Flink, send: &dyn Fn() -> Result<()>) -> Result<()> {
     const QUERY: &str =
         "SELECT day, ok, count(*) FILTER (WHERE n > 1) AS c FROM mixed GROUP BY day, ok";
-    const REFUSED: &str = "SELECT id, sum(n) OVER (PARTITION BY price) AS s FROM latest";
+    const REFUSED: &str = "SELECT id, sum(n) OVER (PARTITION BY price) AS s, sum(n) OVER (PARTITION BY place) AS t FROM latest";
     let replace = |engine: &str, query: &str| {
         let statement =
             format!("CREATE OR REPLACE FORCE MATERIALIZED VIEW moved {engine} AS {query}");

@@ -119,6 +119,10 @@ impl PointIndex {
         }
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.tracks.is_empty()
+    }
+
     /// The entries of a writer for a topic that it writes or reads.
     pub fn track(&self, writer: &str, topic: &Topic) -> Option<&Track> {
         let track = self.tracks.get(&topic.name)?.get(writer)?;

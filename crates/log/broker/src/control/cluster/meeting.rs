@@ -8,6 +8,7 @@ use std::time::Duration;
 use mainstem_quorum::limits::session_ticks;
 use mainstem_quorum::{Options, Quorum, Seat, Store};
 use mainstem_security::tls::Insider;
+use mainstem_stdx::SharedSort;
 use mainstem_storage::disk::Disk;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -187,7 +188,7 @@ impl Base {
             async move { (at, dialer.dial(&address, Purpose::Probe).await, address) }
         });
         let mut dialed = dials.collect::<JoinSet<_>>().join_all().await;
-        dialed.sort_by_key(|(at, ..)| *at);
+        dialed.shared_sort_by_key(|(at, ..)| *at);
         let mut round = Round::default();
         for (_, link, address) in dialed {
             round.has_unknown_host |= matches!(link, Err(LinkError::Lookup(_)));
@@ -261,7 +262,7 @@ impl Base {
         self.front.dialer.change_card(|own| {
             own.voters
                 .extend(cards.clone().flat_map(|card| card.voters.clone()));
-            own.voters.sort_unstable();
+            own.voters.shared_sort();
             own.voters.dedup();
         });
         // If most voters have moved, the roster has no address at which they could elect a leader and store the new ones.

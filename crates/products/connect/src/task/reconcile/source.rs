@@ -13,6 +13,7 @@ use mainstem_plugin::{
     Unchecked,
 };
 use mainstem_protocol::Str;
+use mainstem_stdx::SharedSort;
 
 use super::{Comparison, verdict};
 use crate::task::stages::{Failure, Stages};
@@ -187,7 +188,7 @@ impl SourceEnds {
 impl Ends for SourceEnds {
     fn topics(&self) -> Vec<Str> {
         let mut topics = Vec::from_iter(self.routes.values().map(|topic| Str::from(&**topic)));
-        topics.sort();
+        topics.shared_sort();
         topics.dedup();
         topics
     }
@@ -244,7 +245,7 @@ impl Ends for SourceEnds {
                 .map(|(topic, why)| (routed(topic), why)),
         );
         let mut topics = Vec::from_iter(self.routes.values());
-        topics.sort();
+        topics.shared_sort();
         let shared = topics.windows(2).filter(|pair| pair[0] == pair[1]);
         unchecked.extend(shared.map(|pair| {
             (

@@ -52,7 +52,7 @@ impl Target {
                 })?;
             }
             Operation::Extend(source, is_unwritten) => {
-                Box::pin(session.extend(source, *is_unwritten)).await?
+                Box::pin(session.extend(source, *is_unwritten)).await?;
             }
             Operation::Undefine => session.undefine(name).await?,
             Operation::PutConnector(config) => {

@@ -9,6 +9,7 @@ use mainstem_jobs::team::WORKERS;
 use mainstem_monitor::alerts::RuleStore;
 use mainstem_protocol::ErrorCode;
 use mainstem_schema::SchemaType;
+use mainstem_sql::Session;
 use reqwest::Method;
 
 use super::store::{Pipelines, check_readable};
@@ -19,6 +20,35 @@ use crate::deploy::manifest::{
     Applied, Manifest, Properties, ResourceKind, SchemaSpec, find, subject,
 };
 use crate::deploy::observed::{Observed, ObservedSubject, ObservedTopic};
+
+/// See [`Observed::extended`].
+async fn extended(
+    session: &mut Session,
+    wanted: &Manifest,
+    observed: &Observed,
+) -> Result<Vec<(String, bool)>, DeployError> {
+    let mut found = Vec::new();
+    for new in wanted.definitions.iter().filter(|it| !it.is_job()) {
+        let is_changed =
+            find(&observed.definitions, &new.name).is_some_and(|old| !old.is_same(new));
+        let Some(rows) = new.schema.as_ref().filter(|_| is_changed) else {
+            continue;
+        };
+        // Plain JSON can have a field before its schema does.
+        let has_schema_ids = rows
+            .format
+            .schema_type()
+            .is_some_and(|it| it != SchemaType::Json);
+        let known = observed.subjects.get(&subject(&rows.topic));
+        let is_unwritten = has_schema_ids
+            && wanted.schemas.contains_key(&rows.topic)
+            && known.is_some_and(|it| it.matching.is_none());
+        if session.can_extend(new, is_unwritten).await? {
+            found.push((new.name.clone(), is_unwritten));
+        }
+    }
+    Ok(found)
+}
 
 impl Target {
     pub(super) async fn observe(
@@ -68,26 +98,7 @@ impl Target {
                 .subjects
                 .extend(found.map(|found| (name.to_owned(), found)));
         }
-        for new in &wanted.definitions {
-            let old = find(&observed.definitions, &new.name);
-            if let Some(topic) = new
-                .topic()
-                .filter(|_| old.is_some_and(|old| !new.is_job() && !old.is_same(new)))
-            {
-                let known = observed.subjects.get(&subject(topic));
-                let has_schema_ids = new.schema.as_ref().is_some_and(|it| {
-                    it.format
-                        .schema_type()
-                        .is_some_and(|it| it != SchemaType::Json)
-                });
-                let is_unwritten = has_schema_ids
-                    && wanted.schemas.contains_key(topic)
-                    && known.is_some_and(|it| it.matching.is_none());
-                if Box::pin(session.can_extend(new, is_unwritten)).await? {
-                    observed.extended.push((new.name.clone(), is_unwritten));
-                }
-            }
-        }
+        observed.extended = Box::pin(extended(&mut session, wanted, &observed)).await?;
         // Asking for one group would create `__consumer_offsets`. Listing them doesn't.
         let groups = self.cluster.groups().await?;
         for name in scope.claimed(ResourceKind::Definition) {

@@ -21,9 +21,9 @@ impl Target {
             Some(name) => vec![store::find(&pipelines, name)?],
             None => pipelines.values().collect(),
         };
-        let has_connectors = chosen
-            .iter()
-            .any(|applied| !applied.manifest.connectors.is_empty());
+        let has_connectors = chosen.iter().map(|applied| &applied.manifest).any(|it| {
+            !it.connectors.is_empty() || it.definitions.iter().any(|it| it.is_database())
+        });
         let options = MonitorOptions {
             cluster: self.options.clone(),
             connect_url: self.connect_url.clone().filter(|_| has_connectors),

@@ -10,7 +10,7 @@ use mainstem_jobs::{Job, fence_group_of, fence_job};
 use mainstem_protocol::Str;
 use mainstem_syntax::error::SqlError;
 
-use super::{Step, Switch};
+use super::{Step, Switch, views};
 use crate::catalog::definitions::next::{Built, Next, Phase, Shortfall};
 use crate::catalog::definitions::{Catalog, Change};
 use crate::jobs::subject::Subject;
@@ -170,6 +170,9 @@ impl Switch {
             let mut changes = catalog.switched(&root.0);
             changes.retain(|_| !super::steps(catalog, root).is_empty());
             for (name, new) in &mut changes {
+                if let Some(view) = new.as_mut().filter(|_| views(steps).any(|it| it.0 == name)) {
+                    view.is_rebuilt = true;
+                }
                 if let (Some(new), Some(id)) = (new, refilled.get(&**name)) {
                     (new.refills_from, new.is_rebuilt) = (Some(id.clone()), true);
                 }

@@ -87,19 +87,12 @@ pub(super) fn reading(
     Ok(reading)
 }
 
-/// The type of a field in Avro and in Flink, and its text. `defined` has the named types so far, which Avro accepts only once.
+/// The type of a field in Avro and in Flink, and its text.
 fn read_as(
     typed: &avro::Type,
     (field, column): (&str, &Column),
     defined: &mut Vec<String>,
 ) -> Result<(Value, String, String), SqlError> {
-    let mut once = |called: &String, definition: Value| match defined.contains(called) {
-        true => json!(called),
-        false => {
-            defined.push(called.clone());
-            definition
-        }
-    };
     let (plain, time) = (format!("CAST({field} AS STRING)"), |micros: String| {
         format!(
             "CASE WHEN {field} IS NOT NULL THEN {} END",
@@ -119,7 +112,7 @@ fn read_as(
                 let called = &fixed.named.full_name;
                 (avro["type"], avro["name"], avro["size"]) =
                     (json!("fixed"), json!(called), json!(fixed.size));
-                avro = once(called, avro);
+                avro = once(defined, called, avro);
             }
             return Ok((avro, format!("DECIMAL({precision},{scale})"), plain));
         }
@@ -156,7 +149,7 @@ fn read_as(
             if let Some(default) = &own.default {
                 avro["default"] = json!(default);
             }
-            (once(&own.named.full_name, avro), "STRING", plain)
+            (once(defined, &own.named.full_name, avro), "STRING", plain)
         }
         _ => {
             return Err(refusal(format!(
@@ -166,4 +159,13 @@ fn read_as(
         }
     };
     Ok((avro, flink.to_owned(), text))
+}
+
+/// Avro accepts only one definition of a named type. Later fields use its name.
+fn once(defined: &mut Vec<String>, name: &String, definition: Value) -> Value {
+    if defined.contains(name) {
+        return json!(name);
+    }
+    defined.push(name.clone());
+    definition
 }

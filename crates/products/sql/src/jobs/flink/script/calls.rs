@@ -112,6 +112,7 @@ impl Printer {
         })
     }
 
+    #[expect(clippy::too_many_lines, reason = "one arm for each function")]
     fn function(&mut self, function: &str, distinct: &str, arguments: &[&Expr]) -> Sql {
         let (upper, is_in) = (function.to_uppercase(), |list: &str| {
             list.split(' ').any(|it| it == function)
