@@ -72,7 +72,7 @@ impl Connect {
         &self,
         connector: &str,
     ) -> Result<u64, impl std::error::Error + use<>> {
-        crate::redrives::waiting(&self.0, connector).await
+        crate::kept::waiting_letters(&self.0, connector).await
     }
 
     /// The tasks of those connectors that run on this worker.

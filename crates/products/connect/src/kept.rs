@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_access::{Caller, Rights};
+use mainstem_jobs::redrive::Progress;
 use mainstem_plugin::Properties;
 use mainstem_stdx::lock;
 
@@ -13,11 +14,12 @@ use crate::captures::Capture;
 use crate::error::RequestError;
 use crate::metrics::TaskMetrics;
 use crate::plan::options::{KEPT_AT, SQL_AT, SQL_DISCARD};
+use crate::redrives::Stored;
 use crate::service::Service;
 use crate::topics::configs::{self, Configs, Target};
 use crate::topics::statuses::State;
 use crate::topics::{Entry, TaskId};
-use crate::update::Update;
+use crate::update::{Update, plan};
 
 /// The options of a kept connector.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -230,6 +232,24 @@ impl Kept {
             })
         };
         Ok(own.into_iter().filter_map(task).collect())
+    }
+}
+
+/// 0 for a connector that is gone or invalid.
+pub(crate) async fn waiting_letters(
+    service: &Service,
+    connector: &str,
+) -> Result<u64, RequestError> {
+    let Some(topics) = service.topics().await? else {
+        return Ok(0);
+    };
+    let stored = topics.configs.read(|it| it.get(connector).cloned());
+    let Some(plan) = stored.and_then(|it| plan(service, &it.properties).ok()) else {
+        return Ok(0);
+    };
+    match Stored::open(&topics, connector, &plan).await? {
+        Some((mailbox, stored)) => Ok(mailbox.waiting(&stored.read().await?).await?),
+        None => Ok(0),
     }
 }
 

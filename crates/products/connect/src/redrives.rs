@@ -12,7 +12,6 @@ use mainstem_stdx::lock;
 use crate::error::RequestError;
 use crate::limits::REDRIVES_PER_USER;
 use crate::plan::Plan;
-use crate::service::Service;
 use crate::topics::offsets::{Object, Offsets};
 use crate::topics::{Follower, Topics};
 
@@ -33,21 +32,6 @@ impl Redrives {
         let ticket = Arc::new(user.clone());
         running.push(Arc::downgrade(&ticket));
         Ok(ticket)
-    }
-}
-
-/// 0 for a connector that is gone or invalid.
-pub(crate) async fn waiting(service: &Service, connector: &str) -> Result<u64, RequestError> {
-    let Some(topics) = service.topics().await? else {
-        return Ok(0);
-    };
-    let stored = topics.configs.read(|it| it.get(connector).cloned());
-    let Some(plan) = stored.and_then(|it| crate::update::plan(service, &it.properties).ok()) else {
-        return Ok(0);
-    };
-    match Stored::open(&topics, connector, &plan).await? {
-        Some((mailbox, stored)) => Ok(mailbox.waiting(&stored.read().await?).await?),
-        None => Ok(0),
     }
 }
 

@@ -2,14 +2,13 @@
 //!
 //! The key of a record is the table's topic. The value has the fields `key` and `row`. Both are null, and their schemas are those of the table.
 //! Each parameter of the value's schema is a remark on what the events don't show: its name is a kind and a column, such as `equality email`.
-//!
-//! A column that has lost a value gets a record of its own, so that it outlasts the task. Its key is the topic and the column, and its value is the loss.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use mainstem_plugin::{Datum, Field, Kind, Record, Schema, TopicDrift, Value};
-use mainstem_stdx::{OrderedMap, lock};
+use mainstem_stdx::OrderedMap;
 
+use super::lost_values::text;
 use super::rules::Rules;
 use super::shape::Shape;
 
@@ -50,43 +49,6 @@ impl TableDescriptions {
             ..Record::default()
         });
     }
-}
-
-/// The records for the lost values of all tables, until the task takes them. Clones share them.
-#[derive(Clone)]
-pub struct LostValues {
-    topic: Option<Arc<str>>,
-    records: Arc<Mutex<Vec<Record>>>,
-}
-
-impl LostValues {
-    /// Without a topic for descriptions, it keeps nothing.
-    pub(super) fn new(topic: Option<Arc<str>>) -> Self {
-        let records = Arc::default();
-        Self { topic, records }
-    }
-
-    pub(super) fn note(&self, table: &str, column: &str, loss: &str) {
-        if let Some(topic) = &self.topic {
-            lock(&self.records).push(Record {
-                topic: topic.clone(),
-                key: text(&format!("{table} {column}")),
-                value: text(loss),
-                ..Record::default()
-            });
-        }
-    }
-
-    pub fn move_to(&self, records: &mut Vec<Record>) {
-        records.append(&mut lock(&self.records));
-    }
-}
-
-fn text(text: &str) -> Datum {
-    Datum::new(
-        Arc::new(Schema::new(Kind::String)),
-        Value::String(text.into()),
-    )
 }
 
 /// Readers find a row by one key for the whole topic. A repair would delete the old keys, and with them the rows.

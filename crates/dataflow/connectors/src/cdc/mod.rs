@@ -5,6 +5,7 @@ pub mod envelope;
 pub mod forms;
 pub mod incremental;
 pub mod limits;
+pub mod lost_values;
 pub mod nulls;
 pub mod options;
 pub mod pieces;

@@ -8,7 +8,7 @@ use mainstem_plugin::{Config, Problem};
 use mainstem_stdx::SharedSort;
 use regex::Regex;
 
-use super::descriptions::LostValues;
+use super::lost_values::LostValues;
 use super::options::{DEFAULT_SCHEMA, SIGNAL_TABLE, TABLES_TOPIC, UNSUPPORTED};
 
 pub const TABLE_LIST: &str = "table.include.list";

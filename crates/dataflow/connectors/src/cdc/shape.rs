@@ -5,8 +5,8 @@ use std::sync::Arc;
 use mainstem_plugin::{Datum, Field, Header, Kind, Record, Schema, Value};
 use mainstem_stdx::OrderedMap;
 
-use super::descriptions::LostValues;
 use super::envelope::{self, Envelope};
+use super::lost_values::LostValues;
 use super::rules::Rules;
 
 pub struct Shape {

@@ -8,7 +8,7 @@ use mainstem_views::body::ViewBody;
 use mainstem_views::pipeline::Source;
 use mainstem_views::stage::Stage;
 
-use super::rebuild::Step;
+use super::rebuild::{Step, has_same_columns};
 use crate::catalog::definitions::Catalog;
 use crate::jobs::subject::Subject;
 
@@ -71,11 +71,4 @@ fn has_same_groups(old: &ViewBody, new: &ViewBody) -> bool {
 
 fn reads_same(old: &Source, new: &Source) -> bool {
     (old.schema == new.schema || old.schema.only_gains(&new.schema)) && has_same_columns(old, new)
-}
-
-/// True if two plans use the same columns of an input, with the same types.
-pub(super) fn has_same_columns(old: &Source, new: &Source) -> bool {
-    let (was, now) = (old.schema.arrow(), new.schema.arrow());
-    let read = old.columns.iter().map(|at| was.fields().get(*at));
-    read.eq(new.columns.iter().map(|at| now.fields().get(*at)))
 }

@@ -9,9 +9,9 @@ use mainstem_jobs::{dead_letter_topic, late_topic};
 use mainstem_rows::schema::{Column, ColumnType, TopicSchema, identifier};
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::{Kind, Statement};
+use mainstem_views::pipeline::Source;
 
 use crate::catalog::definitions::{Catalog, Definition};
-use crate::define::kept_state::has_same_columns;
 use crate::define::{Draft, Query, check_dead_letters};
 use crate::jobs::stored_sink::stored_sink;
 use crate::jobs::subject::Subject;
@@ -267,6 +267,13 @@ fn continued(
         }),
         ..old.clone()
     })
+}
+
+/// True if two plans use the same columns of an input, with the same types.
+pub(super) fn has_same_columns(old: &Source, new: &Source) -> bool {
+    let (was, now) = (old.schema.arrow(), new.schema.arrow());
+    let read = old.columns.iter().map(|at| was.fields().get(*at));
+    read.eq(new.columns.iter().map(|at| now.fields().get(*at)))
 }
 
 /// The table that a sink must empty, because its topic starts over. Also notes the columns that become wider.

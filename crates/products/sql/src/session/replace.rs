@@ -106,10 +106,8 @@ impl Session {
         if let Some(next) = old.next.as_ref().filter(|it| it.root.0 == name.text)
             && same_text(&next.definition.statement, &create.text)
         {
-            return self
-                .await_new_version(&name.text)
-                .await
-                .map(|done| Some(Outcome::Done(done)));
+            let done = self.await_new_version(&name.text).await?;
+            return Ok(Some(Outcome::Done(done)));
         }
         check_undisturbed(&name.text, &all)?;
         let inferred = self.infer(inputs, &shown).await?;

@@ -30,7 +30,10 @@ pub(super) fn step(
             (output, Vec::from_iter(stored))
         });
     state.commit();
-    assert_eq!(first.records(), second.records());
+    assert_eq!(
+        Vec::from_iter(first.records()),
+        Vec::from_iter(second.records())
+    );
     assert_eq!(
         (first.rejected(), first.late()),
         (second.rejected(), second.late())

@@ -11,9 +11,10 @@ use super::debezium::{self, Change};
 use super::guess::connect_type;
 use super::json::Fields;
 use super::mapping::connect_fields;
+use super::meaning::Meaning;
+use super::schema_types::row_fields;
 use super::value::{Scalar, Value};
-use super::{Decoder, Meaning, Part, envelope};
-use crate::registry::row_fields;
+use super::{Decoder, Part, envelope};
 
 /// Gets the rows that a decoder has, and those that it needs.
 pub type Outgrowth = Arc<OnceLock<(TopicSchema, TopicSchema)>>;

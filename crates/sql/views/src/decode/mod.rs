@@ -19,6 +19,7 @@ mod nested;
 mod parallel;
 mod plain;
 mod record_keys;
+pub(crate) mod schema_types;
 mod writers;
 
 use std::borrow::Cow;
@@ -51,8 +52,7 @@ use mainstem_rows::scalar::{ColumnBuilder, Value, number, time, value};
 use mainstem_rows::schema::{ColumnType, Format, SYSTEM_COLUMNS, TopicSchema};
 use mainstem_schema::SchemaType;
 use mapping::{Mapping, Origin};
-pub(crate) use mapping::{avro_row, without_null};
-pub(crate) use meaning::Meaning;
+use meaning::Meaning;
 use record_keys::KeyWatch;
 pub use record_keys::RecordKey;
 use value::Scalar;

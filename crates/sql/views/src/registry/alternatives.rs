@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use mainstem_rows::schema::ColumnType;
 use serde_json::Value;
 
-use super::columns::{follow, json_type};
+use crate::decode::schema_types::{follow, json_type};
 
 /// In the order of their first appearance. A property with different types is TEXT.
 pub(super) fn columns(document: &Value) -> Vec<(String, ColumnType)> {

@@ -8,9 +8,8 @@ use mainstem_jobs::JobError;
 use mainstem_registry::RegistryError;
 use mainstem_syntax::error::{SqlError, Unavailable};
 
+pub use crate::decode::schema_types::schema_fields;
 pub use columns::derive;
-pub(crate) use columns::row_fields;
-pub use columns::schema_fields;
 pub use output::{AvroIds, avro_record};
 
 /// A job waits for a registry that can't be reached. Its records aren't at fault.

@@ -178,12 +178,12 @@ impl Visitor for Uses {
                 for argument in &list.args {
                     match argument {
                         FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) if is_ordering => {
-                            self.order(expr)
+                            self.order(expr);
                         }
                         FunctionArg::Unnamed(FunctionArgExpr::Expr(expr))
                             if list.duplicate_treatment.is_some() =>
                         {
-                            self.match_on(expr)
+                            self.match_on(expr);
                         }
                         _ => {}
                     }

@@ -105,7 +105,6 @@ fn a_row_that_fails_is_in_no_frame() {
     .unwrap();
     let written: Vec<_> = output
         .records()
-        .iter()
         .filter_map(|record| record.value.clone())
         .collect();
     assert_eq!(written, [r#"{"s":6}"#, r#"{"s":9}"#, r#"{"s":5}"#]);
