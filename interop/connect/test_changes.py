@@ -2,6 +2,7 @@
 
 import json
 import struct
+import subprocess
 
 import psycopg
 import pytest
@@ -47,7 +48,9 @@ def test_a_compatible_field_rebuilds_nothing(node, postgres, eventually):
     assert rows(node, "SELECT * FROM totals; SELECT * FROM large") == ([("Oslo", 11), ("Oslo", 10)], "")
     node.expire("sales")
     # With this default, the old rows of `large` would have to change.
-    assert "--allow-data-loss" in pipeline(node.run, "plan", city, {"name": "note", "type": ["string", "null"], "default": "none"}, n)
+    with pytest.raises(subprocess.CalledProcessError) as refused:
+        pipeline(node.run, "plan", city, {"name": "note", "type": ["string", "null"], "default": "none"}, n)
+    assert "view large can't be rebuilt in full" in refused.value.stdout
     note = {"name": "note", "type": ["null", "string"], "default": None}
     assert "delete" not in pipeline(node.run, "plan", city, note, n)
     pipeline(node.run, "apply", city, note, n)
