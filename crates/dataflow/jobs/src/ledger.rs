@@ -426,3 +426,24 @@ pub(crate) fn new_topic(name: &str, configs: &[(&str, &str)]) -> NewTopic {
             .collect(),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use futures::executor::block_on;
+
+    use super::*;
+    use crate::{Faults, MemoryLog};
+
+    /// The old group can commit until it is fenced, and the marker of its last commit can arrive even later.
+    #[test]
+    fn a_state_that_has_changed_before_the_fence_is_read_again() {
+        let (log, job, status) = (MemoryLog::default(), Job::new("v", &[]), Status::default());
+        let (mut client, group) = (log.client(Faults::None), Str::from("old"));
+        log.create(&job.state_topic(), 1);
+        let ledger = block_on(Ledger::read(&mut client, &job, true, &status)).unwrap();
+        block_on(ledger.fence(&mut client, &group)).unwrap();
+        log.write(&job.state_topic(), Some(b"\x01key"), Some(b"value"));
+        let fenced = block_on(ledger.fence(&mut client, &group));
+        assert!(matches!(fenced, Err(LogError::Moved { .. })), "{fenced:?}");
+    }
+}
