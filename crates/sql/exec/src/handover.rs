@@ -72,7 +72,7 @@ pub struct Handover<'a> {
 }
 
 /// The state topics of two versions of a view, and their stages. See [`Pipeline::converted`].
-pub struct Seed<'a> {
+pub struct InitialState<'a> {
     pub from: Str,
     pub to: Str,
     pub old: &'a Pipeline,
@@ -120,7 +120,7 @@ impl Claim {
     }
 
     /// Gives a job that hasn't run yet the state and the positions of one that has stopped.
-    pub fn seed<'a>(&'a mut self, seed: &'a Seed<'_>) -> LocalBoxFuture<'a, Result<()>> {
+    pub fn seed<'a>(&'a mut self, seed: &'a InitialState<'_>) -> LocalBoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let written = self.write_seed(seed).await;
             self.end(written, &seed.to).await
@@ -140,7 +140,7 @@ impl Claim {
         }
     }
 
-    async fn write_seed(&mut self, seed: &Seed<'_>) -> Result<()> {
+    async fn write_seed(&mut self, seed: &InitialState<'_>) -> Result<()> {
         let (cluster, mut bearings) = (self.cluster.clone(), Bearings::default());
         let unreadable = || HandoverError::Unreadable {
             topic: seed.from.clone(),

@@ -280,7 +280,7 @@ impl TopicSchema {
         key(self) == key(new) && changed.all(|(old, new)| old.column_type.widens_to(new))
     }
 
-    /// True if the `new` rows have more columns, each of which may be NULL, and nothing else changes.
+    /// True if `new` only adds nullable columns.
     pub fn only_gains(&self, new: &Self) -> bool {
         let mut rest = new.clone();
         for (at, column) in new.columns.iter().enumerate().rev() {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use mainstem_client::{Cluster, Renewal, when};
 use mainstem_exec::grants::handover_grants;
-use mainstem_exec::handover::{Claim, Handover, HandoverError, Seed};
+use mainstem_exec::handover::{Claim, Handover, HandoverError, InitialState};
 use mainstem_exec::topics;
 use mainstem_jobs::{Job, fence_group_of, fence_job};
 use mainstem_protocol::Str;
@@ -29,7 +29,7 @@ impl Switch {
         let ((was, _), (now, _)) = (planned(old, before)?, planned(&next.definition, after)?);
         let (own, job) = (Job::new(name, &[]), Job::new(&Built::beside(name).job, &[]));
         fence_group_of(&self.cluster, &own).await?;
-        let seed = Seed {
+        let seed = InitialState {
             from: own.state_topic(),
             to: job.state_topic(),
             old: &was.pipeline,
