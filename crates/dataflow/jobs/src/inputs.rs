@@ -271,6 +271,8 @@ impl Inputs {
         self.look(log).await?;
         self.tables_read = Ends::of_tables(&self.topics, &self.tables);
         self.is_held = false;
+        // If the tables are read already, no further turn comes that would begin with the streams.
+        self.advance(log);
         Ok(())
     }
 

@@ -1,13 +1,14 @@
 //! What happens to the topics of a job while it rests and while it runs.
 
 use std::convert::Infallible;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::executor::block_on;
 use futures::future::join;
 use mainstem_client::Record;
 use mainstem_jobs::{
-    Body, Clock, Faults, Job, JobError, MemoryLog, Output, OutputRecord, State, Status, run,
+    Body, Clock, Faults, Job, JobError, Log, MemoryLog, Output, OutputRecord, Relay, State, Status, run,
 };
 use mainstem_protocol::Str;
 
@@ -126,11 +127,16 @@ fn topics_change_while_a_job_runs() {
     assert_eq!(status.read(), 70);
 }
 
-/// Adds to each event the name that its key has in a table.
-struct Names;
+/// Adds to each event the name that its key has in a table. These jobs fill the table.
+#[derive(Default)]
+struct Names(Vec<Relay>);
 
 impl Body for Names {
     type Error = Infallible;
+
+    fn fillers(&self) -> Vec<Relay> {
+        self.0.clone()
+    }
 
     fn step(
         &mut self,
@@ -175,7 +181,7 @@ fn names() -> (MemoryLog, Job) {
 fn run_names(log: &MemoryLog, job: &Job) -> Result<(), JobError> {
     let status = Status::default();
     status.finish();
-    block_on(run(&mut log.client(Faults::None), job, || Names, &status))
+    block_on(run(&mut log.client(Faults::None), job, Names::default, &status))
 }
 
 /// Otherwise the state would keep rows that nobody can delete any more.
@@ -208,7 +214,7 @@ fn a_table_that_was_created_again_ends_the_job() {
         replace(&log);
     };
     let mut client = log.client(Faults::None);
-    let (done, ()) = block_on(join(run(&mut client, &job, || Names, &status), script));
+    let (done, ()) = block_on(join(run(&mut client, &job, Names::default, &status), script));
     assert_eq!(done.unwrap_err().to_string(), wanted);
 }
 
@@ -245,10 +251,36 @@ fn tables_are_read_before_streams() {
             let status = Status::default();
             status.finish();
             let mut client = log.client(Faults::Often { seed, every: 50 });
-            block_on(run(&mut client, &job, || Names, &status)).unwrap();
+            block_on(run(&mut client, &job, Names::default, &status)).unwrap();
         }
         let named = log.records("named");
         assert_eq!(named.len(), 40, "{seed}");
         assert!(named.iter().all(|event| event.key == event.value), "{seed}");
     }
+}
+
+/// A view commits its rows first and the offsets of its consumer group later, so no record need follow the end of the wait.
+#[test]
+fn streams_are_read_once_the_job_that_fills_their_table_has_caught_up() {
+    let ((log, job), status) = (names(), Status::default());
+    let (id, input) = (Str::from("filler"), Str::from("raw"));
+    log.create(&input, 1);
+    log.write(&input, None, None);
+    log.write("events", Some(b"1"), Some(b""));
+    let script = async {
+        let (mut filler, pause) = (log.client(Faults::None), Duration::from_secs(5));
+        log.write("names", Some(b"1"), Some(b"ada"));
+        filler.sleep(pause).await;
+        assert_eq!(log.records("named").len(), 0);
+        let offsets = [((input.clone(), 0), 1)].into();
+        filler.publish(&id, &offsets).await.unwrap();
+        filler.sleep(pause).await;
+        status.stop();
+    };
+    let (id, input) = (id.clone(), input.clone());
+    let (relay, mut client) = (Relay { id, input }, log.client(Faults::None));
+    let running = run(&mut client, &job, || Names(vec![relay.clone()]), &status);
+    block_on(join(running, script)).0.unwrap();
+    let values = Vec::from_iter(log.records("named").into_iter().map(|it| it.value));
+    assert_eq!(values, [Some(Bytes::from("ada"))]);
 }
