@@ -6,6 +6,7 @@ import subprocess
 from decimal import Decimal
 
 import capture
+import psycopg
 import pytest
 from apache import JSON
 from harness import DIR, MAINSTEM, wait
@@ -157,3 +158,64 @@ def test_deleting_a_connector_ends_its_notes(postgres, node):
     assert "first snapshot" in query(node, "SELECT * FROM a")[1]
     node.delete("cdc")
     assert "first snapshot" not in query(node, "SELECT * FROM a")[1]
+
+
+def test_a_truncate_event_empties_the_table_for_every_reader(postgres, node, eventually):
+    # More rows than one step removes.
+    postgres.sql("CREATE TABLE a AS SELECT i AS id, i % 7 AS n, 1.5::numeric(5,2) AS price FROM generate_series(1, 9000) i; ALTER TABLE a ADD PRIMARY KEY (id)")
+    node.put("cdc", capture.source(postgres, "cdc", {"skipped.operations": "none", "table.include.list": "public.a"}))
+    wait("the snapshot", lambda: capture.is_streaming(postgres, "cdc"))
+    pairs = "SELECT count(*) AS c FROM {0} x JOIN {0} y ON y.id = x.n"
+    node.sql(f"""CREATE TABLE a (id INT PRIMARY KEY, n INT, price DECIMAL(5,2)) WITH (topic = 'cdc.public.a', format = 'debezium');
+        CREATE MATERIALIZED VIEW totals AS {TOTALS.format("a")}; CREATE MATERIALIZED VIEW pairs AS {pairs.format("a")};
+        CREATE SINK copy FROM a WITH (connector = 'postgres', url = '{postgres.url()}');
+        CREATE SINK shared FROM a WITH (connector = 'postgres', url = '{postgres.url()}', existing.rows = 'keep')""")
+
+    def compare(when):
+        lookup = "SELECT n FROM a WHERE id IN (1, 2, 3) ORDER BY id"
+        for ours, theirs in [("SELECT * FROM totals", TOTALS.format("a")), ("SELECT * FROM pairs", pairs.format("a")), (TOTALS.format("a"),) * 2, (lookup,) * 2]:
+            eventually(f"{ours} after {when}", lambda ours=ours: query(node, ours), (postgres.sql(theirs), ""), seconds=60)
+        with psycopg.connect(f"postgresql://me@{node.psql_address}/mainstem") as client:
+            assert client.execute(lookup).fetchall() == postgres.sql(lookup)
+        eventually(f"the copy after {when}", lambda: postgres.sql(TOTALS.format("copy")), postgres.sql(TOTALS.format("a")), seconds=60)
+
+    wait("the sink's table", lambda: postgres.sql("SELECT to_regclass('copy')")[0][0])
+    compare("the snapshot")
+    postgres.sql("UPDATE a SET n = 100 WHERE id = 1; TRUNCATE a; INSERT INTO a VALUES (2, 2, 5), (9500, 2, 1)")
+    compare("a reload")
+    assert node.refusal("reconcile", "copy") == ""
+    postgres.sql("INSERT INTO a SELECT i, 2, 1 FROM generate_series(10, 9000) i; TRUNCATE a; INSERT INTO a VALUES (3, 3, 3)")
+    node.restart()
+    compare("a crash")
+
+    # The sink that keeps other rows has the events as dead letters. Back in the topic, they would delete the newer rows.
+    wait("the last row", lambda: postgres.sql("SELECT * FROM shared WHERE id = 3 AND price = 3"))
+    node.refusal("redrive", "shared", "--yes")
+    assert [json.loads(it.value())["payload"]["op"] for it in node.read("cdc.public.a")].count("t") == 2
+
+
+def test_a_sink_that_creates_its_table_again_warns_until_the_repair(postgres, node):
+    def is_warning():
+        return "was created after earlier records" in node.trace("copy")
+
+    def insert(number, rows):
+        postgres.sql(f"INSERT INTO a VALUES ({number})")
+        wait("the copy", lambda: postgres.sql("SELECT to_regclass('copy')")[0][0] and len(postgres.sql("SELECT * FROM copy")) == rows)
+
+    postgres.sql("CREATE TABLE a (id int PRIMARY KEY)")
+    node.put("cdc", capture.source(postgres, "cdc", {"table.include.list": "public.a"}))
+    wait("the snapshot", lambda: capture.is_streaming(postgres, "cdc"))
+    target = {"connection.url": postgres.url().replace("postgres://", "postgresql://"), "table.name.format": "copy", "auto.create": "true"}
+    node.put("copy", {"connector.class": "jdbc-sink", "topics": "cdc.public.a", "insert.mode": "upsert", "pk.mode": "record_key", **target})
+    insert(1, rows=1)
+    node.stop("copy")
+    postgres.sql("DROP TABLE copy")
+    node.resume("copy")
+    insert(2, rows=1)
+    wait("the warning", is_warning)
+    node.restart()
+    insert(3, rows=2)
+    wait("the warning after a restart", lambda: "a table was created after" in node.trace("copy"))
+    node.run("reconcile", "copy", "--repair", "--yes")
+    insert(4, rows=4)
+    wait("its end", lambda: not is_warning())

@@ -185,6 +185,10 @@ DIFFERENCES = {
             ("SELECT count(*) FROM {}t WHERE code = 'a'", "trailing spaces"),
             ("SELECT id FROM {}t ORDER BY name LIMIT 1", "uses a collation"),
             ("SELECT id FROM {}t ORDER BY lower(name) LIMIT 1", None),
+            ("SELECT id FROM {}t ORDER BY coalesce(name, '') || '!' LIMIT 1", "uses a collation"),
+            ("SELECT string_agg(plain, ',' ORDER BY substring(name, 1, 1)) FROM {}t", "uses a collation"),
+            ("SELECT min(x) FROM (SELECT CASE WHEN id > 0 THEN name END AS x FROM {}t) s", "uses a collation"),
+            ("SELECT max(length(name)) FROM {}t", None),
             ("SELECT count(DISTINCT name) FROM {}t", None),
             ("SELECT id FROM {}t ORDER BY plain LIMIT 1", None),
             ("SELECT count(lost) FROM {}t", "can't hold"),
@@ -201,6 +205,8 @@ DIFFERENCES = {
             ("SELECT count(DISTINCT code) FROM {}t", "ignores case"),
             ("SELECT count(*) FROM (SELECT code FROM {0}t UNION SELECT code FROM {0}t) u", "ignores case"),
             ("SELECT count(*) FROM {0}t a JOIN {0}t b USING (code)", "ignores case"),
+            ("SELECT count(DISTINCT concat(code, '!')) FROM {}t", "ignores case"),
+            ("SELECT count(nullif(code, 'a')) FROM {}t", "ignores case"),
             ("SELECT count(DISTINCT lower(rtrim(code))) FROM {}t", None),
             ("SELECT count(DISTINCT plain) FROM {}t", None),
             ("SELECT count(lost) FROM {}t", "can't hold"),
@@ -221,6 +227,8 @@ def test_a_query_equals_the_database_or_says_why_not(request, node, kind):
         assert (rows == [tuple(row) for row in server.sql(text.format(""))]) == (cause is None), text
         assert cause in warnings if cause else not warnings, text
     assert 'labels compares column "code"' in query(node, "SELECT sum(n) FROM labels")[1]
+    node.sql("CREATE TABLE declared (id BIGINT PRIMARY KEY, code TEXT) WITH (topic = 'shop.t', format = 'debezium')")
+    assert 'compares column "code" of declared' in query(node, "SELECT DISTINCT code FROM declared")[1]
     if kind == "postgres":
         assert query(node, "SELECT * FROM shop.parent") == ([], "")
         server.sql("CREATE TABLE child () INHERITS (parent)")
@@ -233,6 +241,7 @@ def test_the_template_keeps_its_report(node, postgres, eventually):
     folder = DIR / "report"
     migrate(postgres, "; ".join(TABLES))
     node.run("pipeline", "init", folder, "--template", "database-report")
+    assert "connector shop" in node.run("pipeline", "lineage", folder)
     apply = ["pipeline", "apply", str(folder), f"--var=data={folder}", f"--var=url={without_password(postgres)}"]
     node.run(*apply)
     postgres.sql("TRUNCATE orders")

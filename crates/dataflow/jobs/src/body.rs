@@ -1,10 +1,12 @@
 //! What a job computes.
 
+use std::collections::BTreeMap;
+
 use mainstem_client::Record;
 use mainstem_protocol::Str;
 
 use crate::job::JobError;
-use crate::{Clock, Output, Questions, Relay, State, Timing};
+use crate::{Clock, Output, Questions, Relay, State, Timing, Topic};
 
 /// A body writes the results of each partition of `input` to the same partition of `output`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,6 +56,11 @@ pub trait Body: Send {
     /// Fetches what [`Self::step`] needs for these records, such as their schemas. It must find the same every time.
     fn prepare(&mut self, _: &[Record]) -> impl Future<Output = Result<(), JobError>> {
         async { Ok(()) }
+    }
+
+    /// How many of these prepared records the next step may have, at least one. `inputs` are their topics.
+    fn step_size(&mut self, records: &[Record], _inputs: &BTreeMap<Str, Topic>) -> usize {
+        records.len()
     }
 
     /// Processes the records of one transaction. Records of a partition are in the order of their offsets.

@@ -317,7 +317,8 @@ impl<B: Body> Query<B> {
         }
         let (mut left, mut count) = (records, records.len());
         while !left.is_empty() {
-            let (part, after) = left.split_at(count.min(left.len()).min(self.records_max));
+            let most = &left[..count.min(left.len()).min(self.records_max)];
+            let (part, after) = left.split_at(self.body.step_size(most, session.inputs.topics()));
             session.survey(log.now(), after);
             let watermark = session.ledger.clock.watermark();
             let Some(computed) = self.compute(log, part, session).await? else {

@@ -88,6 +88,11 @@ pub trait Ends {
     /// Begins a transaction that corrects these keys of the copy. `history` has the records that decide their rows. Only [`Flow::Out`] returns rows.
     fn rewrite<'a>(&'a mut self, history: Vec<Record>, keys: &'a Keys) -> Pending<'a, SavedRows>;
 
+    /// See [`mainstem_plugin::Copied::note_repaired`].
+    fn note_repaired(&mut self) -> Pending<'_, ()> {
+        Box::pin(async { Ok(()) })
+    }
+
     /// Undoes a repair of [`Flow::Out`]. See [`mainstem_plugin::Copied::restore`].
     fn restore(&mut self, _: SavedRows) -> Pending<'_, UndoCounts> {
         Box::pin(async { Err(Error::fatal(NO_UNDO)) })
@@ -225,6 +230,15 @@ impl Run<'_> {
                 Some(_) => format!("the repair may not have been committed: {error}"),
                 None => format!("nothing was repaired: {error}"),
             });
+        }
+        if request.repairs
+            && outcome.repaired == outcome.differences
+            && outcome.unchecked.is_empty()
+            && let Err(error) = self.ends.note_repaired().await
+        {
+            outcome
+                .unchecked
+                .push(format!("its warning stays: {error}"));
         }
         Ok(outcome)
     }

@@ -67,6 +67,11 @@ pub trait Copied {
         Box::pin(async { Ok(()) })
     }
 
+    /// Called when a repair has left no difference, so that the sink's warnings about missing rows can end.
+    fn note_repaired(&mut self) -> Pending<'_, ()> {
+        Box::pin(async { Ok(()) })
+    }
+
     /// Gives these rows their earlier values in one transaction, unless they have changed since.
     fn restore(&mut self, _: SavedRows) -> Pending<'_, UndoCounts> {
         Box::pin(async { Err(Error::fatal(NO_REPAIR)) })

@@ -12,6 +12,7 @@ pub(crate) mod audit;
 pub(crate) mod cell;
 pub(crate) mod claims;
 pub(crate) mod commit;
+pub(crate) mod definition;
 pub(crate) mod dialect;
 mod fit;
 mod identity;

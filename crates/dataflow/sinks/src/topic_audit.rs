@@ -136,6 +136,14 @@ impl TopicAudit {
         })
     }
 
+    /// The print of a truncate event. `None` for a lake, which doesn't apply one.
+    pub fn truncate(&self) -> Option<Print> {
+        let End::Database(_, [table]) = &self.0 else {
+            return None;
+        };
+        Some(Printer::new(&table.name, Vec::new(), &[]).truncate())
+    }
+
     pub fn unchecked(&self) -> Unchecked {
         match &self.0 {
             End::Database(audit, _) => audit.unchecked(),

@@ -99,6 +99,26 @@ impl TopicTable {
         matches!(&self.writer, Some(Writer::Database(database, _)) if database.is_refilling())
     }
 
+    /// True for a table in a database that no other sink writes to.
+    pub fn may_truncate(&mut self) -> BoxFuture<'_, Result<bool, SinkError>> {
+        Box::pin(async move {
+            match &mut self.writer {
+                Some(Writer::Database(database, _)) => database.may_truncate().await,
+                _ => Ok(false),
+            }
+        })
+    }
+
+    /// Makes the next commit replace all rows. If that isn't allowed any more, the job must claim again.
+    pub fn truncate(&mut self) -> BoxFuture<'_, Result<(), SinkError>> {
+        Box::pin(async move {
+            match (self.may_truncate().await?, &mut self.writer) {
+                (true, Some(Writer::Database(database, _))) => database.truncate().await,
+                _ => Err(SinkError::Unclaimed),
+            }
+        })
+    }
+
     /// What the user must know after the last claim.
     pub fn warning(&self) -> Option<String> {
         let job = &self.job.name;

@@ -237,6 +237,7 @@ impl Rows {
     async fn read_table(&self, reader: &mut Reader) -> Result<(Latest, bool)> {
         let (mut latest, mut read) = (Latest::new(self.schema.clone())?, 0);
         self.configure(latest.decoder());
+        latest.decoder().is_ordered = reader.positions().len() == 1;
         let mut has_spilled = false;
         while !reader.has_caught_up() {
             let records = reader.poll().await.map_err(failed)?;

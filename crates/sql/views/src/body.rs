@@ -2,6 +2,7 @@
 
 mod read;
 mod tap;
+mod truncate;
 mod write;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,7 +14,9 @@ use datafusion::arrow::error::ArrowError;
 use datafusion::common::HashSet;
 use mainstem_client::Record;
 use mainstem_dialect::meaning::{Edition, digits};
-use mainstem_jobs::{Body, Clock, Job, JobError, Output, Relay, SamePartitions, State, Timing};
+use mainstem_jobs::{
+    Body, Clock, Job, JobError, Output, Relay, SamePartitions, State, Timing, Topic,
+};
 use mainstem_protocol::Str;
 use mainstem_registry::{Registry, RegistryError};
 use mainstem_rows::codec;
@@ -24,10 +27,10 @@ use mainstem_syntax::error::SqlError;
 use crate::calls::Answers;
 use crate::decode::{Decoder, Outgrowth};
 use crate::limits::{DEDUPE_WITHIN, IDLE_TIME};
-use crate::pipeline::{LAYOUT, Pipeline};
+use crate::pipeline::{LAYOUT, Pipeline, is_unfinished};
 use crate::planned::{ColumnLineage, Explained, Plan};
 use crate::registry::{AvroIds, job_error};
-use crate::stage::{Failed, Place, Stage, StepError, unfinished};
+use crate::stage::{Failed, Place, Stage, StepError};
 pub use tap::{Tap, Tapped};
 
 /// Why a view can't go on.
@@ -407,7 +410,7 @@ impl Body for ViewBody {
     }
 
     fn is_unfinished(&self, state: &State) -> bool {
-        unfinished(state).is_some()
+        is_unfinished(state)
     }
 
     fn follows_wall_clock(&self) -> bool {
@@ -426,6 +429,10 @@ impl Body for ViewBody {
         self.resolve_schemas(records).await.map_err(job_error)
     }
 
+    fn step_size(&mut self, records: &[Record], inputs: &BTreeMap<Str, Topic>) -> usize {
+        self.count_until_truncate(records, inputs)
+    }
+
     fn step(
         &mut self,
         records: &[Record],
@@ -435,6 +442,10 @@ impl Body for ViewBody {
     ) -> Result<(), BodyError> {
         self.is_from_start |= state.get(&LAYOUT).is_none();
         self.check_layout(state)?;
+        let records = match records {
+            [only] if self.begin_truncate(only, state) => &[],
+            all => all,
+        };
         let inputs = self.decode(records, state.threads, clock, output)?;
         let clocks = self.advance(records, clock);
         // Readers reject an event time that is long after the timestamp of its record.

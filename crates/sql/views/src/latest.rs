@@ -82,6 +82,12 @@ impl Latest {
 
     /// Applies a record. The inner error is the cause if the record is broken.
     pub fn push(&mut self, record: &Record) -> Result<Result<(), Cause>> {
+        if self.decoder.empties_table(record) {
+            self.decoder.finish()?;
+            (self.batches, self.rows, self.spilled) = Default::default();
+            (self.stored, self.stored_bytes, self.pending_bytes) = (0, 0, 0);
+            return Ok(Ok(()));
+        }
         let pushed = self.decoder.push(record);
         self.pending_bytes += record_bytes(record);
         if self.decoder.rows() >= BATCH_ROWS || self.pending_bytes >= SLICE_BYTES {

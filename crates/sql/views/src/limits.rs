@@ -62,3 +62,5 @@ pub const SPREAD_BYTES: usize = 16 * 1024 * 1024;
 /// It does so only for a key with so many rows, and if the old rows of the other tables have at most so many bytes. They go into one record.
 pub const SPREAD_ROWS_MIN: usize = 256;
 pub const SPREAD_KEPT_BYTES: usize = 512 * 1024;
+/// The rows, and about their bytes, that one step removes after a truncate event.
+pub const TRUNCATED_ROWS: (usize, usize) = (4096, 1024 * 1024);

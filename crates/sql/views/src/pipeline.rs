@@ -1,6 +1,7 @@
 //! The stages of a view, and how a step passes through them.
 
 mod processing;
+pub(crate) mod truncation;
 
 use datafusion::arrow::array::AsArray;
 use datafusion::arrow::datatypes::SchemaRef;
@@ -240,6 +241,13 @@ impl Pipeline {
                 .and_then(|watermark| input.rows.columns().get(watermark.column));
             flow.event_times
                 .push(times.and_then(AsArray::as_primitive_opt).cloned());
+            // No input of a join may change while it has an unfinished key.
+            if let Some(store) = source.store.as_ref().filter(|_| resumed.is_none())
+                && let Some(removed) = truncation::advance(store, flow.state)
+            {
+                flow.read_table(store, (removed, Vec::new()), source.needs_rows)?;
+                continue;
+            }
             if source.schema.is_table() && source.store.is_none() {
                 input.rows = versions::of(&source.schema, &input.rows, &input.deleted)?;
             }
@@ -271,7 +279,7 @@ impl Pipeline {
             failed,
             late: flow.late,
             unmatched: flow.unmatched,
-            is_unfinished: flow.is_unfinished || unfinished(flow.state).is_some(),
+            is_unfinished: flow.is_unfinished || is_unfinished(flow.state),
             warnings: flow.warnings,
         })
     }
@@ -295,6 +303,11 @@ impl Pipeline {
         let place = Place::Key(Cells::new(&key)?.json(0)?);
         Ok(Failed { place, ..failed })
     }
+}
+
+/// True if a step has left work that must be done before the next record.
+pub(crate) fn is_unfinished(state: &State) -> bool {
+    unfinished(state).is_some() || truncation::is_pending(state)
 }
 
 /// Turns the line `3 stage 2: k Int64` into `3` and `: k Int64`.

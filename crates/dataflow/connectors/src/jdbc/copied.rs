@@ -9,6 +9,7 @@ use mainstem_sinks::{Action, Audit, Change};
 use super::{Class, Mapper, Settings, failure, trial};
 
 struct Tables {
+    connector: String,
     audit: Audit,
     mapper: Mapper,
 }
@@ -25,6 +26,7 @@ struct Mapped {
 pub(super) async fn open(class: Class, context: Context) -> Result<Box<dyn Copied>, Error> {
     let audit = Audit::of(trial::connect(class, &context).await?);
     Ok(Box::new(Tables {
+        connector: context.connector.to_string(),
         audit: audit.ok_or_else(|| Error::fatal("the database file doesn't exist"))?,
         mapper: Mapper::new(Settings::read(class, &context.config)?),
     }))
@@ -108,6 +110,15 @@ impl Copied for Tables {
 
     fn restore(&mut self, rows: SavedRows) -> Pending<'_, UndoCounts> {
         Box::pin(async { self.audit.restore(rows).await.map_err(Error::fatal) })
+    }
+
+    fn note_repaired(&mut self) -> Pending<'_, ()> {
+        Box::pin(async {
+            self.audit
+                .forget_gaps(&self.connector)
+                .await
+                .map_err(failure)
+        })
     }
 
     fn conclude(&mut self, commits: bool) -> Pending<'_, ()> {

@@ -84,6 +84,8 @@ struct JdbcSink {
     /// The partitions that had a position when the task started, and the first table that was created for one of them.
     resumed: Vec<Arc<Partition>>,
     late_table: Option<String>,
+    /// True until a repair, even if an earlier task has created that table.
+    has_gap: bool,
 }
 
 async fn start(class: Class, context: Context) -> Result<Box<dyn Sink>, Error> {
@@ -108,6 +110,7 @@ async fn start(class: Class, context: Context) -> Result<Box<dyn Sink>, Error> {
         skipped: 0,
         resumed: Vec::new(),
         late_table: None,
+        has_gap: false,
     }))
 }
 
@@ -138,6 +141,10 @@ impl JdbcSink {
         }
         self.buffer = Buffer::default();
         self.mapper.settle();
+        if self.has_gap && positions.is_some() {
+            let has_gap = self.database.has_gap().await;
+            self.has_gap = has_gap.map_err(|error| self.class.failure(error))?;
+        }
         Ok(Commit::Stored)
     }
 
@@ -158,6 +165,10 @@ impl JdbcSink {
                             .contains(&origin.partition)
                             .then(|| created.to_owned())
                     });
+            if let Some(table) = &self.late_table {
+                self.database.note_gap(table.clone());
+                self.has_gap = true;
+            }
         }
         match positions {
             Some(positions) => self.database.commit(tables, changes, positions).await,
@@ -176,6 +187,8 @@ impl Sink for JdbcSink {
             );
             let claimed = self.database.claim(partitions).await;
             let positions = claimed.map_err(|error| self.class.failure(error))?;
+            let has_gap = self.database.has_gap().await;
+            self.has_gap = has_gap.map_err(|error| self.class.failure(error))?;
             let resumed = positions.iter().filter(|it| it.next > 0);
             self.resumed.extend(resumed.map(|it| it.partition.clone()));
             Ok(positions)
@@ -208,11 +221,16 @@ impl Sink for JdbcSink {
     }
 
     fn warning(&self) -> Option<String> {
-        let late = self.late_table.iter().map(|table| format!(
-            "table {table} was created after earlier records were copied, so it lacks their rows; copy them with: mainstem reconcile {} --repair", self.name
+        let table = self
+            .late_table
+            .as_ref()
+            .map_or("a table".to_owned(), |it| format!("table {it}"));
+        let late = self.has_gap.then(|| format!(
+            "{table} was created after earlier records were copied, so it lacks their rows; copy them with: mainstem reconcile {} --repair", self.name
         ));
         let others = self.mapper.warning().map(|text| self.class.reword(&text));
-        late.chain(others)
+        late.into_iter()
+            .chain(others)
             .reduce(|first, next| format!("{first}. Also, {next}"))
     }
 }

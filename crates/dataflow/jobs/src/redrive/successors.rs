@@ -12,6 +12,9 @@ use super::identity::Identity;
 use crate::limits::LETTERS_POLL;
 use crate::log::Place;
 
+/// What every reader says about a truncate event that it can't apply, also in earlier releases.
+const TRUNCATE: &str = "event truncates";
+
 /// A dead letter, and where it goes back to.
 pub(super) struct Returning {
     pub(super) letter: Record,
@@ -46,7 +49,9 @@ pub(super) async fn remove_replaced(
     .await
 }
 
-/// Removes the letters whose rows may have had a newer record that has expired. Returns their number.
+/// Removes the letters whose rows may have had a newer record that has expired, and truncate events, which would delete all newer rows.
+///
+/// Returns their number.
 pub(super) async fn remove_doubtful(
     cluster: &Cluster,
     letters: &mut Vec<Returning>,
@@ -58,7 +63,9 @@ pub(super) async fn remove_doubtful(
     );
     letters.retain(|it| {
         let both = starts.get(&it.place).zip(offset_of(&it.letter));
-        it.row_key.is_none() || both.is_none_or(|(start, offset)| *start <= offset + 1)
+        let cause = Envelope::of(&it.letter).cause.unwrap_or_default();
+        !cause.contains(TRUNCATE)
+            && (it.row_key.is_none() || both.is_none_or(|(start, offset)| *start <= offset + 1))
     });
     Ok(count - letters.len())
 }

@@ -8,7 +8,8 @@ use futures::executor::block_on;
 use futures::future::join;
 use mainstem_client::Record;
 use mainstem_jobs::{
-    Body, Clock, Faults, Job, JobError, Log, MemoryLog, Output, OutputRecord, Relay, State, Status, run,
+    Body, Clock, Faults, Job, JobError, Log, MemoryLog, Output, OutputRecord, Relay, State, Status,
+    run,
 };
 use mainstem_protocol::Str;
 
@@ -181,7 +182,12 @@ fn names() -> (MemoryLog, Job) {
 fn run_names(log: &MemoryLog, job: &Job) -> Result<(), JobError> {
     let status = Status::default();
     status.finish();
-    block_on(run(&mut log.client(Faults::None), job, Names::default, &status))
+    block_on(run(
+        &mut log.client(Faults::None),
+        job,
+        Names::default,
+        &status,
+    ))
 }
 
 /// Otherwise the state would keep rows that nobody can delete any more.
@@ -214,7 +220,10 @@ fn a_table_that_was_created_again_ends_the_job() {
         replace(&log);
     };
     let mut client = log.client(Faults::None);
-    let (done, ()) = block_on(join(run(&mut client, &job, Names::default, &status), script));
+    let (done, ()) = block_on(join(
+        run(&mut client, &job, Names::default, &status),
+        script,
+    ));
     assert_eq!(done.unwrap_err().to_string(), wanted);
 }
 

@@ -19,7 +19,7 @@ use super::plan::Change;
 use super::scan::Scan;
 use super::survey::Survey;
 use super::table::{Column, RowColumn, Table};
-use super::{Driver, saved, writers};
+use super::{Driver, claims, saved, writers};
 use crate::SinkError;
 
 /// A connection that compares tables with changes. Only [`Self::rewrite`] and [`Self::restore`] write.
@@ -110,6 +110,14 @@ impl Audit {
 
     pub fn unchecked(&self) -> Unchecked {
         self.unchecked.clone()
+    }
+
+    /// See [`super::tables::Database::has_gap`].
+    pub fn forget_gaps<'a>(
+        &'a mut self,
+        connector: &'a str,
+    ) -> BoxFuture<'a, Result<(), SinkError>> {
+        Box::pin(claims::forget_gaps(&mut *self.driver, connector))
     }
 
     /// Makes a table part of the scan, even if it gets no change.

@@ -23,6 +23,9 @@ use crate::SinkError;
 /// The `partition` of a row that names a table.
 pub(super) const TABLE_PARTITION: i64 = -1;
 
+/// The `partition` of a row that says that a table lacks earlier records. It is there until a repair has found the tables equal.
+const GAP_PARTITION: i64 = -2;
+
 /// What a table had before a connector's first row. This is the `epoch` of the row that names it.
 #[derive(Clone, Copy)]
 pub(super) enum Past {
@@ -151,15 +154,27 @@ impl Claims {
         Ok(rows.is_empty().then_some(past))
     }
 
-    /// The step that names these tables as the connector's.
-    pub(super) fn written<'a>(&'a self, tables: &'a BTreeMap<String, Past>) -> Step<'a> {
-        let rows = tables.iter().map(|(table, past)| {
-            let (connector, table) = (Cell::from(&*self.connector), Cell::from(&**table));
+    pub(super) async fn has_gap(&self, driver: &mut dyn Driver) -> Result<bool, SinkError> {
+        let sql = format!("SELECT epoch {}", gaps(driver.dialect()));
+        Ok(!driver.query(&sql, &[&self.connector]).await?.is_empty())
+    }
+
+    /// The step that names these tables as the connector's, and the one that has a gap.
+    pub(super) fn written<'a>(
+        &'a self,
+        tables: &'a BTreeMap<String, Past>,
+        gap: Option<&'a String>,
+    ) -> Step<'a> {
+        let named = tables
+            .iter()
+            .map(|(table, past)| (table, TABLE_PARTITION, *past));
+        let all = named.chain(gap.map(|table| (table, GAP_PARTITION, Past::Empty)));
+        let rows = all.map(|(table, partition, past)| {
             vec![
-                connector,
-                table,
-                Cell::Int(TABLE_PARTITION),
-                Cell::Int(*past as i64),
+                Cell::from(&*self.connector),
+                Cell::from(&**table),
+                Cell::Int(partition),
+                Cell::Int(past as i64),
                 Cell::from(""),
             ]
         });
@@ -200,4 +215,27 @@ impl Claims {
             steps: vec![Step::own(&self.table, Action::Patch, rows)],
         })
     }
+}
+
+/// Ends the warning about the gaps of a connector. It needs the right to delete only if there is one.
+pub(super) async fn forget_gaps(driver: &mut dyn Driver, connector: &str) -> Result<(), SinkError> {
+    let gaps = gaps(driver.dialect());
+    if !driver
+        .query(&format!("SELECT epoch {gaps}"), &[connector])
+        .await?
+        .is_empty()
+    {
+        driver.begin().await?;
+        let deleted = driver.query(&format!("DELETE {gaps}"), &[connector]).await;
+        end(driver, deleted).await?;
+    }
+    Ok(())
+}
+
+/// The end of a statement whose parameter is a connector.
+fn gaps(dialect: Dialect) -> String {
+    let partition = dialect.quote("partition");
+    format!(
+        "FROM mainstem_connector_positions WHERE connector = $1 AND {partition} = {GAP_PARTITION}"
+    )
 }

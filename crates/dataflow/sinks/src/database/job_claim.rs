@@ -122,11 +122,16 @@ impl JobClaim {
         let (epoch, stored) = end(driver, claimed).await?;
         self.epoch = epoch;
         if self.is_refilling {
-            let name = format!("sink {}", self.job.name);
-            check_unshared(driver, &self.table.name, (&name, &[&self.job.topic])).await?;
+            self.check_unshared(driver).await?;
             return Ok(Vec::new());
         }
         Ok(positions::of(partitions, &stored))
+    }
+
+    /// Fails if emptying the table would delete the rows of another sink.
+    pub(super) async fn check_unshared(&self, driver: &mut dyn Driver) -> Result<(), SinkError> {
+        let name = format!("sink {}", self.job.name);
+        check_unshared(driver, &self.table.name, (&name, &[&self.job.topic])).await
     }
 
     /// True if a job with another name has copied the topic to the table, so that a new copy would double rows or leave stale ones.

@@ -5,13 +5,13 @@ use std::path::Path;
 use futures::future::BoxFuture;
 
 use super::Driver;
+use super::definition::Permits;
 use super::mysql::Mysql;
 use super::mysql::server::MysqlServer;
 use super::postgres::Postgres;
 use super::server::PostgresServer;
 use super::sqlite::Sqlite;
 use super::table::Table;
-use super::tables::Permits;
 use crate::SinkError;
 
 /// A connection that only reads. A SQLite file that doesn't exist yet has none.

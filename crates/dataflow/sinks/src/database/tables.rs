@@ -10,6 +10,7 @@ use mainstem_plugin::{Partition, Position};
 use super::action::Action;
 use super::claims::{Claims, Past};
 use super::commit::{Commit, Seal, is_about_table};
+use super::definition::{Permits, check_unaltered, define_alone, define_inside};
 use super::dialect::Dialect;
 use super::job_claim::JobClaim;
 use super::mysql::Mysql;
@@ -21,28 +22,8 @@ use super::sqlite::Sqlite;
 use super::table::{Column, Table};
 use super::{Driver, end};
 use crate::error::mysql_codes;
-use crate::limits::{DEFINITION_PATIENCE, DEFINITION_PAUSE, TABLES_MAX};
+use crate::limits::TABLES_MAX;
 use crate::{Job, Layout, RefusedRow, SinkError};
-
-/// How a sink may change the definitions of tables.
-#[derive(Clone, Copy, Debug)]
-pub struct Permits {
-    pub may_create: bool,
-    pub may_add_columns: bool,
-    pub may_widen_types: bool,
-    /// If a table refuses a statement, its rows are refused, and the commit doesn't fail.
-    pub may_skip_tables: bool,
-}
-
-impl Permits {
-    pub(crate) const JOB: Self = Self {
-        may_create: true,
-        may_add_columns: true,
-        // A job knows the earlier types of its rows, and widens only those.
-        may_widen_types: false,
-        may_skip_tables: false,
-    };
-}
 
 /// Who writes. This decides how the positions are stored.
 pub(crate) enum Owner<'a> {
@@ -73,6 +54,8 @@ pub struct Database {
     written: BTreeSet<String>,
     /// Those that the next commit adds.
     unnamed: BTreeMap<String, Past>,
+    /// See [`Self::note_gap`].
+    new_gap: Option<String>,
     /// Set from the first part of a transaction until its commit.
     large: Option<Large>,
     /// In MySQL, a definition would commit the earlier parts. So it needs another connection.
@@ -141,6 +124,7 @@ impl Database {
             known: BTreeMap::new(),
             written: BTreeSet::new(),
             unnamed: BTreeMap::new(),
+            new_gap: None,
             large: None,
             mysql: None,
             skips_tables: false,
@@ -160,8 +144,46 @@ impl Database {
         })
     }
 
+    /// Makes a connector's next commit store that a table lacks the rows of earlier records.
+    pub fn note_gap(&mut self, table: String) {
+        self.new_gap = Some(table);
+    }
+
+    /// True until a repair has closed that gap. Don't call it between the parts of a transaction.
+    pub fn has_gap(&mut self) -> BoxFuture<'_, Result<bool, SinkError>> {
+        Box::pin(async move {
+            match &self.claim {
+                Claim::Connector(claims) => claims.has_gap(&mut *self.driver).await,
+                Claim::Job(_) => Ok(false),
+            }
+        })
+    }
+
     pub(crate) fn is_refilling(&self) -> bool {
         matches!(&self.claim, Claim::Job(claim) if claim.is_refilling)
+    }
+
+    /// False if another sink writes to the job's table, or if the login can't tell.
+    pub(crate) async fn may_truncate(&mut self) -> Result<bool, SinkError> {
+        let Claim::Job(claim) = &self.claim else {
+            return Ok(false);
+        };
+        match claim.check_unshared(&mut *self.driver).await {
+            Err(SinkError::SharedTable { .. } | SinkError::HiddenSinks { .. }) => Ok(false),
+            checked => checked.map(|()| true),
+        }
+    }
+
+    /// Makes the job's next commit replace all rows, including those of its earlier parts.
+    pub(crate) async fn truncate(&mut self) -> Result<(), SinkError> {
+        if let Claim::Job(claim) = &mut self.claim {
+            (claim.is_refilling, claim.starts_empty) = (true, true);
+            if let Some(large) = &mut self.large {
+                large.has_rows = false;
+                claim.empty(&mut *self.driver).await?;
+            }
+        }
+        Ok(())
     }
 
     /// True if a refill that ended now would delete rows, and store none.
@@ -353,7 +375,8 @@ impl Database {
             (_, None) => Seal::NONE,
             (Claim::Connector(claims), Some(positions)) => {
                 let mut seal = claims.seal(positions)?;
-                seal.steps.push(claims.written(&self.unnamed));
+                seal.steps
+                    .push(claims.written(&self.unnamed, self.new_gap.as_ref()));
                 seal
             }
             (Claim::Job(claim), Some(positions)) => claim.seal(positions),
@@ -391,7 +414,7 @@ impl Database {
             large.has_rows |= !changes.is_empty();
             return Ok(());
         }
-        self.large = None;
+        (self.large, self.new_gap) = (None, None);
         self.unnamed.clear();
         if let Claim::Job(claim) = &mut self.claim {
             (claim.is_refilling, claim.starts_empty) = (false, false);
@@ -474,95 +497,5 @@ impl Database {
         }
         self.known.insert(table.name.clone(), table.found.clone());
         Ok(())
-    }
-}
-
-/// Creates or widens a table in a transaction of its own.
-async fn define_alone(
-    driver: &mut dyn Driver,
-    table: &mut Table,
-    wish: (bool, Permits),
-) -> Result<(), SinkError> {
-    driver.begin_definition().await?;
-    let defined = define(driver, table, wish).await;
-    end_definition(driver, defined).await
-}
-
-/// The same in the open transaction. It takes no lock against other definitions, because they would wait until its end.
-async fn define_inside(
-    driver: &mut dyn Driver,
-    table: &mut Table,
-    wish: (bool, Permits),
-) -> Result<(), SinkError> {
-    if driver.dialect() != Dialect::Postgres {
-        return define(driver, table, wish).await;
-    }
-    let millis = DEFINITION_PATIENCE.as_millis();
-    driver
-        .script(&format!(
-            "SAVEPOINT definition; SET LOCAL lock_timeout = {millis}"
-        ))
-        .await?;
-    match define(driver, table, wish).await {
-        Ok(()) => {
-            driver
-                .script("SET LOCAL lock_timeout = DEFAULT; RELEASE definition")
-                .await
-        }
-        Err(error) if wish.1.may_skip_tables && is_about_table(&error) => {
-            driver
-                .script("ROLLBACK TO definition; RELEASE definition")
-                .await?;
-            Err(error)
-        }
-        failed => end_definition(driver, failed).await,
-    }
-}
-
-async fn end_definition(
-    driver: &mut dyn Driver,
-    defined: Result<(), SinkError>,
-) -> Result<(), SinkError> {
-    let defined = end(driver, defined).await;
-    if defined.as_ref().is_err_and(SinkError::is_lock_timeout) {
-        tokio::time::sleep(DEFINITION_PAUSE).await;
-    }
-    defined
-}
-
-async fn define(
-    driver: &mut dyn Driver,
-    table: &mut Table,
-    (is_written, permits): (bool, Permits),
-) -> Result<(), SinkError> {
-    let has_existed = !table.found.is_empty();
-    table.found = driver.columns(table).await?.into();
-    let name = table.name.clone();
-    if permits.may_widen_types {
-        table.widen_types(driver).await?;
-    }
-    match table.found.is_empty() {
-        true if has_existed => return Err(SinkError::Dropped { table: name }),
-        true if !permits.may_create => return Err(SinkError::NoTable { table: name }),
-        true if is_written => {
-            driver.script(&table.create()).await?;
-            table.is_created = true;
-        }
-        false if permits.may_add_columns && table.can_widen() && table.check_columns().is_err() => {
-            driver.script(&table.widen()).await?;
-        }
-        _ => {}
-    }
-    table.found = driver.columns(table).await?.into();
-    Ok(())
-}
-
-/// Finds out whether a commit failed because somebody changed a table.
-async fn check_unaltered(driver: &mut dyn Driver, used: &Table) -> Result<(), SinkError> {
-    let table = used.name.clone();
-    match driver.columns(used).await? {
-        found if found == *used.found => Ok(()),
-        found if found.is_empty() => Err(SinkError::Dropped { table }),
-        _ => Err(SinkError::Altered { table }),
     }
 }

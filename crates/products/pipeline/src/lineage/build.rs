@@ -16,6 +16,7 @@ impl Graph {
         for definition in pipeline.script.definitions() {
             builder.add_definition(definition);
         }
+        builder.add_databases();
         builder.add_alerts();
         for (from, to) in std::mem::take(&mut builder.copies) {
             builder.link_by_name(from, to);
@@ -128,6 +129,19 @@ impl Builder<'_> {
             self.graph
                 .links
                 .extend(origins.map(|origin| ((from, Some(origin.column.clone())), to.clone())));
+        }
+    }
+
+    /// The source of a database runs as a connector, and writes the topics that start with its name.
+    fn add_databases(&mut self) {
+        for name in self.pipeline.script.databases().keys() {
+            let (node, prefix) = (self.node(NodeKind::Connector, name), format!("{name}."));
+            self.graph.nodes[node].detail = Some("database".to_owned());
+            for (at, topic) in self.graph.nodes.iter().enumerate() {
+                if topic.kind == NodeKind::Topic && topic.name.starts_with(&prefix) {
+                    self.copies.push((node, at));
+                }
+            }
         }
     }
 

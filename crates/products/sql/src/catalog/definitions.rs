@@ -107,9 +107,12 @@ pub(crate) struct Definition {
     /// The name whose replacement has begun. Its job must not run, because its state or its input may be gone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) waits_for: Option<String>,
-    /// True if a user has agreed that this sink empties its table for the topic `refills_from`. For a view: true if a switch has given it rows.
+    /// True if a user has agreed that this sink empties its table for the topic `refills_from`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_rebuilt: bool,
+    /// True for a view that has got its rows from a switch, and not from a commit of its own.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_switched: bool,
     /// For a sink: the types that columns had before a replacement made them wider. Its table may still have them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) narrower: Vec<(String, ColumnType)>,
@@ -202,6 +205,7 @@ impl Definition {
             is_since_release_5: false,
             waits_for: None,
             is_rebuilt: false,
+            is_switched: false,
             narrower: Vec::new(),
             own_topic: None,
             is_on_flink: false,

@@ -160,7 +160,7 @@ fn roles(
                 false => BTreeSet::new(),
             },
             is_stalled: !catalog.origins([name.to_owned()]).is_disjoint(stalled),
-            needs_point: view.is_rebuilt
+            needs_point: view.is_switched
                 && topics.len() > 1
                 && scopes.len() == 1
                 && catalog.has_groups(),

@@ -84,6 +84,7 @@ async fn follow(
         }
         let prepared = decoder.prepare(registry, &records).await;
         prepared.map_err(Unindexed::failed)?;
+        decoder.is_ordered = reader.positions().len() == 1;
         load(index, &mut decoder, &records, &reserved)?;
         index
             .broken
@@ -131,12 +132,20 @@ fn apply(index: &Index, decoder: &mut Decoder, records: &[Record]) -> Result<(),
     let (schema, mut places) = (index.schema(), Vec::new());
     for record in records {
         let place = RecordPlace::of(record);
-        if let Err(cause) = decoder.push(record) {
+        if decoder.empties_table(record) {
+            store(index, decoder, std::mem::take(&mut places))?;
+            change(index, |rows| rows.clear((place, Instant::now())));
+        } else if let Err(cause) = decoder.push(record) {
             index.broken.note(&schema.topic, cause, place);
         }
         places.resize(decoder.rows(), place);
     }
-    let changes = decoder.finish()?;
+    store(index, decoder, places)
+}
+
+/// Stores the rows of the decoder. `places` has the record of each.
+fn store(index: &Index, decoder: &mut Decoder, places: Vec<RecordPlace>) -> Result<(), ArrowError> {
+    let (schema, changes) = (index.schema(), decoder.finish()?);
     let column = |at: usize| changes.rows.column(at);
     let keys = RowWriter::new(schema.primary_key.iter().copied().map(column))?;
     let values = RowWriter::new(other_columns(schema).map(column))?;

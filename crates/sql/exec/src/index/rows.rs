@@ -65,6 +65,14 @@ impl IndexRows {
         self.newest.load(key, value);
     }
 
+    /// Deletes all rows.
+    pub(super) fn clear(&mut self, origin: (RecordPlace, Instant)) {
+        let keys = self.newest.scan_before(&[]).map(|it| SmallBytes::new(it.0));
+        for key in Vec::from_iter(keys) {
+            self.set(&key, None, origin);
+        }
+    }
+
     /// Drops the oldest entries of the undo log, until the rest is within both limits.
     pub(super) fn trim(&mut self, bytes: usize, age: Duration) {
         let now = Instant::now();

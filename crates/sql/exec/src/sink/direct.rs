@@ -27,6 +27,8 @@ pub(super) struct Direct<'a> {
     records: Vec<Record>,
     /// The rows of a commit that was refused.
     changes: Option<Changes>,
+    /// True if a truncate event has come since the last write.
+    is_truncated: bool,
     /// `None` before the claim.
     target: Option<TopicTable>,
     partitions: Partitions,
@@ -41,6 +43,7 @@ impl<'a> Direct<'a> {
             decoder: job.decoder(),
             records: Vec::new(),
             changes: None,
+            is_truncated: false,
             target: None,
             partitions: Partitions::default(),
         }
@@ -55,6 +58,9 @@ impl<'a> Direct<'a> {
         let Some(target) = &mut self.target else {
             return Ok(Vec::new()); // there is no topic to copy
         };
+        if std::mem::take(&mut self.is_truncated) {
+            target.truncate().await?;
+        }
         let changes = match self.changes.take() {
             Some(changes) => changes,
             None => self.job.visible(self.decoder.finish()?)?,
@@ -108,11 +114,11 @@ impl mainstem_jobs::Sink for Direct<'_> {
         };
         self.partitions = Partitions::of(topics);
         let table = self.job.open(topic.id.to_string(), self.files)?;
-        let stored = self
-            .target
-            .insert(table)
-            .claim(&self.partitions.list())
-            .await?;
+        let target = self.target.insert(table);
+        let stored = target.claim(&self.partitions.list()).await?;
+        self.decoder.is_ordered = self.job.applies_truncates()
+            && topic.partitions.len() == 1
+            && target.may_truncate().await?;
         // No record would bring a commit.
         if self.is_refilling() && topic.partitions.values().all(|it| it.start == it.end) {
             self.commit(&[]).await?;
@@ -137,6 +143,12 @@ impl mainstem_jobs::Sink for Direct<'_> {
     fn add(&mut self, records: &[Record]) -> Result<Vec<(usize, String)>, SinkError> {
         let mut rejected = Vec::new();
         for (at, record) in records.iter().enumerate() {
+            if self.decoder.empties_table(record) {
+                self.decoder.finish()?;
+                self.records.clear();
+                self.is_truncated = true;
+                continue;
+            }
             match self.decoder.push(record) {
                 Ok(()) => self.records.resize(self.decoder.rows(), record.clone()),
                 Err(cause) => rejected.push((at, cause.to_string())),

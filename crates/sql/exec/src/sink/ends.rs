@@ -12,6 +12,7 @@ use mainstem_protocol::Str;
 use mainstem_registry::Registry;
 use mainstem_security::redact::Secrets;
 use mainstem_sinks::TopicAudit;
+use mainstem_stdx::SharedSort;
 use mainstem_views::decode::Decoder;
 
 use super::plan::Plan;
@@ -36,7 +37,9 @@ impl SinkJob {
                 return ConnectorEnds::open(self, plan, registry, files).await;
             }
             let at = self.table_at(files).map_err(Error::fatal)?;
-            let decoder = Decoder::new(self.rows());
+            let mut decoder = Decoder::new(self.rows());
+            // A comparison finds out by itself whether a table's records come from several partitions.
+            decoder.is_ordered = self.applies_truncates();
             Ok(Box::new(SinkEnds {
                 job: self,
                 decoding: Decoding { decoder, registry },
@@ -61,7 +64,16 @@ impl Ends for SinkEnds<'_> {
         Box::pin(async move {
             let (changes, decoded) = self.decoding.decode(records).await?;
             let changes = self.job.visible(changes).map_err(Error::fatal)?;
-            Ok(decoded.with(self.audit.expect(&changes).await.map_err(Error::fatal)?))
+            let mut prints = decoded.with(self.audit.expect(&changes).await.map_err(Error::fatal)?);
+            for (at, print) in prints.iter_mut().filter(|it| it.1.is_err()) {
+                if self.decoding.decoder.empties_table(&records[*at])
+                    && let Some(truncate) = self.audit.truncate()
+                {
+                    *print = Ok(truncate);
+                }
+            }
+            prints.shared_sort_by_key(|it| it.0);
+            Ok(prints)
         })
     }
 

@@ -14,7 +14,7 @@ pub enum Cause {
     #[error("the value isn't Debezium's event of a changed row")]
     NotChange,
     #[error(
-        "the event truncates the table, but SQL keeps the rows from before it; capture the table into a new topic"
+        "the event truncates the table, but this reader keeps the rows from before it; capture the table into a new topic with one partition, or use CREATE SOURCE for the whole database"
     )]
     Truncate,
     #[error("the value doesn't start with a schema id, and no header has one")]

@@ -98,6 +98,8 @@ pub struct Decoder {
     pub outgrowth: Option<Outgrowth>,
     /// True if a key with a NUL character counts as text, because a view has stored it so.
     pub has_raw_keys: bool,
+    /// True if the topic has one partition. Only then does a truncate event have a place among the changes of all rows.
+    pub is_ordered: bool,
 }
 
 impl Decoder {
@@ -145,6 +147,7 @@ impl Decoder {
             is_guessed: false,
             outgrowth: None,
             has_raw_keys: false,
+            is_ordered: false,
         }
     }
 

@@ -103,6 +103,15 @@ impl Decoder {
         })
     }
 
+    /// True for a truncate event that the caller should apply instead of pushing it. See [`Self::is_ordered`].
+    pub fn empties_table(&mut self, record: &Record) -> bool {
+        self.is_ordered
+            && self.schema.format.is_debezium()
+            && record.key.as_deref().is_none_or(envelope::is_null)
+            && self.schema.is_table()
+            && matches!(self.change(record, &mut Vec::new()), Err(Cause::Truncate))
+    }
+
     /// `None` if the record doesn't write a row, or is an event of a database.
     pub fn record_key(&mut self, record: &Record) -> Option<RecordKey> {
         if self.schema.format.is_debezium() {

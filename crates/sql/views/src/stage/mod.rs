@@ -191,27 +191,34 @@ impl Flow<'_> {
         }: Decoded,
         needs_rows: bool,
     ) -> Result<(), StepError> {
-        let relation = match store {
-            Some(store) => {
-                let touched = store.upsert(self.state, &rows, &deleted)?;
-                let changes = needs_rows && !touched.is_empty();
-                let changes = changes.then(|| store.changes(&touched)).transpose()?;
-                Relation {
-                    changes,
-                    touched,
-                    watermarks,
-                }
-            }
-            None => Relation {
-                changes: (rows.num_rows() > 0).then(|| Changes {
-                    removed: RecordBatch::new_empty(rows.schema()),
-                    added: rows,
-                }),
-                touched: Vec::new(),
-                watermarks,
-            },
-        };
-        self.relations.push(relation);
+        if let Some(store) = store {
+            let touched = store.upsert(self.state, &rows, &deleted)?;
+            return self.read_table(store, (touched, watermarks), needs_rows);
+        }
+        self.relations.push(Relation {
+            changes: (rows.num_rows() > 0).then(|| Changes {
+                removed: RecordBatch::new_empty(rows.schema()),
+                added: rows,
+            }),
+            touched: Vec::new(),
+            watermarks,
+        });
+        Ok(())
+    }
+
+    /// The same for the entries of a TABLE that have changed in its store.
+    pub(crate) fn read_table(
+        &mut self,
+        store: &Store,
+        (touched, watermarks): (Vec<Touched>, Vec<i64>),
+        needs_rows: bool,
+    ) -> Result<(), StepError> {
+        let changes = needs_rows && !touched.is_empty();
+        self.relations.push(Relation {
+            changes: changes.then(|| store.changes(&touched)).transpose()?,
+            touched,
+            watermarks,
+        });
         Ok(())
     }
 

@@ -127,6 +127,23 @@ impl Store {
         Ok(settle(state, joined(sorted)))
     }
 
+    /// Removes so many entries or bytes, and at least one entry.
+    pub(crate) fn remove_first(
+        &self,
+        state: &mut State,
+        (count, bytes): (usize, usize),
+    ) -> Vec<Touched> {
+        let (mut entries, mut taken) = (Vec::new(), 0);
+        for (key, value) in state.scan(&self.prefix).take(count) {
+            entries.push((SmallBytes::new(key), None));
+            taken += key.len() + value.len();
+            if taken >= bytes {
+                break;
+            }
+        }
+        settle(state, entries)
+    }
+
     /// Applies changes. Returns the changed entries, in the order of their keys.
     pub(crate) fn apply(
         &self,

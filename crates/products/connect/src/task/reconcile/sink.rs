@@ -105,6 +105,10 @@ impl Ends for SinkEnds {
         self.tables.restore(rows)
     }
 
+    fn note_repaired(&mut self) -> Pending<'_, ()> {
+        self.tables.note_repaired()
+    }
+
     fn conclude(&mut self, commits: bool) -> Pending<'_, ()> {
         self.tables.conclude(commits)
     }

@@ -171,7 +171,7 @@ impl Switch {
             changes.retain(|_| !super::steps(catalog, root).is_empty());
             for (name, new) in &mut changes {
                 if let Some(view) = new.as_mut().filter(|_| views(steps).any(|it| it.0 == name)) {
-                    view.is_rebuilt = true;
+                    view.is_switched = true;
                 }
                 if let (Some(new), Some(id)) = (new, refilled.get(&**name)) {
                     (new.refills_from, new.is_rebuilt) = (Some(id.clone()), true);

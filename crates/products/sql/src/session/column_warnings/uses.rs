@@ -3,14 +3,19 @@
 use std::ops::ControlFlow::{self, Continue};
 
 use datafusion::sql::sqlparser::ast::{
-    BinaryOperator, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, GroupByExpr,
-    JoinConstraint, JoinOperator, OrderByKind, Query, Select, SelectItem, SetExpr, Visitor,
-    WindowType,
+    BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentClause,
+    FunctionArguments, GroupByExpr, JoinConstraint, JoinOperator, OrderByKind, Query, Select,
+    SelectItem, SetExpr, Visitor, WindowType,
 };
 use mainstem_syntax::statement::normal;
 use mainstem_syntax::walk;
 
 const ORDERING_FUNCTIONS: [&str; 4] = ["min", "max", "least", "greatest"];
+/// Those that compare their arguments for equality.
+const MATCHING_FUNCTIONS: [&str; 4] = ["nullif", "strpos", "instr", "starts_with"];
+/// Those whose result has the collation of their arguments. `lower` and `upper` aren't among them, because they end a warning.
+const TEXT_FUNCTIONS: &str = "coalesce nullif ifnull nvl concat concat_ws substr left right ltrim rtrim btrim replace lpad rpad split_part \
+    reverse initcap regexp_replace min max least greatest first_value last_value any_value lag lead";
 
 #[derive(Default)]
 pub(super) struct Uses {
@@ -34,14 +39,58 @@ fn column(expr: &Expr) -> Option<String> {
     }
 }
 
-/// The column of a key in `GROUP BY` or `ORDER BY`, which can be the position of an item.
-fn key_column(key: &Expr, items: &[SelectItem]) -> Option<String> {
+/// The columns whose texts, and so whose collation, the value of an expression has.
+fn origins(expr: &Expr) -> Vec<String> {
+    let (mut open, mut found) = (vec![expr], Vec::new());
+    while let Some(expr) = open.pop() {
+        match expr {
+            Expr::Nested(expr) | Expr::Trim { expr, .. } | Expr::Substring { expr, .. } => {
+                open.push(expr)
+            }
+            Expr::BinaryOp {
+                left,
+                op: BinaryOperator::StringConcat,
+                right,
+            } => open.extend([&**left, right]),
+            Expr::Tuple(parts) => open.extend(parts),
+            Expr::Case {
+                conditions,
+                else_result,
+                ..
+            } => {
+                open.extend(conditions.iter().map(|it| &it.result));
+                open.extend(else_result.as_deref());
+            }
+            Expr::Function(call) => {
+                let name = call.name.to_string().to_lowercase();
+                if TEXT_FUNCTIONS.split(' ').any(|it| it == name) {
+                    open.extend(arguments(call));
+                }
+            }
+            other => found.extend(column(other)),
+        }
+    }
+    found
+}
+
+fn arguments(call: &Function) -> Vec<&Expr> {
+    let FunctionArguments::List(list) = &call.args else {
+        return Vec::new();
+    };
+    Vec::from_iter(list.args.iter().filter_map(|argument| match argument {
+        FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Some(expr),
+        _ => None,
+    }))
+}
+
+/// The origins of a key in `GROUP BY` or `ORDER BY`, which can be the position of an item.
+fn key_origins(key: &Expr, items: &[SelectItem]) -> Vec<String> {
     let position = key.to_string().parse::<usize>().ok();
     match position.and_then(|it| items.get(it.checked_sub(1)?)) {
         Some(SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. }) => {
-            column(expr)
+            origins(expr)
         }
-        _ => column(key),
+        _ => origins(key),
     }
 }
 
@@ -53,11 +102,39 @@ impl Uses {
     }
 
     fn order(&mut self, expr: &Expr) {
-        self.ordered.extend(column(expr));
+        self.ordered.extend(origins(expr));
     }
 
     fn match_on(&mut self, expr: &Expr) {
-        self.matched.extend(column(expr));
+        self.matched.extend(origins(expr));
+    }
+
+    fn note_call(&mut self, call: &Function) {
+        let (name, mut keys) = (
+            call.name.to_string().to_lowercase(),
+            Vec::from_iter(&call.within_group),
+        );
+        let mut is_matching = MATCHING_FUNCTIONS.contains(&&*name);
+        if let Some(WindowType::WindowSpec(window)) = &call.over {
+            keys.extend(&window.order_by);
+            window.partition_by.iter().for_each(|it| self.match_on(it));
+        }
+        if let FunctionArguments::List(list) = &call.args {
+            is_matching |= list.duplicate_treatment.is_some();
+            for clause in &list.clauses {
+                if let FunctionArgumentClause::OrderBy(own) = clause {
+                    keys.extend(own);
+                }
+            }
+        }
+        keys.iter().for_each(|it| self.order(&it.expr));
+        for argument in arguments(call) {
+            if ORDERING_FUNCTIONS.contains(&&*name) {
+                self.order(argument);
+            } else if is_matching {
+                self.match_on(argument);
+            }
+        }
     }
 
     /// `is_distinct` is true if an operator around the body removes equal rows.
@@ -96,13 +173,15 @@ impl Uses {
                 let alias = normal(alias.clone());
                 match expr {
                     Expr::Cast { .. } => self.casts.push(alias),
-                    _ => self.aliases.extend(column(expr).map(|it| (it, alias))),
+                    _ => self
+                        .aliases
+                        .extend(origins(expr).into_iter().map(|it| (it, alias.clone()))),
                 }
             }
         }
         if let GroupByExpr::Expressions(keys, _) = &select.group_by {
             for key in keys {
-                self.matched.extend(key_column(key, &select.projection));
+                self.matched.extend(key_origins(key, &select.projection));
             }
         }
         for table in &select.from {
@@ -129,7 +208,7 @@ impl Visitor for Uses {
         let items = query.body.as_select().map_or(&[][..], |it| &it.projection);
         if let Some(OrderByKind::Expressions(keys)) = query.order_by.as_ref().map(|it| &it.kind) {
             for key in keys {
-                self.ordered.extend(key_column(&key.expr, items));
+                self.ordered.extend(key_origins(&key.expr, items));
             }
         }
         Continue(())
@@ -165,30 +244,8 @@ impl Visitor for Uses {
                 ..
             } => self.match_on(expr),
             Expr::Between { expr, .. } => self.order(expr),
-            Expr::Function(call) => {
-                if let Some(WindowType::WindowSpec(window)) = &call.over {
-                    window.order_by.iter().for_each(|it| self.order(&it.expr));
-                    window.partition_by.iter().for_each(|it| self.match_on(it));
-                }
-                let FunctionArguments::List(list) = &call.args else {
-                    return Continue(());
-                };
-                let is_ordering =
-                    ORDERING_FUNCTIONS.contains(&&*call.name.to_string().to_lowercase());
-                for argument in &list.args {
-                    match argument {
-                        FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) if is_ordering => {
-                            self.order(expr);
-                        }
-                        FunctionArg::Unnamed(FunctionArgExpr::Expr(expr))
-                            if list.duplicate_treatment.is_some() =>
-                        {
-                            self.match_on(expr);
-                        }
-                        _ => {}
-                    }
-                }
-            }
+            Expr::Position { r#in, .. } => self.match_on(r#in),
+            Expr::Function(call) => self.note_call(call),
             _ => {}
         }
         Continue(())

@@ -53,19 +53,33 @@ impl Session {
         catalog: &Catalog,
     ) -> Result<Vec<Difference>, SqlError> {
         let (mut sources, mut found) = (Vec::new(), Vec::new());
-        for source in names.iter().filter_map(|it| catalog.database_of(it)) {
+        let topics = Vec::from_iter(
+            names
+                .iter()
+                .filter_map(|it| Some((it, catalog.topic_of(it)?))),
+        );
+        for source in topics.iter().filter_map(|it| catalog.database_of(it.1)) {
             if sources.contains(&source) {
                 continue;
             }
             sources.push(source);
             for (key, value) in self.descriptions(source).await? {
                 let (table, column) = key.split_once(' ').unwrap_or((&key, ""));
-                if !names.contains(table) {
+                // A pipeline declares its tables under names of its own.
+                let readers = topics.iter().filter(|it| it.1 == table);
+                if readers.clone().next().is_none() {
                     continue;
                 }
+                let mut add = |column: &str, cause: Cause| {
+                    // `*` means the declared columns there.
+                    let own = readers
+                        .clone()
+                        .filter(|it| cause != Cause::Generated || it.0 == table);
+                    found.extend(own.map(|it| Difference::new(it.0, column, cause.clone())));
+                };
                 let value: serde_json::Value = serde_json::from_slice(&value).unwrap_or_default();
                 if let Some(loss) = value["payload"].as_str() {
-                    found.push(Difference::new(table, column, Cause::Lost(loss.to_owned())));
+                    add(column, Cause::Lost(loss.to_owned()));
                 }
                 let Some(remarks) = value["schema"]["parameters"].as_object() else {
                     continue;
@@ -79,7 +93,7 @@ impl Session {
                         "inherited" => Cause::Inherited,
                         _ => continue,
                     };
-                    found.push(Difference::new(table, column, cause));
+                    add(column, cause);
                 }
             }
         }
