@@ -120,7 +120,7 @@ pub(crate) struct Following {
     topics: Arc<Topics>,
     changes: watch::Receiver<Folded<Configs>>,
     /// The [`Configs::loggers`] of the last round.
-    loggers: BTreeMap<String, (i64, String)>,
+    loggers: OrderedMap<String, (i64, String)>,
 }
 
 impl Following {

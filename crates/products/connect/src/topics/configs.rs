@@ -3,8 +3,6 @@
 //! Tasks run from the connector's own record, so half of an update can't take effect. The records of single tasks are only written, for
 //! Apache's workers. Offsets serve as a clock: a task is stale if a record that concerns it came after its start.
 
-use std::collections::BTreeMap;
-
 use mainstem_access::Caller;
 use mainstem_client::Record;
 use mainstem_client::stored::Unreadable;
@@ -73,13 +71,13 @@ pub(crate) struct Definition {
     /// The offset after the last restart of each kind.
     restarts: OrderedMap<Restart, i64>,
     /// The keys whose latest record this release can't read.
-    unreadable: BTreeMap<String, Unreadable>,
+    unreadable: OrderedMap<String, Unreadable>,
 }
 
 impl Definition {
     /// Fails if this release can't read one of its records. The connector then neither runs nor changes.
     pub(crate) fn check_readable(&self) -> Result<(), RequestError> {
-        match self.unreadable.clone().pop_first() {
+        match self.unreadable.clone().into_iter().next() {
             Some((key, cause)) => Err(RequestError::Unreadable { key, cause }),
             None => Ok(()),
         }
@@ -113,7 +111,7 @@ impl Definition {
 pub(crate) struct Configs {
     definitions: OrderedMap<String, Definition>,
     /// The level of each logger that was set for all workers, after the offset of its record.
-    pub(crate) loggers: BTreeMap<String, (i64, String)>,
+    pub(crate) loggers: OrderedMap<String, (i64, String)>,
     /// Who wrote the last record, and so runs the connectors.
     pub(crate) owner: Owner,
 }
