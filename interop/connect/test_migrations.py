@@ -205,7 +205,8 @@ def test_a_sink_that_creates_its_table_again_warns_until_the_repair(postgres, no
     postgres.sql("CREATE TABLE a (id int PRIMARY KEY)")
     node.put("cdc", capture.source(postgres, "cdc", {"table.include.list": "public.a"}))
     wait("the snapshot", lambda: capture.is_streaming(postgres, "cdc"))
-    target = {"connection.url": postgres.url().replace("postgres://", "postgresql://"), "table.name.format": "copy", "auto.create": "true"}
+    target = {"connection.url": f"jdbc:postgresql://127.0.0.1:{postgres.port}/postgres", "connection.user": "postgres", "connection.password": postgres.PASSWORD}
+    target |= {"table.name.format": "copy", "auto.create": "true"}
     node.put("copy", {"connector.class": "jdbc-sink", "topics": "cdc.public.a", "insert.mode": "upsert", "pk.mode": "record_key", **target})
     insert(1, rows=1)
     node.stop("copy")

@@ -276,3 +276,32 @@ def test_a_table_that_the_target_refuses_stops_no_other(node, postgres, eventual
     eventually("the rows", lambda: postgres.sql("SELECT count(*) FROM pg_tables WHERE tablename IN ('refunds', 'customers')", "copy"), [(2,)])
     with psycopg.connect(f"postgresql://me@{node.psql_address}/mainstem") as client:
         assert ("shop.refunds", True) in client.execute("SELECT tablename, hasindexes FROM pg_tables").fetchall()
+
+
+def test_a_view_follows_another_type_or_names_the_remedy(postgres, node, eventually):
+    migrate(postgres, "CREATE TABLE t (id int PRIMARY KEY, k int, s text, p numeric, r real, ps numeric[], days date[]); INSERT INTO t VALUES (1, 10, '10', 9.5, 1.1, '{9.5,100}', '{2026-01-31}'), (2, 9, '9', 25, 2, NULL, NULL)")
+    node.run("sql", "--wait", "-e", source(postgres))
+    views = {"quarters": "SELECT sum(k / 4) AS x FROM {}t", "largest": "SELECT max(s) AS x FROM {}t", "prices": "SELECT sum(p) AS x FROM {}t"}
+    node.sql("; ".join(f"CREATE MATERIALIZED VIEW {name} AS {text.format('shop.')}" for name, text in {**views, "whole": "SELECT * FROM {}t"}.items()))
+    node.sql(f"CREATE SINK copy FROM prices WITH (connector = 'sqlite', path = '{DIR / 'prices.db'}')")
+
+    def compare(name):
+        eventually(name, lambda: read(node, f"SELECT * FROM {name}"), (numbers(postgres.sql(views[name].format(""))), ""), seconds=90)
+
+    assert query(node, "SELECT ps[2], days[1] FROM shop.t WHERE id = 1") == ([(100, "2026-01-31")], "")
+    assert "32 bits" in query(node, "SELECT id FROM shop.t WHERE r = 1.1")[1]
+    assert query(node, "SELECT id FROM shop.t WHERE r::REAL::DOUBLE = 1.1") == (postgres.sql("SELECT id FROM t WHERE r = 1.1"), "")
+    postgres.sql("INSERT INTO t (id, p) VALUES (3, 1.0 / 3)")
+    compare("prices")
+
+    node.sql("PAUSE shop")
+    assert "the source shop is paused" in query(node, "SELECT * FROM prices")[1]
+    node.sql("RESUME shop; DROP SINK copy")
+    postgres.sql("ALTER TABLE t ALTER k TYPE numeric(10,2), ALTER s TYPE int USING s::int, ADD COLUMN more int")
+    for name, cause in [("quarters", 'an old type of column "k"'), ("largest", 'an old type of column "s"'), ("whole", 'lacks the new column "more"')]:
+        wait(cause, lambda name=name, cause=cause: cause in query(node, f"SELECT * FROM {name}")[1])
+    node.sql("REBUILD shop.t CONFIRMED")
+    for name in views:
+        compare(name)
+    postgres.sql("ALTER TABLE t ALTER s TYPE bigint; UPDATE t SET s = 5000000000 WHERE id = 2")
+    compare("largest")

@@ -137,7 +137,11 @@ fn others(subjects: &Subjects, owner: Owner<'_>) -> String {
     let reads = edges
         .iter()
         .filter(|it| it.from.kind == FlowKind::Topic && it.to.name != name && is_input(&it.from));
-    match Vec::from_iter(reads.map(|it| it.to.name.as_str())).join(", ") {
+    let mut names = Vec::new();
+    for name in reads.map(|it| it.to.name.as_str()) {
+        names.extend((!names.contains(&name)).then_some(name));
+    }
+    match names.join(", ") {
         names if names.is_empty() => ", where all consumers get them again".to_owned(),
         names => {
             format!(". Other readers get them too, and may overwrite newer rows with them: {names}")

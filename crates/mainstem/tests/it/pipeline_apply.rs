@@ -277,6 +277,68 @@ fn a_view_in_avro_can_change_its_types() {
     }
 }
 
+/// Each version changes the inputs of `total`. Its sink only gets the difference, so it needs neither `refill` nor consent.
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_view_serves_while_it_gains_loses_and_changes_inputs() {
+    let (dir, node) = shop();
+    let apply = |topics: &str, sql: &str, steps: &str, total: &str| {
+        let yaml = format!(
+            "name: sums\ntopics: {{t: , {topics}}}\nsinks: {{live: {{from: total, connector: sqlite, path: live.db}}}}"
+        );
+        std::fs::write(dir.path().join("pipeline.yaml"), yaml).unwrap();
+        std::fs::write(dir.path().join("a.sql"), sql).unwrap();
+        let done = pipeline(&node, dir.path(), "apply");
+        assert!(!done.out.contains("delete view total"), "{done:?}");
+        check(done, 0, steps);
+        if total == "1" {
+            node.run_with(&["produce", "t"], "{\"id\":1,\"n\":7}\n");
+        }
+        await_rows(dir.path(), total);
+    };
+    let view = |name: &str, query: &str| format!("CREATE MATERIALIZED VIEW {name} AS {query};");
+    let total = |sum: &str, from: &str| {
+        view(
+            "total",
+            &format!("SELECT 'all' AS k, sum({sum}) AS id FROM {from} GROUP BY 1"),
+        )
+    };
+    let t = "CREATE TABLE t (id BIGINT PRIMARY KEY);";
+    let sql = [t, &total("id", "t")].concat();
+    apply("", &sql, "create view total", "1");
+    let u = "CREATE TABLE u (id BIGINT PRIMARY KEY);";
+    let sql = [t, u, &total("t.id + 1", "t LEFT JOIN u USING (id)")].concat();
+    apply("u: ", &sql, "create table u\nchange view total", "2");
+    let both = |one: &str, other: &str| {
+        let (a, b) = (
+            format!("SELECT id, {one} AS x FROM t"),
+            format!("SELECT id, {other} AS y FROM t"),
+        );
+        [
+            t,
+            &view("a", &a),
+            &view("b", &b),
+            &total("x + y", "a JOIN b USING (id)"),
+        ]
+        .concat()
+    };
+    apply(
+        "",
+        &both("id + 1", "id"),
+        "change sink live\ndelete table u\ndelete topic u",
+        "3",
+    );
+    apply(
+        "",
+        &both("id + 2", "id + 1"),
+        "change view a\nchange view b",
+        "5",
+    );
+    let wider = both("id + 2", "id + 1").replace("KEY)", "KEY, n BIGINT)");
+    std::fs::write(dir.path().join("a.sql"), wider).unwrap();
+    check(pipeline(&node, dir.path(), "plan"), 0, "change table t\n");
+}
+
 /// To others, a frozen apply looks like a killed one.
 #[test]
 fn a_frozen_apply_is_overtaken_and_runs_no_further_step() {

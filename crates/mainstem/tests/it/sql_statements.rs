@@ -203,6 +203,27 @@ fn a_view_equals_its_query_or_warns() {
 }
 
 #[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_table_takes_updates_and_new_columns() {
+    let dir = tempfile::tempdir().unwrap();
+    play(dir.path(), include_str!("sql_statements/updates.txt"));
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn a_view_can_store_all_rows_of_loaded_files() {
+    let dir = tempfile::tempdir().unwrap();
+    play(dir.path(), include_str!("sql_statements/loaded.txt"));
+}
+
+#[test]
+#[ignore = "slow: `cargo tests` runs all tests"]
+fn columns_follow_renamed_and_wider_fields_at_any_depth() {
+    let dir = tempfile::tempdir().unwrap();
+    play(dir.path(), include_str!("sql_statements/evolution.txt"));
+}
+
+#[test]
 fn the_shell_completes_describes_and_asks() {
     let dir = tempfile::tempdir().unwrap();
     let node = play(

@@ -108,7 +108,8 @@ impl Action {
                 Statement::Query(rows)
                 | Statement::Explain(rows)
                 | Statement::InsertValues { rows, .. }
-                | Statement::Delete { rows, .. } => Some(&mut **rows),
+                | Statement::Delete { rows, .. }
+                | Statement::Update { rows, .. } => Some(&mut **rows),
                 _ => None,
             },
             Self::Declare(cursor) => cursor.query.query(),

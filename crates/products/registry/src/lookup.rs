@@ -61,6 +61,21 @@ impl Registry {
         })
     }
 
+    /// All versions of a subject, including soft-deleted ones. There are none if the caller may not see it.
+    pub fn versions<'a>(
+        &'a self,
+        subject: &'a str,
+    ) -> BoxFuture<'a, Result<Vec<Arc<Schema>>, RegistryError>> {
+        Box::pin(async move {
+            let snapshot = self.store.refresh(Instant::now()).await?;
+            let Ok(subject) = self.resolve(&snapshot.state, Operation::Describe, subject) else {
+                return Ok(Vec::new());
+            };
+            let all = snapshot.state.versions(&subject, true);
+            Ok(all.filter_map(|it| snapshot.schema(it.id).ok()).collect())
+        })
+    }
+
     /// Registers a schema unless the subject has it already, and returns its id.
     pub fn register<'a>(
         &'a self,

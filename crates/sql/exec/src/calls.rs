@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 
 use mainstem_client::Record;
 use mainstem_jobs::{
-    Body, Clock, JobError, Output, Questions, Relay, SamePartitions, State, Timing,
+    Body, Clock, JobError, Output, Questions, Relay, SamePartitions, State, Timing, Topic,
 };
 use mainstem_outbound::function;
 use mainstem_plugin::{
     Call, Config, Context, Error, Files, Function, OptionType, Problem, Properties,
 };
+use mainstem_protocol::Str;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::Service;
 use mainstem_views::body::{BodyError, ViewBody};
@@ -123,7 +124,7 @@ impl<'a> Calling<'a> {
 impl Body for Calling<'_> {
     type Error = BodyError;
 
-    fn output(&self) -> Option<mainstem_protocol::Str> {
+    fn output(&self) -> Option<Str> {
         self.view.output()
     }
 
@@ -137,6 +138,10 @@ impl Body for Calling<'_> {
 
     fn is_unfinished(&self, state: &State) -> bool {
         self.view.is_unfinished(state)
+    }
+
+    fn step_size(&mut self, records: &[Record], inputs: &BTreeMap<Str, Topic>) -> usize {
+        self.view.step_size(records, inputs)
     }
 
     fn follows_wall_clock(&self) -> bool {

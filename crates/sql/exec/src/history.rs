@@ -17,7 +17,7 @@ use mainstem_dialect::limits::{BATCH_ROWS, SLICE_BYTES};
 use mainstem_dialect::window::versions;
 use mainstem_registry::Registry;
 use mainstem_rows::schema::TopicSchema;
-use mainstem_views::broken::{Broken, RecordPlace};
+use mainstem_views::broken::{Broken, RecordPlace, Unreplaced};
 use mainstem_views::decode::{Cause, Decoder};
 use mainstem_views::latest::{Latest, record_bytes};
 use tokio::sync::mpsc::Sender;
@@ -238,7 +238,7 @@ impl Rows {
         let (mut latest, mut read) = (Latest::new(self.schema.clone())?, 0);
         self.configure(latest.decoder());
         latest.decoder().is_ordered = reader.positions().len() == 1;
-        let mut has_spilled = false;
+        let (mut has_spilled, mut unread) = (false, Unreplaced::default());
         while !reader.has_caught_up() {
             let records = reader.poll().await.map_err(failed)?;
             self.scanned.add(&records);
@@ -246,8 +246,12 @@ impl Rows {
             prepared.await.map_err(failed)?;
             for record in records.iter().filter(|record| reader.is_old(record)) {
                 read += 1;
-                if let Err(cause) = latest.push(record)? {
-                    self.note(record, cause);
+                match latest.push(record)? {
+                    Ok(()) => unread.replace(record),
+                    Err(cause) if self.schema.format.is_debezium() => {
+                        unread.add(record, cause, &self.broken);
+                    }
+                    Err(cause) => self.note(record, cause),
                 }
             }
             if self.reserve(latest.bytes()).is_err() {
@@ -257,6 +261,7 @@ impl Rows {
             }
         }
         reader.check_ids().await.map_err(failed)?;
+        unread.report(&self.schema.topic, &self.broken);
         self.note_doubts(latest.decoder(), u64::MAX);
         let is_mostly_history =
             !has_spilled && read >= HISTORY_RECORDS_MIN.max(HISTORY_FACTOR * latest.keys()?);

@@ -169,6 +169,7 @@ fn unknown_column(error: &SchemaError) -> SqlError {
             let same = names.iter().find(|it| it.eq_ignore_ascii_case(name));
             let nearest = || mainstem_stdx::nearest(name, names.iter().copied());
             match same.copied().or_else(nearest) {
+                _ if name == "_headers" => error.hint("declare a column for each header: CREATE SOURCE ... (cause TEXT HEADER 'name')"),
                 Some(meant) if meant == name.to_ascii_lowercase() => error.hint(format!(
                     "did you mean \"{meant}\"? to keep the capitals in the result, write {} AS {}",
                     identifier(meant),
@@ -386,8 +387,6 @@ fn foreign_function(message: &str) -> Option<SqlError> {
         "tumble_proctime" => "use window_time of TUMBLE(t, DESCRIPTOR(time), size), or PROCTIME()",
         "current_watermark" => "a view puts late records into its topic late.NAME by itself",
         "sha1" | "sha2" | "sha512" | "digest" => "use sha256(text) or md5(text)",
-        "arg_max" | "max_by" => "use first_value(value ORDER BY key DESC NULLS LAST)",
-        "arg_min" | "min_by" => "use first_value(value ORDER BY key)",
         "time_bucket" => "use date_bin(INTERVAL '5 minutes', time)",
         _ if mainstem_stdx::nearest(name, guess.split('\'').nth(1)).is_some() => return None,
         _ => return Some(shortened(&format!("Invalid function '{name}'"))),

@@ -4,11 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 
+use bytes::Bytes;
 use mainstem_client::Record;
-use mainstem_stdx::{SharedSort, lock};
+use mainstem_stdx::{OrderedMap, SharedSort, lock};
 
 use crate::decode::Cause;
-use crate::limits::{CAUSES_MAX, PLACES_MAX};
+use crate::limits::{CAUSES_MAX, PLACES_MAX, UNREPLACED_MAX};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecordPlace {
@@ -159,5 +160,43 @@ impl Broken {
         let mut report: Vec<BrokenRecords> = lock(&self.found).causes.values().cloned().collect();
         report.shared_sort_by_key(|records| std::cmp::Reverse(records.count));
         report
+    }
+}
+
+/// The broken change events of a table whose rows have no later event. After a change of a type, the old versions of a row may not fit.
+#[derive(Default)]
+pub struct Unreplaced {
+    /// In the order of their records.
+    all: Vec<Option<(RecordPlace, Cause)>>,
+    by_key: OrderedMap<Bytes, usize>,
+}
+
+impl Unreplaced {
+    /// If there are too many, they are reported at once.
+    pub fn add(&mut self, record: &Record, cause: Cause, broken: &Broken) {
+        if self.all.len() >= UNREPLACED_MAX {
+            std::mem::take(self).report(&record.topic, broken);
+        }
+        self.replace(record);
+        // A slice would keep the whole fetch in memory.
+        if let Some(key) = record.key.as_deref().map(Bytes::copy_from_slice) {
+            self.by_key.insert(key, self.all.len());
+        }
+        self.all.push(Some((RecordPlace::of(record), cause)));
+    }
+
+    #[inline]
+    pub fn replace(&mut self, record: &Record) {
+        if !self.all.is_empty()
+            && let Some(at) = record.key.as_ref().and_then(|key| self.by_key.remove(key))
+        {
+            self.all[at] = None;
+        }
+    }
+
+    pub fn report(self, topic: &str, broken: &Broken) {
+        for (place, cause) in self.all.into_iter().flatten() {
+            broken.note(topic, cause, place);
+        }
     }
 }

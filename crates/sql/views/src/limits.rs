@@ -64,3 +64,5 @@ pub const SPREAD_ROWS_MIN: usize = 256;
 pub const SPREAD_KEPT_BYTES: usize = 512 * 1024;
 /// The rows, and about their bytes, that one step removes after a truncate event.
 pub const TRUNCATED_ROWS: (usize, usize) = (4096, 1024 * 1024);
+/// The broken change events that a scan holds back, because a later event may replace them.
+pub const UNREPLACED_MAX: usize = 100_000;

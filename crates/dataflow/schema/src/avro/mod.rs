@@ -69,6 +69,13 @@ impl Schema {
         self.root
     }
 
+    pub fn record_named(&self, full_name: &str) -> Option<&Record> {
+        self.types.iter().find_map(|it| match &it.kind {
+            Kind::Record(record) if record.named.full_name == full_name => Some(&**record),
+            _ => None,
+        })
+    }
+
     /// The other branch, if the type is a union of null and one other type.
     pub fn nullable(&self, id: TypeId) -> Option<TypeId> {
         let Kind::Union(branches) = &self[id].kind else {

@@ -88,6 +88,13 @@ impl Schema {
         decode::message_of(self, payload)
     }
 
+    pub fn message_named(&self, full_name: &str) -> Option<&Message> {
+        self.model
+            .messages
+            .iter()
+            .find(|it| it.full_name == full_name)
+    }
+
     /// Appends the payload for a value of the first message type.
     pub fn encode(&self, value: &Value, out: &mut Vec<u8>) -> Result<(), Violation> {
         let (message, start) = (self.first_message()?, out.len());

@@ -243,11 +243,10 @@ impl Running<'_> {
         }
         self.verified = verified;
         Ok(match &points.drifts.repair {
-            _ if source.drifts().is_empty() => String::new(),
-            Some(command) => format!(
+            Some(command) if !source.drifts().is_empty() => format!(
                 "\n{command} corrects the rows of tables with a key, and ends the warning once they are equal"
             ),
-            None => "\nThe connector repairs tables with a key by itself".to_owned(),
+            _ => String::new(),
         })
     }
 }

@@ -215,7 +215,7 @@ rules:
     above: 0
     severity: warning
     summary: "Job {subject} runs, but reports a problem."
-    remedy: "Read it: `mainstem sql -e 'SHOW JOBS'`. A warning stays until you clear it: `mainstem sql -e 'RESTART \"'{subject}'\"'`"
+    remedy: "Read it: `mainstem sql -e 'SHOW JOBS'`. A warning that names no remedy stays until you clear it: `mainstem sql -e 'RESTART \"'{subject}'\"'`"
 
   - name: job-unchecked
     metric: job_unchecked

@@ -96,11 +96,16 @@ impl Plan {
             let is_same = |repair: &Step| {
                 (repair.action, repair.kind, &repair.name) == (step.action, step.kind, &step.name)
             };
-            let is_known = has_same_schemas
-                || !matches!(
-                    step.operation,
-                    Operation::PutSchema(_) | Operation::Extend(..)
-                );
+            let is_known = match &step.operation {
+                Operation::PutSchema(_) => has_same_schemas,
+                // Only the new files were asked whether a source can gain columns.
+                Operation::Extend(new, _) => applied
+                    .manifest
+                    .definitions
+                    .iter()
+                    .any(|it| it.is_same(new)),
+                _ => true,
+            };
             step.is_drift = is_known && repairs.iter().any(is_same);
         }
     }

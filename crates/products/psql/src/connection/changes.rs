@@ -13,6 +13,8 @@ impl Connection<'_> {
         let (tag, has_count) = match &parsed.statement {
             Statement::InsertValues { .. } => ("INSERT 0".to_owned(), true),
             Statement::Delete { .. } => ("DELETE".to_owned(), true),
+            Statement::Update { .. } => ("UPDATE".to_owned(), true),
+            Statement::AddColumn { .. } => ("ALTER TABLE".to_owned(), false),
             Statement::Truncate { .. } => ("TRUNCATE TABLE".to_owned(), false),
             Statement::CreateWithKey { .. } => ("CREATE TABLE".to_owned(), false),
             Statement::Drop { kind, .. } => (format!("DROP {kind}"), false),

@@ -110,6 +110,9 @@ pub(crate) struct Definition {
     /// True if a user has agreed that this sink empties its table for the topic `refills_from`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_rebuilt: bool,
+    /// True for a view that stores every row of its sources. See `View::plan_or_store`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) stores_sources: bool,
     /// True for a view that has got its rows from a switch, and not from a commit of its own.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_switched: bool,
@@ -167,6 +170,15 @@ pub(crate) enum Aside {
 }
 
 impl Definition {
+    /// Takes from another version of a source what its statement doesn't say.
+    pub(crate) fn follow(&mut self, other: &Self) {
+        (self.owner, self.is_inferred) = (other.owner.clone(), other.is_inferred);
+        self.own_topic.clone_from(&other.own_topic);
+        self.left_out.clone_from(&other.left_out);
+        self.text_numbers.clone_from(&other.text_numbers);
+        self.enums.clone_from(&other.enums);
+    }
+
     /// Its stored home. A sink that a lone node has left to its cluster has that node's.
     pub(crate) fn home_in(&self, site: &Site) -> Option<Home> {
         let is_inherited = self.file.is_some() && self.near.is_none();
@@ -206,6 +218,7 @@ impl Definition {
             waits_for: None,
             is_rebuilt: false,
             is_switched: false,
+            stores_sources: false,
             narrower: Vec::new(),
             own_topic: None,
             is_on_flink: false,
@@ -328,6 +341,12 @@ pub(crate) struct Catalog {
 }
 
 impl Catalog {
+    /// True for a source that nobody has declared as a stream: an undeclared topic, such as a loaded file, or a table without a key.
+    pub(crate) fn is_loaded(&self, name: &str) -> bool {
+        self.get(name)
+            .is_some_and(|it| it.is_inferred || it.own_topic.is_some())
+    }
+
     pub(crate) fn read(table: &LogTable) -> Self {
         let read = |(name, value): (&bytes::Bytes, &bytes::Bytes)| {
             let name = std::str::from_utf8(name).ok()?.to_owned();

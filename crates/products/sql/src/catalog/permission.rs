@@ -214,6 +214,10 @@ pub(crate) fn check_new(
     if is_admin(rights) {
         return Ok(());
     }
+    // Everybody would read the captured table with its types.
+    if !new.is_inferred && catalog.database_of(name).is_some() {
+        return Err(Refusal::Database);
+    }
     // It would hide a later topic of its name from all who can see it.
     if new.hides(name) {
         check_create(rights, name)?;

@@ -59,9 +59,9 @@ impl Draft<'_> {
         let Expanded {
             views, functions, ..
         } = self.catalog.expand(&mut query)?;
-        let view = View::new(name, query, options, self.catalog.topics())?;
+        let mut view = View::new(name, query, options, self.catalog.topics())?;
         check_topic(name, &view.topic, self.catalog)?;
-        let (body, result) = view.plan()?;
+        let (body, result) = view.plan_or_store(&|it| self.catalog.is_loaded(it))?;
         let is_on_flink = view.flink.is_some();
         if view.retention.is_some() && result.is_table() {
             let message = "this view has a key, so it keeps each row until its query removes it";
@@ -80,6 +80,7 @@ impl Draft<'_> {
             reads: body.reads(),
             is_sorted: result.closed.is_some() && !is_on_flink,
             is_on_flink,
+            stores_sources: view.stores_sources,
             has_retention: view.retention.is_some(),
             commit_group: view.commit_group.clone(),
             has_late_topic: !body.timing().topics.is_empty(),

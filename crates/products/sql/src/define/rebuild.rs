@@ -115,6 +115,18 @@ pub(crate) enum Readers {
     Extended,
 }
 
+impl Readers {
+    /// For a statement that replaces a definition.
+    pub(crate) fn after(new: &Statement, old: &Definition) -> Self {
+        match (new, &old.schema) {
+            (Statement::CreateTopic { schema, .. }, Some(rows)) if rows.only_gains(schema) => {
+                Self::Continued
+            }
+            _ => Self::Rebuilt,
+        }
+    }
+}
+
 /// New statements with their texts, by the names that they define.
 pub(crate) type Statements<'a> = BTreeMap<&'a str, (&'a Statement, &'a str)>;
 
@@ -137,7 +149,13 @@ pub(crate) fn plan(
             ))
             .hint(format!("first: DROP {} {}", old.kind, identifier(other)))
         };
-        let kept = (readers != Readers::Rebuilt)
+        // Its state has the rows that the new topic would bring again.
+        let starts_over = |step: &Step| {
+            let topic = step.old.schema.as_ref().map(|it| &*it.topic);
+            let is_new = step.query.is_some() && step.result() == step.renewed();
+            is_new && old.reads.iter().any(|it| before.topic_of(it) == topic)
+        };
+        let kept = (readers != Readers::Rebuilt && !steps.iter().any(starts_over))
             .then(|| continued((other, old), (before, &after), readers));
         let (mut new, query) = match (statements.get(other), kept.flatten()) {
             (Some(&(statement, text)), _) => define((statement.clone(), text), old, &after)?,

@@ -5,6 +5,7 @@ use mainstem_client::ClusterOptions;
 use mainstem_jobs::{JobError, Status};
 use mainstem_rows::schema::{ColumnType, TopicSchema, identifier};
 use mainstem_syntax::error::{SqlError, Unavailable};
+use mainstem_syntax::statement::kind_of;
 use mainstem_views::decode::Outgrowth;
 
 use crate::catalog::definitions::next::Role;
@@ -75,8 +76,9 @@ impl Growth {
                 } else {
                     ""
                 };
+                let kind = kind_of(narrow);
                 status.warn(format!(
-                    "records that need {changes} are dead letters{or_cut}; {source} can't get that by itself, because {}; to change it: CREATE OR REPLACE SOURCE",
+                    "records that need {changes} are dead letters{or_cut}; {source} can't get that by itself, because {}; to change it: CREATE OR REPLACE {kind}",
                     error.message
                 ));
                 status.recover();

@@ -53,7 +53,7 @@ impl Subject {
             }
             _ => return Err(SqlError::new("this isn't a view or a sink")),
         };
-        view.edition = definition.edition;
+        (view.edition, view.stores_sources) = (definition.edition, definition.stores_sources);
         view.surroundings.has_raw_keys = !definition.is_since_release_5;
         for input in &definition.reads {
             let tables = catalog

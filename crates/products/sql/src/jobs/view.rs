@@ -22,7 +22,7 @@ use mainstem_rows::schema::{Format, TopicSchema};
 use mainstem_security::Files;
 use mainstem_syntax::error::{Fault, SqlError};
 use mainstem_syntax::limits::SPAN_DAYS_MAX;
-use mainstem_syntax::statement::{Name, Options, Service, locate_calls, span};
+use mainstem_syntax::statement::{Name, Options, Service, locate_calls, relations, span};
 use mainstem_views::body::ViewBody;
 use mainstem_views::decode::Outgrowth;
 use mainstem_views::limits::{DEDUPE_WITHIN, IDLE_TIME};
@@ -57,6 +57,8 @@ pub(crate) struct View {
     /// The source or table that gets the result, if it isn't a topic of the view's own.
     pub(crate) into: Option<(Name, TopicSchema)>,
     pub(crate) edition: Edition,
+    /// See [`Rules::stores_sources`].
+    pub(crate) stores_sources: bool,
     /// Set if it runs on Flink.
     pub(crate) flink: Option<engine::OnFlink>,
     /// The pause between two scheduled comparisons.
@@ -153,6 +155,7 @@ impl View {
             commit_group: None,
             surroundings: Surroundings::default(),
             edition: Edition::Incremental,
+            stores_sources: false,
         })
     }
 
@@ -203,6 +206,25 @@ impl View {
             ttl: self.ttl,
             services: self.services.clone(),
             is_insert: self.into.is_some(),
+            stores_sources: self.stores_sources,
+        }
+    }
+
+    /// Plans a new view. If it would have to store all rows of its sources, it does so, provided that `is_loaded` for each.
+    pub(crate) fn plan_or_store(
+        &mut self,
+        is_loaded: &dyn Fn(&str) -> bool,
+    ) -> Result<(ViewBody, TopicSchema), SqlError> {
+        let refusal = match self.plan() {
+            Err(refusal) if self.flink.is_none() && self.ttl.is_none() => refusal,
+            planned => return planned,
+        };
+        let mut sources = relations(&self.query);
+        sources.retain(|name| self.topics.get(&name.text).is_some_and(|it| !it.is_table()));
+        self.stores_sources = !sources.is_empty() && sources.iter().all(|it| is_loaded(&it.text));
+        match self.stores_sources {
+            true => self.plan().map_err(|_| refusal),
+            false => Err(refusal),
         }
     }
 

@@ -86,6 +86,8 @@ pub(crate) struct Rules {
     pub(crate) services: Vec<Service>,
     /// True for `INSERT INTO ... SELECT`. It only chooses the words of a refusal.
     pub(crate) is_insert: bool,
+    /// True to store the rows of every SOURCE, as if it were a TABLE.
+    pub(crate) stores_sources: bool,
 }
 
 impl From<Edition> for Rules {
@@ -95,6 +97,7 @@ impl From<Edition> for Rules {
             ttl: None,
             services: Vec::new(),
             is_insert: false,
+            stores_sources: false,
         }
     }
 }
@@ -143,18 +146,32 @@ fn plan_now(
     run_now(guarded(plan(query, topics, rules, needs_key)))?
 }
 
+/// The plan without scalar subqueries. Fails if a view can't run what remains.
+fn lowered(
+    plan: LogicalPlan,
+    topics: &BTreeMap<String, TopicSchema>,
+) -> Result<LogicalPlan, SqlError> {
+    let plan = scalar::lower(plan, topics).map_err(failed)?;
+    check::check_optimized(&plan)?;
+    clocked::check_places(&plan)?;
+    Ok(plan)
+}
+
 /// Plans a query over these sources, tables and views. Fails if a view can't run it.
 pub(crate) async fn plan(
     query: &ast::Query,
-    topics: &BTreeMap<String, TopicSchema>,
+    declared: &BTreeMap<String, TopicSchema>,
     Rules {
         edition,
         ttl,
         services,
         is_insert,
+        stores_sources,
     }: Rules,
     needs_key: bool,
 ) -> Result<Plan, SqlError> {
+    let tables = stores_sources.then(|| as_tables(declared));
+    let topics = tables.as_ref().unwrap_or(declared);
     let context = planner_with(memory::for_view().map_err(failed)?);
     let answers = Answers::install(&context, &services);
     let marked = clocked::mark(&context, query);
@@ -167,10 +184,7 @@ pub(crate) async fn plan(
     if ttl.is_none() {
         check::check_distinct(&before, topics).map_err(ttl::suggest_ttl)?;
     }
-    let plan = scalar::lower(plan, topics).map_err(failed)?;
-    check::check_optimized(&plan)?;
-    clocked::check_places(&plan)?;
-    let (plan, processing) = processing::bind(plan)?;
+    let (plan, processing) = processing::bind(lowered(plan, topics)?)?;
     let distinct_on = totals::distinct_on(&before);
     let relations =
         relations(&plan, topics, ttl.is_some() || !distinct_on.is_empty()).map_err(failed)?;
@@ -214,7 +228,7 @@ pub(crate) async fn plan(
         doubt: walker.doubt.take(),
         casts: Casts::of(query),
         answers,
-        pipeline: build::build(&context, walker, result, topics).await?,
+        pipeline: build::build(&context, walker, result, declared).await?,
         columns,
         primary_key,
         missing_key,
@@ -224,6 +238,15 @@ pub(crate) async fn plan(
         closed,
         is_corrected,
     })
+}
+
+/// Gives each SOURCE the primary key (`_partition`, `_offset`).
+fn as_tables(topics: &BTreeMap<String, TopicSchema>) -> BTreeMap<String, TopicSchema> {
+    let mut tables = topics.clone();
+    for rows in tables.values_mut().filter(|it| !it.is_table()) {
+        rows.primary_key = vec![rows.columns.len() + 1, rows.columns.len() + 2];
+    }
+    tables
 }
 
 /// Plans a query and optimizes it.

@@ -1,5 +1,6 @@
 //! Runs the views of a script on the log in memory, one after the other. Sinks don't run.
 
+use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -7,7 +8,7 @@ use mainstem_client::{NewRecord, Record};
 use mainstem_dialect::now::run_now;
 use mainstem_jobs::{
     Body, Clock, Faults, Job, JobError, Log, MemoryLog, Output, SamePartitions, State, Status,
-    Timing,
+    Timing, Topic,
 };
 use mainstem_protocol::Str;
 use mainstem_stdx::{Dice, lock};
@@ -249,6 +250,14 @@ impl Body for Staged<'_> {
 
     fn timing(&self) -> Timing {
         self.prepared.body().timing()
+    }
+
+    fn is_unfinished(&self, state: &State) -> bool {
+        self.prepared.body().is_unfinished(state)
+    }
+
+    fn step_size(&mut self, records: &[Record], inputs: &BTreeMap<Str, Topic>) -> usize {
+        self.prepared.body().step_size(records, inputs)
     }
 
     fn follows_wall_clock(&self) -> bool {

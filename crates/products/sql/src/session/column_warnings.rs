@@ -41,6 +41,14 @@ pub(super) enum Cause {
     Generated,
     /// They lack the rows of other tables.
     Inherited,
+    /// The database compares it with 32 bits.
+    Real,
+    /// The columns that were stored for views have another type than this one.
+    Retyped(ColumnType),
+    /// They lack the column.
+    Added,
+    /// What the source of the table does instead of capturing.
+    Stopped(String),
 }
 
 impl Session {
@@ -101,12 +109,16 @@ fn warnings(
             let matters = match difference.cause {
                 Cause::Decimal | Cause::Enum | Cause::Order => is_compared && has(&uses.ordered),
                 Cause::Equality => is_compared && (has(&uses.ordered) || has(&uses.matched)),
-                Cause::Lost(_) => is_input && (uses.has_wildcard || has(&uses.named)),
-                Cause::Generated => is_input && uses.has_wildcard,
-                Cause::Inherited => is_input,
+                Cause::Real => has(&uses.tested),
+                Cause::Lost(_) | Cause::Retyped(_) => {
+                    is_input && (uses.has_wildcard || has(&uses.named))
+                }
+                Cause::Generated | Cause::Added => is_input && uses.has_wildcard,
+                Cause::Inherited | Cause::Stopped(_) => is_input,
             };
             if matters {
-                warnings.push(difference.warning(reader));
+                let warning = difference.warning(reader);
+                warnings.extend((!warnings.contains(&warning)).then_some(warning));
             }
         }
     };
@@ -158,6 +170,14 @@ impl Difference {
             Cause::Generated => format!(
                 "{reader} lacks {column}, because the database doesn't send generated columns; compute it in the query"
             ),
+            Cause::Real => format!(
+                "{reader} compares {column} with a fraction, but the database rounds its values to 32 bits first; write {cast}::REAL::DOUBLE for its result"
+            ),
+            Cause::Retyped(now) => format!(
+                "{reader} computes with an old type of {column}, which is {now} now; to change that: REBUILD {source}"
+            ),
+            Cause::Added => format!("{reader} lacks the new {column}; to add it: REBUILD {source}"),
+            Cause::Stopped(state) => format!("the rows may be old, because {state}"),
             Cause::Inherited => format!(
                 "{reader} lacks the rows of the tables that inherit from {source}; read those with UNION ALL"
             ),

@@ -14,7 +14,7 @@ use super::output::check_creatable;
 use super::store::check_free;
 use super::trial::trial_of;
 use crate::catalog::definitions::trial::FlinkTrial;
-use crate::catalog::definitions::{Aside, Definition};
+use crate::catalog::definitions::{Aside, Catalog, Definition};
 use crate::catalog::permission::{Refusal, is_admin, require_admin};
 use crate::define::check_dead_letters;
 use crate::script::Planned;
@@ -173,8 +173,17 @@ impl Session {
         removed: &[&str],
         new: &[&Defined],
     ) -> Result<Vec<FlinkTrial>, SqlError> {
-        let cluster = self.connected().await?.cluster.clone();
         let mut catalog = self.catalog().await?.without(|it| removed.contains(&it));
+        self.add_drafts(&mut catalog, new).await
+    }
+
+    /// The same, and adds them to a catalog in memory.
+    pub(super) async fn add_drafts(
+        &mut self,
+        catalog: &mut Catalog,
+        new: &[&Defined],
+    ) -> Result<Vec<FlinkTrial>, SqlError> {
+        let cluster = self.connected().await?.cluster.clone();
         let mut trials = Vec::new();
         for new in new.iter().filter(|it| !it.is_database()) {
             if new.is_function() {
@@ -182,7 +191,7 @@ impl Session {
                 catalog.asides.insert(new.name.clone(), function);
                 continue;
             }
-            let (draft, name) = (self.draft(&new.text, &catalog), unplaced(&new.name));
+            let (draft, name) = (self.draft(&new.text, catalog), unplaced(&new.name));
             let definition = match new.schema.clone().filter(|_| !new.is_job()) {
                 Some(schema) => draft.topic(schema),
                 None => match parse(&new.text)?.pop().map(|it| it.statement) {
@@ -203,8 +212,8 @@ impl Session {
                     _ => return Err(SqlError::new(format!("{} isn't a job", new.name))),
                 },
             };
-            check_dead_letters(&definition, &catalog)?;
-            check_free(&new.name, &definition, &catalog)?;
+            check_dead_letters(&definition, catalog)?;
+            check_free(&new.name, &definition, catalog)?;
             catalog.append(name.text, definition);
         }
         Ok(trials)

@@ -160,7 +160,8 @@ impl Session {
                 } => return self.inserted_types(&into, &columns, &rows).await,
                 Statement::Query(rows)
                 | Statement::Explain(rows)
-                | Statement::Delete { rows, .. } => rows,
+                | Statement::Delete { rows, .. }
+                | Statement::Update { rows, .. } => rows,
                 _ => return Ok(BTreeMap::new()),
             };
             let catalog = self.catalog().await?;

@@ -110,13 +110,20 @@ impl Session {
             traces::delete_topic(&self.user().await?, text).await?;
             return Ok(Outcome::Done(format!("deleted topic {text}")));
         }
-        match (words.if_exists, is_topic) {
-            (true, _) => Ok(Outcome::Done(format!("{text} doesn't exist"))),
-            (false, false) => Err(missing(name, shown)),
-            (false, true) => Err(missing(name, shown).hint(format!(
-                "it is an undeclared topic; to delete it with its records: DROP {kind} {} DELETE TOPIC",
+        let remedy = is_topic.then(|| {
+            format!(
+                "undeclared topic; to delete it with its records: DROP {kind} {} DELETE TOPIC",
                 identifier(text)
-            ))),
+            )
+        });
+        match (words.if_exists, remedy) {
+            (true, remedy) => {
+                self.warnings
+                    .extend(remedy.map(|it| format!("{text} stays, because it is an {it}")));
+                Ok(Outcome::Done(format!("{text} doesn't exist")))
+            }
+            (false, None) => Err(missing(name, shown)),
+            (false, Some(remedy)) => Err(missing(name, shown).hint(format!("it is an {remedy}"))),
         }
     }
 

@@ -6,6 +6,7 @@ use futures::future::LocalBoxFuture;
 use mainstem_access::Operation;
 use mainstem_client::{Cluster, NewTopic, TopicDetail};
 use mainstem_exec::topics;
+use mainstem_rows::schema::identifier;
 use mainstem_syntax::error::{Fault, SqlError};
 use mainstem_syntax::statement::{Parsed, Statement};
 
@@ -33,8 +34,10 @@ impl Session {
             let (user, topic) = (self.user().await?, &schema.topic);
             require_topic(&self.rights, Operation::Create, topic)?;
             if user.find_topic(topic).await?.is_some() {
-                let hint =
-                    "to describe that topic, give the TABLE a PRIMARY KEY, or write CREATE SOURCE";
+                let hint = format!(
+                    "to describe that topic, give the TABLE a PRIMARY KEY, or write CREATE SOURCE; to delete it: DROP TABLE {} DELETE TOPIC",
+                    identifier(topic)
+                );
                 return Err(exists(format!("topic {topic} exists already")).hint(hint));
             }
             let outcome = self.run(source).await?;

@@ -66,6 +66,7 @@ use mainstem_syntax::error::{Fault, SqlError};
 use mainstem_syntax::planner_error::explain;
 use mainstem_syntax::statement::{Kind, Name, Parsed, Statement, normal};
 use mainstem_syntax::walk;
+pub use redefine::Treatment;
 pub use write::CopyBatch;
 
 /// How often to check the progress of a job.
@@ -223,7 +224,7 @@ impl Session {
             if let Statement::CreateFunction(function) = &create.statement {
                 return Box::pin(self.create_function(function, create.text, true)).await;
             }
-            match Box::pin(self.replace(&create, consent, false)).await? {
+            match Box::pin(self.replace(&create, consent, None)).await? {
                 Some(outcome) => Ok(outcome),
                 None => Box::pin(self.dispatch(*create)).await,
             }
@@ -285,6 +286,14 @@ impl Session {
                 rows,
             } => self.insert_values(&into, &columns, &rows).await,
             Statement::Delete { from, rows } => self.delete(&from, rows).await,
+            Statement::Update {
+                table,
+                columns,
+                rows,
+            } => Box::pin(self.update(&table, &columns, rows)).await,
+            Statement::AddColumn { name, column } => {
+                Box::pin(self.add_column(&name, &column)).await
+            }
             Statement::Truncate { from, rows } => Box::pin(self.truncate(&from, rows)).await,
             Statement::Query(query) => Ok(Outcome::Rows(self.query(query).await?)),
             Statement::Explain(query) => self.explain_query(query).await,

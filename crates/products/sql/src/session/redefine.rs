@@ -15,18 +15,33 @@ use crate::catalog::definitions::next::Phase;
 use crate::define::rebuild::{self, Readers, Step};
 use crate::jobs::traces;
 
+/// What a replacement does to one of its definitions. A later variant does more.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Treatment {
+    /// Its job, if it has one, goes on where it is.
+    Continued,
+    KeepsState,
+    /// A view is computed again, and a sink refills its table.
+    Rebuilt,
+}
+
 impl Session {
-    /// The names that a replacement of `root` would rebuild, once the `removed` ones are gone, and whether each keeps its state. It writes nothing.
+    /// The names that a replacement of `root` would cover, once the `added` definitions exist and the `removed` ones are gone. It writes nothing.
     ///
     /// Returns none if the replacement can't be planned, involves Flink, or would wait for a paused job.
     pub async fn replaceable(
         &mut self,
         root: &str,
         changed: &[Defined],
-        removed: &[&str],
-    ) -> Result<Vec<(String, bool)>, SqlError> {
-        let all = self.catalog().await?.without(|it| removed.contains(&it));
-        let mut steps = plan(root, changed, &all, Readers::Rebuilt).unwrap_or_default();
+        (added, removed): (&[&Defined], &[&str]),
+    ) -> Result<Vec<(String, Treatment)>, SqlError> {
+        let mut all = self.catalog().await?.without(|it| removed.contains(&it));
+        match self.add_drafts(&mut all, added).await {
+            Err(error) if error.cluster.is_some() => return Err(error),
+            Ok(trials) if trials.is_empty() => {}
+            _ => return Ok(Vec::new()),
+        }
+        let mut steps = plan(root, changed, &all, None).unwrap_or_default();
         let inputs = steps.iter().flat_map(|it| it.new.reads.clone());
         let outside = inputs.filter(|input| steps.iter().all(|it| it.name != *input));
         let is_paused = |name: &String| all.get(name).is_some_and(|it| it.is_paused);
@@ -35,8 +50,13 @@ impl Session {
             return Ok(Vec::new());
         }
         keep_states(&self.connected().await?.cluster, &mut steps, &all).await?;
+        let treatment = |step: &Step| match (step.starts_over(), step.keeps_state) {
+            (false, _) => Treatment::Continued,
+            (_, true) => Treatment::KeepsState,
+            _ => Treatment::Rebuilt,
+        };
         Ok(Vec::from_iter(
-            steps.into_iter().map(|it| (it.name, it.keeps_state)),
+            steps.iter().map(|it| (it.name.clone(), treatment(it))),
         ))
     }
 
@@ -48,7 +68,7 @@ impl Session {
         allows_loss: bool,
     ) -> Result<(), SqlError> {
         let all = self.catalog().await?;
-        let mut steps = plan(root, changed, &all, Readers::Rebuilt)?;
+        let mut steps = plan(root, changed, &all, None)?;
         keep_states(&self.connected().await?.cluster, &mut steps, &all).await?;
         let initiator = Initiator::Pipeline(match allows_loss {
             true => ReplaceConsent::Force,
@@ -125,7 +145,7 @@ fn extension(new: &Defined, is_unwritten: bool, all: &Catalog) -> Option<Vec<Ste
     } else {
         Readers::Continued
     };
-    let steps = plan(&new.name, std::slice::from_ref(new), all, readers).ok()?;
+    let steps = plan(&new.name, std::slice::from_ref(new), all, Some(readers)).ok()?;
     let misses_values =
         |it: &Step| !are_null && it.old.kind == Kind::Sink && it.old.reads.contains(&new.name);
     steps
@@ -134,11 +154,12 @@ fn extension(new: &Defined, is_unwritten: bool, all: &Catalog) -> Option<Vec<Ste
         .then_some(steps)
 }
 
+/// Without `readers`, the new statement of the root decides.
 fn plan(
     root: &str,
     changed: &[Defined],
     all: &Catalog,
-    readers: Readers,
+    readers: Option<Readers>,
 ) -> Result<Vec<Step>, SqlError> {
     check_undisturbed(root, all)?;
     let mut statements = Vec::new();
@@ -152,6 +173,11 @@ fn plan(
         };
         statements.extend(statement.map(|it| (new, it)));
     }
+    let own = statements
+        .iter()
+        .find(|it| it.0.name == root)
+        .zip(all.get(root));
+    let own = own.map_or(Readers::Rebuilt, |((_, new), old)| Readers::after(new, old));
     let statements = (statements.iter()).map(|(new, it)| (&*new.name, (it, &*new.text)));
-    Ok(rebuild::plan(root, &statements.collect(), all, readers)?.0)
+    Ok(rebuild::plan(root, &statements.collect(), all, readers.unwrap_or(own))?.0)
 }

@@ -9,7 +9,9 @@ use mainstem_dialect::meaning::cautions;
 use mainstem_exec::topics;
 use mainstem_rows::schema::identifier;
 use mainstem_syntax::error::{Fault, SqlError};
-use mainstem_syntax::statement::{Kind, Name, Parsed, ReplaceConsent, Statement, same_text};
+use mainstem_syntax::statement::{
+    Kind, Name, Parsed, ReplaceConsent, Statement, same_text, with_column,
+};
 
 use super::beside::{Initiator, gaps, is_built, keep_states, new_rows};
 use super::hiding::check_new_name;
@@ -23,25 +25,37 @@ use crate::define::rebuild::{self, Readers, Statements, Step, affected};
 
 impl Session {
     /// Replaces a view by the same query. That corrects the rows that depend on when their input arrived, such as those of a lookup join.
+    ///
+    /// A captured table gets the columns that it has in its database now.
     pub(super) async fn rebuild_view(
         &mut self,
         name: &Name,
         consent: Option<ReplaceConsent>,
     ) -> Result<Outcome, SqlError> {
-        let catalog = self.catalog().await?;
+        let all = self.connected().await?.definitions.catalog().await?;
+        let catalog = visible(&self.rights, all.clone());
         let old = catalog.get(&name.text).or(catalog.connector(&name.text));
         let old = old.ok_or_else(|| missing(name, &catalog))?;
-        if old.kind != Kind::View {
+        // The user's catalog may show a view as a table.
+        check_drop(&self.rights, &name.text, all.get(&name.text).unwrap_or(old))?;
+        let table = match old.is_inferred {
+            true => self.captured(&name.text, &catalog).await?,
+            false => None,
+        };
+        let Some(new) = table
+            .as_ref()
+            .or(Some(old).filter(|it| it.kind == Kind::View))
+        else {
             let error =
                 SqlError::new(format!("{} is a {}", name.text, old.kind)).of(Fault::WrongKind);
             return Err(error
-                .hint("REBUILD takes a MATERIALIZED VIEW")
+                .hint("REBUILD takes a MATERIALIZED VIEW, or a table of a database's source")
                 .at(name.place));
-        }
-        let create = parse(&old.statement)?
+        };
+        let create = parse(&new.statement)?
             .pop()
             .ok_or_else(|| missing(name, &catalog))?;
-        let mut error = match self.replace(&create, consent, true).await {
+        let mut error = match self.replace(&create, consent, Some(new)).await {
             Ok(outcome) => return outcome.ok_or_else(|| missing(name, &catalog)),
             Err(error) => SqlError {
                 place: name.place,
@@ -63,13 +77,48 @@ impl Session {
         Err(error)
     }
 
-    /// Returns `None` if there is nothing to replace. With `even_if_same`, that is only so for an unknown name.
+    /// `ALTER TABLE ... ADD COLUMN` is short for a replacement by the longer statement.
+    pub(super) async fn add_column(
+        &mut self,
+        name: &Name,
+        column: &str,
+    ) -> Result<Outcome, SqlError> {
+        let catalog = self.catalog().await?;
+        let old = catalog
+            .get(&name.text)
+            .ok_or_else(|| missing(name, &catalog))?;
+        let is_declared = matches!(old.kind, Kind::Source | Kind::Table) && !old.is_inferred;
+        let Some(text) = with_column(&old.statement, column).filter(|_| is_declared) else {
+            let error =
+                SqlError::new(format!("{} declares no columns", name.text)).of(Fault::WrongKind);
+            return Err(error.hint("use CREATE OR REPLACE").at(name.place));
+        };
+        // The user hasn't seen this text, so its places mean nothing.
+        let placed = |error| SqlError {
+            place: name.place,
+            ..error
+        };
+        let create = parse(&text)
+            .map_err(placed)?
+            .pop()
+            .ok_or_else(|| missing(name, &catalog))?;
+        let outcome = self
+            .replace(&create, None, Some(old))
+            .await
+            .map_err(placed)?;
+        outcome.ok_or_else(|| missing(name, &catalog))
+    }
+
+    /// Returns `None` if there is nothing to replace.
+    ///
+    /// With a `model`, even the same statement replaces the old one. A source then is inferred, or owns its topic, if the model is or does.
     pub(super) async fn replace(
         &mut self,
         create: &Parsed,
         consent: Option<ReplaceConsent>,
-        even_if_same: bool,
+        model: Option<&Definition>,
     ) -> Result<Option<Outcome>, SqlError> {
+        let even_if_same = model.is_some();
         let all = self.connected().await?.definitions.catalog().await?;
         let shown = visible(&self.rights, all.clone());
         let name = create.statement.created();
@@ -77,13 +126,7 @@ impl Session {
             return Ok(None);
         };
         shown.check_readable(&name.text)?;
-        let statement = match self.rows_of(create.statement.clone()).await? {
-            Some(schema) => Statement::CreateTopic {
-                name: name.clone(),
-                schema,
-            },
-            None => create.statement.clone(),
-        };
+        let statement = self.with_columns(name, &create.statement).await?;
         let (is_same, inputs) = match (&statement, old.kind) {
             (Statement::CreateWithoutColumns { .. }, _) => return Ok(None),
             (Statement::CreateTopic { schema, .. }, Kind::Source | Kind::Table) => {
@@ -112,13 +155,16 @@ impl Session {
         check_undisturbed(&name.text, &all)?;
         let inferred = self.infer(inputs, &shown).await?;
         let new = Statements::from([(&*name.text, (&statement, &*create.text))]);
-        let readers = readers_of(&statement, old);
+        let readers = Readers::after(&statement, old);
         // Errors of the planner name tables and columns, so it first sees only what the user may.
         if self.rights.caller().is_some() {
             let known = inferred.added_to(shown.clone());
             rebuild::plan(&name.text, &new, &known, readers)?;
         }
         let mut steps = self.steps(&name.text, (&new, readers), (&all, &inferred))?;
+        if let Some(model) = model.filter(|it| !it.is_job()) {
+            steps[0].new.follow(model);
+        }
         let cluster = self.connected().await?.cluster.clone();
         let hiding = check_new_name(&cluster, &self.rights, &name.text, &steps[0].new).await?;
         let known = inferred.added_to(all.clone());
@@ -139,6 +185,21 @@ impl Session {
             .extend(inferred.warnings.into_iter().chain(hiding).chain(gaps));
         self.warn_of(&statement).await?;
         Ok(Some(Outcome::Done(done)))
+    }
+
+    /// The statement with the columns that it leaves to a schema or to the records.
+    async fn with_columns(
+        &mut self,
+        name: &Name,
+        statement: &Statement,
+    ) -> Result<Statement, SqlError> {
+        Ok(match self.rows_of(statement.clone()).await? {
+            Some(schema) => Statement::CreateTopic {
+                name: name.clone(),
+                schema,
+            },
+            None => statement.clone(),
+        })
     }
 
     async fn warn_of(&mut self, statement: &Statement) -> Result<(), SqlError> {
@@ -316,15 +377,6 @@ impl Session {
     }
 }
 
-fn readers_of(new: &Statement, old: &Definition) -> Readers {
-    match (new, &old.schema) {
-        (Statement::CreateTopic { schema, .. }, Some(rows)) if rows.only_gains(schema) => {
-            Readers::Continued
-        }
-        _ => Readers::Rebuilt,
-    }
-}
-
 /// Fails if a sink would empty its table for a topic that doesn't exist.
 async fn check_refillable(
     cluster: &Cluster,
@@ -360,7 +412,15 @@ pub(super) fn check_owner(
             let message = format!("something that you may not see uses {name}");
             return Err(SqlError::new(message).hint("ask an admin"));
         }
-        check_drop(rights, other, found)?;
+        check_drop(rights, other, found).map_err(|refusal| match other == name {
+            true => refusal.into(),
+            false => SqlError {
+                message: format!(
+                    "{other} depends on {name}, and only its owner or an admin may rebuild it"
+                ),
+                ..refusal.into()
+            },
+        })?;
     }
     Ok(())
 }

@@ -103,8 +103,8 @@ impl Session {
         let catalog = self.catalog().await?;
         let Resolved { query, catalog, .. } = self.resolve(query, catalog).await?;
         let topics = catalog.topics();
-        let view = View::new(name, query, options, topics)?;
-        let (body, result) = view.plan()?;
+        let mut view = View::new(name, query, options, topics)?;
+        let (body, result) = view.plan_or_store(&|it| catalog.is_loaded(it))?;
         if view.flink.is_some() {
             let schemas = flink::schemas(&self.registry(), &body).await?;
             let lines = flink::explain(&flink::Script::new(&view, (&body, &result), 0, &schemas)?);

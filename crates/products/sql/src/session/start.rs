@@ -34,6 +34,12 @@ impl Session {
                 .collect::<Vec<_>>();
             let lost = self.lost_rows(&catalog, &reads).await?;
             self.warnings.extend(lost);
+            if catalog.get(&name.text).is_some_and(|it| it.stores_sources) {
+                self.warnings.push(format!(
+                    "{} stores every row of its sources, so its state grows with them; for an endless stream, declare a WATERMARK and set state.ttl",
+                    name.text
+                ));
+            }
         }
         let report = self.first_report(&name.text).await?;
         if let Some(cause) = report.failure() {

@@ -4,6 +4,7 @@ use datafusion::arrow::datatypes::{Field, Schema};
 use datafusion::sql::sqlparser::ast;
 use futures::StreamExt;
 use futures::future::LocalBoxFuture;
+use mainstem_access::Operation;
 use mainstem_dialect::computed::parse;
 use mainstem_exec::result::Rows;
 use mainstem_rows::schema::{TopicSchema, identifier, storage_type};
@@ -13,6 +14,7 @@ use mainstem_syntax::statement::{Kind, Name};
 use super::drop::DropWords;
 use super::values::rows_as_json;
 use super::{CopyBatch, Outcome, Session};
+use crate::catalog::permission::require_topic;
 use crate::plan::columns;
 
 impl Session {
@@ -83,6 +85,8 @@ impl Session {
             }
             topic = format!("{name}_{number}");
         }
+        // Otherwise an empty table would stay, which the user may not be allowed to drop.
+        require_topic(&self.rights, Operation::Write, &topic)?;
         let (name, topic) = (identifier(name), topic.replace('\'', "''"));
         Ok(format!(
             "CREATE SOURCE {name} ({}) WITH (topic = '{topic}')",

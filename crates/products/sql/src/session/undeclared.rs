@@ -340,10 +340,12 @@ impl Session {
 pub(super) fn left_out(name: &str, catalog: &Catalog, report: &Report) -> Option<String> {
     let job = catalog.get(name)?;
     let is_inferred = |input: &&String| catalog.get(input).is_some_and(|it| it.is_inferred);
-    let input = identifier(job.reads.iter().find(is_inferred)?);
+    let input = job.reads.iter().find(is_inferred)?;
+    let (is_captured, input) = (catalog.database_of(input).is_some(), identifier(input));
     let causes = Vec::from_iter(report.dead_letters.keys().map(String::as_str));
     // Only a cause that begins with a column is about a value that doesn't fit it.
     let advice = match causes.iter().any(|it| it.starts_with('"')) {
+        true if is_captured => format!("; to take the database's present types: REBUILD {input}"),
         true => format!(
             "; the columns of {input} were guessed, so check SHOW CREATE {input}, and correct them with CREATE OR REPLACE"
         ),
@@ -432,12 +434,13 @@ fn doubts(query: &ast::Query, rows: &TopicSchema, sample: &Sample) -> Vec<String
     let _ = walk::expressions(query, |expr| {
         match expr {
             ast::Expr::Identifier(name) => named.push(normal(name.clone())),
-            ast::Expr::CompoundIdentifier(parts) => named.extend(parts.last().cloned().map(normal)),
+            ast::Expr::CompoundIdentifier(parts) => named.extend(parts.iter().cloned().map(normal)),
             _ => {}
         }
         ControlFlow::<()>::Continue(())
     });
-    let is_used = |it: &Column| it.column_type == ColumnType::Text && named.contains(&it.name);
+    let is_used =
+        |it: &Column| it.column_type.flat() == ColumnType::Text && named.contains(&it.name);
     if !rows.columns.iter().any(is_used) {
         return Vec::new();
     }
@@ -449,14 +452,23 @@ fn doubts(query: &ast::Query, rows: &TopicSchema, sample: &Sample) -> Vec<String
     let Ok(decoded) = decoder.finish() else {
         return Vec::new();
     };
-    let columns = rows.columns.iter().zip(decoded.rows.columns());
+    let columns = rows.columns.iter().zip(decoded.rows.columns()).enumerate();
     let (topic, mut doubts) = (identifier(&rows.topic), Vec::new());
-    for (Column { name, .. }, values) in columns.filter(|(column, _)| is_used(column)) {
-        let texts = values.as_string::<i32>().iter().flatten();
+    for (at, (Column { name, .. }, values)) in columns.filter(|(_, (column, _))| is_used(column)) {
+        let Some(texts) = values.as_string_opt::<i32>() else {
+            doubts.extend(decoder.has_number_as_text(at).then(|| {
+                format!("column {name:?} of {topic} has numbers that compare as TEXT; use TRY_CAST, or declare the topic: SHOW CREATE {topic}")
+            }));
+            continue;
+        };
+        let texts = texts.iter().flatten();
         let (numbers, others): (Vec<_>, Vec<_>) = texts.partition(|it| Number::parse(it).is_some());
         let cause = match (numbers.len(), others.len()) {
             (0, 0) if !sample.is_whole => "the sampled records have no value for it",
             (numbers, others @ 1..) if numbers >= others => "some of its values aren't numbers",
+            (1.., 0) if decoder.has_number_as_text(at) => {
+                "its numbers are too large for BIGINT, or some are in quotes"
+            }
             _ => continue,
         };
         doubts.push(format!(

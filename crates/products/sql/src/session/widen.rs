@@ -161,10 +161,7 @@ async fn plan(
     let new = (&statement, text.trim_end_matches(';'));
     let (mut steps, after) =
         rebuild::plan(source, &[(&**source, new)].into(), all, Readers::Continued)?;
-    (steps[0].new.owner, steps[0].new.is_inferred) = (old.owner.clone(), true);
-    steps[0].new.left_out.clone_from(&old.left_out);
-    steps[0].new.text_numbers.clone_from(&old.text_numbers);
-    steps[0].new.enums.clone_from(&old.enums);
+    steps[0].new.follow(old);
     let replaced = replaced_inputs(cluster).await?;
     for step @ Step { name, .. } in &steps {
         let refuse = |cause: String| Err(SqlError::new(cause));

@@ -1,13 +1,14 @@
-//! `INSERT ... VALUES` and `DELETE`: write records once, as the user. All rows are checked before the first is sent.
+//! `INSERT ... VALUES` and `COPY`: write records once, as the user. All rows are checked before the first is sent.
 
+mod change;
 mod overlap;
 mod placement;
 mod target;
 
 use std::time::Instant;
 
-use datafusion::arrow::array::{AsArray, RecordBatch};
-use datafusion::arrow::datatypes::{DataType, Int32Type};
+use datafusion::arrow::array::RecordBatch;
+use datafusion::arrow::datatypes::DataType;
 use datafusion::sql::sqlparser::ast;
 use futures::StreamExt;
 use futures::future::LocalBoxFuture;
@@ -17,15 +18,13 @@ use mainstem_rows::schema::{Format, TopicSchema};
 use mainstem_syntax::error::{Fault, SqlError};
 use mainstem_syntax::statement::Name;
 use mainstem_views::decode::{Cause, Decoder};
-use mainstem_views::limits::BATCH_BYTES;
 use mainstem_views::registry::sql_error;
 
 use super::output::create_output;
 use super::{Outcome, Session, retention};
-use crate::limits::{DELETED_ROWS_MAX, INSERT_TARGET_AGE};
+use crate::limits::INSERT_TARGET_AGE;
 use crate::session::values::{self, Values, in_zone, rows_as_json};
-use overlap::Overlap;
-use target::{KeyForm, Target};
+use target::Target;
 
 pub(super) struct Inserting {
     name: String,
@@ -51,7 +50,7 @@ struct Outgoing {
 }
 
 impl Session {
-    /// How many rows the last `INSERT ... VALUES` or `DELETE` has written.
+    /// How many rows the last `INSERT ... VALUES`, `UPDATE` or `DELETE` has written.
     pub fn changed_rows(&self) -> usize {
         self.changed_rows
     }
@@ -183,87 +182,6 @@ impl Session {
         let count = in_words(self.send(target, records).await?.len());
         self.audit("sql.insert", &into.text, None, Some(&count));
         Ok(count)
-    }
-
-    /// `rows` selects the table's columns, `_key` and `_partition`.
-    pub(super) async fn delete(
-        &mut self,
-        from: &Name,
-        rows: Box<ast::Query>,
-    ) -> Result<Outcome, SqlError> {
-        let mut target = self.target(from).await?;
-        if !target.rows.is_table() {
-            let error = SqlError::new(format!(
-                "{} is a SOURCE, which can't take rows back",
-                from.text
-            ));
-            return Err(error
-                .hint("DELETE needs a TABLE with a PRIMARY KEY")
-                .at(from.place));
-        }
-        self.learn_keys(&mut target).await?;
-        let mut overlap = Overlap::begin(self.user().await?, &target.rows.topic).await?;
-        let mut records = self.tombstones(&target, rows).await?;
-        let chosen = records.len();
-        if chosen > 1 {
-            let checked = self.dry_run(&mut target, &records).await;
-            checked.map_err(|error| error.hint("nothing is deleted"))?;
-        }
-        overlap.spare_written(&mut records).await?;
-        let offsets = self.send(&mut target, &records).await?;
-        let count = in_words(records.len());
-        self.audit("sql.delete", &from.text, Some(&count), None);
-        let restored = overlap.restore_written(&records, offsets).await?;
-        self.changed_rows -= restored;
-        if self.changed_rows < chosen {
-            let kept = in_words(chosen - self.changed_rows);
-            let warning = format!("others have written {kept} meanwhile, and their versions stay");
-            self.warnings.push(warning);
-        }
-        let count = in_words(self.changed_rows);
-        Ok(Outcome::Done(format!("deleted {count} from {}", from.text)))
-    }
-
-    async fn tombstones(
-        &mut self,
-        target: &Target,
-        rows: Box<ast::Query>,
-    ) -> Result<Vec<Outgoing>, SqlError> {
-        let (mut found, mut records, mut bytes) = (self.query(rows).await?, Vec::new(), 0);
-        while let Some(batch) = found.batches.next().await {
-            let batch = batch.map_err(|error| self.explain(&error))?;
-            let keys = batch.column(batch.num_columns() - 2).as_string::<i32>();
-            let partitions = batch
-                .column(batch.num_columns() - 1)
-                .as_primitive::<Int32Type>();
-            let batch = batch
-                .project(&target.declared.stored_places())
-                .map_err(failed)?;
-            for (row, (key, partition)) in keys.iter().zip(partitions).enumerate() {
-                let form = match (target.key, key) {
-                    (form @ KeyForm::Avro(_), _) | (form, None) => form,
-                    (_, Some(key)) => target.form_of(key.as_bytes(), &batch, row)?,
-                };
-                let key = target.key(form, &batch, row)?;
-                bytes += key.len();
-                records.push(Outgoing {
-                    partition,
-                    key: Some(key),
-                    value: None,
-                });
-            }
-            if records.len() > DELETED_ROWS_MAX || bytes > BATCH_BYTES {
-                let message = format!(
-                    "one DELETE can remove {DELETED_ROWS_MAX} rows, with {} MiB of keys",
-                    BATCH_BYTES >> 20
-                );
-                return Err(
-                    SqlError::new(message).hint("nothing is deleted; choose fewer rows with WHERE")
-                );
-            }
-        }
-        self.warnings.extend(found.all_warnings());
-        Ok(records)
     }
 
     /// Fails if a schema has changed a value. For example, it may count milliseconds, or lack a field.

@@ -91,16 +91,16 @@ fn errors_point_at_their_place() {
             "1:31+6 format = 'xml' isn't supported | use json, csv, text, debezium, debezium-avro, avro, protobuf, json-schema",
         ),
         (
-            "UPDATE o SET n = 1",
-            "1:1+6 UPDATE isn't supported yet | to replace a row of a TABLE, INSERT one with its key",
+            "MERGE INTO o",
+            "1:1+5 MERGE isn't supported yet | to replace a row of a TABLE, INSERT one with its key",
         ),
         (
-            "ALTER SOURCE o ADD COLUMN n INT",
-            "1:1+5 ALTER can only RENAME TO another name | use CREATE OR REPLACE",
+            "ALTER SOURCE o DROP COLUMN n",
+            "1:1+5 ALTER can only RENAME TO another name, or ADD a COLUMN | use CREATE OR REPLACE",
         ),
         (
             "VACUUM",
-            "1:1+6 a statement can't start with \"VACUUM\" | statements start with CREATE, INSERT, SELECT, SHOW, DESCRIBE, EXPLAIN, PAUSE, RESUME, RESTART, DROP, WITH, DELETE, ALTER, CANCEL, TRUNCATE, REBUILD",
+            "1:1+6 a statement can't start with \"VACUUM\" | statements start with CREATE, INSERT, SELECT, SHOW, DESCRIBE, EXPLAIN, PAUSE, RESUME, RESTART, DROP, WITH, DELETE, ALTER, CANCEL, TRUNCATE, REBUILD, UPDATE",
         ),
         ("SELECT 'a", "1:8+1 unterminated string literal"),
     ];

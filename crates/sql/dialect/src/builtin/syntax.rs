@@ -3,9 +3,9 @@
 use datafusion::arrow::array::timezone::Tz;
 use datafusion::sql::sqlparser::ast::helpers::attached_token::AttachedToken;
 use datafusion::sql::sqlparser::ast::{
-    CaseWhen, CeilFloorKind, DateTimeField, Expr, Function, FunctionArg, FunctionArgExpr,
-    FunctionArgumentClause, FunctionArgumentList, FunctionArguments, Ident, JsonNullClause,
-    Spanned, Value,
+    BinaryOperator, CaseWhen, CeilFloorKind, DateTimeField, Expr, Function, FunctionArg,
+    FunctionArgExpr, FunctionArgumentClause, FunctionArgumentList, FunctionArguments, Ident,
+    JsonNullClause, OrderByExpr, OrderByOptions, Spanned, Value,
 };
 use mainstem_rows::limits::DAY;
 use mainstem_syntax::error::SqlError;
@@ -131,6 +131,9 @@ fn special(function: &mut Function) -> Result<Option<Expr>, SqlError> {
     if name == "count_if" {
         return count_if(function).map(|()| None);
     }
+    if let "arg_max" | "max_by" | "arg_min" | "min_by" = name.as_str() {
+        return value_at_extreme(function, &name).map(|()| None);
+    }
     let (FunctionArguments::List(list), None, None) =
         (&mut function.args, &function.over, &function.filter)
     else {
@@ -185,6 +188,55 @@ fn special(function: &mut Function) -> Result<Option<Expr>, SqlError> {
             _ => None,
         },
     )
+}
+
+/// Turns `arg_max(v, k)` into `first_value(v ORDER BY k DESC)`. As in DuckDB, rows with a NULL in either don't count.
+fn value_at_extreme(function: &mut Function, name: &str) -> Result<(), SqlError> {
+    // Both arguments are copied, so nested calls would double the statement with each level.
+    const ARGUMENT_CHARS_MAX: usize = 10_000;
+    let wrong = || {
+        SqlError::new(format!(
+            "{name} takes a value and a key of at most {ARGUMENT_CHARS_MAX} characters, and no OVER"
+        ))
+    };
+    let (FunctionArguments::List(list), None) = (&mut function.args, &function.over) else {
+        return Err(wrong());
+    };
+    let is_plain = list.clauses.is_empty() && list.to_string().len() <= ARGUMENT_CHARS_MAX;
+    let (
+        Some(FunctionArg::Unnamed(FunctionArgExpr::Expr(key))),
+        [FunctionArg::Unnamed(FunctionArgExpr::Expr(value))],
+        true,
+    ) = (list.args.pop(), &list.args[..], is_plain)
+    else {
+        return Err(wrong());
+    };
+    let nested = |expr: Expr| Box::new(Expr::Nested(expr.into()));
+    let and = |one, other| Expr::BinaryOp {
+        left: nested(one),
+        op: BinaryOperator::And,
+        right: nested(other),
+    };
+    let known = and(
+        Expr::IsNotNull(nested(value.clone())),
+        Expr::IsNotNull(nested(key.clone())),
+    );
+    function.filter = Some(Box::new(match function.filter.take() {
+        Some(own) => and(*own, known),
+        None => known,
+    }));
+    let options = OrderByOptions {
+        asc: Some(name.contains("min")),
+        nulls_first: Some(false),
+    };
+    list.clauses
+        .push(FunctionArgumentClause::OrderBy(vec![OrderByExpr {
+            expr: key,
+            options,
+            with_fill: None,
+        }]));
+    function.name = vec![Ident::with_span(function.name.span(), "first_value")].into();
+    Ok(())
 }
 
 /// Turns `count_if(c)` into `count(nullif(c, false))`, which keeps its `FILTER` and `OVER`.

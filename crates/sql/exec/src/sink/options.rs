@@ -15,7 +15,7 @@ use crate::limits::LAKE_INTERVAL_MS;
 use crate::secret::SecretUrl;
 
 /// The values of the option `connector`.
-const CONNECTORS: [(&str, Connector); 13] = [
+pub(super) const CONNECTORS: [(&str, Connector); 13] = [
     ("sqlite", Connector::Sqlite),
     ("postgres", Connector::Server(Server::Postgres)),
     ("postgresql", Connector::Server(Server::Postgres)),

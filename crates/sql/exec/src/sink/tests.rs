@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 use mainstem_plugin::Direction;
 use mainstem_rows::schema::{Column, ColumnType, Format, TimestampUnit};
 use mainstem_security::redact::Secrets;
+use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::Statement;
 
+use super::options::CONNECTORS;
 use super::*;
 use crate::secret::hide_passwords;
 

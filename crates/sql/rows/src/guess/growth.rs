@@ -41,8 +41,26 @@ pub fn grow_to(rows: &mut TopicSchema, field: &str, own: ColumnType) -> bool {
     let Some(at) = position(rows, field) else {
         return false;
     };
-    let known = &mut rows.columns[at].column_type;
-    replace(known, wider(known.clone(), own))
+    grow_part(&mut rows.columns[at].column_type, own)
+}
+
+fn grow_part(known: &mut ColumnType, own: ColumnType) -> bool {
+    match (known, own) {
+        (ColumnType::Array(known), ColumnType::Array(own))
+        | (ColumnType::Map(_, known), ColumnType::Map(_, own)) => grow_part(known, *own),
+        (ColumnType::Row(known), ColumnType::Row(own)) => {
+            let mut has_grown = false;
+            for (name, own) in own {
+                if let Some((_, known)) =
+                    known.iter_mut().find(|it| it.0.eq_ignore_ascii_case(&name))
+                {
+                    has_grown |= grow_part(known, own);
+                }
+            }
+            has_grown
+        }
+        (known, own) => replace(known, wider(known.clone(), own)),
+    }
 }
 
 fn replace(known: &mut ColumnType, new: ColumnType) -> bool {

@@ -67,7 +67,7 @@ impl ColumnType {
         matches!(self, Self::Array(_) | Self::Row(_) | Self::Map(..))
     }
 
-    /// True if a column of this type may get the other one, and keep its rows. Only very large integers may not fit.
+    /// True if a column of this type may get the other one, and keep its rows. Only numbers with more than 18 whole digits may not fit.
     pub fn widens_to(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Int, Self::BigInt)
@@ -75,8 +75,14 @@ impl ColumnType {
             | (Self::Date, Self::Timestamp) => true,
             (Self::Decimal(digits, scale), Self::Decimal(more, finer)) => {
                 let whole = |digits: &u8, scale: &i8| i16::from(*digits) - i16::from(*scale);
-                finer >= scale && whole(more, finer) >= whole(digits, scale)
+                // The sum of a column has the most digits, so it gives up whole ones when that column gets a finer scale.
+                let least = match *more {
+                    38 if finer > scale => whole(digits, scale).min(18),
+                    _ => whole(digits, scale),
+                };
+                finer >= scale && whole(more, finer) >= least
             }
+            (Self::Map(keys, one), Self::Map(same, other)) => keys == same && one.widens_to(other),
             (Self::Array(one), Self::Array(other)) => one.widens_to(other),
             (Self::Row(one), Self::Row(other)) if one.len() == other.len() => {
                 let mut pairs = one.iter().zip(other);

@@ -55,7 +55,13 @@ pub(super) fn create(input: &mut Input<'_>, add: AddColumns) -> Result<Statement
         let query = with_names(input.query()?, &names.unwrap_or_default())?;
         return Ok(Statement::CreatePlainView { name, query });
     }
-    Err(input.unexpected("SOURCE, TABLE, VIEW, MATERIALIZED VIEW, SINK or FUNCTION"))
+    let error = input.unexpected("SOURCE, TABLE, VIEW, MATERIALIZED VIEW, SINK or FUNCTION");
+    Err(match input.is_next("SCHEMA") {
+        true => error.hint(
+            "public is the only schema; to group names, give them a prefix, as in \"sales.orders\"",
+        ),
+        false => error,
+    })
 }
 
 /// Continues after `CREATE OR`. `since` returns the text from a place to the next token.

@@ -9,9 +9,9 @@ use super::{Control, Kind, Statement, create, writes};
 use crate::error::SqlError;
 
 /// Statements by their first word, to suggest one if a word is misspelled.
-const FIRST_WORDS: [&str; 16] = [
+const FIRST_WORDS: [&str; 17] = [
     "CREATE", "INSERT", "SELECT", "SHOW", "DESCRIBE", "EXPLAIN", "PAUSE", "RESUME", "RESTART",
-    "DROP", "WITH", "DELETE", "ALTER", "CANCEL", "TRUNCATE", "REBUILD",
+    "DROP", "WITH", "DELETE", "ALTER", "CANCEL", "TRUNCATE", "REBUILD", "UPDATE",
 ];
 
 pub(super) fn statement(input: &mut Input<'_>, add: AddColumns) -> Result<Statement, SqlError> {
@@ -36,6 +36,9 @@ pub(super) fn statement(input: &mut Input<'_>, add: AddColumns) -> Result<Statem
     }
     if input.take("DELETE") {
         return writes::delete(input);
+    }
+    if input.take("UPDATE") {
+        return writes::update(input);
     }
     if input.take("TRUNCATE") {
         return writes::truncate(input);
@@ -114,7 +117,7 @@ fn drop(input: &mut Input<'_>) -> Result<Statement, SqlError> {
 }
 
 /// Continues after an opening parenthesis, and takes the closing one.
-fn skip_list(input: &mut Input<'_>) -> Result<(), SqlError> {
+pub(super) fn skip_list(input: &mut Input<'_>) -> Result<(), SqlError> {
     let mut open = 1_usize;
     while open > 0 {
         if input.is_at_end() || input.is_next(";") {
@@ -128,13 +131,22 @@ fn skip_list(input: &mut Input<'_>) -> Result<(), SqlError> {
 }
 
 fn alter(input: &mut Input<'_>) -> Result<Statement, SqlError> {
-    let other = SqlError::new("ALTER can only RENAME TO another name")
+    let other = SqlError::new("ALTER can only RENAME TO another name, or ADD a COLUMN")
         .hint("use CREATE OR REPLACE")
         .at(input.place());
     input.expect("ALTER")?;
     let kind = kind(input).map_err(|_| other.clone())?;
     let if_exists = input.parser.parse_keywords(&[Keyword::IF, Keyword::EXISTS]);
     let name = input.table_name()?;
+    if matches!(kind, Kind::Source | Kind::Table) && !if_exists && input.take("ADD") {
+        input.take("COLUMN");
+        let mut column = String::new();
+        while !input.is_at_end() && !input.is_next(";") {
+            column.extend(input.parser.next_token_no_skip().map(ToString::to_string));
+        }
+        let column = column.trim().to_owned();
+        return Ok(Statement::AddColumn { name, column });
+    }
     if !input.parser.parse_keywords(&[Keyword::RENAME, Keyword::TO]) {
         return Err(other);
     }
@@ -231,7 +243,7 @@ fn unknown(input: &Input<'_>) -> SqlError {
     ));
     // A guess must not lead anybody to a statement that destroys.
     let meant = mainstem_stdx::nearest(&word, FIRST_WORDS);
-    let error = match meant.filter(|it| !matches!(*it, "DROP" | "DELETE" | "TRUNCATE")) {
+    let error = match meant.filter(|it| !matches!(*it, "DROP" | "DELETE" | "TRUNCATE" | "UPDATE")) {
         Some(meant) => error.hint(format!("did you mean {meant}?")),
         None => error.hint(format!("statements start with {}", FIRST_WORDS.join(", "))),
     };
@@ -244,7 +256,7 @@ fn instead_of(word: &str) -> Option<&'static str> {
         "COPY" => {
             "read a file: mainstem produce TOPIC FILE   ·   write one: mainstem sql --format csv"
         }
-        "UPDATE" | "MERGE" => "to replace a row of a TABLE, INSERT one with its key",
+        "MERGE" => "to replace a row of a TABLE, INSERT one with its key",
         _ => return None,
     })
 }

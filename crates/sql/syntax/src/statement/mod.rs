@@ -49,7 +49,7 @@ use mainstem_rows::schema::{Format, TopicSchema};
 pub use options::Options;
 pub use postgres::parse_postgres;
 pub use relations::{SCHEMAS, relations};
-pub use renaming::{with_input, with_name};
+pub use renaming::{with_column, with_input, with_name};
 pub use service::{Service, locate_calls};
 pub use type_names::meaning as type_meaning;
 pub use watermark::{WatermarkClause, span};
@@ -124,6 +124,20 @@ pub enum Statement {
         from: Name,
         /// Selects the rows, with their `_key` and `_partition`.
         rows: Box<Query>,
+    },
+    /// `UPDATE`
+    Update {
+        table: Name,
+        /// The columns that get new values.
+        columns: Vec<Name>,
+        /// Selects the rows as a `DELETE` does, and then these values.
+        rows: Box<Query>,
+    },
+    /// `ALTER TABLE ... ADD COLUMN`
+    AddColumn {
+        name: Name,
+        /// Its name and its type, as they were written.
+        column: String,
     },
     /// `TRUNCATE`
     Truncate {

@@ -1,4 +1,4 @@
-//! Rewrites stored statements for `RENAME`. The rest of their text stays as it was written.
+//! Rewrites stored statements for `RENAME` and `ADD COLUMN`. The rest of their text stays as it was written.
 
 use mainstem_rows::schema::identifier;
 use sqlparser::tokenizer::{Span, Token, TokenWithSpan};
@@ -35,6 +35,19 @@ pub fn with_name(text: &str, name: &str, topic: Option<&str>) -> Result<String, 
         _ => {}
     }
     Ok(edited(text, edits))
+}
+
+/// A `CREATE SOURCE` or `CREATE TABLE` with one more column. `None` if it lists none.
+pub fn with_column(text: &str, column: &str) -> Option<String> {
+    let mut input = Input::new(text, &Mainstem::Lenient).ok()?;
+    input.expect("CREATE").ok()?;
+    super::kind(&mut input).ok()?;
+    input.table_name().ok()?;
+    input.take("(").then_some(())?;
+    super::first_word::skip_list(&mut input).ok()?;
+    input.parser.prev_token();
+    let end = input.parser.peek_token_ref().span;
+    Some(edited(text, vec![(end, format!(", {column})"))]))
 }
 
 /// The statement of a view that reads `new` where it read `old`. With `keeps_alias`, its plan has the same names as before.

@@ -1,7 +1,7 @@
-//! `INSERT`, `DELETE` and `TRUNCATE`.
+//! `INSERT`, `UPDATE`, `DELETE` and `TRUNCATE`.
 
 use mainstem_rows::schema::quoted;
-use sqlparser::ast::{Query, SetExpr};
+use sqlparser::ast::{Ident, Query, SelectItem, SetExpr};
 
 use super::input::{Input, prepare};
 use super::{Name, Options, Statement};
@@ -71,20 +71,62 @@ pub(super) fn delete(input: &mut Input<'_>) -> Result<Statement, SqlError> {
             quoted(&alias.text)
         ))?;
     }
+    choose_rows(input, &mut rows, &from)?;
+    Ok(Statement::Delete { from, rows })
+}
+
+/// Continues after `UPDATE`.
+pub(super) fn update(input: &mut Input<'_>) -> Result<Statement, SqlError> {
+    let table = input.table_name()?;
+    let mut rows = all_rows(&table)?;
+    input.expect("SET")?;
+    let mut columns = Vec::new();
+    while columns.is_empty() || input.take(",") {
+        columns.push(input.name()?);
+        input.expect("=")?;
+        let expr = input
+            .parser
+            .parse_expr()
+            .map_err(|error| input.syntax(error))?;
+        if let SetExpr::Select(select) = rows.body.as_mut() {
+            let alias = Ident::with_quote('"', format!("new value {}", columns.len()));
+            select
+                .projection
+                .push(SelectItem::ExprWithAlias { expr, alias });
+        }
+    }
+    choose_rows(input, &mut rows, &table)?;
+    Ok(Statement::Update {
+        table,
+        columns,
+        rows,
+    })
+}
+
+/// Takes the optional `WHERE`.
+fn choose_rows(input: &mut Input<'_>, rows: &mut Box<Query>, table: &Name) -> Result<(), SqlError> {
     if input.take("WHERE")
         && let SetExpr::Select(select) = rows.body.as_mut()
     {
         let condition = input.parser.parse_expr();
         select.selection = Some(condition.map_err(|error| input.syntax(error))?);
     }
-    prepare(&mut rows, from.place)?;
-    Ok(Statement::Delete { from, rows })
+    prepare(rows, table.place)
 }
 
 /// Continues after `TRUNCATE`.
 pub(super) fn truncate(input: &mut Input<'_>) -> Result<Statement, SqlError> {
     input.take("TABLE");
     let from = input.table_name()?;
+    if input.is_next(",") {
+        let error =
+            SqlError::new("TRUNCATE takes one table, because several wouldn't change together");
+        return Err(error.hint("write one statement for each").at(input.place()));
+    }
+    // There are no sequences.
+    if input.take("RESTART") || input.take("CONTINUE") {
+        input.expect("IDENTITY")?;
+    }
     // There are no foreign keys, so both mean the same.
     if !input.take("RESTRICT") {
         input.take("CASCADE");

@@ -76,10 +76,14 @@ impl Decoder {
         if let Some(outgrowth) = &self.outgrowth {
             let mut wider = self.schema.clone();
             let mut has_grown = widen(&mut wider, record);
-            if let Some(((writer, _), _)) = Part::value(record).and_then(|it| self.writers.find(it))
+            if let Some(((writer, mapping), _)) =
+                Part::value(record).and_then(|it| self.writers.find(it))
             {
                 for (name, own) in row_fields(writer, wider.format.is_debezium()) {
-                    has_grown |= grow_to(&mut wider, &name, own);
+                    // The field may have been renamed.
+                    let column = mapping.names().like(&name).next();
+                    let column = column.map_or(&name, |(_, at)| &self.schema.columns[*at].name);
+                    has_grown |= grow_to(&mut wider, column, own);
                 }
             }
             if has_grown {

@@ -104,6 +104,8 @@ pub struct DescribedTable {
     /// The fields that are TEXT here, but have another order in the database: decimals with too many digits, and enums.
     pub text_numbers: Vec<String>,
     pub enums: Vec<String>,
+    /// Those that have 32 bits there.
+    pub reals: Vec<String>,
 }
 
 pub fn described(description: &[u8]) -> DescribedTable {
@@ -124,8 +126,13 @@ pub fn described(description: &[u8]) -> DescribedTable {
             (Some(Meaning::VariableDecimal), _) => UNCONSTRAINED_NUMERIC,
             // The key of a stored source can't widen, and tables often outgrow theirs.
             (_, Some(ColumnType::Int)) if table.key.contains(&name(field)) => ColumnType::BigInt,
-            (_, own) => own.unwrap_or(ColumnType::Text),
+            (_, own) => own
+                .or_else(|| encoded_array(field))
+                .unwrap_or(ColumnType::Text),
         };
+        if field["type"] == "float" {
+            table.reals.push(name(field));
+        }
         if matches!(
             (meaning, &column_type),
             (Some(Meaning::Decimal(_)), ColumnType::Text)
@@ -142,6 +149,16 @@ pub fn described(description: &[u8]) -> DescribedTable {
         });
     }
     table
+}
+
+/// The type of an array whose JSON would show the encoding of its elements, such as a decimal in Base64.
+fn encoded_array(field: &Value) -> Option<ColumnType> {
+    let element = match Meaning::of_connect(&field["items"])? {
+        // No value widens it, so it starts with the digits of a quotient.
+        Meaning::VariableDecimal => ColumnType::Decimal(38, 20),
+        _ => connect_type(&field["items"]).unwrap_or(ColumnType::Text),
+    };
+    Some(ColumnType::Array(element.into()))
 }
 
 /// `None` if only TEXT holds the field exactly.

@@ -3,12 +3,14 @@
 use std::sync::Arc;
 
 use mainstem_rows::schema::{Column, TopicSchema, named};
-use mainstem_schema::{avro, event};
+use mainstem_schema::protobuf::model::{MessageId, Role, Type};
+use mainstem_schema::{avro, event, protobuf};
 use serde_json::Value;
 
 use super::json::Names;
 use super::meaning::Meaning;
 use super::nested::{Parts, Written};
+use super::renames::Renames;
 
 #[derive(Clone, Debug)]
 pub(super) struct Mapping(Arc<(Vec<Origin>, Names)>);
@@ -127,17 +129,13 @@ fn connect_name(field: &Value) -> &str {
     field["field"].as_str().unwrap_or("")
 }
 
-pub(super) fn of_avro(topic: &TopicSchema, writer: &avro::Schema) -> Mapping {
-    let fields = avro_row(writer, topic.format.is_debezium()).unwrap_or_default();
-    let find = |name: &String| named(fields, name, |field| &field.name);
+pub(super) fn of_avro(topic: &TopicSchema, writer: &avro::Schema, renames: &Renames) -> Mapping {
+    let record = avro_record(writer, topic.format.is_debezium());
+    let find = |name: &String| named(&record?.fields, name, |field| &field.name);
     let origin = |column: &Column| {
         let fallback = topic.fallbacks.get(&column.name);
         let old_name = || fallback?.aliases.iter().find_map(find);
-        let new_name = || {
-            fields
-                .iter()
-                .find(|field| named(&field.aliases, &column.name, String::as_str).is_some())
-        };
+        let new_name = || renames.in_avro(record?, &column.name);
         let mut origin = Origin::by_name(topic, column);
         match find(&column.name).or_else(old_name).or_else(new_name) {
             Some(field) => {
@@ -145,7 +143,7 @@ pub(super) fn of_avro(topic: &TopicSchema, writer: &avro::Schema) -> Mapping {
                     origin.field.clone_from(&field.name);
                 }
                 origin.meaning = Meaning::of_avro(without_null(writer, field.type_id));
-                origin.parts = Parts::of(column, Some((writer, field.type_id)));
+                origin.parts = Parts::of(column, Some((writer, field.type_id, renames)));
             }
             None => {
                 origin.default = fallback.and_then(|fallback| fallback.default.clone());
@@ -157,17 +155,38 @@ pub(super) fn of_avro(topic: &TopicSchema, writer: &avro::Schema) -> Mapping {
     topic.columns.iter().map(origin).collect()
 }
 
+pub(super) fn of_protobuf(
+    topic: &TopicSchema,
+    writer: &protobuf::Schema,
+    renames: &Renames,
+) -> Mapping {
+    let row = (writer, writer.first_message().ok(), renames);
+    let origin = |column: &Column| Origin {
+        field: row
+            .other_name(&column.name)
+            .unwrap_or_else(|| column.name.clone()),
+        parts: Parts::of(column, row.part(Some(&column.name))),
+        ..Origin::by_name(topic, column)
+    };
+    topic.columns.iter().map(origin).collect()
+}
+
 /// The fields of a row or key. `None` if the schema isn't a record.
 pub(crate) fn avro_row(schema: &avro::Schema, is_debezium: bool) -> Option<&[avro::Field]> {
-    let fields = |id| match &without_null(schema, id).kind {
-        avro::Kind::Record(record) => Some(&record.fields[..]),
+    Some(&avro_record(schema, is_debezium)?.fields)
+}
+
+fn avro_record(schema: &avro::Schema, is_debezium: bool) -> Option<&avro::Record> {
+    let record = |id| match &without_null(schema, id).kind {
+        avro::Kind::Record(record) => Some(&**record),
         _ => None,
     };
-    let all = fields(schema.root())?;
+    let all = record(schema.root())?;
     let after = all
+        .fields
         .iter()
         .find(|field| is_debezium && field.name == "after");
-    after.and_then(|after| fields(after.type_id)).or(Some(all))
+    after.and_then(|after| record(after.type_id)).or(Some(all))
 }
 
 pub(crate) fn without_null(schema: &avro::Schema, id: avro::TypeId) -> &avro::Type {
@@ -188,7 +207,7 @@ impl Written for &Value {
     }
 }
 
-impl Written for (&avro::Schema, avro::TypeId) {
+impl Written for (&avro::Schema, avro::TypeId, &Renames) {
     fn meaning(self) -> Option<Meaning> {
         Meaning::of_avro(without_null(self.0, self.1))
     }
@@ -196,11 +215,46 @@ impl Written for (&avro::Schema, avro::TypeId) {
     fn part(self, name: Option<&str>) -> Option<Self> {
         let part = match &without_null(self.0, self.1).kind {
             avro::Kind::Array(part) | avro::Kind::Map(part) => *part,
-            avro::Kind::Record(record) => {
-                named(&record.fields, name?, |field| &field.name)?.type_id
-            }
+            avro::Kind::Record(record) => self.2.in_avro(record, name?)?.type_id,
             _ => return None,
         };
-        Some((self.0, part))
+        Some((self.0, part, self.2))
     }
+
+    fn other_name(self, name: &str) -> Option<String> {
+        let avro::Kind::Record(record) = &without_null(self.0, self.1).kind else {
+            return None;
+        };
+        unless_same(&self.2.in_avro(record, name)?.name, name)
+    }
+}
+
+/// The message of a field, of its elements, or of its values. `None` for any other type.
+impl Written for (&protobuf::Schema, Option<MessageId>, &Renames) {
+    const MAY_BE_FROM_CONNECT: bool = false;
+
+    fn meaning(self) -> Option<Meaning> {
+        None
+    }
+
+    fn part(self, name: Option<&str>) -> Option<Self> {
+        let (schema, message) = (self.0, &self.0[self.1?]);
+        let field = match name {
+            Some(name) => self.2.in_protobuf(message, name)?,
+            None if matches!(message.role, Role::MapEntry) => message.fields.last()?,
+            None => return Some(self),
+        };
+        match field.kind {
+            Type::Message(id) => Some((schema, Some(id), self.2)),
+            _ => None,
+        }
+    }
+
+    fn other_name(self, name: &str) -> Option<String> {
+        unless_same(&self.2.in_protobuf(&self.0[self.1?], name)?.name, name)
+    }
+}
+
+fn unless_same(found: &str, wanted: &str) -> Option<String> {
+    (!found.eq_ignore_ascii_case(wanted)).then(|| found.to_owned())
 }

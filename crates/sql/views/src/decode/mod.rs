@@ -19,6 +19,7 @@ mod nested;
 mod parallel;
 mod plain;
 mod record_keys;
+mod renames;
 pub(crate) mod schema_types;
 mod writers;
 
@@ -192,6 +193,11 @@ impl Decoder {
                 )
         });
         found.map(|(column, _)| column.name.clone()).collect()
+    }
+
+    /// True if a number has filled this column, or a part of it, as TEXT.
+    pub fn has_number_as_text(&self, column: usize) -> bool {
+        self.doubts.knows_loss(column, loss::Loss::Order)
     }
 
     /// Rows since the last batch.

@@ -28,9 +28,16 @@ pub(super) struct Parts {
 
 /// A type in the schema that a record was written with.
 pub(super) trait Written: Copy {
+    /// See [`Origin::is_from_connect`].
+    const MAY_BE_FROM_CONNECT: bool = true;
+
     fn meaning(self) -> Option<Meaning>;
     /// A field, or without a name the elements or values.
     fn part(self, name: Option<&str>) -> Option<Self>;
+    /// What the writer calls a field, if it was renamed.
+    fn other_name(self, _: &str) -> Option<String> {
+        None
+    }
 }
 
 struct Reading<'r> {
@@ -59,13 +66,14 @@ impl Parts {
                 column_type: column_type.clone(),
                 nullable: true,
             };
+            let other_name = written.and_then(|it| it.other_name(name?));
             let written = written.and_then(|it| it.part(name));
             origins.push(Origin {
-                field: name.unwrap_or_default().to_owned(),
+                field: other_name.unwrap_or_else(|| name.unwrap_or_default().to_owned()),
                 meaning: written.and_then(Written::meaning),
                 header: None,
                 default: None,
-                is_from_connect: written.is_some(),
+                is_from_connect: W::MAY_BE_FROM_CONNECT && written.is_some(),
                 is_absent: false,
                 parts: Self::of(&part, written),
             });

@@ -12,6 +12,7 @@ use mainstem_schema::wire::{self, KEY_ID_HEADER, SchemaId, VALUE_ID_HEADER};
 
 use super::Cause;
 use super::mapping::{self, Mapping};
+use super::renames::Renames;
 use crate::limits::WRITER_SCHEMAS_MAX;
 
 /// The key or the value of a record.
@@ -73,8 +74,15 @@ impl Writers {
         }
         let missing = self.missing(&topic.topic, records);
         if !missing.is_empty() {
-            for (id, schema) in registry.schemas(missing).await? {
-                self.insert(topic, id, schema);
+            let (found, mut renames) = (registry.schemas(missing).await?, Renames::default());
+            let mut mappings =
+                Vec::from_iter(found.values().map(|it| mapping_of(topic, it, &renames)));
+            if renames.is_needed.get() {
+                renames.versions = registry.versions(&format!("{}-value", topic.topic)).await?;
+                mappings = Vec::from_iter(found.values().map(|it| mapping_of(topic, it, &renames)));
+            }
+            for ((id, schema), mapping) in found.into_iter().zip(mappings) {
+                self.0.insert(id, (schema, mapping));
             }
         }
         Ok(())
@@ -88,10 +96,7 @@ impl Writers {
     }
 
     pub(super) fn insert(&mut self, topic: &TopicSchema, id: SchemaId, schema: Arc<Schema>) {
-        let mapping = match &*schema {
-            Schema::Avro(avro) => mapping::of_avro(topic, avro),
-            Schema::Json(_) | Schema::Protobuf(_) => mapping::by_name(topic),
-        };
+        let mapping = mapping_of(topic, &schema, &Renames::default());
         self.0.insert(id, (schema, mapping));
     }
 
@@ -136,5 +141,13 @@ impl Writers {
             violation: violation.to_string(),
         })?;
         Ok((json, mapping.clone()))
+    }
+}
+
+fn mapping_of(topic: &TopicSchema, writer: &Schema, renames: &Renames) -> Mapping {
+    match writer {
+        Schema::Avro(writer) => mapping::of_avro(topic, writer, renames),
+        Schema::Protobuf(writer) => mapping::of_protobuf(topic, writer, renames),
+        Schema::Json(_) => mapping::by_name(topic),
     }
 }

@@ -26,7 +26,7 @@ impl Ledger {
     pub fn drifts(&self, settings: &Settings) -> Vec<TopicDrift> {
         let mut all = Vec::new();
         for (topic, entry) in self.drifted(settings) {
-            let causes = Vec::from_iter(entry.drifts.iter().map(Drift::to_string));
+            let causes = Vec::from_iter(entry.drifts.iter().map(|it| cause(*it, settings)));
             all.push(TopicDrift {
                 topic: topic.clone(),
                 cause: causes.join(", and because "),
@@ -78,10 +78,20 @@ impl Ledger {
                 ),
             };
             format!(
-                "{}: copies may differ, because {drift}{remedy}",
-                list(names)
+                "{}: copies may differ, because {}{remedy}",
+                list(names),
+                cause(*drift, settings)
             )
         });
         warnings.collect()
+    }
+}
+
+/// A connector that repairs its topics needs no truncate events.
+fn cause(drift: Drift, settings: &Settings) -> String {
+    let text = drift.to_string();
+    match text.split_once(". skipped.operations=none") {
+        Some((cause, _)) if settings.repairs_drift => cause.to_owned(),
+        _ => text,
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use mainstem_sql::{Defined, Kind, TopicSchema};
+use mainstem_sql::{Defined, Kind, TopicSchema, Treatment};
 
 use super::{Plan, Planner, Risk};
 use crate::deploy::manifest::{ResourceKind, find, label, result_topic};
@@ -15,14 +15,25 @@ fn incomplete(view: &Defined) -> String {
 }
 
 impl Plan {
-    /// Notes that the new version of a view continues with the state of the old one.
-    pub(in crate::deploy) fn keep_state(&mut self, view: &Defined) {
+    /// Removes the obstacles that hold only if a job starts over.
+    pub(in crate::deploy) fn treat(&mut self, job: &Defined, treatment: Treatment) {
+        let name = label(job);
+        let causes = match (treatment, job.kind) {
+            (Treatment::Rebuilt, _) => return,
+            (_, Kind::Sink) => vec![
+                format!("{name} would delete "),
+                format!("{name} would empty "),
+                format!("the table of {name} has the old "),
+            ],
+            _ => vec![incomplete(job)],
+        };
         self.obstacles
-            .retain(|it| !it.cause.starts_with(&incomplete(view)));
-        self.notes.push(format!(
-            "{} keeps its state, and pauses until the switch",
-            label(view)
-        ));
+            .retain(|it| !causes.iter().any(|cause| it.cause.starts_with(cause)));
+        if treatment == Treatment::KeepsState {
+            self.notes.push(format!(
+                "{name} keeps its state, and pauses until the switch"
+            ));
+        }
     }
 }
 

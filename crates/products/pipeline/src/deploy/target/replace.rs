@@ -1,11 +1,11 @@
 //! Turns the steps that delete views and create them again into replacements, so that the old versions serve during the backfill.
 //!
-//! A replacement covers one changed definition and all that depend on it. It is possible if no other step touches their inputs, topics or schemas.
-//! The plan keeps its obstacles, because a replacement reads the same inputs and changes the same tables. Only a view that keeps its state loses nothing.
+//! A replacement covers one changed definition and all that depend on it. New inputs are created before it, and unused ones are removed after it.
+//! It is possible if no other step touches their inputs, topics or schemas, except for another replacement.
 
 use std::path::PathBuf;
 
-use mainstem_sql::{Defined, Kind};
+use mainstem_sql::{Defined, Kind, Treatment};
 
 use super::Target;
 use crate::deploy::error::DeployError;
@@ -18,6 +18,22 @@ use crate::deploy::step::{Action, Operation, Step};
 struct Versions<'a> {
     old: &'a Defined,
     new: Defined,
+}
+
+/// A changed definition and all that depend on it.
+struct Group<'a> {
+    root: &'a str,
+    members: Vec<(&'a Versions<'a>, Treatment)>,
+    /// The new definitions that the members read, in the order of their creation.
+    added: Vec<Defined>,
+    /// The removed ones that their old versions read.
+    retired: Vec<&'a Defined>,
+}
+
+impl Group<'_> {
+    fn has(&self, name: &str) -> bool {
+        self.members.iter().any(|(it, _)| it.new.name == name)
+    }
 }
 
 impl Target {
@@ -36,21 +52,50 @@ impl Target {
                 && rebuilt.iter().all(|it| it.old.name != *name)
         }));
         let mut session = self.session(PathBuf::new());
+        let mut groups: Vec<Group<'_>> = Vec::new();
         for root in changed.iter().filter(|_| !observed.lacks_workers) {
-            let names = Box::pin(session.replaceable(&root.name, &changed, &removed)).await?;
-            let group = Vec::from_iter(
-                rebuilt
-                    .iter()
-                    .filter(|it| names.iter().any(|(name, _)| *name == it.old.name)),
-            );
-            if group.len() == names.len() && is_separate(&group, &plan.steps) {
-                merge(&root.name, &group, &mut plan.steps);
-                for view in group
-                    .iter()
-                    .filter(|it| names.contains(&(it.new.name.clone(), true)))
-                {
-                    plan.keep_state(&view.new);
-                }
+            let added = added_inputs(&root.name, &plan.steps, observed);
+            let others = (&Vec::from_iter(&added)[..], &removed[..]);
+            let names = Box::pin(session.replaceable(&root.name, &changed, others)).await?;
+            let member = |(name, treatment): &(String, Treatment)| {
+                Some((rebuilt.iter().find(|it| it.old.name == *name)?, *treatment))
+            };
+            if let Some(members) = names.iter().map(member).collect::<Option<Vec<_>>>() {
+                let used = members.iter().flat_map(|(it, _)| it.old.uses());
+                let retired = inputs_among(
+                    used.collect(),
+                    observed
+                        .definitions
+                        .iter()
+                        .filter(|it| removed.contains(&&*it.name)),
+                );
+                groups.push(Group {
+                    root: &root.name,
+                    members,
+                    added,
+                    retired,
+                });
+            }
+        }
+        // A group that falls back on deleting its views takes those with it that share one.
+        while let Some(at) = groups
+            .iter()
+            .position(|it| !is_separate(it, &groups, &plan.steps))
+        {
+            groups.remove(at);
+        }
+        for (at, group) in groups.iter().enumerate() {
+            if !groups[..at].iter().any(|it| it.has(group.root)) {
+                merge(group, &mut plan.steps);
+            }
+        }
+        for Versions { new, .. } in &rebuilt {
+            let own = groups
+                .iter()
+                .flat_map(|it| &it.members)
+                .filter(|(it, _)| it.new.name == new.name);
+            if let Some(treatment) = own.map(|it| it.1).max() {
+                plan.treat(new, treatment);
             }
         }
         for step in &plan.steps {
@@ -104,50 +149,129 @@ fn rebuilt<'a>(steps: &[Step], observed: &'a Observed) -> Vec<Versions<'a>> {
     versions.collect()
 }
 
-/// True if the group has a view, still has its steps, and needs no other step that deletes or defines something.
-fn is_separate(group: &[&Versions<'_>], steps: &[Step]) -> bool {
-    let results = Vec::from_iter(group.iter().filter_map(|it| result_topic(&it.new)));
-    let is_member = |name: &str| group.iter().any(|it| it.new.name == name);
-    let disturbs = |step: &Step, member: &Versions<'_>| {
-        let (name, both) = (step.name.as_str(), [member.old, &member.new]);
+/// The new definitions that `root` and its present readers will read.
+fn added_inputs(root: &str, steps: &[Step], observed: &Observed) -> Vec<Defined> {
+    let mut names = vec![root];
+    for old in &observed.definitions {
+        if old.uses().any(|it| names.contains(&it)) {
+            names.push(&old.name);
+        }
+    }
+    let defined = steps.iter().filter_map(|step| match &step.operation {
+        Operation::Define(new) => Some(&**new),
+        _ => None,
+    });
+    let readers = defined.clone().filter(|it| names.contains(&&*it.name));
+    let new = defined.filter(|it| find(&observed.definitions, &it.name).is_none());
+    inputs_among(readers.flat_map(Defined::uses).collect(), new)
+        .into_iter()
+        .cloned()
+        .collect()
+}
+
+/// The candidates that have one of these names, or that such a one reads. They are in the order of their creation.
+fn inputs_among<'a>(
+    mut names: Vec<&'a str>,
+    candidates: impl DoubleEndedIterator<Item = &'a Defined>,
+) -> Vec<&'a Defined> {
+    let mut found = Vec::new();
+    for candidate in candidates.rev() {
+        if names.contains(&&*candidate.name) {
+            names.extend(candidate.uses());
+            found.insert(0, candidate);
+        }
+    }
+    found
+}
+
+/// True if the group has a view, and needs no other step that deletes or defines something.
+fn is_separate(group: &Group<'_>, all: &[Group<'_>], steps: &[Step]) -> bool {
+    let members = || group.members.iter().map(|it| it.0);
+    let results = Vec::from_iter(members().filter_map(|it| result_topic(&it.new)));
+    let inputs = || group.added.iter().chain(group.retired.iter().copied());
+    let is_input = |name: &str| inputs().any(|it| it.name == name);
+    let disturbs = |step: &Step| {
+        let name = step.name.as_str();
+        let is_used = |it: &Defined| it.uses().any(|used| used == name);
         match &step.operation {
-            Operation::Define(new) if new.is_function() => true,
-            Operation::Define(_) | Operation::Undefine => {
-                !is_member(name) && both.iter().any(|it| it.uses().any(|used| used == name))
+            Operation::Define(new)
+                if new.is_function()
+                    || group
+                        .retired
+                        .iter()
+                        .any(|old| result_topic(new).is_some_and(|it| old.topic() == Some(it))) =>
+            {
+                true
             }
-            Operation::CreateTopic(_) => member.new.topic() == Some(name),
-            Operation::DeleteTopic => member.new.topic() == Some(name) && !results.contains(&name),
-            Operation::DeleteSubject => result_subjects(member.old).contains(&step.name),
+            Operation::Define(_) | Operation::Undefine if is_input(name) => false,
+            Operation::Define(_) | Operation::Undefine => {
+                inputs().any(is_used)
+                    || (!all.iter().any(|it| it.has(name))
+                        && members().any(|it| is_used(it.old) || is_used(&it.new)))
+            }
+            Operation::CreateTopic(_) => {
+                members().any(|it| it.new.topic() == Some(name))
+                    || group.retired.iter().any(|it| it.topic() == Some(name))
+            }
+            Operation::DeleteTopic => {
+                members().any(|it| it.new.topic() == Some(name)) && !results.contains(&name)
+            }
+            Operation::DeleteSubject => {
+                members().any(|it| result_subjects(it.old).contains(&step.name))
+            }
             _ => false,
         }
     };
     !results.is_empty()
         && (results.iter()).all(|topic| steps.iter().any(|it| deletes(it, topic)))
-        && (group.iter()).all(|member| steps.iter().all(|it| !disturbs(it, member)))
+        && !steps.iter().any(disturbs)
 }
 
 /// Gives the work to the step of the root. The others only list what it changes.
-fn merge(root: &str, group: &[&Versions<'_>], steps: &mut Vec<Step>) {
-    let changed = group.iter().filter(|it| !it.old.is_same(&it.new));
-    let changed = Vec::from_iter(changed.map(|it| it.new.clone()));
-    // New readers of the group must come after the switch.
-    let is_member = |step: &Step| group.iter().any(|it| defines(step, &it.new.name));
-    let own = steps.iter().position(|it| defines(it, root));
-    if let Some((first, own)) = steps.iter().position(is_member).zip(own) {
-        steps[first..=own].rotate_right(1);
+fn merge(group: &Group<'_>, steps: &mut Vec<Step>) {
+    let changed = group
+        .members
+        .iter()
+        .filter(|(it, _)| !it.old.is_same(&it.new));
+    let changed = Vec::from_iter(changed.map(|(it, _)| it.new.clone()));
+    // New readers of the group must come after the switch, and new inputs before it.
+    let first = steps
+        .iter()
+        .position(|it| group.has(&it.name) && defines(it, &it.name));
+    let first = first.unwrap_or(steps.len());
+    let early = Vec::from_iter(group.added.iter().map(|it| &*it.name).chain([group.root]));
+    for name in early.into_iter().rev() {
+        if let Some(own) = steps[first..].iter().position(|it| defines(it, name)) {
+            steps[first..=first + own].rotate_right(1);
+        }
     }
-    for Versions { new, .. } in group {
+    let is_retired = |step: &mut Step| {
+        group.retired.iter().any(|old| {
+            let subject = step
+                .name
+                .strip_suffix("-value")
+                .or(step.name.strip_suffix("-key"));
+            undefines(step, &old.name)
+                || old.topic().is_some_and(|it| deletes(step, it))
+                || (matches!(step.operation, Operation::DeleteSubject) && subject == old.topic())
+        })
+    };
+    let late = Vec::from_iter(steps.extract_if(.., is_retired));
+    steps.extend(late);
+    for (Versions { new, .. }, treatment) in &group.members {
         let is_result = |step: &Step| result_topic(new).is_some_and(|it| deletes(step, it));
         steps.retain(|step| !undefines(step, &new.name) && !is_result(step));
         for step in steps.iter_mut().filter(|it| defines(it, &new.name)) {
             step.action = Action::Change;
-            step.operation = match new.name == root {
+            step.operation = match new.name == group.root {
                 true => Operation::Redefine(changed.clone()),
                 false => Operation::Record,
             };
             if new.kind == Kind::View {
-                let detail = "the old version serves until the new one has caught up";
-                step.details.push(detail.to_owned());
+                step.details.push(match treatment {
+                    Treatment::Continued => "it continues with its state".to_owned(),
+                    _ => "the old version serves until the new one has caught up".to_owned(),
+                });
             }
         }
     }

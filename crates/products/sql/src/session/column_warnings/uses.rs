@@ -24,6 +24,8 @@ pub(super) struct Uses {
     pub(super) ordered: Vec<String>,
     /// Those whose equality matters.
     pub(super) matched: Vec<String>,
+    /// Those that are compared with a constant fraction.
+    pub(super) tested: Vec<String>,
     /// A column, and another name for it.
     pub(super) aliases: Vec<(String, String)>,
     /// The aliases of casts. They hide the columns of those names.
@@ -45,7 +47,7 @@ fn origins(expr: &Expr) -> Vec<String> {
     while let Some(expr) = open.pop() {
         match expr {
             Expr::Nested(expr) | Expr::Trim { expr, .. } | Expr::Substring { expr, .. } => {
-                open.push(expr)
+                open.push(expr);
             }
             Expr::BinaryOp {
                 left,
@@ -217,6 +219,18 @@ impl Visitor for Uses {
     fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<()> {
         use BinaryOperator::{Eq, Gt, GtEq, Lt, LtEq, NotEq};
         self.named.extend(column(expr));
+        if let Expr::BinaryOp {
+            left,
+            op: Eq | NotEq | Gt | GtEq | Lt | LtEq,
+            right,
+        } = expr
+        {
+            for (one, other) in [(left, right), (right, left)] {
+                let is_fraction =
+                    matches!(**other, Expr::Value(_)) && other.to_string().contains('.');
+                self.tested.extend(column(one).filter(|_| is_fraction));
+            }
+        }
         match expr {
             Expr::BinaryOp {
                 left,

@@ -5,14 +5,17 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use mainstem_client::{LogTable, TableError};
 use mainstem_dialect::computed::parse;
+use mainstem_rows::guess::can_be_column;
+use mainstem_rows::limits::GUESSED_COLUMNS_MAX;
 use mainstem_rows::schema::{Column, ColumnType};
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::{Kind, Statement};
-use mainstem_views::decode::{described, widen};
+use mainstem_views::decode::{DescribedTable, described, widen};
 
 use crate::catalog::definitions::connectors::tables_topic;
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::define::proposal::{for_description, for_rows};
+use crate::jobs::report::JobState;
 use crate::session::Session;
 use crate::session::column_warnings::{Cause, Difference};
 
@@ -63,12 +66,25 @@ impl Session {
                 continue;
             }
             sources.push(source);
+            let stopped = self.standstill(source, catalog).await?;
             for (key, value) in self.descriptions(source).await? {
                 let (table, column) = key.split_once(' ').unwrap_or((&key, ""));
                 // A pipeline declares its tables under names of its own.
                 let readers = topics.iter().filter(|it| it.1 == table);
                 if readers.clone().next().is_none() {
                     continue;
+                }
+                if column.is_empty() {
+                    let now = described(&value);
+                    for (name, _) in readers.clone() {
+                        let causes = now.reals.iter().map(|it| (&**it, Cause::Real));
+                        let causes =
+                            causes.chain(stopped.clone().map(|it| ("", Cause::Stopped(it))));
+                        let causes = causes.chain(outdated(catalog.get(name), &now));
+                        found.extend(
+                            causes.map(|(column, cause)| Difference::new(name, column, cause)),
+                        );
+                    }
                 }
                 let mut add = |column: &str, cause: Cause| {
                     // `*` means the declared columns there.
@@ -98,6 +114,26 @@ impl Session {
             }
         }
         Ok(found)
+    }
+
+    /// Says why a source captures nothing now.
+    async fn standstill(
+        &mut self,
+        source: &str,
+        catalog: &Catalog,
+    ) -> Result<Option<String>, SqlError> {
+        let (found, report) = (
+            catalog.connector(source),
+            self.reports().await?.remove(source),
+        );
+        let report = report.filter(|it| found.is_some_and(|found| found.run() == it.run));
+        let state = match report.map(|it| it.state) {
+            _ if found.is_some_and(|it| it.is_paused) => "is paused",
+            Some(JobState::Failed) => "has failed",
+            Some(JobState::Retrying) => "is retrying",
+            _ => return Ok(None),
+        };
+        Ok(Some(format!("the source {source} {state}")))
     }
 
     /// The end of the line that confirms a source.
@@ -203,4 +239,33 @@ impl Session {
         }
         Ok(())
     }
+}
+
+/// The columns in which the source that was stored for a table's views differs from the table.
+fn outdated<'a>(stored: Option<&Definition>, now: &'a DescribedTable) -> Vec<(&'a str, Cause)> {
+    use ColumnType::{BigInt, Decimal, Int};
+    let Some(stored) = stored
+        .filter(|it| it.is_inferred)
+        .and_then(|it| it.schema.as_ref())
+    else {
+        return Vec::new();
+    };
+    let fields = now.fields.iter().take(GUESSED_COLUMNS_MAX);
+    Vec::from_iter(
+        fields
+            .filter(|it| can_be_column(&it.field))
+            .filter_map(|new| {
+                let old = stored.columns.iter().find(|it| it.name == new.field);
+                let cause = match (old.map(|it| &it.column_type), &new.column_type) {
+                    (None, _) => Cause::Added,
+                    // These compute alike, and widen when a value needs it.
+                    (Some(Int | BigInt), Int | BigInt) | (Some(Decimal(..)), Decimal(..)) => {
+                        return None;
+                    }
+                    (Some(old), new) if old == new => return None,
+                    (_, new) => Cause::Retyped(new.clone()),
+                };
+                Some((&*new.field, cause))
+            }),
+    )
 }

@@ -1,4 +1,4 @@
-//! Keeps the rows that others write while a `DELETE` runs. Its condition hasn't seen those versions, so they count as written after it.
+//! Keeps the rows that others write while a `DELETE` or an `UPDATE` runs. Its condition hasn't seen those versions, so they count as written after it.
 //!
 //! A topic has no locks. So the statement leaves out the rows that were written before it sends its tombstones, and reads the topic again afterwards.
 //! If a tombstone at offset 8 has overtaken somebody's record at offset 7, it appends that record again. The copy can overtake one too, so this repeats.
@@ -39,7 +39,7 @@ impl Overlap {
         })
     }
 
-    /// Removes the tombstones of the rows that have a new record.
+    /// Removes the records of the rows that have a newer one.
     pub(super) async fn spare_written(&mut self, all: &mut Vec<Outgoing>) -> Result<(), SqlError> {
         // Nothing is deleted yet, so the user may interrupt this wait.
         wait_until_visible(&self.user, &self.topic).await?;
@@ -49,13 +49,13 @@ impl Overlap {
         Ok(())
     }
 
-    /// Appends the records again that these tombstones have overtaken. Returns the number of their rows.
+    /// Appends the records again that the statement's have overtaken. Returns the number of their rows.
     pub(super) async fn restore_written(
         &mut self,
-        tombstones: &[Outgoing],
+        sent: &[Outgoing],
         offsets: Vec<Option<i64>>,
     ) -> Result<usize, SqlError> {
-        let mut own = OwnOffsets::from_iter(tombstones.iter().map(row_of).zip(offsets));
+        let mut own = OwnOffsets::from_iter(sent.iter().map(row_of).zip(offsets));
         let mut restored = 0;
         for round in 0..OVERLAP_ROUNDS_MAX {
             if own.is_empty() {
@@ -66,13 +66,14 @@ impl Overlap {
             let mut overtaken = self.newest(&own).await?;
             overtaken.retain(|row, it| Some(it.offset) < own[row]);
             if round == 0 {
-                overtaken.retain(|_, it| it.value.is_some());
+                let deletes = sent.iter().all(|it| it.value.is_none());
+                overtaken.retain(|_, it| it.value.is_some() || !deletes);
                 restored = overtaken.len();
             }
             own = self.append(overtaken).await?;
         }
         let message = format!(
-            "the rows are deleted, but others keep writing {} of them",
+            "the rows are changed, but others keep writing {} of them",
             own.len()
         );
         match own.is_empty() {
@@ -138,7 +139,7 @@ impl Overlap {
     }
 }
 
-fn row_of(tombstone: &Outgoing) -> RowId {
-    let key = tombstone.key.clone().unwrap_or_default();
-    (tombstone.partition.unwrap_or_default(), key)
+fn row_of(record: &Outgoing) -> RowId {
+    let key = record.key.clone().unwrap_or_default();
+    (record.partition.unwrap_or_default(), key)
 }
