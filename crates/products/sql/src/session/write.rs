@@ -3,6 +3,7 @@
 mod change;
 mod overlap;
 mod placement;
+mod remainder;
 mod target;
 
 use std::time::Instant;

@@ -400,6 +400,35 @@ fn columns(input: &mut Input<'_>) -> Result<List, SqlError> {
     Ok(list)
 }
 
+/// Continues after the first `ADD` of an `ALTER`. Returns the columns as the list of a `CREATE` has them.
+pub(super) fn added_columns(input: &mut Input<'_>) -> Result<String, SqlError> {
+    let (mut list, mut text) = (List::default(), String::new());
+    loop {
+        input.take("COLUMN");
+        let start = input.place();
+        if input.parser.parse_keywords(&[Keyword::IF, Keyword::NOT]) {
+            return Err(SqlError::new("ADD COLUMN has no IF NOT EXISTS").at(start));
+        }
+        column(input, &mut list)?;
+        skip_comment(input)?;
+        if !list.key.is_empty() || list.columns.iter().any(|it| !it.nullable) {
+            let error =
+                SqlError::new("a new column must allow NULL, because the old records may lack it");
+            return Err(error
+                .hint("to leave those out, use CREATE OR REPLACE")
+                .at(start));
+        }
+        let written = input.since(start);
+        // A comment would hide the rest of its line.
+        text.extend([written, if written.contains("--") { "\n" } else { "" }]);
+        if !input.take(",") {
+            return Ok(text);
+        }
+        input.expect("ADD")?;
+        text.push_str(", ");
+    }
+}
+
 fn column(input: &mut Input<'_>, list: &mut List) -> Result<(), SqlError> {
     let name = input.name()?;
     list.check_free(&name)?;

@@ -139,12 +139,7 @@ fn alter(input: &mut Input<'_>) -> Result<Statement, SqlError> {
     let if_exists = input.parser.parse_keywords(&[Keyword::IF, Keyword::EXISTS]);
     let name = input.table_name()?;
     if matches!(kind, Kind::Source | Kind::Table) && !if_exists && input.take("ADD") {
-        input.take("COLUMN");
-        let mut column = String::new();
-        while !input.is_at_end() && !input.is_next(";") {
-            column.extend(input.parser.next_token_no_skip().map(ToString::to_string));
-        }
-        let column = column.trim().to_owned();
+        let column = create::added_columns(input)?;
         return Ok(Statement::AddColumn { name, column });
     }
     if !input.parser.parse_keywords(&[Keyword::RENAME, Keyword::TO]) {

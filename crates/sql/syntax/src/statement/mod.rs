@@ -130,13 +130,13 @@ pub enum Statement {
         table: Name,
         /// The columns that get new values.
         columns: Vec<Name>,
-        /// Selects the rows as a `DELETE` does, and then these values.
+        /// Selects the rows as a `DELETE` does, then their `_offset`, and then these values.
         rows: Box<Query>,
     },
     /// `ALTER TABLE ... ADD COLUMN`
     AddColumn {
         name: Name,
-        /// Its name and its type, as they were written.
+        /// One or more, with their types, as they were written.
         column: String,
     },
     /// `TRUNCATE`

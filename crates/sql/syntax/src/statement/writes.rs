@@ -78,7 +78,10 @@ pub(super) fn delete(input: &mut Input<'_>) -> Result<Statement, SqlError> {
 /// Continues after `UPDATE`.
 pub(super) fn update(input: &mut Input<'_>) -> Result<Statement, SqlError> {
     let table = input.table_name()?;
-    let mut rows = all_rows(&table)?;
+    let mut rows = generated(&format!(
+        "SELECT *, _key, _partition, _offset FROM {}",
+        quoted(&table.text)
+    ))?;
     input.expect("SET")?;
     let mut columns = Vec::new();
     while columns.is_empty() || input.take(",") {

@@ -34,7 +34,7 @@ pub fn schema_fields(schema: &Schema) -> Vec<(String, ColumnType)> {
 }
 
 /// The same for the row of a record, with nested types.
-pub(super) fn row_fields(schema: &Schema, is_debezium: bool) -> Vec<(String, ColumnType)> {
+pub fn row_fields(schema: &Schema, is_debezium: bool) -> Vec<(String, ColumnType)> {
     let fields = fields(schema, is_debezium).into_iter().flatten();
     fields
         .map(|field| (field.name, field.column_type))

@@ -8,7 +8,7 @@ use mainstem_jobs::JobError;
 use mainstem_registry::RegistryError;
 use mainstem_syntax::error::{SqlError, Unavailable};
 
-pub use crate::decode::schema_types::schema_fields;
+pub use crate::decode::schema_types::{row_fields, schema_fields};
 pub use columns::derive;
 pub use output::{AvroIds, avro_record};
 

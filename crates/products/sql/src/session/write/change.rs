@@ -1,7 +1,7 @@
 //! `UPDATE` and `DELETE`: a query chooses the rows of a table, and each gets a new record.
 
 use datafusion::arrow::array::{AsArray, RecordBatch};
-use datafusion::arrow::datatypes::Int32Type;
+use datafusion::arrow::datatypes::{Int32Type, Int64Type};
 use datafusion::sql::sqlparser::ast;
 use futures::StreamExt;
 use mainstem_syntax::error::SqlError;
@@ -10,7 +10,7 @@ use mainstem_views::limits::BATCH_BYTES;
 
 use super::overlap::Overlap;
 use super::target::{KeyForm, Target};
-use super::{Outgoing, failed, in_words};
+use super::{Outgoing, failed, in_words, remainder};
 use crate::limits::DELETED_ROWS_MAX;
 use crate::session::values::{self, rows_as_json};
 use crate::session::{Outcome, Session};
@@ -35,7 +35,7 @@ impl Session {
         Ok(Outcome::Done(format!("deleted {count} from {}", from.text)))
     }
 
-    /// `rows` selects the same, and then the new values of `columns`.
+    /// `rows` selects the same, `_offset`, and the new values of `columns`.
     pub(in crate::session) async fn update(
         &mut self,
         table: &Name,
@@ -44,21 +44,9 @@ impl Session {
     ) -> Result<Outcome, SqlError> {
         let (mut target, overlap) = self.begin_change("UPDATE", table).await?;
         values::columns(&target.rows, columns)?;
-        let is_key = |name: &&Name| {
-            target
-                .rows
-                .primary_key
-                .iter()
-                .any(|at| target.rows.columns[*at].name == name.text)
-        };
-        if let Some(Name { text, place }) = columns.iter().find(is_key) {
-            let error = SqlError::new(format!(
-                "UPDATE can't change \"{text}\", which is in the primary key"
-            ));
-            return Err(error
-                .hint("INSERT the new row, and DELETE the old one")
-                .at(*place));
-        }
+        check_outside_key(&target, columns)?;
+        remainder::check_declared(table, &target)?;
+        let mut places = Vec::new();
         let (mut found, mut records, mut bytes) = (self.query(rows).await?, Vec::new(), 0);
         while let Some(batch) = found.batches.next().await {
             let batch = batch.map_err(|error| self.explain(&error))?;
@@ -77,7 +65,9 @@ impl Session {
                 RecordBatch::try_from_iter(Vec::from_iter(new)).and_then(|it| rows_as_json(&it));
             let objects = (objects.map_err(failed)?, records.len() + 1);
             let encoded = self.encode((table, &[]), &mut target, objects).await;
-            let partitions = batch.column(first_value - 1).as_primitive::<Int32Type>();
+            let partitions = batch.column(first_value - 2).as_primitive::<Int32Type>();
+            let offsets = batch.column(first_value - 1).as_primitive::<Int64Type>();
+            places.extend(partitions.iter().flatten().zip(offsets.iter().flatten()));
             for (record, partition) in encoded
                 .map_err(|it| it.hint("nothing is updated"))?
                 .into_iter()
@@ -89,16 +79,9 @@ impl Session {
                     ..record
                 });
             }
-            if records.len() > DELETED_ROWS_MAX || bytes > BATCH_BYTES {
-                let message = format!(
-                    "one UPDATE can change {DELETED_ROWS_MAX} rows, with {} MiB",
-                    BATCH_BYTES >> 20
-                );
-                return Err(
-                    SqlError::new(message).hint("nothing is updated; choose fewer rows with WHERE")
-                );
-            }
+            check_update_size(records.len(), bytes)?;
         }
+        remainder::copy_fields((&target, columns), &overlap, &places, &mut records).await?;
         self.warnings.extend(found.all_warnings());
         let count = self
             .change_rows(
@@ -197,4 +180,33 @@ impl Session {
         self.warnings.extend(found.all_warnings());
         Ok(records)
     }
+}
+
+fn check_outside_key(target: &Target, columns: &[Name]) -> Result<(), SqlError> {
+    let rows = &target.rows;
+    let is_key = |name: &&Name| {
+        rows.primary_key
+            .iter()
+            .any(|at| rows.columns[*at].name == name.text)
+    };
+    let Some(Name { text, place }) = columns.iter().find(is_key) else {
+        return Ok(());
+    };
+    let error = SqlError::new(format!(
+        "UPDATE can't change \"{text}\", which is in the primary key"
+    ));
+    Err(error
+        .hint("INSERT the new row, and DELETE the old one")
+        .at(*place))
+}
+
+pub(super) fn check_update_size(rows: usize, bytes: usize) -> Result<(), SqlError> {
+    if rows <= DELETED_ROWS_MAX && bytes <= BATCH_BYTES {
+        return Ok(());
+    }
+    let message = format!(
+        "one UPDATE can change {DELETED_ROWS_MAX} rows, with {} MiB",
+        BATCH_BYTES >> 20
+    );
+    Err(SqlError::new(message).hint("nothing is updated; choose fewer rows with WHERE"))
 }

@@ -85,29 +85,46 @@ impl Overlap {
     /// For each of these rows, the last record that somebody else has written since the previous call.
     async fn newest(&mut self, own: &OwnOffsets) -> Result<BTreeMap<RowId, Record>, SqlError> {
         let ends = traces::ends(&self.user, &[&self.topic]).await?;
+        let (mut newest, mut next) = (BTreeMap::new(), self.next.clone());
+        self.read(&mut next, &ends, &mut |record| {
+            let key = record.key.as_deref().unwrap_or_default();
+            let row = (record.partition, key.to_vec());
+            if own.get(&row).is_some_and(|it| *it != Some(record.offset)) {
+                newest.insert(row, record);
+            }
+            Ok(())
+        })
+        .await?;
+        self.next = next;
+        Ok(newest)
+    }
+
+    /// Visits the committed records from `next` at least up to `ends`, and advances `next`.
+    pub(super) async fn read(
+        &self,
+        next: &mut BTreeMap<Place, i64>,
+        ends: &BTreeMap<Place, i64>,
+        visit: &mut dyn FnMut(Record) -> Result<(), SqlError>,
+    ) -> Result<(), SqlError> {
         let options = ConsumerOptions {
             isolation: Isolation::ReadCommitted,
             reset: Some(Start::Earliest),
             ..ConsumerOptions::default()
         };
-        let (mut consumer, mut newest) = (Consumer::new(&self.user, options), BTreeMap::new());
-        for (place, end) in &ends {
-            let next = self.next.get(place).copied().unwrap_or(0);
+        let mut consumer = Consumer::new(&self.user, options);
+        for (place, end) in ends {
+            let next = next.get(place).copied().unwrap_or(0);
             if next < *end {
                 consumer.seek(&place.0, place.1, next);
             }
         }
         while (consumer.positions().iter()).any(|(place, next)| Some(next) < ends.get(place)) {
             for record in consumer.poll(OVERLAP_POLL).await.map_err(failed)? {
-                let key = record.key.as_deref().unwrap_or_default();
-                let row = (record.partition, key.to_vec());
-                if own.get(&row).is_some_and(|it| *it != Some(record.offset)) {
-                    newest.insert(row, record);
-                }
+                visit(record)?;
             }
         }
-        self.next.extend(consumer.positions().clone());
-        Ok(newest)
+        next.extend(consumer.positions().clone());
+        Ok(())
     }
 
     async fn append(&self, records: BTreeMap<RowId, Record>) -> Result<OwnOffsets, SqlError> {

@@ -164,6 +164,10 @@ impl Session {
 }
 
 impl Target {
+    pub(super) fn has_schema(&self) -> bool {
+        self.avro.is_some() || self.foreign.is_some()
+    }
+
     pub(super) fn value(&self, batch: &RecordBatch, row: usize) -> Result<Vec<u8>, SqlError> {
         if let Some(ids) = self.avro {
             return Ok(avro_record(ids.value, batch, row));

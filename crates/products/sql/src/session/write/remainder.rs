@@ -1,0 +1,107 @@
+//! Keeps the part of a record that an `UPDATE` doesn't assign. A table may declare only some of its records' fields.
+
+use std::collections::BTreeMap;
+
+use mainstem_client::Record;
+use mainstem_rows::schema::{Column, identifier, named};
+use mainstem_stdx::SharedSort;
+use mainstem_syntax::error::SqlError;
+use mainstem_syntax::statement::Name;
+use mainstem_views::registry::row_fields;
+use serde_json::Value;
+
+use super::Outgoing;
+use super::change::check_update_size;
+use super::overlap::Overlap;
+use super::target::Target;
+use crate::session::values::fields;
+
+/// Fails if the topic's schema has a field that the new records would lack. Only JSON can be copied without its type.
+pub(super) fn check_declared(table: &Name, target: &Target) -> Result<(), SqlError> {
+    for (field, own) in target
+        .foreign
+        .iter()
+        .flat_map(|it| row_fields(&it.schema, false))
+    {
+        let column = named(&target.rows.columns, &field, |it| &it.name);
+        if column.is_none_or(|it| it.column_type.is_nested() && !own.widens_to(&it.column_type)) {
+            let message = format!(
+                "UPDATE would lose values of {}, because {} doesn't declare that field as its schema does",
+                identifier(&field),
+                table.text
+            );
+            let hint = "declare it with CREATE OR REPLACE, or INSERT the whole row";
+            return Err(SqlError::new(message).hint(hint).at(table.place));
+        }
+    }
+    Ok(())
+}
+
+/// Copies the unassigned fields from the old records. `places` has the partition and the offset of each.
+pub(super) async fn copy_fields(
+    (target, assigned): (&Target, &[Name]),
+    overlap: &Overlap,
+    places: &[(i32, i64)],
+    records: &mut [Outgoing],
+) -> Result<(), SqlError> {
+    if target.has_schema() {
+        return Ok(());
+    }
+    let mut order = Vec::from_iter(0..places.len());
+    order.shared_sort_by_key(|at| places[*at]);
+    let (mut next, mut ends, mut bytes) = (BTreeMap::new(), BTreeMap::new(), 0);
+    for (partition, offset) in order.iter().map(|at| places[*at]) {
+        let place = (target.rows.topic.as_str().into(), partition);
+        next.entry(place.clone()).or_insert(offset);
+        ends.insert(place, offset + 1);
+    }
+    let mut visit = |old: Record| {
+        let found = order.binary_search_by_key(&(old.partition, old.offset), |at| places[*at]);
+        if let (Ok(found), Some(old)) = (found, old.value)
+            && let Some(new) = &mut records[order[found]].value
+            && let Some(both) = merged(&old, new, &target.rows.columns, assigned)?
+        {
+            bytes += both.len();
+            *new = both.into_bytes();
+        }
+        check_update_size(0, bytes)
+    };
+    overlap.read(&mut next, &ends, &mut visit).await
+}
+
+/// `None` unless both are JSON objects.
+fn merged(
+    old: &[u8],
+    new: &[u8],
+    columns: &[Column],
+    assigned: &[Name],
+) -> Result<Option<String>, SqlError> {
+    let column_of = |field: &str| Some(&*named(columns, field, |it| &it.name)?.name);
+    let (mut all, new) = (fields(old), fields(new));
+    if new.is_empty() || all.is_empty() {
+        return Ok(None);
+    }
+    let is_other = |name: &str| column_of(name).is_none() && all.iter().any(|it| it.0 == name);
+    if is_other("schema") && is_other("payload") {
+        let error = SqlError::new("UPDATE can't change a record in Connect's envelope");
+        return Err(error.hint("nothing is updated; INSERT the whole row"));
+    }
+    // A column without a value in the old record may have had one from a header.
+    let mut kept = Vec::new();
+    all.retain(|(field, value)| {
+        let Some(column) = column_of(field) else {
+            return true;
+        };
+        let stays = *value != "null" && assigned.iter().all(|it| it.text != column);
+        kept.extend(stays.then_some(column));
+        stays
+    });
+    all.extend(
+        new.into_iter()
+            .filter(|(field, _)| column_of(field).is_none_or(|it| !kept.contains(&it))),
+    );
+    let all = all
+        .iter()
+        .map(|(field, value)| format!("{}:{value}", Value::from(&**field)));
+    Ok(Some(format!("{{{}}}", Vec::from_iter(all).join(","))))
+}
