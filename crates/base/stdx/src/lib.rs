@@ -1,6 +1,7 @@
 //! General-purpose helpers that the standard library lacks. Nothing here depends on Kafka or does I/O.
 
 mod backoff;
+mod collect_map;
 mod dice;
 pub mod float;
 mod lock;
@@ -17,6 +18,7 @@ pub mod transcript;
 pub mod units;
 
 pub use backoff::Backoff;
+pub use collect_map::CollectMap;
 pub use dice::Dice;
 pub use lock::lock;
 pub use nearest::nearest;

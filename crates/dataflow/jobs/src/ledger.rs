@@ -14,6 +14,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use mainstem_client::{Epochs, NewRecord, NewTopic, Record};
 use mainstem_protocol::Str;
+use mainstem_stdx::CollectMap;
 
 use self::local::Local;
 use self::stamp::Stamp;
@@ -147,11 +148,8 @@ impl Ledger {
             None => snapshot::find(log, topic).await?,
         };
         self.offsets = range.end.abs_diff(start);
-        let start = BTreeMap::from([(place.clone(), start)]);
-        log.assign(
-            &BTreeMap::from([(topic.name.clone(), topic.clone())]),
-            &start,
-        );
+        let start = [(place.clone(), start)].collect_map();
+        log.assign(&[(topic.name.clone(), topic.clone())].collect_map(), &start);
         let (stamp, mut found_at) = (stamp.map(|it| Bytes::from(it.encode())), None);
         while log
             .positions()
@@ -336,7 +334,7 @@ impl Ledger {
             let cause = key.get(CAUSE.len()..).unwrap_or_default();
             (String::from_utf8_lossy(cause).into_owned(), number(count))
         });
-        counts.collect()
+        counts.collect_map()
     }
 
     /// Counts dead letters of the current step.

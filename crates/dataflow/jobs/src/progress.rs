@@ -21,6 +21,7 @@ use std::fmt::Write;
 
 use mainstem_client::Epochs;
 use mainstem_protocol::Str;
+use mainstem_stdx::CollectMap;
 
 use crate::limits::FEW_PARTITIONS;
 use crate::log::{Place, Topic};
@@ -108,7 +109,7 @@ impl Progress {
             let epoch = *self.epochs.get(&place)?;
             Some((place, epoch))
         });
-        epochs.collect()
+        epochs.collect_map()
     }
 
     pub(crate) fn encode(&self) -> String {

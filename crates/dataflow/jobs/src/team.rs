@@ -15,7 +15,7 @@ use mainstem_client::{
     MemberOptions, Membership,
 };
 use mainstem_protocol::Str;
-use mainstem_stdx::SharedSort;
+use mainstem_stdx::{CollectMap, SharedSort};
 
 pub use assign::assign;
 
@@ -185,7 +185,7 @@ impl Assignor for Everybody {
         let assignments = members
             .iter()
             .map(|member| (member.id.clone(), everybody.clone()))
-            .collect();
+            .collect_map();
         Box::pin(std::future::ready(Ok(assignments)))
     }
 }

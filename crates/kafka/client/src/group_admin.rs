@@ -17,6 +17,7 @@ use mainstem_protocol::messages::{
 };
 use mainstem_protocol::records::decode_versioned;
 use mainstem_protocol::{ErrorCode, Request, Str};
+use mainstem_stdx::CollectMap;
 
 use crate::admin::check;
 use crate::cluster::retry;
@@ -228,7 +229,7 @@ impl Cluster {
     ) -> Result<(BTreeMap<(Str, i32), i64>, Epochs), ClientError> {
         let (commits, epochs) = self.commits(group, require_stable).await?;
         let offsets = commits.into_iter().map(|(place, it)| (place, it.0));
-        Ok((offsets.collect(), epochs))
+        Ok((offsets.collect_map(), epochs))
     }
 
     async fn fetch_commits(
@@ -311,7 +312,7 @@ impl Cluster {
     ) -> Result<(), ClientError> {
         let without_text =
             |(place, offset): (&(Str, i32), &i64)| (place.clone(), (*offset, Str::EMPTY));
-        let commits = offsets.iter().map(without_text).collect();
+        let commits = offsets.iter().map(without_text).collect_map();
         self.commit_in_parts(member, &commits, epochs).await
     }
 

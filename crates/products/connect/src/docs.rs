@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use mainstem_convert::{CONVERTERS, PREDICATES, TRANSFORMS};
 use mainstem_plugin::{Connector, OptionDef, OptionType, Plugin};
+use mainstem_stdx::CollectMap;
 
 use crate::plan::{classes, options};
 
@@ -53,7 +54,7 @@ pub fn pages(connectors: &[&Connector]) -> BTreeMap<String, String> {
     pages
         .into_iter()
         .map(|(name, text)| (format!("{name}.md"), [NOTICE, &text].concat()))
-        .collect()
+        .collect_map()
 }
 
 fn common() -> String {

@@ -3,7 +3,7 @@
 mod news;
 mod slot;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use mainstem_client::Cluster;
@@ -11,7 +11,7 @@ use mainstem_jobs::team::Team;
 use mainstem_jobs::worker::{
     Definitions, Handover, Joining, Lost, NextRound, Product, Slot, Slots, Worker,
 };
-use mainstem_stdx::{OrderedMap, lock};
+use mainstem_stdx::{CollectMap, OrderedMap, lock};
 use tokio::sync::watch;
 
 use crate::abilities::{self, Abilities};
@@ -137,7 +137,7 @@ impl Following {
     }
 
     fn set_metrics(&self, slots: &Slots<TaskId, Run>) {
-        let all: BTreeMap<_, _> = slots.current().chain(slots.stopping()).collect();
+        let all = slots.current().chain(slots.stopping()).collect_map();
         *lock(&self.service.metrics) = self.topics.configs.read(|configs| {
             let metrics = all.into_iter().filter_map(|(task, slot)| {
                 let name = &task.connector;
@@ -248,11 +248,10 @@ fn share(service: &Service, configs: &Configs, team: &Team) -> BTreeSet<TaskId> 
     let names: Vec<String> = tasks.keys().cloned().collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     let all: Vec<Abilities> = team.workers.iter().map(Abilities::of).collect();
-    let homes = BTreeMap::from_iter(
-        configs
-            .all()
-            .map(|(name, it)| (name, (it, service.home_of(it)))),
-    );
+    let homes = configs
+        .all()
+        .map(|(name, it)| (name, (it, service.home_of(it))))
+        .collect_map();
     let suits = |worker: usize, name: &str| {
         let found = tasks.get(name).and_then(|task| homes.get(&task.connector));
         found.is_none_or(|(definition, home)| {

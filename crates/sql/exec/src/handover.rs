@@ -16,6 +16,7 @@ use mainstem_jobs::limits::TRANSACTION_TIME;
 use mainstem_jobs::{Bearings, Job, Topic, body_key, new_side_topic, new_state_topic};
 use mainstem_protocol::Str;
 use mainstem_protocol::dead_letter::{JOB, TOPIC};
+use mainstem_stdx::CollectMap;
 use mainstem_views::pipeline::Pipeline;
 
 use crate::limits::{HANDOVER_BYTES, HANDOVER_TIME};
@@ -399,6 +400,6 @@ async fn ends_of(cluster: &Cluster, topic: &Str) -> Result<Topic> {
         partitions: ends
             .into_iter()
             .map(|((_, at), end)| (at, 0..end))
-            .collect(),
+            .collect_map(),
     })
 }

@@ -17,6 +17,7 @@ use mainstem_protocol::Str;
 use mainstem_registry::Registry;
 use mainstem_rows::schema::TopicSchema;
 use mainstem_sinks::{Changes, Printer};
+use mainstem_stdx::CollectMap;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::Options;
 use mainstem_views::decode::Decoder;
@@ -222,7 +223,7 @@ impl Ends for ViewEnds<'_> {
         let why = "it has several rows, and its key isn't among its columns";
         let many = self.single.iter().filter(|it| it.has_more);
         many.map(|_| (self.job.name.to_string(), why.to_owned()))
-            .collect()
+            .collect_map()
     }
 
     fn rewrite<'a>(

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 
 use mainstem_protocol::Str;
-use mainstem_stdx::OrderedMap;
+use mainstem_stdx::{CollectMap, OrderedMap};
 use tokio::sync::watch;
 
 use super::Group;
@@ -76,7 +76,7 @@ impl Group {
             let index = points.borrow();
             board
                 .schedule
-                .recall_endings(&index.topics_of(&self.0.id).collect());
+                .recall_endings(&index.topics_of(&self.0.id).collect_map());
             board.is_claimed = true;
             board.wake_all();
         });

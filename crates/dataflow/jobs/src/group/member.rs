@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use mainstem_client::Epochs;
 use mainstem_protocol::Str;
+use mainstem_stdx::CollectMap;
 use tokio::sync::Notify;
 
 use super::schedule::{Joining, Outcome};
@@ -364,7 +365,7 @@ impl<'a, L: Log> Member<'a, L> {
         let found = names.filter_map(|name| board.topics.get_key_value(name));
         found
             .map(|(name, topic)| (name.clone(), topic.clone()))
-            .collect()
+            .collect_map()
     }
 
     /// Why the job waits for others, or may be inconsistent with them.

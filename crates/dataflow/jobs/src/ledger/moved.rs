@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use mainstem_client::NewTopic;
 use mainstem_protocol::Str;
+use mainstem_stdx::CollectMap;
 
 use super::{BODY, CLOCK, CONFIGS, PROGRESS, RUNTIME, STAMP, new_topic};
 use crate::log::Topic;
@@ -71,7 +72,7 @@ impl Bearings {
         // A stamp belongs to a file of the other job.
         let entries = self.0.scan(b"").filter(|(key, _)| *key != STAMP);
         let entries = entries.map(|(key, value)| ([&[RUNTIME], key].concat(), value.to_vec()));
-        Some(entries.collect())
+        Some(entries.collect_map())
     }
 }
 

@@ -4,6 +4,8 @@
 
 use std::collections::BTreeMap;
 
+use mainstem_stdx::CollectMap;
+
 use super::{Ledger, PROGRESS, progress_in};
 use crate::job::JobError;
 use crate::limits::{IDLE_WAIT, SNAPSHOT_BYTES_MAX, SNAPSHOT_OFFSETS, STATE_TAIL};
@@ -49,7 +51,7 @@ pub(super) async fn find(log: &mut impl Log, topic: &Topic) -> Result<i64, LogEr
     if range.end.abs_diff(range.start) < SNAPSHOT_OFFSETS {
         return Ok(range.start);
     }
-    let topics = BTreeMap::from([(topic.name.clone(), topic.clone())]);
+    let topics = [(topic.name.clone(), topic.clone())].collect_map();
     log.assign(&topics, &[(place.clone(), range.end - STATE_TAIL)].into());
     let mut last = None;
     while log.positions()[&place] < range.end {

@@ -13,6 +13,7 @@ use mainstem_client::{
     TransactionalWriter, WriterOptions,
 };
 use mainstem_protocol::{ErrorCode, Str};
+use mainstem_stdx::CollectMap;
 use tokio::sync::watch;
 
 use self::claimed::{Claimed, Published};
@@ -309,12 +310,14 @@ impl Log for ClusterLog {
     ) -> Result<BTreeMap<Place, i64>, LogError> {
         let places = topics.values().flat_map(Topic::places);
         let asked = places.map(|place| (stored.get(&place).copied(), place));
-        let asked = BTreeMap::from_iter(asked.map(|(epoch, place)| (place, epoch)));
+        let asked = asked.map(|(epoch, place)| (place, epoch)).collect_map();
         let claimed = self.claimed();
         claimed.joined = claimed.cluster.epoch_ends(&asked).await?;
         let known = claimed.joined.iter();
         let known = known.filter(|(place, _)| stored.contains_key(place));
-        let mut ends = BTreeMap::from_iter(known.map(|(place, it)| (place.clone(), it.end)));
+        let mut ends = known
+            .map(|(place, it)| (place.clone(), it.end))
+            .collect_map();
         let mut grown = BTreeSet::new();
         for ((topic, partition), end) in &ends {
             if *end < topics[topic].partitions[partition].end {
@@ -355,7 +358,7 @@ impl Log for ClusterLog {
         let ids = topics.iter();
         self.ids = ids
             .map(|(name, topic)| (name.clone(), topic.id.clone()))
-            .collect();
+            .collect_map();
         let Claimed {
             cluster,
             consumer,

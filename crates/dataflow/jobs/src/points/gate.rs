@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_protocol::Str;
-use mainstem_stdx::OrderedMap;
+use mainstem_stdx::{CollectMap, OrderedMap};
 
 use super::{PointIndex, Track, Version};
 use crate::clock::ms;
@@ -359,7 +359,7 @@ impl Gate {
     ) -> (Option<Choice>, Option<Choice>) {
         let cut_of = |versions: Vec<&Version>| {
             let all = versions.iter().zip(topics);
-            let ends = Offsets::from_iter(all.flat_map(|(it, topic)| it.ends_of(topic)));
+            let ends = all.flat_map(|(it, topic)| it.ends_of(topic)).collect_map();
             let since = versions.iter().map(|it| it.since).max().unwrap_or(0);
             (ends, versions.iter().all(|it| it.is_exact), since)
         };
@@ -429,6 +429,6 @@ async fn foreign_ends(
             .values()
             .flat_map(Topic::ends)
             .filter(is_read)
-            .collect()
+            .collect_map()
     }))
 }

@@ -3,12 +3,12 @@
 //! Invariant: a repair never overwrites a newer row. It writes first, and then looks for records that have arrived for its keys. If there are
 //! any, it rolls back and leaves those keys to the job. Otherwise it saves what it has replaced in the [`Journal`], and only then commits.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use mainstem_client::{Isolation, OffsetSpec, Record};
 use mainstem_plugin::{Effect, Error, Keys, Print};
-use mainstem_stdx::OrderedMap;
+use mainstem_stdx::{CollectMap, OrderedMap};
 
 use super::journal::{Journal, Saved, Summary};
 use super::judge::DISPUTED;
@@ -246,8 +246,9 @@ impl History {
     /// In the order of their offsets. A record that moves a row decides two keys, but comes once.
     fn in_order(&self) -> Vec<Record> {
         let records = self.records.values().flatten().map(|it| &it.record);
-        let sorted =
-            BTreeMap::from_iter(records.map(|it| ((&it.topic, it.partition, it.offset), it)));
+        let sorted = records
+            .map(|it| ((&it.topic, it.partition, it.offset), it))
+            .collect_map();
         sorted.into_values().cloned().collect()
     }
 }

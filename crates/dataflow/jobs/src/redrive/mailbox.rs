@@ -7,6 +7,7 @@ use mainstem_client::{
     Start, TopicDetail,
 };
 use mainstem_protocol::Str;
+use mainstem_stdx::CollectMap;
 
 use super::{Envelope, Owner};
 use crate::limits::{EXCUSED_MAX, LETTERS_POLL};
@@ -39,7 +40,7 @@ impl Mailbox {
     /// `None` if the topic doesn't exist.
     pub async fn open(cluster: &Cluster, topic: &str) -> Result<Option<Self>, ClientError> {
         let all = cluster.lineages().await?.into_iter();
-        let existing: BTreeMap<_, _> = all.map(|topic| (topic.name.clone(), topic)).collect();
+        let existing = all.map(|topic| (topic.name.clone(), topic)).collect_map();
         let Some(found) = existing.get(topic) else {
             return Ok(None);
         };
@@ -184,7 +185,7 @@ fn marks(offsets: &BTreeMap<Place, i64>) -> Marks {
     offsets
         .iter()
         .map(|((_, partition), offset)| (*partition, *offset))
-        .collect()
+        .collect_map()
 }
 
 /// One pass over a mailbox.
@@ -212,7 +213,7 @@ impl Reading<'_> {
             .filter_map(|((_, partition), next)| {
                 Some((*partition, *next.min(self.ends.get(partition)?)))
             })
-            .collect()
+            .collect_map()
     }
 
     pub fn has_ended(&self) -> bool {

@@ -3,9 +3,10 @@
 //! Usually the limits are within what was read. If the held records fill their memory first, the limits move ahead to the next commit point.
 //! The sink then reads that range and writes it in parts. The log has all of it by then, so the sink doesn't wait for the source meanwhile.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use mainstem_client::Record;
+use mainstem_stdx::CollectMap;
 
 use crate::inputs::Inputs;
 use crate::intake::size;
@@ -68,7 +69,7 @@ impl Cuts {
             let limit = limits.get(place).filter(|limit| *limit < next)?;
             Some(((&*place.0, place.1), *limit))
         });
-        let ahead = BTreeMap::from_iter(ahead);
+        let ahead = ahead.collect_map();
         if !ahead.is_empty() {
             let is_held = |it: &mut Record| {
                 let limit = ahead.get(&(&*it.topic, it.partition));

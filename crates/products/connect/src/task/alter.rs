@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use mainstem_jobs::{Log, Outlet, Place, Position};
 use mainstem_plugin::{Direction, SourceOffset};
+use mainstem_stdx::CollectMap;
 
 use super::inputs::find_inputs;
 pub(crate) use super::inputs::partition_key;
@@ -81,7 +82,7 @@ async fn move_sink(
         Alteration::Sink(changes) => changes
             .iter()
             .map(|(place, next)| (place.clone(), next.unwrap_or(UNSET)))
-            .collect(),
+            .collect_map(),
         _ => topics
             .values()
             .flat_map(|topic| {
@@ -91,7 +92,7 @@ async fn move_sink(
                     .map(|index| (topic.name.clone(), *index))
             })
             .map(|place| (place, UNSET))
-            .collect(),
+            .collect_map(),
     };
     let mut positions = Vec::new();
     for (place, &next) in &moved {
@@ -124,7 +125,7 @@ async fn move_sink(
             .await?
             .into_keys()
             .map(|place| (place, UNSET))
-            .collect();
+            .collect_map();
     }
     if !moved.is_empty() {
         log.publish(&group, &moved).await?;

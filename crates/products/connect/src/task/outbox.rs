@@ -12,7 +12,7 @@ use mainstem_jobs::{Log, LogError, Offsets};
 use mainstem_plugin::{BadRecord, Error};
 use mainstem_protocol::batch::{BatchBuilder, BatchOptions};
 use mainstem_protocol::{ErrorCode, Str};
-use mainstem_stdx::OrderedMap;
+use mainstem_stdx::{CollectMap, OrderedMap};
 
 use super::letters::{self, Rejection};
 use super::probe::{self, Blame, Refusal};
@@ -189,7 +189,7 @@ impl Outbox {
                 let cause = "its batch is larger than the topic's max.message.bytes";
                 blame = (0..records.len())
                     .map(|at| (at, cause.to_owned()))
-                    .collect();
+                    .collect_map();
             }
             (true, true) => return Err(Error::fatal(Stuck::Batch(refusal)).into()),
             // The topic's rules have just changed.

@@ -8,7 +8,7 @@ use mainstem_access::{Operation, Resource, Rights};
 use mainstem_jobs::points::{Entry, PointWriter, Version, notes};
 use mainstem_jobs::{Log, LogError, Offsets};
 use mainstem_protocol::Str;
-use mainstem_stdx::OrderedMap;
+use mainstem_stdx::{CollectMap, OrderedMap};
 
 use super::drifts::Drifts;
 use super::since;
@@ -209,7 +209,7 @@ impl SourcePoints {
             };
             (name.clone(), entry)
         });
-        let entries = entries.collect();
+        let entries = entries.collect_map();
         self.writer.publish(log, entries).await
     }
 }

@@ -13,7 +13,7 @@ use mainstem_client::{
 use mainstem_jobs::{LogError, Place};
 use mainstem_protocol::ErrorCode;
 use mainstem_protocol::batch::BatchBuilder;
-use mainstem_stdx::SharedSort;
+use mainstem_stdx::{CollectMap, SharedSort};
 
 use super::Task;
 use crate::limits::{PROBE_BYTES, PROBE_TIME};
@@ -120,7 +120,10 @@ impl Probe<'_> {
             let bytes = sizes[index];
             format!("it takes {bytes} bytes, which is more than the topic's max.message.bytes")
         };
-        Ok(order[..refused].iter().map(|&at| (at, cause(at))).collect())
+        Ok(order[..refused]
+            .iter()
+            .map(|&at| (at, cause(at)))
+            .collect_map())
     }
 
     async fn find_invalid(&mut self, sizes: &[usize]) -> Result<Blame, LogError> {

@@ -1,10 +1,9 @@
 //! Whether views that [end together](mainstem_jobs::ExpectedState::Ends) have completed their last epoch.
 
-use std::collections::BTreeMap;
-
 use mainstem_client::{ClientError, Cluster, ClusterOptions};
 use mainstem_jobs::points::Track;
 use mainstem_protocol::Str;
+use mainstem_stdx::CollectMap;
 
 use super::{Role, find, synced_points};
 
@@ -23,7 +22,10 @@ pub async fn last_epoch_of(
     (cluster, own): (&Cluster, &ClusterOptions),
     topics: &[&str],
 ) -> Result<LastEpoch, ClientError> {
-    let roles = BTreeMap::from_iter(topics.iter().map(|it| (Str::from(*it), Role::Input)));
+    let roles = topics
+        .iter()
+        .map(|it| (Str::from(*it), Role::Input))
+        .collect_map();
     let found = find(cluster, &roles).await?;
     let Ok(points) = synced_points(own).await else {
         return Ok(LastEpoch::Inexact);

@@ -9,6 +9,7 @@ use mainstem_jobs::limits::PARTIAL_WAIT;
 use mainstem_jobs::points::{PointIndex, Track};
 use mainstem_jobs::{Offsets, Topic};
 use mainstem_protocol::Str;
+use mainstem_stdx::CollectMap;
 
 use super::{Doubt, Role, covers, raise};
 
@@ -61,7 +62,7 @@ impl<'a> Search<'a> {
         index: &PointIndex,
         now: i64,
     ) -> Self {
-        let stable = Offsets::from_iter(topics.iter().flat_map(Topic::ends));
+        let stable = topics.iter().flat_map(Topic::ends).collect_map();
         let (mut floors, mut published) = (stable.clone(), stable.clone());
         let (mut partial, mut abandoned) = (BTreeSet::new(), BTreeSet::new());
         for topic in &topics {
@@ -243,7 +244,7 @@ impl<'a> Search<'a> {
         PointIndex::common(tracks).map(|versions| {
             let all = versions.iter().zip(party.tracks.keys());
             let ends = all.flat_map(|(version, name)| version.ends_of(&self.topics[*name]));
-            (ends.collect(), versions.iter().all(|it| it.is_exact))
+            (ends.collect_map(), versions.iter().all(|it| it.is_exact))
         })
     }
 

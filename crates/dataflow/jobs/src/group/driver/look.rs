@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use mainstem_client::Epochs;
 use mainstem_protocol::Str;
+use mainstem_stdx::CollectMap;
 
 use super::Driver;
 use crate::clock::ms;
@@ -80,7 +81,7 @@ impl<L: Log> Driver<'_, L> {
             .filter_map(|name| topics.get_key_value(name));
         self.read = read
             .map(|(name, topic)| (name.clone(), topic.clone()))
-            .collect();
+            .collect_map();
         self.origins = self.read.clone();
         self.origins.retain(|name, _| !schedule.is_output(name));
         self.gate.retain(&self.origins);

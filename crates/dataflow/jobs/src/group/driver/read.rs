@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use mainstem_client::Record;
+use mainstem_stdx::CollectMap;
 
 use super::Driver;
 use crate::clock::ms;
@@ -237,7 +238,9 @@ impl<L: Log> Driver<'_, L> {
         let read = self.log.positions();
         let limits = self.gate.limits().iter();
         let ahead = limits.filter(|(place, limit)| read.get(place) < Some(limit));
-        let ahead = Offsets::from_iter(ahead.map(|(place, limit)| (place.clone(), *limit)));
+        let ahead = ahead
+            .map(|(place, limit)| (place.clone(), *limit))
+            .collect_map();
         let is_reached = ahead.is_empty();
         let skips = is_full || ahead.keys().any(|place| self.paused.contains(place));
         if skips {

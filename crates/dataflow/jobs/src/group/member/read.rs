@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use mainstem_client::Record;
-use mainstem_stdx::lock;
+use mainstem_stdx::{CollectMap, lock};
 
 use super::Member;
 use crate::group::cache::Chunk;
 use crate::intake::size;
 use crate::limits::IDLE_WAIT;
-use crate::log::{Log, LogError, Offsets};
+use crate::log::{Log, LogError};
 
 impl<L: Log> Member<'_, L> {
     /// Appends the next records of the turn, and returns their memory. Cancel-safe.
@@ -81,7 +81,7 @@ impl<L: Log> Member<'_, L> {
         let wanted = reading
             .unread()
             .map(|(place, range)| (place.clone(), range.start));
-        let wanted = Offsets::from_iter(wanted);
+        let wanted = wanted.collect_map();
         turn.reads_log = true;
         self.own.assign(&reading.topics, &wanted);
         let mut more = self.own.poll(IDLE_WAIT).await?;

@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use mainstem_client::{Cluster, Consumer, EpochEnd, Epochs, NewRecord, TransactionalWriter};
 use mainstem_protocol::Str;
+use mainstem_stdx::CollectMap;
 
 use super::CLAIMED;
 use crate::limits::WRITE_CHUNK;
@@ -72,7 +73,7 @@ impl Claimed {
         let names = BTreeSet::from_iter(read.keys().chain(written.iter().copied()));
         let names = Vec::from_iter(names.into_iter().cloned());
         let found = self.cluster.find_lineages(&names).await?.into_iter();
-        let found = BTreeMap::from_iter(found.map(|it| (it.name, Str::from(it.id))));
+        let found = found.map(|it| (it.name, Str::from(it.id))).collect_map();
         let id_of = |topic: &Str| {
             let id = found.get(topic.as_str());
             id.ok_or_else(|| LogError::Missing {

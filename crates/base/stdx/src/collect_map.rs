@@ -1,0 +1,16 @@
+//! Collects a map without a sort. `collect` and `from` sort first, and compile about 20 KiB again for each type of iterator.
+
+use std::collections::BTreeMap;
+
+pub trait CollectMap<K: Ord, V>: IntoIterator<Item = (K, V)> + Sized {
+    /// The last value of each key wins.
+    fn collect_map(self) -> BTreeMap<K, V> {
+        let mut map = BTreeMap::new();
+        for (key, value) in self {
+            map.insert(key, value);
+        }
+        map
+    }
+}
+
+impl<K: Ord, V, I: IntoIterator<Item = (K, V)>> CollectMap<K, V> for I {}
