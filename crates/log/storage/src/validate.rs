@@ -164,7 +164,10 @@ fn needs_walk(header: &BatchHeader, config: &LogConfig, rules: &RecordRules) -> 
     };
     let may_be_early = config.timestamp_before_max_ms != i64::MAX;
     let is_timestamp_unclear = match &rules.timestamps {
-        Some(range) => may_be_early || header.max_timestamp > *range.end(),
+        // Some clients leave the highest timestamp at -1. A search by time would skip their batches.
+        Some(range) => {
+            may_be_early || !(header.base_timestamp..=*range.end()).contains(&header.max_timestamp)
+        }
         None => false,
     };
     let says_append_time = header.attributes.timestamp_type() == TimestampType::LogAppendTime;

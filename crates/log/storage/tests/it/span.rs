@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use mainstem_protocol::batch::{BatchBuilder, BatchOptions};
+use mainstem_protocol::compress::Codec;
 use mainstem_storage::disk::{BudgetDisk, Disk, DiskFile, Entry, MemDisk};
 use mainstem_storage::{FoundBatches, Log, LogConfig, OpenMode};
 
@@ -398,4 +399,21 @@ fn the_end_of_many_batches_is_found_in_a_few_reads() {
         assert_eq!(batches.len(), count * size);
         assert_eq!(batches.next_offset(), from + i64::try_from(count).unwrap());
     }
+}
+
+#[test]
+fn a_compressed_batch_without_a_highest_timestamp_is_found_by_time() {
+    let mut builder = BatchBuilder::new(BatchOptions {
+        codec: Codec::Lz4,
+        ..BatchOptions::default()
+    });
+    builder.append(NOW_MS, None, Some(b"value"), &[]);
+    let mut bytes = builder.build().unwrap().to_vec();
+    bytes[35..43].copy_from_slice(&(-1_i64).to_be_bytes());
+    let crc = crc32c::crc32c(&bytes[21..]);
+    bytes[17..21].copy_from_slice(&crc.to_be_bytes());
+    let mut log = timed(LogConfig::default(), &[]);
+    append(&mut log, bytes.into(), NOW_MS).unwrap();
+    let found = log.offset_by_time(NOW_MS, log.log_end()).unwrap();
+    assert_eq!(found.map(|it| it.offset), Some(0));
 }
