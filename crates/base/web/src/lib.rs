@@ -8,6 +8,7 @@
 
 #![warn(missing_docs)]
 
+mod encoding;
 mod endpoint;
 mod error;
 mod extract;
@@ -20,6 +21,7 @@ pub mod oidc;
 mod server;
 mod visitor;
 
+pub use encoding::accepts;
 pub use endpoint::Endpoint;
 pub use error::{ApiError, CHALLENGE, PageError, status_name};
 pub use extract::{Json, Path, Query};

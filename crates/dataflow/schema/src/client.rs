@@ -63,6 +63,9 @@ pub struct Registered {
     /// The schema.
     #[serde(flatten)]
     pub source: Source,
+    /// The level that applies to the subject. Only [`Client::latest_page`] can have it.
+    #[serde(default, rename = "compatibilityLevel")]
+    pub compatibility: Option<String>,
 }
 
 /// A client. Clones are cheap; they share connections and the cache.
@@ -194,6 +197,12 @@ impl Client {
     pub async fn latest(&self, subject: &str) -> Result<Registered, ClientError> {
         self.get(&format!("{}/latest", versions_path(subject)))
             .await
+    }
+
+    /// The latest versions of some subjects, after the first `offset`. Other registries than Mainstem's leave out the compatibility.
+    pub async fn latest_page(&self, offset: usize) -> Result<Vec<Registered>, ClientError> {
+        let path = format!("/schemas?latestOnly=true&withCompatibility=true&offset={offset}");
+        self.get(&path).await
     }
 
     /// The ids of the schemas that import a version.

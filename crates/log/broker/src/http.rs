@@ -23,15 +23,19 @@ use axum::Router;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Query, RawQuery, Request};
 use axum::http::StatusCode;
-use axum::http::header::CONTENT_TYPE;
+use axum::http::header::{CONTENT_ENCODING, CONTENT_TYPE, VARY};
+use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use bytes::Bytes;
 use mainstem_access::{Operation, Resource, Rights, Surface};
+use mainstem_protocol::compress::{Codec, compress};
 use mainstem_replication::State;
 use mainstem_web::{Door, Gate, LimitedListener, PageError};
 
 use crate::guard::connection_limits::{descriptor_limit, http_connections_max};
-use crate::limits::HTTP_TIMEOUT;
+use crate::limits::{HTTP_TIMEOUT, METRICS_GZIP_BYTES_MIN};
 use crate::observe::pages::Pages;
+use crate::runtime::tasks::spawn_blocking;
 pub(crate) use metrics_page::MetricsPage;
 
 /// The page at `/`.
@@ -70,11 +74,11 @@ pub(crate) async fn serve(
     let metrics = move |scope: Result<Query<_>, QueryRejection>, request: Request| {
         let page = page.clone();
         async move {
+            let takes_gzip = mainstem_web::accepts(request.headers(), "gzip");
             let rights = match is_guarded {
                 true => admit_scraper(request).await?,
                 false => Rights::UNRESTRICTED,
             };
-            let kind = [(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")];
             let Query(scope) =
                 scope.map_err(|error| PageError::new(error.status(), error.body_text()))?;
             let missing = || {
@@ -83,7 +87,8 @@ pub(crate) async fn serve(
                     "The node has no metrics now. Try again.",
                 )
             };
-            Ok::<_, PageError>((kind, page.write(scope, rights).await.ok_or_else(missing)?))
+            let text = page.write(scope, rights).await.ok_or_else(missing)?;
+            metrics_response(text, takes_gzip).await.ok_or_else(missing)
         }
     };
     let index = || {
@@ -105,6 +110,21 @@ pub(crate) async fn serve(
     .with_gate(gate, Surface::Console)
     .serve(router)
     .await
+}
+
+/// The names and labels of series repeat so much that the fastest level is enough.
+async fn metrics_response(text: Bytes, takes_gzip: bool) -> Option<Response> {
+    let kind = (CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8");
+    let varies = (VARY, "accept-encoding");
+    if !takes_gzip || text.len() < METRICS_GZIP_BYTES_MIN {
+        return Some(([kind, varies], text).into_response());
+    }
+    let packed = spawn_blocking(move || {
+        let mut packed = Vec::new();
+        compress(Codec::Gzip, Some(1), &text, &mut packed).map(|()| packed)
+    });
+    let headers = [kind, varies, (CONTENT_ENCODING, "gzip")];
+    Some((headers, packed.await.ok()?.ok()?).into_response())
 }
 
 fn why_not_ready(node: &MetricsPage, in_sync: bool) -> Option<String> {

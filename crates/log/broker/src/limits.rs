@@ -87,6 +87,9 @@ pub const TLS_TURN_BYTES: usize = 512 * 1024;
 pub const CERTIFICATE_CHECK: Duration = Duration::from_secs(1);
 /// The start warns about a certificate that expires within this time.
 pub const CERTIFICATE_WARNING: Duration = Duration::from_secs(14 * 24 * 3_600);
+/// A smaller page of metrics isn't compressed.
+pub const METRICS_GZIP_BYTES_MIN: usize = 16 * 1024;
+
 /// The size of a connection's buffer at first.
 pub const READ_IDLE_BYTES: usize = 8 * 1024;
 /// Bytes of all partitions that are appended but not on stable storage yet. Beyond this, appends wait.

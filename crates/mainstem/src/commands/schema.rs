@@ -3,6 +3,8 @@
 mod diff;
 mod register;
 
+use std::collections::HashMap;
+
 use mainstem_schema::client::{Client, ClientError, Registered, Source};
 use mainstem_stdx::nearest;
 use mainstem_terminal::streams::stdout_is_terminal;
@@ -169,7 +171,12 @@ async fn list(global: &Global, client: &Client, subject: Option<&str>) -> Result
             listed.push(row(client.version(subject, number).await?, &level));
         }
     } else {
+        let mut known = latest_with_levels(client).await;
         for subject in client.subjects().await? {
+            if let Some((found, level)) = known.remove(&subject) {
+                listed.push(row(found, &level));
+                continue;
+            }
             match client.latest(&subject).await {
                 Err(error) if error.is_not_found() => {} // deleted since it was listed
                 latest => listed.push(row(latest?, &client.compatibility(&subject).await?)),
@@ -190,6 +197,23 @@ async fn list(global: &Global, client: &Client, subject: Option<&str>) -> Result
         Column("COMPATIBILITY", "compatibility", false),
     ];
     Ok(rows(global, &columns, &listed)?)
+}
+
+/// What a registry tells in a few requests, by subject. The caller asks for the rest, and reports a failure.
+async fn latest_with_levels(client: &Client) -> HashMap<String, (Registered, String)> {
+    let (mut known, mut offset) = (HashMap::new(), 0);
+    loop {
+        let before = known.len();
+        for mut found in client.latest_page(offset).await.unwrap_or_default() {
+            offset += 1;
+            if let Some(level) = found.compatibility.take() {
+                known.insert(found.subject.clone(), (found, level));
+            }
+        }
+        if known.len() == before {
+            return known;
+        }
+    }
 }
 
 fn identity(found: &Registered) -> Value {

@@ -1,6 +1,6 @@
 //! Serves the embedded pages. Every address outside `/api` and `/assets` gets `index.html`, and the browser routes it.
 
-use axum::http::header::{ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_TYPE, VARY};
+use axum::http::header::{CACHE_CONTROL, CONTENT_ENCODING, CONTENT_TYPE, VARY};
 use axum::http::{HeaderMap, Uri};
 use axum::response::{IntoResponse, Response};
 
@@ -30,18 +30,11 @@ pub(crate) async fn serve(uri: Uri, request: HeaderMap) -> Result<Response, ApiE
         (VARY, "accept-encoding"),
     ];
     Ok(
-        match file(&format!("{name}.br")).filter(|_| accepts_brotli(&request)) {
+        match file(&format!("{name}.br")).filter(|_| mainstem_web::accepts(&request, "br")) {
             Some(compressed) => (headers, [(CONTENT_ENCODING, "br")], compressed).into_response(),
             None => (headers, plain).into_response(),
         },
     )
-}
-
-fn accepts_brotli(request: &HeaderMap) -> bool {
-    let accepted = request
-        .get(ACCEPT_ENCODING)
-        .and_then(|value| value.to_str().ok());
-    accepted.is_some_and(|names| names.split(',').any(|name| name.trim() == "br"))
 }
 
 fn media_type(name: &str) -> &'static str {

@@ -11,7 +11,7 @@ use super::{Body, Call, http_error, reply};
 use crate::RegistryError;
 use crate::decide::{Decided, Decision};
 use crate::limits::LISTED_SCHEMAS_MAX;
-use crate::model::{Definition, Version, subject};
+use crate::model::{Definition, Level, Version, subject};
 
 /// A schema in a response.
 #[derive(Serialize)]
@@ -35,6 +35,8 @@ pub(super) struct VersionJson<'a> {
     schema: SchemaJson,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     deleted: bool,
+    #[serde(rename = "compatibilityLevel", skip_serializing_if = "Option::is_none")]
+    compatibility_level: Option<Level>,
 }
 
 impl Call<'_> {
@@ -55,8 +57,20 @@ impl Call<'_> {
                 && (rule_type.is_empty() || rules.is_some_and(|rules| rules.has_type(rule_type)))
         });
         let page = self.request.page(listed)?.take(LISTED_SCHEMAS_MAX);
-        let page: Result<Vec<_>, _> = page.map(|version| self.version_json(version)).collect();
-        reply(page?)
+        // Only Mainstem has this parameter. It saves `schema list` two requests for each subject.
+        let with_levels = self.flag("withCompatibility");
+        let json = |version| {
+            let mut json = self.version_json(version)?;
+            // Requests for an alias go to another subject.
+            if with_levels && self.state.follow_alias(&version.subject) == version.subject {
+                json.compatibility_level = self
+                    .state
+                    .config(Some(&version.subject))
+                    .compatibility_level;
+            }
+            Ok(json)
+        };
+        reply(page.map(json).collect::<Result<Vec<_>, RegistryError>>()?)
     }
 
     pub(super) fn schema(&self, id: &str) -> Decided<Body> {
@@ -179,6 +193,7 @@ impl Call<'_> {
             id: version.id,
             schema: self.schema_json(version)?,
             deleted: version.deleted,
+            compatibility_level: None,
         })
     }
 }

@@ -63,9 +63,9 @@ impl<'a> Sources<'a> {
         };
         let mut listed = Vec::new();
         let mut list = |name: &str, value: Option<Str>, source: i8| {
-            let secret = definition(name).is_some_and(|row| row.secret)
-                || source == STATIC_BROKER && self.properties.public(name).is_none();
             if let Some(value) = value {
+                let secret = definition(name).is_some_and(|row| row.secret)
+                    || source == STATIC_BROKER && self.properties.public(name).is_none();
                 listed.push(DescribeConfigsSynonym {
                     name: Str::from(name),
                     value: (!secret).then_some(value),
