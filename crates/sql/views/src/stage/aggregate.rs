@@ -5,6 +5,7 @@ mod arguments;
 mod grouping;
 mod kept;
 mod partial;
+mod results;
 mod running;
 mod settling;
 mod sliding;
@@ -24,6 +25,7 @@ use grouping::Grouping;
 use mainstem_rows::codec::{self, ColumnReader, Corrupt, Kind, RowWriter};
 use mainstem_rows::encode::Cells;
 pub(super) use partial::Adder;
+use results::ResultRows;
 pub use running::Running;
 pub use settling::Settling;
 pub use sliding::Sliding;
@@ -114,14 +116,26 @@ struct Group {
 }
 
 impl Group {
+    /// The totals must be new.
+    fn new(before: Option<&[u8]>, mut totals: Vec<Total>) -> Result<Self, Corrupt> {
+        Ok(Self {
+            before: before.map(SmallBytes::new),
+            rows: before.map_or(Ok(0), |it| read_totals(it, &mut totals))?,
+            totals,
+            stale: Vec::new(),
+        })
+    }
+
     /// Its value in the state.
     fn written(&self) -> Vec<u8> {
         let mut stored = Vec::with_capacity(USUAL_TOTALS_BYTES);
-        codec::write_integer(self.rows.into(), &mut stored);
-        self.totals
-            .iter()
-            .for_each(|total| total.write(&mut stored));
+        self.write(&mut stored);
         stored
+    }
+
+    fn write(&self, stored: &mut Vec<u8>) {
+        codec::write_integer(self.rows.into(), stored);
+        self.totals.iter().for_each(|total| total.write(stored));
     }
 }
 
@@ -140,22 +154,11 @@ impl Aggregate {
         changes: Option<&Changes>,
         flow: &mut Flow<'_>,
     ) -> Result<Changes, StepError> {
-        let groups = self.changed(changes, flow.state)?;
-        let (mut removed, mut added) = (Vec::new(), Vec::new());
-        for (key, mut group) in groups {
-            self.refresh(&key, &mut group, flow.state)?;
-            let old = self.old_result(&group)?;
-            let is_known = group.before.is_some() && old.is_none();
-            let now = self.result(&key, &mut group, flow, is_known)?;
-            if old != now {
-                removed.extend(old.map(|row| (key.clone(), row)));
-                added.extend(now.map(|row| (key, row)));
-            }
+        let mut groups = self.changed(changes, flow.state)?;
+        for (key, group) in &mut groups {
+            self.refresh(key, group, flow.state)?;
         }
-        Ok(Changes {
-            removed: self.batch(&removed)?,
-            added: self.batch(&added)?,
-        })
+        self.store_groups(&groups, flow)
     }
 
     /// Stores added rows without computing results.
@@ -215,9 +218,9 @@ impl Aggregate {
         }
         let readers = state.readers().with_one_piece_each(keys.len());
         let loaded = readers.try_map(keys.chunks_mut(readers.piece), |keys| {
-            let mut groups = Vec::with_capacity(keys.len());
+            let (mut groups, empty) = (Vec::with_capacity(keys.len()), self.totals());
             for key in keys {
-                let group = self.group(state.get(key))?;
+                let group = Group::new(state.get(key), empty.clone())?;
                 groups.push((std::mem::take(key), group));
             }
             Ok::<_, Corrupt>(groups)
@@ -233,13 +236,7 @@ impl Aggregate {
     }
 
     fn group(&self, before: Option<&[u8]>) -> Result<Group, Corrupt> {
-        let (rows, totals) = self.load(before)?;
-        Ok(Group {
-            before: before.map(SmallBytes::new),
-            rows,
-            totals,
-            stale: Vec::new(),
-        })
+        Group::new(before, self.totals())
     }
 
     fn totals(&self) -> Vec<Total> {
@@ -253,14 +250,8 @@ impl Aggregate {
 
     fn load(&self, stored: Option<&[u8]>) -> Result<(i64, Vec<Total>), Corrupt> {
         let mut totals = self.totals();
-        let Some(stored) = stored else {
-            return Ok((0, totals));
-        };
-        let (rows, mut rest) = codec::read_integer(stored)?;
-        for total in &mut totals {
-            rest = total.read(rest)?;
-        }
-        Ok((rows.try_into().map_err(|_| Corrupt)?, totals))
+        let rows = stored.map_or(Ok(0), |it| read_totals(it, &mut totals))?;
+        Ok((rows, totals))
     }
 
     /// Finds the best values again where they were removed.
@@ -276,67 +267,26 @@ impl Aggregate {
         Ok(())
     }
 
-    /// The result that the group had before this step, in the state's format.
-    fn old_result(&self, group: &Group) -> Result<Option<Vec<u8>>, Corrupt> {
-        let Some(before) = &group.before else {
-            return Ok(None);
-        };
-        let (_, totals) = self.load(Some(before))?;
-        Ok(self.cells(&totals).ok())
-    }
-
-    /// Stores a group. Returns its result in the state's format. An error is reported unless it `is_known` from an earlier step.
-    fn result(
-        &self,
-        key: &[u8],
-        group: &mut Group,
-        flow: &mut Flow<'_>,
-        is_known: bool,
-    ) -> Result<Option<Vec<u8>>, StepError> {
-        // Without GROUP BY there is always one row.
-        if group.rows == 0 && !self.groups.is_empty() {
-            if group.before.is_some() {
-                flow.state.set(key, None);
-            }
-            return Ok(None);
-        }
-        let stored = group.written();
-        if group.before.as_deref() != Some(&stored) {
-            flow.state.set(key, Some(&stored));
-        }
-        match self.cells(&group.totals) {
-            Ok(cells) => Ok(Some(cells)),
-            Err(_) if is_known => Ok(None),
-            Err(cause) => {
-                let place = Place::Key(self.show(key)?);
-                let cause = cause.to_owned();
-                flow.failed.push(Failed { place, cause });
-                Ok(None)
-            }
-        }
-    }
-
     fn cells(&self, totals: &[Total]) -> Result<Vec<u8>, &'static str> {
         let mut cells = Vec::with_capacity(USUAL_TOTALS_BYTES);
+        self.write_cells(totals, &mut cells).map(|()| cells)
+    }
+
+    /// Appends the results of a group, in the state's format.
+    fn write_cells(&self, totals: &[Total], cells: &mut Vec<u8>) -> Result<(), &'static str> {
         let results = self.schema.fields().iter().skip(self.groups.len());
         for ((call, total), field) in self.calls.iter().zip(totals).zip(results) {
-            total.result(call.function, field.data_type(), &mut cells)?;
+            total.result(call.function, field.data_type(), cells)?;
         }
-        Ok(cells)
+        Ok(())
     }
 
     fn batch(&self, rows: &[(SmallBytes, Vec<u8>)]) -> Result<RecordBatch, StepError> {
-        let fields = self.schema.fields().iter();
-        let readers = fields.map(|field| ColumnReader::new(field.data_type()));
-        let mut readers: Vec<ColumnReader> = readers.collect::<Result<_, _>>()?;
-        let (groups, results) = readers.split_at_mut(self.groups.len());
+        let mut batch = ResultRows::new(self)?;
         for (key, cells) in rows {
-            read(groups, key.get(PREFIX..).ok_or(Corrupt)?)?;
-            read(results, cells)?;
+            batch.push(key, cells)?;
         }
-        let columns = readers.iter_mut().map(ColumnReader::finish);
-        let columns = columns.collect::<Result<_, _>>()?;
-        Ok(RecordBatch::try_new(self.schema.clone(), columns)?)
+        batch.finish()
     }
 
     /// A group as a JSON object.
@@ -349,6 +299,15 @@ impl Aggregate {
         let groups: Vec<usize> = (0..self.groups.len()).collect();
         Ok(Cells::new(&batch.project(&groups)?)?.json(0)?)
     }
+}
+
+/// Fills new totals from a group's value in the state. Returns the number of its rows.
+fn read_totals(stored: &[u8], totals: &mut [Total]) -> Result<i64, Corrupt> {
+    let (rows, mut rest) = codec::read_integer(stored)?;
+    for total in totals {
+        rest = total.read(rest)?;
+    }
+    rows.try_into().map_err(|_| Corrupt)
 }
 
 fn read(readers: &mut [ColumnReader], mut bytes: &[u8]) -> Result<(), Corrupt> {
