@@ -34,6 +34,8 @@ pub const PREFIX: &str = "mainstem.";
 pub const COLUMNS_PROPERTY: &str = "mainstem.columns";
 /// A property that only DescribeConfigs has, on request: the topic's id, the id of the first topic that had its offsets, and its phase as a mirror.
 pub const ORIGIN_PROPERTY: &str = "mainstem.origin";
+/// Another such property. A node has an entry for each partition that it leads. While its value stays the same, so do the partition's records.
+pub const LOG_VERSION_PROPERTY: &str = "mainstem.log.version";
 /// A state in a ListGroups request, followed by a topic's name. It asks for the jobs that have read the topic. See `docs/adr/0064-replacing-a-topic.md`.
 pub const READERS_FILTER: &str = "mainstem.readers:";
 /// A property without a value in a CreateTopics request, followed by the id of the topic that the new one replaces. No list of settings

@@ -1,6 +1,10 @@
 //! Threads for work above the log.
 
+use std::sync::{Mutex, mpsc};
 use std::thread::JoinHandle;
+
+use mainstem_stdx::lock;
+use tokio::runtime::{Builder, Handle};
 
 use crate::limits::{FEW_JOBS, NICENESS, STACK_BYTES};
 
@@ -24,6 +28,60 @@ pub fn spawn_low(
         }
         work();
     })
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum Priority {
+    Normal,
+    /// See [`spawn_low`].
+    Low,
+}
+
+/// Runtimes of one thread each, which live as long as the process.
+pub struct Runtimes {
+    name: &'static str,
+    count: usize,
+    priority: Priority,
+    started: Mutex<Vec<Handle>>,
+}
+
+impl Runtimes {
+    pub const fn new(name: &'static str, count: usize, priority: Priority) -> Self {
+        Self {
+            name,
+            count,
+            priority,
+            started: Mutex::new(Vec::new()),
+        }
+    }
+
+    /// They take turns, and each starts when it is first needed.
+    pub fn next(&self) -> std::io::Result<Handle> {
+        let mut started = lock(&self.started);
+        let handle = match started.len() < self.count {
+            true => self.start()?,
+            false => started.remove(0),
+        };
+        started.push(handle.clone());
+        Ok(handle)
+    }
+
+    /// The thread builds its own runtime. If the thread can't start, the caller would drop that runtime, which panics in a task.
+    fn start(&self) -> std::io::Result<Handle> {
+        let (built, handle) = mpsc::sync_channel(1);
+        let serve = move || match Builder::new_current_thread().enable_all().build() {
+            Ok(runtime) => {
+                let _ = built.send(Ok(runtime.handle().clone()));
+                runtime.block_on(std::future::pending::<()>());
+            }
+            Err(error) => drop(built.send(Err(error))),
+        };
+        match self.priority {
+            Priority::Normal => spawn(self.name, serve)?,
+            Priority::Low => spawn_low(self.name, serve)?,
+        };
+        handle.recv().map_err(std::io::Error::other)?
+    }
 }
 
 /// The allocator gives each thread megabytes of its own. So a process with many jobs trades some speed for memory, and turns huge pages off for good.

@@ -50,7 +50,7 @@ impl NoDescriptors {
 pub struct Descriptors(u64);
 
 impl Descriptors {
-    pub(crate) fn take(needs: Needs) -> Result<Self, NoDescriptors> {
+    pub fn take(needs: Needs) -> Result<Self, NoDescriptors> {
         let (wanted, limit) = (needs.count(), limit());
         match TAKEN.fetch_update(Relaxed, Relaxed, |taken| after(taken, wanted, limit)) {
             Ok(_) => Ok(Self(wanted)),

@@ -43,7 +43,7 @@ impl Default for Threads {
 
 impl Threads {
     /// One for each core that the caller may use.
-    pub(crate) fn of_machine() -> Self {
+    pub fn of_machine() -> Self {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         Self {
             count: cores.min(STEP_THREADS_MAX),

@@ -279,12 +279,23 @@ impl Cluster {
         &self,
         names: &[&str],
     ) -> Result<BTreeMap<String, Vec<ConfigEntry>>, ClientError> {
+        self.topic_properties(names, &[]).await
+    }
+
+    /// The same with only these properties, unless the list is empty.
+    pub async fn topic_properties(
+        &self,
+        names: &[&str],
+        properties: &[&'static str],
+    ) -> Result<BTreeMap<String, Vec<ConfigEntry>>, ClientError> {
+        let keys = Vec::from_iter(properties.iter().copied().map(Str::from_static));
+        let keys = Some(keys).filter(|it| !it.is_empty());
         let resources = names.iter().map(|&name| {
             let (resource_type, resource_name) = ConfigTarget::Topic(name.to_owned()).wire();
             DescribeConfigsResource {
                 resource_type,
                 resource_name,
-                configuration_keys: None,
+                configuration_keys: keys.clone(),
             }
         });
         let request = DescribeConfigsRequest {

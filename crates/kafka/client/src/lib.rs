@@ -62,7 +62,9 @@ pub use cluster::Cluster;
 pub use cluster_admin::{
     ClusterDetail, ConfigEntry, ConfigTarget, FeatureDetail, NodeDetail, QuorumDetail,
 };
-pub use consumer::{Consumer, ConsumerOptions, Isolation, ReadError, Record, Start, Unread};
+pub use consumer::{
+    Consumer, ConsumerOptions, Fetched, Isolation, ReadError, Record, Start, Unread,
+};
 pub use epochs::{EpochEnd, Epochs};
 pub use error::ClientError;
 pub use group_admin::{GroupDetail, GroupListing, Member};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use futures::future::BoxFuture;
-use mainstem_access::own_names::{ORIGIN_PROPERTY, purpose};
+use mainstem_access::own_names::{LOG_VERSION_PROPERTY, ORIGIN_PROPERTY, purpose};
 use mainstem_protocol::messages::DescribeConfigsRequest;
 use mainstem_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use mainstem_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
@@ -51,22 +51,52 @@ impl Origin {
     }
 }
 
+fn request_for(topics: &[Str], property: &'static str) -> DescribeConfigsRequest {
+    let resources = topics.iter().map(|name| DescribeConfigsResource {
+        resource_type: TOPIC,
+        resource_name: name.clone(),
+        configuration_keys: Some(vec![Str::from_static(property)]),
+    });
+    DescribeConfigsRequest {
+        resources: resources.collect(),
+        ..DescribeConfigsRequest::default()
+    }
+}
+
 impl Cluster {
+    /// The version of each partition's log, by its index. While that stays the same, every offset keeps its record until the log start passes it.
+    ///
+    /// A partition has none if its leader doesn't tell one, or doesn't respond.
+    pub fn log_versions<'a>(&'a self, topic: &'a TopicDetail) -> BoxFuture<'a, Vec<Option<Str>>> {
+        Box::pin(async move {
+            let (mut versions, mut asked) = (vec![None; topic.partitions.len()], Vec::new());
+            for leader in topic.partitions.iter().map(|it| it.leader) {
+                if asked.contains(&leader) {
+                    continue;
+                }
+                asked.push(leader);
+                let request = request_for(&[Str::from(&topic.name)], LOG_VERSION_PROPERTY);
+                let Ok(response) = self.ask_broker(leader, request).await else {
+                    continue;
+                };
+                for entry in response.results.iter().flat_map(|it| &it.configs) {
+                    let index = entry.name.parse::<usize>().ok();
+                    if let Some(version) = index.and_then(|it| versions.get_mut(it)) {
+                        *version = entry.value.as_ref().map(Str::detached);
+                    }
+                }
+            }
+            versions
+        })
+    }
+
     /// The origins of these topics, in one request. Other systems tell none. The error is retriable if a broker lacks a topic.
     pub fn origins<'a>(
         &'a self,
         topics: &'a [Str],
     ) -> BoxFuture<'a, Result<BTreeMap<Str, Origin>, ClientError>> {
         Box::pin(async move {
-            let resources = topics.iter().map(|name| DescribeConfigsResource {
-                resource_type: TOPIC,
-                resource_name: name.clone(),
-                configuration_keys: Some(vec![Str::from_static(ORIGIN_PROPERTY)]),
-            });
-            let request = DescribeConfigsRequest {
-                resources: resources.collect(),
-                ..DescribeConfigsRequest::default()
-            };
+            let request = request_for(topics, ORIGIN_PROPERTY);
             let mut origins = BTreeMap::new();
             for result in self.ask_any(request).await?.results {
                 let (name, code) = (result.resource_name, result.error_code);

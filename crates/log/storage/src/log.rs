@@ -201,6 +201,11 @@ impl Log {
         self.truncations.load(Ordering::Acquire)
     }
 
+    /// Grows whenever offsets at or after the log start lose their records, or get others. It starts at 0 when the log is opened.
+    pub fn rewrites(&self) -> u64 {
+        self.truncations() + self.segments.replacements
+    }
+
     /// Starts a leader epoch at the log end, so that lookups find it before it has a batch.
     pub fn begin_epoch(&mut self, epoch: i32) {
         self.epochs.begin(epoch, self.log_end());

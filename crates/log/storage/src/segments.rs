@@ -33,6 +33,8 @@ pub(crate) struct Segments {
     successor: Option<Arc<Successor>>,
     /// Together with a segment's base offset, it decides the segment's share of `segment.jitter.ms`.
     jitter_seed: u32,
+    /// How often compaction has replaced some.
+    pub(crate) replacements: u64,
 }
 
 impl Segments {
@@ -54,6 +56,7 @@ impl Segments {
             unsynced,
             roll_begun: false,
             successor: None,
+            replacements: 0,
         }
     }
 
@@ -277,6 +280,7 @@ impl Segments {
     /// Replaces closed segments by one, and returns them. `None` if they aren't there.
     pub(crate) fn replace(&mut self, bases: &[i64], copy: Segment) -> Option<Vec<Segment>> {
         let range = self.closed_range(bases)?;
+        self.replacements += 1;
         Some(self.closed.splice(range, [copy]).collect())
     }
 

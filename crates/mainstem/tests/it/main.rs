@@ -90,6 +90,8 @@ mod repair;
 mod replace;
 mod saved_files;
 #[cfg(feature = "products")]
+mod scans;
+#[cfg(feature = "products")]
 mod schema_records;
 #[cfg(feature = "products")]
 mod schemas;

@@ -20,15 +20,16 @@ const PATIENCE: Duration = Duration::from_secs(120);
 
 /// What a statement has returned.
 #[derive(Debug, Default)]
-struct Answer {
+pub(crate) struct Answer {
     /// With spaces between them.
-    values: String,
-    warnings: String,
-    scanned: u64,
+    pub(crate) values: String,
+    pub(crate) warnings: String,
+    pub(crate) scanned: u64,
+    pub(crate) broken: u64,
 }
 
 /// The planner needs the stack of a background thread.
-fn block_on(test: impl AsyncFnOnce() + Send + 'static) {
+pub(crate) fn block_on(test: impl AsyncFnOnce() + Send + 'static) {
     let thread = background::spawn("test", || {
         let mut runtime = tokio::runtime::Builder::new_current_thread();
         runtime.enable_all().build().unwrap().block_on(test());
@@ -36,7 +37,7 @@ fn block_on(test: impl AsyncFnOnce() + Send + 'static) {
     thread.unwrap().join().unwrap();
 }
 
-fn options(bootstrap: &str) -> ClusterOptions {
+pub(crate) fn options(bootstrap: &str) -> ClusterOptions {
     ClusterOptions {
         bootstrap: bootstrap.to_owned(),
         ..ClusterOptions::default()
@@ -44,12 +45,12 @@ fn options(bootstrap: &str) -> ClusterOptions {
 }
 
 /// A session as a node has them. It builds indexes.
-fn indexed(bootstrap: &str) -> Session {
+pub(crate) fn indexed(bootstrap: &str) -> Session {
     let options = options(bootstrap);
     Session::for_user(options, ".".into(), Files::Anywhere, Rights::UNRESTRICTED)
 }
 
-async fn ask(session: &mut Session, sql: &str) -> Result<Answer, String> {
+pub(crate) async fn ask(session: &mut Session, sql: &str) -> Result<Answer, String> {
     let outcome = session.run(parse(sql).unwrap().remove(0)).await;
     let Outcome::Rows(mut rows) = outcome.map_err(|it| it.message)? else {
         return Ok(Answer::default());
@@ -63,6 +64,7 @@ async fn ask(session: &mut Session, sql: &str) -> Result<Answer, String> {
         values: values.join(" "),
         warnings: rows.all_warnings().join("\n"),
         scanned: rows.scanned.records_and_bytes().0,
+        broken: rows.broken.report().iter().map(|it| it.count).sum(),
     })
 }
 

@@ -47,6 +47,14 @@ impl Registry {
         }
     }
 
+    /// The same for one statement. It reads only the schemas that are new since the last such registry of this process.
+    pub fn for_statement(cluster: ClusterOptions) -> Self {
+        Self {
+            store: Arc::new(Store::resuming(cluster)),
+            rights: Rights::UNRESTRICTED,
+        }
+    }
+
     /// An empty registry without a cluster, for dry runs. Its lookups need no Tokio runtime.
     pub fn in_memory() -> Self {
         Self {

@@ -11,7 +11,7 @@ mod writer;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use mainstem_access::own_names;
 use mainstem_client::{Cluster, ClusterOptions, OffsetSpec, TransactionError};
 use mainstem_stdx::Backoff;
@@ -38,7 +38,12 @@ pub(crate) struct Store {
     writer: Mutex<Option<Writer>>,
     refresh_requested: Notify,
     refreshed: Notify,
+    /// True if it leaves its snapshots to later stores.
+    is_resuming: bool,
 }
+
+/// The last snapshot of a [resuming](Store::resuming) store.
+static LAST_READ: ArcSwapOption<Snapshot> = ArcSwapOption::const_empty();
 
 impl Store {
     pub(crate) fn new(options: Option<ClusterOptions>) -> Self {
@@ -49,6 +54,16 @@ impl Store {
             writer: Mutex::default(),
             refresh_requested: Notify::new(),
             refreshed: Notify::new(),
+            is_resuming: false,
+        }
+    }
+
+    /// Starts with what another such store has read. Its first read checks that against the id of the topic.
+    pub(crate) fn resuming(options: ClusterOptions) -> Self {
+        Self {
+            snapshot: ArcSwap::new(LAST_READ.load_full().unwrap_or_default()),
+            is_resuming: true,
+            ..Self::new(Some(options))
         }
     }
 
@@ -199,6 +214,9 @@ impl Store {
         };
         let new = Arc::new(old.advance(&cluster, end, options.timeout).await?);
         self.snapshot.store(new.clone());
+        if self.is_resuming {
+            LAST_READ.store(Some(new.clone()));
+        }
         self.refreshed.notify_waiters();
         *reader = Some(cluster);
         Ok(new)

@@ -66,4 +66,4 @@ pub use script::{
     Planned, Rehearsal, Scene, Script, ScriptError, TextRow, Trouble, event_time, normalize,
     read_time, text_row,
 };
-pub use session::{CopyBatch, Defined, JobListing, Outcome, Relation, Session, Treatment};
+pub use session::{CopyBatch, Defined, JobListing, Outcome, Relation, ReplaceEffect, Session};

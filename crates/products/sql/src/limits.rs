@@ -87,3 +87,7 @@ pub(crate) const FIRST_SNAPSHOT_WAIT: Duration = Duration::from_secs(10);
 pub(crate) const CONNECTOR_NAME_MAX: usize = 63;
 /// How long a view stays paused in one phase, while its next version continues with its state.
 pub(crate) const HOLD_TIME_MAX: Duration = Duration::from_secs(3600);
+/// The plans that a node keeps for queries that repeat, the bytes of each one's text, and the parts of its expressions.
+pub const KEPT_PLANS: usize = 128;
+pub const KEPT_QUERY_BYTES_MAX: usize = 8 * 1024;
+pub const KEPT_PLAN_PARTS_MAX: usize = 1000;

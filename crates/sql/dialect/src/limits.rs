@@ -8,6 +8,8 @@ pub const VIEW_MEMORY: usize = 1024 * 1024 * 1024;
 pub const QUERY_MEMORY_PERCENT: u64 = 20;
 /// The indexes for look-ups by key together may use this share of the machine's memory.
 pub const INDEX_MEMORY_PERCENT: u64 = 10;
+/// The decoded columns that a node keeps for later queries may use this share of the machine's memory.
+pub const SCAN_CACHE_MEMORY_PERCENT: u64 = 5;
 /// By default, the states of a worker's jobs together may use this share of the machine's memory.
 pub const STATE_MEMORY_PERCENT: u64 = 50;
 /// The steps of all views of a process may reserve this share of the machine's memory, but at least three times [`VIEW_MEMORY`].

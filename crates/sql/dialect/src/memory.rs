@@ -40,8 +40,8 @@ pub use work::{cancel_alike, cancel_when, check_cancelled, is_search};
 
 use crate::limits::{
     BATCH_MEMORY_PERCENT, BATCH_ROWS, INDEX_MEMORY_PERCENT, JOIN_ROWS, QUERY_MEMORY_PERCENT,
-    RECORD_MEMORY_MIN, RECORD_MEMORY_PERCENT, STATE_MEMORY_PERCENT, STEP_MEMORY_PERCENT,
-    VIEW_MEMORY,
+    RECORD_MEMORY_MIN, RECORD_MEMORY_PERCENT, SCAN_CACHE_MEMORY_PERCENT, STATE_MEMORY_PERCENT,
+    STEP_MEMORY_PERCENT, VIEW_MEMORY,
 };
 
 /// The memory of a machine that doesn't report it.
@@ -102,6 +102,11 @@ pub fn for_index() -> MemoryReservation {
         Arc::new(GreedyMemoryPool::new(bytes))
     });
     MemoryConsumer::new("index").register(&POOL)
+}
+
+/// The limit for the cache of scans, in bytes.
+pub fn for_scan_cache() -> usize {
+    usize::try_from(share(SCAN_CACHE_MEMORY_PERCENT)).unwrap_or(usize::MAX)
 }
 
 /// The default limit for the states of a worker's jobs, in bytes.

@@ -1,9 +1,14 @@
 //! DataFusion with our functions, rules and limits. Queries, views and computed columns all plan with it.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use datafusion::arrow::array::timezone::Tz;
+use datafusion::catalog::{
+    CatalogProvider, CatalogProviderList, MemoryCatalogProvider, MemoryCatalogProviderList,
+    MemorySchemaProvider,
+};
 use datafusion::common::Result;
+use datafusion::execution::SessionState;
 use datafusion::execution::runtime_env::RuntimeEnv;
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::prelude::{DataFrame, SessionConfig, SessionContext};
@@ -60,6 +65,26 @@ pub fn planner_with(memory: Arc<RuntimeEnv>) -> SessionContext {
     context
 }
 
+/// What [`planner`] has, without tables. A process builds it once, because that takes longer than a small query.
+pub fn shared_state() -> &'static SessionState {
+    static STATE: LazyLock<SessionState> = LazyLock::new(|| planner().state());
+    &STATE
+}
+
+/// A copy of [`shared_state`] for the tables of one query. To run a plan, pass the limits for memory with its task.
+pub fn planner_for_query() -> Result<SessionContext> {
+    let mut state = shared_state().clone();
+    let (names, catalog) = (
+        &state.config_options().catalog,
+        MemoryCatalogProvider::new(),
+    );
+    catalog.register_schema(&names.default_schema, Arc::new(MemorySchemaProvider::new()))?;
+    let catalogs = MemoryCatalogProviderList::new();
+    catalogs.register_catalog(names.default_catalog.clone(), Arc::new(catalog));
+    state.register_catalog_list(Arc::new(catalogs));
+    Ok(SessionContext::new_with_state(state))
+}
+
 /// Plans a query over the tables of a context. It computes in UTC.
 pub async fn frame(context: &SessionContext, query: &ast::Query) -> Result<DataFrame> {
     Ok(frame_in(context, query, None).await?.0)
@@ -74,17 +99,17 @@ pub async fn frame_in(
     let state = context.state();
     let meant = meaning::guarded(meaning::plan_in(&state, query, Edition::PostgreSql, zone));
     let meant = meant.await.map_err(refusal)??;
-    Ok((frame_of(context, meant.plan)?, meant.warnings))
+    Ok((frame_of(state, meant.plan)?, meant.warnings))
 }
 
 /// `SELECT ... INTO` plans a table in memory, which no pool would limit.
-fn frame_of(context: &SessionContext, plan: LogicalPlan) -> Result<DataFrame> {
+fn frame_of(state: SessionState, plan: LogicalPlan) -> Result<DataFrame> {
     if let LogicalPlan::Ddl(_) = plan {
         let error = SqlError::new("SELECT INTO isn't supported")
             .hint("CREATE MATERIALIZED VIEW name AS SELECT ...");
         return Err(refusal(error));
     }
-    Ok(DataFrame::new(context.state(), plan))
+    Ok(DataFrame::new(state, plan))
 }
 
 #[cfg(test)]
@@ -103,7 +128,9 @@ mod tests {
         ] {
             let context = planner();
             let plan = context.state().create_logical_plan(sql).await;
-            let refusal = plan.and_then(|plan| frame_of(&context, plan)).unwrap_err();
+            let refusal = plan
+                .and_then(|plan| frame_of(context.state(), plan))
+                .unwrap_err();
             assert!(refusal.to_string().contains(wanted), "{sql}: {refusal}");
         }
     }

@@ -21,9 +21,9 @@ use mainstem_views::body::{Tap, Tapped, ViewBody};
 use mainstem_views::broken::Broken;
 
 use crate::grants::view_grants;
-use crate::history::Batches;
 use crate::limits::ENDLESS_WARNINGS_MAX;
 use crate::result::{Lease, Rows, on_own_thread};
+use crate::scan::Batches;
 
 /// No stored job has this name, because no topic can.
 const JOB: &str = "the query";
@@ -40,7 +40,7 @@ pub fn start(
     let tap = Tap::default();
     let (body, result) = plan(tap.clone()).map_err(refusal)?;
     let body = body.with_registry(
-        Registry::new(cluster.clone()).with_rights(rights),
+        Registry::for_statement(cluster.clone()).with_rights(rights),
         Format::Json,
     );
     let job = body.job(JOB, "");

@@ -4,8 +4,24 @@ use std::time::Duration;
 
 /// Decoded batches that may wait for the query.
 pub const BATCHES_AHEAD: usize = 2;
-/// Indexes of a process. Each has a thread.
-pub const INDEXES_MAX: usize = 64;
+/// A scan of so many offsets fetches this much of a partition at once, so that all threads have work.
+pub const LARGE_SCAN_OFFSETS: i64 = 200_000;
+pub const LARGE_SCAN_FETCH_BYTES: i32 = 4 << 20;
+/// A scan for the first or last rows reads this many offsets more than it needs, because some have markers.
+pub const EDGE_SPARE_OFFSETS: i64 = 16;
+/// A cached block with fewer offsets and bytes is read again with the records after it. Otherwise each query would add a tiny one.
+pub const SMALL_BLOCK_OFFSETS: i64 = 1024;
+pub const SMALL_BLOCK_BYTES: usize = 256 << 10;
+/// The cache drops a block after this time without a query that needs it, or up to a quarter later.
+pub const SCAN_CACHE_IDLE: Duration = Duration::from_secs(20 * 60);
+/// Threads that fill and follow the indexes of a process.
+pub const INDEX_THREADS: usize = 4;
+/// The memory that counts for the connections and the decoder of an index.
+pub const INDEX_OVERHEAD_BYTES: usize = 1 << 20;
+/// If there is no room, an index replaces those that have had no look-up for this time.
+pub const INDEX_REPLACEABLE: Duration = Duration::from_secs(60);
+/// How long an index waits for records before it checks whether it is still needed.
+pub const INDEX_WAIT: Duration = Duration::from_secs(1);
 /// An index is dropped after this time without a look-up.
 pub const INDEX_IDLE: Duration = Duration::from_secs(24 * 60 * 60);
 /// An index that didn't fit is built again after this time.

@@ -113,7 +113,7 @@ impl Reader {
         let mut oldest = i64::MAX;
         while !self.has_caught_up() {
             let records = self.poll().await?;
-            let records = records.iter().filter(|it| self.is_old(it));
+            let records = self.old(&records).into_iter();
             oldest = records.fold(oldest, |oldest, it| oldest.min(it.timestamp));
         }
         if places.iter().any(|it| self.gaps()[it] > cut.ends[it]) {
@@ -170,18 +170,33 @@ impl Reader {
         self.consumer.positions()
     }
 
-    /// Whether a record existed at that moment.
-    pub(crate) fn is_old(&self, record: &Record) -> bool {
-        let end = self.ends.get(&(record.topic.clone(), record.partition));
-        end.is_some_and(|end| record.offset < *end)
+    /// Those records that existed at that moment.
+    pub(crate) fn old<'a>(&self, records: &'a [Record]) -> Vec<&'a Record> {
+        let mut old = Vec::with_capacity(records.len());
+        for run in
+            records.chunk_by(|it, next| it.partition == next.partition && it.topic == next.topic)
+        {
+            let end = self.ends.get(&(run[0].topic.clone(), run[0].partition));
+            old.extend(run.iter().filter(|it| Some(&it.offset) < end));
+        }
+        old
+    }
+
+    /// The ids of its topics.
+    pub(crate) fn ids(&self) -> impl Iterator<Item = &str> {
+        self.topics.iter().filter_map(|it| it.1.as_deref())
     }
 
     /// Returns the next records. Empty if none arrived in time.
     pub async fn poll(&mut self) -> Result<Vec<Record>, ClientError> {
+        self.poll_for(WAIT_MAX).await
+    }
+
+    pub(crate) async fn poll_for(&mut self, wait: Duration) -> Result<Vec<Record>, ClientError> {
         if self.looked.elapsed() > LOOK {
             self.look_for_partitions().await?;
         }
-        match self.consumer.poll(WAIT_MAX).await {
+        match self.consumer.poll(wait).await {
             Ok(records) => Ok(records),
             Err(error) => Err(self.check_ids().await.err().unwrap_or_else(|| error.into())),
         }

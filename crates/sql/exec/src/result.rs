@@ -15,8 +15,8 @@ use mainstem_jobs::background;
 use mainstem_rows::encode::NESTED_AS_TEXT;
 use mainstem_views::broken::Broken;
 
-use crate::history::Batches;
 use crate::limits::BATCHES_AHEAD;
+use crate::scan::Batches;
 use crate::scanned::Scanned;
 
 /// The result of a query, batch by batch.

@@ -1,4 +1,4 @@
-//! How much a running query has read from topics.
+//! How much a running query has read from topics. Rows from a cache or an index don't count.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -16,9 +16,12 @@ impl Scanned {
             .iter()
             .flat_map(|record| [&record.key, &record.value])
             .flatten();
-        self.bytes
-            .fetch_add(fields.map(|field| field.len() as u64).sum(), Relaxed);
-        self.records.fetch_add(records.len() as u64, Relaxed);
+        self.count(records.len(), fields.map(|field| field.len()).sum());
+    }
+
+    pub(crate) fn count(&self, records: usize, bytes: usize) {
+        self.bytes.fetch_add(bytes as u64, Relaxed);
+        self.records.fetch_add(records as u64, Relaxed);
     }
 
     /// The bytes are those of keys and values.

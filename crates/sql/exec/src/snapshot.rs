@@ -6,20 +6,19 @@ mod ending;
 mod search;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, mpsc};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use mainstem_client::{ClientError, Cluster, ClusterOptions, OffsetSpec, SharedConnections, when};
 use mainstem_jobs::limits::POINT_WAIT;
 use mainstem_jobs::points::{PointIndex, Points, Version};
-use mainstem_jobs::{Offsets, Topic, background};
+use mainstem_jobs::{Offsets, Topic};
 use mainstem_protocol::Str;
-use mainstem_stdx::lock;
-use tokio::runtime::{Builder, Handle};
+use mainstem_stdx::{CollectMap, lock};
 use tokio::sync::watch;
 
 use crate::limits::{SNAPSHOT_GLANCE, SNAPSHOT_WAIT, SNAPSHOT_WAIT_MAX};
-use crate::topics;
+use crate::{shared, topics};
 pub use ending::{LastEpoch, last_epoch_of};
 use search::{Obstacle, Search};
 
@@ -108,7 +107,7 @@ impl Snapshot {
                     let end = chosen.get(&place).copied().unwrap_or(end);
                     (place, end)
                 };
-                let ends = Offsets::from_iter(topic.ends().map(end_of));
+                let ends = topic.ends().map(end_of).collect_map();
                 let is_newest = topic.ends().all(|(place, end)| ends[&place] >= end);
                 let has_point = topic.places().any(|it| chosen.contains_key(&it));
                 Cut {
@@ -170,7 +169,7 @@ impl Cut {
         if let Some((_, track)) = index.writer_of(&self.topic) {
             let tracks = [track];
             let all = PointIndex::common(&tracks);
-            let mut all = all.map(|it| Offsets::from_iter(it[0].ends_of(&self.topic)));
+            let mut all = all.map(|it| it[0].ends_of(&self.topic).collect_map());
             if let Some(newest) = all.find(|it| covers(positions, it)) {
                 raise(&mut ends, &newest);
             }
@@ -184,7 +183,8 @@ impl Cut {
             let index = points.borrow();
             let tracks = Vec::from_iter(index.writer_of(&self.topic).map(|(_, track)| track));
             let mut versions = PointIndex::common(&tracks).map(|it| it[0]);
-            let is_read = |it: &&Version| covers(&self.ends, &it.ends_of(&self.topic).collect());
+            let is_read =
+                |it: &&Version| covers(&self.ends, &it.ends_of(&self.topic).collect_map());
             versions.find(is_read).is_some_and(|it| !it.is_exact)
         })
     }
@@ -348,16 +348,10 @@ async fn find(cluster: &Cluster, roles: &BTreeMap<Str, Role>) -> Result<Vec<Topi
 
 /// All points that are published now. A process reads those of a cluster only once, on a thread that outlives its sessions.
 async fn synced_points(own: &ClusterOptions) -> Result<watch::Receiver<PointIndex>, String> {
-    static SHARED: Mutex<Option<(Handle, BTreeMap<String, Points>)>> = Mutex::new(None);
+    static CLUSTERS: Mutex<BTreeMap<String, Points>> = Mutex::new(BTreeMap::new());
     let (index, synced) = {
-        let mut shared = lock(&SHARED);
-        let (runtime, clusters) = match &mut *shared {
-            Some(shared) => shared,
-            none => none.insert((
-                start_runtime().map_err(|it| it.to_string())?,
-                BTreeMap::new(),
-            )),
-        };
+        let runtime = shared::runtime().map_err(|it| it.to_string())?;
+        let mut clusters = lock(&CLUSTERS);
         let new = || Points::new(SharedConnections::new(own.clone()));
         let points = clusters.entry(own.bootstrap.clone()).or_insert_with(new);
         let (index, points) = (points.index(), points.clone());
@@ -370,18 +364,4 @@ async fn synced_points(own: &ClusterOptions) -> Result<watch::Receiver<PointInde
         true => Err("this user may not read topic mainstem.points".to_owned()),
         false => Ok(index),
     }
-}
-
-/// The thread builds its own runtime, because a task must not drop one.
-fn start_runtime() -> std::io::Result<Handle> {
-    let (built, handle) = mpsc::sync_channel(1);
-    let serve = move || match Builder::new_current_thread().enable_all().build() {
-        Ok(runtime) => {
-            drop(built.send(Ok(runtime.handle().clone())));
-            runtime.block_on(std::future::pending::<()>());
-        }
-        Err(error) => drop(built.send(Err(error))),
-    };
-    background::spawn("points", serve)?;
-    handle.recv().map_err(std::io::Error::other)?
 }

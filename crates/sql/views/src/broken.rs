@@ -2,10 +2,12 @@
 //! Doubts about the records that it could use are collected here too.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Mutex;
 
 use bytes::Bytes;
 use mainstem_client::Record;
+use mainstem_protocol::Str;
 use mainstem_stdx::{OrderedMap, SharedSort, lock};
 
 use crate::decode::Cause;
@@ -67,8 +69,8 @@ pub struct Broken {
 #[derive(Debug, Default)]
 struct Found {
     causes: BTreeMap<(String, Option<Cause>), BrokenRecords>,
-    /// The offset after the last broken record. A query may read a topic several times, always in order.
-    next: BTreeMap<(String, i32), i64>,
+    /// The offsets whose broken records are counted, as sorted ranges with gaps between them. A query may read a topic several times.
+    counted: OrderedMap<(Str, i32), Vec<Range<i64>>>,
     /// By name of a source or table: the doubts of its longest read, and the records of that read.
     doubts: BTreeMap<String, (u64, Vec<String>)>,
     /// By the same name: the columns that the statement uses.
@@ -77,23 +79,14 @@ struct Found {
     lost_digits: Option<&'static str>,
 }
 
-impl Broken {
-    pub fn note(&self, topic: &str, mut cause: Cause, place: RecordPlace) {
-        let mut found = lock(&self.found);
-        let next = found
-            .next
-            .entry((topic.to_owned(), place.partition))
-            .or_default();
-        if place.offset < *next {
-            return;
-        }
-        *next = place.offset + 1;
+impl Found {
+    fn count(&mut self, topic: &str, mut cause: Cause, place: RecordPlace) {
         let example = cause.take_example();
         let mut key = (topic.to_owned(), Some(cause));
-        if found.causes.len() >= CAUSES_MAX && !found.causes.contains_key(&key) {
+        if self.causes.len() >= CAUSES_MAX && !self.causes.contains_key(&key) {
             key.1 = None;
         }
-        let records = found
+        let records = self
             .causes
             .entry(key)
             .or_insert_with_key(|(topic, cause)| BrokenRecords {
@@ -107,6 +100,38 @@ impl Broken {
         if records.first.len() < PLACES_MAX {
             records.first.push(place);
         }
+    }
+}
+
+impl Broken {
+    /// For a reader that has noted all broken records before this one.
+    pub fn note(&self, topic: &str, cause: Cause, place: RecordPlace) {
+        let read = (place.partition, 0..place.offset + 1);
+        self.note_all(topic, read, &[(place.offset, cause)]);
+    }
+
+    /// Notes those of `broken` that are in this range of a partition. The range has no others.
+    pub fn note_all(
+        &self,
+        topic: &str,
+        (partition, range): (i32, Range<i64>),
+        broken: &[(i64, Cause)],
+    ) {
+        let (mut found, key) = (lock(&self.found), (Str::from(topic), partition));
+        let mut counted = found.counted.remove(&key).unwrap_or_default();
+        let first = counted.partition_point(|it| it.end < range.start);
+        let near = first..counted.partition_point(|it| it.start <= range.end);
+        for (offset, cause) in broken {
+            if range.contains(offset) && !counted[near.clone()].iter().any(|it| it.contains(offset))
+            {
+                let offset = *offset;
+                found.count(topic, cause.clone(), RecordPlace { partition, offset });
+            }
+        }
+        let join = |all: Range<i64>, it: Range<i64>| all.start.min(it.start)..all.end.max(it.end);
+        let joined = counted.drain(near).fold(range, join);
+        counted.insert(first, joined);
+        found.counted.insert(key, counted);
     }
 
     /// Replaces the doubts about a source or table, unless another read of it has seen more records.
@@ -122,7 +147,9 @@ impl Broken {
     pub fn adopt(&self, index: &Self) {
         let (other, mut found) = (lock(&index.found), lock(&self.found));
         found.causes.extend(other.causes.clone());
-        found.next.extend(other.next.clone());
+        for (place, counted) in other.counted.iter() {
+            found.counted.insert(place.clone(), counted.clone());
+        }
         found.doubts.extend(other.doubts.clone());
     }
 
@@ -165,13 +192,13 @@ impl Broken {
 
 /// The broken change events of a table whose rows have no later event. After a change of a type, the old versions of a row may not fit.
 #[derive(Default)]
-pub struct Unreplaced {
+pub struct UnreplacedEvents {
     /// In the order of their records.
     all: Vec<Option<(RecordPlace, Cause)>>,
     by_key: OrderedMap<Bytes, usize>,
 }
 
-impl Unreplaced {
+impl UnreplacedEvents {
     /// If there are too many, they are reported at once.
     pub fn add(&mut self, record: &Record, cause: Cause, broken: &Broken) {
         if self.all.len() >= UNREPLACED_MAX {

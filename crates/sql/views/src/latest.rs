@@ -46,7 +46,8 @@ pub fn record_bytes(record: &Record) -> usize {
 }
 
 impl Latest {
-    pub fn new(schema: TopicSchema) -> Result<Self> {
+    /// `decoder` must be one for this table, with the system columns.
+    pub fn new(schema: &TopicSchema, decoder: Decoder) -> Result<Self> {
         let key = schema
             .primary_key
             .iter()
@@ -55,7 +56,7 @@ impl Latest {
         Ok(Self {
             converter: RowConverter::new(fields.collect())?,
             primary_key: schema.primary_key.clone(),
-            decoder: Decoder::new(schema),
+            decoder,
             batches: Vec::new(),
             stored: 0,
             stored_bytes: 0,

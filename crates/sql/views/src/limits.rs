@@ -66,3 +66,5 @@ pub const SPREAD_KEPT_BYTES: usize = 512 * 1024;
 pub const TRUNCATED_ROWS: (usize, usize) = (4096, 1024 * 1024);
 /// The broken change events that a scan holds back, because a later event may replace them.
 pub const UNREPLACED_MAX: usize = 100_000;
+/// A decoder learns another layout of JSON after so many records that didn't have the last one.
+pub const LAYOUT_MISSES: usize = 16;

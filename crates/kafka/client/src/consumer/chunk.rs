@@ -7,9 +7,8 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use mainstem_protocol::batch::{
-    BatchError, BatchHeader, ControlKind, batches, control_kind, records,
+    BatchError, BatchHeader, ControlKind, Records, batches, control_kind, records,
 };
-use mainstem_protocol::compress::CompressError;
 use mainstem_protocol::messages::fetch_response::AbortedTransaction;
 
 use super::{Isolation, Place, Record};
@@ -63,6 +62,22 @@ impl Chunk {
         // The batch is read as a whole or not at all.
         self.advance(|chunk, header, batch| chunk.decode(header, batch, found, bytes_max))
             .inspect_err(|_| found.truncate(before))
+    }
+
+    /// Like [`Self::next_batch`], but only unpacks the batch. Returns its size.
+    pub(super) fn next_unpacked(
+        &mut self,
+        found: &mut Vec<Records>,
+        bytes_max: usize,
+    ) -> Result<Option<usize>, BatchError> {
+        let mut size = 0;
+        let header = self.advance(|_, header, batch| {
+            let unpacked = records(header, batch, bytes_max)?;
+            size = unpacked.payload().len();
+            found.push(unpacked);
+            Ok(())
+        })?;
+        Ok(header.map(|it| size.max(it.size_in_bytes())))
     }
 
     /// Like [`Self::next_batch`], but only counts the records. It unpacks the batch only to set `oldest`, the timestamp of the first record.
@@ -142,37 +157,14 @@ impl Chunk {
         bytes_max: usize,
     ) -> Result<(), BatchError> {
         let unpacked = records(header, batch, bytes_max)?;
-        let payload = unpacked.payload();
-        let share = |slice: &[u8]| payload.slice_ref(slice);
-        let mut overhead = 0;
+        let mut used = 0;
         for record in unpacked.iter() {
             let record = record?;
-            if record.offset < self.position {
-                continue; // the batch starts before the position
+            // The batch can start before the position.
+            if record.offset >= self.position {
+                let memory = (&mut used, bytes_max);
+                found.push(Record::of(&self.place, (&unpacked, &record), memory)?);
             }
-            overhead += Record::overhead(record.headers.len());
-            if overhead > bytes_max {
-                let (codec, limit_bytes) = (header.attributes.codec()?, bytes_max);
-                return Err(CompressError::TooLarge { codec, limit_bytes }.into());
-            }
-            let mut headers = Vec::new();
-            if !record.headers.is_empty() {
-                headers.extend(
-                    record
-                        .headers
-                        .iter()
-                        .map(|it| (share(it.key), it.value.map(share))),
-                );
-            }
-            found.push(Record {
-                topic: self.place.0.clone(),
-                partition: self.place.1,
-                offset: record.offset,
-                timestamp: record.timestamp,
-                key: record.key.map(share),
-                value: record.value.map(share),
-                headers,
-            });
         }
         Ok(())
     }

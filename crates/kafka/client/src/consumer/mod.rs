@@ -3,6 +3,7 @@
 //! A [`fetcher`] task fills a queue that is bounded in bytes. `poll` and `next` take records from it, so the caller can stop waiting at any
 //! point without losing any. A partition's position moves only with records that are handed out.
 
+mod batches;
 mod boundary;
 mod chunk;
 mod error;
@@ -17,7 +18,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use mainstem_protocol::Str;
-use mainstem_stdx::{OrderedMap, lock};
+use mainstem_stdx::{CollectMap, OrderedMap, lock};
 use tokio::sync::Notify;
 
 use crate::limits::{METADATA_LAG, POLL_BYTES, UNPACK_BYTES_MAX};
@@ -27,6 +28,7 @@ use boundary::Boundary;
 pub(crate) use chunk::Chunk;
 use state::{State, Taken};
 
+pub use batches::Fetched;
 pub use error::ReadError;
 pub use peek::Unread;
 
@@ -462,7 +464,7 @@ pub(crate) async fn resolve(
     let spec = match start {
         Start::Offset(offset) => {
             let partitions = partitions.iter().cloned();
-            return Ok(partitions.map(|place| (place, offset)).collect());
+            return Ok(partitions.map(|place| (place, offset)).collect_map());
         }
         Start::Earliest => OffsetSpec::Earliest,
         Start::Latest => end,

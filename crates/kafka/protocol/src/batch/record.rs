@@ -137,6 +137,24 @@ impl Records {
         }
     }
 
+    /// Splits off the first records, until they reach either limit. `None` if that would be all of them.
+    pub fn split_first(&mut self, count: i32, bytes: usize) -> Result<Option<Self>, BatchError> {
+        let mut walk = self.iter();
+        while walk.index < count && walk.position < bytes && walk.next().transpose()?.is_some() {}
+        let (record_count, position) = (walk.index, walk.position);
+        if record_count >= self.header.record_count {
+            return Ok(None);
+        }
+        self.header.record_count -= record_count;
+        Ok(Some(Self {
+            header: BatchHeader {
+                record_count,
+                ..self.header
+            },
+            payload: self.payload.split_to(position),
+        }))
+    }
+
     /// The decompressed payload.
     pub fn payload(&self) -> &Bytes {
         &self.payload
@@ -171,6 +189,7 @@ impl<'a> Walk<'a> {
         }
     }
 
+    #[inline]
     fn read(&mut self) -> Result<RecordRef<'a>, BatchError> {
         let length = varint::read::<32>(self.payload, &mut self.position);
         let length = length.and_then(|length| usize::try_from(length).ok());
@@ -186,6 +205,7 @@ impl<'a> Walk<'a> {
         Ok(record)
     }
 
+    #[inline]
     fn read_body(&self, body: &'a [u8]) -> Option<RecordRef<'a>> {
         let mut position = 1; // skip the attributes, which are unused
         let timestamp_delta = varint::read::<64>(body, &mut position)?;
@@ -219,6 +239,7 @@ impl<'a> Walk<'a> {
 impl<'a> Iterator for Walk<'a> {
     type Item = Result<RecordRef<'a>, BatchError>;
 
+    #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         if self.failed {
             return None;

@@ -2,6 +2,7 @@
 
 mod brokers;
 mod clients;
+mod log_versions;
 mod mirrors;
 mod sources;
 mod topics;
@@ -14,6 +15,7 @@ use mainstem_metadata::config::group::group_property;
 use mainstem_metadata::config::telemetry::subscription_property;
 use mainstem_metadata::config::{broker_doc, topic_doc};
 use mainstem_metadata::control::TopicNameError;
+use mainstem_metadata::own_names::{LOG_VERSION_PROPERTY, ORIGIN_PROPERTY};
 use mainstem_metadata::{backup, health, mirror};
 use mainstem_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use mainstem_protocol::messages::describe_configs_response::{
@@ -26,7 +28,6 @@ use crate::guard::authorization::denial_message;
 use crate::handlers::context::{RequestContext, Staged};
 use brokers::broker;
 use clients::{group, subscription};
-use mirrors::asks_for_origin;
 use sources::Sources;
 use topics::topic;
 
@@ -88,7 +89,10 @@ pub(crate) async fn handle(
             let result = match is_refused {
                 true => malformed(asked),
                 false => {
-                    let allowed = match asks_for_origin(asked) {
+                    // Every reader needs these, so they take only the right that the topic's id takes.
+                    let is_for_readers =
+                        asks_for(asked, ORIGIN_PROPERTY) || asks_for(asked, LOG_VERSION_PROPERTY);
+                    let allowed = match is_for_readers {
                         true => cx.access.to(Describe).topic(&asked.resource_name),
                         false => {
                             may_describe.configuration(asked.resource_type, &asked.resource_name)
@@ -141,6 +145,12 @@ fn refused(
     }
 }
 
+/// True if the request names a topic, and only this property.
+fn asks_for(asked: &DescribeConfigsResource, property: &str) -> bool {
+    let keys = asked.configuration_keys.as_deref();
+    asked.resource_type == ConfigResource::TOPIC && matches!(keys, Some([key]) if key == property)
+}
+
 fn describe(
     cx: &RequestContext,
     sources: &Sources<'_>,
@@ -149,7 +159,12 @@ fn describe(
 ) -> DescribeConfigsResult {
     let asked = &Asked::new(asked);
     let described = match asked.resource.resource_type {
-        ConfigResource::TOPIC if asks_for_origin(asked.resource) => mirrors::origin(sources, asked),
+        ConfigResource::TOPIC if asks_for(asked.resource, ORIGIN_PROPERTY) => {
+            mirrors::origin(sources, asked)
+        }
+        ConfigResource::TOPIC if asks_for(asked.resource, LOG_VERSION_PROPERTY) => {
+            log_versions::describe(cx, sources, asked)
+        }
         ConfigResource::TOPIC => topic(sources, asked, request.include_synonyms),
         ConfigResource::BROKER => broker(sources, asked, request.include_synonyms),
         ConfigResource::BROKER_LOGGER => logger(sources, asked),

@@ -115,7 +115,7 @@ impl Bank {
             Answer {
                 values: done.out,
                 warnings: done.err,
-                scanned: 0,
+                ..Answer::default()
             }
         };
         if answer.warnings.contains(NO_SNAPSHOT) {

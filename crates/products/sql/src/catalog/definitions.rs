@@ -13,7 +13,7 @@ pub(crate) mod trial;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::SystemTime;
 
 use mainstem_access::own_names;
@@ -329,14 +329,14 @@ impl Definition {
     }
 }
 
-/// All definitions by name.
+/// All definitions by name. A clone shares them, and their index.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Catalog {
-    definitions: BTreeMap<String, Definition>,
+    definitions: Arc<BTreeMap<String, Definition>>,
     /// See [`Aside`].
-    pub(crate) asides: BTreeMap<String, Definition>,
+    pub(crate) asides: Arc<BTreeMap<String, Definition>>,
     has_groups: bool,
-    index: OnceLock<index::Index>,
+    index: Arc<OnceLock<index::Index>>,
     sinks: OnceLock<index::Sinks>,
 }
 
@@ -358,8 +358,8 @@ impl Catalog {
             (all.partition(|(_, it)| it.aside.is_some()), has_groups)
         });
         Self {
-            definitions,
-            asides,
+            definitions: Arc::new(definitions),
+            asides: Arc::new(asides),
             has_groups,
             ..Self::default()
         }
@@ -367,7 +367,7 @@ impl Catalog {
 
     fn with(&self, definitions: BTreeMap<String, Definition>) -> Self {
         Self {
-            definitions,
+            definitions: Arc::new(definitions),
             asides: self.asides.clone(),
             has_groups: self.has_groups,
             ..Self::default()
@@ -377,6 +377,10 @@ impl Catalog {
     /// True if views may run in groups, whose formats release 0.4 refuses. It never becomes false again. See [`level`].
     pub(crate) fn has_groups(&self) -> bool {
         self.has_groups
+    }
+
+    pub(crate) fn asides_mut(&mut self) -> &mut BTreeMap<String, Definition> {
+        Arc::make_mut(&mut self.asides)
     }
 
     /// The statements of all functions by name.
@@ -393,18 +397,18 @@ impl Catalog {
     pub(crate) fn push(&mut self, name: String, mut definition: Definition) {
         definition.number = self.definitions.len() as u64;
         self.add_to_indexes(&name, &definition);
-        self.definitions.insert(name, definition);
+        Arc::make_mut(&mut self.definitions).insert(name, definition);
     }
 
     /// The same for a catalog of stored definitions.
     pub(crate) fn append(&mut self, name: String, mut definition: Definition) {
         definition.number = self.next_number();
         self.add_to_indexes(&name, &definition);
-        self.definitions.insert(name, definition);
+        Arc::make_mut(&mut self.definitions).insert(name, definition);
     }
 
     pub(crate) fn without(&self, is_removed: impl Fn(&str) -> bool) -> Self {
-        let mut definitions = self.definitions.clone();
+        let mut definitions = BTreeMap::clone(&self.definitions);
         definitions.retain(|name, _| !is_removed(name));
         self.with(definitions)
     }
@@ -426,6 +430,11 @@ impl Catalog {
 
     pub(crate) fn get(&self, name: &str) -> Option<&Definition> {
         self.definitions.get(name)
+    }
+
+    pub(crate) fn entry(&self, name: &str) -> Option<(&str, &Definition)> {
+        let found = self.definitions.get_key_value(name);
+        found.map(|(name, definition)| (name.as_str(), definition))
     }
 
     /// Fails if the name has a definition that this release can't read.

@@ -234,7 +234,10 @@ fn again(old: &Definition, catalog: &Catalog) -> Result<(Definition, Option<Quer
     let mut pinned = Cow::Borrowed(catalog);
     for (name, statement) in old.functions.iter().filter(|_| old.is_job()) {
         let function = Definition::function(statement.clone());
-        pinned.to_mut().asides.insert(format!("{name}()"), function);
+        pinned
+            .to_mut()
+            .asides_mut()
+            .insert(format!("{name}()"), function);
     }
     let (new, query) = define((parsed.statement, &old.statement), old, &pinned)?;
     Ok((

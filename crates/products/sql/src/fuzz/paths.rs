@@ -226,15 +226,16 @@ fn object(dice: &mut Dice, fields: &[(&str, [&str; 4])]) -> String {
     if dice.is_one_in(6) {
         shuffle(dice, &mut members);
     }
+    filled(dice, &format!("{{{}}}", members.join(",")))
+}
+
+fn filled(dice: &mut Dice, text: &str) -> String {
     let fill = |letter| match letter {
         '#' => char::from_digit(dice.below(10), 10).unwrap(),
         '~' => ' ',
         other => other,
     };
-    format!("{{{}}}", members.join(","))
-        .chars()
-        .map(fill)
-        .collect()
+    text.chars().map(fill).collect()
 }
 
 /// Puts a row into a change event if the format has them, and then into an envelope if there is a schema.
@@ -431,6 +432,41 @@ fn check(format: Format, has_envelopes: bool, rounds: u64) {
 #[test]
 fn both_paths_agree_on_json() {
     check(Format::Json, false, 300);
+}
+
+/// Most records have the layout of the previous one, and their columns have plain types.
+#[test]
+fn both_paths_agree_on_json_that_is_spelled_alike() {
+    let alike = |dice: &mut Dice| {
+        let kinds = NAMES.map(|_| *pick(dice, &[6, 7, 8, 10, 11, 12, 14].map(|at| KINDS[at])));
+        let fields = Vec::from_iter(NAMES.into_iter().zip(kinds));
+        let (mut case, separator) = (case(dice, Format::Json, false), word(dice, ", ,~"));
+        case.topic = topic(dice, kinds);
+        for at in 0..600 {
+            let members = fields.iter().take(2 + at / 300).map(|(name, kind)| {
+                let value = if dice.is_one_in(9) {
+                    "null"
+                } else {
+                    word(dice, kind[3])
+                };
+                format!("\"{name}\":{value}")
+            });
+            let members = Vec::from_iter(members).join(separator);
+            let json = filled(dice, &format!(r#"{{"other":[#],{members}}}"#));
+            let value = if dice.is_one_in(10) {
+                damaged(dice, &json)
+            } else {
+                json.into()
+            };
+            let like = pick(dice, &case.records[..60]).clone();
+            case.records.push(Record {
+                value: Some(value),
+                ..like
+            });
+        }
+        case
+    };
+    drive(40, alike, |case| 4 * compare(case) > case.records.len());
 }
 
 #[test]

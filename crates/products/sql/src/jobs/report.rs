@@ -163,7 +163,7 @@ impl Report {
     }
 
     /// Reads a stored report. An unreadable one counts as a failure, so that nobody waits for it.
-    fn decode(stored: &[u8]) -> Self {
+    pub(crate) fn decode(stored: &[u8]) -> Self {
         VERSION.decode(stored).unwrap_or_else(|cause| Self {
             worker_id: field(stored, "worker_id"),
             worker: field(stored, "worker"),
@@ -216,16 +216,24 @@ impl Report {
     }
 }
 
-/// The newest reports of all jobs. Opens `table` as soon as the topic exists.
-pub(crate) async fn read_reports(
+/// Opens `table` as soon as the topic exists.
+pub(crate) async fn open_reports<'a>(
     cluster: &Cluster,
-    table: &mut Option<LogTable>,
-) -> Result<BTreeMap<String, Report>, SqlError> {
+    table: &'a mut Option<LogTable>,
+) -> Result<Option<&'a LogTable>, SqlError> {
     if table.is_none() && cluster.find_topic(REPORTS).await?.is_some() {
         let opened = LogTable::open(cluster, REPORTS).await;
         *table = Some(opened.map_err(|error| SqlError::new(error.to_string()))?);
     }
-    let Some(table) = table else {
+    Ok(table.as_ref())
+}
+
+/// The newest reports of all jobs.
+pub(crate) async fn read_reports(
+    cluster: &Cluster,
+    table: &mut Option<LogTable>,
+) -> Result<BTreeMap<String, Report>, SqlError> {
+    let Some(table) = open_reports(cluster, table).await? else {
         return Ok(BTreeMap::new());
     };
     Ok(table.read(|entries| {

@@ -1,22 +1,22 @@
 //! Finite queries: a `SELECT` over the records that topics have when it begins.
 
-pub(crate) mod indexed_table;
+mod edges;
+mod filters;
 pub(crate) mod lake;
+mod plans;
+mod table;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use datafusion::arrow::array::timezone::Tz;
-use datafusion::catalog::TableProvider;
-use datafusion::catalog::streaming::StreamingTable;
 use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::common::{DataFusionError, Result};
-use datafusion::execution::SendableRecordBatchStream;
+use datafusion::execution::{SendableRecordBatchStream, SessionState, TaskContext};
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_plan::coop::CooperativeExec;
-use datafusion::physical_plan::execute_stream;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
-use datafusion::physical_plan::streaming::PartitionStream as _;
+use datafusion::physical_plan::{ExecutionPlan, execute_stream};
 use datafusion::prelude::DataFrame;
 use datafusion::sql::sqlparser::ast;
 use futures::{StreamExt, TryStreamExt};
@@ -24,13 +24,12 @@ use mainstem_access::Rights;
 use mainstem_client::ClusterOptions;
 use mainstem_dialect::meaning::digits;
 use mainstem_dialect::memory::{self, Budget};
-use mainstem_dialect::planner::{frame_in, planner_with};
+use mainstem_dialect::planner::{frame_in, planner_for_query, shared_state};
 use mainstem_dialect::tree::{PlanTree, Tree};
 use mainstem_dialect::window;
-use mainstem_exec::history::{Batches, History};
-use mainstem_exec::lake_rows::LakeRows;
 use mainstem_exec::result::{Lease, Rows, on_own_thread};
-use mainstem_exec::scanned::Scanned;
+use mainstem_exec::scan::{Batches, Reading};
+use mainstem_exec::shared::QueryConnection;
 use mainstem_exec::snapshot::Snapshot;
 use mainstem_registry::Registry;
 use mainstem_rows::schema::{TopicSchema, quoted};
@@ -41,105 +40,148 @@ use mainstem_syntax::planner_error::explain;
 use mainstem_syntax::statement::{hide_system_columns, names_system_column};
 use mainstem_views::broken::Broken;
 
-use crate::query::indexed_table::IndexedTable;
+use plans::{Outline, Plan, Subject};
+use table::Table;
 
-/// What a session has found out about the topics of a query.
-pub(crate) struct Notes<'a> {
+/// What a session adds to a query.
+pub(crate) struct Notes {
     /// The query fails if a topic has another id.
-    pub(crate) ids: &'a BTreeMap<String, String>,
+    pub(crate) ids: BTreeMap<String, String>,
     pub(crate) snapshot: Snapshot,
+    pub(crate) connection: QueryConnection,
     /// Adds a hint to an error that occurs while the query runs.
     pub(crate) hint: Box<dyn Fn(SqlError) -> SqlError + Send>,
-    /// See [`History::has_raw_keys`].
+    /// See [`Reading::has_raw_keys`].
     pub(crate) has_raw_keys: bool,
 }
 
-impl Default for Notes<'_> {
+impl Default for Notes {
     fn default() -> Self {
-        static NONE: BTreeMap<String, String> = BTreeMap::new();
         Self {
-            ids: &NONE,
+            ids: BTreeMap::new(),
             snapshot: Snapshot::default(),
+            connection: QueryConnection::default(),
             hint: Box::new(|error| error),
             has_raw_keys: false,
         }
     }
 }
 
-/// Starts a query over these sources, tables and views, and over tables in lakes.
+/// How far a query is planned when its thread starts. Only that thread can be cancelled, and the optimizer can take long.
+enum Planned {
+    Kept(Arc<Plan>),
+    /// With the subject, if the plan may be kept.
+    New(Box<DataFrame>, Option<Subject>),
+}
+
+/// Starts a query over these sources, tables and views, and over tables in lakes. With `has_caches`, it uses and fills the indexes, the
+/// decoded columns and the plans of the process.
 pub(crate) async fn start(
-    mut query: Box<ast::Query>,
+    query: Box<ast::Query>,
     topics: &BTreeMap<String, TopicSchema>,
     lakes: Vec<(String, LakeTable)>,
     (cluster, rights): (&ClusterOptions, &Rights),
-    (lease, has_indexes, zone): (Lease, bool, Option<Tz>),
-    Notes {
-        ids,
-        snapshot,
-        hint,
-        has_raw_keys,
-    }: Notes<'_>,
+    (lease, has_caches, zone): (Lease, bool, Option<Tz>),
+    notes: Notes,
 ) -> Result<Rows> {
-    let broken = Arc::new(Broken::default());
-    let scanned = Arc::new(Scanned::default());
-    let with_system_columns = names_system_column(&query);
-    let context = planner_with(memory::for_query()?);
-    let mut declared = window::Declared::new(&query, topics);
-    for (name, schema) in topics {
-        let queried = Vec::from_iter(schema.queried(with_system_columns));
-        let visible = Arc::new(schema.arrow().project(&queried)?);
-        let is_indexed = has_indexes && schema.is_table() && !with_system_columns;
-        let mut history = History {
-            has_indexes: false,
-            has_raw_keys,
-            topic_id: ids.get(&schema.topic).cloned(),
-            cut: snapshot.cut(&schema.topic).cloned(),
-            cluster: cluster.clone(),
-            rights: rights.clone(),
-            keys: None,
-            registry: Registry::new(cluster.clone()).with_rights(rights),
-            name: name.clone(),
-            schema: schema.clone(),
-            visible: visible.clone(),
-            broken: broken.clone(),
-            scanned: scanned.clone(),
-        };
+    let shared = topics
+        .iter()
+        .map(|(name, it)| (name.clone(), Arc::new(it.clone())));
+    let subject = Subject {
+        text: query.to_string(),
+        query,
+        zone: zone.map(|it| it.to_string()),
+        topics: shared.collect(),
+    };
+    let (casts, may_keep) = (Casts::of(&subject.query), has_caches && lakes.is_empty());
+    let (outline, planned) = if let Some(plan) = may_keep.then(|| subject.find()).flatten() {
+        (plan.outline.clone(), Planned::Kept(plan))
+    } else {
+        let declared = window::Declared::new(&subject.query, topics);
+        let (frame, outline) = plan((&subject, declared), lakes, (has_caches, zone)).await?;
+        let is_lasting = may_keep && plans::is_lasting(frame.logical_plan());
+        (
+            outline,
+            Planned::New(Box::new(frame), is_lasting.then_some(subject)),
+        )
+    };
+    let reading = Arc::new(Reading {
+        cluster: cluster.clone(),
+        rights: rights.clone(),
+        connection: notes.connection,
+        has_cache: has_caches,
+        has_raw_keys: notes.has_raw_keys,
+        topic_ids: notes.ids,
+        snapshot: notes.snapshot,
+        registry: Registry::for_statement(cluster.clone()).with_rights(rights),
+        broken: Arc::default(),
+        scanned: Arc::default(),
+    });
+    let (broken, scanned, kept) = (
+        reading.broken.clone(),
+        reading.scanned.clone(),
+        outline.clone(),
+    );
+    let work = async move |batches: &Batches| run(planned.optimize(kept)?, reading, batches).await;
+    let named = on_own_thread(outline.schema.clone(), lease, work)?;
+    let named = named.map_err(move |error| improved(error, &casts, &notes.hint));
+    let batches = Box::pin(RecordBatchStreamAdapter::new(outline.schema, named));
+    Ok(Rows {
+        warnings: outline.warnings,
+        scanned,
+        has_flat_input: outline.has_flat_input,
+        ..Rows::new(batches, broken)
+    })
+}
+
+async fn plan(
+    (subject, mut declared): (&Subject, window::Declared),
+    lakes: Vec<(String, LakeTable)>,
+    (has_indexes, zone): (bool, Option<Tz>),
+) -> Result<(DataFrame, Outline)> {
+    let mut query = subject.query.clone();
+    let (context, with_system_columns) = (planner_for_query()?, names_system_column(&query));
+    for (name, schema) in &subject.topics {
         if schema.has_versions() {
-            declared
-                .versions
-                .insert(name.clone(), Arc::new(history.versions()?));
+            let versions = Arc::new(Table::of_versions(name, schema));
+            declared.versions.insert(name.clone(), versions);
         }
-        history.has_indexes = is_indexed;
-        let table: Arc<dyn TableProvider> = match is_indexed {
-            true => Arc::new(IndexedTable(history)),
-            false => Arc::new(StreamingTable::try_new(visible, vec![Arc::new(history)])?),
-        };
-        context.register_table(quoted(name), table)?;
+        let table = Table::of_topic(name, schema, with_system_columns, has_indexes)?;
+        context.register_table(quoted(name), Arc::new(table))?;
     }
     declared.install(&context);
     for (name, table) in lakes {
-        let rows = LakeRows::new(table, with_system_columns)?;
-        let table = StreamingTable::try_new(rows.schema().clone(), vec![Arc::new(rows)])?;
+        let table = Table::of_lake(table, with_system_columns)?;
         context.register_table(quoted(&name), Arc::new(table))?;
     }
     if with_system_columns {
         hide_system_columns(&mut query);
     }
     let (frame, warnings) = frame_in(&context, &query, zone).await?;
-    let schema = Arc::new(frame.schema().as_arrow().clone());
-    let has_flat_input = !mainstem_dialect::nested::reads_nested(frame.logical_plan())?;
-    let noted = broken.clone();
-    let work = async move |batches: &Batches| send_all(frame, batches, &noted).await;
-    let casts = Casts::of(&query);
-    let named = on_own_thread(schema.clone(), lease, work)?;
-    let named = named.map_err(move |error| improved(error, &casts, &hint));
-    let batches = Box::pin(RecordBatchStreamAdapter::new(schema, named));
-    Ok(Rows {
+    let outline = Outline {
+        schema: Arc::new(frame.schema().as_arrow().clone()),
         warnings,
-        scanned,
-        has_flat_input,
-        ..Rows::new(batches, broken)
-    })
+        has_flat_input: !mainstem_dialect::nested::reads_nested(frame.logical_plan())?,
+    };
+    Ok((frame, outline))
+}
+
+impl Planned {
+    fn optimize(self, outline: Outline) -> Result<Arc<Plan>> {
+        let ((state, plan), subject) = match self {
+            Self::Kept(plan) => return Ok(plan),
+            Self::New(frame, subject) => (frame.into_parts(), subject),
+        };
+        let plan = Arc::new(Plan {
+            outline,
+            optimized: edges::push_down(optimize(plan, &state)?, &state)?,
+            lost_digits: digits::take_warning(),
+        });
+        if let Some(subject) = subject {
+            subject.keep(&plan);
+        }
+        Ok(plan)
+    }
 }
 
 /// Adds the names of casts and a hint to an error, if they apply.
@@ -159,8 +201,37 @@ fn improved(
     }
 }
 
-pub(crate) async fn send_all(frame: DataFrame, sender: &Batches, broken: &Broken) -> Result<()> {
-    let mut batches = execute_noting(frame, &Budget::of_queries(), broken).await?;
+async fn run(plan: Arc<Plan>, reading: Arc<Reading>, sender: &Batches) -> Result<()> {
+    let (broken, state) = (reading.broken.clone(), shared_state());
+    plan.lost_digits.inspect(|it| broken.note_lost_digits(it));
+    plan.optimized.walk_with_subqueries(|node| {
+        if let LogicalPlan::TableScan(scan) = node {
+            let all = 0..scan.source.schema().fields().len();
+            let is_used = |at: &usize| scan.projection.as_ref().is_none_or(|it| it.contains(at));
+            broken.note_used(scan.table_name.table(), all.filter(is_used));
+        }
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    let physical = physical(&plan.optimized, state, &Budget::of_queries()).await?;
+    // The operators have their functions already.
+    let task = TaskContext::new(
+        None,
+        String::new(),
+        state.config().clone().with_extension(reading),
+        HashMap::new(),
+        HashMap::new(),
+        HashMap::new(),
+        HashMap::new(),
+        memory::for_query()?,
+    );
+    send_all(execute_stream(physical, Arc::new(task))?, sender, &broken).await
+}
+
+pub(crate) async fn send_all(
+    mut batches: SendableRecordBatchStream,
+    sender: &Batches,
+    broken: &Broken,
+) -> Result<()> {
     loop {
         let batch = batches.next().await;
         if let Some(warning) = digits::take_warning() {
@@ -175,34 +246,30 @@ pub(crate) async fn send_all(frame: DataFrame, sender: &Batches, broken: &Broken
     }
 }
 
-/// Runs a plan whose tables have no doubts to report.
+/// Runs a plan that reads no topic.
 pub(crate) async fn execute(
     frame: DataFrame,
     budget: &Budget,
 ) -> Result<SendableRecordBatchStream> {
-    execute_noting(frame, budget, &Broken::default()).await
+    let (state, plan) = frame.into_parts();
+    let plan = physical(&optimize(plan, &state)?, &state, budget).await?;
+    execute_stream(plan, state.task_ctx())
+}
+
+fn optimize(plan: LogicalPlan, state: &SessionState) -> Result<LogicalPlan> {
+    memory::optimize(state, &memory::slice_patterns(plan)?)
 }
 
 /// DataFusion yields only when it reads input. A join can turn a little input into hours of work, so it must yield too. Otherwise the query
 /// couldn't be cancelled.
-async fn execute_noting(
-    frame: DataFrame,
+async fn physical(
+    plan: &LogicalPlan,
+    state: &SessionState,
     budget: &Budget,
-    broken: &Broken,
-) -> Result<SendableRecordBatchStream> {
-    let (state, plan) = frame.into_parts();
-    let plan = memory::optimize(&state, &memory::slice_patterns(plan)?)?;
-    plan.walk_with_subqueries(|node| {
-        if let LogicalPlan::TableScan(scan) = node {
-            let all = 0..scan.source.schema().fields().len();
-            let is_used = |at: &usize| scan.projection.as_ref().is_none_or(|it| it.contains(at));
-            broken.note_used(scan.table_name.table(), all.filter(is_used));
-        }
-        Ok(TreeNodeRecursion::Continue)
-    })?;
+) -> Result<Arc<dyn ExecutionPlan>> {
     let plan = state
         .query_planner()
-        .create_physical_plan(&plan, &state)
+        .create_physical_plan(plan, state)
         .await?;
     let plan = budget.meter(plan)?.rewrite_up(|node| {
         Ok(match node.children().len() {
@@ -210,7 +277,7 @@ async fn execute_noting(
             _ => Transformed::yes(Arc::new(CooperativeExec::new(node)) as _),
         })
     })?;
-    execute_stream(plan.data, state.task_ctx())
+    Ok(plan.data)
 }
 
 #[cfg(test)]

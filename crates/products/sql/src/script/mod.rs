@@ -201,7 +201,7 @@ impl Script {
             return Err(defined_twice(&function.name));
         }
         self.catalog
-            .asides
+            .asides_mut()
             .insert(key, Definition::function(text.to_owned()));
         Ok(())
     }

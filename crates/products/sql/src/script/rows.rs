@@ -24,7 +24,7 @@ impl Script {
     /// The rows that a query finds in these records. Like a query, it leaves out broken ones.
     pub fn rows(&self, schema: &TopicSchema, records: &[Record]) -> Result<Vec<TextRow>, SqlError> {
         let batches = if schema.is_table() {
-            let mut latest = Latest::new(schema.clone()).map_err(failed)?;
+            let mut latest = Latest::new(schema, Decoder::new(schema.clone())).map_err(failed)?;
             latest.decoder().is_ordered = records.iter().all(|it| it.partition == 0);
             run_now(latest.decoder().prepare(&self.registry, records)).map_err(sql_error)?;
             for record in records {

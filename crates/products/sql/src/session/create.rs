@@ -137,7 +137,7 @@ impl Session {
     }
 
     pub(super) fn registry(&self) -> Registry {
-        Registry::new(self.options.clone()).with_rights(&self.rights)
+        Registry::for_statement(self.options.clone()).with_rights(&self.rights)
     }
 
     pub(super) async fn create_view(

@@ -188,7 +188,7 @@ impl Session {
         for new in new.iter().filter(|it| !it.is_database()) {
             if new.is_function() {
                 let function = Definition::function(new.text.clone());
-                catalog.asides.insert(new.name.clone(), function);
+                catalog.asides_mut().insert(new.name.clone(), function);
                 continue;
             }
             let (draft, name) = (self.draft(&new.text, catalog), unplaced(&new.name));

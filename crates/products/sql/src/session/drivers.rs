@@ -14,9 +14,10 @@ use datafusion::sql::sqlparser::ast;
 use futures::future::LocalBoxFuture;
 use mainstem_access::own_names::COLUMNS_PROPERTY;
 use mainstem_dialect::computed::parse;
-use mainstem_dialect::{meaning, memory};
-use mainstem_exec::history::Batches;
+use mainstem_dialect::meaning;
+use mainstem_dialect::memory::{self, Budget};
 use mainstem_exec::result::Rows;
+use mainstem_exec::scan::Batches;
 use mainstem_rows::schema::{Column, quoted};
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::planner_error::explain;
@@ -137,7 +138,7 @@ impl Session {
             .connected()
             .await?
             .cluster
-            .topic_configs(&topics)
+            .topic_properties(&topics, &[COLUMNS_PROPERTY])
             .await?;
         found.retain(|_, properties| {
             let columns = properties.iter().find(|it| it.name == COLUMNS_PROPERTY);
@@ -274,7 +275,8 @@ impl Session {
             only_reads(frame.logical_plan())?;
             let schema = frame.schema().inner().clone();
             let work = async move |batches: &Batches| {
-                query::send_all(frame, batches, &Broken::default()).await
+                let rows = query::execute(frame, &Budget::of_queries()).await?;
+                query::send_all(rows, batches, &Broken::default()).await
             };
             let batches = mainstem_exec::result::on_own_thread(schema, self.lease.clone(), work);
             let mut rows = Rows::new(batches.map_err(failed)?, Arc::default());

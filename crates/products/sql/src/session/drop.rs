@@ -287,7 +287,7 @@ fn dropped<'a>(name: &str, catalog: &'a Catalog) -> Option<&'a Definition> {
 /// The names that an earlier `DROP` of this name hasn't freed yet.
 fn unfinished<'a>(rights: &Rights, name: &str, all: &'a Catalog) -> Result<Vec<&'a str>, SqlError> {
     let mut names = Vec::new();
-    for (other, found) in &all.asides {
+    for (other, found) in &*all.asides {
         if matches!(&found.aside, Some(Aside::Dropped { root }) if root == name || other == name) {
             check_drop(rights, name, found)?;
             names.push(other.as_str());

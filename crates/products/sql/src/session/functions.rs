@@ -49,9 +49,9 @@ impl Session {
                 None => {}
             }
             let mut after = catalog.clone();
-            after.asides.remove(&key(name));
+            after.asides_mut().remove(&key(name));
             check_new(&rights, (&key(name), &new), &after)?;
-            after.asides.insert(key(name), new.clone());
+            after.asides_mut().insert(key(name), new.clone());
             if function.service.is_none() {
                 check_body(function, &after)?;
             }

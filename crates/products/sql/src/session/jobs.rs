@@ -7,13 +7,14 @@ use mainstem_exec::topics::wait_until_visible;
 use mainstem_jobs::{Job, late_topic};
 use mainstem_protocol::Str;
 use mainstem_security::Files;
+use mainstem_stdx::CollectMap;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::{Control, Kind, Name};
 
 use super::{GLANCE, JobListing, Outcome, Session, missing};
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::catalog::permission::check_control;
-use crate::jobs::report::{JobState, Report, read_reports};
+use crate::jobs::report::{JobState, Report, open_reports, read_reports};
 use crate::jobs::traces;
 use crate::jobs::worker::{Worker, WorkerOptions};
 
@@ -45,6 +46,19 @@ impl Session {
     pub(super) async fn reports(&mut self) -> Result<BTreeMap<String, Report>, SqlError> {
         let connected = self.connected().await?;
         read_reports(&connected.cluster, &mut connected.reports).await
+    }
+
+    /// The same for a few jobs. Their counters can be older, because the report of another job may carry newer ones.
+    pub(super) async fn reports_of(
+        &mut self,
+        names: &BTreeSet<String>,
+    ) -> Result<BTreeMap<String, Report>, SqlError> {
+        let connected = self.connected().await?;
+        let table = open_reports(&connected.cluster, &mut connected.reports).await?;
+        let found = names
+            .iter()
+            .filter_map(|name| Some((name.clone(), Report::decode(&table?.get(name.as_bytes())?))));
+        Ok(found.collect_map())
     }
 
     /// The views and sinks that this session uses, in the order of their creation.

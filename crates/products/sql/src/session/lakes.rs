@@ -7,7 +7,7 @@ use mainstem_sinks::{LakeOptions, LakeTable, LakeWriter, TableName};
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::statement::{Kind, normal};
 
-use super::{Session, names_table};
+use super::Session;
 use crate::catalog::definitions::Catalog;
 use crate::catalog::permission::{Refusal, allows_topic, require_admin};
 use crate::jobs::stored_sink::stored_sink;
@@ -37,14 +37,14 @@ impl Session {
 
 /// Opens the lakes that a query reads. They must be on this machine.
 pub(super) async fn open(
-    catalog: &Catalog,
+    (catalog, names): (&Catalog, &[&str]),
     query: &ast::Query,
     rights: &Rights,
     files: &Files,
 ) -> Result<Vec<(String, LakeTable)>, SqlError> {
     let mut lakes = Vec::new();
-    for (name, definition) in catalog.jobs() {
-        if definition.kind != Kind::Sink || !names_table(query, name) || defines(query, name) {
+    for (name, definition) in names.iter().filter_map(|it| catalog.entry(it)) {
+        if definition.kind != Kind::Sink || defines(query, name) {
             continue;
         }
         require_admin(rights, Refusal::Sink)?;

@@ -26,7 +26,7 @@ pub(super) struct Checked {
 impl Session {
     /// `None` if the query needs the planner.
     pub(super) async fn look_up(&mut self, query: &ast::Query) -> Result<Option<Rows>, SqlError> {
-        let Some(lookup) = PlainLookup::of(query).filter(|_| self.has_indexes) else {
+        let Some(lookup) = PlainLookup::of(query).filter(|_| self.has_caches) else {
             return Ok(None);
         };
         if self.fresh(&lookup).is_none() {

@@ -61,12 +61,13 @@ use drop::DropWords;
 use futures::future::LocalBoxFuture;
 use mainstem_exec::result::Rows;
 use mainstem_exec::secret::hide_passwords;
+use mainstem_exec::shared::QueryConnection;
 use mainstem_exec::topics::places;
 use mainstem_syntax::error::{Fault, SqlError};
 use mainstem_syntax::planner_error::explain;
 use mainstem_syntax::statement::{Kind, Name, Parsed, Statement, normal};
 use mainstem_syntax::walk;
-pub use redefine::Treatment;
+pub use redefine::ReplaceEffect;
 pub use write::CopyBatch;
 
 /// How often to check the progress of a job.
@@ -115,13 +116,14 @@ pub struct Session {
     connected: Option<Connected>,
     /// See [`Self::user`].
     user: Option<Cluster>,
+    queries: QueryConnection,
     /// What the last statement has inserted into. Drivers send thousands of rows one by one.
     inserting: Option<write::Inserting>,
     /// The views and sinks that this session has created or found unchanged.
     jobs: BTreeSet<String>,
     worker: Option<Worker>,
-    /// Whether look-ups build indexes. That pays only in a process that stays.
-    has_indexes: bool,
+    /// Whether queries build indexes, and keep decoded columns and plans. That pays only in a process that stays.
+    has_caches: bool,
     checked: BTreeMap<String, lookup::Checked>,
     changed_rows: usize,
     /// Whether the running statement has `CONFIRMED` or `FORCE`.
@@ -155,10 +157,11 @@ impl Session {
             readable: Files::Anywhere,
             connected: None,
             user: None,
+            queries: QueryConnection::default(),
             inserting: None,
             jobs: BTreeSet::new(),
             worker: None,
-            has_indexes: false,
+            has_caches: false,
             checked: BTreeMap::new(),
             warnings: Vec::new(),
             changed_rows: 0,
@@ -184,7 +187,7 @@ impl Session {
             rights,
             readable,
             may_work: false,
-            has_indexes: true,
+            has_caches: true,
             ..Self::new(options, directory)
         }
     }
@@ -432,19 +435,18 @@ fn missing(name: &Name, catalog: &Catalog) -> SqlError {
 
 /// Fails if a query reads a name whose definition this release can't read.
 fn check_inputs(query: &ast::Query, catalog: &Catalog) -> Result<(), SqlError> {
-    let all = catalog.in_order().into_iter();
-    all.filter(|(name, found)| found.unreadable.is_some() && names_table(query, name))
-        .try_for_each(|(name, _)| catalog.check_readable(name))
+    let mut names = named_in(query, catalog).into_iter();
+    names.try_for_each(|name| catalog.check_readable(name))
 }
 
-/// True if a query reads this table.
-fn names_table(query: &ast::Query, name: &str) -> bool {
-    let found = walk::relations(query, |relation| {
+/// The definitions that a query may read, in the order of their creation.
+fn named_in<'a>(query: &ast::Query, catalog: &'a Catalog) -> Vec<&'a str> {
+    let mut found = BTreeSet::new();
+    let _ = walk::relations(query, |relation| {
         let last = relation.0.last().and_then(|part| part.as_ident());
-        match last.is_some_and(|ident| normal(ident.clone()) == name) {
-            true => ControlFlow::Break(()),
-            false => ControlFlow::Continue(()),
-        }
+        let entry = last.and_then(|ident| catalog.entry(&normal(ident.clone())));
+        found.extend(entry.map(|(name, it)| (it.number, name)));
+        ControlFlow::<()>::Continue(())
     });
-    found.is_break()
+    found.into_iter().map(|(_, name)| name).collect()
 }

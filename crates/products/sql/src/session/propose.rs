@@ -55,7 +55,7 @@ impl Session {
         // Whoever may read the records may know their types, even without the right to describe the topic's properties.
         let cluster = self.connected.as_ref().map_or(&user, |it| &it.cluster);
         let properties = cluster
-            .topic_configs(&[topic])
+            .topic_properties(&[topic], &[COLUMNS_PROPERTY])
             .await?
             .into_values()
             .flatten();

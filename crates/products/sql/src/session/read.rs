@@ -12,12 +12,14 @@ use mainstem_exec::changes;
 use mainstem_exec::result::Rows;
 use mainstem_exec::snapshot::Snapshot;
 use mainstem_jobs::redrive::{Owner, waiting};
+use mainstem_rows::schema::TopicSchema;
+use mainstem_stdx::CollectMap;
 use mainstem_syntax::error::SqlError;
 use mainstem_syntax::planner_error::explain;
 use mainstem_syntax::statement::{Emit, Kind};
 
 use super::undeclared::{self, Resolved, with_way_to_text};
-use super::{GLANCE, Session, check_inputs, lakes, names_table, retention};
+use super::{GLANCE, Session, lakes, named_in, retention};
 use crate::catalog::definitions::next::{Next, Phase};
 use crate::catalog::definitions::{Catalog, Definition};
 use crate::catalog::permission::{allows_topic, is_admin, require_topic};
@@ -78,10 +80,8 @@ impl Session {
             mut warnings,
             typed_topics,
         } = self.resolve(query, catalog).await?;
-        check_inputs(&query, &catalog)?;
-        let mut topics = (*catalog.topics()).clone();
-        let all = catalog.in_order().into_iter().map(|(name, _)| name);
-        let read: Vec<&str> = all.filter(|name| names_table(&query, name)).collect();
+        let read = named_in(&query, &catalog);
+        read.iter().try_for_each(|it| catalog.check_readable(it))?;
         warnings.extend(self.begin_reading(&catalog, &read).await?);
         let snapshot = match Emit::of(&query) {
             Some(_) => Some(Snapshot::default()),
@@ -97,37 +97,53 @@ impl Session {
         warnings.extend(self.column_warnings(&catalog, &read, Some(&query)).await?);
         warnings.extend(cautions(&query));
         // However the query spells a name, the planner finds only what the user may read.
-        topics.retain(|_, rows| allows_topic(&self.rights, Operation::Read, &rows.topic));
-        let lakes = lakes::open(&catalog, &query, &self.rights, &self.readable).await?;
+        let all = catalog.topics();
+        let topics = self.readable_of(read.iter().filter_map(|it| all.get_key_value(*it)));
+        let lakes = lakes::open((&catalog, &read), &query, &self.rights, &self.readable).await?;
         let user = (&self.options, &self.rights);
         let (lease, zone) = (self.lease.clone(), session_zone(self.time_zone.as_deref())?);
         let rows = match Emit::of(&query) {
             Some(_) => {
                 warnings.extend(self.ignored_zone("EMIT CHANGES"));
-                let plan = |tap| crate::plan::tapped_view(&query, &topics, tap);
+                let readable = self.readable_of(all.iter());
+                let plan = |tap| crate::plan::tapped_view(&query, &readable, tap);
                 changes::start(&plan, Emit::limit(&query), user, lease)
             }
             None => {
                 let typed = typed_topics.clone();
                 let notes = query::Notes {
-                    ids: &ids,
+                    ids,
                     snapshot,
+                    connection: self.queries.clone(),
                     hint: Box::new(move |error| with_way_to_text(error, &typed)),
                     has_raw_keys: false,
                 };
-                let how = (lease, self.has_indexes, zone);
+                let how = (lease, self.has_caches, zone);
                 query::start(query, &topics, lakes, user, how, notes).await
             }
         };
-        let names: Vec<&str> = topics.keys().map(String::as_str).collect();
-        let mut rows =
-            rows.map_err(|error| with_way_to_text(explain(&error, &names), &typed_topics))?;
+        let mut rows = rows.map_err(|error| {
+            let readable = self.readable_of(all.iter());
+            let names = Vec::from_iter(readable.keys().map(String::as_str));
+            with_way_to_text(explain(&error, &names), &typed_topics)
+        })?;
         warnings.append(&mut rows.warnings);
         Ok(Some(Rows {
             warnings,
             has_snapshot,
             ..rows
         }))
+    }
+
+    /// Those that the user may read.
+    fn readable_of<'a>(
+        &self,
+        topics: impl Iterator<Item = (&'a String, &'a TopicSchema)>,
+    ) -> BTreeMap<String, TopicSchema> {
+        let allowed = topics.filter(|it| allows_topic(&self.rights, Operation::Read, &it.1.topic));
+        allowed
+            .map(|(name, rows)| (name.clone(), rows.clone()))
+            .collect_map()
     }
 
     /// The ids of the topics of these names, if a view may write them. `None` unless `catalog` describes those topics, and they have their rows.
@@ -219,7 +235,7 @@ impl Session {
             return Ok(Vec::new());
         }
         let (reports, cluster) = (
-            self.reports().await?,
+            self.reports_of(names).await?,
             self.connected().await?.cluster.clone(),
         );
         let (mut gaps, mut filling) = (BTreeMap::new(), BTreeMap::new());

@@ -17,7 +17,7 @@ use crate::jobs::traces;
 
 /// What a replacement does to one of its definitions. A later variant does more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Treatment {
+pub enum ReplaceEffect {
     /// Its job, if it has one, goes on where it is.
     Continued,
     KeepsState,
@@ -34,7 +34,7 @@ impl Session {
         root: &str,
         changed: &[Defined],
         (added, removed): (&[&Defined], &[&str]),
-    ) -> Result<Vec<(String, Treatment)>, SqlError> {
+    ) -> Result<Vec<(String, ReplaceEffect)>, SqlError> {
         let mut all = self.catalog().await?.without(|it| removed.contains(&it));
         match self.add_drafts(&mut all, added).await {
             Err(error) if error.cluster.is_some() => return Err(error),
@@ -51,9 +51,9 @@ impl Session {
         }
         keep_states(&self.connected().await?.cluster, &mut steps, &all).await?;
         let treatment = |step: &Step| match (step.starts_over(), step.keeps_state) {
-            (false, _) => Treatment::Continued,
-            (_, true) => Treatment::KeepsState,
-            _ => Treatment::Rebuilt,
+            (false, _) => ReplaceEffect::Continued,
+            (_, true) => ReplaceEffect::KeepsState,
+            _ => ReplaceEffect::Rebuilt,
         };
         Ok(Vec::from_iter(
             steps.iter().map(|it| (it.name.clone(), treatment(it))),

@@ -246,7 +246,8 @@ struct Expiry {
 
 impl Cleanup {
     async fn of(cluster: &Cluster, topic: &str) -> Result<Self, SqlError> {
-        let configs = cluster.topic_configs(&[topic]).await?;
+        let wanted = ["retention.ms", "retention.bytes", "cleanup.policy"];
+        let configs = cluster.topic_properties(&[topic], &wanted).await?;
         let get = |name: &str| {
             let mut entries = configs.get(topic)?.iter();
             entries.find(|entry| entry.name == name)?.value.as_deref()

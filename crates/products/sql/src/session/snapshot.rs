@@ -110,7 +110,7 @@ impl Session {
         if names.is_empty() {
             return Ok(names);
         }
-        let (reports, mut stalled) = (self.reports().await?, BTreeSet::new());
+        let (reports, mut stalled) = (self.reports_of(&names).await?, BTreeSet::new());
         for name in names {
             let Some(view) = catalog.get(&name).filter(|it| it.kind == Kind::View) else {
                 continue;

@@ -1,15 +1,16 @@
-//! The thread that fills an index from its topic, and ends it.
+//! The task that fills an index from its topic, and ends it.
 
 use std::convert::Infallible;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use datafusion::arrow::error::ArrowError;
-use datafusion::execution::memory_pool::MemoryReservation;
+use futures::FutureExt;
 use mainstem_client::{Cluster, ClusterOptions, OffsetSpec, Record};
-use mainstem_dialect::memory;
-use mainstem_jobs::{Offsets, background};
+use mainstem_jobs::Offsets;
+use mainstem_jobs::background::{Priority, Runtimes};
 use mainstem_registry::Registry;
 use mainstem_rows::codec::RowWriter;
 use mainstem_stdx::lock;
@@ -17,9 +18,10 @@ use mainstem_views::broken::RecordPlace;
 use mainstem_views::decode::Decoder;
 
 use super::rows::IndexRows;
-use super::{INDEXES, Index, Unindexed, other_columns};
+use super::{INDEXES, Index, Unindexed, make_room, other_columns};
 use crate::limits::{
-    INDEX_IDLE, INDEX_RETRY, INDEX_STEP_RECORDS, INDEX_UNDO_AGE, INDEX_UNDO_BYTES,
+    INDEX_IDLE, INDEX_OVERHEAD_BYTES, INDEX_RETRY, INDEX_STEP_RECORDS, INDEX_THREADS,
+    INDEX_UNDO_AGE, INDEX_UNDO_BYTES, INDEX_WAIT,
 };
 use crate::reader::Reader;
 use crate::snapshot::Cut;
@@ -30,26 +32,19 @@ pub(super) fn start(
     own: ClusterOptions,
     registry: Registry,
 ) -> std::io::Result<()> {
-    // It has the normal priority, because look-ups wait for its lock.
-    let thread = background::spawn("index", move || {
-        let run = AssertUnwindSafe(|| {
-            let runtime = tokio::runtime::Builder::new_current_thread()
-                .enable_all()
-                .build();
-            runtime
-                .map_err(Unindexed::failed)?
-                .block_on(follow(&index, &cut, own, &registry))
-        });
-        let Err(cause) =
-            catch_unwind(run).unwrap_or_else(|_| Err(Unindexed::failed("it panicked")));
+    // They have the normal priority, because look-ups wait for their locks.
+    static THREADS: Runtimes = Runtimes::new("index", INDEX_THREADS, Priority::Normal);
+    THREADS.next()?.spawn(async move {
+        let followed = AssertUnwindSafe(follow(&index, &cut, own, &registry)).catch_unwind();
+        let Err(cause) = (followed.await).unwrap_or_else(|_| Err(Unindexed::failed("it panicked")));
         index.end(cause.clone());
         if let Unindexed::TooLarge = cause {
             // It stays listed for a while. Otherwise every look-up would build it again.
-            std::thread::sleep(INDEX_RETRY);
+            tokio::time::sleep(INDEX_RETRY).await;
         }
         lock(&INDEXES).retain(|other| !Arc::ptr_eq(other, &index));
     });
-    thread.map(drop)
+    Ok(())
 }
 
 async fn follow(
@@ -62,11 +57,17 @@ async fn follow(
     let cluster = Cluster::connect(own).await.map_err(Unindexed::failed)?;
     let reader = Reader::begin(cluster.clone(), &[&schema.topic]).await;
     let mut reader = reader.map_err(Unindexed::failed)?;
-    let (mut decoder, reserved) = (Decoder::declared(schema.clone()), memory::for_index());
-    let mut gaps = Offsets::new();
+    let (mut decoder, mut gaps) = (Decoder::declared(schema.clone()), Offsets::new());
     while is_wanted(index) {
-        (index.progress).send_modify(|it| *it = Ok(reader.positions().clone()));
-        let records = reader.poll().await.map_err(Unindexed::failed)?;
+        index.progress.send_modify(|it| {
+            if let Ok(positions) = it {
+                positions.clone_from(reader.positions());
+            }
+        });
+        let records = reader
+            .poll_for(INDEX_WAIT)
+            .await
+            .map_err(Unindexed::failed)?;
         // Compaction has removed records for which later ones stand. Those are stable, so the rows are right again once they include them.
         if *reader.gaps() != gaps {
             gaps.clone_from(reader.gaps());
@@ -79,13 +80,13 @@ async fn follow(
             change(index, |rows| rows.trim(INDEX_UNDO_BYTES, INDEX_UNDO_AGE));
         }
         if records.is_empty() {
-            resize(index, &reserved)?;
+            resize(index)?;
             continue;
         }
         let prepared = decoder.prepare(registry, &records).await;
         prepared.map_err(Unindexed::failed)?;
         decoder.is_ordered = reader.positions().len() == 1;
-        load(index, &mut decoder, &records, &reserved)?;
+        load(index, &mut decoder, &records).await?;
         index
             .broken
             .set_doubts(&schema.topic, 0, decoder.all_doubts(true));
@@ -94,33 +95,46 @@ async fn follow(
 }
 
 /// Stops after the first step that exceeds the memory.
-pub(super) fn load(
+pub(super) async fn load(
     index: &Index,
     decoder: &mut Decoder,
     records: &[Record],
-    reserved: &MemoryReservation,
 ) -> Result<(), Unindexed> {
-    for step in records.chunks(INDEX_STEP_RECORDS) {
+    for (at, step) in records.chunks(INDEX_STEP_RECORDS).enumerate() {
+        if at > 0 {
+            // Other indexes share the thread.
+            tokio::task::yield_now().await;
+        }
         apply(index, decoder, step).map_err(Unindexed::failed)?;
-        resize(index, reserved)?;
+        resize(index)?;
     }
     Ok(())
 }
 
-/// The rows come before the undo log.
-fn resize(index: &Index, reserved: &MemoryReservation) -> Result<(), Unindexed> {
-    change(index, |rows| {
-        let fits = [INDEX_UNDO_BYTES, 0].into_iter().any(|bytes| {
+/// The rows come before the undo log, and before indexes that aren't in use.
+fn resize(index: &Index) -> Result<(), Unindexed> {
+    let fits = |rows: &mut IndexRows| {
+        [INDEX_UNDO_BYTES, 0].into_iter().any(|bytes| {
             rows.trim(bytes, Duration::MAX);
-            reserved.try_resize(rows.memory()).is_ok()
-        });
-        fits.then_some(()).ok_or(Unindexed::TooLarge)
-    })
+            index
+                .reserved
+                .try_resize(INDEX_OVERHEAD_BYTES + rows.memory())
+                .is_ok()
+        })
+    };
+    while !change(index, fits).ok_or(Unindexed::Dropped)? {
+        // Otherwise a long build would make its own index look idle.
+        *lock(&index.used) = Instant::now();
+        if !make_room(&mut lock(&INDEXES), index.has_lookups.load(Relaxed)) {
+            return Err(Unindexed::TooLarge);
+        }
+    }
+    Ok(())
 }
 
-fn change<T>(index: &Index, change: impl FnOnce(&mut IndexRows) -> T) -> T {
-    let mut rows = lock(&index.rows);
-    change(rows.as_mut().expect("only this thread ends the index"))
+/// `None` if another index has replaced it.
+fn change<T>(index: &Index, change: impl FnOnce(&mut IndexRows) -> T) -> Option<T> {
+    lock(&index.rows).as_mut().map(change)
 }
 
 fn is_wanted(index: &Arc<Index>) -> bool {

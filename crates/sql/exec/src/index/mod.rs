@@ -11,14 +11,17 @@ mod rows;
 mod tests;
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use datafusion::arrow::array::ArrayRef;
 use datafusion::common::{DataFusionError, Result};
+use datafusion::execution::memory_pool::MemoryReservation;
 use mainstem_access::{Caller, Rights};
 use mainstem_client::{ClientError, Cluster, ClusterOptions, OffsetSpec};
-use mainstem_jobs::Offsets;
+use mainstem_dialect::memory;
+use mainstem_jobs::{Descriptors, Needs, Offsets};
 use mainstem_protocol::Str;
 use mainstem_registry::Registry;
 use mainstem_rows::codec::ColumnReader;
@@ -27,13 +30,19 @@ use mainstem_stdx::lock;
 use mainstem_views::broken::Broken;
 use tokio::sync::watch;
 
-use crate::limits::INDEXES_MAX;
+use crate::limits::{INDEX_OVERHEAD_BYTES, INDEX_REPLACEABLE};
 use crate::reader::Place;
 use crate::snapshot::{Cut, covers};
 use crate::topics;
 use rows::IndexRows;
 
 static INDEXES: Mutex<Vec<Arc<Index>>> = Mutex::new(Vec::new());
+
+/// An index has one connection for its fetches, and one for quick requests.
+const NEEDS: Needs = Needs {
+    has_owner: false,
+    reaches_outside: false,
+};
 
 /// The values of a primary key, in the bytes of [`mainstem_rows::codec`].
 pub type Key = Vec<u8>;
@@ -42,9 +51,14 @@ pub struct Index {
     origin: Origin,
     /// `None` once the index has ended.
     rows: Mutex<Option<IndexRows>>,
+    /// Both are freed when it ends.
+    reserved: MemoryReservation,
+    descriptors: Mutex<Descriptors>,
     /// The next offset of each partition.
     progress: watch::Sender<Result<BTreeMap<Place, i64>, Unindexed>>,
     used: Mutex<Instant>,
+    /// False while only scans have used it.
+    has_lookups: AtomicBool,
     pub broken: Arc<Broken>,
 }
 
@@ -84,7 +98,7 @@ impl Origin {
 pub enum Unindexed {
     #[error("its rows don't fit into the memory for indexes")]
     TooLarge,
-    #[error("this node has {INDEXES_MAX} indexes already")]
+    #[error("this node has no room for another index")]
     TooMany,
     #[error("its index was just dropped")]
     Dropped,
@@ -101,13 +115,20 @@ impl Unindexed {
 
 impl Index {
     /// It can give the rows at `first` and at later ends.
-    fn new(origin: Origin, first: Offsets) -> Self {
+    fn new(
+        origin: Origin,
+        first: Offsets,
+        (reserved, descriptors): (MemoryReservation, Descriptors),
+    ) -> Self {
         let rows = IndexRows::new(Str::from(&origin.schema.topic), first);
         Self {
             origin,
             rows: Mutex::new(Some(rows)),
+            reserved,
+            descriptors: Mutex::new(descriptors),
             progress: watch::Sender::new(Ok(BTreeMap::new())),
             used: Mutex::new(Instant::now()),
+            has_lookups: AtomicBool::new(false),
             broken: Arc::default(),
         }
     }
@@ -116,6 +137,8 @@ impl Index {
     fn end(&self, cause: Unindexed) {
         let rows = lock(&self.rows).take();
         drop(rows);
+        self.reserved.free();
+        *lock(&self.descriptors) = Descriptors::default();
         self.progress.send_modify(|it| *it = Err(cause));
     }
 
@@ -126,7 +149,7 @@ impl Index {
         (own, rights): (&ClusterOptions, &Rights),
     ) -> Result<Result<Arc<Self>, Unindexed>, ClientError> {
         let origin = Origin::find(cluster, table, rights).await?;
-        Ok(match Self::shared(origin, cut, own, rights) {
+        Ok(match Self::shared(origin, cut, (own, rights), true) {
             Ok(index) => index.reach(&cut.ends).await.map(|()| index),
             Err(cause) => Err(cause),
         })
@@ -153,34 +176,40 @@ impl Index {
         Ok(reached.ok().map(|()| index))
     }
 
-    /// Starts an index for later scans. Half of the indexes are left to look-ups.
+    /// Starts an index for later scans, if there is room for it.
     pub(crate) async fn prepare(
         cluster: &Cluster,
         table @ (_, cut): (&TopicSchema, &Cut),
-        (own, rights): (&ClusterOptions, &Rights),
+        user @ (_, rights): (&ClusterOptions, &Rights),
     ) -> Result<(), ClientError> {
-        if lock(&INDEXES).len() < INDEXES_MAX / 2 {
-            let origin = Origin::find(cluster, table, rights).await?;
-            drop(Self::shared(origin, cut, own, rights)); // without it, a scan only takes longer
-        }
+        let origin = Origin::find(cluster, table, rights).await?;
+        drop(Self::shared(origin, cut, user, false)); // without it, a scan only takes longer
         Ok(())
     }
 
     fn shared(
         origin: Origin,
         cut: &Cut,
-        own: &ClusterOptions,
-        rights: &Rights,
+        (own, rights): (&ClusterOptions, &Rights),
+        is_for_lookup: bool,
     ) -> Result<Arc<Self>, Unindexed> {
         let mut all = lock(&INDEXES);
         all.retain(|it| it.origin.topic_id != origin.topic_id || it.origin.starts == origin.starts);
         if let Some(found) = all.iter().find(|it| it.origin == origin) {
+            found.has_lookups.fetch_or(is_for_lookup, Relaxed);
             return Ok(found.clone());
         }
-        if all.len() >= INDEXES_MAX {
-            return Err(Unindexed::TooMany);
-        }
-        let index = Arc::new(Self::new(origin, cut.ends.clone()));
+        let reserved = memory::for_index();
+        let descriptors = loop {
+            let has_memory = reserved.try_resize(INDEX_OVERHEAD_BYTES).is_ok();
+            match Descriptors::take(NEEDS) {
+                Ok(descriptors) if has_memory => break descriptors,
+                _ if make_room(&mut all, is_for_lookup) => {}
+                _ => return Err(Unindexed::TooMany),
+            }
+        };
+        let index = Arc::new(Self::new(origin, cut.ends.clone(), (reserved, descriptors)));
+        index.has_lookups.store(is_for_lookup, Relaxed);
         let registry = Registry::new(own.clone()).with_rights(rights);
         follow::start(index.clone(), cut.clone(), own.clone(), registry)
             .map_err(Unindexed::failed)?;
@@ -199,6 +228,10 @@ impl Index {
         }
         *lock(&self.used) = Instant::now();
         Ok(())
+    }
+
+    pub(crate) fn topic_id(&self) -> &str {
+        &self.origin.topic_id
     }
 
     pub fn schema(&self) -> &TopicSchema {
@@ -221,6 +254,19 @@ impl Index {
         };
         columns(self.schema(), stored.as_deref().as_slice()).map(Some)
     }
+}
+
+/// Ends the index that was used least recently, unless it is in use. For a look-up, one that only scans use will do too. False if there is none.
+fn make_room(all: &mut Vec<Arc<Index>>, is_for_lookup: bool) -> bool {
+    let is_spare = |it: &Index| {
+        let is_idle = lock(&it.used).elapsed() >= INDEX_REPLACEABLE;
+        it.reserved.size() > 0 && (is_idle || (is_for_lookup && !it.has_lookups.load(Relaxed)))
+    };
+    let spare = (0..all.len()).filter(|at| is_spare(&all[*at]));
+    let oldest = spare.min_by_key(|at| *lock(&all[*at].used));
+    oldest
+        .map(|at| all.swap_remove(at).end(Unindexed::Dropped))
+        .is_some()
 }
 
 /// The declared columns of rows. Each is a key and its value.

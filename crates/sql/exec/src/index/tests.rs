@@ -25,9 +25,9 @@ async fn an_index_stops_at_its_memory_limit_and_tells_look_ups() {
         caller: None,
         starts: BTreeMap::new(),
     };
-    let index = Index::new(origin, Offsets::new());
     let pool: Arc<dyn MemoryPool> = Arc::new(GreedyMemoryPool::new(LIMIT));
     let reserved = MemoryConsumer::new("index").register(&pool);
+    let index = Index::new(origin, Offsets::new(), (reserved, Descriptors::default()));
     let text = "x".repeat(1000);
     let records = Vec::from_iter((0..20_000).map(|id| Record {
         topic: "t".into(),
@@ -39,10 +39,14 @@ async fn an_index_stops_at_its_memory_limit_and_tells_look_ups() {
         headers: Vec::new(),
     }));
 
-    follow::load(&index, &mut decoder, &records[..100], &reserved).unwrap();
+    follow::load(&index, &mut decoder, &records[..100])
+        .await
+        .unwrap();
     assert!(pool.reserved() >= 100 * text.len());
 
-    let cause = follow::load(&index, &mut decoder, &records, &reserved).unwrap_err();
+    let cause = follow::load(&index, &mut decoder, &records)
+        .await
+        .unwrap_err();
     assert!(lock(&index.rows).as_ref().unwrap().memory() < 3 * LIMIT);
 
     let ends = BTreeMap::from([((Str::from("t"), 0), 20_000)]);

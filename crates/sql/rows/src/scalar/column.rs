@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use arrow::array::{
-    ArrayRef, BooleanBuilder, Date32Builder, Decimal128Builder, Float64Builder, Int32Builder,
-    Int64Builder, StringBuilder, TimestampMicrosecondBuilder, new_null_array,
+    ArrayBuilder, ArrayRef, BooleanBuilder, Date32Builder, Decimal128Builder, Float64Builder,
+    Int32Builder, Int64Builder, StringBuilder, TimestampMicrosecondBuilder, new_null_array,
 };
 use arrow::datatypes::DataType;
 use arrow::error::ArrowError;
@@ -83,7 +83,22 @@ impl ColumnBuilder {
         builder.close(parts.len());
     }
 
-    fn push_null(&mut self) {
+    /// Makes room for so many values at once, unless it has some already.
+    pub fn reserve(&mut self, rows: usize) {
+        match self {
+            Self::Int(it) if it.is_empty() => *it = Int32Builder::with_capacity(rows),
+            Self::BigInt(it) if it.is_empty() => *it = Int64Builder::with_capacity(rows),
+            Self::Double(it) if it.is_empty() => *it = Float64Builder::with_capacity(rows),
+            Self::Decimal(it, ..) if it.is_empty() => *it = Decimal128Builder::with_capacity(rows),
+            Self::Text(it) if it.is_empty() => *it = StringBuilder::with_capacity(rows, 8 * rows),
+            Self::Timestamp(it) if it.is_empty() => {
+                *it = TimestampMicrosecondBuilder::with_capacity(rows);
+            }
+            _ => {}
+        }
+    }
+
+    pub fn push_null(&mut self) {
         match self {
             Self::Unread(_, rows) => *rows += 1,
             Self::Nested(builder) => builder.push_null(Self::push_null),

@@ -17,6 +17,7 @@ pub fn timestamp(text: &str) -> Option<i64> {
 }
 
 /// A shortcut for [`timestamp`]: `2026-01-31T12:00:00.123456Z`, also with a space, with a shorter fraction, or without the `Z`.
+#[inline]
 pub fn usual(text: &[u8]) -> Option<i64> {
     let (head, rest) = text.split_first_chunk::<19>()?;
     let [b'-', b'-', b'T' | b' ', b':', b':'] = [head[4], head[7], head[10], head[13], head[16]]
@@ -35,7 +36,7 @@ pub fn usual(text: &[u8]) -> Option<i64> {
         + i64::from(minute) * 60
         + i64::from(second);
     let fraction = match rest.strip_suffix(b"Z").unwrap_or(rest) {
-        [] => &[],
+        [] => return Some(seconds * 1_000_000),
         [b'.', fraction @ ..] if (1..=6).contains(&fraction.len()) => fraction,
         _ => return None,
     };

@@ -126,7 +126,7 @@ impl Computer {
             return Ok(None);
         };
         match self.values[at] {
-            Value::Timestamp(time) => super::watermark_at(time, delay, record),
+            Value::Timestamp(time) => super::watermark_at(time, delay, record.timestamp),
             _ => Err(Cause::Missing {
                 column: self.columns[at].name.clone(),
             }),

@@ -4,6 +4,7 @@
 
 mod event;
 mod key;
+mod layout;
 mod nested;
 mod object;
 mod simple;
@@ -18,6 +19,7 @@ use super::mapping::Mapping;
 use super::value::{self, Scalar, Value};
 use super::{Cause, Decoder, Part, Row, envelope, field, json, stand_in};
 use crate::limits::{EXPECTED_FIELDS_MAX, EXPECTED_NAME_BYTES_MAX};
+pub(super) use layout::Layout;
 use mainstem_rows::scalar::ColumnBuilder;
 use mainstem_rows::schema::{ColumnType, Format, TopicSchema};
 use nested::Cells;
@@ -57,6 +59,13 @@ struct Reading<'r> {
 impl Decoder {
     /// `None` if the record needs the plain path.
     pub fn push_directly(&mut self, record: &Record) -> Option<Result<(), Cause>> {
+        let parts = [record.key.as_deref(), record.value.as_deref()];
+        let pushed =
+            self.push_by_layout(record.partition, (record.offset, record.timestamp), parts);
+        if pushed.is_some() {
+            self.bytes += record.size();
+            return Some(Ok(()));
+        }
         if self.doubts.wants_sample() || self.wants_key(record) {
             return None;
         }
@@ -76,6 +85,7 @@ impl Decoder {
             Format::DebeziumAvro => self.push_binary_event(value, record),
             Format::Json if !envelope::is_possible(value.bytes) => {
                 let row = reading.json(value.bytes)?;
+                self.note_miss(value.bytes);
                 Some(self.accept(row, record))
             }
             Format::Json | Format::Debezium => self.push_wrapped(value.bytes, record),

@@ -52,6 +52,15 @@ impl Doubts {
         }
     }
 
+    /// About its memory.
+    pub(super) fn bytes(&self) -> usize {
+        let names = self
+            .unused
+            .iter()
+            .map(|it| 2 * size_of::<String>() + it.len());
+        (2 + Loss::ALL.len()) * self.is_seen.len() + names.sum::<usize>()
+    }
+
     /// Adds what a copy has found in other records.
     pub(super) fn include(&mut self, other: Self) {
         let own = [&mut self.is_seen, &mut self.is_unlikely]

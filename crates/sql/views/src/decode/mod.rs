@@ -1,5 +1,6 @@
 //! Converts records to rows. A record that doesn't fit is broken, and [`Cause`] says why. A value that only loses a detail raises a doubt.
 
+mod block;
 mod cause;
 mod computer;
 mod csv;
@@ -36,10 +37,11 @@ use mainstem_schema::wire;
 use mainstem_sinks::Changes;
 
 use crate::limits::{EVENT_AHEAD_MAX, EVENT_TIME_END};
+pub use block::{Block, Findings, Piece};
 pub use cause::Cause;
 use computer::Computer;
 pub use csv::{DELIMITERS, split as csv_fields};
-use direct::Direct;
+use direct::{Direct, Layout};
 use doubts::Doubts;
 use envelope::InlineSchemas;
 pub use growth::{Outgrowth, guessed_row, widen};
@@ -83,6 +85,7 @@ pub struct Decoder {
     /// Whether the row is the payload of a value that is an envelope.
     opens_envelopes: bool,
     direct: Direct,
+    layout: Layout,
     doubts: Doubts,
     follower: Follower,
     watch: KeyWatch,
@@ -132,6 +135,7 @@ impl Decoder {
             inline: InlineSchemas::default(),
             opens_envelopes: schema.format == Format::Json && !envelope::is_declared(&schema),
             direct: Direct::default(),
+            layout: Layout::default(),
             doubts: Doubts::new(schema.columns.len()),
             follower: Follower::default(),
             watch: KeyWatch::default(),
@@ -162,12 +166,18 @@ impl Decoder {
         decoder
     }
 
-    /// Leaves all other columns null, except for the key and the event time. A wrong value in them still breaks its record.
+    /// Leaves all other declared columns and `_key` null, except for the primary key and the event time. A wrong value in them still breaks
+    /// its record.
     pub fn reading(mut self, used: &[usize]) -> Self {
         self.set_used(used);
         for at in &self.unused {
             self.builders[*at] =
                 ColumnBuilder::Unread(self.schema.columns[*at].column_type.arrow(), 0);
+        }
+        if let Some(keys) = self.builders.get_mut(self.schema.columns.len())
+            && !used.contains(&(self.arrow.fields().len() - SYSTEM_COLUMNS.len()))
+        {
+            *keys = ColumnBuilder::Unread(ColumnType::Text.arrow(), 0);
         }
         self
     }
@@ -177,7 +187,8 @@ impl Decoder {
         let inputs = self.computer.as_ref().map(|it| it.inputs(used));
         let time = self.schema.watermark.map(|it| it.column);
         let used = inputs.as_deref().unwrap_or(used).iter();
-        let read = BTreeSet::from_iter(used.chain(&self.schema.primary_key).chain(&time));
+        let mut read = BTreeSet::<usize>::new();
+        read.extend(used.chain(&self.schema.primary_key).chain(&time));
         let all = 0..self.schema.columns.len();
         self.unused = all.filter(|at| !read.contains(at)).collect();
     }
@@ -328,7 +339,9 @@ impl Decoder {
         }
         if values.len() < self.builders.len() {
             let mut json = Vec::new();
-            let key = Part::key(record).map(|key| self.key_text(key, &mut json));
+            let is_read = !matches!(self.builders[values.len()], ColumnBuilder::Unread(..));
+            let key = Part::key(record).filter(|_| is_read);
+            let key = key.map(|key| self.key_text(key, &mut json));
             let system = system_values(key, record);
             for (builder, value) in self.builders[values.len()..].iter_mut().zip(&system) {
                 builder.push(value);
@@ -349,24 +362,17 @@ impl Decoder {
             }
             None => written, // `_time`
         };
-        watermark_at(time, watermark.delay, record)
+        watermark_at(time, watermark.delay, record.timestamp)
     }
 
     /// The column `_key`. A key with a schema id is decoded.
     fn key_text<'a>(&self, key: Part<'a>, json: &'a mut Vec<u8>) -> Cow<'a, str> {
-        let text = match self
-            .writers
-            .read(key, json)
-            .and_then(|(json, _)| json::text(json))
-        {
-            Ok(Scalar::Text(text)) => text,
-            _ => readable(key.bytes),
+        let read = self.writers.read(key, json);
+        let decoded = match read.and_then(|(json, _)| json::text(json)) {
+            Ok(Scalar::Text(text)) => Some(text),
+            _ => None,
         };
-        // A small binary number is valid UTF-8 by accident, and must look like a larger one.
-        match text.contains('\0') && !self.has_raw_keys {
-            true => hexadecimal(key.bytes).into(),
-            false => text,
-        }
+        key_as_text(key.bytes, decoded, self.has_raw_keys)
     }
 
     /// The rows since the last batch.
@@ -397,8 +403,18 @@ fn system_values<'a>(
     ]
 }
 
-fn watermark_at(time: i64, delay: i64, record: &Record) -> Result<Option<i64>, Cause> {
-    let written = record.timestamp.saturating_mul(1000);
+fn key_as_text<'a>(key: &'a [u8], decoded: Option<Cow<'a, str>>, is_raw: bool) -> Cow<'a, str> {
+    let text = decoded.unwrap_or_else(|| readable(key));
+    // A small binary number is valid UTF-8 by accident, and must look like a larger one.
+    match text.contains('\0') && !is_raw {
+        true => hexadecimal(key).into(),
+        false => text,
+    }
+}
+
+/// `timestamp` is that of the record.
+fn watermark_at(time: i64, delay: i64, timestamp: i64) -> Result<Option<i64>, Cause> {
+    let written = timestamp.saturating_mul(1000);
     match (0..EVENT_TIME_END).contains(&time) && time - EVENT_AHEAD_MAX <= written {
         true => Ok(Some(time.saturating_sub(delay))),
         false => Err(Cause::EventTime),

@@ -59,6 +59,11 @@ impl Decoder {
         Ok((self.join(&parts)?, all))
     }
 
+    pub(super) fn reserve(&mut self, rows: usize) {
+        self.builders.iter_mut().for_each(|it| it.reserve(rows));
+        self.deleted.reserve(rows);
+    }
+
     fn learn_from(&mut self, other: &Self) {
         self.doubts.clone_from(&other.doubts);
         self.watch.clone_from(&other.watch);
@@ -75,6 +80,11 @@ impl Decoder {
     ) -> Result<(Changes, Fates), ArrowError> {
         let (mut fates, mut is_own) = (Fates::default(), false);
         let mut topic: &[u8] = &[];
+        // The records of a join are mostly those of another topic.
+        let first = records
+            .get(piece.start)
+            .filter(|it| it.topic == *self.schema.topic);
+        self.reserve(first.map_or(0, |_| piece.len()));
         for (at, record) in piece.clone().zip(&records[piece]) {
             // The records of a fetch share the bytes of their topic's name.
             if !std::ptr::eq(topic, record.topic.as_bytes()) {

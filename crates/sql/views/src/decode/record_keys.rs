@@ -100,6 +100,11 @@ impl KeyWatch {
         self.note_place(hash(topic, row), partition);
     }
 
+    /// The same with the values of its primary key.
+    pub(super) fn note_primary_key(&mut self, key: &[Value<'_>], partition: i32) {
+        self.note_place(hash_all(&mut key.iter()), partition);
+    }
+
     /// Adds what a copy has found in other records.
     pub(super) fn include(&mut self, other: &Self) {
         self.compared = self.compared.max(other.compared);

@@ -2,7 +2,8 @@
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::hash::{DefaultHasher, Hasher};
+use std::sync::{Arc, OnceLock};
 
 use mainstem_client::Record;
 use mainstem_registry::{Registry, RegistryError};
@@ -56,7 +57,7 @@ impl<'a> Part<'a> {
 type Writer = (Arc<Schema>, Mapping);
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Writers(BTreeMap<SchemaId, Writer>);
+pub(super) struct Writers(BTreeMap<SchemaId, (Writer, OnceLock<u64>)>);
 
 impl Writers {
     /// Loads the schemas of the topic's records. An id that is still unknown afterwards doesn't exist.
@@ -69,10 +70,24 @@ impl Writers {
         if topic.format.schema_type().is_none() {
             return Ok(());
         }
+        self.trim();
+        let missing = ids(&topic.topic, records, &|id| !self.0.contains_key(id));
+        self.load_ids(topic, registry, missing).await
+    }
+
+    pub(super) fn trim(&mut self) {
         if self.0.len() > WRITER_SCHEMAS_MAX {
             self.0.clear();
         }
-        let missing = self.missing(&topic.topic, records);
+    }
+
+    pub(super) async fn load_ids(
+        &mut self,
+        topic: &TopicSchema,
+        registry: &Registry,
+        mut missing: BTreeSet<SchemaId>,
+    ) -> Result<(), RegistryError> {
+        missing.retain(|id| !self.0.contains_key(id));
         if !missing.is_empty() {
             let (found, mut renames) = (registry.schemas(missing).await?, Renames::default());
             let mut mappings =
@@ -82,28 +97,31 @@ impl Writers {
                 mappings = Vec::from_iter(found.values().map(|it| mapping_of(topic, it, &renames)));
             }
             for ((id, schema), mapping) in found.into_iter().zip(mappings) {
-                self.0.insert(id, (schema, mapping));
+                self.0.insert(id, ((schema, mapping), OnceLock::new()));
             }
         }
         Ok(())
     }
 
-    fn missing(&self, topic: &str, records: &[Record]) -> BTreeSet<SchemaId> {
-        let records = records.iter().filter(|record| record.topic == *topic);
-        let parts = records.flat_map(|record| [Part::key(record), Part::value(record)]);
-        let ids = parts.filter_map(|part| part?.schema_id());
-        ids.filter(|id| !self.0.contains_key(id)).collect()
-    }
-
     pub(super) fn insert(&mut self, topic: &TopicSchema, id: SchemaId, schema: Arc<Schema>) {
         let mapping = mapping_of(topic, &schema, &Renames::default());
-        self.0.insert(id, (schema, mapping));
+        self.0.insert(id, ((schema, mapping), OnceLock::new()));
+    }
+
+    /// Stands for all that decides how the records with this id are read. `None` if the id is unknown.
+    pub(super) fn fingerprint(&self, id: &SchemaId) -> Option<u64> {
+        let ((schema, mapping), known) = self.0.get(id)?;
+        Some(*known.get_or_init(|| {
+            let mut hasher = DefaultHasher::new();
+            hasher.write(format!("{schema:?} {:?}", mapping.origins()).as_bytes());
+            hasher.finish()
+        }))
     }
 
     /// The schema of a key or value, and its payload.
     pub(super) fn find<'a>(&self, part: Part<'a>) -> Option<(&Writer, Cow<'a, [u8]>)> {
         let (id, payload) = part.locate().ok()?;
-        Some((self.0.get(&id)?, payload))
+        Some((&self.0.get(&id)?.0, payload))
     }
 
     /// A Protobuf message among these records that the columns aren't made for: it lacks one of them, and has a field that none reads.
@@ -133,7 +151,7 @@ impl Writers {
         json: &'a mut Vec<u8>,
     ) -> Result<(&'a [u8], Mapping), Cause> {
         let (id, payload) = part.locate().map_err(|_| Cause::NoSchemaId)?;
-        let (schema, mapping) = self.0.get(&id).ok_or(Cause::UnknownSchema { id })?;
+        let ((schema, mapping), _) = self.0.get(&id).ok_or(Cause::UnknownSchema { id })?;
         json.clear();
         let read = schema.to_json(&payload, json);
         read.map_err(|violation| Cause::Payload {
@@ -142,6 +160,19 @@ impl Writers {
         })?;
         Ok((json, mapping.clone()))
     }
+}
+
+/// The schema ids in the records of a topic.
+pub(super) fn ids(
+    topic: &str,
+    records: &[Record],
+    is_wanted: &dyn Fn(&SchemaId) -> bool,
+) -> BTreeSet<SchemaId> {
+    let records = records.iter().filter(|record| record.topic == *topic);
+    let parts = records.flat_map(|record| [Part::key(record), Part::value(record)]);
+    let mut ids = BTreeSet::new();
+    ids.extend(parts.filter_map(|part| part?.schema_id()).filter(is_wanted));
+    ids
 }
 
 fn mapping_of(topic: &TopicSchema, writer: &Schema, renames: &Renames) -> Mapping {

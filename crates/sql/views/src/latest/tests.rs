@@ -41,7 +41,7 @@ fn table() -> Latest {
         columns: vec![column],
         primary_key: vec![0],
     };
-    Latest::new(schema).expect("a table")
+    Latest::new(&schema, crate::decode::Decoder::new(schema.clone())).expect("a table")
 }
 
 #[test]

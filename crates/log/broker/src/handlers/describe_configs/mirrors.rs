@@ -4,19 +4,11 @@ use mainstem_link::{Link, Mirrored, Phase, Progress, pieces};
 use mainstem_metadata::ConfigResource;
 use mainstem_metadata::own_names::ORIGIN_PROPERTY;
 use mainstem_protocol::Str;
-use mainstem_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use mainstem_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
 
 use super::sources::Sources;
 use super::{Asked, DescribeError, Described, read_only};
 use crate::handlers::context::RequestContext;
-
-/// Every reader needs the origin, so it takes only the right that the topic's id takes.
-pub(super) fn asks_for_origin(asked: &DescribeConfigsResource) -> bool {
-    let keys = asked.configuration_keys.as_deref();
-    asked.resource_type == ConfigResource::TOPIC
-        && matches!(keys, Some([key]) if key == ORIGIN_PROPERTY)
-}
 
 /// A promoted topic has a further entry for each partition: its index, and the offset at which it has opened.
 pub(super) fn origin(sources: &Sources<'_>, asked: &Asked<'_>) -> Described {

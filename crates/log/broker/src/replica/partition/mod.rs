@@ -311,6 +311,11 @@ impl Partition {
         })
     }
 
+    /// See [`mainstem_storage::Log::rewrites`]. `None` if the log is offline.
+    pub(crate) fn rewrites(&self) -> Option<u64> {
+        self.with(|state| Ok(state.local.log.rewrites())).ok()
+    }
+
     pub(crate) fn size_bytes(&self) -> u64 {
         self.with(|state| Ok(state.local.log.size_bytes()))
             .unwrap_or(0)

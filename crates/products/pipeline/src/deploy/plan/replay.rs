@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use mainstem_sql::{Defined, Kind, TopicSchema, Treatment};
+use mainstem_sql::{Defined, Kind, ReplaceEffect, TopicSchema};
 
 use super::{Plan, Planner, Risk};
 use crate::deploy::manifest::{ResourceKind, find, label, result_topic};
@@ -16,10 +16,10 @@ fn incomplete(view: &Defined) -> String {
 
 impl Plan {
     /// Removes the obstacles that hold only if a job starts over.
-    pub(in crate::deploy) fn treat(&mut self, job: &Defined, treatment: Treatment) {
+    pub(in crate::deploy) fn treat(&mut self, job: &Defined, treatment: ReplaceEffect) {
         let name = label(job);
         let causes = match (treatment, job.kind) {
-            (Treatment::Rebuilt, _) => return,
+            (ReplaceEffect::Rebuilt, _) => return,
             (_, Kind::Sink) => vec![
                 format!("{name} would delete "),
                 format!("{name} would empty "),
@@ -29,7 +29,7 @@ impl Plan {
         };
         self.obstacles
             .retain(|it| !causes.iter().any(|cause| it.cause.starts_with(cause)));
-        if treatment == Treatment::KeepsState {
+        if treatment == ReplaceEffect::KeepsState {
             self.notes.push(format!(
                 "{name} keeps its state, and pauses until the switch"
             ));

@@ -5,7 +5,7 @@
 
 use std::path::PathBuf;
 
-use mainstem_sql::{Defined, Kind, Treatment};
+use mainstem_sql::{Defined, Kind, ReplaceEffect};
 
 use super::Target;
 use crate::deploy::error::DeployError;
@@ -23,7 +23,7 @@ struct Versions<'a> {
 /// A changed definition and all that depend on it.
 struct Group<'a> {
     root: &'a str,
-    members: Vec<(&'a Versions<'a>, Treatment)>,
+    members: Vec<(&'a Versions<'a>, ReplaceEffect)>,
     /// The new definitions that the members read, in the order of their creation.
     added: Vec<Defined>,
     /// The removed ones that their old versions read.
@@ -57,7 +57,7 @@ impl Target {
             let added = added_inputs(&root.name, &plan.steps, observed);
             let others = (&Vec::from_iter(&added)[..], &removed[..]);
             let names = Box::pin(session.replaceable(&root.name, &changed, others)).await?;
-            let member = |(name, treatment): &(String, Treatment)| {
+            let member = |(name, treatment): &(String, ReplaceEffect)| {
                 Some((rebuilt.iter().find(|it| it.old.name == *name)?, *treatment))
             };
             if let Some(members) = names.iter().map(member).collect::<Option<Vec<_>>>() {
@@ -269,7 +269,7 @@ fn merge(group: &Group<'_>, steps: &mut Vec<Step>) {
             };
             if new.kind == Kind::View {
                 step.details.push(match treatment {
-                    Treatment::Continued => "it continues with its state".to_owned(),
+                    ReplaceEffect::Continued => "it continues with its state".to_owned(),
                     _ => "the old version serves until the new one has caught up".to_owned(),
                 });
             }

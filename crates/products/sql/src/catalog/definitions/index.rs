@@ -153,7 +153,7 @@ impl Catalog {
 
     /// Adds a new definition to the indexes that exist.
     pub(super) fn add_to_indexes(&mut self, name: &str, definition: &Definition) {
-        if let Some(index) = self.index.get_mut() {
+        if let Some(index) = Arc::make_mut(&mut self.index).get_mut() {
             index.add(name, definition);
         }
         if let Some(mut sinks) = self.sinks.take() {

@@ -4,6 +4,7 @@
 //! See `docs/adr/0054-replacing-a-view.md`.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use mainstem_access::own_names::PREFIX;
 use mainstem_client::Renewal;
@@ -240,7 +241,7 @@ impl Catalog {
     /// The catalog after a replacement.
     pub(crate) fn after(&self, root: &str) -> Self {
         let new = self.switched(root).into_iter();
-        let mut definitions = self.definitions.clone();
+        let mut definitions = BTreeMap::clone(&self.definitions);
         definitions.extend(new.filter_map(|(name, new)| Some((name, new?))));
         self.with(definitions)
     }
@@ -248,7 +249,7 @@ impl Catalog {
     /// Adds the jobs of all replacements, in memory only.
     pub(crate) fn with_next_jobs(mut self) -> Self {
         let mut jobs = Vec::new();
-        for (name, old) in &self.definitions {
+        for (name, old) in &*self.definitions {
             let Some(next) = &old.next else {
                 continue;
             };
@@ -278,8 +279,9 @@ impl Catalog {
         }
         // If any part has an owner, a node makes the switch.
         jobs.sort_by_key(|(_, job)| job.owner.is_some());
-        self.definitions.extend(jobs);
-        self
+        let mut definitions = Arc::unwrap_or_clone(std::mem::take(&mut self.definitions));
+        definitions.extend(jobs);
+        self.with(definitions)
     }
 
     /// Fails if a replacement in progress would be disturbed by a change of this name, or by a new reader of these.

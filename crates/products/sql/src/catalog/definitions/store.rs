@@ -19,6 +19,8 @@ pub(crate) struct Definitions {
     cluster: Cluster,
     /// `None` while the topic doesn't exist: it is created with the first definition.
     table: Option<LogTable>,
+    /// The last one that was read, with the position of the table then.
+    known: Option<(i64, Catalog)>,
 }
 
 impl Definitions {
@@ -26,6 +28,7 @@ impl Definitions {
         Self {
             cluster,
             table: None,
+            known: None,
         }
     }
 
@@ -44,7 +47,15 @@ impl Definitions {
             let table = LogTable::open(&self.cluster, DEFINITIONS).await;
             self.table = Some(table.map_err(failed)?);
         }
-        Ok(self.table.as_ref().map(Catalog::read).unwrap_or_default())
+        let Some(table) = &self.table else {
+            return Ok(Catalog::default());
+        };
+        let position = table.position().map_err(failed)?;
+        self.known.take_if(|it| it.0 != position);
+        let known = self
+            .known
+            .get_or_insert_with(|| (position, Catalog::read(table)));
+        Ok(known.1.clone())
     }
 
     /// Decides on the newest definitions and stores the changes. If somebody else changes them meanwhile, it decides again.

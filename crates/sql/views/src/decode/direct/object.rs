@@ -160,11 +160,8 @@ impl Shortcut {
             }
             Self::Decimal(precision, wanted) => {
                 let mut json = Scanner::<Expected>::new(text);
-                fill(
-                    json.accept_decimal(|digits, scale| {
-                        decimal((digits, scale), precision, wanted)
-                    })?,
-                );
+                let scaled = |digits, scale| decimal((digits, scale), precision, wanted);
+                fill(Value::Decimal(json.accept_decimal(scaled)?.into()));
                 Some(json.rest())
             }
             Self::UnreadText => Some(plain_text(text)?.1),
@@ -184,7 +181,7 @@ impl Shortcut {
 
 /// The contents of a string without escapes, and the text after it.
 #[inline(always)]
-fn plain_text(text: &[u8]) -> Option<(&[u8], &[u8])> {
+pub(super) fn plain_text(text: &[u8]) -> Option<(&[u8], &[u8])> {
     let inner = text.strip_prefix(b"\"")?;
     let (found, rest) = inner.split_at(plain_length(inner));
     Some((found, rest.strip_prefix(b"\"")?))

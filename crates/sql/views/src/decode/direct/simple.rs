@@ -55,13 +55,19 @@ fn number(digits: i64, scale: u32, column_type: &ColumnType) -> Option<Value<'st
     match *column_type {
         ColumnType::BigInt if scale == 0 => Some(Value::BigInt(digits)),
         ColumnType::Int if scale == 0 => digits.try_into().ok().map(Value::Int),
-        ColumnType::Decimal(precision, wanted) => decimal((digits, scale), precision, wanted),
-        // Both operands are exact, so the quotient is the nearest DOUBLE.
-        ColumnType::Double if digits.unsigned_abs() < 10_u64.pow(f64::DIGITS) => Some(
-            Value::Double(digits as f64 / *TENS.get(scale as usize)? as f64),
-        ),
+        ColumnType::Decimal(precision, wanted) => {
+            decimal((digits, scale), precision, wanted).map(|it| Value::Decimal(it.into()))
+        }
+        ColumnType::Double => double(digits, scale).map(Value::Double),
         _ => None,
     }
+}
+
+/// Both operands are exact, so the quotient is the nearest DOUBLE.
+#[inline(always)]
+pub(super) fn double(digits: i64, scale: u32) -> Option<f64> {
+    let divisor = *TENS.get(scale as usize)?;
+    (digits.unsigned_abs() < 10_u64.pow(f64::DIGITS)).then(|| digits as f64 / divisor as f64)
 }
 
 /// Connect's decimal: the unscaled value in Base64.
@@ -81,13 +87,13 @@ pub(super) fn at_scale((digits, scale): (i64, u32), wanted: i32) -> Option<i64> 
 }
 
 #[inline(always)]
-pub(super) fn decimal(number: (i64, u32), precision: u8, scale: i8) -> Option<Value<'static>> {
+pub(super) fn decimal(number: (i64, u32), precision: u8, scale: i8) -> Option<i64> {
     let value = at_scale(number, scale.into())?;
     let limit = TENS.get(usize::from(precision));
     if limit.is_some_and(|limit| value.unsigned_abs() >= limit.unsigned_abs()) {
         return None;
     }
-    Some(Value::Decimal(value.into()))
+    Some(value)
 }
 
 /// A date or a time of Avro or Protobuf, in a column of the same type.

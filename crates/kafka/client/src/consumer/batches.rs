@@ -1,0 +1,101 @@
+//! Hands out whole batches, for a reader that needs no [`Record`] for each of their records.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use mainstem_protocol::batch::{BatchError, RecordRef, Records};
+use mainstem_protocol::compress::CompressError;
+
+use super::state::Taken;
+use super::{Chunk, Consumer, Place, ReadError, Record};
+use crate::limits::POLL_BYTES;
+
+/// The visible batches of a partition in a range of offsets. The first one can begin before the range.
+#[derive(Clone, Debug)]
+pub struct Fetched {
+    /// Topic and partition.
+    pub place: Place,
+    /// It includes the offsets of markers, and of aborted or compacted records.
+    pub range: Range<i64>,
+    /// Decompressed. Their records aren't checked yet.
+    pub batches: Vec<Records>,
+}
+
+impl Consumer {
+    /// Like [`Self::poll`], but it keeps no epochs, gaps or boundaries. Don't call both on one consumer.
+    pub async fn poll_batches(&mut self, wait: Duration) -> Result<Vec<Fetched>, ReadError> {
+        let (mut all, mut bytes) = (Vec::new(), 0);
+        while bytes < POLL_BYTES {
+            let taken = self.shared.state().take(all.is_empty());
+            match taken {
+                Taken::Chunk(chunk) => all.push(self.unpack_batches(chunk, &mut bytes)),
+                Taken::Error(error) => return Err(error),
+                Taken::Nothing if !all.is_empty() => break,
+                Taken::Nothing => {
+                    self.shared.wanted.notify_one();
+                    let arrived = tokio::time::timeout(wait, self.shared.arrived.notified());
+                    if arrived.await.is_err() {
+                        break;
+                    }
+                }
+            }
+        }
+        self.shared.wanted.notify_one();
+        Ok(all)
+    }
+
+    fn unpack_batches(&mut self, mut chunk: Chunk, bytes: &mut usize) -> Fetched {
+        let (start, mut batches) = (chunk.position, Vec::new());
+        let fault = loop {
+            match chunk.next_unpacked(&mut batches, self.shared.options.unpack_bytes_max) {
+                Ok(Some(size)) if *bytes + size < POLL_BYTES => *bytes += size,
+                Ok(size) => {
+                    *bytes += size.unwrap_or(0);
+                    break None;
+                }
+                Err(cause) => break Some(cause),
+            }
+        };
+        let (place, range) = (chunk.place.clone(), start..chunk.position);
+        self.positions.insert(place.clone(), range.end);
+        match fault {
+            Some(cause) => self.shared.state().damaged(&chunk, cause),
+            None => self.shared.state().put_back(chunk),
+        }
+        Fetched {
+            place,
+            range,
+            batches,
+        }
+    }
+}
+
+impl Record {
+    /// A record of this batch, which shares its bytes. It adds its memory to `used`, and fails if that exceeds the limit.
+    #[inline]
+    pub fn of(
+        place: &Place,
+        (batch, record): (&Records, &RecordRef<'_>),
+        (used, limit_bytes): (&mut usize, usize),
+    ) -> Result<Self, BatchError> {
+        *used += Self::overhead(record.headers.len());
+        if *used > limit_bytes {
+            let codec = batch.header().attributes.codec()?;
+            return Err(CompressError::TooLarge { codec, limit_bytes }.into());
+        }
+        let (share, mut headers) = (|part| batch.share(part), Vec::new());
+        if !record.headers.is_empty() {
+            let all = record.headers.iter();
+            headers.extend(all.map(|it| (share(it.key), it.value.map(share))));
+        }
+        Ok(Self {
+            topic: place.0.clone(),
+            partition: place.1,
+            offset: record.offset,
+            timestamp: record.timestamp,
+            key: record.key.map(share),
+            value: record.value.map(share),
+            headers,
+        })
+    }
+}

@@ -1,0 +1,199 @@
+//! The scan of a TABLE: the newest row of each key, from an index or from all records.
+
+use std::sync::Arc;
+
+use datafusion::arrow::array::ArrayRef;
+use datafusion::common::{Result, resources_datafusion_err};
+use datafusion::execution::TaskContext;
+use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
+use mainstem_client::Record;
+use mainstem_dialect::limits::{BATCH_ROWS, SLICE_BYTES};
+use mainstem_dialect::window::versions;
+use mainstem_views::broken::{RecordPlace, UnreplacedEvents};
+use mainstem_views::decode::{Cause, Decoder};
+use mainstem_views::latest::{Latest, record_bytes};
+
+use super::Running;
+use crate::index::Index;
+use crate::limits::{HISTORY_FACTOR, HISTORY_RECORDS_MIN};
+use crate::reader::{Reader, failed};
+use crate::snapshot::Cut;
+
+struct Table<'a> {
+    running: &'a Running,
+    task: &'a TaskContext,
+    /// For its rows.
+    reserved: MemoryReservation,
+}
+
+pub(super) async fn read(running: &Running, task: &TaskContext) -> Result<()> {
+    let table = Table {
+        running,
+        task,
+        reserved: MemoryConsumer::new("table").register(task.memory_pool()),
+    };
+    let (scan, reading) = (&running.scan, &running.reading);
+    if let Some(cut) = running.cut()
+        && let Some(index) = table.index(cut).await?
+        && let Some(rows) = index.copy(scan.keys.as_ref(), cut, &table.reserved)
+    {
+        running.check_id(index.topic_id())?;
+        reading.broken.adopt(&index.broken);
+        for columns in rows.batches() {
+            if !table.send(&columns?).await? {
+                break;
+            }
+        }
+        return Ok(());
+    }
+    let cluster = running.connect().await?;
+    let reader = Reader::begin(cluster.clone(), &[running.topic()]).await;
+    let mut reader = reader.map_err(failed)?;
+    reader.ids().try_for_each(|id| running.check_id(id))?;
+    if let Some(cut) = running.cut() {
+        reader.aim_at(cut).await.map_err(failed)?;
+    }
+    if scan.has_versions {
+        return table.read_versions(reader).await;
+    }
+    let (latest, is_mostly_history) = table.read_latest(&mut reader).await?;
+    if let Some(cut) = running.cut() {
+        if cut.is_point() && reader.may_lack_versions(cut).await.map_err(failed)? {
+            table.warn(format!(
+                "{} may lack rows or have old ones, because compaction has overtaken the query; run it again",
+                scan.name
+            ));
+        }
+        if is_mostly_history && scan.is_indexed {
+            let user = (&reading.cluster, &reading.rights);
+            let prepared = Index::prepare(&cluster, (&scan.schema, cut), user);
+            prepared.await.map_err(failed)?;
+        }
+    }
+    drop(reader);
+    for part in latest.into_parts(|bytes| table.reserve(bytes))? {
+        for batch in part? {
+            if !table.send(batch.columns()).await? {
+                return Ok(());
+            }
+        }
+    }
+    Ok(())
+}
+
+impl Table<'_> {
+    /// The index that can stand in for a scan. Only a look-up builds one.
+    async fn index(&self, cut: &Cut) -> Result<Option<Arc<Index>>> {
+        let Running { scan, reading, .. } = self.running;
+        if !scan.is_indexed {
+            return Ok(None);
+        }
+        let (cluster, table) = (self.running.cluster().await?, (&*scan.schema, cut));
+        if scan.keys.is_none() {
+            let existing = Index::existing(cluster, table, &reading.rights);
+            return existing.await.map_err(failed);
+        }
+        let index = Index::current(cluster, table, (&reading.cluster, &reading.rights));
+        let index = index.await.map_err(failed)?;
+        let name = &scan.name;
+        let warn = |cause| self.warn(format!("the look-up reads all of {name}, because {cause}"));
+        Ok(index.map_err(warn).ok())
+    }
+
+    fn warn(&self, warning: String) {
+        let broken = &self.running.reading.broken;
+        broken.set_doubts(&warning.clone(), 0, vec![warning]);
+    }
+
+    async fn poll(&self, reader: &mut Reader, decoder: &mut Decoder) -> Result<Vec<Record>> {
+        let (reading, records) = (&self.running.reading, reader.poll().await.map_err(failed)?);
+        reading.scanned.add(&records);
+        let prepared = decoder.prepare(&reading.registry, &records).await;
+        prepared.map(|()| records).map_err(failed)
+    }
+
+    async fn read_versions(&self, mut reader: Reader) -> Result<()> {
+        let mut decoder = self.running.decoder(&self.running.used());
+        let (mut bytes, mut read) = (0, 0);
+        while !reader.has_caught_up() {
+            let records = self.poll(&mut reader, &mut decoder).await?;
+            for record in reader.old(&records) {
+                if let Err(cause) = decoder.push(record) {
+                    self.note(record, cause);
+                }
+                bytes += record_bytes(record);
+                read += 1;
+                if decoder.rows() >= BATCH_ROWS || bytes >= SLICE_BYTES {
+                    bytes = 0;
+                    if !self.send_versions(&mut decoder, read).await? {
+                        return Ok(());
+                    }
+                }
+            }
+        }
+        reader.check_ids().await.map_err(failed)?;
+        self.send_versions(&mut decoder, read).await.map(|_| ())
+    }
+
+    /// Also returns true if most records were old versions of their rows.
+    async fn read_latest(&self, reader: &mut Reader) -> Result<(Latest, bool)> {
+        let Running { scan, reading, .. } = self.running;
+        let mut decoder = self.running.decoder(&self.running.used());
+        decoder.is_ordered = reader.positions().len() == 1;
+        let (mut latest, mut read) = (Latest::new(&scan.schema, decoder)?, 0);
+        let (mut has_spilled, mut unread) = (false, UnreplacedEvents::default());
+        while !reader.has_caught_up() {
+            let records = self.poll(reader, latest.decoder()).await?;
+            for record in reader.old(&records) {
+                read += 1;
+                match latest.push(record)? {
+                    Ok(()) => unread.replace(record),
+                    Err(cause) if scan.schema.format.is_debezium() => {
+                        unread.add(record, cause, &reading.broken);
+                    }
+                    Err(cause) => self.note(record, cause),
+                }
+            }
+            if self.reserve(latest.bytes()).is_err() {
+                latest.spill(&self.task.runtime_env().disk_manager)?;
+                has_spilled = true;
+                self.reserve(latest.bytes())?;
+            }
+        }
+        reader.check_ids().await.map_err(failed)?;
+        unread.report(self.running.topic(), &reading.broken);
+        self.running.note_doubts(latest.decoder(), u64::MAX, true);
+        let is_mostly_history =
+            !has_spilled && read >= HISTORY_RECORDS_MIN.max(HISTORY_FACTOR * latest.keys()?);
+        Ok((latest, is_mostly_history))
+    }
+
+    fn reserve(&self, bytes: usize) -> Result<()> {
+        self.reserved.try_resize(bytes).map_err(|_| {
+            let topic = self.running.topic();
+            resources_datafusion_err!(
+                "the table in topic {topic} doesn't fit into the memory that is free for queries"
+            )
+        })
+    }
+
+    fn note(&self, record: &Record, cause: Cause) {
+        let broken = &self.running.reading.broken;
+        broken.note(self.running.topic(), cause, RecordPlace::of(record));
+    }
+
+    async fn send_versions(&self, decoder: &mut Decoder, read: u64) -> Result<bool> {
+        // The query may end with this batch.
+        self.running.note_doubts(decoder, read, true);
+        let changes = decoder.finish()?;
+        let versions = versions::of(&self.running.scan.schema, &changes.rows, &changes.deleted)?;
+        self.send(versions.columns()).await
+    }
+
+    async fn send(&self, columns: &[ArrayRef]) -> Result<bool> {
+        let batch = self
+            .running
+            .batch(columns[0].len(), &|at| columns[at].clone())?;
+        Ok(self.running.send(batch).await)
+    }
+}
