@@ -70,6 +70,11 @@ def family_cpu_seconds(process: int) -> float:
                 raise
 
 
+def exact_cpu_seconds(process: int) -> float:
+    """Like `family_cpu_seconds`, to the nanosecond, but without children that have ended. Linux derives a process's clock from its id."""
+    return time.clock_gettime(~process << 3 | 2) + sum(map(exact_cpu_seconds, children(process)))
+
+
 def peak_mib(worker: Server) -> float:
     return int(Path(f"/proc/{worker.process.pid}/status").read_text().split("VmHWM:")[1].split()[0]) / 1024
 

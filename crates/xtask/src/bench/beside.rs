@@ -5,6 +5,7 @@ use std::time::Instant;
 use anyhow::{Context, Result};
 
 use super::loads::{self, LARGE, MEDIUM, Records, SINGLE};
+use super::wire::Codec;
 use super::{Beside, CONTENDERS, Run, machine};
 
 pub(super) fn run(beside: &Beside) -> Result<Run> {
@@ -48,6 +49,13 @@ impl Run {
         })?;
         let what = "128 KiB batches in and at once out";
         self.by_turns(0, what, |on| loads::followed(on, what, bytes))?;
+        for (what, codec) in [
+            ("lz4 batches of JSON in", Codec::Lz4),
+            ("zstd batches of JSON in", Codec::Zstd),
+        ] {
+            let shape = loads::compressed(codec);
+            self.by_turns(0, what, |on| loads::lean(on, (what, None), shape, bytes))?;
+        }
         let what = "16 KiB batches in, 12 a request";
         self.by_turns(0, what, |on| loads::lean(on, (what, None), MEDIUM, bytes))?;
         let what = "batches of one 1 KB record in";

@@ -30,6 +30,8 @@ pub struct Shape {
     /// Records per batch.
     pub records: usize,
     pub value_bytes: usize,
+    /// If set, the values are JSON of about that size.
+    pub codec: Option<wire::Codec>,
 }
 
 impl Shape {
@@ -231,7 +233,10 @@ fn produce_with(
 ) -> Result<Outcome> {
     let shape = load.shape;
     let now_ms = std::time::SystemTime::UNIX_EPOCH.elapsed()?.as_millis();
-    let batch = wire::batch(shape.records, shape.value_bytes, i64::try_from(now_ms)?);
+    let batch = match shape.codec {
+        Some(codec) => wire::compressed_batch(shape.records, codec, i64::try_from(now_ms)?)?,
+        None => wire::batch(shape.records, shape.value_bytes, i64::try_from(now_ms)?),
+    };
     let frame_bytes = u64::try_from(batch.len())? * u64::try_from(shape.batches)?;
     let each = load.requests / usize::try_from(shape.connections)?;
     on_each(shape.connections, |at| {

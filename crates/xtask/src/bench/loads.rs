@@ -5,7 +5,7 @@ use anyhow::{Context, Result};
 use super::lean::{self, Outcome, Shape};
 use super::node::{Node, Usage};
 use super::report::Report;
-use super::{apache, process};
+use super::{apache, process, wire};
 
 const GIGA: f64 = 1e9;
 
@@ -17,7 +17,17 @@ pub const LARGE: Shape = Shape {
     batches: 8,
     records: 126,
     value_bytes: 1000,
+    codec: None,
 };
+/// Batches of JSON that have 128 KiB before they are compressed.
+pub const fn compressed(codec: wire::Codec) -> Shape {
+    Shape {
+        records: 1150,
+        value_bytes: 105,
+        codec: Some(codec),
+        ..LARGE
+    }
+}
 /// Batches of 16 KiB, the default of the Java producer.
 pub const MEDIUM: Shape = Shape {
     batches: 12,

@@ -29,6 +29,7 @@ mod node;
 mod optimised;
 mod partitions;
 mod process;
+mod queries;
 mod report;
 mod security;
 mod sql;
@@ -85,6 +86,8 @@ enum Bench {
     Connect(connect::Options),
     /// Compare look-ups by key with PostgreSQL, through pgbench.
     Lookups(lookups::Options),
+    /// Queries of a topic, a lake and a small view, beside DuckDB.
+    Queries(queries::Options),
     /// Measure a job that calls a slow service.
     Functions(functions::Options),
     /// A mirror beside MirrorMaker 2, over a long link, and with a thousand topics.
@@ -210,6 +213,7 @@ pub fn run(options: &Options) -> Result<()> {
         Bench::Instructions(options) => return instructions::run(options),
         Bench::Builds(options) => run = builds::run(options)?,
         Bench::Connect(options) => return with_limits(connect::run(options)),
+        Bench::Queries(options) => return with_limits(queries::run(options)),
         Bench::Lookups(options) => return with_limits(lookups::run(options)),
         Bench::Functions(options) => return with_limits(functions::run(options)),
         Bench::Mirror(options) => return with_limits(mirror::run(options)),

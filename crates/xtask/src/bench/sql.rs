@@ -7,6 +7,7 @@ mod delay;
 mod disk;
 mod duckdb;
 mod flink;
+mod pathway;
 mod producers;
 pub(super) mod queries;
 mod state;
@@ -74,6 +75,8 @@ pub(super) enum Case {
     Cores,
     /// The filter and `produce`, beside DuckDB on one thread from file to file.
     Duckdb,
+    /// The first four, beside Pathway.
+    Pathway,
     /// The delay of a view, and how long producers wait during queries.
     Latency,
     /// A view with ten million keys.
@@ -117,7 +120,7 @@ pub fn run(options: &Options) -> Result<()> {
         node,
         dir,
     };
-    let has = |case| options.only.is_empty() || options.only.contains(&case);
+    let has = |case| options.has(case);
     topics::fill(&bench.mainstem, bench.orders())?;
     if has(Case::Auctions) {
         auctions::fill(&bench.mainstem, bench.orders())?;
@@ -142,27 +145,43 @@ pub fn run(options: &Options) -> Result<()> {
     if has(Case::Duckdb) {
         duckdb::measure(&bench, rounds)?;
     }
+    if has(Case::Pathway) {
+        pathway::measure(&bench, rounds)?;
+    }
+    measure_alone(&mut bench, options, rounds)?;
+    bench.node.stop()
+}
+
+/// The cases without a peer.
+fn measure_alone(bench: &mut Bench, options: &Options, rounds: usize) -> Result<()> {
+    let has = |case| options.has(case);
     if has(Case::Latency) {
         for _ in 0..rounds {
-            delay::measure(&mut bench)?;
-            delay::demo(&mut bench)?;
-            producers::measure(&mut bench)?;
+            delay::measure(bench)?;
+            delay::demo(bench)?;
+            producers::measure(bench)?;
         }
         bench.print_table();
     }
     if has(Case::State) {
-        state::measure(&mut bench)?;
+        state::measure(bench)?;
         bench.print_table();
     }
     if has(Case::Spill) {
-        (0..rounds).try_for_each(|_| disk::spill(&mut bench))?;
+        (0..rounds).try_for_each(|_| disk::spill(bench))?;
         bench.print_table();
     }
     if has(Case::Restart) {
-        disk::restart(&mut bench, options.keys)?;
+        disk::restart(bench, options.keys)?;
         bench.print_table();
     }
-    bench.node.stop()
+    Ok(())
+}
+
+impl Options {
+    fn has(&self, case: Case) -> bool {
+        self.only.is_empty() || self.only.contains(&case)
+    }
 }
 
 impl Bench {

@@ -23,6 +23,7 @@ const SHAPE: Shape = Shape {
     batches: 1,
     records: 128,
     value_bytes: 1_000,
+    codec: None,
     in_flight: 5,
 };
 const PER_SECOND: f64 = 2_000.0;

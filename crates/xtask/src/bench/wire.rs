@@ -2,7 +2,10 @@
 //!
 //! A batch is built once and sent repeatedly without work per record, so the load measures the node.
 
+use std::io::Write;
+
 use anyhow::{Result, bail};
+use lz4_flex::frame::{BlockSize, FrameEncoder, FrameInfo};
 
 /// API key and version of Produce: the oldest version that Apache Kafka 4 supports.
 const PRODUCE: (i16, i16) = (0, 3);
@@ -17,6 +20,8 @@ const API_VERSIONS: (i16, i16) = (18, 0);
 pub(super) const COORDINATOR_NOT_READY: [i16; 3] = [14, 15, 16];
 /// Bytes of a batch header.
 const BATCH_HEADER: usize = 61;
+/// Where its attributes are. The checksum covers everything from there on.
+const CHECKED_FROM: usize = 21;
 
 pub fn string(frame: &mut Vec<u8>, text: &str) {
     let length = i16::try_from(text.len()).expect("names are short");
@@ -61,6 +66,50 @@ pub fn batch(records: usize, value_bytes: usize, now_ms: i64) -> Vec<u8> {
     batch_of(records, now_ms)
 }
 
+/// How a batch is compressed, with the numbers of the protocol.
+#[derive(Clone, Copy, Debug)]
+pub enum Codec {
+    Lz4 = 3,
+    Zstd = 4,
+}
+
+/// A compressed batch of JSON orders, with the default level of the Java producer.
+pub fn compressed_batch(records: usize, codec: Codec, now_ms: i64) -> Result<Vec<u8>> {
+    let order = |at: usize| {
+        let (id, customer, cents) = (
+            at * 7_919_003 % 1_000_000_007,
+            at * 7919 % 100_000,
+            at * 613 % 100_000,
+        );
+        let json = format!(
+            r#"{{"id":{id},"customer":{customer},"city":"city {}","status":"status {}","cents":{cents},"placed":{}}}"#,
+            at * 31 % 100,
+            at % 5,
+            now_ms.unsigned_abs() + at as u64
+        );
+        (None, json.into_bytes())
+    };
+    let plain = batch_of((0..records).map(order), now_ms);
+    let (header, body) = plain.split_at(BATCH_HEADER);
+    let body = match codec {
+        Codec::Lz4 => {
+            let info = FrameInfo::new().block_size(BlockSize::Max64KB);
+            let mut encoder = FrameEncoder::with_frame_info(info, Vec::new());
+            encoder.write_all(body)?;
+            encoder.finish()?
+        }
+        Codec::Zstd => zstd::encode_all(body, 3)?,
+    };
+    Ok(sealed(
+        &[
+            &(codec as i16).to_be_bytes(),
+            &header[CHECKED_FROM + 2..],
+            &body,
+        ]
+        .concat(),
+    ))
+}
+
 /// A batch of records, each with an optional key and a value.
 pub fn batch_of(
     records: impl IntoIterator<Item = (Option<Vec<u8>>, Vec<u8>)>,
@@ -96,13 +145,18 @@ pub fn batch_of(
     checked.extend((-1i32).to_be_bytes());
     checked.extend(count.to_be_bytes());
     checked.extend(body);
+    sealed(&checked)
+}
+
+/// Puts the offset, the length and the checksum before the rest of a batch.
+fn sealed(checked: &[u8]) -> Vec<u8> {
     let mut batch = Vec::new();
     batch.extend(0i64.to_be_bytes());
     let length = i32::try_from(checked.len() + 9).expect("batches are short");
     batch.extend(length.to_be_bytes());
     batch.extend((-1i32).to_be_bytes());
     batch.push(2);
-    batch.extend(crc32c::crc32c(&checked).to_be_bytes());
+    batch.extend(crc32c::crc32c(checked).to_be_bytes());
     batch.extend(checked);
     batch
 }
