@@ -66,8 +66,8 @@ pub(crate) struct Terms {
     pub(crate) longer: Duration,
     /// The highest version to use.
     pub(crate) up_to: i16,
-    /// The caller also fills in the next version after [`highest`], which names topics by their ids.
-    pub(crate) has_ids: bool,
+    /// The caller also fills in the next version after [`highest`], which names topics by their ids, or several groups.
+    pub(crate) knows_next_version: bool,
 }
 
 impl Default for Terms {
@@ -75,7 +75,7 @@ impl Default for Terms {
         Self {
             longer: Duration::ZERO,
             up_to: i16::MAX,
-            has_ids: false,
+            knows_next_version: false,
         }
     }
 }
@@ -192,7 +192,7 @@ impl Connection {
 
     fn version(&self, api: ApiKey, terms: Terms) -> Result<i16, ClientError> {
         let served = self.broker.versions.get(&api.code());
-        let highest = (highest(api) + i16::from(terms.has_ids)).min(terms.up_to);
+        let highest = (highest(api) + i16::from(terms.knows_next_version)).min(terms.up_to);
         let version = served.and_then(|(min, max)| common(api, *min, *max, highest));
         version.ok_or_else(|| ClientError::Unsupported {
             address: self.address.to_string(),

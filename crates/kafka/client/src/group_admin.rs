@@ -39,6 +39,8 @@ pub struct GroupListing {
     pub state: String,
     /// `classic`, `consumer`, …
     pub kind: String,
+    /// The broker that has listed it.
+    pub coordinator: i32,
 }
 
 /// A member.
@@ -109,6 +111,7 @@ impl Cluster {
                         protocol_type: group.protocol_type.to_string(),
                         state: group.group_state.to_string(),
                         kind: group.group_type.to_string(),
+                        coordinator: broker,
                     }));
                 }
                 // A group that moves between two requests is listed twice.

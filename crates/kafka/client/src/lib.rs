@@ -27,6 +27,7 @@ mod error;
 mod group_admin;
 mod group_consumer;
 mod group_kind;
+mod group_offsets;
 pub mod limits;
 mod log_dirs;
 mod membership;

@@ -59,6 +59,8 @@ pub const AUTO_CREATION: Duration = Duration::from_secs(5);
 pub const PRODUCE_BYTES: usize = 4 * 1024 * 1024;
 /// Bytes of records after which `poll` returns, although more are queued.
 pub const POLL_BYTES: usize = 4 * 1024 * 1024;
+/// With so many, it doesn't go on to another fetch. So a large result is mostly of one partition, and nobody has to split or grow its list.
+pub const POLL_BYTES_ENOUGH: usize = 512 * 1024;
 /// Fetched responses of one partition that the caller hasn't taken yet.
 pub const CHUNKS_QUEUED: usize = 2;
 /// Bytes of one response to a share consumer. A larger batch still arrives whole.
@@ -75,6 +77,8 @@ pub const LEAVE_WAIT: Duration = Duration::from_secs(5);
 pub const TABLE_UNFINISHED_BYTES: usize = 64 * 1024 * 1024;
 /// The size of a fetch that looks for one record. A larger batch still arrives whole.
 pub const PEEK_BYTES: usize = 4 << 10;
+/// Groups whose offsets one request asks for.
+pub const GROUPS_PER_REQUEST: usize = 100;
 /// Fetches for the lag of one partition.
 pub const PEEK_FETCHES_MAX: usize = 16;
 /// How long one of them waits for a download from a tier.

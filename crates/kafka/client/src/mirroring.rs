@@ -37,7 +37,7 @@ impl FetchLine {
             let address = self.cluster.address(broker)?;
             let terms = Terms {
                 longer: Duration::from_millis(request.max_wait_ms.unsigned_abs().into()),
-                has_ids: request.topics.iter().all(|it| !it.topic_id.is_zero()),
+                knows_next_version: request.topics.iter().all(|it| !it.topic_id.is_zero()),
                 ..Terms::default()
             };
             let fill = |version| {

@@ -155,3 +155,36 @@ fn an_older_transaction_registers_its_partitions_in_one_request() {
         "{registrations} for an event"
     );
 }
+
+#[test]
+fn the_status_of_many_groups_takes_a_few_requests() {
+    const GROUPS: usize = 150;
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path());
+    node.run_with(&["produce", "e"], "a\nb\n");
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let options = ClusterOptions {
+            bootstrap: node.address.clone(),
+            ..ClusterOptions::default()
+        };
+        let cluster = Cluster::connect(options).await.unwrap();
+        let offsets =
+            |at: usize| BTreeMap::from([((Str::from("e"), 0), i64::from(at.is_multiple_of(3)))]);
+        let commits = (0..GROUPS).map(async |at| {
+            let group = format!("readers{at}");
+            cluster.set_committed(&group, &offsets(at)).await.unwrap();
+        });
+        futures::future::join_all(commits).await;
+        let groups = cluster.groups().await.unwrap();
+        assert_eq!(groups.len(), GROUPS);
+        for (group, found) in groups.iter().zip(cluster.committed_of_all(&groups).await) {
+            let at = group.group["readers".len()..].parse().unwrap();
+            assert_eq!(found, Some(offsets(at)), "{}", group.group);
+        }
+    });
+    let before = Samples::read(&node);
+    node.run("status");
+    let requests = Samples::read(&node).since(&before).requests("OffsetFetch");
+    // The node's own monitor may have looked meanwhile.
+    assert!((2.0..30.0).contains(&requests), "{requests}");
+}

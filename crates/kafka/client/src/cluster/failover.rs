@@ -17,6 +17,7 @@ use tokio::time::{sleep, timeout};
 use super::{Cluster, chance, metadata_request};
 use crate::ClientError;
 use crate::connection::Connection;
+use crate::connection::Terms;
 use crate::limits::{
     CONNECT_STAGGER, CONTROLLER_WAIT, FENCE_CHECK, FENCE_CHECK_PARKED, LOGIN_STAGGER, METADATA_LAG,
     SECOND_OPINION_AFTER, WITNESSES_MAX,
@@ -207,8 +208,17 @@ impl Cluster {
         id: i32,
         request: R,
     ) -> Result<R::Response, ClientError> {
+        self.ask_broker_on(Terms::default(), id, request).await
+    }
+
+    pub(crate) async fn ask_broker_on<R: Request>(
+        &self,
+        terms: Terms,
+        id: i32,
+        request: R,
+    ) -> Result<R::Response, ClientError> {
         let (quick, address) = (self.shared_connections(), self.address(id)?);
-        let asked = async { quick.to(&address).await?.ask(|_| request).await };
+        let asked = async { quick.to(&address).await?.ask_on(terms, |_| request).await };
         let broker = (quick, address.as_str());
         let response = self.unless_fenced(broker, Duration::ZERO, asked).await;
         response.inspect_err(|_| self.doubt())

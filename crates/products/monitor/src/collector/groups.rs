@@ -107,8 +107,9 @@ async fn read_all(
             "" | "consumer" | "share" | "streams"
         )
     });
-    let mut results = stream::iter(listings)
-        .map(|listing| read(cluster, snapshot, listing))
+    let known = cluster.committed_of_all(&listings).await;
+    let mut results = stream::iter(listings.into_iter().zip(known))
+        .map(|(listing, known)| read(cluster, snapshot, listing, known))
         .buffer_unordered(REQUESTS_IN_FLIGHT);
     let mut outcome = Ok(());
     while let Some(result) = results.next().await {
@@ -117,18 +118,24 @@ async fn read_all(
     outcome
 }
 
+/// `known` has its committed offsets, if they are read already.
 async fn read(
     cluster: &Cluster,
     snapshot: &Snapshot,
     listing: GroupListing,
+    known: Option<BTreeMap<(Str, i32), i64>>,
 ) -> Result<Group, ClientError> {
     let kind = GroupKind::named(&listing.kind);
     let committed = if kind == GroupKind::Share {
         cluster.share_offsets(&listing.group).await?
     } else {
-        let offsets = cluster.committed(&listing.group).await?.into_iter();
+        let offsets = match known {
+            Some(known) => known,
+            None => cluster.committed(&listing.group).await?,
+        };
         let at = |start| ShareOffset { start, lag: None };
         offsets
+            .into_iter()
             .map(|(place, offset)| (place, at(Some(offset))))
             .collect()
     };
