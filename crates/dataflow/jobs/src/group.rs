@@ -180,6 +180,12 @@ impl Board {
         (self.cache, self.topics, self.doubt) = Default::default();
     }
 
+    fn wake(&self, job: &Str) {
+        if let Some(seat) = self.seats.get(job) {
+            seat.wake.notify_one();
+        }
+    }
+
     fn wake_all(&self) {
         for seat in self.seats.values() {
             seat.wake.notify_one();

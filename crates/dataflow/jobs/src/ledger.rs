@@ -390,7 +390,7 @@ impl Ledger {
         })
     }
 
-    /// Called after the transaction of a step.
+    /// Called once the changes of a step are written.
     pub(crate) fn commit(&mut self) {
         if self.state.committed.is_on_disk() {
             self.local.tail += self.state.changed_bytes() + self.runtime.changed_bytes();

@@ -1,11 +1,15 @@
 //! Runs a [`Body`] as a member of a group: the steps of a turn, and their commits.
 
+mod ahead;
+mod commit;
 mod turns;
 
 use std::time::Duration;
 
 use mainstem_client::{ClusterOptions, Record};
 
+use self::ahead::Ahead;
+use self::commit::OpenCommit;
 use crate::body::Body;
 use crate::clock::Clock;
 use crate::disk::DiskError;
@@ -99,6 +103,9 @@ struct Query<B> {
     large_step_at: Option<i64>,
     /// Why its own results may be wrong, and why its group holds it back. The status shows the second one first.
     doubts: [Option<String>; 2],
+    /// The commit that ends the turn, until it is complete.
+    open: Option<OpenCommit>,
+    ahead: Option<Ahead>,
 }
 
 impl<B: Body> Query<B> {
@@ -111,6 +118,8 @@ impl<B: Body> Query<B> {
             records_max: usize::MAX,
             large_step_at: None,
             doubts: [None, None],
+            open: None,
+            ahead: None,
         }
     }
 
@@ -133,12 +142,19 @@ impl<B: Body> Query<B> {
     /// Computes a step. `None` if its result is too large, and fewer records may have a smaller one.
     async fn compute(
         &mut self,
-        log: &mut impl Log,
+        log: &mut Member<'_, impl Log>,
         records: &[Record],
         session: &mut Session<'_>,
     ) -> Result<Option<Computed>, JobError> {
+        let is_usable = |it: &Ahead| it.is_for(records) && !log.is_throttled();
+        if let Some(ahead) = self.ahead.take().filter(is_usable) {
+            return Ok(ahead.resume(&mut session.ledger));
+        }
         loop {
-            let tried = self.try_step(log, records, session).await?;
+            // A throttle can last for days, so the job must not hold shared memory meanwhile.
+            let waited = session.status.unless_stopped(log.wait_for_quota()).await;
+            waited.ok_or(JobError::Stopped)?;
+            let tried = self.try_step(records, session).await?;
             let Some(questions) = self.body.questions() else {
                 return Ok(tried);
             };
@@ -163,16 +179,9 @@ impl<B: Body> Query<B> {
     /// Also `None` if the step has questions.
     async fn try_step(
         &mut self,
-        log: &mut impl Log,
         records: &[Record],
         session: &mut Session<'_>,
     ) -> Result<Option<Computed>, JobError> {
-        // A throttle can last for days, so the job must not hold shared memory meanwhile.
-        tokio::select! {
-            biased;
-            () = log.wait_for_quota() => {}
-            () = session.status.stopped() => return Err(JobError::Stopped),
-        }
         let ledger = &mut session.ledger;
         let room = match records.len() {
             ..=1 => RECORD_OUTPUT_BYTES,
@@ -234,35 +243,6 @@ impl<B: Body> Query<B> {
         } else if 2 * time < COMPUTE_TIME {
             self.records_max = self.records_max.max(records.saturating_mul(2));
         }
-    }
-
-    /// Commits the step over `records`, and the steps that it asks for. `is_last` is false if the caller has more to commit.
-    async fn commit(
-        &mut self,
-        log: &mut Member<'_, impl Log>,
-        session: &mut Session<'_>,
-        computed: Computed,
-        (records, unprocessed, is_last): (&[Record], &[Record], bool),
-    ) -> Result<(), JobError> {
-        let mut next = Some(computed);
-        while let Some((mut output, reserved)) = next.take() {
-            let asks_for_step = output.asks_for_step();
-            if is_last && !asks_for_step {
-                log.set_ending();
-            }
-            session.ledger.keep_doubts(&output.stored_doubts);
-            let written = output.count();
-            log.set_results(output.take_results());
-            session.commit(log, &output, unprocessed).await?;
-            self.report(session, (records, written), &output);
-            // To wait for more while it holds this could deadlock.
-            drop((output, reserved));
-            session.ledger.tend(log, session.status).await?;
-            if asks_for_step {
-                next = self.compute(log, &[], session).await?;
-            }
-        }
-        Ok(())
     }
 
     /// Idle partitions move the watermark, and some results exist without input: count(*) is 0.
@@ -334,24 +314,5 @@ impl<B: Body> Query<B> {
             left = after;
         }
         Ok(())
-    }
-
-    /// Reports a step that is committed.
-    fn report(
-        &mut self,
-        session: &Session<'_>,
-        (records, written): (&[Record], usize),
-        output: &Output,
-    ) {
-        let oldest = records.iter().map(|record| record.timestamp).min();
-        let (status, now) = (session.status, session.committed_at);
-        status.note_committed(written, oldest.unwrap_or(now), now);
-        for problem in output.warnings() {
-            status.warn(format!("{}: {problem}", session.job.name));
-        }
-        let name = &session.job.name;
-        let doubt = output.doubt.as_ref().map(|it| format!("{name}: {it}"));
-        self.doubts[0] = session.ledger.with_doubts(name, doubt);
-        status.set_doubt(self.doubts.iter().flatten().next_back().cloned());
     }
 }

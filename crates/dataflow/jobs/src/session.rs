@@ -14,7 +14,7 @@ use crate::ledger::{LATE, Ledger, UNMATCHED};
 use crate::letters::{Letter, copy, headers_of};
 use crate::log::Log;
 use crate::output::{Output, Rejected};
-use crate::progress::Stored;
+use crate::progress::{Position, Stored};
 use crate::status::Status;
 use crate::upstream::Upstream;
 
@@ -80,6 +80,11 @@ impl<'a> Session<'a> {
             true => self.inputs.progress(unprocessed),
             false => Vec::new(),
         };
+        self.survey_at(now, positions);
+    }
+
+    /// The same for a step that ends at these positions.
+    pub(crate) fn survey_at(&mut self, now: i64, positions: Vec<Position>) {
         let looked_at = self.inputs.looked_at().min(self.upstream.complete_at());
         let ends = (self.inputs.topics(), looked_at);
         self.ledger.clock.survey(now, ends, positions);
@@ -92,8 +97,22 @@ impl<'a> Session<'a> {
     }
 
     /// Commits dead letters, late records, the clock, the changes of the state and the positions in one transaction. Records that are `unprocessed` will be read
-    /// again after a crash. A view passes its results to its group before.
+    /// again after a crash.
     pub(crate) async fn commit(
+        &mut self,
+        log: &mut impl Log,
+        output: &Output,
+        unprocessed: &[Record],
+    ) -> Result<(), JobError> {
+        self.write(log, output, unprocessed).await?;
+        self.note_committed(log.now(), output);
+        Ok(())
+    }
+
+    /// The first half of [`Self::commit`]. A view passes its results to its group before, and then the transaction may still be open.
+    ///
+    /// The state can take the changes anyway, because a job whose commit fails reads its state again.
+    pub(crate) async fn write(
         &mut self,
         log: &mut impl Log,
         output: &Output,
@@ -141,14 +160,18 @@ impl<'a> Session<'a> {
         let records = records.chain(self.ledger.records(&mut keys, now));
         log.commit(records).await?;
         self.ledger.commit();
+        Ok(())
+    }
+
+    /// The second half.
+    pub(crate) fn note_committed(&mut self, now: i64, output: &Output) {
         self.status.set_event_time(self.ledger.event_time());
         self.status.set_unmatched(self.ledger.total(UNMATCHED));
         self.status.set_state_bytes(self.ledger.state.memory());
-        self.committed_at = log.now();
-        if !rejected.is_empty() {
+        self.committed_at = now;
+        if !output.rejected().is_empty() {
             self.status.set_dead_letters(self.ledger.dead_letters());
         }
-        Ok(())
     }
 
     async fn create_side_topic(&mut self, log: &mut impl Log, topic: &Str) -> Result<(), JobError> {

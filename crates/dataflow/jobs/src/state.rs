@@ -1,7 +1,7 @@
 //! The state of a job: an ordered map of bytes.
 //!
-//! Changes stay apart until the transaction that holds them is committed. So a step can compare the state before it with the state now, and a
-//! failed transaction changes nothing.
+//! The changes of a step stay apart until its transaction begins. So a step can compare the state before it with the state now, and a
+//! dropped step changes nothing.
 //!
 //! The committed entries may be on disk. If a read fails there, it finds nothing, and the runtime drops the step.
 
@@ -15,12 +15,14 @@ use crate::overlay::overlay;
 use crate::small::SmallBytes;
 use crate::threads::Threads;
 
+/// `None` removes a key.
+pub(crate) type Changes = BTreeMap<SmallBytes, Option<SmallBytes>>;
+
 /// An ordered map with the changes of the current step on top.
 #[derive(Debug, Default)]
 pub struct State {
     pub(crate) committed: Committed,
-    /// `None` removes a key.
-    changes: BTreeMap<SmallBytes, Option<SmallBytes>>,
+    pub(crate) changes: Changes,
     /// Those that share the work of a large step.
     pub threads: Threads,
 }
@@ -151,7 +153,7 @@ impl State {
         changes.take_while(move |(key, _)| prefix.is_empty() || key.starts_with(prefix))
     }
 
-    /// Ends a step whose transaction is committed.
+    /// Ends a step, and keeps its changes.
     pub fn commit(&mut self) {
         let changes = std::mem::take(&mut self.changes);
         let changes = changes.iter().map(|(key, value)| (key, value.as_deref()));
@@ -159,7 +161,7 @@ impl State {
             .set_sorted(&Vec::from_iter(changes), self.threads);
     }
 
-    /// Ends a step whose transaction is aborted.
+    /// Ends a step, and drops its changes.
     pub fn abort(&mut self) {
         self.changes.clear();
     }

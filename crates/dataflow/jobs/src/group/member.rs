@@ -7,6 +7,7 @@ mod read;
 mod write;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,6 +16,7 @@ use mainstem_protocol::Str;
 use mainstem_stdx::CollectMap;
 use tokio::sync::Notify;
 
+use self::read::Cached;
 use super::schedule::{Joining, Outcome};
 use super::{Board, Group, Seat, WAITS_FOR_VIEW};
 use crate::inputs::Inputs;
@@ -42,7 +44,9 @@ pub(crate) struct Member<'a, L> {
     reading: Option<Reading>,
     turn: Option<Turn>,
     /// They go with the next commit.
-    results: Results,
+    results: Option<Results>,
+    /// The records of the next turn, if they were read during the last commit.
+    ahead: Option<Cached>,
 }
 
 /// Where a member is in its inputs.
@@ -73,13 +77,19 @@ struct Turn {
 
 impl Reading {
     /// The partitions that can be read now, each with its offsets up to the goal.
-    fn unread(&self) -> impl Iterator<Item = (&Place, std::ops::Range<i64>)> {
+    fn unread(&self) -> impl Iterator<Item = (&Place, Range<i64>)> {
+        self.unread_until(&self.goal)
+    }
+
+    fn unread_until<'a>(
+        &'a self,
+        goal: &'a Offsets,
+    ) -> impl Iterator<Item = (&'a Place, Range<i64>)> {
         let assigned = self
             .assigned
             .iter()
             .filter(|(place, _)| !self.paused.contains(place));
-        let ranges =
-            assigned.filter_map(|(place, next)| Some((place, *next..*self.goal.get(place)?)));
+        let ranges = assigned.filter_map(|(place, next)| Some((place, *next..*goal.get(place)?)));
         ranges.filter(|(_, range)| !range.is_empty())
     }
 
@@ -109,7 +119,7 @@ impl<L> Member<'_, L> {
     /// Gives up the seat. Commits are the job's own again.
     pub(crate) fn leave(&mut self) {
         (self.reading, self.turn, self.commits_with_group) = (None, None, false);
-        self.results = Results::default();
+        (self.results, self.ahead) = (None, None);
         let (job, ticket) = (&self.job.name, self.ticket);
         self.group.change(|board| {
             if board.seats.get(job).is_some_and(|it| it.ticket == ticket) {
@@ -140,7 +150,8 @@ impl<'a, L: Log> Member<'a, L> {
             written: BTreeSet::new(),
             reading: None,
             turn: None,
-            results: Results::default(),
+            results: None,
+            ahead: None,
         }
     }
 
@@ -276,6 +287,7 @@ impl<'a, L: Log> Member<'a, L> {
             return Ok(());
         }
         self.end_reading();
+        self.ahead = None;
         self.tell(|board| match is_stalled {
             true => board.schedule.pause(&self.job.name),
             false => board.schedule.resume(&self.job.name),

@@ -289,6 +289,13 @@ impl Schedule {
         node.stops.values().next()
     }
 
+    /// The stop of the turn after that one, once the views before it have computed that epoch.
+    pub(super) fn next_turn(&self, job: &Str) -> Option<&Stop> {
+        self.turn(job)?;
+        let next = self.nodes[job].stops.values().nth(1);
+        next.filter(|it| it.awaited.is_empty())
+    }
+
     /// Gives a view a turn even if it has no new records.
     pub(super) fn ask_for_turn(&mut self, job: &Str) {
         if let Some(node) = self
@@ -406,12 +413,18 @@ impl Schedule {
         }
     }
 
-    /// True if some view waits for a new epoch. With a topic, only its readers count.
-    pub(super) fn has_idle(&self, topic: Option<&Str>) -> bool {
-        let is_idle = |node: &Node| node.activity == Activity::Idle && node.stops.is_empty();
+    /// True if some view can take a new epoch. With a topic, only its readers count.
+    ///
+    /// In a backlog, a view that works takes one more, which it computes during its commit.
+    pub(super) fn needs_epoch(&self, topic: Option<&Str>, is_backlog: bool) -> bool {
+        let needs_one = |node: &Node| match node.activity {
+            Activity::Idle => node.stops.is_empty(),
+            Activity::Working => is_backlog && node.stops.len() == 1,
+            Activity::Paused | Activity::Gone => false,
+        };
         match topic {
-            Some(topic) => self.readers_of(topic).any(is_idle),
-            None => self.nodes.values().any(is_idle),
+            Some(topic) => self.readers_of(topic).any(needs_one),
+            None => self.nodes.values().any(needs_one),
         }
     }
 

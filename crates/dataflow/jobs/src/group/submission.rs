@@ -9,6 +9,7 @@ use mainstem_protocol::Str;
 use mainstem_protocol::hash::partition_of_key;
 
 use super::schedule::Outcome;
+use crate::limits::WRITE_CHUNK;
 use crate::log::Offsets;
 use crate::output::{OutputRecord, Results};
 
@@ -51,7 +52,7 @@ pub(super) struct Records {
     bytes: Bytes,
     /// With those of the results.
     size: usize,
-    /// Consecutive records of one topic.
+    /// Consecutive records of one topic. The lists are short, because a long one would be copied as it grows.
     runs: Vec<(Str, Vec<Encoded>)>,
     headers: Vec<(Range<usize>, Option<Range<usize>>)>,
 }
@@ -77,8 +78,12 @@ impl Records {
                 headers: first..headers.len(),
             };
             match runs.last_mut().filter(|(topic, _)| topic == record.topic) {
-                Some((_, run)) => run.push(encoded),
-                None => runs.push((record.topic.clone(), vec![encoded])),
+                Some((_, run)) if run.len() < WRITE_CHUNK => run.push(encoded),
+                full => {
+                    let mut run = Vec::with_capacity(full.map_or(1, |_| WRITE_CHUNK));
+                    run.push(encoded);
+                    runs.push((record.topic.clone(), run));
+                }
             }
         }
         let pieces = results.pieces.iter();

@@ -276,6 +276,8 @@ impl Log for MemoryClient {
         records: impl Iterator<Item = NewRecord<'a>>,
         expected: &Offsets,
     ) -> Result<Offsets, LogError> {
+        // A view computes its next step meanwhile.
+        pass().await;
         let failure = LogError::Planned {
             call: lock(&self.planner).calls(),
         };

@@ -117,6 +117,8 @@ impl<B: Body> Query<B> {
                 () = intake.changed(), if !log.has_turn() => continue,
                 has_turn = log.await_turn(is_due, wait) => has_turn?,
             };
+            // A step that waits would keep its memory from other jobs.
+            self.ahead.take_if(|_| !has_turn);
             let had_records = has_turn && self.take_turn(log, session).await?;
             is_due &= !has_turn;
             let is_old = |at: &mut i64| (log.now() - *at).abs() >= ms(LOOK);
@@ -154,7 +156,7 @@ impl<B: Body> Query<B> {
 
     /// Waits while the job is paused. False if it must stop.
     async fn await_resumption(
-        &self,
+        &mut self,
         log: &mut Member<'_, impl Log>,
         session: &mut Session<'_>,
     ) -> Result<bool, JobError> {
@@ -166,6 +168,7 @@ impl<B: Body> Query<B> {
             if !is_paused {
                 return Ok(true);
             }
+            self.ahead = None;
             // A failure of the group starts the job again, so that its dependents don't wait for it.
             tokio::select! {
                 biased;
@@ -228,6 +231,7 @@ impl<B: Body> Query<B> {
             log.check_gaps().await?;
         }
         self.step(log, session, &records).await?;
+        self.ahead = None;
         let count = records.len();
         drop(records);
         session.status.note_released();
@@ -240,7 +244,10 @@ impl<B: Body> Query<B> {
         }
         // The step may have moved the watermark, and so resumed a partition.
         session.inputs.pause(log, session.ledger.clock.ahead());
-        if !log.has_unread() {
+        if let Some(open) = self.open.take() {
+            self.ahead = self.compute_ahead(log, session).await?;
+            self.complete(log, session, open).await?;
+        } else if !log.has_unread() {
             log.end_turn().await?;
         }
         Ok(count > 0)

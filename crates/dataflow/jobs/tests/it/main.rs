@@ -10,6 +10,7 @@ mod groups;
 mod held;
 mod inputs;
 mod large;
+mod overlap;
 mod repeats;
 mod sinks;
 mod time;

@@ -52,6 +52,13 @@ impl Chunk {
         self.bytes.len()
     }
 
+    /// The records that are left, according to the headers of their batches.
+    pub(super) fn count_records(&self) -> usize {
+        let headers = batches(&self.bytes).map_while(Result::ok);
+        let counts = headers.map(|(header, _)| usize::try_from(header.record_count).unwrap_or(0));
+        counts.sum()
+    }
+
     /// Decodes the next batch. Returns its header, or `None` if there is no batch.
     pub(crate) fn next_batch(
         &mut self,

@@ -21,7 +21,7 @@ use mainstem_protocol::Str;
 use mainstem_stdx::{CollectMap, OrderedMap, lock};
 use tokio::sync::Notify;
 
-use crate::limits::{METADATA_LAG, POLL_BYTES, UNPACK_BYTES_MAX};
+use crate::limits::{METADATA_LAG, POLL_BYTES, POLL_BYTES_ENOUGH, UNPACK_BYTES_MAX};
 use crate::pool::Connections;
 use crate::{ClientError, Cluster, OffsetSpec};
 use boundary::Boundary;
@@ -161,8 +161,6 @@ pub struct Consumer {
     ready: VecDeque<Ready>,
     /// The records of all that is ready, in one list, so that `poll` copies none.
     records: VecDeque<Record>,
-    /// How many records were decoded last time.
-    usual_count: usize,
 }
 
 impl Drop for Consumer {
@@ -197,7 +195,6 @@ impl Consumer {
             gaps: BTreeMap::new(),
             ready: VecDeque::new(),
             records: VecDeque::new(),
-            usual_count: 0,
         }
     }
 
@@ -369,7 +366,7 @@ impl Consumer {
     /// Decodes what has arrived. Returns false if nothing has.
     fn decode(&mut self) -> Result<bool, ReadError> {
         let mut bytes = 0;
-        while bytes < POLL_BYTES {
+        while bytes < POLL_BYTES_ENOUGH {
             // Errors come after everything that is good.
             let taken = self.shared.state().take(self.ready.is_empty());
             match taken {
@@ -377,9 +374,6 @@ impl Consumer {
                 Taken::Error(error) => return Err(error),
                 Taken::Nothing => break,
             }
-        }
-        if !self.ready.is_empty() {
-            self.usual_count = self.records.len();
         }
         self.shared.wanted.notify_one();
         Ok(!self.ready.is_empty())
@@ -389,9 +383,7 @@ impl Consumer {
     fn unpack(&mut self, mut chunk: Chunk) -> usize {
         let mut records = Vec::from(std::mem::take(&mut self.records));
         let (before, mut bytes) = (records.len(), 0);
-        if before == 0 {
-            records.reserve((self.usual_count + self.usual_count / 8).min(chunk.len()));
-        }
+        records.reserve(chunk.count_records().min(POLL_BYTES / size_of::<Record>()));
         let (mut boundary, mut epoch) = (self.boundaries.get_mut(&chunk.place), -1);
         let fault = loop {
             if bytes >= POLL_BYTES {

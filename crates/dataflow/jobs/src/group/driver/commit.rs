@@ -69,9 +69,7 @@ impl<L: Log> Driver<'_, L> {
         }
         group.change(|board| {
             for job in std::mem::take(&mut board.committing) {
-                if let Some(seat) = board.seats.get(&job) {
-                    seat.wake.notify_one();
-                }
+                board.wake(&job);
             }
         });
         Ok(())

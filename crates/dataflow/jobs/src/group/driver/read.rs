@@ -43,7 +43,10 @@ impl<L: Log> Driver<'_, L> {
             }
             let began = *began.get_or_insert(self.log.now());
             let is_old = self.since(began) >= ms(STEP_TIME) && pause.is_zero();
-            let is_wanted = self.uncut_bytes >= limit && self.has_work(&group.board());
+            let is_wanted = self.uncut_bytes >= limit && {
+                let board = group.board();
+                self.has_work(&board) || board.schedule.needs_epoch(None, true)
+            };
             if is_drained || is_old || bytes >= limit || is_wanted {
                 return Ok(());
             }
@@ -88,7 +91,8 @@ impl<L: Log> Driver<'_, L> {
             || board.wants_look
             || board.wants_claim
             || board.schedule.has_news()
-            || ((self.has_unread || self.gate.has_more()) && board.schedule.has_idle(None))
+            || ((self.has_unread || self.gate.has_more())
+                && board.schedule.needs_epoch(None, false))
     }
 
     /// Returns without records if a member or a commit point has news, or if it is time for a look.
@@ -136,7 +140,7 @@ impl<L: Log> Driver<'_, L> {
             // A commit point is only of use once all of its topics are read.
             let is_gated = self.gate.is_gated(name);
             let is_full = board.cache.bytes_of(name) >= limit
-                && !schedule.has_idle(Some(name).filter(|_| !is_gated));
+                && !schedule.needs_epoch(Some(name).filter(|_| !is_gated), true);
             let is_paused = |place: &Place| is_full || (!is_gated && schedule.is_held(place));
             paused.extend(topic.places().filter(is_paused));
         }
@@ -208,7 +212,7 @@ impl<L: Log> Driver<'_, L> {
         // In a backlog, a view that skipped epochs would leave its dependents idle meanwhile.
         let is_due = self.since(self.checkpoint_at) >= ms(LOOK);
         let is_checkpoint = is_due || is_full || self.gate.has_more();
-        group.change(|board| {
+        let is_backlog = group.change(|board| {
             let (schedule, limits) = (&mut board.schedule, self.gate.limits());
             let mut cut = BTreeMap::new();
             for (name, topic) in self.origins.iter().filter(|_| is_reached) {
@@ -218,7 +222,9 @@ impl<L: Log> Driver<'_, L> {
                 }
             }
             self.has_unread |= !cut.is_empty();
-            if schedule.wants_epoch() || (self.has_unread && schedule.has_idle(None)) {
+            let is_backlog = is_full && !cut.is_empty();
+            if schedule.wants_epoch() || (self.has_unread && schedule.needs_epoch(None, is_backlog))
+            {
                 if !cut.is_empty() {
                     self.uncut_bytes = 0;
                 }
@@ -229,7 +235,14 @@ impl<L: Log> Driver<'_, L> {
                 schedule.begin(cut, is_checkpoint);
             }
             board.doubt = self.gate.doubt().map(str::to_owned);
+            is_backlog
         });
+        if is_backlog {
+            // The driver must read the next epoch while the members compute. Those that have handed in can begin with this one.
+            let mut board = group.board();
+            board.schedule.stop_waiting();
+            board.queue.iter().for_each(|it| board.wake(&it.job));
+        }
         Ok(())
     }
 

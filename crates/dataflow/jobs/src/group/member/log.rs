@@ -134,8 +134,14 @@ impl<L: Log> Log for Member<'_, L> {
         if !self.commits_with_group {
             return self.own.commit_at(records, expected).await;
         }
-        let records = Records::new(std::mem::take(&mut self.results), records);
-        self.submit(records).await.map(|()| Offsets::new())
+        let results = self.results.take();
+        let is_step = results.is_some();
+        self.submit(Records::new(results.unwrap_or_default(), records))
+            .await?;
+        if !is_step {
+            self.await_commit().await?;
+        }
+        Ok(Offsets::new())
     }
 
     fn points(&self) -> watch::Receiver<PointIndex> {

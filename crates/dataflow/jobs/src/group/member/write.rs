@@ -25,10 +25,17 @@ impl<L: Log> Member<'_, L> {
         }
     }
 
-    /// Adds the results of a step to the next commit, which must be one of a turn.
+    /// Adds the results of a step to the next commit, which must be one of a turn. That commit only hands in its records, so that the job
+    /// can work meanwhile. Call [`Self::await_commit`] before the next one.
     pub(crate) fn set_results(&mut self, results: Results) {
         assert!(self.commits_with_group, "a job joins before its first step");
-        self.results = results;
+        self.results = Some(results);
+    }
+
+    /// Returns once the driver has committed the records that were handed in.
+    pub(crate) async fn await_commit(&self) -> Result<(), LogError> {
+        self.wait_until(|board| !board.has_submission(&self.job.name))
+            .await
     }
 
     /// Ends a turn that has nothing left to read, unless its last commit has done so.
@@ -40,7 +47,8 @@ impl<L: Log> Member<'_, L> {
         // Readers must get the new version before anybody learns that the job has caught up.
         if self.change(|board| board.schedule.is_partial(job))? {
             let nothing = Records::new(Results::default(), std::iter::empty());
-            return self.hand_in(nothing, None, Some(outcome), is_slow).await;
+            self.hand_in(nothing, None, Some(outcome), is_slow)?;
+            return self.await_commit().await;
         }
         self.tell(|board| {
             board.schedule.note_submitted(job, is_slow);
@@ -53,7 +61,7 @@ impl<L: Log> Member<'_, L> {
         turn.is_some_and(|it| (self.own.now() - it.began_at).abs() >= ms(MEMBER_WAIT))
     }
 
-    /// Returns once the driver has committed the records.
+    /// Hands the records to the driver.
     pub(super) async fn submit(&mut self, mut records: Records) -> Result<(), LogError> {
         self.check_topics(&records).await?;
         let routed = match (&self.output, &self.turn) {
@@ -76,7 +84,7 @@ impl<L: Log> Member<'_, L> {
         let outcome = (is_ending && is_at_goal)
             .then(|| self.end_reading())
             .flatten();
-        self.hand_in(records, routed, outcome, is_slow).await
+        self.hand_in(records, routed, outcome, is_slow)
     }
 
     async fn check_topics(&mut self, records: &Records) -> Result<(), LogError> {
@@ -105,8 +113,8 @@ impl<L: Log> Member<'_, L> {
     }
 
     /// `routed` has the records of the output by partition, if dependents get them at once.
-    async fn hand_in(
-        &mut self,
+    fn hand_in(
+        &self,
         mut records: Records,
         routed: Option<Vec<Vec<Record>>>,
         outcome: Option<Outcome>,
@@ -138,8 +146,12 @@ impl<L: Log> Member<'_, L> {
                 has_output,
                 outcome,
             });
-        })?;
-        self.wait_until(|board| !board.has_submission(job)).await
+        })
+    }
+
+    /// True if the owner's quota holds back the next commit.
+    pub(crate) fn is_throttled(&self) -> bool {
+        self.group.board().throttled_until > self.own.now() || !self.own.throttle_time().is_zero()
     }
 
     /// Waits while the driver is throttled, or has enough to write.

@@ -13,7 +13,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::SchemaRef;
-use mainstem_jobs::State;
+use mainstem_jobs::{SmallBytes, State};
 use mainstem_rows::codec::{self, Corrupt};
 
 use super::Arrivals;
@@ -141,7 +141,7 @@ impl JoinSide {
         flow: &mut Flow<'_>,
         written: &mut Written,
     ) -> Result<(), Corrupt> {
-        let (singles, mut open) = (self.input.singles, Vec::new());
+        let (singles, mut open, mut stored) = (self.input.singles, Vec::new(), Vec::new());
         for (at, is_matched) in matched.iter().copied().enumerate() {
             let row = arrivals.row(at);
             let (entry, closes) = (row.entry, row.time.saturating_add(self.input.life + 1));
@@ -153,11 +153,12 @@ impl JoinSide {
                     _ => &marked(row.value, is_matched),
                 };
                 open.push((Open { closes, entry }, entry.len() + value.len()));
-                flow.state.set(entry, Some(value));
+                stored.push((SmallBytes::new(entry), Some(SmallBytes::new(value))));
             } else if !is_matched && singles == Singles::Unmatched {
                 written.push(entry, row.value, closes)?;
             }
         }
+        flow.state.set_all(stored);
         if singles == Singles::Unmatched {
             for row in arrivals.rows_with_nulls() {
                 written.push(row.entry, row.value, row.time)?;
@@ -226,16 +227,16 @@ impl JoinSide {
             }
             fired.push((due, Bytes::copy_from_slice(value)));
         }
+        let mut removed = Vec::with_capacity(count);
         for (due, value) in fired {
             let rows = read_timer(&value)?;
             self.timers
                 .cancel(flow.state, due, rows.first().ok_or(Corrupt)?.entry);
             let (closed, open) = rows.split_at(rows.partition_point(|row| row.closes <= watermark));
-            for row in closed {
-                flow.state.set(row.entry, None);
-            }
+            removed.extend(closed.iter().map(|row| (SmallBytes::new(row.entry), None)));
             self.set_timer(open, flow.state);
         }
+        flow.state.set_all(removed);
         if let Some(due) = postponed {
             flow.hold_back(due);
         }

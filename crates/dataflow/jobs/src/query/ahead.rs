@@ -1,0 +1,84 @@
+//! In a backlog, a view computes its next step while the driver commits the last one.
+//!
+//! Invariant: that step changes nothing before its turn. Its changes wait here, and they count only if the turn reads the very same records.
+//! Otherwise the step is dropped, like one that was too large. So a pause, a failure or a new goal needs no undo.
+
+use std::sync::{Arc, Weak};
+
+use mainstem_client::Record;
+
+use super::{Computed, Query};
+use crate::body::Body;
+use crate::clock::Clock;
+use crate::group::Member;
+use crate::job::JobError;
+use crate::ledger::Ledger;
+use crate::log::Log;
+use crate::session::Session;
+use crate::state::Changes;
+
+/// A step that was computed before its turn.
+pub(super) struct Ahead {
+    records: Weak<Vec<Record>>,
+    /// `None` if its result was too large.
+    computed: Option<Computed>,
+    changes: Changes,
+    clock: Clock,
+}
+
+impl Ahead {
+    pub(super) fn is_for(&self, records: &[Record]) -> bool {
+        let own = self.records.upgrade();
+        own.is_some_and(|own| std::ptr::eq(own.as_slice(), records))
+    }
+
+    /// Leaves the ledger as if the step had just run.
+    pub(super) fn resume(self, ledger: &mut Ledger) -> Option<Computed> {
+        (ledger.state.changes, ledger.clock) = (self.changes, self.clock);
+        self.computed
+    }
+}
+
+impl<B: Body> Query<B> {
+    /// Call it while the commit that ends a turn is open. The next turn repeats a step that fails here, and reports the error.
+    pub(super) async fn compute_ahead(
+        &mut self,
+        log: &mut Member<'_, impl Log>,
+        session: &mut Session<'_>,
+    ) -> Result<Option<Ahead>, JobError> {
+        // A body without an output shows its last step to the driver. Calls of a service cost money.
+        let is_repeatable = self.body.output().is_some() && !self.body.calls_services();
+        if !is_repeatable || session.status.is_memory_scarce() || log.is_throttled() {
+            return Ok(None);
+        }
+        let Some((records, ends)) = log.read_ahead().await? else {
+            return Ok(None);
+        };
+        if !(1..=self.records_max).contains(&records.len())
+            || self.body.prepare(&records).await.is_err()
+            || self.body.step_size(&records, session.inputs.topics()) < records.len()
+        {
+            return Ok(None);
+        }
+        let (before, mut positions) = (session.ledger.clock.clone(), session.inputs.progress(&[]));
+        for it in &mut positions {
+            let end = ends.get(&(it.topic.clone(), it.partition));
+            it.next = end.copied().unwrap_or(it.next);
+        }
+        session.survey_at(log.now(), positions);
+        // The open commit holds memory, so a wait for more could deadlock.
+        let tried = tokio::select! {
+            biased;
+            tried = self.try_step(&records, session) => tried.ok(),
+            () = std::future::ready(()) => None,
+        };
+        let changes = std::mem::take(&mut session.ledger.state.changes);
+        let clock = std::mem::replace(&mut session.ledger.clock, before);
+        Ok(tried.map(|computed| Ahead {
+            records: Arc::downgrade(&records),
+            computed,
+            changes,
+            clock,
+        }))
+    }
+}

@@ -1,0 +1,81 @@
+//! How a view commits its steps, and reports them.
+
+use mainstem_client::Record;
+
+use super::{Computed, Query};
+use crate::body::Body;
+use crate::group::Member;
+use crate::job::JobError;
+use crate::log::Log;
+use crate::session::Session;
+
+/// A step whose records the driver has, but may not have committed yet.
+pub(super) struct OpenCommit {
+    /// Without its results.
+    computed: Computed,
+    written: usize,
+    /// The lowest timestamp of the records that it has read.
+    oldest: Option<i64>,
+}
+
+impl<B: Body> Query<B> {
+    /// Commits the step over `records`, and the steps that it asks for. `is_last` is false if the caller has more to commit.
+    ///
+    /// A commit that ends the turn stays in [`Query::open`], so that the next step can overlap it.
+    pub(super) async fn commit(
+        &mut self,
+        log: &mut Member<'_, impl Log>,
+        session: &mut Session<'_>,
+        computed: Computed,
+        (records, unprocessed, is_last): (&[Record], &[Record], bool),
+    ) -> Result<(), JobError> {
+        let mut next = Some(computed);
+        while let Some((mut output, reserved)) = next.take() {
+            let asks_for_step = output.asks_for_step();
+            if is_last && !asks_for_step {
+                log.set_ending();
+            }
+            session.ledger.keep_doubts(&output.stored_doubts);
+            let written = output.count();
+            log.set_results(output.take_results());
+            session.write(log, &output, unprocessed).await?;
+            let open = OpenCommit {
+                computed: (output, reserved),
+                written,
+                oldest: records.iter().map(|record| record.timestamp).min(),
+            };
+            if !log.has_turn() {
+                self.open = Some(open);
+                break;
+            }
+            self.complete(log, session, open).await?;
+            if asks_for_step {
+                next = self.compute(log, &[], session).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits for a commit. Nothing reports a step or writes its state to disk before that.
+    pub(super) async fn complete(
+        &mut self,
+        log: &mut Member<'_, impl Log>,
+        session: &mut Session<'_>,
+        open: OpenCommit,
+    ) -> Result<(), JobError> {
+        log.await_commit().await?;
+        let (status, now, output) = (session.status, log.now(), &open.computed.0);
+        session.note_committed(now, output);
+        status.note_committed(open.written, open.oldest.unwrap_or(now), now);
+        let name = &session.job.name;
+        for problem in output.warnings() {
+            status.warn(format!("{name}: {problem}"));
+        }
+        let doubt = output.doubt.as_ref().map(|it| format!("{name}: {it}"));
+        self.doubts[0] = session.ledger.with_doubts(name, doubt);
+        status.set_doubt(self.doubts.iter().flatten().next_back().cloned());
+        // To wait for more memory while it holds this could deadlock.
+        drop(open);
+        session.ledger.tend(log, status).await
+    }
+}

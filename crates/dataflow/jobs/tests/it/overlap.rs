@@ -1,0 +1,153 @@
+//! In a backlog, a view computes a step during the commit of the last one. No failure or pause may let that show in its output.
+
+use std::convert::Infallible;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::executor::block_on;
+use futures::future::join;
+use mainstem_client::{NewRecord, Record};
+use mainstem_jobs::limits::STEP_BYTES;
+use mainstem_jobs::{
+    Body, Clock, Faults, Job, Log, MemoryLog, Output, OutputRecord, State, Status, Timing, run,
+};
+use mainstem_protocol::Str;
+
+use crate::totals::number;
+
+const RECORD_BYTES: usize = STEP_BYTES / 8;
+const RECORDS: i64 = 40;
+
+/// Writes the offset of each record with the number of those before it.
+struct Counting<'a> {
+    log: &'a MemoryLog,
+    status: &'a Status,
+    /// The steps that began before the output of the last one was in the log.
+    overlaps: &'a AtomicUsize,
+    pauses: bool,
+}
+
+impl Body for Counting<'_> {
+    type Error = Infallible;
+
+    fn output(&self) -> Option<Str> {
+        Some("counts".into())
+    }
+
+    fn timing(&self) -> Timing {
+        Timing {
+            topics: vec!["large".into()],
+            ..Timing::default()
+        }
+    }
+
+    fn step(
+        &mut self,
+        records: &[Record],
+        clock: &mut Clock,
+        state: &mut State,
+        output: &mut Output,
+    ) -> Result<(), Infallible> {
+        let before = number(state.get(b"count")).unwrap_or(0);
+        assert_eq!(clock.watermark().max(0), before, "the clock fits the state");
+        if i64::try_from(self.log.records("counts").len()).unwrap() < before {
+            let earlier = self.overlaps.fetch_add(1, Relaxed);
+            if self.pauses && earlier == 0 {
+                self.status.pause();
+            }
+        }
+        for (record, count) in records.iter().zip(before..) {
+            clock.observe(record, count + 1);
+            state.set(b"count", Some((count + 1).to_string().as_bytes()));
+            output.write(OutputRecord {
+                topic: "counts".into(),
+                partition: None,
+                timestamp: 0,
+                key: Some(Bytes::from(record.offset.to_string())),
+                value: Some(Bytes::from(count.to_string())),
+            });
+        }
+        clock.advance();
+        Ok(())
+    }
+}
+
+/// Runs the view to the end, and checks its output. Returns the number of its overlapping steps.
+fn check(faults: Faults, pauses: bool) -> usize {
+    let (log, topic, value) = (MemoryLog::default(), "large".into(), vec![0; RECORD_BYTES]);
+    log.create("large", 1);
+    log.create("counts", 1);
+    (0..RECORDS).for_each(|_| log.append(&NewRecord::new(&topic, None, Some(&value))));
+    let (status, overlaps) = (Status::default(), AtomicUsize::new(0));
+    let body = || Counting {
+        log: &log,
+        status: &status,
+        overlaps: &overlaps,
+        pauses,
+    };
+    let (mut client, job) = (log.client(faults), Job::new("counts", &["large"]));
+    let resume = async {
+        let mut timer = log.client(Faults::None);
+        while pauses && !status.is_paused() {
+            timer.sleep(Duration::from_millis(1)).await;
+        }
+        if pauses {
+            timer.sleep(Duration::from_secs(5)).await;
+            let written = log.records("counts").len();
+            timer.sleep(Duration::from_secs(5)).await;
+            assert_eq!(log.records("counts").len(), written, "it is paused");
+            assert!(i64::try_from(written).unwrap() < RECORDS);
+            status.resume();
+        }
+        status.finish();
+    };
+    let (done, ()) = block_on(join(run(&mut client, &job, body, &status), resume));
+    done.unwrap();
+    let written = log.records("counts").into_iter();
+    let written = written.map(|it| (number(it.key.as_deref()), number(it.value.as_deref())));
+    let wanted = (0..RECORDS).map(|at| (Some(at), Some(at)));
+    assert_eq!(
+        Vec::from_iter(written),
+        Vec::from_iter(wanted),
+        "{faults:?}"
+    );
+    overlaps.into_inner()
+}
+
+/// Records arrive a few at a time, and no call fails.
+fn in_pieces(seed: u64) -> Faults {
+    Faults::Once {
+        seed,
+        call: u64::MAX,
+        has_effect: false,
+    }
+}
+
+#[test]
+fn a_backlog_is_computed_during_commits() {
+    for seed in 0..4 {
+        assert!(check(in_pieces(seed), false) > 0, "{seed}");
+    }
+}
+
+#[test]
+fn a_pause_drops_the_step_that_was_computed_ahead() {
+    for seed in 0..4 {
+        check(in_pieces(seed), true);
+    }
+}
+
+#[test]
+fn a_failure_at_any_call_drops_it_too() {
+    let mut overlaps = 0;
+    for call in 0..50 {
+        let faults = Faults::Once {
+            seed: call,
+            call,
+            has_effect: call % 2 == 0,
+        };
+        overlaps += check(faults, false);
+    }
+    assert!(overlaps >= 25, "{overlaps}");
+}
