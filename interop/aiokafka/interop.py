@@ -121,7 +121,9 @@ async def describe(admin):
     first = TopicPartition(TOPIC, 0)
     report("delete_records", low=list((await admin.delete_records({first: RecordsToDelete(10)})).values()))
     await admin.create_partitions({TOPIC: NewPartitions(PARTITIONS + 2)})
-    [topic] = await admin.describe_topics([TOPIC])
+    end = time.time() + 30
+    while len(topic["partitions"]) == PARTITIONS and time.time() < end:
+        [topic] = await admin.describe_topics([TOPIC])
     report("create_partitions", partitions=len(topic["partitions"]))
 
 

@@ -181,6 +181,11 @@ func main() {
 	_, err := admin.CreateTopic(ctx, partitions, 1, nil, topic)
 	must(err)
 	described, err := admin.ListTopics(ctx, topic)
+	// Apache Kafka's broker applies a change a moment after the response.
+	for until := time.Now().Add(30 * time.Second); err == nil && !described.Has(topic) && time.Now().Before(until); {
+		time.Sleep(50 * time.Millisecond)
+		described, err = admin.ListTopics(ctx, topic)
+	}
 	must(err)
 	report("create", "partitions", len(described[topic].Partitions))
 

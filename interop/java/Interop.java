@@ -224,6 +224,9 @@ public class Interop {
         BufferedReader input = new BufferedReader(new InputStreamReader(System.in));
         try (Admin admin = Admin.create(Map.of("bootstrap.servers", boot))) {
             admin.createTopics(List.of(new NewTopic(TOPIC, PARTITIONS, (short) 1))).all().get();
+            // Apache Kafka's broker applies a change a moment after the response.
+            long deadline = System.currentTimeMillis() + 30_000;
+            while (!admin.listTopics().names().get().contains(TOPIC) && System.currentTimeMillis() < deadline) Thread.sleep(50);
             report("create", "partitions", admin.describeTopics(List.of(TOPIC)).allTopicNames().get().get(TOPIC).partitions().size());
 
             int share = COUNT / CODECS.size();

@@ -68,7 +68,10 @@ def describe(admin):
     report("topic", name=topic["name"], partitions=len(topic["partitions"]), error=topic["error_code"])
     before = configs(admin)
     admin.alter_configs([ConfigResource(ConfigResourceType.TOPIC, TOPIC, {"retention.ms": "86400000"})])
-    report("configs", before=before, after=configs(admin))
+    end = time.time() + 30
+    while (after := configs(admin)) == before and time.time() < end:
+        pass  # Apache Kafka's broker applies a change a moment after the response
+    report("configs", before=before, after=after)
     offsets = admin.list_group_offsets([GROUP])[GROUP]
     report("offsets", total=sum(place.offset for place in offsets.values()), partitions=len(offsets))
 

@@ -123,6 +123,9 @@ def transact(admin):
 def main():
     admin = AdminClient({"bootstrap.servers": BOOT})
     admin.create_topics([NewTopic(TOPIC, PARTITIONS, 1)])[TOPIC].result(30)
+    end = time.time() + 30
+    while TOPIC not in admin.list_topics(timeout=10).topics and time.time() < end:
+        pass  # Apache Kafka's broker applies a change a moment after the response
     report("create", partitions=len(admin.list_topics(TOPIC, timeout=10).topics[TOPIC].partitions))
 
     share = COUNT // len(CODECS)

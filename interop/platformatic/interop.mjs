@@ -100,6 +100,8 @@ async function describe(admin) {
   await admin.incrementalAlterConfigs({
     resources: [{ ...resource, configs: [{ name: 'retention.ms', configOperation: 0, value: '86400000' }] }],
   });
+  // Apache Kafka's broker applies a change a moment after the response.
+  await until('the new retention', async () => (await cleanup())['retention.ms'] !== before['retention.ms'], 30);
   report('configs', { before, after: await cleanup() });
   const [{ results }] = await admin.describeLogDirs({ topics: [{ name: TOPIC, partitions: every }] });
   const sizes = results.flatMap(({ topics }) => topics.flatMap(({ partitions }) => partitions.map(({ partitionSize }) => partitionSize > 0n)));
@@ -116,8 +118,9 @@ async function move(admin) {
   const [{ partitions }] = await admin.deleteRecords({ topics: [{ name: TOPIC, partitions: [{ partition: 0, offset: 10n }] }] });
   report('delete-records', { low: Number(partitions[0].lowWatermark) });
   await admin.createPartitions({ topics: [{ name: TOPIC, count: PARTITIONS + 2 }] });
-  const { topics } = await admin.metadata({ topics: [TOPIC], forceUpdate: true });
-  report('create-partitions', { partitions: topics.get(TOPIC).partitionsCount });
+  const count = async () => (await admin.metadata({ topics: [TOPIC], forceUpdate: true })).topics.get(TOPIC).partitionsCount;
+  await until('the new partitions', async () => (await count()) !== PARTITIONS, 30);
+  report('create-partitions', { partitions: await count() });
 }
 
 async function firstPart(admin) {
